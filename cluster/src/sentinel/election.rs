@@ -1,4 +1,4 @@
-//! Votes: who may lead a failover.
+//! Election of the Sentinel that leads a failover.
 //!
 //! Invariants:
 //! - A Sentinel gives one vote for each group and epoch. The vote is on disk before anyone learns it, and before it is counted.
@@ -18,6 +18,8 @@ use super::saves::Outcome;
 
 /// Random part of a pause after an election, in milliseconds.
 const JITTER: i64 = 1000;
+/// Least pause after a split vote, and the size of its random part, in milliseconds.
+const SPLIT_PAUSE: i64 = 250;
 /// Most doublings of that pause.
 const MOST_DOUBLINGS: u32 = 5;
 
@@ -235,11 +237,27 @@ impl Group {
         let undecided = self.voters.len() - votes(epoch).count();
         if mine >= needed {
             Tally::Won
-        } else if cx.epoch.current > epoch || mine + undecided < needed {
+        } else if cx.epoch.current > epoch || mine + undecided < needed || self.is_split(epoch, cx)
+        {
             Tally::Lost
         } else {
             Tally::Open
         }
+    }
+
+    /// True if all Sentinels that are up have voted in this epoch, and would have elected a leader if they had agreed.
+    fn is_split(&self, epoch: u64, cx: &Context) -> bool {
+        let mut leaders = vec![cx.id.as_str()];
+        for voter in self.voters.values() {
+            match voter.vote.as_ref().filter(|vote| vote.epoch == epoch) {
+                Some(vote) => leaders.push(&vote.leader),
+                None if voter.down.is_down => {}
+                None => return false,
+            }
+        }
+        let needed = self.votes_needed();
+        let votes = |leader: &&str| leaders.iter().filter(|one| *one == leader).count();
+        leaders.len() >= needed && leaders.iter().all(|leader| votes(leader) < needed)
     }
 
     /// More than half of all known Sentinels, this one included.
@@ -273,7 +291,13 @@ impl Group {
         let votes = |leader: &str| leaders.iter().filter(|one| **one == leader).count();
         let winner = leaders.iter().find(|one| votes(one) >= self.votes_needed());
         let winner = winner.map(|winner| (*winner).to_owned());
-        let pause = self.pause(cx).saturating_add(cx.jitter(JITTER));
+        let pause = if self.is_split(epoch, cx) {
+            // No leader needs time for a failover, and writes stand still until the next election.
+            let least = SPLIT_PAUSE << self.delay.lost.min(MOST_DOUBLINGS);
+            least + cx.jitter(least)
+        } else {
+            self.pause(cx).saturating_add(cx.jitter(JITTER))
+        };
         let short = SteadyMillis(cx.now.0.saturating_add(pause));
         self.delay.reason = match winner {
             Some(winner) => {

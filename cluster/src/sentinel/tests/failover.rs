@@ -121,6 +121,24 @@ fn without_a_majority_the_election_fails_and_is_repeated() {
 }
 
 #[test]
+fn a_split_vote_of_the_remaining_sentinels_is_repeated_within_a_second() {
+    let mut world = World::with_sentinels(&FAST);
+    agree(&mut world);
+    world.fake(102).votes_for = Some(HIGH.to_owned());
+    world.kill(101);
+    world.run(11_000);
+    world.kill(PRIMARY);
+    let has_tried = (0..100).any(|_| {
+        world.run(100);
+        world.has_event("+try-failover master m 127.0.0.1 1")
+    });
+    assert!(has_tried && world.primary() == PRIMARY);
+    world.fake(102).votes_for = None;
+    world.run(1000);
+    assert_ne!(world.primary(), PRIMARY);
+}
+
+#[test]
 fn the_winner_of_an_election_is_waited_for_while_it_answers() {
     let mut world = World::with_sentinels(&FAST);
     agree(&mut world);
