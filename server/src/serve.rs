@@ -26,7 +26,7 @@ use crate::launch::{Ended, Launched};
 use crate::listeners::sockets::{self, Opened};
 use crate::listeners::{self, LISTENERS};
 use crate::replication::named_primary;
-use crate::sentinel::{self, Prepared};
+use crate::sentinel::{self, ChildSentinel};
 use crate::snapshot::job::unfinished_name;
 use crate::snapshot::recovery::Recovery;
 use runtime::code;
@@ -39,8 +39,7 @@ const MESH_CAPACITY: usize = 64;
 
 /// Runs the server until shutdown. Returns the exit status.
 pub fn serve(mut launched: Launched) -> ExitCode {
-    let sentinel = launched.sentinel.take();
-    match run(&launched, sentinel) {
+    match run(&mut launched) {
         Ok(()) => {
             launched.supervisor.stopping();
             tracing::warn!("Darter is now ready to exit, bye bye...");
@@ -53,7 +52,8 @@ pub fn serve(mut launched: Launched) -> ExitCode {
     }
 }
 
-fn run(launched: &Launched, sentinel: Option<Prepared>) -> Result<(), String> {
+fn run(launched: &mut Launched) -> Result<(), String> {
+    let sentinel = launched.sentinel.take();
     let is_sentinel = sentinel.is_some();
     let mut settings = match is_sentinel {
         true => sentinel::core_settings(&launched.loaded.settings),
@@ -67,7 +67,11 @@ fn run(launched: &Launched, sentinel: Option<Prepared>) -> Result<(), String> {
     open_files::prepare(&mut settings, cores)?;
     let lists = listeners::open(&settings, cores).map_err(|why| why.0)?;
     if !is_sentinel {
-        named_primary::choose_role(&mut settings);
+        let known = launched
+            .child
+            .take()
+            .map_or(Ok(None), ChildSentinel::start)?;
+        named_primary::choose_role(&mut settings, known);
     }
     let settings = Arc::new(settings);
     banner::show_logo(&settings, cores as usize, is_sentinel);

@@ -1,7 +1,7 @@
 //! A group of servers under Sentinel, while a client writes: failures of single servers, and planned switches. Writes that
 //! a replica has confirmed must survive. With `--nocapture` the test prints how long no write was acknowledged.
 //!
-//! `SENTINEL_FAULT` selects the faults whose names contain it.
+//! `SENTINEL_FAULT` selects the faults whose names contain it. `SENTINEL_SWITCHES` is the number of planned switches in a row.
 
 #![allow(
     clippy::print_stdout,
@@ -90,6 +90,27 @@ const FAULTS: &[Fault] = &[
         hits_primary: false,
         strike: |group, hit| kill(group, hit),
         heal: restart,
+    },
+    Fault {
+        name: "primary and a Sentinel killed",
+        hits_primary: true,
+        strike: |group, hit| {
+            group.sentinels[0].kill();
+            kill(group, hit)
+        },
+        heal: |group, hit| {
+            group.sentinels[0].restart();
+            restart(group, hit);
+        },
+    },
+    Fault {
+        name: "Sentinel suspended",
+        hits_primary: false,
+        strike: |group, _| {
+            group.sentinels[2].freeze();
+            None
+        },
+        heal: |group, _| group.sentinels[2].thaw(),
     },
     Fault {
         name: PLANNED,
@@ -215,4 +236,24 @@ fn writes_continue_under_our_sentinels() {
 fn writes_continue_under_a_mixed_quorum() {
     let watchers = [Watcher::Darter, Watcher::Redis, Watcher::Darter];
     suffer_all("mixed-sentinels", &watchers);
+}
+
+#[test]
+#[ignore = "starts processes"]
+fn planned_switches_in_a_row_lose_nothing() {
+    let switches = std::env::var("SENTINEL_SWITCHES").map_or(5, |it| it.parse().expect("a number"));
+    let group = Group::start("switches", &[Watcher::Darter; 3]);
+    let writer = Writer::start(group.sentinels());
+    let mut longest = Duration::ZERO;
+    for switch in 0..switches {
+        let (before, began) = (group.primary(), Instant::now());
+        group.switch();
+        until("another primary", || group.primary() != before);
+        group.until_whole();
+        writer.until_steady(Duration::from_millis(500));
+        longest = longest.max(writer.longest_gap(began));
+        let primary = group.nodes[group.primary()].server.address();
+        assert_eq!(writer.lost(primary), Lost::default(), "switch {switch}");
+    }
+    println!("{switches} planned switches, longest pause {longest:.2?}");
 }

@@ -2,11 +2,17 @@
 
 use std::collections::BTreeSet;
 use std::fs;
+use std::net::{SocketAddr, TcpStream};
+use std::time::Duration;
+
+use rustix::process::{Pid, Signal, kill_process};
 
 use darter_tests::real::crowd::{ask, connect};
 use darter_tests::real::replicas::{info, until};
 use darter_tests::real::watched::Watcher;
-use darter_tests::real::{Client, Reply, Scene, Server, named, run_words};
+use darter_tests::real::{
+    Client, Reply, Scene, Server, free_address, named, run_to_end, run_words,
+};
 
 /// Writes a configuration that monitors `server` as `group`, and returns its path.
 fn configure(scene: &Scene, server: &Server) -> String {
@@ -17,6 +23,11 @@ fn configure(scene: &Scene, server: &Server) -> String {
     let lines = format!("# our group\nsentinel monitor group 127.0.0.1 {port} 1\ndir {dir}\n");
     fs::write(&file, lines).expect("the file can be written");
     file
+}
+
+fn append(file: &str, lines: &str) {
+    let old = fs::read_to_string(file).expect("the file exists");
+    fs::write(file, old + lines).expect("the file can be written");
 }
 
 fn texts(reply: &Reply) -> BTreeSet<String> {
@@ -76,8 +87,7 @@ fn a_sentinel_leaves_the_files_of_a_server_alone() {
     for name in files {
         fs::write(scene.path(name), name).expect("the file can be written");
     }
-    let lines = fs::read_to_string(&file).expect("it was written") + "save 1 0\nappendonly yes\n";
-    fs::write(&file, lines).expect("the file can be written");
+    append(&file, "save 1 0\nappendonly yes\n");
     let mut sentinel = Watcher::Darter.start(&file);
     let mut client = connect(sentinel.address());
     until("the primary is known", || knows_primary(&mut client));
@@ -152,6 +162,95 @@ fn a_wrong_start_is_explained() {
     let (status, text) = run_words(named("darter"), &[&file]);
     assert!(
         status == 1 && text.contains("start it with --sentinel"),
+        "{text}"
+    );
+}
+
+#[test]
+#[ignore = "starts processes"]
+fn paths_of_scripts_refer_to_the_configured_directory() {
+    let (scene, server) = (Scene::new("sentinel-script"), Server::start(1));
+    let file = configure(&scene, &server);
+    std::os::unix::fs::symlink("/bin/true", scene.path("notify")).expect("the name is free");
+    append(&file, "sentinel notification-script group ./notify\n");
+    let sentinel = Watcher::Darter.start(&file);
+    let fields = ask(&mut connect(sentinel.address()), "SENTINEL MASTER group");
+    assert!(fields.to_string().contains("./notify"), "{fields}");
+}
+
+#[test]
+#[ignore = "starts processes"]
+fn confirmed_changes_survive_a_kill_during_the_next_save() {
+    let (scene, server) = (Scene::new("sentinel-kills"), Server::start(1));
+    let mut sentinel = Watcher::Darter.start(&configure(&scene, &server));
+    let mut confirmed = 1;
+    for round in 0..50 {
+        let mut client = connect(sentinel.address());
+        let fields = ask(&mut client, "SENTINEL MASTER group").to_string();
+        let has = |quorum: u32| fields.contains(&format!("\"quorum\", \"{quorum}\""));
+        assert!(
+            has(confirmed) || has(confirmed + 1),
+            "{confirmed}: {fields}"
+        );
+        let changes = std::thread::spawn(move || {
+            let mut set = |quorum| client.ask(&format!("SENTINEL SET group quorum {quorum}"));
+            while set(confirmed + 1).is_ok_and(|reply| reply.is_ok()) {
+                confirmed += 1;
+            }
+            confirmed
+        });
+        std::thread::sleep(Duration::from_micros(round * 731));
+        sentinel.kill();
+        confirmed = changes.join().expect("the client does not panic");
+        sentinel.restart();
+    }
+    assert!(confirmed > 1);
+}
+
+/// Process of the Sentinel at this address, if one answers.
+fn process_at(address: SocketAddr) -> Option<Pid> {
+    let Reply::Bulk(Some(text)) = Client::connect(address).ok()?.ask("INFO server").ok()? else {
+        return None;
+    };
+    let text = String::from_utf8(text).ok()?;
+    let id = text
+        .lines()
+        .find_map(|line| line.strip_prefix("process_id:"));
+    Pid::from_raw(id?.parse().ok()?)
+}
+
+#[test]
+#[ignore = "starts processes"]
+fn a_server_follows_restarts_and_ends_its_sentinel() {
+    let (scene, primary) = (Scene::new("sentinel-child"), Server::start(1));
+    let (file, address) = (configure(&scene, &primary), free_address());
+    append(
+        &file,
+        &format!("bind 127.0.0.1\nport {}\ndaemonize yes\n", address.port()),
+    );
+    let server = Server::with_options(1, &["--with-sentinel", &file]);
+    let followed = info(&mut connect(server.address()), "replication", "master_port");
+    assert_eq!(followed, primary.address().port().to_string());
+    let (status, text) = run_to_end(&["--with-sentinel", &file]);
+    assert!(
+        status == 1 && text.contains("Address already in use"),
+        "{text}"
+    );
+
+    let first = process_at(address).expect("the Sentinel runs");
+    kill_process(first, Signal::KILL).expect("the signal is sent");
+    until("a new Sentinel", || {
+        process_at(address).is_some_and(|it| it != first)
+    });
+    server.kill();
+    until("the Sentinel's end", || {
+        TcpStream::connect(address).is_err()
+    });
+
+    append(&file, "sentinel parallel-syncs other 1\n");
+    let (status, text) = run_to_end(&["--with-sentinel", &file]);
+    assert!(
+        status == 1 && text.contains(">>> 'sentinel parallel-syncs other 1'"),
         "{text}"
     );
 }

@@ -30,6 +30,8 @@ Later values override earlier ones, in the order FILE, standard input, flags. Ev
   darter --port 7000 --save \"\"                  no snapshots
   darter /etc/redis/redis.conf --appendonly yes
   darter darter.toml
+  darter sentinel.conf --sentinel               a Sentinel
+  darter --with-sentinel sentinel.conf          a server with a Sentinel beside it
   darter --version | -v, darter --help | -h
 
 If the first argument names a tool, that runs instead of the server; `darter TOOL --help` describes it:

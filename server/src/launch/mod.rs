@@ -43,6 +43,8 @@ pub struct Launched {
     pub loaded: Loaded,
     /// The Sentinel, in Sentinel mode.
     pub sentinel: Option<sentinel::Prepared>,
+    /// The Sentinel that the server runs beside itself.
+    pub child: Option<sentinel::ChildSentinel>,
     /// Supervisor to notify when the server accepts connections.
     pub supervisor: Supervisor,
     /// Signals that request a shutdown.
@@ -104,7 +106,7 @@ pub fn launch(
         true => Mode::Sentinel,
         false => Mode::Server,
     };
-    let loaded = load::load(&sources, &mut io::stdin().lock())
+    let mut loaded = load::load(&sources, &mut io::stdin().lock())
         .map_err(|fault| Ended::Failed(fault.to_string()))?;
     let failed = |fault: Fatal| Ended::Failed(fault.to_string());
     commands::register_renamed(&loaded.deferred.renamed_commands, mode).map_err(failed)?;
@@ -113,13 +115,21 @@ pub fn launch(
         // SAFETY: there is one thread, as the module requires, and it only has copies of the arguments and variables.
         unsafe { title::prepare(&program.to_string_lossy(), sources.is_sentinel) };
     }
+    resolve_sentinel_file(&mut loaded.settings);
+    // A Sentinel's scripts may have paths relative to this directory.
+    loaded.settings.general.dir.enter().map_err(Ended::Failed)?;
     let sentinel = match sources.is_sentinel {
         true => {
+            // SAFETY: there is one thread, as the module requires.
+            unsafe { sentinel::end_with_parent() }.map_err(Ended::Failed)?;
             logging::set_role(logging::Role::Sentinel);
             Some(sentinel::prepare(&loaded).map_err(Ended::Failed)?)
         }
         false => None,
     };
+    let child = loaded.settings.replication.with_sentinel.as_ref();
+    let child = child.map(|file| sentinel::ChildSentinel::check(file.as_path(), &loaded.settings));
+    let child = child.transpose().map_err(Ended::Failed)?;
     let prepared =
         prepare(&loaded.settings).map_err(|(what, why)| Ended::Failed(format!("{what}: {why}")));
     let (supervisor, signals, pidfile) = prepared?;
@@ -131,10 +141,20 @@ pub fn launch(
     Ok(Launched {
         loaded,
         sentinel,
+        child,
         supervisor,
         signals,
         pidfile,
     })
+}
+
+/// Makes the path of `with-sentinel` absolute. Like that of the configuration file, it refers to the directory of the start.
+fn resolve_sentinel_file(settings: &mut Settings) {
+    if let Some(file) = &mut settings.replication.with_sentinel
+        && let Ok(path) = std::path::absolute(file.as_path())
+    {
+        *file = path.as_os_str().as_encoded_bytes().into();
+    }
 }
 
 /// True if the name by which the program was started selects Sentinel mode.
@@ -151,7 +171,6 @@ fn prepare(
     settings: &Settings,
 ) -> Result<(Supervisor, ShutdownSignals, Option<PidFile>), Obstacle> {
     let general = &settings.general;
-    std::env::set_current_dir(general.dir.as_path()).map_err(|error| ("Can't chdir", error))?;
     let supervisor = Supervisor::detect(general.supervised);
     let background = general.daemonize && matches!(supervisor, Supervisor::Absent);
     if background {

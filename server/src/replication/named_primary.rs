@@ -8,6 +8,8 @@
 //!   later, on core 0:      a replica whose primary has its own run ID becomes the primary
 //! ```
 //!
+//! A primary that the Sentinels consider down waits a moment: they may be promoting a replica, which would discard its writes.
+//!
 //! The second check is for addresses that lead to this server, but do not look like it, for example behind address translation.
 
 mod on_core;
@@ -40,16 +42,38 @@ struct Named {
     /// Epoch of the configuration. A higher one is newer.
     epoch: u64,
     primary: Primary,
+    /// True if a failover is running, or may begin at any moment.
+    is_failing: bool,
 }
 
-/// Sets the role with which the server starts, if the parameter `sentinels` is set. Blocks for [`PATIENCE`] if no Sentinel
-/// answers.
-pub(crate) fn choose_role(settings: &mut Settings) {
-    let Some(group) = settings.replication.sentinels.clone() else {
+/// Sentinels that a server can ask for its primary.
+#[derive(Debug)]
+pub(crate) struct Sentinels {
+    pub(crate) group: SentinelGroup,
+    pub(crate) login: Login,
+}
+
+/// Sets the role with which the server starts, as the Sentinels of the parameter `sentinels` name it, or else those `known` to
+/// the server's own Sentinel. Blocks for [`PATIENCE`] if no Sentinel answers.
+pub(crate) fn choose_role(settings: &mut Settings, known: Option<Sentinels>) {
+    let configured = settings
+        .replication
+        .sentinels
+        .clone()
+        .map(|group| Sentinels {
+            group,
+            login: Login::of(settings),
+        });
+    let Some(sentinels) = configured.or(known) else {
+        if settings.replication.with_sentinel.is_some() {
+            tracing::warn!(
+                "The Sentinel does not monitor exactly one group, so the role is as configured: name the group with `sentinels`"
+            );
+        }
         return;
     };
-    let name = String::from_utf8_lossy(group.name.as_bytes()).into_owned();
-    match ask_all(&group, settings) {
+    let name = &sentinels.group.name;
+    match settled_primary(&sentinels, settings) {
         Ok(primary) if is_here(&primary, settings) => {
             tracing::info!("Sentinel names this server as the primary of {name}");
             settings.replication.replicaof = None;
@@ -69,6 +93,17 @@ pub(crate) fn choose_role(settings: &mut Settings) {
     }
 }
 
+/// Asks for the primary. If that is this server and it is being replaced, asks again for at most [`PATIENCE`].
+fn settled_primary(sentinels: &Sentinels, settings: &Settings) -> Result<Primary, String> {
+    let mut named = ask_all(sentinels)?;
+    let end = Instant::now() + PATIENCE;
+    while named.is_failing && is_here(&named.primary, settings) && Instant::now() < end {
+        std::thread::sleep(PAUSE);
+        named = ask_all(sentinels).unwrap_or(named);
+    }
+    Ok(named.primary)
+}
+
 fn shown(primary: &Primary) -> String {
     let host = String::from_utf8_lossy(primary.host.as_bytes());
     format!("{host}:{}", primary.port)
@@ -78,13 +113,13 @@ fn shown(primary: &Primary) -> String {
 ///
 /// # Errors
 /// No Sentinel has answered; the reason is that of the last one.
-fn ask_all(group: &SentinelGroup, settings: &Settings) -> Result<Primary, String> {
+fn ask_all(Sentinels { group, login }: &Sentinels) -> Result<Named, String> {
     let (sender, answers) = channel();
     let end = Instant::now() + PATIENCE;
     for sentinel in &group.sentinels {
         let (host, port) = sentinel.clone();
         let (sentinel, name) = (Primary { host, port }, group.name.clone());
-        let (login, sender) = (Login::of(settings), sender.clone());
+        let (login, sender) = (login.clone(), sender.clone());
         let ask = move || {
             let answer = ask_until(end, &sentinel, &name, &login);
             // After the majority has answered, nothing receives further answers.
@@ -104,8 +139,10 @@ fn ask_all(group: &SentinelGroup, settings: &Settings) -> Result<Primary, String
             Err(RecvTimeoutError::Timeout | RecvTimeoutError::Disconnected) => break,
         }
     }
-    let newest = named.into_iter().max_by_key(|named: &Named| named.epoch);
-    newest.map(|named| named.primary).ok_or(why)
+    let newest = named
+        .into_iter()
+        .max_by_key(|named: &Named| (named.epoch, named.is_failing));
+    newest.ok_or(why)
 }
 
 /// Asks a Sentinel, again after each error, until it answers or the time is over.
@@ -147,8 +184,11 @@ fn ask(peer: &mut Peer, group: &[u8]) -> Result<Named, String> {
     };
     let port = port.try_into().map_err(|_| "unexpected reply".to_owned())?;
     let host = Text::from(host);
+    let flags = field(&described, b"flags").and_then(Value::text);
+    let mut flags = flags.unwrap_or_default().split(|byte| *byte == b',');
     Ok(Named {
         epoch,
+        is_failing: flags.any(|flag| matches!(flag, b"s_down" | b"failover_in_progress")),
         primary: Primary { host, port },
     })
 }
@@ -202,9 +242,9 @@ fn is_local(ip: IpAddr) -> bool {
 
 /// User and password for other servers of the group.
 #[derive(Clone, Debug, Default)]
-struct Login {
-    user: Option<Vec<u8>>,
-    password: Option<Vec<u8>>,
+pub(crate) struct Login {
+    pub(crate) user: Option<Vec<u8>>,
+    pub(crate) password: Option<Vec<u8>>,
 }
 
 impl Login {

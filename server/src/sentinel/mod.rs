@@ -12,12 +12,15 @@
 //!
 //! Invariant: a Sentinel never reads, writes or removes snapshots and append-only files. It may share its folder with a server.
 
+mod child;
 mod core_state;
 mod mailbox;
 mod scripts;
 mod start;
 mod state_file;
 
+pub use child::ChildSentinel;
+pub(crate) use child::end_with_parent;
 pub(crate) use core_state::CoreSentinel;
 pub use start::Prepared;
 pub(crate) use start::{core_settings, prepare};

@@ -45,6 +45,11 @@ pub(crate) fn prepare(loaded: &Loaded) -> Result<Prepared, String> {
         }
     };
     let settings = &loaded.settings;
+    if settings.replication.with_sentinel.is_some() {
+        return Err(
+            "with-sentinel is for servers: remove it from the Sentinel's configuration".into(),
+        );
+    }
     let file = StateFile::new(path, settings.general.dir.as_path())?;
     let lines = &loaded.deferred.sentinel;
     let state = read_state(file.apart())?;
@@ -87,7 +92,7 @@ pub(crate) fn core_settings(written: &Settings) -> Settings {
 }
 
 /// `sentinel` lines of the separate state file. There are none if it does not exist.
-fn read_state(path: &Path) -> Result<Vec<Directive>, String> {
+pub(super) fn read_state(path: &Path) -> Result<Vec<Directive>, String> {
     let text = match std::fs::read(path) {
         Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Ok(Vec::new()),
         read => read.map_err(|error| format!("{} can't be read: {error}", path.display()))?,

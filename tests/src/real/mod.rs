@@ -16,4 +16,4 @@ pub use cable::Cable;
 pub use client::{Client, Reply};
 pub use program::{named, run_to_end, run_to_end_by, run_words, tool, tool_by};
 pub use scene::Scene;
-pub use server::Server;
+pub use server::{Server, free_address};

@@ -263,7 +263,10 @@ fn spawn(command: &mut Command) -> Child {
 /// An address that no other test uses. A port chosen by the system would not do: the system could assign it to another test
 /// before this server listens, and both would use the same server. Testing a port by listening on it would not do either: a
 /// process started by another thread meanwhile inherits the socket until it runs its program, and accepts connections.
-pub(super) fn free_address() -> SocketAddr {
+///
+/// # Panics
+/// If all ports are in use.
+pub fn free_address() -> SocketAddr {
     static TAKEN: AtomicU16 = AtomicU16::new(0);
     let first = std::process::id() as u16 % PORTS.len() as u16;
     let mut ports = std::iter::repeat_with(|| {

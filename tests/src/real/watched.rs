@@ -72,7 +72,8 @@ pub struct Node {
 pub struct Group {
     /// The servers. The first is the primary at the start.
     pub nodes: Vec<Node>,
-    sentinels: Vec<Server>,
+    /// The Sentinels. Clients ask the first one first.
+    pub sentinels: Vec<Server>,
     /// Directory with the configuration files.
     pub scene: Scene,
 }

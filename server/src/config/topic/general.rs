@@ -121,6 +121,14 @@ impl Directory {
     pub fn as_path(&self) -> &Path {
         &self.0
     }
+
+    /// Makes it the working directory of the process.
+    ///
+    /// # Errors
+    /// The message for the operator.
+    pub fn enter(&self) -> Result<(), String> {
+        std::env::set_current_dir(&self.0).map_err(|error| format!("Can't chdir: {error}"))
+    }
 }
 
 /// Directory in which the process was started.

@@ -14,7 +14,8 @@ const PATIENCE: Duration = Duration::from_secs(10);
 impl ServerCore {
     /// On core 0, at the start: makes this server a primary if the address of its primary turns out to be its own.
     pub(in crate::replication) fn check_named_primary(&mut self, primary: Primary) {
-        if self.settings.replication.sentinels.is_none() {
+        let own = &self.settings.replication;
+        if own.sentinels.is_none() && own.with_sentinel.is_none() {
             return;
         }
         let (login, asked) = (Login::of(&self.settings), primary.clone());

@@ -8,11 +8,16 @@ use crate::config::catalogue;
 
 /// A Sentinel that names a primary to clients with the password `p`. Returns its address.
 fn sentinel(epoch: u64, port: u16) -> Primary {
+    changing_sentinel(vec![(epoch, port, "master")])
+}
+
+/// As [`sentinel`], with the epoch, port and flags of the primary for each connection.
+fn changing_sentinel(views: Vec<(u64, u16, &'static str)>) -> Primary {
     let listener = TcpListener::bind("127.0.0.1:0").expect("a port is free");
     let own = listener.local_addr().expect("it listens").port();
     std::thread::spawn(move || {
-        for stream in listener.incoming().flatten() {
-            answer(stream, epoch, port);
+        for ((epoch, port, flags), stream) in views.into_iter().zip(listener.incoming().flatten()) {
+            answer(stream, epoch, port, flags);
         }
     });
     Primary {
@@ -21,7 +26,7 @@ fn sentinel(epoch: u64, port: u16) -> Primary {
     }
 }
 
-fn answer(stream: TcpStream, epoch: u64, port: u16) {
+fn answer(stream: TcpStream, epoch: u64, port: u16, flags: &str) {
     let mut lines = BufReader::new(stream);
     let mut is_known = false;
     while let Some(words) = request(&mut lines) {
@@ -33,7 +38,7 @@ fn answer(stream: TcpStream, epoch: u64, port: u16) {
             }
             _ if !is_known => "-NOAUTH Authentication required.\r\n".to_owned(),
             ["SENTINEL", "MASTER", "group"] => {
-                format!("*4\r\n+name\r\n+group\r\n+config-epoch\r\n+{epoch}\r\n")
+                format!("*4\r\n+flags\r\n+{flags}\r\n+config-epoch\r\n+{epoch}\r\n")
             }
             ["SENTINEL", "GET-MASTER-ADDR-BY-NAME", "group"] => {
                 format!("*2\r\n+127.0.0.1\r\n+{port}\r\n")
@@ -73,13 +78,25 @@ fn settings(sentinels: &[Primary]) -> Settings {
 #[test]
 fn the_newest_answer_counts() {
     let mut settings = settings(&[sentinel(3, 7001), sentinel(11, 7002), sentinel(9, 7003)]);
-    choose_role(&mut settings);
+    choose_role(&mut settings, None);
     // Two answers are enough, so the oldest one never counts.
     let followed = settings
         .replication
         .replicaof
         .expect("a Sentinel has answered");
     assert!(matches!(followed.port, 7002 | 7003), "{followed:?}");
+}
+
+#[test]
+fn a_primary_that_is_being_replaced_waits_for_its_successor() {
+    let views = vec![
+        (1, 6379, "s_down,master"),
+        (1, 6379, "master,failover_in_progress"),
+        (2, 7001, "master"),
+    ];
+    let mut settings = settings(&[changing_sentinel(views)]);
+    choose_role(&mut settings, None);
+    assert_eq!(settings.replication.replicaof.map(|it| it.port), Some(7001));
 }
 
 #[test]
@@ -94,7 +111,7 @@ fn without_an_answer_the_role_is_as_configured() {
     });
     settings.replication.replicaof = configured.clone();
     let began = Instant::now();
-    choose_role(&mut settings);
+    choose_role(&mut settings, None);
     assert_eq!(settings.replication.replicaof, configured);
     assert!(began.elapsed() < PATIENCE + REPLY * 2);
 }
