@@ -35,12 +35,28 @@ ADDRESSES = {
 # A foreign address: four numbers that do not start with 127.
 FOREIGN = re.compile(r"(?<![\d.])(?!127\.)\d{1,3}\.\d{1,3}\.\d{1,3}\.\d{1,3}(?![\d.])")
 
+# Each unit begins by giving the servers their first roles again, although the previous unit may still be at work: Sentinels that
+# have just been removed may still disconnect the harness, and a demoted server may load its new primary's data.
+NEW_ROLES = "create_redis_master_slave_cluster [expr {$redis_slaves+1}]"
+AWAITED_ROLES = """foreach_redis_id id {
+        wait_for_condition 1000 50 {
+            ![catch {R $id client list} clients] && ![string match *name=sentinel-* $clients]
+        } else {
+            fail "A Sentinel stays connected to server $id: $clients"
+        }
+    }
+    while {[catch {%s} why]} {
+        if {![string match LOADING* $why]} {error $why}
+        after 50
+    }""" % NEW_ROLES
+
 
 def build_tests(folder, suite, port, newer):
     """Copies the units, with local addresses instead of foreign ones, and with the texts of `newer` replaced."""
     shutil.copytree(suite / "tests/sentinel/tests", folder)
     for number, (name, address) in enumerate(ADDRESSES.items()):
         replace(folder / name, [(address, f"127.0.0.1 {port + SILENT + number}")])
+    replace(folder / "includes/init-tests.tcl", [(NEW_ROLES, AWAITED_ROLES)])
     for unit, pairs in newer.items():
         replace(folder / f"{unit}.tcl", pairs)
     for file in folder.rglob("*"):
