@@ -41,6 +41,10 @@ const GATHERED_PER_WAKE: u32 = 8;
 /// Longest time a core ignores its sockets while its clients wait for the disk. Most disks finish earlier.
 const DISK_PATIENCE: Duration = Duration::from_millis(1);
 
+/// Time after which the monotonic time is read again, in units of the core's meter: at most 0.25 ms, as a unit is at most a
+/// nanosecond.
+const FRESH: u64 = 250_000;
+
 /// Period in which the port frees unused memory, in milliseconds.
 const RELEASE_PERIOD: i64 = 100;
 
@@ -57,6 +61,8 @@ pub struct Driver {
     busy: bool,
     /// Number of receptions since the receivers of this core's messages were woken.
     since_wake: u32,
+    /// Time at which [`ServerCore::steady`] was read, on the core's meter.
+    times_read: u64,
     /// Time at which the port next frees unused memory.
     next_release: SteadyMillis,
     bursts: Bursts,
@@ -73,6 +79,7 @@ impl Driver {
             begun: false,
             busy: false,
             since_wake: 0,
+            times_read: 0u64.wrapping_sub(FRESH),
             next_release: SteadyMillis(0),
             bursts: Bursts::default(),
         }
@@ -90,11 +97,21 @@ impl Driver {
             port,
             busy,
             since_wake,
+            times_read,
             ..
         } = self;
         // The core needs the time before the first message runs. These messages all have earlier stamps.
         let logical = port.logical_time().next();
-        core.begin_tick(logical, unix_now(), steady_now());
+        let counter = core.engine.shard_ref().meter.now();
+        let steady = match counter.wrapping_sub(*times_read) < FRESH {
+            true => core.steady,
+            false => {
+                *times_read = counter;
+                steady_now()
+            }
+        };
+        core.begin_tick(logical, unix_now(), steady);
+        let before = *since_wake;
         let logical = port.receive(&mut |_, mail| {
             *busy = true;
             *since_wake += 1;
@@ -103,7 +120,7 @@ impl Driver {
                 MeshMail::Reply(_, answer) => core.take_answer(answer),
             }
         });
-        core.begin_tick(logical, core.now, core.steady);
+        core.continue_tick(logical, *since_wake != before);
         if core.steady >= self.next_release {
             self.next_release = SteadyMillis(core.steady.0 + RELEASE_PERIOD);
             port.release_unused();
@@ -180,9 +197,20 @@ impl Driver {
         self.core.open_links(|socket| ops.adopt_connecting(socket));
     }
 
+    /// Handles a sent buffer. Usually nothing waits for it, so no tick is needed.
     fn sent(&mut self, ops: &NetOps, conn: ConnId, buffer: Vec<u8>) {
+        let unsent = ops.unsent(conn);
+        if unsent > 0 || !self.times_are_fresh() || self.core.waits_for_output(conn) {
+            self.begin();
+        }
         self.core.reuse(buffer);
-        self.core.set_unsent(conn, ops.unsent(conn));
+        self.core.set_unsent(conn, unsent);
+    }
+
+    /// True if the times of the last tick are still precise enough.
+    fn times_are_fresh(&self) -> bool {
+        let now = self.core.engine.shard_ref().meter.now();
+        now.wrapping_sub(self.times_read) < FRESH
     }
 
     fn next(&mut self, now: Instant) -> Next {
@@ -222,7 +250,9 @@ impl CoreTask for Driver {
     }
 
     fn on_event(&mut self, ops: &mut NetOps, event: NetEvent<'_>) {
-        self.begin();
+        if !matches!(event, NetEvent::Sent { .. }) {
+            self.begin();
+        }
         match event {
             NetEvent::Accepted {
                 listener,
@@ -264,6 +294,10 @@ impl CoreTask for Driver {
         self.begun = false;
         self.busy = false;
         self.next(now)
+    }
+
+    fn is_settled(&self) -> bool {
+        !self.begun
     }
 
     fn has_mail(&self) -> bool {

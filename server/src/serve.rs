@@ -33,6 +33,7 @@ use runtime::code;
 use runtime::event_loop::{Backend, CoreSpec, available_cores, run_cores};
 use runtime::mesh::{MonotonicClock, mesh};
 use runtime::net::NetDriver;
+use runtime::park::Waker;
 
 /// Largest number of flushes in transit between two cores. The next flush waits for the receiver.
 const MESH_CAPACITY: usize = 64;
@@ -85,8 +86,8 @@ fn run(launched: &mut Launched) -> Result<(), String> {
     ));
     process.begin_with(users);
     process.replication.following.set_starting(true);
-    let wake = waking(&spec);
-    process.set_waker(wake);
+    let notify = leaked(&spec, Waker::notify);
+    process.set_waker(notify);
     let recovery = match is_sentinel {
         true => Recovery::Nothing,
         false => Recovery::choose(&process, &settings)?,
@@ -95,6 +96,7 @@ fn run(launched: &mut Launched) -> Result<(), String> {
         process.loading.announce();
     }
     recovery.continue_history(&process, &settings);
+    let wake = leaked(&spec, Waker::wake);
     let ports = mesh(cores, MESH_CAPACITY, MonotonicClock, wake);
     let parts: Vec<Option<(ServerPort, Vec<Opened>)>> =
         ports.into_iter().zip(lists).map(Some).collect();
@@ -133,7 +135,7 @@ fn run(launched: &mut Launched) -> Result<(), String> {
     {
         launched.signals.remove_at_once(file);
     }
-    obey_signals(launched.signals, process.clone(), wake)?;
+    obey_signals(launched.signals, process.clone(), notify)?;
     recovery.run(&process, &settings)?;
     process.replication.following.set_starting(false);
     if !process.is_shutting_down() {
@@ -173,10 +175,10 @@ fn core_spec(cores: u16, settings: &Settings) -> Result<CoreSpec, String> {
     Ok(spec)
 }
 
-/// Function that wakes a core; lives as long as the process.
-fn waking(spec: &CoreSpec) -> WakeCore {
+/// Function that calls `wake` for a core's waker; lives as long as the process.
+fn leaked(spec: &CoreSpec, wake: fn(&Waker)) -> WakeCore {
     let wakers = spec.wakers().to_vec();
-    Box::leak(Box::new(move |core: ShardId| wakers[core.index()].wake()))
+    Box::leak(Box::new(move |core: ShardId| wake(&wakers[core.index()])))
 }
 
 fn announce(launched: &Launched) {

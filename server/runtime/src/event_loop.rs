@@ -44,6 +44,12 @@ pub trait CoreTask {
     /// Called after the events of a turn. `now` is read once per tick.
     fn tick(&mut self, ops: &mut NetOps, now: Instant) -> Next;
 
+    /// True if the events since the last tick changed nothing that a tick would handle. After a tick that returned
+    /// [`Next::Park`] or [`Next::Listen`], the core then skips ticks until the deadline, as if it slept.
+    fn is_settled(&self) -> bool {
+        false
+    }
+
     /// True if another core has sent something. The core calls this between announcing that it sleeps and sleeping, so it must
     /// check the queues themselves.
     fn has_mail(&self) -> bool;
@@ -390,6 +396,7 @@ impl CoreThread {
             spin,
             idle: 0,
             now,
+            rest: None,
             gathering: Gathering::new(now),
         }
         .drive()
@@ -433,6 +440,8 @@ struct Driver<'a, T> {
     idle: u32,
     /// End of the last turn.
     now: Instant,
+    /// Result of the last tick if the core may sleep after it.
+    rest: Option<Next>,
     gathering: Gathering,
 }
 
@@ -453,7 +462,15 @@ impl<T: CoreTask> Driver<'_, T> {
                 self.net.release_unused();
                 next_release = now + RELEASE_PERIOD;
             }
-            wait = match self.task.tick(self.net.ops(), now) {
+            let next = match self.rest.filter(|rest| self.is_resting(*rest)) {
+                Some(rest) => rest,
+                None => {
+                    self.waker.begin_tick();
+                    self.task.tick(self.net.ops(), now)
+                }
+            };
+            self.rest = matches!(next, Next::Park(_) | Next::Listen(_)).then_some(next);
+            wait = match next {
                 Next::Stop => break,
                 Next::Again => Wait::No,
                 Next::Park(_) | Next::Listen(_) if self.idle < self.spin => Wait::No,
@@ -466,6 +483,16 @@ impl<T: CoreTask> Driver<'_, T> {
             };
         }
         self.turn(Wait::No).map(drop)
+    }
+
+    /// True if a tick would find nothing new: no event that concerns it, no message, and the deadline is not reached.
+    fn is_resting(&self, rest: Next) -> bool {
+        let is_early = match rest {
+            Next::Park(until) => until.is_none_or(|until| self.now < until),
+            Next::Listen(until) => self.now < until,
+            _ => false,
+        };
+        is_early && self.task.is_settled() && !self.waker.is_notified() && !self.task.has_mail()
     }
 
     /// Sleeps without watching the sockets. Their events are kept for the next turn.

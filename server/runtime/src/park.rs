@@ -12,12 +12,15 @@
 //! ends its sleep through the eventfd. The core's own ring polls the eventfd, so that there is a single place to wait.
 //!
 //! A core may also doze: then only another thread ends its sleep, not an event of its sockets.
+//!
+//! Work that does not arrive as a message, such as the result of a helper thread, is announced with [`Waker::notify`]. It leaves
+//! a mark that the core finds even if it was awake, and about to sleep.
 
 use rustix::event::EventfdFlags;
 use std::os::fd::OwnedFd;
 use std::sync::Arc;
 use std::sync::OnceLock;
-use std::sync::atomic::{AtomicU8, Ordering, fence};
+use std::sync::atomic::{AtomicBool, AtomicU8, Ordering, fence};
 use std::thread::Thread;
 use std::time::Duration;
 
@@ -31,6 +34,8 @@ pub struct Waker {
 struct Shared {
     /// [`AWAKE`], [`ASLEEP`] or [`DOZING`].
     state: AtomicU8,
+    /// True from [`Waker::notify`] until the core's next tick.
+    is_notified: AtomicBool,
     eventfd: Arc<OwnedFd>,
     /// Thread of the core, set when it first dozes.
     thread: OnceLock<Thread>,
@@ -51,6 +56,7 @@ impl Waker {
         let eventfd = rustix::event::eventfd(0, EventfdFlags::CLOEXEC | EventfdFlags::NONBLOCK)?;
         let shared = Shared {
             state: AtomicU8::new(AWAKE),
+            is_notified: AtomicBool::new(false),
             eventfd: Arc::new(eventfd),
             thread: OnceLock::new(),
         };
@@ -81,6 +87,24 @@ impl Waker {
         }
     }
 
+    /// Makes the core run a tick, for work that it does not find among its messages.
+    pub fn notify(&self) {
+        self.shared.is_notified.store(true, Ordering::Release);
+        self.wake();
+    }
+
+    /// True if [`Waker::notify`] was called since the last tick.
+    pub(super) fn is_notified(&self) -> bool {
+        self.shared.is_notified.load(Ordering::Relaxed)
+    }
+
+    /// Called before a tick, which does all work announced so far.
+    pub(super) fn begin_tick(&self) {
+        if self.is_notified() {
+            self.shared.is_notified.swap(false, Ordering::Acquire);
+        }
+    }
+
     /// True if the core sleeps or is about to. Only a hint, unless a SeqCst fence separates the message from this call.
     pub fn is_asleep(&self) -> bool {
         self.shared.state.load(Ordering::Relaxed) != AWAKE
@@ -101,7 +125,11 @@ impl Waker {
         self.shared.state.store(state, Ordering::Relaxed);
         fence(Ordering::SeqCst);
         let asleep = Asleep { waker: self };
-        if has_mail() { None } else { Some(asleep) }
+        if has_mail() || self.is_notified() {
+            None
+        } else {
+            Some(asleep)
+        }
     }
 
     /// Puts the calling core to sleep until another thread wakes it, for at most `span`, whatever its sockets receive. Returns
@@ -150,6 +178,15 @@ mod tests {
         drop(asleep);
         assert_eq!(wakeups(&waker), 1);
         assert!(!waker.is_asleep());
+    }
+
+    #[test]
+    fn a_notified_core_does_not_sleep_before_its_next_tick() {
+        let waker = Waker::new().unwrap();
+        waker.notify();
+        assert!(waker.fall_asleep(|| false).is_none());
+        waker.begin_tick();
+        assert!(waker.fall_asleep(|| false).is_some());
     }
 
     #[test]

@@ -55,6 +55,9 @@ impl ServerCore {
     /// Handles the results of finished threads, and starts work that has waited for the end of a snapshot.
     pub(crate) fn finish_file_work(&mut self) {
         self.end_saves();
+        if self.tasks.background.is_empty() {
+            return;
+        }
         let mut done = Vec::new();
         self.tasks
             .background

@@ -199,6 +199,17 @@ impl ServerCore {
         }
     }
 
+    /// Continues a tick at a later logical time, after the messages that precede it. They may have changed what
+    /// [`Self::begin_tick`] derives.
+    pub fn continue_tick(&mut self, logical: Stamp, had_messages: bool) {
+        if had_messages {
+            self.begin_tick(logical, self.now, self.steady);
+        } else {
+            self.clock.logical = logical;
+            self.engine.begin_tick(logical);
+        }
+    }
+
     /// Time at which commands run: the time of this tick, or 0 while a log is replayed (see [`Process::data_time`]).
     pub(crate) fn data_now(&self) -> UnixMillis {
         self.process.data_time(self.now)

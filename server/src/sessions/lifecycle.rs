@@ -119,6 +119,12 @@ impl ServerCore {
         }
     }
 
+    /// True if something may continue once a buffer was sent to `conn`.
+    pub fn waits_for_output(&self, conn: ConnId) -> bool {
+        let connection = self.connections.get(conn);
+        connection.is_none_or(|it| it.hold == Hold::Output || it.is_replica())
+    }
+
     /// Sets the number of bytes that the runtime still has to send to `conn`. Called after a buffer was sent.
     pub fn set_unsent(&mut self, conn: ConnId, unsent: usize) {
         let Some(mut connection) = self.connections.take(conn) else {

@@ -29,14 +29,20 @@ enum End {
 }
 
 impl ServerCore {
-    /// Begins to record changes if the start has requested it, and begins a scheduled rewrite. Called on every core, but only
-    /// core 0 acts.
+    /// Begins to record changes if the start has requested it. Called on every core, but only core 0 acts.
     pub(crate) fn run_log_tasks(&mut self) {
         if self.me() != ShardId(0) {
             return;
         }
         if self.process.append_only.take_start() {
             self.begin_log();
+        }
+    }
+
+    /// Begins a scheduled rewrite once nothing prevents it.
+    pub(crate) fn begin_due_rewrite(&mut self) {
+        if self.me() != ShardId(0) {
+            return;
         }
         let is_due = |report: &mut Report| {
             report.is_scheduled && report.rewriting.is_none() && report.may_retry()

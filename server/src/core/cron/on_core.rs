@@ -50,6 +50,7 @@ impl ServerCore {
             self.tasks.cron.next_clients = SteadyMillis(self.steady.0 + CLIENT_PERIOD);
             self.check_save_points();
             self.rewrite_grown_log();
+            self.begin_due_rewrite();
             self.run_replica_tasks();
             self.process.links.close_unused();
             self.leave_slow_addresses();

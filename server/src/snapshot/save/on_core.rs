@@ -206,6 +206,9 @@ impl ServerCore {
 
     /// Ends the snapshots of this core whose writer and walks have finished, and calls their callbacks.
     pub(crate) fn end_saves(&mut self) {
+        if self.snapshot.saving.is_empty() {
+            return;
+        }
         let ended = |saving: &mut Saving| saving.transfer.outcome().is_some();
         let ended: Vec<Saving> = self.snapshot.saving.extract_if(.., ended).collect();
         for saving in ended {
