@@ -75,6 +75,19 @@ fn all_sentinels_agree() {
     );
 }
 
+/// These seeds have found faults: planned switches in two groups that raised the epoch without end, simultaneous ones that lost
+/// writes, and a published change from a primary to itself.
+#[test]
+fn rare_histories_stay_correct() {
+    for seed in [
+        16_901, 17_224, 21_966, 28_973, 31_321, 41_883, 45_575, 61_156,
+    ] {
+        if let Err(failure) = run(seed, Fault::None) {
+            panic!("SIM_SEED={seed}: {failure}");
+        }
+    }
+}
+
 #[test]
 fn every_injected_fault_is_detected() {
     let most = number("SIM_SEEDS").unwrap_or(ENOUGH);

@@ -113,6 +113,11 @@ impl Group {
             self.greet_again();
             return self.send_hellos(peers, cx);
         };
+        if cx.names.leads_to(self.current_address(), &adoption.address) {
+            // The role went to another server and back before the first change was saved.
+            self.delay = Delay::default();
+            return;
+        }
         if let Some(peer) = peers.get(&source) {
             let message = notice::sentinel(self, &source, &peer.address, cx);
             self.tell(notice::CONFIG_FROM, message, cx);

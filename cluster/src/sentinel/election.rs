@@ -170,7 +170,7 @@ impl Group {
             .failover
             .as_ref()
             .and_then(|failover| failover.election());
-        let election = election.filter(|_| is_saved);
+        let election = election.filter(|epoch| is_saved && *epoch >= cx.epoch.saved);
         if !self.primary.down.is_down && election.is_none() {
             return;
         }
@@ -245,6 +245,12 @@ impl Group {
         }
     }
 
+    /// True if another Sentinel has got a vote in this group, in this epoch or a later one.
+    pub(super) fn has_rival(&self, epoch: u64, cx: &Context) -> bool {
+        let mut votes = self.voters.values().filter_map(|voter| voter.vote.as_ref());
+        self.ballot.epoch != epoch || votes.any(|vote| vote.epoch >= epoch && vote.leader != cx.id)
+    }
+
     /// True if all Sentinels that are up have voted in this epoch, and would have elected a leader if they had agreed.
     fn is_split(&self, epoch: u64, cx: &Context) -> bool {
         let mut leaders = vec![cx.id.as_str()];
@@ -283,8 +289,7 @@ impl Group {
             .filter(|vote| vote.epoch == epoch)
             .map(|vote| vote.leader.as_str())
             .collect();
-        let has_rival = leaders.iter().any(|leader| *leader != cx.id);
-        if cx.epoch.current > epoch && !has_rival {
+        if cx.epoch.current > epoch && !self.has_rival(epoch, cx) {
             // Groups share epochs: an election in another group has ended this one.
             return self.delay_until(SteadyMillis(cx.now.0.saturating_add(cx.jitter(JITTER))));
         }

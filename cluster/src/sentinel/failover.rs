@@ -8,7 +8,7 @@
 //! ```
 //!
 //! A planned switch, by `SENTINEL FAILOVER` while the primary works, lets the primary hand over its role with FAILOVER, which waits
-//! until the replica has all data. After any error the replica is promoted in the normal way.
+//! until the replica has all data. After an error the replica is promoted in the normal way, unless another switch is running.
 //!
 //! Invariants:
 //! - Each failover has an epoch of its own, which becomes the epoch of the new configuration.
@@ -36,7 +36,7 @@ use super::server::{Reconf, Server, ServerId};
 const FORCED_ELECTION: i64 = 1000;
 /// Longest time for which the choice waits for fresh reports of the replicas, in milliseconds.
 const LONGEST_SELECTION: i64 = 1000;
-/// Pause before a refused change of role is repeated, in milliseconds.
+/// Pause before a refused change of role, or the election of a planned switch, is repeated, in milliseconds.
 const REPEAT: i64 = 1000;
 /// Longest time for which a planned switch waits until the selected replica is connected to the primary, in milliseconds.
 const LONGEST_LINK: i64 = 5000;
@@ -57,8 +57,10 @@ pub(super) enum Purpose {
 /// Step of a failover.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Step {
-    /// Requests votes, or has given up on them and waits for its own to be saved.
-    Electing { needs_votes: bool },
+    /// Requests votes.
+    Electing,
+    /// A planned switch has met another election, and repeats its own at this time.
+    Deferring { until: SteadyMillis },
     /// Waits for reports of the replicas since this time. Older ones may be from before the last writes.
     Selecting { asked: SteadyMillis },
     /// The primary hands over its role; it has accepted if a time is set.
@@ -98,7 +100,7 @@ impl Failover {
     /// Name of the step for clients.
     pub(super) fn state(&self) -> &'static str {
         match self.step {
-            Step::Electing { .. } => "wait_start",
+            Step::Electing | Step::Deferring { .. } => "wait_start",
             Step::Selecting { .. } => "select_slave",
             Step::Promoting { .. } => "send_slaveof_noone",
             Step::HandingOver { .. } | Step::Confirming { .. } | Step::Recording { .. } => {
@@ -116,7 +118,7 @@ impl Failover {
     /// The replica that was selected.
     pub(super) fn selected(&self) -> Option<ServerId> {
         match self.step {
-            Step::Electing { .. } | Step::Selecting { .. } => None,
+            Step::Electing | Step::Deferring { .. } | Step::Selecting { .. } => None,
             Step::HandingOver { replica, .. }
             | Step::Promoting { replica, .. }
             | Step::Confirming { replica, .. }
@@ -144,7 +146,7 @@ impl Failover {
     /// Epoch for which votes are requested.
     pub(super) fn election(&self) -> Option<u64> {
         match self.step {
-            Step::Electing { needs_votes: true } => Some(self.epoch),
+            Step::Electing => Some(self.epoch),
             _ => None,
         }
     }
@@ -168,10 +170,7 @@ impl Group {
 
     /// Starts an election in a new epoch.
     pub(super) fn start_failover(&mut self, purpose: Purpose, cx: &mut Context) {
-        let epoch = cx.epoch.current.saturating_add(1);
-        let id = cx.id.clone();
-        self.vote(epoch, &id, cx);
-        debug_assert_eq!(self.ballot.epoch, epoch, "a new epoch has no vote yet");
+        let epoch = self.stand_for_election(cx);
         if purpose != Purpose::Reclaim {
             self.tell_primary(notice::TRY_FAILOVER, cx);
         }
@@ -180,7 +179,7 @@ impl Group {
             epoch,
             started: cx.now,
             since: cx.now,
-            step: Step::Electing { needs_votes: true },
+            step: Step::Electing,
         });
     }
 
@@ -189,7 +188,8 @@ impl Group {
         // A newer configuration ends this failover as soon as it is saved.
         while let Some(failover) = self.failover.as_ref().filter(|_| self.adoption.is_none()) {
             let has_advanced = match failover.step.clone() {
-                Step::Electing { needs_votes } => self.elect(needs_votes, cx),
+                Step::Electing => self.elect(cx),
+                Step::Deferring { until } => cx.now >= until && self.elect_again(cx),
                 Step::Selecting { asked } => self.select(asked, cx),
                 Step::HandingOver { replica, accepted } => self.hand_over(replica, accepted, cx),
                 Step::Promoting {
@@ -214,7 +214,7 @@ impl Group {
         true
     }
 
-    fn elect(&mut self, needs_votes: bool, cx: &mut Context) -> bool {
+    fn elect(&mut self, cx: &mut Context) -> bool {
         let Some(failover) = &self.failover else {
             return false;
         };
@@ -227,8 +227,7 @@ impl Group {
             Tally::Open | Tally::Lost => {}
         }
         if purpose == Purpose::Forced {
-            let is_over = !needs_votes || tally == Tally::Lost || elapsed > FORCED_ELECTION;
-            return is_over && self.lead_without_votes(epoch, cx);
+            return self.elect_by_force(epoch, tally, cx);
         }
         if self.is_needless(cx) {
             return self.abort(notice::NOT_ELECTED, cx);
@@ -255,21 +254,44 @@ impl Group {
         is_needless
     }
 
-    /// A client demands this failover: it continues without votes, in a new epoch if this one may have another leader.
-    fn lead_without_votes(&mut self, epoch: u64, cx: &mut Context) -> bool {
-        let mut votes = self.voters.values().filter_map(|voter| voter.vote.as_ref());
-        let is_taken = votes.any(|vote| vote.epoch >= epoch && vote.leader != cx.id);
-        if !is_taken && cx.epoch.current == epoch {
-            return self.has_saved_vote() && self.lead(Purpose::Forced, epoch, cx);
+    /// A client demands this failover, so it continues without a majority. If another election interferes, this one is repeated after
+    /// a pause, in which the other failover may make it needless.
+    fn elect_by_force(&mut self, epoch: u64, tally: Tally, cx: &mut Context) -> bool {
+        let Some(failover) = &self.failover else {
+            return false;
+        };
+        if !self.has_saved_vote() {
+            // Votes are requested only after the save, so the wait for them begins then.
+            self.enter(Step::Electing, cx);
+            return false;
         }
-        let next = cx.epoch.current.saturating_add(1);
-        let id = cx.id.clone();
-        self.vote(next, &id, cx);
+        let is_late = cx.age(failover.since) > FORCED_ELECTION;
+        let is_contested = cx.epoch.current > epoch || self.has_rival(epoch, cx);
+        if self.voters.is_empty() || is_late && !is_contested {
+            return self.lead(Purpose::Forced, epoch, cx);
+        }
+        if !is_late && (tally == Tally::Open || !is_contested) {
+            return false;
+        }
+        let until = SteadyMillis(cx.now.0.saturating_add(REPEAT + cx.jitter(REPEAT)));
+        self.enter(Step::Deferring { until }, cx)
+    }
+
+    fn elect_again(&mut self, cx: &mut Context) -> bool {
+        let epoch = self.stand_for_election(cx);
         if let Some(failover) = &mut self.failover {
-            failover.epoch = next;
-            failover.step = Step::Electing { needs_votes: false };
+            failover.epoch = epoch;
         }
-        false
+        self.enter(Step::Electing, cx)
+    }
+
+    /// Votes for this Sentinel in a new epoch, and returns that.
+    fn stand_for_election(&mut self, cx: &mut Context) -> u64 {
+        let epoch = cx.epoch.current.saturating_add(1);
+        let id = cx.id.clone();
+        self.vote(epoch, &id, cx);
+        debug_assert_eq!(self.ballot.epoch, epoch, "a new epoch has no vote yet");
+        epoch
     }
 
     /// Continues as the elected leader.
@@ -314,6 +336,9 @@ impl Group {
             }
         };
         let is_forced = self.failover.as_ref().is_some_and(Failover::is_forced);
+        if is_forced && self.is_switching(cx) {
+            return self.yield_to_other_switch(cx);
+        }
         if is_forced && self.awaits_link(replica, cx) && cx.age(asked) <= LONGEST_LINK {
             self.primary.request_news(&self.access, cx);
             return false;
@@ -407,7 +432,7 @@ impl Group {
         self.abort(notice::REPLICA_TIMEOUT, cx)
     }
 
-    fn abort(&mut self, topic: notice::Topic, cx: &mut Context) -> bool {
+    pub(super) fn abort(&mut self, topic: notice::Topic, cx: &mut Context) -> bool {
         let purpose = self.failover.take().map(|failover| failover.purpose);
         if purpose != Some(Purpose::Reclaim) {
             self.tell_primary(topic, cx);

@@ -11,6 +11,7 @@ use super::failover::Step;
 use super::group::Group;
 use super::info::Role;
 use super::link::Request;
+use super::notice;
 use super::role::finish_change;
 use super::server::ServerId;
 
@@ -18,8 +19,24 @@ use super::server::ServerId;
 const LONGEST: i64 = 10_000;
 /// Additional time for replies, in milliseconds.
 const MARGIN: i64 = 2000;
+/// Parts of the errors with which a server refuses FAILOVER during and after another one.
+const OTHER_SWITCH: [&str; 2] = ["already in progress", "when server is a replica"];
 
 impl Group {
+    /// True if the primary is handing over its role on behalf of another Sentinel or a client, or has just done so.
+    pub(super) fn is_switching(&self, cx: &Context) -> bool {
+        let primary = &self.primary;
+        let is_demoted = primary.role == Role::Replica && cx.age(primary.role_since) <= LONGEST;
+        !primary.down.is_down && (primary.hands_over || is_demoted)
+    }
+
+    /// Ends a planned switch. Promoting a second replica would discard the writes of the first.
+    pub(super) fn yield_to_other_switch(&mut self, cx: &mut Context) -> bool {
+        let line = format!("{}: another switch replaces the primary already", self.name);
+        cx.log(Level::Notice, line);
+        self.abort(notice::NOT_ELECTED, cx)
+    }
+
     fn can_hand_over(&self) -> bool {
         self.primary.role == Role::Primary && !self.primary.down.is_down
     }
@@ -64,7 +81,10 @@ impl Group {
         match reply {
             Value::Error(error) => {
                 let (replica, error) = (*replica, String::from_utf8_lossy(error).into_owned());
-                self.promote_after(replica, &error, cx);
+                match OTHER_SWITCH.iter().any(|part| error.contains(part)) {
+                    true => self.yield_to_other_switch(cx),
+                    false => self.promote_after(replica, &error, cx),
+                };
             }
             _ => {
                 *accepted = Some(cx.now);

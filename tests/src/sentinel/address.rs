@@ -53,6 +53,11 @@ impl Address {
         }
     }
 
+    /// The process with this port, which it keeps when it moves to another host.
+    pub(super) fn node(self) -> usize {
+        usize::from(self.port.saturating_sub(FIRST_PORT))
+    }
+
     /// Reads two words of a message.
     pub(super) fn read(host: &str, port: &str) -> Option<Address> {
         let host = Host::read(host)?;

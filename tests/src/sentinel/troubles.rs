@@ -183,9 +183,15 @@ impl World {
 
     fn restart_server(&mut self, node: usize, data: Data, moves: bool) {
         let is_known = self.around.settings.has_names;
-        let server = &mut self.servers[node];
-        // Without names nothing leads to a primary at another address.
-        if moves && (is_known || server.configured.is_some()) {
+        let server = &self.servers[node];
+        let others = self
+            .servers
+            .iter()
+            .filter(|it| it.group == server.group && it.node != node);
+        let candidates = others
+            .filter(|it| !self.hidden[it.node] && self.around.settings.priority(it.node) != 0);
+        // Without names nothing leads to a server at another address. So it must be a replica, and a failover must remain possible.
+        if moves && (is_known || server.configured.is_some() && candidates.count() >= 2) {
             self.move_host(node);
             self.hidden[node] |= !is_known;
         }
@@ -237,7 +243,9 @@ impl World {
         if let Sentinel::Ours(ours) = self.sentinel(node) {
             ours.disk.replace(lines);
             self.around.rules.has_forgotten = true;
-            self.around.rules.has_twins |= matches!(change, FileChange::CopyOf(_));
+            if matches!(change, FileChange::CopyOf(_)) {
+                self.around.file_copied(node);
+            }
         }
     }
 }

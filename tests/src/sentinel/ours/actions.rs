@@ -117,7 +117,7 @@ impl Ours {
                 candidate,
             } => {
                 around.epoch_sent(self.node, epoch);
-                let group = Ours::group_of(&around.settings, around.owner(address));
+                let group = Ours::group_of(&around.settings, address);
                 (Asked::IsDown(group, epoch, candidate.is_some()), request)
             }
             Request::Publish(text) => {

@@ -278,10 +278,8 @@ impl Ours {
         replies::address(&reply?)
     }
 
-    /// Group of the server with this address.
-    fn group_of(settings: &Settings, server: Option<usize>) -> usize {
-        server.map_or(0, |server| {
-            (server / settings.servers).min(settings.groups - 1)
-        })
+    /// Group of the server that has or had this address.
+    fn group_of(settings: &Settings, server: Address) -> usize {
+        (server.node() / settings.servers).min(settings.groups - 1)
     }
 }

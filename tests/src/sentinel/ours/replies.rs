@@ -132,7 +132,7 @@ impl Ours {
                     (*leader, *epoch) = (*candidate, *asked);
                 }
                 if let Some(leader) = *leader {
-                    let group = Ours::group_of(&around.settings, around.owner(*address));
+                    let group = Ours::group_of(&around.settings, *address);
                     around.voted(self.node, group, *epoch, leader);
                 }
             }

@@ -26,12 +26,7 @@ impl Around {
         let words: Vec<&str> = message.split(' ').collect();
         match (channel, &words[..]) {
             ("+new-epoch", [epoch]) => {
-                let epoch = epoch.parse().ok()?;
-                let record = self.record(sentinel);
-                record.new_epoch = epoch;
-                // A forced failover continues in this epoch if its own one is taken.
-                let forced = record.groups.iter_mut().filter(|group| group.is_forced);
-                forced.for_each(|group| group.failover_epoch = epoch);
+                self.record(sentinel).new_epoch = epoch.parse().ok()?;
             }
             ("+vote-for-leader", [id, epoch]) if self.settings.groups == 1 => {
                 let candidate = self.ids.find(id);

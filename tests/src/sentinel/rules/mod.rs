@@ -207,6 +207,18 @@ impl Around {
         }
     }
 
+    /// A Sentinel got a copy of another one's file, so its own votes and epochs don't bind it any more.
+    pub(super) fn file_copied(&mut self, sentinel: usize) {
+        self.rules.has_twins = true;
+        let record = self.record(sentinel);
+        record.votes.clear();
+        (record.epoch, record.file_epoch) = (0, 0);
+        for group in &mut record.groups {
+            (group.config_epoch, group.file_config_epoch) = (0, 0);
+            (group.leader_epoch, group.switched_at) = (0, 0);
+        }
+    }
+
     /// First acknowledged write of a group that its primary lacks.
     pub(super) fn lost_write(&self, group: usize, primary: Place) -> Option<Place> {
         let writes = self.rules.acknowledged.iter();

@@ -91,7 +91,11 @@ impl Around {
         let quorum = self.settings.quorum;
         let total = self.settings.sentinels.len();
         let record = self.record(sentinel);
-        let epoch = record.groups[group].failover_epoch;
+        let epoch = match &record.groups[group] {
+            // A forced failover may repeat its election without an event. It leads in the epoch of its last saved vote.
+            group if group.is_forced => group.leader_epoch,
+            group => group.failover_epoch,
+        };
         let (support, is_forced) = {
             let group = &record.groups[group];
             let votes = group.support.iter().filter(|(at, _)| *at == epoch);

@@ -57,9 +57,13 @@ impl Server {
                 "slave{number}:ip={host},port={port},state=online,offset={offset},lag=0\r\n"
             )?;
         }
+        let state = match &self.role {
+            ServerRole::Primary(Some(_)) => "waiting-for-sync",
+            _ => "no-failover",
+        };
         write!(
             text,
-            "master_failover_state:no-failover\r\nmaster_repl_offset:{offset}\r\n"
+            "master_failover_state:{state}\r\nmaster_repl_offset:{offset}\r\n"
         )
     }
 }
