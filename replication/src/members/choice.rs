@@ -1,6 +1,7 @@
 //! Choice of the next primary, for a Sentinel: whether one of the reachable members could be elected, and which (rule 5).
 
 use std::cmp::Reverse;
+use std::fmt;
 
 use super::{Listed, MemberId, Roster};
 use crate::offset::ReplicationOffset;
@@ -41,6 +42,19 @@ pub enum Unelectable {
     },
     /// The servers belong to two groups that could both elect a primary.
     Rivals,
+}
+
+impl fmt::Display for Unelectable {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Unelectable::NoMembers => write!(formatter, "no member of the group is reachable"),
+            Unelectable::TooFew { votes, needed } => write!(
+                formatter,
+                "{votes} of {needed} needed members are reachable, so acknowledged writes could be lost"
+            ),
+            Unelectable::Rivals => write!(formatter, "the replicas belong to different groups"),
+        }
+    }
 }
 
 /// Chooses the next primary among reachable servers. It still has to be elected: a report may be outdated.

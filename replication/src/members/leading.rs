@@ -181,17 +181,19 @@ impl Leading {
         Ok(term)
     }
 
-    /// Records that a replica has accepted `welcome`.
-    pub(super) fn accepted(&mut self, hello: &Hello, welcome: &Welcome, is_included: bool) {
+    /// Records that a replica has accepted `welcome`. Returns false if its data is too new for a vote.
+    pub(super) fn accepted(&mut self, hello: &Hello, welcome: &Welcome, is_included: bool) -> bool {
         let data = self.data.map(|data| (data, welcome.end));
         let other = hello.roster.as_ref().map(|other| (other.term, hello.end));
         let is_older = other.is_none() || other <= data;
         let Some(candidacy) = &mut self.candidacy else {
-            return;
+            return true;
         };
-        if candidacy.term == welcome.term && (is_included || is_older) {
+        let votes = is_included || is_older;
+        if candidacy.term == welcome.term && votes {
             candidacy.votes.insert(hello.member);
         }
+        votes
     }
 
     /// Takes the wanted term if there are enough votes.
@@ -331,6 +333,7 @@ impl Leading {
         mut put: impl FnMut(Notice) -> ReplicationOffset,
     ) {
         self.end_election(roster);
+        self.list_successors(roster);
         // The first list of a group waits for a replica, which knows the address of this primary.
         let is_alone = roster.members.len() == 1 && self.followers.is_empty();
         while self.is_elected && !is_alone {
@@ -349,6 +352,22 @@ impl Leading {
             *roster = next;
             roster.version += 1;
             self.since = None;
+        }
+    }
+
+    /// Lets replicas that have loaded a full copy take their former places in the list. As new members they would need the consent
+    /// of active ones, and after a failover there may be no other.
+    fn list_successors(&mut self, roster: &mut Roster) {
+        for (id, follower) in &self.followers {
+            let is_loyal = self.is_elected && follower.promised <= roster.term;
+            let mut members = roster.members.keys().copied();
+            let former = members.find(|former| id.succeeds(*former));
+            let former = former.filter(|_| is_loyal && !roster.members.contains_key(id));
+            if let Some(listed) = former.and_then(|former| roster.members.remove(&former)) {
+                roster.members.insert(*id, listed);
+                roster.version += 1;
+                self.since = None;
+            }
         }
     }
 

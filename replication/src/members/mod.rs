@@ -1,6 +1,7 @@
 //! Members of a group that loses no acknowledged write, and the rules that they follow (`replicas-before-reply N`).
 //!
 //! 1. A member is one continuous memory. A server that restarts, or that exchanges its data for a full copy, is a new member.
+//!    After a copy it has kept its promises, so an elected primary gives it its former place in the list once the copy is loaded.
 //! 2. The primary's list of members is part of the stream. A write is acknowledged when N active members besides the primary have
 //!    it.
 //! 3. Lists change in two steps. A new member is passive first, and so is one that will be removed: it has a vote, but its copies
@@ -110,11 +111,16 @@ impl Membership {
         self.leading.as_ref()
     }
 
-    /// True if this server is a primary that is not elected yet, so that it must not write.
+    /// True if this server is a primary that is not elected yet, so that it acknowledges nothing.
     pub fn awaits_election(&self) -> bool {
         self.leading
             .as_ref()
             .is_some_and(|leading| !leading.is_elected())
+    }
+
+    /// True if this server has founded its group, and has not met another member yet.
+    pub fn is_alone(&self) -> bool {
+        self.is_alone
     }
 
     /// True if this server got its list with its data. Otherwise it has founded the group and has always been alone in it, or it
@@ -156,7 +162,7 @@ impl Membership {
             spare,
             promised: self.promised,
             end: end.min(self.counted),
-            primary,
+            primary: wire::address(&primary).to_owned(),
             roster: self.bond().cloned(),
         }
     }
@@ -302,18 +308,17 @@ impl Membership {
     }
 
     /// Records that a replica has accepted `welcome` and requests the stream: it votes for this primary unless its data is newer.
-    /// `is_included` is true if its data is a part of the data here.
-    pub fn accepted(&mut self, hello: &Hello, welcome: &Welcome, is_included: bool) {
-        if let Some(leading) = &mut self.leading {
-            leading.accepted(hello, welcome, is_included);
-        }
+    /// `is_included` is true if its data is a part of the data here. Returns false if it withholds a vote that this primary needs.
+    pub fn accepted(&mut self, hello: &Hello, welcome: &Welcome, is_included: bool) -> bool {
+        let leading = self.leading.as_mut();
+        leading.is_none_or(|leading| leading.accepted(hello, welcome, is_included))
     }
 
     /// Records that a replica gets the stream from now on, on the connection with number `link`. Later connections have higher
     /// numbers. `address` is where it accepts connections.
     pub fn arrive(&mut self, id: MemberId, link: u64, promised: Term, address: &str) {
         if let Some(leading) = &mut self.leading {
-            leading.arrive(id, link, promised, address);
+            leading.arrive(id, link, promised, wire::address(address));
         }
     }
 

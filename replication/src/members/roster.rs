@@ -6,6 +6,21 @@ use std::collections::{BTreeMap, BTreeSet};
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct MemberId(pub u64);
 
+impl MemberId {
+    /// Largest number of full copies across which a server is recognised.
+    const MOST_COPIES: u64 = 1 << 20;
+
+    /// Number of the same server after a full copy.
+    pub fn after_copy(self) -> MemberId {
+        MemberId(self.0.wrapping_add(1))
+    }
+
+    /// True if full copies have made this member out of `former`, so that it has kept the promises of that one.
+    pub(super) fn succeeds(self, former: MemberId) -> bool {
+        (1..=Self::MOST_COPIES).contains(&self.0.wrapping_sub(former.0))
+    }
+}
+
 /// Time in which a server is the primary. Later primaries have higher terms.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Term {

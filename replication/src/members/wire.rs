@@ -3,17 +3,22 @@
 //! ```text
 //!   REPLCONF member <Hello>    a replica introduces itself before PSYNC; the reply is a line with <Welcome>
 //!   REPLCONF GETACK <Notice>   in the stream; other servers only see the request for an acknowledgement
+//!   member_report:<Report>     in INFO, for Sentinels
 //! ```
 
 use std::collections::BTreeMap;
 use std::fmt;
 use std::str::{FromStr, SplitAsciiWhitespace};
 
-use super::{Listed, MemberId, Roster, Term};
+use engine::resp::reply::{Protocol, ReplyWriter};
+
+use super::{Listed, MemberId, Report, Roster, Term};
 use crate::offset::ReplicationOffset;
 
 /// Largest number of members that is accepted in a list.
 const MOST_MEMBERS: usize = 1000;
+/// Longest address in bytes: a host name and a port.
+const LONGEST_ADDRESS: usize = 261;
 
 /// Introduction of a replica.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -57,6 +62,15 @@ pub enum Notice {
 /// Error for text that is none of these messages.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Malformed;
+
+/// Returns `text` if it can be a word of these messages, or else the empty text, which stands for an unknown address. Peers choose
+/// their addresses.
+pub(super) fn address(text: &str) -> &str {
+    match text.len() <= LONGEST_ADDRESS && text.bytes().all(|byte| byte.is_ascii_graphic()) {
+        true => text,
+        false => "",
+    }
+}
 
 impl fmt::Display for MemberId {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -131,8 +145,8 @@ impl FromStr for Roster {
                 Some(("-", word)) => (false, word),
                 _ => return Err(Malformed),
             };
-            let (id, address) = word.split_once('@').ok_or(Malformed)?;
-            let address = address.to_owned();
+            let (id, text) = word.split_once('@').ok_or(Malformed)?;
+            let address = address(text).to_owned();
             roster
                 .members
                 .insert(id.parse()?, Listed { is_active, address });
@@ -184,7 +198,7 @@ impl FromStr for Hello {
             spare: word()?.parse()?,
             promised: word()?.parse()?,
             end: offset(word()?)?,
-            primary: word()?.strip_prefix('@').ok_or(Malformed)?.to_owned(),
+            primary: address(word()?.strip_prefix('@').ok_or(Malformed)?).to_owned(),
             roster: words.next().map(str::parse).transpose()?,
         })
     }
@@ -213,6 +227,45 @@ impl FromStr for Welcome {
             data: next(&mut words)?,
             end: offset(words.next().ok_or(Malformed)?)?,
         })
+    }
+}
+
+/// `MEMBER OFFSET [ROSTER]`. The reader knows the address.
+impl fmt::Display for Report {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(formatter, "{} {}", self.member, self.offset)?;
+        match &self.roster {
+            Some(roster) => write!(formatter, " {roster}"),
+            None => Ok(()),
+        }
+    }
+}
+
+impl FromStr for Report {
+    type Err = Malformed;
+
+    fn from_str(text: &str) -> Result<Self, Malformed> {
+        let mut words = text.splitn(3, ' ');
+        let mut word = || words.next().ok_or(Malformed);
+        Ok(Report {
+            address: String::new(),
+            member: word()?.parse()?,
+            offset: offset(word()?)?,
+            roster: words.next().map(str::parse).transpose()?,
+        })
+    }
+}
+
+impl Notice {
+    /// Its bytes in the stream.
+    pub fn to_request(&self) -> Vec<u8> {
+        let mut bytes = Vec::new();
+        let mut writer = ReplyWriter::new(&mut bytes, Protocol::Resp2);
+        writer.array(3);
+        for word in ["REPLCONF", "GETACK", &self.to_string()] {
+            writer.bulk(word.as_bytes());
+        }
+        bytes
     }
 }
 
@@ -272,7 +325,14 @@ mod tests {
                 primary: "a:1".to_owned(),
                 roster,
             };
-            assert_eq!(hello.to_string().parse(), Ok(hello));
+            assert_eq!(hello.to_string().parse().as_ref(), Ok(&hello));
+            let report = Report {
+                address: String::new(),
+                member: hello.member,
+                offset: hello.end,
+                roster: hello.roster,
+            };
+            assert_eq!(report.to_string().parse(), Ok(report));
         }
         let welcome = Welcome {
             group: MemberId(1),
@@ -283,6 +343,12 @@ mod tests {
         assert_eq!(welcome.to_string().parse(), Ok(welcome));
     }
 
+    #[test]
+    fn an_address_cannot_add_lines_to_info() {
+        let hello: Hello = "1 2 0-0 0 @a\r\nrole:master".parse().unwrap();
+        assert_eq!(hello.primary, "");
+    }
+
     proptest! {
         #[test]
         fn malformed_text_is_refused_without_a_panic(cut in 0usize..120, extra in ".{0,20}") {
@@ -291,6 +357,7 @@ mod tests {
             let _ = cut.parse::<Notice>();
             let _ = cut.parse::<Hello>();
             let _ = cut.parse::<Welcome>();
+            let _ = cut.parse::<Report>();
         }
     }
 }

@@ -10,6 +10,8 @@ use std::collections::VecDeque;
 
 use engine::resp::reply::{Protocol, ReplyWriter};
 
+use crate::members::{Hello, Welcome};
+
 /// Properties that this server reports to its primary.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Introduction {
@@ -23,6 +25,8 @@ pub struct Introduction {
     pub address: Option<Vec<u8>>,
     /// True if the peer is a replica that takes over from this server (FAILOVER).
     pub hands_over: bool,
+    /// Introduction as a member, if this server is one.
+    pub member: Option<Hello>,
 }
 
 /// Request that the next reply answers.
@@ -33,6 +37,7 @@ pub(super) enum Request {
     Address,
     Abilities,
     Version,
+    Member,
 }
 
 /// Version reported to the primary. A Valkey primary assumes a version before 8.0 if there is none, and then sends no hash with
@@ -68,13 +73,24 @@ impl Introduction {
         let abilities: &[&[u8]] = &[b"REPLCONF", b"capa", b"eof", b"capa", b"psync2"];
         say(abilities, Request::Abilities);
         say(&[b"REPLCONF", b"version", VERSION], Request::Version);
+        // A server that takes over is still a replica, so its answer would be outdated at once.
+        if let Some(hello) = self.member.as_ref().filter(|_| !self.hands_over) {
+            let hello = hello.to_string();
+            say(&[b"REPLCONF", b"member", hello.as_bytes()], Request::Member);
+        }
         (bytes, requests)
     }
 }
 
-/// Checks the reply to PING. Errors that only require authentication are accepted, as AUTH follows.
+/// Checks the reply to PING. Errors that only require authentication are accepted, as AUTH follows. So is that of a
+/// primary that is not elected, which needs votes.
 pub(super) fn check_pong(line: &[u8]) -> Result<(), Refused> {
-    const SILENT: [&[u8]; 3] = [b"-NOAUTH", b"-NOPERM", b"-ERR operation not permitted"];
+    const SILENT: [&[u8]; 4] = [
+        b"-NOAUTH",
+        b"-NOPERM",
+        b"-ERR operation not permitted",
+        b"-OUTDATED",
+    ];
     if line.starts_with(b"+") || SILENT.iter().any(|start| line.starts_with(start)) {
         return Ok(());
     }
@@ -98,10 +114,20 @@ impl Request {
             Request::Abilities => "capa",
             // Only Valkey knows this option.
             Request::Version => return Ok(None),
+            Request::Member => match line.strip_prefix("-NOTMEMBER ") {
+                Some(why) => return Err(Refused(format!("The MASTER is not followed: {why}"))),
+                None => "member",
+            },
         };
         let note = format!("(Non critical) Master does not understand REPLCONF {what}: {line}");
         Ok(Some(note))
     }
+}
+
+/// Reads the reply to [`Request::Member`]. None if the primary belongs to no group, or does not know members.
+pub(super) fn welcome(line: &[u8]) -> Option<Welcome> {
+    let text = line.strip_prefix(b"+MEMBER ")?;
+    std::str::from_utf8(text).ok()?.parse().ok()
 }
 
 /// Encodes a command in RESP.

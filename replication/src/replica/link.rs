@@ -17,9 +17,10 @@ use std::collections::VecDeque;
 
 use engine::time::SteadyMillis;
 
-use super::greeting::{Introduction, Refused, Request, check_pong, request};
+use super::greeting::{Introduction, Refused, Request, check_pong, request, welcome};
 use super::snapshot::{Framing, Snapshot};
 use crate::id::ReplicationId;
+use crate::members::Welcome;
 use crate::offset::ReplicationOffset;
 
 /// Pause after a failed attempt, in milliseconds.
@@ -47,8 +48,12 @@ pub enum Action {
     Send(Vec<u8>),
     /// Close the connection.
     Disconnect,
-    /// The primary's history does not contain the local data, so a snapshot will replace it.
-    Replace,
+    /// The primary has answered the introduction as a member. The caller may refuse it: it then calls [`Link::part`], and skips the
+    /// remaining actions.
+    Welcomed(Option<Welcome>),
+    /// The primary's history does not contain the local data, so a snapshot at this offset will replace it. The caller may refuse
+    /// this in the same way.
+    Replace(ReplicationOffset),
     /// Start of a snapshot.
     Begin {
         /// History and offset of the data once it is loaded.
@@ -399,6 +404,9 @@ impl Link {
                     Some(Ok(Some(text))) => note(out, &text),
                     Some(Ok(None)) | None => {}
                 }
+                if said == Some(Request::Member) {
+                    out.push(Action::Welcomed(welcome(line)));
+                }
                 if is_last {
                     self.ask(now, out);
                 }
@@ -450,7 +458,13 @@ impl Link {
     /// Handles the reply to PSYNC.
     fn take_verdict(&mut self, now: SteadyMillis, line: &[u8], out: &mut Vec<Action>) {
         if self.introduction.hands_over {
-            out.push(Action::TookOver(line.starts_with(b"+")));
+            let has_taken_over = line.starts_with(b"+");
+            out.push(Action::TookOver(has_taken_over));
+            if has_taken_over && self.introduction.member.is_some() {
+                // The new primary needs the vote of this member, which takes another handshake.
+                out.extend([Action::Disconnect, Action::Connect]);
+                return self.enter(Stage::Connecting, now);
+            }
         }
         let mut words = line.split(|byte| *byte == b' ');
         match words.next() {
@@ -477,7 +491,7 @@ impl Link {
                         note(out, &format!("Full resync from master: {id}:{offset}"));
                         let offset = ReplicationOffset(offset);
                         let known = Known { id, offset };
-                        out.push(Action::Replace);
+                        out.push(Action::Replace(offset));
                         self.enter(Stage::Announced { known }, now);
                     }
                     _ => self.part(now, "Master replied with wrong +FULLRESYNC syntax.", out),

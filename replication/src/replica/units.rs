@@ -10,6 +10,8 @@ use engine::resp::request::Span;
 use engine::shard::DbIndex;
 use persistence::aof::commands::{CommandReader, Malformed, Next};
 
+use crate::members::Notice;
+
 /// A command of a transaction.
 #[derive(Clone, Debug)]
 pub struct Queued {
@@ -27,6 +29,8 @@ pub enum Unit<'u> {
     Exec(Vec<Queued>),
     /// REPLCONF GETACK: the primary requests an acknowledgement.
     Asked,
+    /// The same, with a notice for members.
+    Notice(Notice),
     /// PING, SELECT or another command without an effect on data.
     Nothing,
 }
@@ -169,8 +173,10 @@ impl Units {
             return Unit::Nothing;
         }
         if words.is(0, "replconf") {
+            let text = words.get(2).and_then(|word| std::str::from_utf8(word).ok());
+            let notice = text.and_then(|text| text.parse().ok());
             return match words.is(1, "getack") {
-                true => Unit::Asked,
+                true => notice.map_or(Unit::Asked, Unit::Notice),
                 false => Unit::Nothing,
             };
         }
@@ -222,6 +228,7 @@ mod tests {
                     format!("[{}]", queue.collect::<Vec<_>>().join(", "))
                 }
                 Unit::Asked => "asked".into(),
+                Unit::Notice(notice) => notice.to_string(),
                 Unit::Nothing => "-".into(),
             });
             bytes.extend_from_slice(raw);

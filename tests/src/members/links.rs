@@ -68,7 +68,7 @@ impl World {
         }
         let spare = match self.fault {
             Fault::SameAfterCopy => server.me(),
-            _ => self.new_member(),
+            _ => server.me().after_copy(),
         };
         let server = &self.servers[replica];
         let end = offset(server.log.len());

@@ -244,7 +244,7 @@ impl Server {
             }
             Action::Apply(bytes) => self.submit(&bytes, around),
             Action::Acknowledge => self.acknowledge(around),
-            Action::Note(_) | Action::Replace => {}
+            Action::Note(_) | Action::Welcomed(_) | Action::Replace(_) => {}
             Action::Warn(line) => around.trace.say(|| format!("{number}: {line}")),
             Action::TookOver(takes) => self.end_failover(takes, around),
         }
@@ -295,7 +295,7 @@ impl Server {
                     };
                     (queue.iter().map(parse).collect(), false)
                 }
-                Unit::Asked => (Vec::new(), true),
+                Unit::Asked | Unit::Notice(_) => (Vec::new(), true),
                 Unit::Nothing => (Vec::new(), false),
             };
             let writes = writes.into_iter();

@@ -24,6 +24,7 @@ fn introduction() -> Introduction {
         port: 7000,
         address: None,
         hands_over: false,
+        member: None,
     }
 }
 
@@ -134,7 +135,7 @@ fn a_full_resync_loads_before_it_applies() {
     assert_eq!(
         run.done,
         [
-            Action::Replace,
+            Action::Replace(ReplicationOffset(99)),
             Action::Begin {
                 known: known(ID, 99),
                 size: Some(5)
