@@ -3,9 +3,12 @@
 use std::cmp::Reverse;
 use std::fmt;
 
+use replication::members::{Report, Unelectable};
+
 use super::context::Context;
 use super::group::Group;
 use super::info::Role;
+use super::members::Electable;
 use super::server::{Server, ServerId};
 
 /// Number of ping periods for which a reply to PING counts.
@@ -24,6 +27,10 @@ pub(super) enum Obstacle {
     OldInfo(i64, i64),
     /// Time without a link to the primary, and the longest allowed one.
     LinkDown(i64, i64),
+    /// With `replicas-before-reply`: no replica would be elected.
+    Unelectable(Unelectable),
+    /// With `replicas-before-reply`: it is no member, or another replica has newer data.
+    Behind,
 }
 
 impl fmt::Display for Obstacle {
@@ -34,6 +41,10 @@ impl fmt::Display for Obstacle {
             Obstacle::Disconnected => write!(f, "not connected"),
             Obstacle::PriorityZero => write!(f, "priority 0"),
             Obstacle::Silent(for_) => write!(f, "no valid reply for {} s", seconds(for_)),
+            Obstacle::Unelectable(why) => write!(f, "{why}"),
+            Obstacle::Behind => {
+                write!(f, "it may lack acknowledged writes that another server has")
+            }
             Obstacle::NoInfo => write!(f, "no reply to INFO yet"),
             Obstacle::OldInfo(age, allowed) => {
                 let (age, allowed) = (seconds(age), seconds(allowed));
@@ -59,10 +70,17 @@ impl Group {
         if let Some(successor) = self.successor(cx) {
             return Ok(successor);
         }
-        let obstacles = self
-            .replicas
-            .iter()
-            .map(|one| (one, self.obstacle(one, cx)));
+        let electable = self.electable(cx);
+        let obstacle = |one: &Server| match (self.obstacle(one, cx), electable) {
+            (Some(obstacle), Electable::Any | Electable::Members) => Some(obstacle),
+            // The age of its data is known exactly, so the time without a link does not matter.
+            (None | Some(Obstacle::LinkDown(..)), _) => match electable {
+                Electable::None(why) => Some(Obstacle::Unelectable(why)),
+                _ => (!electable.includes(one.member.as_ref())).then_some(Obstacle::Behind),
+            },
+            (obstacle, _) => obstacle,
+        };
+        let obstacles = self.replicas.iter().map(|one| (one, obstacle(one)));
         let suitable = obstacles.clone().filter(|(_, obstacle)| obstacle.is_none());
         let best = suitable.map(|(one, _)| one).min_by_key(|one| rank(one));
         best.map(|best| best.id).ok_or_else(|| {
@@ -70,6 +88,27 @@ impl Group {
                 .filter_map(|(one, obstacle)| Some((one.id, obstacle?)))
                 .collect()
         })
+    }
+
+    /// Replicas that the members of this group would elect.
+    fn electable(&self, cx: &Context) -> Electable {
+        let mut reports = self.servers().filter_map(|one| one.member.as_ref());
+        if reports.all(|report| report.roster.is_none()) {
+            return Electable::Any;
+        }
+        if self.is_primary_sane(cx) {
+            return Electable::Members;
+        }
+        let allowed = cx.periods.ping.saturating_mul(REPLY_PERIODS);
+        let report = |one: &Server| {
+            let is_fresh = one.info.as_ref().is_some_and(|it| cx.age(it.at) <= allowed);
+            let report = one.member.clone();
+            let address = format!("{}:{}", one.address.host(), one.address.port());
+            let report = report.filter(|_| is_fresh && one.link.is_connected())?;
+            Some(Report { address, ..report })
+        };
+        let replicas = self.replicas.iter().filter(|one| !one.down.is_down);
+        Electable::among(replicas.filter_map(report).collect(), report(&self.primary))
     }
 
     /// The replica that has the role of the primary already, because that follows it now: another Sentinel has switched them, and

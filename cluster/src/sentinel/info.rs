@@ -2,6 +2,8 @@
 //!
 //! Invariant: any bytes have a result. Lines that are missing, cut off or malformed leave their field empty.
 
+use replication::members::Report;
+
 /// Role that a server reports.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Role {
@@ -37,6 +39,8 @@ pub(super) struct Info {
     pub(super) is_announced: Option<bool>,
     /// A handover by FAILOVER is in progress on this primary.
     pub(super) hands_over: Option<bool>,
+    /// State of a server with `replicas-before-reply`.
+    pub(super) member: Option<Report>,
 }
 
 impl Info {
@@ -73,6 +77,7 @@ impl Info {
             "slave_repl_offset" => self.offset = Some(value.parse().unwrap_or(0)),
             "replica_announced" => self.is_announced = Some(value != "0"),
             "master_failover_state" => self.hands_over = Some(value != "no-failover"),
+            "member_report" => self.member = value.parse().ok(),
             _ => self.replicas.extend(replica(name, value)),
         }
     }

@@ -30,6 +30,7 @@ mod hello;
 mod info;
 mod link;
 mod load;
+mod members;
 mod names;
 mod notice;
 mod observation;

@@ -1,6 +1,7 @@
 //! State of a monitored server: a primary or replica, as it reports itself.
 
 use data::time::SteadyMillis;
+use replication::members::Report;
 
 use super::access::Access;
 use super::address::Address;
@@ -95,6 +96,8 @@ pub(super) struct Server {
     pub(super) is_announced: bool,
     /// A handover by FAILOVER is in progress on this primary.
     pub(super) hands_over: bool,
+    /// State of a server with `replicas-before-reply`.
+    pub(super) member: Option<Report>,
     /// Replicas that this primary lists, by the names that it knows.
     pub(super) listed: Vec<(String, u16)>,
     /// Time of the last hello message to it.
@@ -132,6 +135,7 @@ impl Server {
             offset: 0,
             is_announced: true,
             hands_over: false,
+            member: None,
             listed: Vec::new(),
             greeted: None,
             down: Down::default(),
@@ -199,6 +203,7 @@ impl Server {
         self.was_primary |= role == Role::Primary;
         self.link_down = info.link_down_seconds.unwrap_or(0).saturating_mul(1000);
         self.hands_over = info.hands_over.unwrap_or(false);
+        self.member.clone_from(&info.member);
         self.listed.clone_from(&info.replicas);
         if role == Role::Replica {
             self.record_replication(info, has_new_role, now);
