@@ -192,7 +192,7 @@ impl ServerCore {
         }
         self.forget_gates();
         self.engine.begin_tick(logical);
-        self.engine.shard().log.is_awaited = self.waits_for_disk();
+        self.engine.shard().log.is_awaited = self.holds_replies();
         self.refresh_monitored();
         if self.clock.tick_began.is_none() {
             self.clock.tick_began = Some(self.engine.shard_ref().meter.now());

@@ -1,6 +1,7 @@
 //! `# Replication`.
 
 use engine::time::SteadyMillis;
+use replication::members;
 use replication::primary::Replica;
 use replication::replica::LinkState;
 use replication::{Primary, ReplicationId, ReplicationOffset};
@@ -11,6 +12,7 @@ use crate::replication::replica::following::Report as Following;
 pub(super) fn write(report: &Report, text: &mut Text) {
     let state = &report.process.replication;
     let failover = state.failover().name();
+    let member = member(report);
     let primary = state.primary();
     match state.following.report() {
         Some(following) => write_link(report, &following, text),
@@ -33,6 +35,19 @@ pub(super) fn write(report: &Report, text: &mut Text) {
         None => text.line("second_repl_offset", -1),
     }
     backlog(report, &primary, text);
+    if let Some((counted, member)) = member {
+        text.switch("member_elected", counted.is_some());
+        text.line("member_replicas", counted.unwrap_or(0));
+        text.line("member_report", member);
+    }
+}
+
+/// With `replicas-before-reply`: the number of replicas that count for an elected primary, and the report for Sentinels.
+fn member(report: &Report) -> Option<(Option<usize>, members::Report)> {
+    let state = &report.process.replication;
+    let members = state.members.lock();
+    let (membership, offset) = (members.membership.as_ref()?, state.history().offset());
+    Some((members.counted(), membership.report(offset, String::new())))
 }
 
 fn replicas(report: &Report, primary: &Primary, text: &mut Text) {

@@ -104,6 +104,8 @@ stats! {
     query_buffer_limit_disconnections: "client_query_buffer_limit_disconnections",
     /// Clients closed because their unread replies exceeded `client-output-buffer-limit`.
     output_buffer_limit_disconnections: "client_output_buffer_limit_disconnections",
+    /// Clients closed because too few replicas confirmed their writes (`replicas-before-reply`).
+    unconfirmed_disconnections: "unconfirmed_write_disconnections",
     /// Number of ticks, the iterations of the core's event loop.
     ticks: "eventloop_cycles",
     /// Time spent in ticks, in units of the meter's clock.

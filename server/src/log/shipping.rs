@@ -1,8 +1,8 @@
 //! Sends the writes that each core's shard has recorded to core 0. Core 0 merges them and passes them to the writer thread.
 //!
 //! Invariants:
-//! - With `appendfsync always`, the writes of a tick are reported to `Progress` before the tick's messages and replies are
-//!   sent. So each write that a client knows of is counted there.
+//! - With `appendfsync always` or `replicas-before-reply`, the writes of a tick are reported to `Progress` before the tick's
+//!   messages and replies are sent. So each write that a client knows of is counted there.
 //! - Core 0 asks idle cores for their log position only while something waits for it: received writes, a mark, or a client.
 
 mod on_core;

@@ -3,6 +3,7 @@
 use replication::ReplicationOffset;
 use replication::primary::Introduction;
 
+use super::members::reign::ReignNumber;
 use super::primary::link::{ReplicaLink, Supply};
 
 /// A client's writes as replicas acknowledge them, and its link if the client is a replica itself.
@@ -11,6 +12,8 @@ pub(crate) struct ClientReplication {
     /// Replication offset that covers all writes of this client, 0 if there are none. `None` if the client has written since
     /// the offset was determined.
     pub(super) written: Option<ReplicationOffset>,
+    /// Period as primary in which the client has begun a write whose reply has to wait for replicas.
+    pub(super) unconfirmed: Option<ReignNumber>,
     /// Replication state, if the client is a replica or is about to become one.
     pub(super) replica: Option<Box<ReplicaLink>>,
     /// True if this describes the link to the primary, which CLIENT LIST shows as a client.
@@ -21,6 +24,7 @@ impl Default for ClientReplication {
     fn default() -> Self {
         ClientReplication {
             written: Some(ReplicationOffset::default()),
+            unconfirmed: None,
             replica: None,
             is_primary: false,
         }

@@ -1,5 +1,6 @@
 //! The state of replication on one core.
 
+use super::members::held::HeldReplies;
 use super::primary::full_sync::FullSync;
 use super::primary::heartbeat::Heartbeat;
 use super::primary::wait::{OffsetRequest, ReplicaWaits};
@@ -16,6 +17,8 @@ pub(crate) struct CoreReplication {
     pub(super) has_full_replica: bool,
     /// Clients that wait for replicas (WAIT).
     pub(super) waits: ReplicaWaits,
+    /// Replies that wait for replicas (`replicas-before-reply`).
+    pub(super) held: HeldReplies,
     /// On core 0: requests of other cores for the offset of the stream.
     pub(super) offset_requests: Vec<OffsetRequest>,
     /// On core 0: the snapshot that is taken for replicas.

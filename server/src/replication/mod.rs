@@ -8,6 +8,7 @@
 pub(crate) mod client_state;
 pub(crate) mod core_state;
 pub mod failover;
+pub mod members;
 pub(crate) mod named_primary;
 pub mod pause_writes;
 pub mod position;

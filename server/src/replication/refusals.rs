@@ -14,7 +14,7 @@ pub(crate) const MASTERDOWN: CommandError = CommandError::new(
     "MASTERDOWN Link with MASTER is down and replica-serve-stale-data is set to 'no'.",
 );
 
-/// Fewer replicas than `min-replicas-to-write` are connected and up to date.
+/// Fewer replicas than `min-replicas-to-write` are connected and up to date, or fewer than `replicas-before-reply`.
 pub(crate) const NO_REPLICAS: CommandError =
     CommandError::new("NOREPLICAS Not enough good replicas to write.");
 
@@ -32,5 +32,5 @@ pub(crate) fn is_stale(process: &Process, settings: &Settings) -> bool {
 /// True if this server is a primary with too few good replicas.
 pub(crate) fn lacks_replicas(process: &Process, _: &Settings) -> bool {
     let state = &process.replication;
-    state.lacks_good() && !state.following.is_replica()
+    (state.lacks_good() || state.members.is_short()) && !state.following.is_replica()
 }

@@ -1,6 +1,6 @@
 //! Replication state of the process, which all cores share.
 //!
-//! Invariant: code that needs several of the locks takes them in this order: failover, primary, history.
+//! Invariant: code that needs several of the locks takes them in this order: failover, members, primary, history.
 
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -8,8 +8,10 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use engine::order::ShardId;
 use engine::random::Random;
 use engine::time::SteadyMillis;
+use replication::members::MemberId;
 use replication::{Failover, History, Primary, ReplicationId};
 
+use super::members::shared::Members;
 use super::position::Position;
 use super::replica::following::Following;
 
@@ -39,6 +41,8 @@ pub struct ReplicationState {
     least: AtomicUsize,
     /// The primary that this server follows, if any.
     pub following: Following,
+    /// State for `replicas-before-reply`.
+    pub members: Members,
 }
 
 impl ReplicationState {
@@ -62,6 +66,7 @@ impl ReplicationState {
             good: AtomicUsize::new(0),
             least: AtomicUsize::new(0),
             following: Following::default(),
+            members: Members::default(),
         };
         let id = state.new_id();
         state.history().begin_anew(id);
@@ -97,6 +102,12 @@ impl ReplicationState {
             part.copy_from_slice(&names.next_u64().to_le_bytes()[..part.len()]);
         }
         ReplicationId::from_random(bits)
+    }
+
+    /// Returns a new random number for this server as a member.
+    pub fn new_member(&self) -> MemberId {
+        let mut names = self.names.lock().unwrap_or_else(PoisonError::into_inner);
+        MemberId(names.next_u64())
     }
 
     /// Continues the history that a primary recorded in its snapshot file: its replicas may get a partial resync from

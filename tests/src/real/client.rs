@@ -158,6 +158,14 @@ impl Client {
         set.expect("the timeout can be set");
     }
 
+    /// True if nothing arrives within `time`, and the connection stays open. The time limit for replies is the usual one afterwards.
+    pub fn is_silent_for(&mut self, time: Duration) -> bool {
+        self.set_patience(time);
+        let arrived = self.stream.fill_buf().map(drop);
+        self.set_patience(PATIENCE);
+        arrived.is_err_and(|error| error.kind() == std::io::ErrorKind::WouldBlock)
+    }
+
     /// Queues a command, split into words at blanks.
     pub fn queue(&mut self, command: &str) -> &mut Self {
         let words: Vec<&str> = command.split_ascii_whitespace().collect();

@@ -4,7 +4,7 @@
 
 use std::net::SocketAddr;
 use std::process::Command;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
@@ -84,6 +84,16 @@ impl Group {
     /// # Panics
     /// If a program does not start, or the group does not become complete.
     pub fn start(name: &str, watchers: &[Watcher]) -> Group {
+        // With `always`, a server that restarts at once has all acknowledged writes.
+        let options = ["--appendonly", "yes", "--appendfsync", "always"];
+        Group::with_options(name, watchers, &options)
+    }
+
+    /// Like [`Group::start`], with other options for the servers.
+    ///
+    /// # Panics
+    /// As [`Group::start`].
+    pub fn with_options(name: &str, watchers: &[Watcher], options: &[&str]) -> Group {
         let scene = Scene::new(name);
         let mut nodes: Vec<Node> = Vec::new();
         for number in 0..3 {
@@ -100,9 +110,7 @@ impl Group {
             write(&file, &lines);
             let mut command = Command::new(binary());
             command.arg(file);
-            // With `always`, a server that restarts at once has all acknowledged writes.
-            let options = ["--appendonly", "yes", "--appendfsync", "always"];
-            let server = Server::by(command, 2, &options);
+            let server = Server::by(command, 2, options);
             cable.plug(server.address());
             nodes.push(Node { server, cable });
         }
@@ -274,16 +282,25 @@ pub struct Writer {
 }
 
 impl Writer {
-    /// Starts to write to the group of these Sentinels.
+    /// Starts to write to the group of these Sentinels. WAIT after each write tells whether a replica has it.
     pub fn start(sentinels: Vec<SocketAddr>) -> Writer {
+        Writer::with_check(sentinels, "WAIT 1 200")
+    }
+
+    /// Like [`Writer::start`], but each write follows the reply to the last one.
+    pub fn without_wait(sentinels: Vec<SocketAddr>) -> Writer {
+        Writer::with_check(sentinels, "PING")
+    }
+
+    /// `check` is sent with each write.
+    fn with_check(sentinels: Vec<SocketAddr>, check: &'static str) -> Writer {
         let (written, stop) = (Arc::new(Mutex::default()), Arc::new(AtomicBool::new(false)));
         let (log, has_ended) = (written.clone(), stop.clone());
         let thread = std::thread::spawn(move || {
-            let mut number = 0;
             while !has_ended.load(Ordering::Relaxed) {
                 let primary = sentinels.iter().find_map(|it| primary_of(*it));
                 if let Some(client) = primary.and_then(|primary| Client::connect(primary).ok()) {
-                    write_until_error(client, &mut number, &log, &has_ended);
+                    write_until_error(client, check, &log, &has_ended);
                 }
                 std::thread::sleep(Duration::from_millis(10));
             }
@@ -359,15 +376,17 @@ impl Drop for Writer {
 
 fn write_until_error(
     mut client: Client,
-    number: &mut u64,
+    check: &str,
     log: &Mutex<Vec<Written>>,
     has_ended: &AtomicBool,
 ) {
+    /// Number of the next key of any writer.
+    static NEXT: AtomicU64 = AtomicU64::new(0);
     client.set_patience(Duration::from_millis(500));
     while !has_ended.load(Ordering::Relaxed) {
-        *number += 1;
+        let number = NEXT.fetch_add(1, Ordering::Relaxed);
         client.queue(&format!("SET write{number} 1"));
-        let written = client.queue("WAIT 1 200").flush();
+        let written = client.queue(check).flush();
         let Ok([done, replicas]) = written.as_deref() else {
             return;
         };
@@ -375,7 +394,7 @@ fn write_until_error(
             return;
         }
         log.lock().expect("no thread panicked").push(Written {
-            number: *number,
+            number,
             at: Instant::now(),
             is_confirmed: replicas.number().is_some_and(|count| count > 0),
         });

@@ -151,7 +151,7 @@ fn begin(
     if introduction.ip.is_empty() {
         introduction.ip = peer;
     }
-    core.admit_replica(connection, request);
+    core.admit_member(connection, request)?;
     Ok(Answered::Nothing)
 }
 

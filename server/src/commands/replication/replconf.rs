@@ -52,6 +52,16 @@ fn replconf(
         // GETACK has a meaning only within the replication stream that a replica receives.
         return Ok(Answered::Nothing);
     }
+    if args.is(1, "member") && args.len() == 3 && !context.connection.is_replica() {
+        let text = std::str::from_utf8(args.at(2)).ok();
+        let hello = text.and_then(|text| text.parse().ok());
+        let hello = hello.ok_or(CommandError::SYNTAX)?;
+        match context.core.greet_member(context.connection, hello)? {
+            Some(welcome) => reply.simple(&format!("MEMBER {welcome}")),
+            None => reply.ok(),
+        }
+        return Ok(Answered::Now);
+    }
     let introduction = context.connection.replication.introduction();
     for at in (1..args.len()).step_by(2) {
         introduce(introduction, args, at)?;

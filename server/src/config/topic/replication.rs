@@ -80,6 +80,11 @@ topic! {
         min_replicas_to_write: u32 = 0, "min-replicas-to-write" / "min-slaves-to-write", NATURAL;
         /// Time in seconds since the last acknowledgement for which a replica counts as healthy.
         min_replicas_max_lag: u32 = 10, "min-replicas-max-lag" / "min-slaves-max-lag", NATURAL;
+        /// Number of replicas that must have a write before its reply is sent; 0 sends replies at once. Failovers then lose no
+        /// acknowledged write. All servers of a group need it.
+        replicas_before_reply: u32 = 0, "replicas-before-reply", NATURAL, [OWN];
+        /// Longest time in milliseconds for which such a reply waits. Then the client gets an error.
+        replicas_before_reply_timeout: u32 = 5000, "replicas-before-reply-timeout", POSITIVE, [OWN];
         /// Makes replicas ignore maxmemory and leave eviction to the primary.
         ignore_maxmemory: bool = true, "replica-ignore-maxmemory" / "slave-ignore-maxmemory", Kind::Switch;
         /// Lets a replica continue if it can't write its append-only file.

@@ -135,6 +135,7 @@ impl ServerCore {
         };
         let was_on = self.settings.append_only.appendonly;
         let was_read_only = self.settings.replication.read_only;
+        let was_member = self.waits_for_replicas();
         self.settings = change.settings.clone();
         let settings = self.settings.clone();
         self.scripting.pool.borrow_mut().set_settings(settings);
@@ -153,6 +154,9 @@ impl ServerCore {
             let is_on = self.settings.append_only.appendonly;
             if is_on != was_on {
                 self.turn_log(is_on);
+            }
+            if self.waits_for_replicas() != was_member {
+                self.turn_membership();
             }
         }
         if self.settings.replication.read_only != was_read_only {

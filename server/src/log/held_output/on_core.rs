@@ -14,14 +14,14 @@ impl ServerCore {
         self.note_applied();
         let waits = self.waits_for_disk();
         if self.log.held.ticks.is_empty() && !waits {
-            return self.collect_output(act);
+            return self.collect_confirmed(act);
         }
         let reach = self.process.append_only.progress.reach();
         if self.log.held.ticks.is_empty() && reach.is_safe() {
-            return self.collect_output(act);
+            return self.collect_confirmed(act);
         }
         let mut outputs = Vec::new();
-        self.collect_output(|output| outputs.push(output));
+        self.collect_confirmed(|output| outputs.push(output));
         if !outputs.is_empty() {
             self.log.held.ticks.push_back((reach.told, outputs));
         }

@@ -32,11 +32,17 @@ impl ServerCore {
                 .has(Reader::AppendOnlyFile)
     }
 
+    /// True if replies to writes wait for the disk or for replicas.
+    #[inline]
+    pub(crate) fn holds_replies(&self) -> bool {
+        self.waits_for_disk() || self.waits_for_replicas()
+    }
+
     /// Ends the log's part of a tick: sends the recorded writes to core 0 if enough bytes or a millisecond have passed, or if
     /// they are needed at once.
     pub(crate) fn ship_writes(&mut self) {
         let log = &self.engine.shard_ref().log;
-        let is_time = self.waits_for_disk()
+        let is_time = self.holds_replies()
             || log.waiting_bytes() >= MANY
             || self.log.shipping.told_at != self.steady;
         let has_news =
@@ -98,13 +104,14 @@ impl ServerCore {
         let wants_all = state.awaits_mark.load(Ordering::Relaxed)
             || self.awaits_any_mark()
             || self.has_offset_wishes();
-        let in_haste = self.waits_for_disk();
+        let (in_haste, is_confirmed) = (self.holds_replies(), self.waits_for_replicas());
         let own = self.engine.logged_own();
         let Some(desk) = &mut self.log.shipping.desk else {
             return;
         };
-        // Without an append-only file no writer thread needs the position.
-        let is_awaited = desk.told_below < desk.wanted_below && state.phase() == Phase::On;
+        // Only the writer thread of an append-only file and members need the position.
+        let is_awaited = desk.told_below < desk.wanted_below
+            && (state.phase() == Phase::On || is_confirmed && self.engine.shard_ref().log.is_read);
         let wants_all = wants_all || is_awaited;
         if !desk.keeper.is_waiting() && !wants_all {
             return;
@@ -130,6 +137,7 @@ impl ServerCore {
         }
         if is_told {
             let excerpt = self.feed_log(&batch);
+            self.record_fed(batch.below);
             if self.process.append_only.append(batch, excerpt) {
                 self.process.wake_all();
             }

@@ -11,7 +11,7 @@ use crate::sessions::Connection;
 
 impl ServerCore {
     /// Makes `connection` a replica. `request` has the history and offset of its data, if it requests a partial resync.
-    pub(crate) fn admit_replica(
+    pub(in crate::replication) fn admit_replica(
         &mut self,
         connection: &mut Connection,
         request: Option<ResyncRequest>,
@@ -88,6 +88,7 @@ impl ServerCore {
         self.replication
             .supplied
             .retain(|conn| *conn != connection.conn);
+        self.member_gone(connection);
         let state = &self.process.replication;
         let mut primary = state.primary();
         let gone = primary.remove(connection.replica_id(), self.steady);

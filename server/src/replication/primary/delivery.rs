@@ -37,11 +37,12 @@ impl ServerCore {
         }
     }
 
-    /// True if there may be new data for a replica of this core, or a new acknowledgement for a client in WAIT.
+    /// True if there may be new data for a replica of this core, or a new acknowledgement for a client that waits for one.
     #[inline]
     pub fn has_news_of_replicas(&self) -> bool {
-        let is_concerned =
-            !self.replication.supplied.is_empty() || !self.replication.waits.is_empty();
+        let is_concerned = !self.replication.supplied.is_empty()
+            || !self.replication.waits.is_empty()
+            || !self.replication.held.is_empty();
         is_concerned && self.process.replication.has_news(self.me())
     }
 
@@ -154,6 +155,7 @@ impl ServerCore {
             state.announce(core);
             self.process.wake(core);
         }
+        self.member_acknowledges(connection, offset);
         self.count_good_replicas();
         let is_failing_over = self.process.replication.failover().is_under_way();
         if is_failing_over || self.process.graceful_shutdown.is_under_way() {

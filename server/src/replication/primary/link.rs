@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use replication::members::{Hello, MemberId, Welcome};
 use replication::primary::{Introduction, Link, ReplicaId};
 
 use super::pipe::Pipe;
@@ -28,6 +29,31 @@ pub struct ReplicaLink {
     pub introduction: Introduction,
     /// Source of the data that the replica is sent.
     pub supply: Supply,
+    /// Set if the replica has introduced itself as a member.
+    pub greeted: Option<Greeted>,
+}
+
+/// Handshake of a replica that is a member (`replicas-before-reply`).
+#[derive(Debug)]
+pub struct Greeted {
+    /// Its introduction.
+    pub hello: Hello,
+    /// The answer; None if this server belonged to no group.
+    pub welcome: Option<Welcome>,
+    /// True if it gets a full copy, which makes it another member.
+    pub is_copied: bool,
+    /// True once it counts as a follower.
+    pub has_arrived: bool,
+}
+
+impl Greeted {
+    /// Number under which its acknowledgements count.
+    pub(in crate::replication) fn member(&self) -> MemberId {
+        match self.is_copied {
+            true => self.hello.spare,
+            false => self.hello.member,
+        }
+    }
 }
 
 /// A replica's registration as a reader of a pipe. Dropping it ends the registration.
@@ -50,6 +76,11 @@ impl Connection {
     #[inline]
     pub(crate) fn is_replica(&self) -> bool {
         self.replication.is_replica()
+    }
+
+    /// Its handshake as a member, if there was one.
+    pub(in crate::replication) fn greeted(&self) -> Option<&Greeted> {
+        self.replication.replica.as_ref()?.greeted.as_ref()
     }
 
     /// Number of the replica: that of its client.

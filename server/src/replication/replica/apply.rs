@@ -47,6 +47,9 @@ pub struct Applying {
     sent: Vec<u8>,
     /// True if an acknowledgement must be sent, as the primary requested one or the interval has passed.
     tells: bool,
+    /// True if the stream comes from a group of which this server is a member. Replies there wait for its acknowledgements, so it
+    /// sends them without a request.
+    pub(super) is_member: bool,
     /// Last command received.
     pub(super) last: Option<CommandId>,
 }
@@ -94,9 +97,7 @@ impl Applying {
 
     /// Returns the bytes submitted since the last call, and true if an acknowledgement must be sent.
     pub fn take_sent(&mut self) -> (Vec<u8>, bool) {
-        (
-            std::mem::take(&mut self.sent),
-            std::mem::take(&mut self.tells),
-        )
+        let tells = std::mem::take(&mut self.tells) || self.is_member && !self.sent.is_empty();
+        (std::mem::take(&mut self.sent), tells)
     }
 }

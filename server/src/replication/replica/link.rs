@@ -8,6 +8,7 @@ use crate::config::topic::replication::Primary;
 use crate::peers::links::PeerId;
 use crate::sessions::Connection;
 use engine::time::SteadyMillis;
+use replication::members::{MemberId, Welcome};
 use replication::replica::{Known, Link, LinkState};
 use runtime::net::ConnId;
 
@@ -29,6 +30,10 @@ pub(crate) struct Followed {
     pub(super) arriving: Option<Known>,
     /// Number of the attempt to follow. Results for another number, such as loaded snapshots, are obsolete.
     pub(super) attempt: u64,
+    /// Number of this member after a full resync on this connection.
+    spare: MemberId,
+    /// Answer of the primary to this member on this connection.
+    welcome: Option<Welcome>,
     /// The connection that is being opened or used.
     peer: Option<PeerId>,
     /// Set while the connection is established.
@@ -57,6 +62,8 @@ impl Followed {
             store: None,
             arriving: None,
             attempt: 0,
+            spare: MemberId::default(),
+            welcome: None,
             peer: None,
             conn: None,
             client: None,

@@ -40,6 +40,7 @@ use crate::log::gates::SLOW_DISK;
 use crate::migration::gates::{MIGRATE_ALONE, WRITE_BLOCK};
 use crate::monitoring::gates::MONITOR;
 use crate::pubsub::gates::SUBSCRIBER;
+use crate::replication::members::gates::REPLICAS_BEFORE_REPLY;
 use crate::replication::primary::gates::{FROM_REPLICA, TOO_FEW_REPLICAS};
 use crate::replication::replica::gates::{READ_ONLY, STALE_DATA};
 use crate::scripting::gates::{self as scripts, SLOW_SCRIPT, ScriptCall};
@@ -49,7 +50,7 @@ use crate::snapshot::gates::{LOADING, SNAPSHOT_FAILED};
 
 /// All gates, in the order in which a command passes them. Clients see this order: the first gate that refuses a command
 /// decides the error.
-static GATES: [&Gate; 19] = [
+static GATES: [&Gate; 20] = [
     &FROM_REPLICA,
     &MIGRATE_ALONE,
     &transaction::NO_MULTI,
@@ -69,6 +70,7 @@ static GATES: [&Gate; 19] = [
     &pause::PAUSE,
     &SLOW_DISK,
     &WRITE_BLOCK,
+    &REPLICAS_BEFORE_REPLY,
 ];
 
 /// Gates that a blocked command passes again when the role of the server has changed.

@@ -19,6 +19,7 @@ impl ServerCore {
         }
         // Runs even without replicas: a failover or shutdown must not wait for one that has disconnected.
         self.check_replica_progress();
+        self.run_member_tasks();
         if !self.process.replication.is_active() {
             return;
         }
@@ -124,7 +125,8 @@ impl ServerCore {
     fn forget_stream(&mut self) {
         let ttl = self.settings.replication.backlog_ttl;
         let state = &self.process.replication;
-        if state.following.is_replica() {
+        // Without a backlog, writes would not count in the offset that members acknowledge.
+        if state.following.is_replica() || self.waits_for_replicas() {
             return;
         }
         let mut primary = state.primary();

@@ -39,6 +39,7 @@ impl ServerCore {
                 under_way,
                 sent,
                 tells,
+                is_member,
                 last,
             } = applying;
             let next = units.take_next();
@@ -50,7 +51,8 @@ impl ServerCore {
             let size = bytes.len();
             match unit {
                 Unit::Nothing => {}
-                Unit::Asked => *tells = true,
+                Unit::Notice(notice) if *is_member => self.learn(notice),
+                Unit::Asked | Unit::Notice(_) => *tells = true,
                 Unit::Command(db, words) => {
                     match table().resolve(&words).inspect(|id| *last = Some(*id)) {
                         Err(error) => self.complain(

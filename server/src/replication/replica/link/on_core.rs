@@ -8,6 +8,7 @@ use crate::peers::links::{Ends, Owner, PeerEvent, PeerId, Route};
 use crate::replication::position::Position;
 use crate::replication::replica::following::{ReplicationRole, Report};
 use engine::order::ShardId;
+use replication::members::{Hello, Refusal};
 use replication::primary::LogStatus;
 use replication::replica::{Action, Introduction, Known, LinkState};
 use std::time::Duration;
@@ -187,7 +188,19 @@ impl ServerCore {
                     }
                 }
                 Action::Disconnect => self.disconnect(followed),
-                Action::Replace => followed.is_unrelated = true,
+                Action::Welcomed(welcome) => match self.join(welcome.as_ref()) {
+                    Ok(()) => {
+                        (followed.welcome, followed.applying.is_member) =
+                            (welcome, welcome.is_some());
+                    }
+                    Err(refusal) => return self.refuse_primary(followed, refusal),
+                },
+                Action::Replace(offset) => {
+                    match self.accept_copy(followed.welcome.as_ref(), offset, followed.spare) {
+                        Ok(()) => followed.is_unrelated = true,
+                        Err(refusal) => return self.refuse_primary(followed, refusal),
+                    }
+                }
                 Action::Begin { known, size } => self.begin_store(followed, known, size),
                 Action::Store(bytes) => {
                     if let Some(store) = &followed.store {
@@ -211,7 +224,12 @@ impl ServerCore {
         }
     }
 
+    fn refuse_primary(&mut self, followed: &mut Followed, refusal: Refusal) {
+        self.part_from_primary(followed, &format!("The MASTER is not followed: {refusal}"));
+    }
+
     fn resume(&mut self, followed: &mut Followed, id: Option<replication::ReplicationId>) {
+        self.continue_as_member(followed.welcome.as_ref());
         followed.applying.tell();
         followed.is_unrelated = false;
         let state = &self.process.replication;
@@ -267,7 +285,7 @@ impl ServerCore {
 
     /// Closes the connections of all replicas of this server, so that they request a resync. They get no more of the old
     /// stream.
-    pub(in crate::replication::replica) fn dismiss_replicas(&mut self) {
+    pub(in crate::replication) fn dismiss_replicas(&mut self) {
         let links = self.process.replication.primary().dismiss_all();
         self.close_replicas(links);
     }
@@ -351,7 +369,11 @@ impl ServerCore {
             let id = history.id();
             Known { id, offset }
         });
-        let introduction = self.introduction();
+        let end = known.map(|known| known.offset).unwrap_or_default();
+        let member = self.hello(&followed.primary, end);
+        followed.spare = member.as_ref().map(|hello| hello.spare).unwrap_or_default();
+        (followed.welcome, followed.applying.is_member) = (None, false);
+        let introduction = self.introduction(member);
         followed
             .link
             .connected(self.steady, introduction, known, actions);
@@ -367,7 +389,7 @@ impl ServerCore {
         followed.link.closed(self.steady, actions);
     }
 
-    fn introduction(&self) -> Introduction {
+    fn introduction(&self, member: Option<Hello>) -> Introduction {
         let wanted = &self.settings.replication;
         let bytes = |text: &crate::config::value::Text| text.as_bytes().to_vec();
         Introduction {
@@ -379,6 +401,7 @@ impl ServerCore {
             },
             address: wanted.announce_ip.as_ref().map(bytes),
             hands_over: self.process.replication.failover().is_under_way(),
+            member,
         }
     }
 

@@ -185,6 +185,7 @@ impl ServerCore {
             }
         };
         logging::set_role(Role::Replica);
+        self.resign_as_member();
         let mut followed = Followed::new(primary, applying, is_resumable);
         followed.is_unrelated = is_unrelated;
         self.replication.followed = Some(Box::new(followed));
@@ -204,6 +205,7 @@ impl ServerCore {
     }
 
     fn begin_own_history(&mut self) {
+        self.lead_members();
         let state = &self.process.replication;
         let id = state.new_id();
         let mut history = state.history();
@@ -237,6 +239,7 @@ impl ServerCore {
     /// Sets the role at the start of the process. Called on each core.
     pub(crate) fn start_role(&mut self) {
         let wanted = &self.settings.replication;
+        self.begin_membership(wanted.replicaof.is_none());
         let Some(primary) = wanted.replicaof.clone() else {
             let state = &self.process.replication;
             state.following.set_read_only(wanted.read_only);

@@ -1,0 +1,15 @@
+//! `replicas-before-reply`: the reply to a write leaves when enough replicas have the write. The rules that make failovers safe
+//! are in [`replication::members`]; this module connects them with clients, the stream and the roles.
+//!
+//! ```text
+//!   gate: marks the client ──> its output is held, with the log position reported so far ──> sent, or replaced by an error
+//!                                                                                          ^
+//!   core 0: log position ─> offset of the stream ─> replicas acknowledge ─> confirmed position
+//! ```
+
+pub(crate) mod gates;
+pub(super) mod held;
+mod on_primary;
+mod on_replica;
+pub(crate) mod reign;
+pub mod shared;

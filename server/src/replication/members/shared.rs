@@ -1,0 +1,119 @@
+//! State of this server as a member, which all cores share.
+//!
+//! Invariant: [`Members::reign`] names a period from before the first write that a primary admits until after the last one has
+//! run, because roles change while all locks are held.
+
+use std::collections::BTreeSet;
+use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
+use std::sync::{Mutex, MutexGuard, PoisonError};
+
+use engine::order::ShardId;
+use engine::time::SteadyMillis;
+use replication::ReplicationOffset;
+use replication::members::Membership;
+
+use super::reign::{Fate, Reign, ReignNumber};
+
+/// See the module comment.
+#[derive(Debug, Default)]
+pub struct Members {
+    state: Mutex<State>,
+    /// Number of the current period as primary; 0 on a replica, and while replies don't wait.
+    reign: AtomicU32,
+    /// True if this primary has had too few members for longer than a reply waits.
+    is_short: AtomicBool,
+    /// True while members with newer data try to follow this primary.
+    is_outdated: AtomicBool,
+}
+
+/// The part of [`Members`] that needs the lock.
+#[derive(Debug, Default)]
+pub(crate) struct State {
+    /// None while `replicas-before-reply` is 0.
+    pub(crate) membership: Option<Membership>,
+    /// The current or last period as primary.
+    pub(super) reign: Option<Reign>,
+    /// Cores that hold replies, and are not woken yet.
+    pub(super) waiting: BTreeSet<ShardId>,
+    /// Time since which this primary has too few members.
+    pub(super) short_since: Option<SteadyMillis>,
+    /// Last time at which a member with newer data tried to follow this primary.
+    pub(super) outdated_at: Option<SteadyMillis>,
+    /// Time of the first periodic work of this process as a member.
+    pub(super) started: Option<SteadyMillis>,
+}
+
+impl Members {
+    /// The state. Callers hold the lock only briefly.
+    pub(crate) fn lock(&self) -> MutexGuard<'_, State> {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// The current period, if this server is a primary whose replies wait for replicas.
+    pub(crate) fn reign(&self) -> Option<ReignNumber> {
+        ReignNumber::new(self.reign.load(Ordering::Acquire))
+    }
+
+    /// True if writes are refused without running, as their replies would only run into the time limit.
+    #[inline]
+    pub(crate) fn is_short(&self) -> bool {
+        self.is_short.load(Ordering::Relaxed)
+    }
+
+    /// True if this primary lacks data of its group, so that Sentinels should replace it.
+    pub(super) fn is_outdated(&self) -> bool {
+        self.is_outdated.load(Ordering::Relaxed)
+    }
+
+    /// Sets the values that gates read without the lock.
+    pub(super) fn publish(&self, is_short: bool, is_outdated: bool) {
+        self.is_short.store(is_short, Ordering::Relaxed);
+        self.is_outdated.store(is_outdated, Ordering::Relaxed);
+    }
+
+    /// Begins a period as primary, with data that ends at `end`. Does nothing if this server is no member.
+    pub(super) fn lead(
+        &self,
+        state: &mut State,
+        copies: usize,
+        end: ReplicationOffset,
+        now: SteadyMillis,
+    ) {
+        let Some(membership) = &mut state.membership else {
+            return;
+        };
+        membership.lead(copies, end, now);
+        let reign = Reign::after(state.reign.as_ref());
+        self.reign.store(reign.number.get(), Ordering::Release);
+        state.reign = Some(reign);
+    }
+
+    /// Ends the period as primary, if there is one. `rest` is the fate of unconfirmed replies.
+    pub(super) fn resign(&self, state: &mut State, rest: Fate) {
+        if self.reign.swap(0, Ordering::AcqRel) == 0 {
+            return;
+        }
+        if let Some((membership, reign)) = state.membership.as_mut().zip(state.reign.as_mut()) {
+            membership.resign();
+            reign.rest = rest;
+        }
+        (state.short_since, state.outdated_at) = (None, None);
+        self.publish(false, false);
+    }
+}
+
+impl State {
+    /// Applies the acknowledgements so far to the log. Returns true if more replies may leave.
+    pub(super) fn confirm(&mut self) -> bool {
+        let leading = self.membership.as_ref().and_then(Membership::leading);
+        let office = leading.zip(self.reign.as_mut());
+        office.is_some_and(|(leading, reign)| reign.confirm(leading.confirmed()))
+    }
+
+    /// Number of replicas whose acknowledgements count. None unless this server is an elected primary.
+    pub(crate) fn counted(&self) -> Option<usize> {
+        let membership = self.membership.as_ref()?;
+        let leading = membership.leading().filter(|it| it.is_elected())?;
+        Some(leading.counted(membership.roster()?))
+    }
+}

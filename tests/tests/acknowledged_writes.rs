@@ -1,0 +1,303 @@
+//! `replicas-before-reply`: replies wait for replicas, and no change of roles loses an acknowledged write.
+//!
+//! `SENTINEL_FAULTS` is the number of random faults under Sentinels, and `SIM_SEED` chooses them.
+
+#![allow(
+    clippy::print_stdout,
+    reason = "the counts are the result of a long run"
+)]
+
+use std::thread::sleep;
+use std::time::Duration;
+
+use darter_tests::real::crowd::{ask, connect, number};
+use darter_tests::real::replicas::{info, until};
+use darter_tests::real::watched::{Group, Lost, Watcher, Writer};
+use darter_tests::real::{Cable, Client, Reply, Server};
+use engine::random::Random;
+
+const MEMBER: [&str; 4] = [
+    "--replicas-before-reply",
+    "1",
+    "--repl-diskless-sync-delay",
+    "0",
+];
+
+/// Time after which a reply that was not held would have arrived.
+const A_WHILE: Duration = Duration::from_millis(200);
+
+/// A primary, and replicas that each reach it through a cable of their own.
+struct Members {
+    primary: Server,
+    replicas: Vec<(Server, Cable)>,
+}
+
+impl Members {
+    fn start(replicas: usize, options: &[&str]) -> Members {
+        let start = || Server::with_options(3, &[&MEMBER, options].concat());
+        let primary = start();
+        let replicas = (0..replicas).map(|_| {
+            let (replica, cable) = (start(), Cable::new());
+            cable.plug(primary.address());
+            let port = cable.address().port();
+            order(&replica, &format!("REPLICAOF 127.0.0.1 {port}"));
+            (replica, cable)
+        });
+        let replicas: Vec<_> = replicas.collect();
+        until_counted(&primary, replicas.len());
+        order(&primary, "CONFIG SET replicas-before-reply-timeout 60000");
+        Members { primary, replicas }
+    }
+}
+
+fn say(server: &Server, command: &str) -> Reply {
+    ask(&mut connect(server.address()), command)
+}
+
+fn order(server: &Server, command: &str) {
+    let reply = say(server, command);
+    assert!(reply.is_ok(), "{command}: {reply}");
+}
+
+fn follow(replica: &Server, primary: &Server) {
+    let port = primary.address().port();
+    order(replica, &format!("REPLICAOF 127.0.0.1 {port}"));
+}
+
+fn is_error(reply: &Reply, code: &str) -> bool {
+    matches!(reply, Reply::Error(line) if line.starts_with(code))
+}
+
+/// Waits until this number of replicas counts, and the list of members has stopped changing.
+fn until_counted(primary: &Server, replicas: usize) {
+    let mut last = String::new();
+    until("all replicas are members", || {
+        sleep(A_WHILE);
+        let mut client = connect(primary.address());
+        let report = info(&mut client, "replication", "member_report");
+        let roster = report.splitn(3, ' ').nth(2).unwrap_or_default();
+        let is_still = std::mem::replace(&mut last, roster.to_owned()) == roster;
+        is_still && info(&mut client, "replication", "member_replicas") == replicas.to_string()
+    });
+}
+
+/// Sends the commands, and checks that the last one gets no reply for a while.
+fn sent_and_held(server: &Server, commands: &[&[&str]]) -> Client {
+    let mut client = connect(server.address());
+    for command in commands {
+        client.queue_words(command);
+    }
+    client.send().expect("the server reads");
+    assert!(client.is_silent_for(A_WHILE), "{commands:?} was answered");
+    client
+}
+
+#[test]
+#[ignore = "starts processes"]
+fn each_kind_of_write_waits_and_other_clients_do_not() {
+    const LIBRARY: &str = "#!lua name=l\nredis.register_function('f', function() return 1 end)";
+    const SCRIPT: &str = "for _, k in ipairs(KEYS) do redis.call('incr', k) end";
+    let writes: [&[&[&str]]; 7] = [
+        &[&["SET", "a", "1"], &["GET", "a"]],
+        &[&["MSET", "b", "1", "c", "1", "d", "1"]],
+        &[&["RENAME", "a", "b"]],
+        &[&["MULTI"], &["INCR", "b"], &["INCR", "c"], &["EXEC"]],
+        &[&["EVAL", SCRIPT, "3", "a", "b", "c"]],
+        &[&["FUNCTION", "LOAD", LIBRARY]],
+        &[&["FLUSHALL"]],
+    ];
+    for options in [&[][..], &["--appendonly", "yes", "--appendfsync", "always"]] {
+        let Members { primary, replicas } = Members::start(1, options);
+        let (replica, cable) = &replicas[0];
+        for commands in writes {
+            cable.cut();
+            let mut writer = sent_and_held(&primary, commands);
+            assert_eq!(say(&primary, "GET other"), Reply::Bulk(None));
+            assert_eq!(say(&primary, "PUBLISH channel 1"), Reply::Integer(0));
+            cable.mend();
+            let replies = writer.flush().expect("the replies arrive");
+            assert!(!replies.iter().any(|it| is_error(it, "")), "{replies:?}");
+            assert_eq!(say(replica, "DEBUG DIGEST"), say(&primary, "DEBUG DIGEST"));
+        }
+        let mut blocked = sent_and_held(&primary, &[&["BLPOP", "list", "0"]]);
+        cable.cut();
+        let _pusher = sent_and_held(&primary, &[&["RPUSH", "list", "1"]]);
+        assert!(blocked.is_silent_for(A_WHILE));
+        cable.mend();
+        assert_eq!(blocked.flush().expect("a reply")[0].elements().len(), 2);
+    }
+}
+
+#[test]
+#[ignore = "starts processes"]
+fn without_replicas_writes_fail_after_the_time_limit_and_then_at_once() {
+    let Members { primary, replicas } = Members::start(1, &[]);
+    replicas[0].1.cut();
+    order(&primary, "CONFIG SET replicas-before-reply-timeout 300");
+    let mut writer = connect(primary.address());
+    assert!(is_error(&ask(&mut writer, "SET a 1"), "UNCONFIRMED"));
+    assert!(writer.ask("PING").is_err(), "the connection is closed");
+    assert_eq!(say(&primary, "CLIENT KILL TYPE replica"), Reply::Integer(1));
+    until("writes are refused", || {
+        is_error(&say(&primary, "SET a 1"), "NOREPLICAS")
+    });
+    assert!(is_error(&say(&primary, "SET b 1"), "NOREPLICAS"));
+    assert_eq!(say(&primary, "EXISTS b"), Reply::Integer(0));
+    replicas[0].1.mend();
+    until("writes continue", || say(&primary, "SET b 1").is_ok());
+}
+
+#[test]
+#[ignore = "starts processes"]
+fn a_demoted_primary_acknowledges_nothing_more() {
+    let Members { primary, replicas } = Members::start(2, &[]);
+    replicas.iter().for_each(|(_, cable)| cable.cut());
+    let mut writer = sent_and_held(&primary, &[&["SET", "a", "1"]]);
+    let (successor, other) = (&replicas[0].0, &replicas[1].0);
+    order(successor, "REPLICAOF NO ONE");
+    follow(other, successor);
+    order(successor, "SET a 2");
+    replicas.iter().for_each(|(_, cable)| cable.mend());
+    assert!(writer.is_silent_for(A_WHILE));
+    follow(&primary, successor);
+    assert!(is_error(
+        &writer.flush().expect("a reply")[0],
+        "UNCONFIRMED"
+    ));
+    until_counted(successor, 2);
+    assert_eq!(say(&primary, "GET a").number(), Some(2));
+}
+
+#[test]
+#[ignore = "starts processes"]
+fn a_replica_that_lacks_a_write_is_not_elected() {
+    let Members { primary, replicas } = Members::start(2, &[]);
+    let (behind, ahead) = (&replicas[0].0, &replicas[1].0);
+    replicas[0].1.cut();
+    order(&primary, "SET a 1");
+    primary.kill();
+    order(behind, "REPLICAOF NO ONE");
+    follow(ahead, behind);
+    until("PING fails", || is_error(&say(behind, "PING"), "OUTDATED"));
+    let mut writer = sent_and_held(behind, &[&["SET", "b", "1"]]);
+    order(ahead, "REPLICAOF NO ONE");
+    follow(behind, ahead);
+    assert!(is_error(
+        &writer.flush().expect("a reply")[0],
+        "UNCONFIRMED"
+    ));
+    until_counted(ahead, 1);
+    assert_eq!(say(ahead, "INCR a"), Reply::Integer(2));
+    assert_eq!(say(behind, "MGET a b").numbers(), [Some(2), None]);
+}
+
+#[test]
+#[ignore = "starts processes"]
+fn a_primary_that_restarts_empty_does_not_empty_its_replicas() {
+    let Members {
+        mut primary,
+        replicas,
+    } = Members::start(1, &[]);
+    order(&primary, "SET a 1");
+    primary.kill();
+    primary.restart();
+    until("PING fails", || {
+        is_error(&say(&primary, "PING"), "OUTDATED")
+    });
+    assert_eq!(say(&replicas[0].0, "GET a").number(), Some(1));
+}
+
+#[test]
+#[ignore = "starts processes"]
+fn the_parameter_can_be_changed_while_the_servers_run() {
+    let Members { primary, replicas } = Members::start(1, &[]);
+    let (replica, cable) = &replicas[0];
+    cable.cut();
+    let mut writer = sent_and_held(&primary, &[&["SET", "a", "1"]]);
+    order(&primary, "CONFIG SET replicas-before-reply 0");
+    assert!(writer.flush().expect("a reply")[0].is_ok());
+    cable.mend();
+    order(replica, "CONFIG SET replicas-before-reply 0");
+    for server in [&primary, replica] {
+        order(server, "CONFIG SET replicas-before-reply 1");
+    }
+    until_counted(&primary, 1);
+    assert_eq!(say(&primary, "SETNX a 2"), Reply::Integer(0));
+    cable.cut();
+    sent_and_held(&primary, &[&["SET", "a", "3"]]);
+}
+
+/// A fault of one server, or a planned switch.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Fault {
+    Kill,
+    Freeze,
+    Cut,
+    Switch,
+}
+
+impl Fault {
+    fn strike(self, group: &Group, hit: usize) {
+        match self {
+            Fault::Kill => group.nodes[hit].server.kill(),
+            Fault::Freeze => group.nodes[hit].server.freeze(),
+            Fault::Cut => group.nodes[hit].cable.cut(),
+            Fault::Switch => group.switch(),
+        }
+    }
+
+    fn heal(self, group: &mut Group, hit: usize) {
+        match self {
+            Fault::Kill => group.nodes[hit].server.restart(),
+            Fault::Freeze => group.nodes[hit].server.thaw(),
+            Fault::Cut => group.nodes[hit].cable.mend(),
+            Fault::Switch => {}
+        }
+    }
+}
+
+/// The servers have no files, so a killed one returns empty. Often a replica is frozen first, so that it lacks writes when the
+/// other fault strikes.
+#[test]
+#[ignore = "starts processes"]
+fn random_faults_under_sentinels_lose_no_acknowledged_write() {
+    let mut group = Group::with_options("members", &[Watcher::Darter; 3], &MEMBER);
+    // A returning primary is demoted after four of these periods.
+    for sentinel in &group.sentinels {
+        order(sentinel, "SENTINEL DEBUG publish-period 250");
+    }
+    let writers = [(); 2].map(|()| Writer::without_wait(group.sentinels()));
+    let mut dice = Random::new(number("SIM_SEED", 1));
+    let (rounds, mut switches) = (number("SENTINEL_FAULTS", 8), 0);
+    for round in 0..rounds {
+        let primary = group.primary();
+        until_counted(&group.nodes[primary].server, 2);
+        let fault = [Fault::Kill, Fault::Freeze, Fault::Cut, Fault::Switch][round as usize % 4];
+        let hit = (primary + dice.below(6).saturating_sub(3) as usize) % 3;
+        let lags = fault != Fault::Switch && dice.below(2) == 0;
+        let lagging = (hit + 1 + dice.below(2) as usize) % 3;
+        let mut pause = |most| sleep(Duration::from_millis(dice.below(most)));
+        if lags {
+            Fault::Freeze.strike(&group, lagging);
+            pause(500);
+        }
+        fault.strike(&group, hit);
+        if lags {
+            pause(2000);
+            Fault::Freeze.heal(&mut group, lagging);
+        }
+        pause(3000);
+        fault.heal(&mut group, hit);
+        for writer in &writers {
+            writer.until_steady(Duration::from_millis(500));
+        }
+        group.until_whole();
+        switches += u64::from(group.primary() != primary);
+        for writer in &writers {
+            let lost = writer.lost(group.nodes[group.primary()].server.address());
+            assert_eq!(lost, Lost::default(), "{fault:?} in round {round}");
+        }
+    }
+    println!("{rounds} faults, {switches} changes of the primary, no write lost");
+    assert!(switches >= rounds / 8, "too few failovers: {switches}");
+}
