@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use darter_tests::real::crowd::{ask, connect, number};
 use darter_tests::real::replicas::{info, until};
-use darter_tests::real::watched::{Group, Lost, Watcher, Writer};
+use darter_tests::real::watched::{DOWN_AFTER, Group, Lost, Watcher, Writer};
 use darter_tests::real::{Cable, Client, Reply, Server};
 use engine::random::Random;
 
@@ -225,6 +225,19 @@ fn the_parameter_can_be_changed_while_the_servers_run() {
     assert_eq!(say(&primary, "SETNX a 2"), Reply::Integer(0));
     cable.cut();
     sent_and_held(&primary, &[&["SET", "a", "3"]]);
+}
+
+#[test]
+#[ignore = "starts processes"]
+fn a_failover_waits_for_missing_members_until_an_operator_gives_them_up() {
+    let group = Group::with_options("given-up", &[Watcher::Darter; 3], &MEMBER);
+    until_counted(&group.nodes[0].server, 2);
+    group.nodes[0].server.kill();
+    group.nodes[1].server.kill();
+    sleep(DOWN_AFTER * 4);
+    assert_eq!(group.primary(), 0);
+    order(&group.nodes[2].server, "CONFIG SET replicas-before-reply 0");
+    until("a failover", || group.primary() == 2);
 }
 
 /// A fault of one server, or a planned switch.

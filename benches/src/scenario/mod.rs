@@ -8,6 +8,7 @@ mod eviction;
 mod fill;
 mod growth;
 mod hits;
+mod members;
 mod memory;
 mod mset;
 mod pubsub;
@@ -87,6 +88,8 @@ pub enum Scenario {
     Hits,
     /// Cost of a replica, and its speed.
     Replication,
+    /// Cost of `replicas-before-reply`.
+    Members,
     /// Latency and memory at half of the capacity during snapshots and rewrites.
     Stall,
     /// Writes that are durable when they are answered.
@@ -97,7 +100,7 @@ pub enum Scenario {
 
 impl Scenario {
     /// All scenarios in the order in which they run.
-    pub const ALL: [Scenario; 18] = [
+    pub const ALL: [Scenario; 19] = [
         Scenario::Throughput,
         Scenario::Beside,
         Scenario::Shards,
@@ -113,6 +116,7 @@ impl Scenario {
         Scenario::Eviction,
         Scenario::Hits,
         Scenario::Replication,
+        Scenario::Members,
         Scenario::Stall,
         Scenario::Durable,
         Scenario::Drivers,
@@ -134,6 +138,7 @@ impl Scenario {
             Scenario::Pubsub => "pubsub",
             Scenario::Hits => "hits",
             Scenario::Replication => "replication",
+            Scenario::Members => "members",
             Scenario::Eviction => "eviction",
             Scenario::Scripts => "scripts",
             Scenario::Stall => "stall",
@@ -161,6 +166,7 @@ impl Scenario {
             Scenario::Pubsub => pubsub::run(plan),
             Scenario::Hits => hits::run(plan),
             Scenario::Replication => replication::run(plan),
+            Scenario::Members => members::run(plan),
             Scenario::Eviction => eviction::run(plan),
             Scenario::Scripts => scripts::run(plan),
             Scenario::Stall => stall::run(plan),

@@ -14,7 +14,7 @@ use crate::table::{Table, figure};
 
 const PIPELINE: u32 = 16;
 /// Starts snapshots for replicas without delay, so that only their transfer is measured.
-const AT_ONCE: [&str; 2] = ["--repl-diskless-sync-delay", "0"];
+pub(super) const AT_ONCE: [&str; 2] = ["--repl-diskless-sync-delay", "0"];
 const LOOK_EVERY: Duration = Duration::from_millis(5);
 /// Time limit for the replica.
 const PATIENCE: Duration = Duration::from_secs(300);
@@ -63,7 +63,7 @@ fn measure(plan: &Plan, contestant: &Contestant) -> Result<Vec<String>, Failure>
 }
 
 /// Makes `replica` replicate `primary`, and waits until it has all data.
-fn follow(replica: &Running, primary: &Running) -> Result<Duration, Failure> {
+pub(super) fn follow(replica: &Running, primary: &Running) -> Result<Duration, Failure> {
     let port = primary.address.port().to_string();
     let mut client = replica.connect()?;
     let began = Instant::now();
@@ -87,7 +87,7 @@ fn catch_up(replica: &Running, primary: &Running) -> Result<Duration, Failure> {
     })
 }
 
-fn wait(
+pub(super) fn wait(
     replica: &Running,
     began: Instant,
     mut is_done: impl FnMut() -> Result<bool, Failure>,

@@ -93,7 +93,11 @@ impl Group {
     /// Replicas that the members of this group would elect.
     fn electable(&self, cx: &Context) -> Electable {
         let mut reports = self.servers().filter_map(|one| one.member.as_ref());
-        if reports.all(|report| report.roster.is_none()) {
+        let replicas = self.replicas.iter().filter(|one| !one.down.is_down);
+        // An operator can give up members that are gone for good, whose last reports remain here.
+        let is_given_up = replicas.clone().any(|one| one.has_left_members)
+            && replicas.clone().all(|one| one.member.is_none());
+        if is_given_up || reports.all(|report| report.roster.is_none()) {
             return Electable::Any;
         }
         if self.is_primary_sane(cx) {
@@ -107,7 +111,6 @@ impl Group {
             let report = report.filter(|_| is_fresh && one.link.is_connected())?;
             Some(Report { address, ..report })
         };
-        let replicas = self.replicas.iter().filter(|one| !one.down.is_down);
         Electable::among(replicas.filter_map(report).collect(), report(&self.primary))
     }
 

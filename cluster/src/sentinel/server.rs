@@ -98,6 +98,8 @@ pub(super) struct Server {
     pub(super) hands_over: bool,
     /// State of a server with `replicas-before-reply`.
     pub(super) member: Option<Report>,
+    /// It was a member, and an operator has turned that off.
+    pub(super) has_left_members: bool,
     /// Replicas that this primary lists, by the names that it knows.
     pub(super) listed: Vec<(String, u16)>,
     /// Time of the last hello message to it.
@@ -136,6 +138,7 @@ impl Server {
             is_announced: true,
             hands_over: false,
             member: None,
+            has_left_members: false,
             listed: Vec::new(),
             greeted: None,
             down: Down::default(),
@@ -203,6 +206,8 @@ impl Server {
         self.was_primary |= role == Role::Primary;
         self.link_down = info.link_down_seconds.unwrap_or(0).saturating_mul(1000);
         self.hands_over = info.hands_over.unwrap_or(false);
+        self.has_left_members =
+            info.member.is_none() && (self.has_left_members || self.member.is_some());
         self.member.clone_from(&info.member);
         self.listed.clone_from(&info.replicas);
         if role == Role::Replica {
