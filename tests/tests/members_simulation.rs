@@ -51,6 +51,19 @@ fn no_acknowledged_write_is_lost() {
     );
 }
 
+/// These seeds have found faults: elections by an outdated list after restarts, terms that only lost members knew of, and lists of
+/// former groups and terms that made unconfirmed data count.
+#[test]
+fn rare_histories_lose_nothing() {
+    for seed in [
+        3656, 34_308, 35_353, 43_865, 92_157, 123_021, 382_739, 420_271, 443_842, 525_566,
+    ] {
+        if let Err(failure) = run(seed, STEPS, Fault::None) {
+            panic!("SIM_SEED={seed}: {failure}");
+        }
+    }
+}
+
 #[test]
 fn every_rule_is_necessary() {
     let most = number("SIM_SEEDS").unwrap_or(ENOUGH);

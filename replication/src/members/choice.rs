@@ -13,7 +13,7 @@ pub struct Report {
     pub address: String,
     /// Its number.
     pub member: MemberId,
-    /// Newest list of members in its data.
+    /// Newest list of members in its data, if that binds it to its group.
     pub roster: Option<Roster>,
     /// End of its data.
     pub offset: ReplicationOffset,

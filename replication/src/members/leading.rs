@@ -15,6 +15,9 @@ use crate::offset::ReplicationOffset;
 /// Time in milliseconds after which a member that has left is removed from the list. Until then it is expected to return.
 const LEFT_FOR_GOOD: i64 = 10_000;
 
+/// Step from one term to a term that is above all that lost members may have promised.
+const LEAP: u64 = 1 << 16;
+
 /// A replica that follows the stream.
 #[derive(Clone, Debug, Default)]
 struct Follower {
@@ -52,6 +55,8 @@ pub struct Leading {
     followers: BTreeMap<MemberId, Follower>,
     /// Members that have left, with the time.
     left: BTreeMap<MemberId, SteadyMillis>,
+    /// Lost members whose terms this primary has left behind.
+    outrun: BTreeSet<MemberId>,
     /// End of the newest list in the stream. None until it was sent.
     since: Option<ReplicationOffset>,
     /// Address of this primary, as its replicas know it.
@@ -72,6 +77,7 @@ impl Leading {
             calls: false,
             followers: BTreeMap::new(),
             left: others.map(|id| (*id, now)).collect(),
+            outrun: BTreeSet::new(),
             since: None,
             address: own.map(|own| own.address.clone()).unwrap_or_default(),
             confirmed: ReplicationOffset::default(),
@@ -88,10 +94,12 @@ impl Leading {
         }
     }
 
-    /// A primary that has restarted, and has learned of its former group from a replica.
+    /// A primary that has restarted, and has learned of its former group from a replica. Replicas that it has welcomed into a new
+    /// group must connect again.
     pub(super) fn returned(me: MemberId, roster: &Roster, term: Term, now: SteadyMillis) -> Self {
         Leading {
             data: None,
+            calls: true,
             ..Leading::candidate(me, roster, term, now)
         }
     }
@@ -215,13 +223,19 @@ impl Leading {
         let Some(Candidacy { votes, .. }) = &self.candidacy else {
             return false;
         };
-        let voters = votes
-            .iter()
-            .filter(|id| roster.members.contains_key(id))
-            .count();
+        // A vote stays valid after a full copy, which the voter gets from this primary.
+        let has_voted = |id: &&MemberId| {
+            let follows = self.followers.contains_key(id);
+            votes
+                .iter()
+                .any(|vote| vote == *id || follows && id.succeeds(*vote))
+        };
         let mut members = roster.members.keys();
-        voters >= roster.votes()
-            || members.all(|id| votes.contains(id) || self.is_lost(roster, *id))
+        // If all members have restarted, the list may be outdated, and servers that it lacks may have their writes.
+        let survives = |id: &MemberId| votes.iter().any(|vote| vote == id || vote.succeeds(*id));
+        let is_witnessed = members.clone().any(survives);
+        members.clone().filter(has_voted).count() >= roster.votes()
+            || is_witnessed && members.all(|id| has_voted(&id) || self.is_lost(roster, *id))
     }
 
     /// Returns true once if all replicas must connect again to vote.
@@ -307,6 +321,31 @@ impl Leading {
             || others.all(|id| self.is_lost(roster, *id) || self.has(roster, *id, since))
     }
 
+    /// Requests a much higher term if the list is settled only because members are lost. Returns true until that term is won.
+    fn outrun_lost(&mut self, roster: &Roster) -> bool {
+        if self
+            .since
+            .is_some_and(|since| self.is_copied(roster, since))
+        {
+            return false;
+        }
+        let members = roster.members.keys().copied();
+        let lost: BTreeSet<MemberId> = members.filter(|id| self.is_lost(roster, *id)).collect();
+        if !lost.is_subset(&self.outrun) {
+            let number = self.wanted_term(roster).number.saturating_add(LEAP);
+            let (term, votes) = (
+                Term {
+                    number,
+                    tag: self.me.0,
+                },
+                BTreeSet::from([self.me]),
+            );
+            self.candidacy = Some(Candidacy { term, votes });
+            (self.outrun, self.calls) = (lost, true);
+        }
+        !self.outrun.is_empty() && self.candidacy.is_some()
+    }
+
     /// Members that the list should have: this primary, its replicas, and members that are likely to return.
     fn wanted(&self, roster: &Roster, now: SteadyMillis) -> BTreeSet<MemberId> {
         let followers = self.followers.keys().copied();
@@ -346,7 +385,7 @@ impl Leading {
                 }
             }
             let next = self.next_roster(roster, copies, now);
-            if next == *roster || !self.is_settled(roster) {
+            if next == *roster || !self.is_settled(roster) || self.outrun_lost(roster) {
                 return;
             }
             *roster = next;
@@ -359,10 +398,12 @@ impl Leading {
     /// of active ones, and after a failover there may be no other.
     fn list_successors(&mut self, roster: &mut Roster) {
         for (id, follower) in &self.followers {
-            let is_loyal = self.is_elected && follower.promised <= roster.term;
+            // Without a list it would vote for a primary with older data.
+            let is_ready = self.has(roster, *id, follower.acknowledged);
             let mut members = roster.members.keys().copied();
             let former = members.find(|former| id.succeeds(*former));
-            let former = former.filter(|_| is_loyal && !roster.members.contains_key(id));
+            let former =
+                former.filter(|_| self.is_elected && is_ready && !roster.members.contains_key(id));
             if let Some(listed) = former.and_then(|former| roster.members.remove(&former)) {
                 roster.members.insert(*id, listed);
                 roster.version += 1;

@@ -5,7 +5,8 @@
 //! 2. The primary's list of members is part of the stream. A write is acknowledged when N active members besides the primary have
 //!    it.
 //! 3. Lists change in two steps. A new member is passive first, and so is one that will be removed: it has a vote, but its copies
-//!    don't count. The next list follows when N active members have the last one, or all members that still exist.
+//!    don't count. The next list follows when N active members have the last one, or all members that still exist. In
+//!    that case the primary first takes a much higher term, as lost members may have been elected without its knowledge.
 //! 4. A member that follows a primary promises the primary's term, and then follows no primary of a lower term.
 //! 5. A server that becomes the primary acknowledges nothing before it is elected: all but N members of the newest list have to
 //!    follow it, itself included, or all that still exist. None of them may have newer data.
@@ -48,8 +49,8 @@ pub struct Membership {
     roster: Option<Roster>,
     /// Where the data ends that an elected primary has written. Data beyond comes from one that is not elected yet.
     counted: ReplicationOffset,
-    /// Term of the data of the present primary when this replica began to follow it. Lists of higher terms show its election.
-    source: Term,
+    /// Answer of the server whose stream this replica gets. None if that belongs to no group.
+    source: Option<Welcome>,
     /// State of a primary.
     leading: Option<Leading>,
     /// True if this server has founded its group, and no other member has ever been in the list.
@@ -85,7 +86,7 @@ impl Membership {
             promised: Term::default(),
             roster: None,
             counted: ALL,
-            source: Term::default(),
+            source: None,
             leading: None,
             is_alone: false,
         }
@@ -149,7 +150,7 @@ impl Membership {
         Report {
             address,
             member: self.me,
-            roster: self.shared().cloned(),
+            roster: self.bond().cloned(),
             offset: offset.min(self.counted),
         }
     }
@@ -192,10 +193,11 @@ impl Membership {
     /// if less of that stream counts than before. Replicas of this server then have to introduce themselves again.
     pub fn go_on(&mut self, welcome: Option<&Welcome>) -> bool {
         let before = self.counted;
-        (self.source, self.counted) = match welcome {
-            Some(welcome) => (welcome.data, welcome.end),
-            None => (Term::default(), ALL),
-        };
+        self.source = welcome.copied();
+        self.counted = welcome.map_or(ALL, |welcome| welcome.end);
+        // The data that follows must not pass for data of a former group.
+        let group = welcome.map(|welcome| welcome.group);
+        self.roster.take_if(|own| Some(own.group) != group);
         self.counted < before
     }
 
@@ -228,8 +230,13 @@ impl Membership {
     pub fn learn(&mut self, notice: Notice) {
         match notice {
             Notice::Members(roster) => {
+                // Older parts of a stream may come from a group that its server has left.
+                let Some(source) = self.source.filter(|source| source.group == roster.group) else {
+                    return;
+                };
                 self.promised = self.promised.max(roster.term);
-                if roster.term > self.source {
+                // This list shows the election of the source, or of a later primary.
+                if roster.term > source.data && roster.term >= source.term {
                     self.counted = ALL;
                 }
                 self.roster = Some(roster);
@@ -349,8 +356,9 @@ impl Membership {
         };
         leading.step(roster, copies, now, put);
         let (calls, is_alone) = (leading.take_call(), roster.members.len() == 1);
+        let term = roster.term;
         if leading.is_elected() {
-            self.counted = ALL;
+            (self.counted, self.promised) = (ALL, self.promised.max(term));
         }
         self.is_alone &= is_alone;
         calls

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use replication::members::{MemberId, Term};
 
-use super::server::{Entry, has};
+use super::server::{Entry, Server, has};
 use super::world::World;
 
 /// An acknowledged write.
@@ -89,12 +89,23 @@ impl World {
         self.figures.lost_with_memory += before - self.acknowledged.len();
     }
 
+    /// True if the copies of a member count for an elected primary: it is active, and knows the term of that primary. Before, it
+    /// can't tell the data of this term from older data.
+    pub(super) fn counts(&self, primary: usize, member: MemberId) -> bool {
+        let server = &self.servers[primary];
+        let knows_term = |other: &Server| {
+            let term = other.membership.roster().map(|roster| roster.term);
+            other.me() == member && term >= server.term()
+        };
+        let roster = server.membership.roster();
+        let is_active = roster.is_some_and(|it| it.has_active(member));
+        server.term().is_some() && is_active && self.servers.iter().any(knows_term)
+    }
+
     /// Records that an active member has acknowledged the stream of a primary up to `at`.
     pub(super) fn hold(&mut self, primary: usize, member: MemberId, at: usize) {
         let server = &self.servers[primary];
-        let roster = server.membership.roster();
-        let is_active = roster.is_some_and(|it| it.has_active(member));
-        if server.term().is_some() && is_active && !self.forgotten.contains(&member) {
+        if self.counts(primary, member) {
             for write in self.acknowledged.iter_mut().filter(|write| write.at <= at) {
                 if server.has(write.at, write.number) {
                     write.holders.insert(member);

@@ -393,10 +393,8 @@ impl World {
 
     /// Replicas whose acknowledgements count, and that have the stream of a primary up to `at`.
     pub(super) fn acknowledged_by(&self, primary: usize, at: usize) -> BTreeSet<MemberId> {
-        let roster = self.servers[primary].membership.roster();
-        let counts = |id: &MemberId| {
-            self.fault == Fault::UnlistedCounted || roster.is_some_and(|it| it.has_active(*id))
-        };
+        let counts =
+            |id: &MemberId| self.fault == Fault::UnlistedCounted || self.counts(primary, *id);
         let links = self.links.iter().filter(|link| link.primary == primary);
         let have = links.filter(|link| link.is_open_at_primary && link.acknowledged >= at);
         have.filter_map(|link| link.member).filter(counts).collect()
