@@ -52,7 +52,8 @@ impl Group {
             self.config_epoch = hello.config_epoch;
             // An election for this address has ended, perhaps one for which this Sentinel has voted.
             self.delay = Delay::default();
-            return cx.saves.need_soon(cx.now);
+            self.adopted = Some(cx.saves.need());
+            return;
         }
         self.adoption = Some(Adoption {
             epoch: hello.config_epoch,
@@ -113,6 +114,7 @@ impl Group {
             self.greet_again();
             return self.send_hellos(peers, cx);
         };
+        self.adopted = Some(adoption.save);
         if cx.names.leads_to(self.current_address(), &adoption.address) {
             // The role went to another server and back before the first change was saved.
             self.delay = Delay::default();

@@ -170,7 +170,7 @@ impl Group {
             .failover
             .as_ref()
             .and_then(|failover| failover.election());
-        let election = election.filter(|epoch| is_saved && *epoch >= cx.epoch.saved);
+        let election = election.filter(|epoch| is_saved && *epoch == cx.epoch.saved);
         if !self.primary.down.is_down && election.is_none() {
             return;
         }
@@ -245,25 +245,33 @@ impl Group {
         }
     }
 
+    /// True if this Sentinel has voted in a later epoch of this group.
+    pub(super) fn has_voted_after(&self, epoch: u64) -> bool {
+        self.ballot.epoch > epoch
+    }
+
     /// True if another Sentinel has got a vote in this group, in this epoch or a later one.
     pub(super) fn has_rival(&self, epoch: u64, cx: &Context) -> bool {
         let mut votes = self.voters.values().filter_map(|voter| voter.vote.as_ref());
         self.ballot.epoch != epoch || votes.any(|vote| vote.epoch >= epoch && vote.leader != cx.id)
     }
 
-    /// True if all Sentinels that are up have voted in this epoch, and would have elected a leader if they had agreed.
+    /// True if the Sentinels that are up can't elect a leader in this epoch any more, but would have if they had agreed.
     fn is_split(&self, epoch: u64, cx: &Context) -> bool {
-        let mut leaders = vec![cx.id.as_str()];
+        let (mut leaders, mut undecided) = (vec![cx.id.as_str()], 0);
         for voter in self.voters.values() {
             match voter.vote.as_ref().filter(|vote| vote.epoch == epoch) {
                 Some(vote) => leaders.push(&vote.leader),
                 None if voter.down.is_down => {}
-                None => return false,
+                None => undecided += 1,
             }
         }
         let needed = self.votes_needed();
         let votes = |leader: &&str| leaders.iter().filter(|one| *one == leader).count();
-        leaders.len() >= needed && leaders.iter().all(|leader| votes(leader) < needed)
+        leaders.len() + undecided >= needed
+            && leaders
+                .iter()
+                .all(|leader| votes(leader) + undecided < needed)
     }
 
     /// More than half of all known Sentinels, this one included.

@@ -324,7 +324,9 @@ impl Group {
         if !is_complete && cx.age(asked) <= LONGEST_SELECTION {
             return false;
         }
-        if self.is_needless(cx) {
+        // After a vote for a later leader, two Sentinels could promote different replicas.
+        let epoch = self.failover.as_ref().map(|failover| failover.epoch);
+        if self.is_needless(cx) || epoch.is_some_and(|epoch| self.has_voted_after(epoch)) {
             return self.abort(notice::NOT_ELECTED, cx);
         }
         let replica = match self.best_replica(cx) {
@@ -339,7 +341,7 @@ impl Group {
         if is_forced && self.is_switching(cx) {
             return self.yield_to_other_switch(cx);
         }
-        if is_forced && self.awaits_link(replica, cx) && cx.age(asked) <= LONGEST_LINK {
+        if is_forced && self.awaits_link(replica, asked, cx) && cx.age(asked) <= LONGEST_LINK {
             self.primary.request_news(&self.access, cx);
             return false;
         }

@@ -12,6 +12,7 @@ use super::address::Address;
 use super::adoption::Adoption;
 use super::context::{Context, Owner};
 use super::election::{Ballot, Delay};
+use super::event::SaveId;
 use super::failover::Failover;
 use super::forget::Census;
 use super::info::Role;
@@ -19,6 +20,7 @@ use super::link::{HELLO_CHANNEL, Link, Request};
 use super::notice;
 use super::peer::{Peers, Voter};
 use super::periods::Periods;
+use super::saves::Outcome;
 use super::server::{Down, SHORT_INFO_PERIOD, Server, ServerId};
 
 /// Options of a group. Times are in milliseconds.
@@ -74,6 +76,9 @@ pub(super) struct Group {
     /// Time before which no failover starts.
     pub(super) delay: Delay,
     pub(super) adoption: Option<Adoption>,
+    /// Save of the last configuration from another Sentinel. Hello messages wait for it: after a restart they would go back to an
+    /// older one.
+    pub(super) adopted: Option<SaveId>,
     /// What other Sentinels say about those that are gone.
     pub(super) census: Census,
 }
@@ -97,6 +102,7 @@ impl Group {
             failover: None,
             delay: Delay::default(),
             adoption: None,
+            adopted: None,
             census: Census::default(),
         }
     }
@@ -169,7 +175,8 @@ impl Group {
     /// Sends hello messages that are due to all servers and Sentinels.
     pub(super) fn send_hellos(&mut self, peers: &mut Peers, cx: &mut Context) {
         let port = cx.announced_port();
-        if !cx.is_id_saved || port == 0 {
+        let is_saved = |save| cx.saves.outcome(save) == Outcome::Saved;
+        if !cx.is_id_saved || port == 0 || !self.adopted.is_none_or(is_saved) {
             return;
         }
         let is_due = |greeted: Option<SteadyMillis>| {

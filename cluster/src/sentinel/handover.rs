@@ -50,9 +50,12 @@ impl Group {
         self.primary.listed.iter().find(is_it)
     }
 
-    /// True if a primary that works has no link to this replica yet, for example soon after the last switch.
-    pub(super) fn awaits_link(&self, replica: ServerId, cx: &Context) -> bool {
-        self.can_hand_over() && self.listed(replica, cx).is_none()
+    /// True if a primary that works has no link to this replica yet, for example soon after the last switch, or has not
+    /// reported since the time `asked`: another switch may have ended the connection to it.
+    pub(super) fn awaits_link(&self, replica: ServerId, asked: SteadyMillis, cx: &Context) -> bool {
+        let info = self.primary.info.as_ref();
+        let is_current = self.primary.link.is_connected() && info.is_some_and(|it| it.at >= asked);
+        self.can_hand_over() && (!is_current || self.listed(replica, cx).is_none())
     }
 
     /// Lets the primary hand over its role. Returns false if it is not in a state to do so.

@@ -98,6 +98,8 @@ pub(super) struct Link {
     has_channel: bool,
     /// Time of the last attempt to connect.
     tried: Option<SteadyMillis>,
+    /// True if the last connection ended before a reply, and was repeated at once all the same.
+    is_repeated: bool,
     /// Time of the first PING since the last valid reply.
     unanswered: Option<SteadyMillis>,
     pinged: Option<SteadyMillis>,
@@ -119,6 +121,7 @@ impl Link {
             channel: None,
             has_channel,
             tried: None,
+            is_repeated: false,
             unanswered: Some(now),
             pinged: None,
             valid: now,
@@ -186,6 +189,7 @@ impl Link {
     ) {
         let is_complete = self.commands.is_some() && (self.channel.is_some() || !self.has_channel);
         let is_early = self.tried.is_some_and(|at| cx.age(at) < cx.periods.ping);
+        self.is_repeated &= is_early || self.tried.is_none();
         if is_complete || is_early || address.port() == 0 {
             return;
         }
@@ -258,10 +262,13 @@ impl Link {
             .into_iter()
             .zip(signs)
         {
-            if let Some(ended) = connection.take_if(|one| one.id == link)
-                && sign > ended.since
-            {
-                self.tried = None;
+            let Some(ended) = connection.take_if(|one| one.id == link) else {
+                continue;
+            };
+            // A change of role ends all connections of a server, also one that was just opened. That must not look like a failure.
+            let has_worked = sign > ended.since;
+            if has_worked || ended.local.is_some() && !self.is_repeated {
+                (self.tried, self.is_repeated) = (None, !has_worked);
             }
         }
     }

@@ -65,7 +65,7 @@ pub struct Figures {
     pub rest: usize,
     /// Longest such time.
     pub longest_rest: usize,
-    /// Number of runs that ended without agreement because Sentinels of Redis led in one epoch.
+    /// Number of runs that ended without agreement for a reason that only an operator can remove.
     pub disputes: usize,
 }
 

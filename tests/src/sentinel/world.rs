@@ -284,8 +284,7 @@ impl World {
             false => MOST_REST + REDIS_REST,
         };
         if now - self.rests_at > patience {
-            // Sentinels of Redis that lead in one epoch can disagree forever.
-            if self.around.rules.has_disputes() {
+            if self.needs_operator() {
                 self.around.figures.disputes += 1;
             } else {
                 self.around.fail(Rule::Rest, format_args!("{what}"));
@@ -294,6 +293,17 @@ impl World {
         }
         self.around.queue.push(now + EXAMINE_PERIOD, Event::Examine);
         false
+    }
+
+    /// True if the Sentinels may disagree for ever: two have led in one epoch, SENTINEL RESET has removed a server that no primary
+    /// lists, or the clock of a Sentinel of Redis was set back, which stops its timers.
+    fn needs_operator(&self) -> bool {
+        let (rules, settings) = (&self.around.rules, &self.around.settings);
+        rules.has_disputes()
+            || self.sentinels.iter().any(|sentinel| match sentinel {
+                Sentinel::Ours(ours) => rules.has_forgotten && ours.lacks_servers(settings),
+                Sentinel::Redis(redis) => redis.skew < -MOST_REST,
+            })
     }
 
     /// First deviation from the desired state of a group: one primary, which all servers follow and all Sentinels name.

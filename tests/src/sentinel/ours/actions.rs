@@ -5,7 +5,7 @@ use std::collections::VecDeque;
 use cluster::sentinel::{Action, ClientId, Event, LinkId, ScriptEnd};
 use data::resp::value::Value;
 
-use super::{Asked, Link, Ours, known_sentinels, replies};
+use super::{Asked, Link, Ours, known, replies};
 use crate::sentinel::address::{Address, Host};
 use crate::sentinel::around::Around;
 use crate::sentinel::failure::Rule;
@@ -152,7 +152,7 @@ impl Ours {
         let Some(machine) = &self.machine else {
             return;
         };
-        let known = |group| known_sentinels(&machine.info(), group);
+        let known = |group| known(&machine.info(), group, "sentinels");
         if let Some(change) = around.published(node, known, channel, message) {
             self.changes.push(change);
             if around.is_broken(Fault::ToldTwice) {

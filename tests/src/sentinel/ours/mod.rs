@@ -115,12 +115,13 @@ fn split(line: &str) -> Option<Vec<Vec<u8>>> {
     Some(spans.iter().map(|span| span.of(&plain).to_vec()).collect())
 }
 
-/// Number of Sentinels of a group in the state machine's section of INFO.
-fn known_sentinels(info: &str, group: usize) -> usize {
+/// Number of `slaves` or `sentinels` of a group in the state machine's section of INFO.
+fn known(info: &str, group: usize, kind: &str) -> usize {
     let name = format!("name=g{group},");
     let line = info.lines().find(|line| line.contains(&name));
-    let count = line.and_then(|line| line.rsplit_once("sentinels="));
-    count.map_or(0, |(_, count)| count.trim().parse().unwrap_or(0))
+    let mut fields = line.unwrap_or_default().split(',');
+    let count = fields.find_map(|field| field.strip_prefix(kind)?.strip_prefix('='));
+    count.map_or(0, |count| count.trim().parse().unwrap_or(0))
 }
 
 impl Ours {
@@ -276,6 +277,13 @@ impl Ours {
             around,
         );
         replies::address(&reply?)
+    }
+
+    /// True if this Sentinel runs, and does not know all servers of some group.
+    pub(super) fn lacks_servers(&self, settings: &Settings) -> bool {
+        let info = self.machine.as_ref().map(|machine| machine.info());
+        let lacks = |info: &str, group| known(info, group, "slaves") + 1 < settings.servers;
+        info.is_some_and(|info| (0..settings.groups).any(|group| lacks(&info, group)))
     }
 
     /// Group of the server that has or had this address.

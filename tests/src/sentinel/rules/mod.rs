@@ -203,6 +203,8 @@ impl Around {
         for group in &mut self.record(sentinel).groups {
             group.is_forced = false;
             group.promoted = None;
+            // With a full or hanging disk, clients learn a new primary without a save, and so once more after a restart.
+            group.switched_at = group.switched_at.min(group.file_config_epoch);
             group.answers.fill((i64::MIN / 2, false));
         }
     }

@@ -109,13 +109,14 @@ impl Around {
         }
         let mut leaders = self.rules.leaders.iter();
         let other = leaders.find(|(of, at, who)| (*of, *at) == (group, epoch) && *who != sentinel);
-        if let Some(other) = other.map(|(_, _, who)| *who)
-            && known >= total
-            && !self.rules.has_forgotten
-            && !self.rules.is_disputed(group, epoch)
-        {
-            let what = format_args!("Sentinels {other} and {sentinel} lead in epoch {epoch}");
-            self.fail(Rule::Leaders, what);
+        match other.map(|(_, _, who)| *who) {
+            // Sentinels that don't know each other count different majorities.
+            Some(_) if known < total || self.rules.has_forgotten => self.rules.forced(group, epoch),
+            Some(other) if !self.rules.is_disputed(group, epoch) => {
+                let what = format_args!("Sentinels {other} and {sentinel} lead in epoch {epoch}");
+                self.fail(Rule::Leaders, what);
+            }
+            _ => {}
         }
         self.rules.leaders.push((group, epoch, sentinel));
         if support < needed {
