@@ -82,7 +82,7 @@ fn all_sentinels_agree() {
 fn rare_histories_stay_correct() {
     for seed in [
         16_901, 17_224, 21_966, 28_973, 31_321, 41_883, 45_575, 61_156, 64_718, 67_293, 104_488,
-        123_851, 181_335, 184_589, 334_533,
+        123_851, 181_335, 184_589, 334_533, 677_578,
     ] {
         if let Err(failure) = run(seed, Fault::None) {
             panic!("SIM_SEED={seed}: {failure}");

@@ -133,8 +133,8 @@ impl Group {
         if primary.role == Role::Primary {
             return down;
         }
-        // It has restarted as a replica, which INFO shows a period later at most.
-        let demoted = cx.age(primary.role_since);
+        // It has restarted as a replica, perhaps after it was down for long. It may have become known a period after that.
+        let demoted = cx.age(primary.was_primary_at);
         down.max(demoted.saturating_add(cx.periods.info))
     }
 

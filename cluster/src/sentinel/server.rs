@@ -83,6 +83,8 @@ pub(super) struct Server {
     info_asked: Option<SteadyMillis>,
     pub(super) role: Role,
     pub(super) role_since: SteadyMillis,
+    /// Last time at which it reported the role of a primary, or else the time at which it became known.
+    pub(super) was_primary_at: SteadyMillis,
     /// Host of the primary that it follows, as text.
     pub(super) primary_host: Option<String>,
     pub(super) primary_port: u16,
@@ -128,6 +130,7 @@ impl Server {
             info_asked: None,
             role,
             role_since: cx.now,
+            was_primary_at: cx.now,
             primary_host: None,
             primary_port: 0,
             primary_since: cx.now,
@@ -203,7 +206,9 @@ impl Server {
         if has_new_role {
             (self.role, self.role_since) = (role, now);
         }
-        self.was_primary |= role == Role::Primary;
+        if role == Role::Primary {
+            (self.was_primary, self.was_primary_at) = (true, now);
+        }
         self.link_down = info.link_down_seconds.unwrap_or(0).saturating_mul(1000);
         self.hands_over = info.hands_over.unwrap_or(false);
         self.has_left_members =
