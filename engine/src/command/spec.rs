@@ -276,7 +276,7 @@ pub struct Following {
 
 /// A scan of the keyspace in batches. Each batch comes from the shard that the cursor determines.
 pub struct Walk {
-    /// Returns one batch. It stops at the end of its shard's run of slots.
+    /// Returns one batch. It stops at the end of its shard's slots.
     pub step: Handler,
     /// Index of the cursor argument. The upper 16 bits of a cursor are the slot where the batch begins.
     pub cursor: usize,

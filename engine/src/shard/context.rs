@@ -10,6 +10,7 @@ use std::ptr::NonNull;
 use super::access;
 pub use super::caller::{Caller, UserTicket};
 use super::guard::Guard;
+use super::owned_slots::OwnedSlots;
 use super::parcel::{Loan, Parcel};
 use super::string_guard::StringGuard;
 use super::{DbIndex, Shard};
@@ -17,7 +18,6 @@ use crate::command::args::Args;
 use crate::command::error::CommandError;
 use crate::effect::event::Event;
 use crate::effect::log_form::ShardLog;
-use crate::key::slot::Slot;
 use crate::keyspace::database::{Database, Look};
 use crate::keyspace::entry::{Entry, EntryMut, Place};
 use crate::keyspace::key::{HashSeed, Key};
@@ -137,9 +137,9 @@ impl<'a> ShardContext<'a> {
         self.shard.database(self.db)
     }
 
-    /// The end of the range of this shard's slots that contains `slot`: the number of the first slot after it.
-    pub fn run_end(&self, slot: Slot) -> u16 {
-        self.shard.owned_slots.run_end(slot)
+    /// The slots of this shard.
+    pub fn owned_slots(&self) -> &OwnedSlots {
+        &self.shard.owned_slots
     }
 
     /// Runs `work` with another database selected.

@@ -44,9 +44,8 @@ impl OwnedSlots {
         self.placement.of_key(key) == self.me
     }
 
-    /// The end of the range of consecutive slots on one shard that contains `slot`: the number of the first slot after
-    /// it.
-    pub fn run_end(&self, slot: Slot) -> u16 {
-        self.placement.run_end(slot)
+    /// The slot with which a scan continues after this shard's slots below `slot`; see [`Placement::scan_from`].
+    pub fn scan_from(&self, slot: u16) -> Option<Slot> {
+        self.placement.scan_from(self.me, slot)
     }
 }

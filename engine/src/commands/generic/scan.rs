@@ -1,7 +1,7 @@
-//! SCAN: iterates over the keys of a database, one batch per call, in the order of (slot, hash) that all shards share.
+//! SCAN: iterates over the keys of a database, one batch per call, in the order of (shard, slot, hash).
 //!
 //! A cursor is a position in that order. Its upper 16 bits are a slot, which determines the shard that continues. A call never
-//! leaves its shard's run of slots: at the end it returns the start of the next run, where [`crate::order`] may continue for
+//! leaves its shard: at the end it returns the first slot of the next shard, where [`crate::order`] may continue for
 //! the same call.
 
 use super::scan_options::{COUNT, CURSOR, MATCH, ScanOptions, cursor, open_step};
@@ -64,7 +64,7 @@ fn scan(
     let options = ScanOptions::parse(args, 2, true)?;
     let mut found = Found::default();
     let next = match u16::try_from(from >> 48).ok().and_then(Slot::new) {
-        Some(slot) => walk(context, from, context.run_end(slot), &options, &mut found),
+        Some(_) => walk(context, from, &options, &mut found),
         None => 0,
     };
     for key in &found.expired {
@@ -84,30 +84,42 @@ struct Found {
     seen: u64,
 }
 
-/// Visits keys from the cursor `from` until `COUNT` or slot `end` is reached. Returns the next cursor.
+/// Visits keys from the cursor `from` until `COUNT` or the end of this shard is reached. Returns the next cursor.
 fn walk(
     context: &ShardContext<'_>,
     from: u64,
-    end: u16,
     options: &ScanOptions<'_>,
     found: &mut Found,
 ) -> u64 {
-    let (now, behind) = (context.now(), u64::from(end) << 48);
+    let now = context.now();
     let mut next = from;
     for _ in 0..options.count.saturating_mul(STEPS_PER_KEY) {
-        next = context.database().scan(next, end, &mut |entry: Entry<'_>| {
-            found.seen += 1;
-            if entry.expiry().is_some_and(|at| at <= now) {
-                found.expired.push(entry.key().into());
-            } else if options.wants(entry.key()) && options.wants_type(entry.value().type_name()) {
-                found.keys.push(entry.key().into());
-            }
-        });
-        if next == 0 || next >= behind || found.seen >= options.count {
+        next = context
+            .database()
+            .scan(next, Slot::COUNT, &mut |entry: Entry<'_>| {
+                found.seen += 1;
+                if entry.expiry().is_some_and(|at| at <= now) {
+                    found.expired.push(entry.key().into());
+                } else if options.wants(entry.key())
+                    && options.wants_type(entry.value().type_name())
+                {
+                    found.keys.push(entry.key().into());
+                }
+            });
+        if next == 0 || found.seen >= options.count {
             break;
         }
     }
-    next
+    // The cursor decides which shard continues, so it must not rest on a slot between two runs of this one.
+    let reached = match next {
+        0 => Slot::COUNT,
+        _ => (next >> 48) as u16,
+    };
+    match context.owned_slots().scan_from(reached) {
+        Some(slot) if slot.index() == usize::from(reached) => next,
+        Some(slot) => (slot.index() as u64) << 48,
+        None => 0,
+    }
 }
 
 #[cfg(test)]
