@@ -5,6 +5,7 @@ pub mod describe;
 pub mod file;
 pub mod machine;
 pub mod nodes;
+pub mod redirect;
 pub mod sentinel;
 pub mod slots;
 pub mod view;

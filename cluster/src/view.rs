@@ -26,6 +26,8 @@ pub struct View {
     pub replica_of: Option<NodeId>,
     /// Slots that this node serves as their owner.
     pub mine: SlotSet,
+    /// Slots that this node will serve as soon as its claim to them is durable.
+    pub claiming: SlotSet,
     /// Slots of this node's primary, which it may serve to readers. Empty on a primary.
     pub copied: SlotSet,
     /// Slots whose keys are being moved to another node.
@@ -47,6 +49,7 @@ impl View {
             is_ok: false,
             replica_of: None,
             mine: SlotSet::default(),
+            claiming: SlotSet::default(),
             copied: SlotSet::default(),
             migrating: BTreeMap::new(),
             importing: BTreeMap::new(),

@@ -164,6 +164,8 @@ impl Machine {
             Order::CloseLinks { node, to, from } => self.close_links_of(&node, to, from)?,
         }
         self.touch();
+        // The operator takes the change for done, so a crash must not undo it a second later.
+        self.saves.want_now(self.now.steady);
         ok()
     }
 

@@ -128,6 +128,10 @@ impl Machine {
             view.copied = self.owners.slots_of(primary).clone();
         }
         view.mine = self.durable_claim().slots;
+        // Clients wait for these slots, which is pointless while no save succeeds.
+        if self.saves.fault.is_none() {
+            view.claiming = self.owners.slots_of(NodeKey::ME).difference(&view.mine);
+        }
         let target = |key: &NodeKey| {
             let node = &self.table[*key];
             Target {

@@ -66,7 +66,10 @@ impl Machine {
         }
         let factor = i64::from(settings.replica_validity_factor);
         // The primary counts as failed one node timeout after its last message.
-        let limit = settings.node_timeout.saturating_mul(factor + 1) + settings.repl_ping_period;
+        let limit = settings
+            .node_timeout
+            .saturating_mul(factor + 1)
+            .saturating_add(settings.repl_ping_period);
         let now = self.now.steady;
         factor == 0
             || self

@@ -57,7 +57,7 @@ impl Saves {
     }
 
     /// Requests a save at once. After a failure it waits for the next attempt.
-    fn want_now(&mut self, now: SteadyMillis) {
+    pub(super) fn want_now(&mut self, now: SteadyMillis) {
         if self.fault.is_none() || self.due.is_none() {
             self.due = Some(now);
         }
@@ -146,6 +146,7 @@ impl Machine {
             self.log(Level::Warning, line);
         }
         self.saves.fault = Some(why.to_owned());
+        self.view_is_old = true;
         self.saves.due = Some(SteadyMillis(self.now.steady.0 + DELAY));
     }
 }

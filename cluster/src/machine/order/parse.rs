@@ -77,7 +77,10 @@ fn parse_ranges(words: &[&[u8]], name: &[u8]) -> Result<Vec<Slot>, String> {
                 "start slot number {start} is greater than end slot number {end}"
             ));
         }
-        slots.extend((start..=end).filter_map(|slot| Slot::new(slot as u16)));
+        // A longer list has a duplicate already, and is refused for that.
+        if slots.len() <= usize::from(Slot::COUNT) {
+            slots.extend((start..=end).filter_map(|slot| Slot::new(slot as u16)));
+        }
     }
     Ok(slots)
 }
