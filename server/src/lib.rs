@@ -2,6 +2,7 @@
 
 pub mod acl;
 pub mod aof;
+pub mod cluster;
 pub mod commands;
 pub mod config;
 pub mod core;

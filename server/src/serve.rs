@@ -12,6 +12,8 @@ use engine::order::ShardId;
 
 use crate::acl::start;
 use crate::aof;
+use crate::cluster::exchange::Exchange;
+use crate::cluster::start::{self as node, Node};
 use crate::config::Settings;
 use crate::config::topic::threads::IoBackend;
 use crate::core::ServerCore;
@@ -74,16 +76,12 @@ fn run(launched: &mut Launched) -> Result<(), String> {
             .map_or(Ok(None), ChildSentinel::start)?;
         named_primary::choose_role(&mut settings, known);
     }
+    let (node, exchange) = Node::prepare(&mut settings, random_u64()?)?.unzip();
     let settings = Arc::new(settings);
     banner::show_logo(&settings, cores as usize, is_sentinel);
     banner::server_initialized();
     let spec = core_spec(cores, &settings)?;
-    let process = Arc::new(Process::new(
-        cores,
-        HashSeed(random_u64()?),
-        random_hex()?,
-        launched.loaded.source.clone(),
-    ));
+    let process = new_process(cores, exchange, launched)?;
     process.begin_with(users);
     process.replication.following.set_starting(true);
     let notify = leaked(&spec, Waker::notify);
@@ -136,19 +134,33 @@ fn run(launched: &mut Launched) -> Result<(), String> {
         launched.signals.remove_at_once(file);
     }
     obey_signals(launched.signals, process.clone(), notify)?;
+    node.map_or(Ok(()), |node| node.start(&process))?;
     recovery.run(&process, &settings)?;
     process.replication.following.set_starting(false);
+    node::check_loaded_keys(&process);
     if !process.is_shutting_down() {
         announce(launched);
     }
     code::release();
     let ended = handles.join().map_err(|error| error.to_string());
     process.append_only.finish();
+    node::stop(&process);
     sockets::close_unix(&settings);
     if !is_sentinel {
         remove_unfinished(&process, &settings);
     }
     ended
+}
+
+fn new_process(
+    cores: u16,
+    exchange: Option<Exchange>,
+    launched: &Launched,
+) -> Result<Arc<Process>, String> {
+    let source = launched.loaded.source.clone();
+    let mut process = Process::new(cores, HashSeed(random_u64()?), random_hex()?, source);
+    process.cluster = exchange;
+    Ok(Arc::new(process))
 }
 
 /// Removes the files of snapshots and base files that were still being written at the end of the process.

@@ -102,7 +102,8 @@ fn migrate(
     if matches!(context.waiting, Waiting::Script(..) | Waiting::Piece(..)) {
         return Err(ALONE);
     }
-    let options = MigrateOptions::parse(args)?;
+    let mut options = MigrateOptions::parse(args)?;
+    options.is_asking = context.core.settings.cluster.enabled;
     let db = context.connection.db;
     context.core.migrate(options, db, context.waiting);
     Ok(Answered::Later)

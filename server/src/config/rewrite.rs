@@ -77,6 +77,11 @@ pub fn rewrite(settings: &Settings, source: &Source, extras: &Extras) -> Result<
         Err(error) if error.kind() == io::ErrorKind::NotFound => Vec::new(),
         read => read.map_err(failed)?,
     };
+    // A node of a cluster has its role in nodes.conf, and would not start with `replicaof`.
+    let mut settings = settings.clone();
+    let is_node = settings.cluster.enabled;
+    settings.replication.replicaof.take_if(|_| is_node);
+    let settings = &settings;
     let text = match source {
         Source::Toml(_) => toml_rewrite::text(&old, settings, extras)
             .map_err(Fault::Failed)?

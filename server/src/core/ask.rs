@@ -60,6 +60,16 @@ impl ServerCore {
         }
     }
 
+    /// Runs `task` on one core, without an answer.
+    pub(crate) fn tell_one(
+        &mut self,
+        core: ShardId,
+        task: impl FnOnce(&mut ServerCore) + Send + 'static,
+    ) {
+        let (submission, word) = (self.engine.begin_question(), Box::new(task));
+        self.send_mail(core, Mail::Request(Request::Tell { submission, word }));
+    }
+
     /// Runs `task` on `cores`. After the last answer, `then` is called with the results, in the order of the cores. It either
     /// asks another question for `waiting`, or ends with [`ServerCore::reply_to`].
     pub fn ask<T: Send + 'static>(

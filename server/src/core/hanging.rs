@@ -54,6 +54,12 @@ impl Turns {
         was_reported.then_some(SteadyMillis(before))
     }
 
+    /// Time of the last turn of any core.
+    pub(crate) fn latest(&self) -> SteadyMillis {
+        let times = self.cores.iter().map(|it| it.last.load(Ordering::Relaxed));
+        SteadyMillis(times.max().unwrap_or_default())
+    }
+
     /// Marks a core as reported. Returns true for the first report.
     fn report(&self, core: ShardId) -> bool {
         !self.cores[core.index()]

@@ -51,7 +51,6 @@ use tasks::Tasks;
 use tick_time::TickTime;
 
 use engine::effect::readers::Reader;
-use engine::key::placement::Placement;
 use engine::limits::{AccessPolicy, Limits};
 use engine::order::block::Client;
 use engine::order::core::Core;
@@ -123,7 +122,7 @@ pub struct ServerCore {
 impl ServerCore {
     /// Creates the core of shard `me`.
     pub fn new(me: ShardId, process: Arc<Process>, settings: Arc<Settings>) -> Self {
-        let placement = Placement::even(process.cores);
+        let placement = process.placement();
         let mut shard = Shard::new(
             process.seed,
             process.seed.0 ^ u64::from(me.0).wrapping_mul(0x9e37),
@@ -172,6 +171,7 @@ impl ServerCore {
         log.set_reader(Reader::AppendOnlyFile, records);
         core.engine.shard().log.is_read = records;
         core.start_role();
+        core.start_cluster();
         core
     }
 
@@ -373,12 +373,14 @@ impl ServerCore {
         let goes_on = match &refusal {
             Some(refusal) => {
                 let error = match refusal {
-                    Refusal::Role(error) => error,
+                    Refusal::Role(error) | Refusal::Redirect(error) => error,
                     Refusal::Barred(refusal) => &refusal.error,
                 };
                 let line = format!("-{}\r\n", error.line());
                 match refusal {
-                    Refusal::Role(_) => self.statistics.answered(command, line.as_bytes()),
+                    Refusal::Role(_) | Refusal::Redirect(_) => {
+                        self.statistics.answered(command, line.as_bytes())
+                    }
                     Refusal::Barred(_) => self.statistics.refused_late(command, error),
                 }
                 connection.take_reply(client.place, line.as_bytes().into())
@@ -414,6 +416,7 @@ impl ServerCore {
         self.end_copy_waits();
         self.resume_scripts();
         self.take_finished();
+        self.run_cluster();
         self.serve_ready();
         self.take_own_answers();
         self.take_finished();
@@ -474,6 +477,7 @@ impl ServerCore {
             || self.pubsub.batching.is_sending()
             || self.replication.has_more_to_send()
             || self.tasks.sentinel.as_ref().is_some_and(|it| it.has_work())
+            || self.tasks.cluster.as_ref().is_some_and(|it| it.has_work())
     }
 
     /// Time at which delayed messages to subscribers are due, if there are any.

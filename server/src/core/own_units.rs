@@ -3,6 +3,7 @@
 use std::collections::HashMap;
 
 use engine::command::args::Args;
+use engine::command::table::table;
 use engine::order::block::Client;
 use engine::order::core::{Queued, Request, Watching};
 use engine::order::{ExecReply, Outcome};
@@ -28,6 +29,18 @@ pub(crate) struct OwnUnits {
 /// True if a reply belongs to such a transaction.
 pub(crate) fn is_own(client: Client) -> bool {
     client.connection == OWN
+}
+
+/// A command for such a transaction. `name` is its original name, as the configuration may have renamed it for clients.
+pub(crate) fn own_command(name: &str, db: DbIndex, arguments: &[&[u8]]) -> Queued {
+    let command = table().ids().find(|id| table().full_name(*id) == name);
+    let called = name.to_ascii_uppercase();
+    let words = std::iter::once(called.as_bytes()).chain(arguments.iter().copied());
+    Queued {
+        command,
+        db,
+        args: words.collect(),
+    }
 }
 
 impl ServerCore {

@@ -4,6 +4,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock};
 use std::time::Instant;
 
+use engine::key::placement::Placement;
 use engine::keyspace::key::HashSeed;
 use engine::order::ShardId;
 use engine::time::UnixMillis;
@@ -16,6 +17,7 @@ use crate::acl::log::AclLog;
 use crate::acl::published::Published;
 use crate::acl::users::Users;
 use crate::aof::state::AppendOnlyState;
+use crate::cluster::exchange::Exchange;
 use crate::config::Settings;
 use crate::config::load::Source;
 use crate::core::graceful_shutdown::GracefulShutdown;
@@ -63,6 +65,8 @@ pub struct Process {
     pub memory: MemoryMarks,
     /// State of replication.
     pub replication: ReplicationState,
+    /// Connection between the cores and the bus thread, on a node of a cluster.
+    pub(crate) cluster: Option<Exchange>,
     /// Number of subscribers of each channel and pattern, by core.
     pub directory: Directory,
     /// Shared state of client tracking (CLIENT TRACKING).
@@ -129,6 +133,7 @@ impl Process {
             seed,
             source,
             executable,
+            cluster: None,
             directory: Directory::default(),
             tracking: SharedTracking::new(cores),
             budget: Budget::new(cores),
@@ -289,6 +294,14 @@ impl Process {
             + self.append_only.pressure.memory()
             + self.saves.memory().total()
             + self.memory.of_many_cores(self.cores)
+    }
+
+    /// Assignment of slots to cores. A node of a cluster serves only some ranges of slots, which must not end up on few cores.
+    pub(crate) fn placement(&self) -> Placement {
+        match self.cluster {
+            Some(_) => Placement::striped(self.cores),
+            None => Placement::even(self.cores),
+        }
     }
 
     /// IDs of all cores.

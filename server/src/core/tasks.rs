@@ -1,5 +1,6 @@
 //! Work of a core that continues after the tick in which it began.
 
+use super::ServerCore;
 use super::ask::Asks;
 use super::background::Awaited;
 use super::cron::Cron;
@@ -7,6 +8,7 @@ use super::exclusive::Exclusives;
 use super::hanging::Checks;
 use super::own_units::OwnUnits;
 use super::reconfigure::Reconfigured;
+use crate::cluster::core_state::CoreCluster;
 use crate::sentinel::CoreSentinel;
 
 /// Unfinished work of a core.
@@ -28,4 +30,6 @@ pub(crate) struct Tasks {
     pub(super) reconfigured: Reconfigured,
     /// The Sentinel, in Sentinel mode.
     pub(crate) sentinel: Option<Box<CoreSentinel>>,
+    /// View of the cluster and the work that follows from it, in cluster mode.
+    pub(crate) cluster: Option<Box<CoreCluster<ServerCore>>>,
 }

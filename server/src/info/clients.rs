@@ -6,7 +6,8 @@ pub(super) fn write(report: &Report, text: &mut Text) {
     let replicas = report.process.replication.primary().replicas().len();
     let clients = report.process.clients().saturating_sub(replicas);
     text.line("connected_clients", clients);
-    text.line("cluster_connections", 0);
+    let bus = report.process.cluster.as_ref();
+    text.line("cluster_connections", bus.map_or(0, |bus| bus.links()));
     text.line("maxclients", report.settings.network.maxclients);
     text.line("client_recent_max_input_buffer", report.sum.largest_input);
     text.line("client_recent_max_output_buffer", report.sum.largest_output);

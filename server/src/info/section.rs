@@ -87,7 +87,10 @@ pub(super) const SECTIONS: &[Section] = &[
         commands::write_latencies,
     ),
     section("Cluster", &["cluster"], Shown::Default, |report, text| {
-        text.switch("cluster_enabled", report.settings.cluster.enabled);
+        text.switch(
+            "cluster_enabled",
+            report.settings.cluster.answers_as_cluster(),
+        );
     }),
     section("Keyspace", &["keyspace"], Shown::Default, keyspace::write),
     section("Cores", &["cores"], Shown::Everything, cores::write),

@@ -15,7 +15,7 @@ pub(super) fn write(report: &Report, text: &mut Text) {
     text.line("redis_build_id", identity::VERSION);
     text.line(
         "redis_mode",
-        match (&report.sentinel, settings.cluster.enabled) {
+        match (&report.sentinel, settings.cluster.answers_as_cluster()) {
             (Some(_), _) => "sentinel",
             (None, true) => "cluster",
             (None, false) => "standalone",

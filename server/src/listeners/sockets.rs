@@ -77,6 +77,23 @@ pub(super) fn open(
     Ok(lists)
 }
 
+/// Opens the sockets of a port for a thread that is no core, one on each address of `bind`.
+///
+/// # Errors
+/// As [`open_port`].
+pub(crate) fn open_for_thread(
+    port: u16,
+    settings: &Settings,
+) -> Result<Vec<OwnedFd>, CannotListen> {
+    let mut lists = [Vec::new()];
+    open_port(port, settings, Port::Awaited, &mut lists)?;
+    Ok(lists
+        .into_iter()
+        .flatten()
+        .map(|(socket, _)| socket)
+        .collect())
+}
+
 /// Opens a unix socket. Only one core listens on it.
 ///
 /// # Errors

@@ -6,12 +6,10 @@ use super::target::{Delivery, Parcel};
 use crate::core::waiting::Waiting;
 use crate::migration::options::MigrateOptions;
 use crate::migration::write_blocks::Mover;
-use engine::command::table::table;
-use engine::order::core::{Queued, Watching};
+use engine::order::core::Watching;
 use engine::resp::elements::{bulk, integer};
 use engine::shard::DbIndex;
 use engine::time::UnixMillis;
-use std::iter;
 use std::sync::Arc;
 
 /// A running MIGRATE.
@@ -57,17 +55,5 @@ impl Moving {
             }
         }
         parcels
-    }
-
-    fn unit(&self, name: &str, keys: &[&[u8]]) -> Queued {
-        // Searches for the original name, as the configuration may have renamed the command for clients.
-        let command = table().ids().find(|id| table().full_name(*id) == name);
-        let called = name.to_ascii_uppercase();
-        let words = iter::once(called.as_bytes()).chain(keys.iter().copied());
-        Queued {
-            command,
-            db: self.db,
-            args: words.collect(),
-        }
     }
 }

@@ -32,6 +32,8 @@ pub(crate) struct MigrateOptions {
     pub(super) copies: bool,
     /// True if the keys replace existing keys of the target (REPLACE).
     pub(super) replaces: bool,
+    /// True if the target gets RESTORE-ASKING, which it accepts for a slot that it is still importing.
+    pub(crate) is_asking: bool,
     /// Credentials for the target: none, a password, or a user name and a password.
     pub(super) login: Vec<Box<[u8]>>,
     pub(super) keys: Vec<Box<[u8]>>,
@@ -54,6 +56,7 @@ impl MigrateOptions {
             patience: PATIENCE,
             copies: false,
             replaces: false,
+            is_asking: false,
             login: Vec::new(),
             keys: owned(3, 4),
         };

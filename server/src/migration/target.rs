@@ -109,7 +109,7 @@ fn deliver_by(
 ) -> Delivery {
     let mut delivery = Delivery::default();
     match link.greet(options) {
-        Ok(()) => link.hand_over(parcels, &mut delivery),
+        Ok(()) => link.hand_over(parcels, options.is_asking, &mut delivery),
         Err(failure) => {
             delivery.fail(failure);
             return delivery;
@@ -184,8 +184,8 @@ impl Link {
         Ok(())
     }
 
-    fn hand_over(&mut self, parcels: &[Parcel], delivery: &mut Delivery) {
-        if let Err(error) = self.send(parcels) {
+    fn hand_over(&mut self, parcels: &[Parcel], is_asking: bool, delivery: &mut Delivery) {
+        if let Err(error) = self.send(parcels, is_asking) {
             return delivery.fail(lost(Act::Writing)(error));
         }
         for parcel in parcels {
@@ -197,10 +197,10 @@ impl Link {
         }
     }
 
-    fn send(&mut self, parcels: &[Parcel]) -> io::Result<()> {
+    fn send(&mut self, parcels: &[Parcel], is_asking: bool) -> io::Result<()> {
         let mut socket = BufWriter::with_capacity(64 << 10, &mut self.peer);
         for parcel in parcels {
-            parcel.write(&mut socket)?;
+            parcel.write(&mut socket, is_asking)?;
         }
         socket.flush()
     }
@@ -220,13 +220,17 @@ impl Link {
 
 impl Parcel {
     /// Writes a RESTORE request. The remaining time to live is computed here, so that the time before the request counts.
-    fn write(&self, to: &mut impl Write) -> io::Result<()> {
+    fn write(&self, to: &mut impl Write, is_asking: bool) -> io::Result<()> {
         let left = |at: UnixMillis| (at.0 - unix_now().0).max(1);
         let ttl = self.expiry.map_or(0, left).to_string();
         let mut head = Vec::with_capacity(64 + self.key.len());
         let mut writer = ReplyWriter::new(&mut head, Protocol::Resp2);
         writer.array(if self.replaces { 5 } else { 4 });
-        writer.bulk(b"RESTORE");
+        writer.bulk(if is_asking {
+            b"RESTORE-ASKING"
+        } else {
+            b"RESTORE"
+        });
         writer.bulk(&self.key);
         writer.bulk(ttl.as_bytes());
         to.write_all(&head)?;

@@ -142,6 +142,19 @@ pub(crate) fn memory(call: &ScriptCall<'_>) -> Result<(), Box<Refusal>> {
     }
 }
 
+/// Refuses commands on keys that this node of a cluster does not serve.
+#[inline]
+pub(crate) fn local_keys(call: &ScriptCall<'_>) -> Result<(), Box<Refusal>> {
+    let Some(slots) = &call.context.restrictions.slots else {
+        return Ok(());
+    };
+    // SAFETY: a script is running, so the pointer is null or that of its current time slice. The core lends the shard until
+    // the script yields.
+    let script_shard = unsafe { call.context.script_shard.as_ref() };
+    let admitted = slots.admit(call.command, &call.args, script_shard);
+    admitted.or_else(refuse)
+}
+
 impl ScriptCall<'_> {
     pub(super) fn writes(&self) -> bool {
         self.row.flags.contains(Flags::WRITE)

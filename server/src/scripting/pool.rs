@@ -32,6 +32,8 @@ use super::running::{Running, Turn, new_stack};
 use super::script::{Script, ScriptFlags, Sha};
 use super::traces::Traces;
 use crate::acl::users::Users;
+use crate::cluster::routing::LocalView;
+use crate::cluster::script_slots::ScriptSlots;
 use crate::config::Settings;
 use crate::core::process::Process;
 use crate::scripting::busy::Origin;
@@ -65,6 +67,8 @@ pub struct Pool {
     /// Users with their ACL rules.
     users: Arc<Users>,
     is_monitored: bool,
+    /// This core's view of the cluster, on a node of one.
+    view: Option<LocalView>,
 }
 
 /// The script or function that a command runs.
@@ -108,6 +112,7 @@ impl Pool {
             idle: Vec::new(),
             least_idle: 0,
             paused: None,
+            view: None,
             learned: HashMap::default(),
             generation: 0,
             settings,
@@ -120,6 +125,26 @@ impl Pool {
     /// Replaces the settings.
     pub fn set_settings(&mut self, settings: Arc<Settings>) {
         self.settings = settings;
+    }
+
+    /// Sets the view of the cluster for scripts that begin from now on.
+    pub(crate) fn set_view(&mut self, view: LocalView) {
+        self.view = Some(view);
+    }
+
+    /// Determines the restrictions of a script that begins now, except for memory.
+    fn restrictions(&self, start: Start<'_>, flags: ScriptFlags) -> Restrictions {
+        // Commands from the log or from the primary have already been accepted there, so they are never refused here.
+        if start.caller.applies() || self.process.append_only.replay.is_under_way() {
+            return Restrictions::default();
+        }
+        let is_free = flags.intersects(ScriptFlags::SILENT | ScriptFlags::ALLOW_CROSS_SLOT_KEYS);
+        let slots =
+            |view| ScriptSlots::new(view, &self.settings, start.command, &start.args, is_free);
+        Restrictions {
+            slots: self.view.clone().map(slots),
+            ..Restrictions::now(&self.process, &self.settings)
+        }
     }
 
     /// Time after which a script counts as slow and yields its core (`busy-reply-threshold`). None means never.
@@ -284,12 +309,7 @@ impl Pool {
                 return Err(error);
             }
         };
-        // Commands from the log or from the primary have already been accepted there, so they are never refused here.
-        let is_told = start.caller.applies() || self.process.append_only.replay.is_under_way();
-        let mut restrictions = match is_told {
-            true => Restrictions::default(),
-            false => Restrictions::now(&self.process, &self.settings),
-        };
+        let mut restrictions = self.restrictions(start, flags);
         restrictions.is_out_of_memory = script_shard.shard().is_over_limit();
         if let Err(error) = restrictions.admit(flags, wanted.is_read_only) {
             self.keep(machine, stack);

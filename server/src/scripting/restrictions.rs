@@ -3,6 +3,7 @@
 use engine::command::error::CommandError;
 
 use super::script::ScriptFlags;
+use crate::cluster::script_slots::ScriptSlots;
 use crate::config::Settings;
 use crate::core::budget::OUT_OF_MEMORY;
 use crate::core::process::Process;
@@ -22,16 +23,19 @@ pub struct Restrictions {
     pub no_writes: Option<CommandError>,
     /// True if the server was out of memory.
     pub is_out_of_memory: bool,
+    /// Slots that the script may access, on a node of a cluster.
+    pub(super) slots: Option<ScriptSlots>,
 }
 
 impl Restrictions {
-    /// Determines the current restrictions, except for memory.
+    /// Determines the current restrictions, except for memory and slots.
     pub(super) fn now(process: &Process, settings: &Settings) -> Restrictions {
         Restrictions {
             is_on_replica: is_read_only(process, settings),
             is_stale: is_stale(process, settings),
             no_writes: refusal_of_writes(process, settings),
             is_out_of_memory: false,
+            slots: None,
         }
     }
 
@@ -39,6 +43,11 @@ impl Restrictions {
     /// concerns EXEC, during which the state or the script may have changed. A script that declares no flags is refused at its
     /// first write. `reads_only` is true for commands such as EVAL_RO.
     pub(super) fn admit(&self, flags: ScriptFlags, reads_only: bool) -> Result<(), CommandError> {
+        if self.slots.is_some() && flags.contains(ScriptFlags::NO_CLUSTER) {
+            return Err(CommandError::new(
+                "ERR Can not run script on cluster, 'no-cluster' flag is set.",
+            ));
+        }
         if self.is_stale && !flags.contains(ScriptFlags::ALLOW_STALE) {
             return Err(match flags.contains(ScriptFlags::SILENT) {
                 true => MASTERDOWN,

@@ -87,6 +87,7 @@ pub(crate) fn core_settings(written: &Settings) -> Settings {
     settings.append_only.appendonly = false;
     settings.replication.replicaof = None;
     settings.cluster.enabled = false;
+    settings.cluster.emulated = false;
     settings.memory.maxmemory = 0;
     settings
 }

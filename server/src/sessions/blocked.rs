@@ -42,6 +42,8 @@ pub struct Blocked {
 pub(crate) enum Refusal {
     /// The server became a replica. The client is disconnected after the error, and has to connect to the new primary.
     Role(CommandError),
+    /// The keys belong to another node of the cluster now, or the cluster is down.
+    Redirect(CommandError),
     /// The client may no longer run the command. This is checked when a key becomes ready for it.
     Barred(acl::check::Refusal),
 }
@@ -97,7 +99,7 @@ impl Blocked {
     pub(crate) fn refused(&self, place: u32, reply: &[u8]) -> Option<&Refusal> {
         let refusal = self.refusal.as_deref().filter(|_| self.place == place);
         refusal.filter(|refusal| match refusal {
-            Refusal::Role(_) => reply.starts_with(b"-UNBLOCKED "),
+            Refusal::Role(_) | Refusal::Redirect(_) => reply.starts_with(b"-UNBLOCKED "),
             Refusal::Barred(_) => reply == REFUSED,
         })
     }

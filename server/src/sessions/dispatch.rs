@@ -58,6 +58,13 @@ impl ServerCore {
             Err(Stop::Error(error)) => {
                 return self.refuse_command(connection, Some(id), &error, muted);
             }
+            Err(Stop::Redirect(error)) => {
+                if row.name == "exec" {
+                    connection.end_queue();
+                    self.end_watch(connection);
+                }
+                return self.refuse_command(connection, Some(id), &error, muted);
+            }
             Err(Stop::Hold(reason)) => return hold_back(connection, args, reason),
             Err(Stop::Closing) => return,
         }
@@ -306,6 +313,7 @@ impl ServerCore {
 /// Holds the connection for `reason`. This request runs afterwards.
 fn hold_back(connection: &mut Connection, args: &Args<'_>, reason: Hold) {
     connection.input.hold_back(args);
+    connection.cluster.repeat_command();
     connection.hold = reason;
 }
 

@@ -37,6 +37,7 @@ use engine::shard::tracking::Origin;
 use engine::time::SteadyMillis;
 
 use crate::acl::user::User;
+use crate::cluster::client_state::ClientCluster;
 use crate::commands::client::client_state::ClientOptions;
 use crate::config::topic::memory::OutputBufferLimits;
 use crate::monitoring::client_state::ClientMonitoring;
@@ -70,6 +71,10 @@ pub enum Hold {
     Load,
     /// A write waits because MIGRATE is moving its key to another server.
     WriteBlock,
+    /// A command waits until the claim to its slot is durable, or until the cluster bus has room for its message.
+    Cluster,
+    /// A command on a slot that is being moved waits until it is known whether its keys are here.
+    OpenSlot,
     /// PING waits because another core hangs.
     HangingCore,
     /// A command is blocked until a key is ready, replicas acknowledge, data is durable, or the process ends.
@@ -93,6 +98,7 @@ impl Hold {
                 | Hold::Disk
                 | Hold::Load
                 | Hold::WriteBlock
+                | Hold::Cluster
                 | Hold::HangingCore
                 | Hold::Blocked
         )
@@ -150,6 +156,8 @@ pub struct Connection {
     pub(crate) replication: ClientReplication,
     /// Mode set by MONITOR.
     pub(crate) monitoring: ClientMonitoring,
+    /// Modes set by READONLY and ASKING.
+    pub(crate) cluster: ClientCluster,
 }
 
 impl Connection {
@@ -182,6 +190,7 @@ impl Connection {
             tracked: None,
             replication: ClientReplication::default(),
             monitoring: ClientMonitoring::default(),
+            cluster: ClientCluster::default(),
             options: ClientOptions::default(),
             transaction: ClientTransaction::default(),
             gates: GateSet::UNKNOWN,

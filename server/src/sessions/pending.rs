@@ -1,6 +1,6 @@
 //! The last command of a client that was answered later: because other cores had to answer first, or because it was blocked.
 
-use engine::command::args::OwnedArgs;
+use engine::command::args::{Args, OwnedArgs};
 
 /// See the module comment.
 #[derive(Debug, Default)]
@@ -19,6 +19,11 @@ impl PendingCommand {
     /// Notes a blocked command.
     pub(super) fn block(&mut self, args: OwnedArgs) {
         self.args = args;
+    }
+
+    /// Arguments of the command.
+    pub(super) fn args(&self) -> Args<'_> {
+        self.args.as_args()
     }
 
     /// Takes the arguments of the command, and the time at which it began to wait for other cores.

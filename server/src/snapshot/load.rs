@@ -168,7 +168,7 @@ impl<'p> Router<'p> {
     fn new(process: &'p Process, delay: i32) -> Self {
         Router {
             process,
-            placement: Placement::even(process.cores),
+            placement: process.placement(),
             batches: (0..process.cores).map(|_| Batch::default()).collect(),
             brought: Brought::default(),
             delay,

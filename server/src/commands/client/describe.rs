@@ -107,6 +107,7 @@ fn flags(client: &Connection) -> String {
         (tracked.is_some_and(|own| own.is_broadcast()), 'B'),
         (client.output.closes(), 'c'),
         (matches!(client.socket.peer, PeerAddr::Unix(_)), 'U'),
+        (client.cluster.reads_replicas, 'r'),
         (client.options.no_evict, 'e'),
         (client.options.no_touch, 'T'),
     ];

@@ -1,24 +1,25 @@
-//! CLUSTER, ASKING, READONLY and READWRITE. All of them reply that cluster support is disabled, whatever `cluster-enabled`
-//! says, as there is no cluster mode yet. The commands exist so that cluster clients get Redis's error and ACL rules can name
-//! them.
+//! CLUSTER, ASKING, READONLY and READWRITE. A server that is neither a node of a cluster nor emulates one refuses all of them.
 
+mod help;
+mod run;
 mod subcommands;
 
 use engine::command::error::CommandError;
 use engine::command::flags::{Acl, Flags};
 use engine::command::spec::{Arity, Command, Docs};
+use engine::resp::reply::ReplyWriter;
 
 use super::row::{container, row};
-use crate::commands::context::Handler;
+use crate::cluster::client_state::ClientCluster;
+use crate::commands::context::{Answered, Handler, SessionContext};
 
 /// Commands of this module.
 pub const FAMILY: &[&Command] = &[&CLUSTER, &ASKING, &READONLY, &READWRITE];
 
-const REFUSE: Handler = Handler(|_, _, _| {
-    Err(CommandError::new(
-        "ERR This instance has cluster support disabled",
-    ))
-});
+type Done = Result<Answered, CommandError>;
+
+/// Handler of all subcommands.
+const HANDLER: Handler = Handler(run::run);
 
 const CLUSTER: Command = container(
     "cluster",
@@ -32,30 +33,58 @@ const CLUSTER: Command = container(
 );
 const ASKING: Command = about_connection(
     "asking",
+    &Handler(|context, _, reply| set_mode(context, reply, ClientCluster::ask)),
     Flags::FAST,
     "Allows the next command to use a slot that is being imported",
 );
 const READONLY: Command = about_connection(
     "readonly",
+    &Handler(|context, _, reply| set_mode(context, reply, |modes| modes.reads_replicas = true)),
     READS,
     "Allows this connection to read from a cluster replica",
 );
 const READWRITE: Command = about_connection(
     "readwrite",
+    &Handler(|context, _, reply| set_mode(context, reply, |modes| modes.reads_replicas = false)),
     READS,
     "Ends the effect of READONLY on this connection",
 );
 const READS: Flags = Flags::LOADING.union(Flags::STALE).union(Flags::FAST);
 
-const fn about_connection(name: &'static str, flags: Flags, summary: &'static str) -> Command {
+const fn about_connection(
+    name: &'static str,
+    handler: &'static Handler,
+    flags: Flags,
+    summary: &'static str,
+) -> Command {
     Command {
         acl: Acl::CONNECTION,
         ..row(
             name,
-            &REFUSE,
+            handler,
             Arity::Exactly(1),
             flags,
             Docs::new("cluster", "3.0.0", "O(1)", summary),
         )
     }
+}
+
+fn require_cluster(context: &SessionContext<'_>) -> Result<(), CommandError> {
+    match context.core.settings.cluster.answers_as_cluster() {
+        true => Ok(()),
+        false => Err(CommandError::new(
+            "ERR This instance has cluster support disabled",
+        )),
+    }
+}
+
+fn set_mode(
+    context: &mut SessionContext<'_>,
+    reply: &mut ReplyWriter<'_>,
+    change: fn(&mut ClientCluster),
+) -> Done {
+    require_cluster(context)?;
+    change(&mut context.connection.cluster);
+    reply.ok();
+    Ok(Answered::Now)
 }

@@ -4,7 +4,7 @@ use engine::command::flags::Flags;
 use engine::command::spec::Arity::{self, AtLeast, Exactly};
 use engine::command::spec::{Argument, ArgumentKind, Command, Docs};
 
-use super::REFUSE;
+use super::HANDLER;
 use crate::commands::row::row;
 
 pub(super) const ROWS: &[&Command] = &[
@@ -205,7 +205,7 @@ const fn look(
     arguments: &'static [Argument],
 ) -> Command {
     let docs = Docs::new("cluster", "3.0.0", "O(N)", summary).arguments(arguments);
-    row(name, &REFUSE, arity, Flags::STALE, docs)
+    row(name, &HANDLER, arity, Flags::STALE, docs)
 }
 
 /// A subcommand with which administrators inspect one node.

@@ -158,7 +158,12 @@ fn describe(context: &SessionContext<'_>, reply: &mut ReplyWriter<'_>) {
     if is_sentinel {
         reply.bulk(b"sentinel");
     } else {
-        reply.bulk(b"standalone");
+        let is_cluster = context.core.settings.cluster.answers_as_cluster();
+        reply.bulk(if is_cluster {
+            b"cluster"
+        } else {
+            b"standalone"
+        });
         reply.bulk(b"role");
         let is_replica = context.core.process.replication.following.is_replica();
         reply.bulk(if is_replica { b"replica" } else { b"master" });

@@ -48,6 +48,7 @@ fn reset(
     connection.set_protocol(Protocol::Resp2);
     connection.db = DbIndex(0);
     connection.options.reset();
+    connection.cluster = Default::default();
     let is_open = user.is_open();
     connection.set_user(user, is_open);
     reply.simple("RESET");

@@ -4,6 +4,7 @@
 //! inspect data are defined in the engine.
 
 mod append_only;
+mod bus;
 mod crashes;
 mod protocol;
 mod reload;
@@ -69,6 +70,12 @@ const OWN: &[&Command] = &[
         "Starts a new replication history with a new id",
     ),
     &row(
+        "clusterlink",
+        &Handler(bus::close_links),
+        5,
+        "Closes links of the cluster bus",
+    ),
+    &row(
         "config-rewrite-force-all",
         &Handler(switches::rewrite_everything),
         2,
@@ -79,6 +86,12 @@ const OWN: &[&Command] = &[
         &Handler(switches::accept),
         3,
         "Accepts the switch, which has no effect",
+    ),
+    &row(
+        "drop-cluster-packet-filter",
+        &Handler(bus::ignore_messages),
+        3,
+        "Ignores one type of messages on the cluster bus",
     ),
     &row(
         "error",
@@ -191,6 +204,8 @@ fn show_help(_: &mut SessionContext<'_>, _: &Args<'_>, reply: &mut ReplyWriter<'
             "    Makes every write to the append-only file wait so long.",
             "CHANGE-REPL-ID",
             "    Begins a new history of replication. Only for tests.",
+            "CLUSTERLINK KILL <TO|FROM|ALL> <node-id>",
+            "    Closes the link of the cluster bus to a node, the one from it, or both.",
             "CONFIG-REWRITE-FORCE-ALL",
             "    Like CONFIG REWRITE, with all parameters, also those that have their default.",
             "DICT-RESIZING <0|1>",
@@ -199,6 +214,8 @@ fn show_help(_: &mut SessionContext<'_>, _: &Args<'_>, reply: &mut ReplyWriter<'
             "    Answers with a checksum of all data.",
             "DIGEST-VALUE <key> [<key> ...]",
             "    Answers with a checksum of each value.",
+            "DROP-CLUSTER-PACKET-FILTER <type>",
+            "    Ignores received messages of this type on the cluster bus; -1 ignores none.",
             "ERROR <message>",
             "    Answers with this error.",
             "FAIL-SNAPSHOT",

@@ -1,4 +1,4 @@
-//! DEBUG SLEEP: blocks all cores, as Redis blocks its only thread.
+//! DEBUG SLEEP: blocks all cores and the cluster bus, as Redis blocks its only thread.
 
 use std::time::Duration;
 
@@ -16,7 +16,10 @@ pub(super) fn sleep(
 ) -> Done {
     let time = time(args.at(2));
     Ok(context.ask_all(
-        move |_| std::thread::sleep(time),
+        move |core| {
+            let _silence = core.process.cluster.as_ref().map(|bus| bus.silence());
+            std::thread::sleep(time);
+        },
         |_, _, reply| {
             reply.ok();
             Ok(())

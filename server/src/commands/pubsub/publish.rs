@@ -87,8 +87,13 @@ fn say(
         context.waiting,
         Waiting::Script(_, readers) if !readers.has(Reader::Replicas)
     );
-    if !is_kept_from_replicas {
-        context.core.engine.log_message(connection.db, args);
+    match &context.core.process.cluster {
+        // The bus reaches the replicas, too.
+        Some(bus) => bus.publish(args.at(1), args.at(2), scope == Scope::Shard),
+        None if is_kept_from_replicas => {}
+        None => {
+            context.core.engine.log_message(connection.db, args);
+        }
     }
     reply.count(context.core.publish(Some(connection), message));
     Answered::Now

@@ -1,5 +1,7 @@
 //! Redis Cluster.
 
+use ::cluster::nodes::{Address, NodeName};
+
 use super::{NATURAL, PORT, WIDE_NATURAL};
 use crate::config::value::{Kind, Reason, Text, choice};
 
@@ -18,55 +20,69 @@ choice! {
     }
 }
 
-/// Reason to refuse cluster mode.
-const NO_CLUSTER: &str = "cluster mode is not there yet: remove the parameter to start a single server, which uses all cores";
-/// Reason why the other parameters have no effect.
-const UNUSED: &str = "there is no cluster mode";
-
 topic! {
     /// Redis Cluster.
     pub struct Cluster in cluster {
         /// Runs the server as a node of a cluster.
-        enabled: bool = false, "cluster-enabled", Kind::Switch, [IMMUTABLE], refused NO_CLUSTER;
+        enabled: bool = false, "cluster-enabled", Kind::Switch, [IMMUTABLE];
+        /// Lets a single server answer cluster clients as a cluster of one node that owns all slots. Specific to Darter.
+        emulated: bool = false, "cluster-emulated", Kind::Switch, [IMMUTABLE | OWN];
+        /// Allows keys of several slots in one command if this node owns all of them. Specific to Darter.
+        cross_slot: bool = false, "cluster-cross-slot", Kind::Switch, [OWN];
         /// File in which the node stores the state of the cluster.
-        config_file: Text = "nodes.conf".into(), "cluster-config-file", Kind::Text, [IMMUTABLE], ignored UNUSED;
+        config_file: Text = "nodes.conf".into(), "cluster-config-file", Kind::Text, [IMMUTABLE];
         /// Time in milliseconds without an answer after which a node counts as failing.
-        node_timeout: i64 = 15_000, "cluster-node-timeout", WIDE_NATURAL, ignored UNUSED;
+        node_timeout: i64 = 15_000, "cluster-node-timeout", WIDE_NATURAL;
         /// Port of the cluster bus; 0 is 10000 above the client port.
-        port: u16 = 0, "cluster-port", PORT, [IMMUTABLE], ignored UNUSED;
+        port: u16 = 0, "cluster-port", PORT, [IMMUTABLE];
         /// Largest age of a replica's data for a failover, in multiples of the node timeout; 0 allows any age.
-        replica_validity_factor: u32 = 10, "cluster-replica-validity-factor" / "cluster-slave-validity-factor", NATURAL, ignored UNUSED;
+        replica_validity_factor: u32 = 10, "cluster-replica-validity-factor" / "cluster-slave-validity-factor", NATURAL;
         /// Number of replicas that a primary keeps before one may migrate to another primary.
-        migration_barrier: u32 = 1, "cluster-migration-barrier", NATURAL, ignored UNUSED;
+        migration_barrier: u32 = 1, "cluster-migration-barrier", NATURAL;
         /// Lets replicas migrate to primaries without a replica.
-        allow_replica_migration: bool = true, "cluster-allow-replica-migration", Kind::Switch, ignored UNUSED;
+        allow_replica_migration: bool = true, "cluster-allow-replica-migration", Kind::Switch;
         /// Refuses commands while any hash slot has no owner.
-        require_full_coverage: bool = true, "cluster-require-full-coverage", Kind::Switch, ignored UNUSED;
+        require_full_coverage: bool = true, "cluster-require-full-coverage", Kind::Switch;
         /// Prevents the automatic failover of this replica.
-        replica_no_failover: bool = false, "cluster-replica-no-failover" / "cluster-slave-no-failover", Kind::Switch, ignored UNUSED;
+        replica_no_failover: bool = false, "cluster-replica-no-failover" / "cluster-slave-no-failover", Kind::Switch;
         /// Allows reads while the cluster is down.
-        allow_reads_when_down: bool = false, "cluster-allow-reads-when-down", Kind::Switch, ignored UNUSED;
+        allow_reads_when_down: bool = false, "cluster-allow-reads-when-down", Kind::Switch;
         /// Allows sharded Pub/Sub while the cluster is down.
-        allow_pubsubshard_when_down: bool = true, "cluster-allow-pubsubshard-when-down", Kind::Switch, ignored UNUSED;
+        allow_pubsubshard_when_down: bool = true, "cluster-allow-pubsubshard-when-down", Kind::Switch;
         /// Largest number of unsent bytes on a link of the cluster bus; 0 disables the limit.
-        link_sendbuf_limit: u64 = 0, "cluster-link-sendbuf-limit", Kind::Memory(0, u64::MAX as i128), ignored UNUSED;
+        link_sendbuf_limit: u64 = 0, "cluster-link-sendbuf-limit", Kind::Memory(0, u64::MAX as i128);
         /// Form of a node's address in redirections.
         preferred_endpoint_type: EndpointType = EndpointType::Ip, "cluster-preferred-endpoint-type",
-            Kind::Choice(EndpointType::WORDS), ignored UNUSED;
+            Kind::Choice(EndpointType::WORDS);
         /// IP address announced to other nodes.
-        announce_ip: Option<Text> = None, "cluster-announce-ip", Kind::Text, ignored UNUSED;
+        announce_ip: Option<Text> = None, "cluster-announce-ip", Kind::Checked(address);
         /// Host name announced to other nodes.
-        announce_hostname: Option<Text> = None, "cluster-announce-hostname", Kind::Checked(hostname), ignored UNUSED;
+        announce_hostname: Option<Text> = None, "cluster-announce-hostname", Kind::Checked(hostname);
         /// Human-readable name announced to other nodes.
-        announce_human_nodename: Option<Text> = None, "cluster-announce-human-nodename", Kind::Checked(nodename), ignored UNUSED;
+        announce_human_nodename: Option<Text> = None, "cluster-announce-human-nodename", Kind::Checked(nodename);
         /// Client port announced to other nodes; 0 announces the actual one.
-        announce_port: u16 = 0, "cluster-announce-port", PORT, ignored UNUSED;
+        announce_port: u16 = 0, "cluster-announce-port", PORT;
         /// TLS port announced to other nodes; 0 announces the actual one.
-        announce_tls_port: u16 = 0, "cluster-announce-tls-port", PORT, ignored UNUSED;
+        announce_tls_port: u16 = 0, "cluster-announce-tls-port", PORT;
         /// Cluster bus port announced to other nodes; 0 announces the actual one.
-        announce_bus_port: u16 = 0, "cluster-announce-bus-port", PORT, ignored UNUSED;
+        announce_bus_port: u16 = 0, "cluster-announce-bus-port", PORT;
         /// Interval of pings on the cluster bus in milliseconds; 0 uses the default.
-        ping_interval: i64 = 0, "cluster-ping-interval", WIDE_NATURAL, [HIDDEN], ignored UNUSED;
+        ping_interval: i64 = 0, "cluster-ping-interval", WIDE_NATURAL, [HIDDEN];
+    }
+}
+
+impl Cluster {
+    /// True if clients see a node of a cluster, a real or an emulated one.
+    pub fn answers_as_cluster(&self) -> bool {
+        self.enabled || self.emulated
+    }
+}
+
+/// Checks an announced address. Messages of the bus have room for 45 characters.
+fn address(text: &[u8]) -> Result<(), Reason> {
+    match text.is_empty() || Address::parse(text).is_some() {
+        true => Ok(()),
+        false => Err("must be an IP address or a host name of at most 45 characters".into()),
     }
 }
 
@@ -85,9 +101,7 @@ fn hostname(name: &[u8]) -> Result<(), Reason> {
 
 /// Checks a node name. It is stored in nodes.conf, so it must not contain the characters that separate its fields.
 fn nodename(name: &[u8]) -> Result<(), Reason> {
-    let unsafe_in_file =
-        |byte: &u8| b"!#$%&()*+:;<>?@[]^{|}~ ".contains(byte) || byte.is_ascii_control();
-    if name.iter().any(unsafe_in_file) {
+    if !name.is_empty() && NodeName::parse(name).is_none() {
         return Err("Announced human node name contained invalid character".into());
     }
     Ok(())

@@ -146,6 +146,7 @@ impl ServerCore {
                 .set_settings(&self.settings.replication);
             // A new `min-replicas-max-lag` applies from the next command on.
             self.count_good_replicas();
+            self.configure_bus();
             // The score depends on the role, which may have changed. A change of the score's own parameters was applied and
             // checked before.
             let _ = oom_score::apply(&self.settings);

@@ -2,6 +2,7 @@
 
 use super::Moving;
 use crate::core::ServerCore;
+use crate::core::own_units::own_command;
 use crate::core::process::Process;
 use crate::core::waiting::Waiting;
 use crate::migration::options::MigrateOptions;
@@ -9,6 +10,7 @@ use crate::migration::target::{Delivery, deliver};
 use crate::migration::write_blocks::WriteBlock;
 use engine::command::args::OwnedArgs;
 use engine::command::error::CommandError;
+use engine::key::slot::Slot;
 use engine::order::core::Watching;
 use engine::shard::DbIndex;
 use std::sync::Arc;
@@ -73,7 +75,8 @@ impl ServerCore {
         let is_watched = !moving.options.copies;
         let watching =
             is_watched.then(|| self.watch_as(moving.mover.1, moving.db, &keys.as_args()));
-        let asked = |key: &[u8]| ["dump", "pexpiretime"].map(|name| moving.unit(name, &[key]));
+        let asked =
+            |key: &[u8]| ["dump", "pexpiretime"].map(|name| own_command(name, moving.db, &[key]));
         let units = moving
             .options
             .keys
@@ -106,6 +109,14 @@ impl ServerCore {
     }
 
     fn handed_over(&mut self, moving: Moving, watching: Option<Watching>, delivery: Delivery) {
+        // In a cluster no key may vanish between another client's check of its presence and that client's command.
+        let slot = moving.options.keys.first().map(|key| Slot::of(key));
+        self.between_commands_on(slot, |core| {
+            core.settle_delivery(moving, watching, delivery);
+        });
+    }
+
+    fn settle_delivery(&mut self, moving: Moving, watching: Option<Watching>, delivery: Delivery) {
         match watching {
             Some(watching) if !delivery.taken.is_empty() => {
                 match self.sessions.pause.what(self.steady) {
@@ -135,7 +146,7 @@ impl ServerCore {
         }
         let taken = delivery.taken.iter();
         let keys: Vec<&[u8]> = taken.map(|number| &*moving.options.keys[*number]).collect();
-        let unit = moving.unit("del", &keys);
+        let unit = own_command("del", moving.db, &keys);
         self.run_as_one(vec![unit], Some(watching), move |core, replies| {
             if replies.is_some() {
                 return core.end_moving(&moving, None, result(&delivery));

@@ -117,7 +117,7 @@ impl Following {
     }
 
     /// True until the data on disk is loaded at the start.
-    pub(in crate::replication) fn is_starting(&self) -> bool {
+    pub(crate) fn is_starting(&self) -> bool {
         self.is_starting.load(Ordering::Acquire)
     }
 

@@ -233,12 +233,33 @@ impl ServerCore {
 
     /// Unblocks the client `conn`, whatever it waits for. It gets this error unless its command was served before.
     pub(crate) fn refuse_any_wait(&mut self, conn: ConnId, error: CommandError) {
+        self.refuse_wait(conn, Refusal::Role(error));
+    }
+
+    /// Unblocks the clients that wait for keys and for whose command `redirect` returns an error. They stay connected.
+    pub(crate) fn redirect_waits(
+        &mut self,
+        redirect: impl Fn(&Connection, CommandId, &Args<'_>) -> Option<CommandError>,
+    ) {
+        let refusal = |client: &Connection| {
+            let blocked = client.blocked.as_ref();
+            blocked.filter(|blocked| matches!(blocked.awaited, Awaited::Keys(_)))?;
+            let error = redirect(client, client.last_command?, &client.pending.args())?;
+            Some((client.conn, Refusal::Redirect(error)))
+        };
+        let refused: Vec<_> = self.connections.iter().filter_map(refusal).collect();
+        for (conn, refusal) in refused {
+            self.refuse_wait(conn, refusal);
+        }
+    }
+
+    fn refuse_wait(&mut self, conn: ConnId, refusal: Refusal) {
         let Some(blocked) = self.blocked(conn) else {
             return;
         };
         let awaited = blocked.awaited;
         // The error is set first, as the reply may be sent during the call.
-        let before = blocked.refusal.replace(Box::new(Refusal::Role(error)));
+        let before = blocked.refusal.replace(Box::new(refusal));
         if !self.leave(conn, awaited, UnblockReason::Unblocked)
             && let Some(blocked) = self.blocked(conn)
         {

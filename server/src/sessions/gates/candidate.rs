@@ -65,6 +65,19 @@ impl Candidate<'_> {
         gate_flags(&self.core.process, self.command, self.args)
     }
 
+    /// Calls `visit` for the command, or for EXEC, for each command of the transaction.
+    #[inline]
+    pub(crate) fn for_each(&self, mut visit: impl FnMut(CommandId, &Args<'_>)) {
+        match self.transaction() {
+            Some(queue) => {
+                for queued in &queue.commands {
+                    visit(queued.command, &queued.args.as_args());
+                }
+            }
+            None => visit(self.command, self.args),
+        }
+    }
+
     /// True if `test` is true for the command, or for EXEC, for any command of the transaction.
     pub(crate) fn any(&self, test: impl Fn(&ServerCore, CommandId, &Args<'_>) -> bool) -> bool {
         match self.transaction() {

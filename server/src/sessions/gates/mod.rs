@@ -32,6 +32,7 @@ use engine::command::table::{CommandId, table};
 
 use crate::acl::check::Refusal;
 use crate::aof::gates::LOG_FAILED;
+use crate::cluster::gates::CLUSTER;
 use crate::config::Settings;
 use crate::core::ServerCore;
 use crate::core::hanging::gates::HANGING_CORE;
@@ -57,6 +58,7 @@ static GATES: [&Gate; 20] = [
     &permission::PERMISSION,
     &SUBSCRIBER,
     &protected::PROTECTED,
+    &CLUSTER,
     &READ_ONLY,
     &STALE_DATA,
     &LOADING,
@@ -100,6 +102,8 @@ pub(crate) enum When {
 pub(crate) enum Stop {
     /// The command is refused with this error.
     Error(CommandError),
+    /// The command belongs to another node of the cluster, or to none. EXEC gets the error unchanged, as clients follow it.
+    Redirect(CommandError),
     /// The command waits until the hold ends.
     Hold(Hold),
     /// The connection is being closed. There is no reply.
@@ -134,7 +138,8 @@ pub(crate) fn pass_script_gates(call: &ScriptCall<'_>) -> Result<(), Box<Refusal
     scripts::write_permission(call)?;
     scripts::primary(call)?;
     scripts::durable(call)?;
-    scripts::memory(call)
+    scripts::memory(call)?;
+    scripts::local_keys(call)
 }
 
 impl ServerCore {

@@ -301,8 +301,11 @@ impl ServerCore {
             return;
         }
         let hold = connection.hold;
-        let too_fast =
-            hold.is_for_others() || matches!(hold, Hold::Answer | Hold::UnderWay | Hold::Script);
+        let too_fast = hold.is_for_others()
+            || matches!(
+                hold,
+                Hold::Answer | Hold::UnderWay | Hold::Script | Hold::OpenSlot
+            );
         if waiting > READ_AHEAD && too_fast && !connection.input.is_paused {
             connection.input.is_paused = true;
             self.act(Output::PauseReceive(connection.conn));
@@ -328,6 +331,16 @@ impl ServerCore {
             if paused {
                 self.act(Output::ResumeReceive(conn));
             }
+        }
+    }
+
+    /// As [`ServerCore::release`], but runs the commands of the connection before it returns. Only for the end of a tick.
+    pub(crate) fn release_at_once(&mut self, conn: ConnId, hold: Hold) {
+        self.release(conn, hold);
+        self.forget_gates();
+        if let Some(mut connection) = self.connections.take(conn) {
+            self.serve_input(&mut connection);
+            self.connections.put(connection);
         }
     }
 

@@ -1,0 +1,131 @@
+//! Carries out the actions of the state machine.
+
+use std::io;
+use std::net::SocketAddr;
+use std::sync::PoisonError;
+
+use cluster::bus::LinkId;
+use cluster::machine::{Action, ClientId, Level, SaveId};
+use cluster::nodes::{Address, Endpoint};
+
+use super::{Bus, Orderer};
+use crate::cluster::exchange::{Duty, ToBus, ToCore};
+use crate::config::topic::replication::Primary;
+use crate::peers::resolve::resolve;
+
+/// The value of `replicaof` for a node. While its address is unknown the host is empty, and connecting fails.
+pub(in crate::cluster) fn primary_at(endpoint: &Endpoint) -> Primary {
+    Primary {
+        host: endpoint.address_text().as_bytes().into(),
+        port: endpoint.port,
+    }
+}
+
+impl Bus<'_> {
+    pub(super) fn carry_out(&mut self, mut actions: Vec<Action>) {
+        // A replaced primary ends its pause only as a replica. FLUSHALL or expiry would change its data in between.
+        for at in 1..actions.len() {
+            if let [Action::ResumeWrites, Action::Follow { .. }] = actions[at - 1..=at] {
+                actions.swap(at - 1, at);
+            }
+        }
+        actions.into_iter().for_each(|action| self.act(action));
+    }
+
+    fn act(&mut self, action: Action) {
+        match action {
+            Action::Connect {
+                link,
+                address,
+                port,
+            } => self.connect(link, address, port),
+            Action::Send { link, message } => self.sockets.send(link, message),
+            Action::Close { link } => {
+                self.resolving.remove(&link);
+                self.sockets.close(link);
+            }
+            Action::Save { save, text } => self.save(save, text),
+            Action::SetView(view) if self.view.as_ref() == Some(&view) => {}
+            Action::SetView(view) => {
+                self.view = Some(view.clone());
+                self.for_core.push(ToCore::View(view));
+            }
+            Action::ServeUntil(until) => self.exchange.serve_until(until),
+            Action::Follow { primary, endpoint } => {
+                self.role.begin_change(Some(primary));
+                self.assign(Duty::Follow(primary_at(&endpoint)));
+            }
+            Action::Promote { epoch } => {
+                self.role.begin_change(None);
+                self.assign(Duty::Promote { epoch });
+            }
+            Action::PauseWrites => {
+                self.role.begin_pause();
+                self.assign(Duty::PauseWrites);
+            }
+            Action::ResumeWrites => self.assign(Duty::ResumeWrites),
+            Action::DeleteSlots(slots) => self.for_core.push(ToCore::Lost(slots)),
+            Action::DeleteAll => self.assign(Duty::DeleteAll),
+            Action::Deliver {
+                publication,
+                is_sharded,
+            } => self.for_core.push(ToCore::Deliver(publication, is_sharded)),
+            Action::Reply { client, reply } => self.reply(client, reply),
+            Action::Log { level, line } => match level {
+                Level::Verbose => tracing::debug!("{line}"),
+                Level::Notice => tracing::info!("{line}"),
+                Level::Warning => tracing::warn!("{line}"),
+            },
+        }
+    }
+
+    fn assign(&mut self, duty: Duty) {
+        self.for_core.push(ToCore::Duty(duty));
+    }
+
+    fn reply(&mut self, client: ClientId, reply: Result<String, String>) {
+        match self.orderers.remove(&client.0) {
+            Some(Orderer::Client(asker)) => self.assign(Duty::Reply(asker, reply)),
+            Some(Orderer::Shutdown(done)) => drop(done),
+            // Only saves can fail, and the state machine has logged that.
+            Some(Orderer::Bus) | None => {}
+        }
+    }
+
+    fn connect(&mut self, link: LinkId, address: Address, port: u16) {
+        if let Some(ip) = address.ip() {
+            return self.connect_to(link, Some(SocketAddr::new(ip, port)));
+        }
+        let work = move || {
+            let found = resolve(address.as_str(), port).unwrap_or_default();
+            // Servers listen on IPv4 more often than on IPv6.
+            ToBus::Resolved(link, found.into_iter().min_by_key(SocketAddr::is_ipv6))
+        };
+        match self.on_thread(work) {
+            Ok(()) => _ = self.resolving.insert(link),
+            Err(_) => self.failed.push(link),
+        }
+    }
+
+    fn save(&mut self, save: SaveId, text: String) {
+        let file = self.file.clone();
+        let work = move || {
+            let mut file = file.lock().unwrap_or_else(PoisonError::into_inner);
+            ToBus::Saved(save, file.save(&text))
+        };
+        if let Err(error) = self.on_thread(work) {
+            self.exchange.tell_bus(ToBus::Saved(save, Err(error)));
+        }
+    }
+
+    /// Runs blocking work on another thread. Its result is a message for this one.
+    fn on_thread(&self, work: impl FnOnce() -> ToBus + Send + 'static) -> io::Result<()> {
+        let process = self.process.clone();
+        self.process.workers.run(move || {
+            process.budget.note_thread();
+            if let Some(exchange) = &process.cluster {
+                exchange.tell_bus(work());
+            }
+        })
+    }
+}

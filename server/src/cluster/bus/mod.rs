@@ -1,0 +1,335 @@
+//! The bus thread: feeds the state machine with time, sockets and the messages of the cores.
+
+mod actions;
+mod link;
+mod role;
+pub(super) mod sockets;
+
+use std::collections::{HashMap, HashSet};
+use std::net::SocketAddr;
+use std::sync::mpsc::Sender;
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use cluster::bus::LinkId;
+use cluster::machine::{Action, ClientId, Event, Facts, Machine, Now, Order, SlotChange, TICK};
+use cluster::slots::SlotSet;
+use cluster::view::View;
+use engine::order::ShardId;
+use engine::time::SteadyMillis;
+
+use super::exchange::{Asker, Exchange, ToBus, ToCore};
+use super::nodes_file::NodesFile;
+use super::question::Description;
+use super::settings::BusSettings;
+use crate::core::clock::{steady_now, unix_now};
+use crate::core::process::Process;
+use role::Role;
+use sockets::{News, Ready, Sockets};
+
+pub(super) use actions::primary_at;
+
+/// Bytes that are read from a link at once.
+const READ: usize = 64 << 10;
+/// Pause between two checks whether a silent bus may talk again.
+const NAP: Duration = Duration::from_millis(2);
+/// Least time in milliseconds without a turn of any core after which the node falls silent. Idle cores turn every 100 ms.
+const LEAST_HANG: i64 = 500;
+/// Time in milliseconds after CLUSTER FAILOVER in which the replication offset is checked every [`WATCH_PERIOD`] milliseconds:
+/// the primary's clients wait until this replica notices that it has everything.
+const WATCH_TIME: i64 = 1000;
+const WATCH_PERIOD: i64 = 2;
+
+/// Receiver of the state machine's reply to an order.
+enum Orderer {
+    Client(Asker),
+    /// The main thread, which waits until the sender is dropped.
+    Shutdown(Sender<()>),
+    /// The bus thread itself.
+    Bus,
+}
+
+/// The parts of a node that exist before the cores run.
+pub(super) struct Parts {
+    pub(super) machine: Machine,
+    /// First actions of the state machine.
+    pub(super) actions: Vec<Action>,
+    pub(super) settings: BusSettings,
+    pub(super) sockets: Sockets,
+    pub(super) file: NodesFile,
+}
+
+/// State of the bus thread.
+struct Bus<'p> {
+    process: &'p Arc<Process>,
+    exchange: &'p Exchange,
+    machine: Machine,
+    settings: BusSettings,
+    sockets: Sockets,
+    file: Arc<Mutex<NodesFile>>,
+    role: Role,
+    /// The view that the cores have.
+    view: Option<Arc<View>>,
+    /// Messages for core 0 that this turn has produced.
+    for_core: Vec<ToCore>,
+    orderers: HashMap<u64, Orderer>,
+    orders: u64,
+    /// Links whose peer's name is being resolved.
+    resolving: HashSet<LinkId>,
+    /// Links that could not be opened, which the state machine does not know yet.
+    failed: Vec<LinkId>,
+    /// Number of links that were closed because too much was unsent.
+    overflows: u64,
+    next_tick: SteadyMillis,
+    watches_offset_until: SteadyMillis,
+}
+
+/// Runs the bus until the process ends.
+pub(super) fn run(parts: Parts, process: &Arc<Process>, exchange: &Exchange) -> ! {
+    let mut bus = Bus {
+        process,
+        exchange,
+        machine: parts.machine,
+        settings: parts.settings,
+        sockets: parts.sockets,
+        file: Arc::new(Mutex::new(parts.file)),
+        role: Role::default(),
+        view: None,
+        for_core: Vec::new(),
+        orderers: HashMap::new(),
+        orders: 0,
+        resolving: HashSet::new(),
+        failed: Vec::new(),
+        overflows: 0,
+        next_tick: steady_now(),
+        watches_offset_until: SteadyMillis(0),
+    };
+    bus.carry_out(parts.actions);
+    let mut buffer = vec![0; READ];
+    loop {
+        bus.turn(&mut buffer);
+    }
+}
+
+/// Reads both clocks.
+pub(super) fn now() -> Now {
+    Now {
+        steady: steady_now(),
+        wall: unix_now(),
+    }
+}
+
+impl Bus<'_> {
+    fn turn(&mut self, buffer: &mut [u8]) {
+        let before = steady_now();
+        let mut patience = self.next_tick.0 - before.0;
+        if before < self.watches_offset_until {
+            patience = patience.min(WATCH_PERIOD);
+        }
+        let ready = self.sockets.wait(patience);
+        if self.is_silent() {
+            return std::thread::sleep(NAP);
+        }
+        self.on(Event::Replication(self.role.replication(self.process)));
+        // The tick comes first: after a freeze the node has to notice that its time is over before old messages renew it.
+        if steady_now() >= self.next_tick {
+            self.tick();
+        }
+        for socket in ready {
+            self.serve(socket, buffer);
+        }
+        for message in self.exchange.take_for_bus() {
+            self.take(message);
+        }
+        if self.exchange.take_held_publishers() {
+            self.process.wake_all();
+        }
+        self.flush();
+    }
+
+    /// True if the node has to look dead, because it can't serve clients either.
+    fn is_silent(&self) -> bool {
+        let limit = (self.settings.machine.node_timeout / 2).max(LEAST_HANG);
+        let hangs = steady_now().0 - self.process.turns.latest().0 > limit;
+        let is_stuck = hangs || self.exchange.is_silenced() || self.exchange.is_core_behind();
+        is_stuck && !self.process.is_shutting_down()
+    }
+
+    /// Passes an event to the state machine, and carries out its actions.
+    fn on(&mut self, event: Event<'_>) {
+        let mut actions = Vec::new();
+        self.machine.on(event, now(), &mut actions);
+        self.carry_out(actions);
+    }
+
+    fn tick(&mut self) {
+        self.next_tick = SteadyMillis(steady_now().0 + TICK);
+        self.sockets.resume_listeners();
+        self.close_lagging_links();
+        self.on(Event::Tick);
+        self.process.budget.note_thread();
+    }
+
+    fn close_lagging_links(&mut self) {
+        let most = self.settings.most_unsent;
+        let links = self.sockets.traffic();
+        let lagging = links.filter(|(_, traffic)| most > 0 && traffic.used as u64 > most);
+        for (link, traffic) in lagging.collect::<Vec<_>>() {
+            tracing::warn!(
+                "A link of the cluster bus is closed: {} unsent bytes exceed cluster-link-sendbuf-limit",
+                traffic.used
+            );
+            self.overflows += 1;
+            self.sockets.close(link);
+            self.on(Event::Closed { link });
+        }
+    }
+
+    fn serve(&mut self, socket: Ready, buffer: &mut [u8]) {
+        match socket {
+            Ready::Waker => self.exchange.note_woken(),
+            Ready::Listener(index) => {
+                if let Some((link, local, remote)) = self.sockets.accept(index) {
+                    self.on(Event::Accepted {
+                        link,
+                        local,
+                        remote,
+                    });
+                }
+            }
+            Ready::Link(link) => match self.sockets.serve(link, buffer) {
+                News::Nothing => {}
+                News::Connected(local) => self.on(Event::Connected { link, local }),
+                News::Received(len) => {
+                    let bytes = &buffer[..len];
+                    self.on(Event::Received { link, bytes });
+                }
+                News::Closed => self.on(Event::Closed { link }),
+            },
+        }
+    }
+
+    fn take(&mut self, message: ToBus) {
+        match message {
+            ToBus::Order(asker, order, facts) => self.order(Orderer::Client(asker), order, facts),
+            ToBus::Question(asker, question) => {
+                let description = Box::new(self.describe());
+                self.for_core
+                    .push(ToCore::Describe(asker, question, description));
+            }
+            ToBus::Publish(publication, is_sharded) => self.on(Event::Published {
+                publication,
+                is_sharded,
+            }),
+            ToBus::Configure(settings) if *settings == self.settings => {}
+            ToBus::Configure(settings) => {
+                self.settings = *settings;
+                self.on(Event::Configured(self.settings.machine.clone()));
+            }
+            ToBus::Followed => self.role.end_change(),
+            ToBus::Promoted { epoch } => {
+                self.role.end_change();
+                self.on(Event::Promoted { epoch });
+            }
+            ToBus::WritesPaused { offset } => {
+                if self.role.complete_pause() {
+                    self.on(Event::WritesPaused { offset });
+                }
+            }
+            ToBus::Loaded(slots) => self.account_for_keys(&slots),
+            ToBus::Saved(save, Ok(())) => self.on(Event::Saved(save)),
+            ToBus::Saved(save, Err(error)) => self.on(Event::NotSaved(save, &error.to_string())),
+            ToBus::Resolved(link, address) => {
+                if self.resolving.remove(&link) {
+                    self.connect_to(link, address);
+                }
+            }
+            ToBus::Stop(done) => {
+                self.order(Orderer::Shutdown(done), Order::SaveConfig, Facts::default())
+            }
+        }
+    }
+
+    fn order(&mut self, orderer: Orderer, order: Order, facts: Facts) {
+        if matches!(order, Order::Failover(_)) {
+            self.watches_offset_until = SteadyMillis(steady_now().0 + WATCH_TIME);
+        }
+        self.orders += 1;
+        self.orderers.insert(self.orders, orderer);
+        let client = ClientId(self.orders);
+        self.on(Event::Ordered {
+            client,
+            order,
+            facts,
+        });
+    }
+
+    fn describe(&mut self) -> Description {
+        Description {
+            overview: self.machine.overview(now()),
+            traffic: self.sockets.traffic().collect(),
+            overflows: self.overflows,
+        }
+    }
+
+    /// Handles loaded keys in slots that this primary does not own. It takes slots without an owner. Those of other nodes
+    /// become open, so that `redis-cli --cluster fix` finds their keys.
+    fn account_for_keys(&mut self, slots: &SlotSet) {
+        let Some(view) = self.view.clone().filter(|view| view.replica_of.is_none()) else {
+            return;
+        };
+        let mut unowned = Vec::new();
+        for slot in slots
+            .difference(&view.mine)
+            .difference(&view.claiming)
+            .iter()
+        {
+            match view.owner(slot) {
+                None => unowned.push(slot),
+                Some(_) if view.importing.contains_key(&slot) => {}
+                Some(owner) => {
+                    let (number, id) = (slot.index(), owner.id);
+                    tracing::warn!(
+                        "Slot {number} has keys here but belongs to {id}: it is marked as importing"
+                    );
+                    let order = Order::SetSlot(slot, SlotChange::Importing(id));
+                    self.order(Orderer::Bus, order, Facts::default());
+                }
+            }
+        }
+        if !unowned.is_empty() {
+            tracing::info!(
+                "{} slots without an owner have keys here: this node takes them",
+                unowned.len()
+            );
+            self.order(Orderer::Bus, Order::AddSlots(unowned), Facts::default());
+        }
+    }
+
+    fn connect_to(&mut self, link: LinkId, address: Option<SocketAddr>) {
+        let connect = |address| self.sockets.connect(link, address, self.settings.source);
+        if !matches!(address.map(connect), Some(Ok(()))) {
+            self.failed.push(link);
+        }
+    }
+
+    /// Sends the output of this turn to core 0 and to the other nodes.
+    fn flush(&mut self) {
+        loop {
+            if self.exchange.tell_core(std::mem::take(&mut self.for_core)) {
+                self.process.wake(ShardId(0));
+            }
+            let mut closed = self.sockets.flush();
+            closed.append(&mut self.failed);
+            if closed.is_empty() {
+                break;
+            }
+            closed
+                .into_iter()
+                .for_each(|link| self.on(Event::Closed { link }));
+        }
+        let links = self.sockets.traffic();
+        let (count, unsent) = (links.len(), links.map(|(_, it)| it.allocated).sum());
+        self.exchange.set_figures(count, unsent);
+    }
+}

@@ -1,0 +1,73 @@
+//! The server's role as the bus thread knows it. Changes take several steps on the cores, so results can be out of date.
+
+use cluster::machine::{Replication, Sync};
+use cluster::nodes::NodeId;
+use replication::replica::LinkState;
+
+use crate::core::process::Process;
+use crate::replication::replica::following::Report;
+
+/// Requested changes of the role.
+#[derive(Debug, Default)]
+pub(super) struct Role {
+    /// Primary of the last request.
+    primary: Option<NodeId>,
+    /// Number of changes that are not done.
+    changes: usize,
+    /// Number of pauses that are not complete.
+    pauses: usize,
+}
+
+impl Role {
+    /// Records a request to follow `primary`, or to become a primary.
+    pub(super) fn begin_change(&mut self, primary: Option<NodeId>) {
+        self.primary = primary;
+        self.changes += 1;
+    }
+
+    pub(super) fn end_change(&mut self) {
+        self.changes -= 1;
+    }
+
+    pub(super) fn begin_pause(&mut self) {
+        self.pauses += 1;
+    }
+
+    /// Records that a pause is complete. Returns false if a later one was requested: writes resume between the two.
+    pub(super) fn complete_pause(&mut self) -> bool {
+        self.pauses -= 1;
+        self.pauses == 0
+    }
+
+    /// Reads the state of the replication.
+    pub(super) fn replication(&self, process: &Process) -> Replication {
+        let state = &process.replication;
+        // During a change the report may still describe the former primary.
+        let report = state.following.report().filter(|_| self.changes == 0);
+        let sync = |report| sync_of(&report, process.loading.keeps_clients());
+        let sync = report.map_or(Sync::Waiting, sync);
+        Replication {
+            offset: state.history().offset().0,
+            source: self.primary.map(|primary| (primary, sync)),
+        }
+    }
+}
+
+/// State of a replica's data. `is_replacing` is true while a load replaces the data in place. Until then the old data is whole,
+/// and better than none if the primary dies during the transfer.
+fn sync_of(report: &Report, is_replacing: bool) -> Sync {
+    if report.is_unrelated && is_replacing {
+        Sync::Loading
+    } else if report.is_unrelated || !report.was_joined {
+        Sync::Waiting
+    } else if report.state == LinkState::Connected {
+        let heard = report.heard;
+        Sync::Synced { heard }
+    } else {
+        // Bytes of a new handshake don't make the data any newer.
+        let heard = report
+            .lost
+            .map_or(report.heard, |lost| lost.min(report.heard));
+        Sync::Synced { heard }
+    }
+}

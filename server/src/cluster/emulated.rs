@@ -1,0 +1,62 @@
+//! `cluster-emulated`: a single server describes itself as a cluster of one primary that owns all slots.
+
+use std::collections::HashMap;
+
+use cluster::describe::Overview;
+use cluster::nodes::{Address, Endpoint, NodeFlags, NodeId, NodeInfo};
+use cluster::slots::SlotSet;
+use engine::time::UnixMillis;
+use runtime::net::PeerAddr;
+
+use super::question::Description;
+use super::settings::BusSettings;
+use crate::config::Settings;
+use crate::core::process::Process;
+
+/// Describes this server to a client that is connected to its address `local`. That address is known to work for the client, so
+/// it is used unless another one is announced.
+pub(crate) fn describe(process: &Process, settings: &Settings, local: &PeerAddr) -> Description {
+    let announced = BusSettings::of(settings, 0).machine;
+    let reached = match local {
+        PeerAddr::Inet(local) => Some(Address::from(local.ip())),
+        _ => None,
+    };
+    let me = NodeId::parse(process.run_id.as_bytes()).map(|id| NodeInfo {
+        id,
+        group: Some(id),
+        endpoint: Endpoint {
+            address: announced.address.or(reached),
+            port: announced.port,
+            tls_port: announced.tls_port,
+            bus_port: announced.bus_port,
+        },
+        host_name: announced.host_name,
+        name: announced.name,
+        flags: NodeFlags::MYSELF | NodeFlags::PRIMARY,
+        primary: None,
+        ping_sent: UnixMillis(0),
+        pong_received: UnixMillis(0),
+        config_epoch: 0,
+        is_connected: true,
+        slots: SlotSet::all(),
+        migrating: Vec::new(),
+        importing: Vec::new(),
+        offset: process.replication.history().offset().0,
+        failure_reports: 0,
+    });
+    let overview = Overview {
+        nodes: Vec::from_iter(me),
+        is_ok: true,
+        size: 1,
+        current_epoch: 0,
+        sent: Default::default(),
+        received: Default::default(),
+        links: Vec::new(),
+        save_fault: None,
+    };
+    Description {
+        overview,
+        traffic: HashMap::new(),
+        overflows: 0,
+    }
+}

@@ -1,0 +1,302 @@
+//! The queues between the cores and the bus thread, and the few values that both read.
+
+use std::io;
+use std::net::SocketAddr;
+use std::os::fd::{AsFd, BorrowedFd, OwnedFd};
+use std::sync::atomic::{AtomicBool, AtomicI64, AtomicUsize, Ordering};
+use std::sync::mpsc::Sender;
+use std::sync::{Arc, Mutex, PoisonError};
+
+use cluster::bus::{LinkId, Publication};
+use cluster::machine::{Facts, Order, SaveId};
+use cluster::slots::SlotSet;
+use cluster::view::View;
+use engine::order::ShardId;
+use engine::time::SteadyMillis;
+use rustix::event::{EventfdFlags, eventfd};
+
+use super::question::{Description, Question};
+use super::settings::BusSettings;
+use crate::config::topic::replication::Primary;
+use crate::core::waiting::Waiting;
+
+/// Bytes of published messages in a queue from which on their source has to wait.
+const MOST_PUBLISHED: usize = 8 << 20;
+/// Bytes that a published message takes on the bus besides its channel and content.
+const HEADER: usize = 2264;
+
+/// Receiver of the reply to a command.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Asker {
+    /// Core of the client.
+    pub(crate) core: ShardId,
+    /// The command.
+    pub(crate) waiting: Waiting,
+}
+
+/// Message for the bus thread.
+#[derive(Debug)]
+pub(crate) enum ToBus {
+    /// A command that changes the cluster.
+    Order(Asker, Order, Facts),
+    /// A command that describes it.
+    Question(Asker, Question),
+    /// A message of a client; true for a sharded channel.
+    Publish(Publication, bool),
+    /// The configuration has changed.
+    Configure(Box<BusSettings>),
+    /// [`Duty::Follow`] is done.
+    Followed,
+    /// [`Duty::Promote`] is done.
+    Promoted { epoch: u64 },
+    /// [`Duty::PauseWrites`] is done, and the replication stream ends at this offset.
+    WritesPaused { offset: u64 },
+    /// [`Duty::CheckKeys`] has found keys in these slots.
+    Loaded(SlotSet),
+    /// A save of nodes.conf has ended.
+    Saved(SaveId, io::Result<()>),
+    /// The name to which a link leads has this address, or none.
+    Resolved(LinkId, Option<SocketAddr>),
+    /// The process ends. The sender is dropped when nodes.conf is up to date.
+    Stop(Sender<()>),
+}
+
+/// Message for core 0.
+#[derive(Debug)]
+pub(crate) enum ToCore {
+    /// A new view for all cores.
+    View(Arc<View>),
+    /// A message of another node's client; true for a sharded channel.
+    Deliver(Publication, bool),
+    /// The answer to [`ToBus::Question`].
+    Describe(Asker, Question, Box<Description>),
+    /// The keys of these slots are to be deleted.
+    Lost(SlotSet),
+    /// Work that begins after earlier duties are done.
+    Duty(Duty),
+}
+
+/// Work of core 0 that must keep its order.
+#[derive(Debug)]
+pub(crate) enum Duty {
+    /// Become a replica of this server.
+    Follow(Primary),
+    /// Become a primary.
+    Promote { epoch: u64 },
+    /// Pause writes for a manual failover.
+    PauseWrites,
+    /// End that pause.
+    ResumeWrites,
+    /// Delete all keys.
+    DeleteAll,
+    /// Report the slots in which the data loaded at the start has keys.
+    CheckKeys,
+    /// Reply to [`ToBus::Order`] with a status or an error.
+    Reply(Asker, Result<String, String>),
+}
+
+/// Messages for one thread.
+#[derive(Debug)]
+struct Queue<T> {
+    messages: Mutex<Vec<T>>,
+    /// True if there are messages. It spares the receiver the lock.
+    has_any: AtomicBool,
+    /// Bytes of the published messages among them.
+    published: AtomicUsize,
+}
+
+impl<T> Queue<T> {
+    fn new() -> Self {
+        Queue {
+            messages: Mutex::default(),
+            has_any: AtomicBool::new(false),
+            published: AtomicUsize::new(0),
+        }
+    }
+
+    /// Adds messages, which the receiver takes together. Returns true if the receiver has to be woken.
+    fn put(&self, more: impl IntoIterator<Item = T>, published: usize) -> bool {
+        let mut messages = self.messages.lock().unwrap_or_else(PoisonError::into_inner);
+        messages.extend(more);
+        self.published.fetch_add(published, Ordering::Relaxed);
+        !self.has_any.swap(true, Ordering::AcqRel)
+    }
+
+    fn take(&self) -> Vec<T> {
+        if !self.has_any.load(Ordering::Acquire) {
+            return Vec::new();
+        }
+        let mut messages = self.messages.lock().unwrap_or_else(PoisonError::into_inner);
+        self.has_any.store(false, Ordering::Release);
+        self.published.store(0, Ordering::Relaxed);
+        std::mem::take(&mut messages)
+    }
+
+    fn is_full(&self) -> bool {
+        self.published.load(Ordering::Relaxed) >= MOST_PUBLISHED
+    }
+}
+
+/// A time that cores read for each command. It has a cache line of its own, as the queues change far more often.
+#[derive(Debug, Default)]
+#[repr(align(64))]
+struct Lease(AtomicI64);
+
+/// See the module comment.
+#[derive(Debug)]
+pub(crate) struct Exchange {
+    to_bus: Queue<ToBus>,
+    to_core: Queue<ToCore>,
+    /// Wakes the bus thread.
+    waker: OwnedFd,
+    /// Port on which the bus listens.
+    port: u16,
+    /// Time until which this node may serve without further news from the others.
+    lease: Lease,
+    /// True if a core holds publishers back, and has to be woken when there is room.
+    has_held_publishers: AtomicBool,
+    /// Number of cores in DEBUG SLEEP.
+    sleepers: AtomicUsize,
+    links: AtomicUsize,
+    unsent: AtomicUsize,
+}
+
+/// Keeps the bus silent until it is dropped.
+pub(crate) struct Silence<'e>(&'e Exchange);
+
+impl Drop for Silence<'_> {
+    fn drop(&mut self) {
+        self.0.sleepers.fetch_sub(1, Ordering::Relaxed);
+    }
+}
+
+impl Exchange {
+    /// Creates empty queues for a bus that listens on `port`.
+    ///
+    /// # Errors
+    /// The process has too many open files.
+    pub(super) fn new(port: u16) -> io::Result<Self> {
+        Ok(Exchange {
+            to_bus: Queue::new(),
+            to_core: Queue::new(),
+            waker: eventfd(0, EventfdFlags::CLOEXEC | EventfdFlags::NONBLOCK)?,
+            port,
+            lease: Lease::default(),
+            has_held_publishers: AtomicBool::new(false),
+            sleepers: AtomicUsize::new(0),
+            links: AtomicUsize::new(0),
+            unsent: AtomicUsize::new(0),
+        })
+    }
+
+    /// Sends a message to the bus thread.
+    pub(crate) fn tell_bus(&self, message: ToBus) {
+        let published = match &message {
+            ToBus::Publish(publication, _) => size_on_bus(publication),
+            _ => 0,
+        };
+        if self.to_bus.put([message], published) {
+            // The write fails only if the counter is full, and then the thread wakes anyway.
+            let _ = rustix::io::write(&self.waker, &1_u64.to_ne_bytes());
+        }
+    }
+
+    /// Sends a client's message to the other nodes.
+    pub(crate) fn publish(&self, channel: &[u8], message: &[u8], is_sharded: bool) {
+        let (channel, message) = (channel.to_vec(), message.to_vec());
+        self.tell_bus(ToBus::Publish(Publication { channel, message }, is_sharded));
+    }
+
+    /// Takes the messages for the bus thread.
+    pub(super) fn take_for_bus(&self) -> Vec<ToBus> {
+        self.to_bus.take()
+    }
+
+    /// Sends messages to core 0. Returns true if the caller has to wake it.
+    pub(super) fn tell_core(&self, messages: Vec<ToCore>) -> bool {
+        let sizes = messages.iter().map(|message| match message {
+            ToCore::Deliver(publication, _) => size_on_bus(publication),
+            _ => 0,
+        });
+        let published = sizes.sum();
+        !messages.is_empty() && self.to_core.put(messages, published)
+    }
+
+    /// Takes the messages for core 0.
+    pub(super) fn take_for_core(&self) -> Vec<ToCore> {
+        self.to_core.take()
+    }
+
+    /// True if publishers have to wait for the bus thread. It wakes all cores when it has taken their messages.
+    pub(super) fn holds_publishers(&self) -> bool {
+        let is_full = self.to_bus.is_full();
+        if is_full {
+            self.has_held_publishers.store(true, Ordering::Relaxed);
+        }
+        is_full
+    }
+
+    /// True if publishers were held since the last call.
+    pub(super) fn take_held_publishers(&self) -> bool {
+        self.has_held_publishers.swap(false, Ordering::Relaxed)
+    }
+
+    /// True if the bus thread has to wait for core 0 before it reads more messages.
+    pub(super) fn is_core_behind(&self) -> bool {
+        self.to_core.is_full()
+    }
+
+    pub(super) fn waker(&self) -> BorrowedFd<'_> {
+        self.waker.as_fd()
+    }
+
+    /// Resets the waker. The bus thread takes its messages afterwards.
+    pub(super) fn note_woken(&self) {
+        // The read fails only if the counter is 0 already.
+        let _ = rustix::io::read(&self.waker, &mut [0; 8]);
+    }
+
+    pub(super) fn port(&self) -> u16 {
+        self.port
+    }
+
+    pub(super) fn serve_until(&self, until: SteadyMillis) {
+        self.lease.0.store(until.0, Ordering::Relaxed);
+    }
+
+    /// False if a majority may have replaced this node, for example while the process was frozen.
+    #[inline]
+    pub(super) fn may_serve(&self, now: SteadyMillis) -> bool {
+        now.0 <= self.lease.0.load(Ordering::Relaxed)
+    }
+
+    /// Makes the node look dead to the others.
+    pub(crate) fn silence(&self) -> Silence<'_> {
+        self.sleepers.fetch_add(1, Ordering::Relaxed);
+        Silence(self)
+    }
+
+    pub(super) fn is_silenced(&self) -> bool {
+        self.sleepers.load(Ordering::Relaxed) > 0
+    }
+
+    /// Publishes the figures for INFO.
+    pub(super) fn set_figures(&self, links: usize, unsent: usize) {
+        self.links.store(links, Ordering::Relaxed);
+        self.unsent.store(unsent, Ordering::Relaxed);
+    }
+
+    /// Number of the bus's connections.
+    pub(crate) fn links(&self) -> usize {
+        self.links.load(Ordering::Relaxed)
+    }
+
+    /// Bytes that wait to be sent on them.
+    pub(crate) fn unsent(&self) -> usize {
+        self.unsent.load(Ordering::Relaxed)
+    }
+}
+
+fn size_on_bus(publication: &Publication) -> usize {
+    HEADER + publication.channel.len() + publication.message.len()
+}

@@ -1,0 +1,134 @@
+//! Gate of a cluster node: redirects commands whose keys it does not serve.
+
+use cluster::redirect::{Access, Presence, Refusal, Route};
+use cluster::slots::Slot;
+use cluster::view::View;
+use engine::command::error::CommandError;
+use engine::command::flags::Flags;
+
+use super::routing::{Kind, Spread, each_key, service};
+use super::settings::endpoint_kind;
+use crate::sessions::Hold;
+use crate::sessions::gates::{Candidate, Gate, Stop, When};
+
+/// Admits commands without keys, and those on slots that this node serves.
+pub(crate) const CLUSTER: Gate = Gate {
+    when: When::Core(|core| core.tasks.cluster.is_some()),
+    check,
+};
+
+fn check(candidate: &mut Candidate<'_>) -> Result<(), Stop> {
+    let kind = Kind::of(candidate.command);
+    // ASKING before MULTI applies to the whole transaction.
+    let lasts = kind == Kind::Multi
+        || candidate.connection.transaction.is_open() && kind != Kind::EndOfMulti;
+    let is_asking = candidate.connection.cluster.begin_command(lasts);
+    let mut spread = Spread::default();
+    candidate.for_each(|command, args| spread.add(command, args));
+    let core = &mut *candidate.core;
+    let (Some(cluster), Some(bus)) = (&mut core.tasks.cluster, &core.process.cluster) else {
+        return Ok(());
+    };
+    let presence = cluster.open_slots.take_presence();
+    if matches!(kind, Kind::Publish | Kind::ShardPublish) && bus.holds_publishers() {
+        cluster.has_held_publishers = true;
+        return Err(Stop::Hold(Hold::Cluster));
+    }
+    if let Some(slot) = spread.first {
+        let view = &cluster.view;
+        let is_ok = view.is_ok && bus.may_serve(core.steady);
+        if !is_ok || spread.is_mixed || !is_settled(view, slot) {
+            let view = view.clone();
+            let command = Command {
+                slot,
+                is_mixed: spread.is_mixed,
+                is_asking,
+                presence,
+            };
+            route(candidate, &view, is_ok, command)?;
+        }
+    }
+    Ok(kind.check(candidate.args)?)
+}
+
+/// True if this node owns a slot and has all its keys.
+#[inline]
+fn is_settled(view: &View, slot: Slot) -> bool {
+    view.mine.contains(slot) && !view.migrating.contains_key(&slot)
+}
+
+/// Facts about a command with keys.
+struct Command {
+    /// Slot of its first key.
+    slot: Slot,
+    /// True if it has keys in other slots, too.
+    is_mixed: bool,
+    is_asking: bool,
+    presence: Option<Presence>,
+}
+
+/// Decides about a command that is not simply for this node.
+#[cold]
+fn route(
+    candidate: &mut Candidate<'_>,
+    view: &View,
+    is_ok: bool,
+    command: Command,
+) -> Result<(), Stop> {
+    let (mut keys, mut is_channel) = (Vec::<Box<[u8]>>::new(), true);
+    candidate.for_each(|command, args| {
+        each_key(command, args, |key| {
+            is_channel &= Kind::of(command).is_channel();
+            keys.push(key.into());
+        });
+    });
+    let access = Access {
+        writes: candidate.has_any(Flags::WRITE),
+        is_channel,
+        moves_keys: Kind::of(candidate.command) == Kind::Migrate,
+        has_several_keys: keys.iter().any(|key| *key != keys[0]),
+        reads_replicas: candidate.connection.cluster.reads_replicas,
+        is_asking: command.is_asking || candidate.row().flags.contains(Flags::ASKING),
+        presence: command.presence,
+    };
+    let settings = &candidate.core.settings;
+    let service = service(is_ok, settings);
+    let route = match view.route(command.slot, access, service) {
+        route if !command.is_mixed => route,
+        route @ (Route::Later | Route::Refused(Refusal::Unserved)) => route,
+        _ if !settings.cluster.cross_slot => Route::Refused(Refusal::CrossSlot),
+        route => across_slots(view, &keys, route),
+    };
+    match route {
+        Route::Here => Ok(()),
+        Route::Later => Err(Stop::Hold(Hold::Cluster)),
+        Route::NeedsPresence => {
+            let conn = candidate.connection.conn;
+            candidate.core.find_presence(conn, command.slot, keys);
+            Err(Stop::Hold(Hold::OpenSlot))
+        }
+        Route::Refused(refusal) => {
+            let line = refusal.line(endpoint_kind(settings));
+            Err(Stop::Redirect(CommandError::with(line)))
+        }
+    }
+}
+
+/// Decides about keys of several slots, with `cluster-cross-slot`. `first` is the decision about the first slot, which holds for
+/// all if they have one owner and none of them is being moved.
+fn across_slots<'v>(view: &'v View, keys: &[Box<[u8]>], first: Route<'v>) -> Route<'v> {
+    let slots: Vec<Slot> = keys.iter().map(|key| Slot::of(key)).collect();
+    let owner = |slot: &Slot| view.owner(*slot).map(|owner| owner.id);
+    let is_open =
+        |slot: &Slot| view.migrating.contains_key(slot) || view.importing.contains_key(slot);
+    if slots
+        .windows(2)
+        .any(|pair| owner(&pair[0]) != owner(&pair[1]))
+    {
+        Route::Refused(Refusal::CrossNode)
+    } else if slots.iter().any(is_open) {
+        Route::Refused(Refusal::TryAgain)
+    } else {
+        first
+    }
+}

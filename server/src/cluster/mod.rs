@@ -1,0 +1,30 @@
+//! Cluster mode: runs the state machine of the crate `cluster`, and redirects clients.
+//!
+//! ```text
+//!   other nodes <──> bus thread <──> Exchange <──> core 0 ── views, messages, replies ──> all cores ──> gate
+//!                        │              ^            └─ duties: changes of role, pauses, deletions
+//!                   nodes.conf          └── CLUSTER commands and PUBLISH of any core
+//! ```
+//!
+//! The bus has a thread of its own, so a slow command or disk delays no PONG. Cores never wait for it.
+//!
+//! Invariants:
+//! - All cores take a new view at the same position of the global order, before the duties and replies that come with it.
+//! - Duties run one after the other, in the order of the state machine's actions.
+
+mod bus;
+pub(crate) mod client_state;
+pub(crate) mod core_state;
+mod duties;
+pub(crate) mod emulated;
+pub(crate) mod exchange;
+pub(crate) mod gates;
+mod lost_slots;
+mod nodes_file;
+mod open_slots;
+pub(crate) mod question;
+pub(crate) mod routing;
+pub(crate) mod script_slots;
+mod settings;
+mod slot_keys;
+pub(crate) mod start;

@@ -1,0 +1,159 @@
+//! The parts of a command that decide where it runs: its keys and its kind.
+
+use std::rc::Rc;
+use std::sync::{Arc, LazyLock};
+
+use cluster::redirect::Service;
+use cluster::slots::Slot;
+use cluster::view::View;
+use engine::command::args::Args;
+use engine::command::error::CommandError;
+use engine::command::number::integer;
+use engine::command::table::{CommandId, table};
+
+use crate::commands::keys::found_at_all;
+use crate::config::Settings;
+
+/// A view within one core. Each script takes a reference, which must not touch a counter that all cores share.
+pub(crate) type LocalView = Rc<Arc<View>>;
+
+/// Kind of a command, as far as a cluster treats it specially.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Kind {
+    Ordinary,
+    Multi,
+    /// EXEC and DISCARD.
+    EndOfMulti,
+    Migrate,
+    Publish,
+    ShardPublish,
+    /// SSUBSCRIBE and SUNSUBSCRIBE.
+    ShardSubscription,
+    /// A subcommand of DEBUG. It inspects this node, whoever owns the key.
+    Debug,
+    Select,
+    Move,
+    SwapDb,
+    Sort,
+}
+
+static KINDS: LazyLock<Vec<Kind>> = LazyLock::new(|| {
+    let kind = |id| match table().full_name(id) {
+        "multi" => Kind::Multi,
+        "exec" | "discard" => Kind::EndOfMulti,
+        "migrate" => Kind::Migrate,
+        "publish" => Kind::Publish,
+        "spublish" => Kind::ShardPublish,
+        "ssubscribe" | "sunsubscribe" => Kind::ShardSubscription,
+        "select" => Kind::Select,
+        "move" => Kind::Move,
+        "swapdb" => Kind::SwapDb,
+        "sort" | "sort_ro" => Kind::Sort,
+        name if name.starts_with("debug|") => Kind::Debug,
+        _ => Kind::Ordinary,
+    };
+    table().ids().map(kind).collect()
+});
+
+impl Kind {
+    #[inline]
+    pub(super) fn of(command: CommandId) -> Kind {
+        KINDS[command.index()]
+    }
+
+    /// True if the command names sharded channels instead of keys.
+    pub(super) fn is_channel(self) -> bool {
+        matches!(self, Kind::ShardPublish | Kind::ShardSubscription)
+    }
+
+    /// Refuses commands that need another database, or keys that they don't name.
+    #[inline]
+    pub(super) fn check(self, args: &Args<'_>) -> Result<(), CommandError> {
+        let line = match self {
+            Kind::Select if integer(args.at(1)).is_ok_and(|db| db != 0) => {
+                "ERR SELECT is not allowed in cluster mode"
+            }
+            Kind::Move => "ERR MOVE is not allowed in cluster mode",
+            Kind::SwapDb => "ERR SWAPDB is not allowed in cluster mode",
+            Kind::Sort => return check_sort(args),
+            _ => return Ok(()),
+        };
+        Err(CommandError::new(line))
+    }
+}
+
+fn check_sort(args: &Args<'_>) -> Result<(), CommandError> {
+    let mut at = 2;
+    while let Some(value) = args.get(at + 1) {
+        if args.is(at, "get") {
+            return Err(CommandError::new(
+                "ERR GET option of SORT denied in Cluster mode.",
+            ));
+        }
+        if args.is(at, "by") && value.contains(&b'*') {
+            return Err(CommandError::new(
+                "ERR BY option of SORT denied in Cluster mode.",
+            ));
+        }
+        at += match () {
+            () if args.is(at, "limit") => 3,
+            () if args.is(at, "by") || args.is(at, "store") => 2,
+            () => 1,
+        };
+    }
+    Ok(())
+}
+
+/// Calls `visit` for each key and each sharded channel of a command.
+#[inline]
+pub(super) fn each_key(command: CommandId, args: &Args<'_>, mut visit: impl FnMut(&[u8])) {
+    let row = table().row(command);
+    match Kind::of(command) {
+        Kind::Debug => {}
+        Kind::Migrate => {
+            let keys = found_at_all(row, args);
+            keys.into_iter().for_each(|(at, _)| visit(args.at(at)));
+        }
+        _ => {
+            for spec in row.keys {
+                spec.each(args, &mut |at| visit(args.at(at)));
+            }
+        }
+    }
+}
+
+/// The slots of some keys.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Spread {
+    /// Slot of the first key.
+    pub(super) first: Option<Slot>,
+    /// True if another key has another slot.
+    pub(super) is_mixed: bool,
+}
+
+impl Spread {
+    #[inline]
+    pub(super) fn add(&mut self, command: CommandId, args: &Args<'_>) {
+        each_key(command, args, |key| {
+            let slot = Slot::of(key);
+            self.is_mixed |= *self.first.get_or_insert(slot) != slot;
+        });
+    }
+
+    pub(super) fn of(command: CommandId, args: &Args<'_>) -> Spread {
+        let mut spread = Spread::default();
+        spread.add(command, args);
+        spread
+    }
+}
+
+/// State of the service, with the exceptions that the configuration makes if the cluster is not ok.
+pub(super) fn service(is_ok: bool, settings: &Settings) -> Service {
+    match is_ok {
+        true => Service::Up,
+        false => Service::Down {
+            allows_reads: settings.cluster.allow_reads_when_down,
+            allows_channels: settings.cluster.allow_pubsubshard_when_down,
+        },
+    }
+}

@@ -1,0 +1,141 @@
+//! The slots that a script may access on a node of a cluster. Its declared keys have passed the gate; its commands may name others.
+
+use std::cell::Cell;
+
+use cluster::redirect::{Access, Presence, Refusal, Route, Service};
+use cluster::slots::Slot;
+use engine::command::args::Args;
+use engine::command::error::CommandError;
+use engine::command::flags::Flags;
+use engine::command::table::{CommandId, table};
+use engine::keyspace::key::Key;
+use engine::order::script::ScriptShard;
+use engine::shard::DbIndex;
+
+use super::routing::{Kind, LocalView, Spread, each_key, service};
+use crate::config::Settings;
+
+const NOT_LOCAL: CommandError =
+    CommandError::new("ERR Script attempted to access a non local key in a cluster node");
+const OTHER_SLOT: CommandError =
+    CommandError::new("ERR Script attempted to access keys that do not hash to the same slot");
+const DOWN: CommandError =
+    CommandError::new("ERR Script attempted to execute a command while the cluster is down");
+const ONLY_READS: CommandError = CommandError::new(
+    "ERR Script attempted to execute a write command while the cluster is down and readonly",
+);
+
+/// State of the cluster when a script began.
+#[derive(Clone, Debug)]
+pub(crate) struct ScriptSlots {
+    view: LocalView,
+    service: Service,
+    /// Slot of the declared keys.
+    declared: Option<Slot>,
+    /// The declared keys, if their slot is open. The gate has found them here.
+    present: Vec<Box<[u8]>>,
+    /// Slot of the script's first key, declared or not.
+    first: Cell<Option<Slot>>,
+    /// True if its commands may be in different slots.
+    is_free: bool,
+    /// True if even a single command may have keys of several slots (`cluster-cross-slot`).
+    mixes: bool,
+}
+
+impl ScriptSlots {
+    /// Describes the script that `command` runs. With `is_free` it is not bound to one slot.
+    pub(crate) fn new(
+        view: LocalView,
+        settings: &Settings,
+        command: CommandId,
+        args: &Args<'_>,
+        is_free: bool,
+    ) -> Self {
+        let (declared, mut present) = (Spread::of(command, args).first, Vec::new());
+        let is_open =
+            |slot| view.migrating.contains_key(&slot) || view.importing.contains_key(&slot);
+        if declared.is_some_and(is_open) {
+            each_key(command, args, |key| present.push(key.into()));
+        }
+        let mixes = settings.cluster.cross_slot;
+        ScriptSlots {
+            service: service(view.is_ok, settings),
+            view,
+            declared,
+            present,
+            first: Cell::new(declared),
+            is_free: is_free || mixes,
+            mixes,
+        }
+    }
+
+    /// Checks a command of the script, which runs on `shard`.
+    ///
+    /// # Errors
+    /// The reply to the command.
+    pub(crate) fn admit(
+        &self,
+        command: CommandId,
+        args: &Args<'_>,
+        shard: Option<&ScriptShard<'_>>,
+    ) -> Result<(), CommandError> {
+        let kind = Kind::of(command);
+        let spread = Spread::of(command, args);
+        if spread.is_mixed && !self.mixes {
+            return Err(NOT_LOCAL);
+        }
+        let access = Access {
+            writes: table().row(command).flags.contains(Flags::WRITE),
+            is_channel: kind.is_channel(),
+            // A script that declares keys runs on a replica only after READONLY.
+            reads_replicas: true,
+            ..Access::default()
+        };
+        let mut result = Ok(());
+        each_key(command, args, |key| {
+            if result.is_ok() {
+                let slot = spread.first.filter(|_| !spread.is_mixed);
+                result = self.admit_key(key, slot.unwrap_or_else(|| Slot::of(key)), access, shard);
+            }
+        });
+        result.and_then(|()| kind.check(args))
+    }
+
+    fn admit_key(
+        &self,
+        key: &[u8],
+        slot: Slot,
+        mut access: Access,
+        shard: Option<&ScriptShard<'_>>,
+    ) -> Result<(), CommandError> {
+        // A script that declares keys of a slot which is being imported runs only after ASKING.
+        access.is_asking = self.declared == Some(slot);
+        let mut route = self.view.route(slot, access, self.service);
+        if route == Route::NeedsPresence && self.is_present(key, shard) {
+            access.presence = Some(Presence::All);
+            route = self.view.route(slot, access, self.service);
+        }
+        match route {
+            Route::Here => {}
+            Route::Refused(Refusal::Down) => return Err(DOWN),
+            Route::Refused(Refusal::OnlyReads) => return Err(ONLY_READS),
+            _ => return Err(NOT_LOCAL),
+        }
+        let first = self.first.get().unwrap_or(slot);
+        self.first.set(Some(first));
+        match self.is_free || first == slot {
+            true => Ok(()),
+            false => Err(OTHER_SLOT),
+        }
+    }
+
+    /// True if a key is known to be on this node. Undeclared keys of other shards can't be looked up from here.
+    fn is_present(&self, key: &[u8], shard: Option<&ScriptShard<'_>>) -> bool {
+        let exists = |script_shard: &ScriptShard<'_>| {
+            let shard = script_shard.shard();
+            let entry = shard.database(DbIndex(0)).get(Key::new(key, shard.seed()));
+            entry.is_some_and(|entry| entry.expiry().is_none_or(|at| at > script_shard.now()))
+        };
+        self.present.iter().any(|declared| **declared == *key) || shard.is_some_and(exists)
+    }
+}

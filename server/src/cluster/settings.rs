@@ -1,0 +1,73 @@
+//! The parameters that the bus thread uses.
+
+use std::net::IpAddr;
+
+use cluster::describe::EndpointKind;
+use cluster::machine;
+use cluster::nodes::{Address, HostName, NodeName};
+
+use crate::config::Settings;
+use crate::config::topic::cluster::EndpointType;
+use crate::config::value::Text;
+
+/// Longest time in milliseconds that is passed on, some decades. Multiples of it don't overflow.
+const LONGEST: i64 = 1 << 40;
+/// Bytes of a published message on the bus besides its channel and content, with room to spare.
+const FRAMING: u64 = 1 << 16;
+
+/// Parameters of the bus thread.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct BusSettings {
+    /// Parameters of the state machine.
+    pub(super) machine: machine::Settings,
+    /// Largest number of unsent bytes on a link; 0 for no limit.
+    pub(super) most_unsent: u64,
+    /// Local address of the links that this node opens.
+    pub(super) source: Option<IpAddr>,
+}
+
+impl BusSettings {
+    /// Extracts the parameters. `bus_port` is the port on which the bus listens.
+    pub(super) fn of(settings: &Settings, bus_port: u16) -> Self {
+        let own = &settings.cluster;
+        let announced = |wanted: u16, actual: u16| if wanted == 0 { actual } else { wanted };
+        let longest = settings.memory.proto_max_bulk_len.saturating_mul(2);
+        let source = settings.network.bind_source_addr.as_ref();
+        let machine = machine::Settings {
+            node_timeout: own.node_timeout.min(LONGEST),
+            ping_interval: own.ping_interval.min(LONGEST),
+            replica_validity_factor: own.replica_validity_factor,
+            repl_ping_period: i64::from(settings.replication.ping_replica_period) * 1000,
+            migration_barrier: own.migration_barrier,
+            allow_replica_migration: own.allow_replica_migration,
+            require_full_coverage: own.require_full_coverage,
+            replica_no_failover: own.replica_no_failover,
+            uses_tls: false,
+            address: parsed(&own.announce_ip, Address::parse),
+            port: announced(own.announce_port, settings.network.port),
+            tls_port: own.announce_tls_port,
+            bus_port: announced(own.announce_bus_port, bus_port),
+            host_name: parsed(&own.announce_hostname, HostName::parse),
+            name: parsed(&own.announce_human_nodename, NodeName::parse),
+            longest_message: u32::try_from(longest.saturating_add(FRAMING)).unwrap_or(u32::MAX),
+        };
+        BusSettings {
+            machine,
+            most_unsent: own.link_sendbuf_limit,
+            source: source.and_then(|source| source.to_string().parse().ok()),
+        }
+    }
+}
+
+fn parsed<T>(text: &Option<Text>, parse: fn(&[u8]) -> Option<T>) -> Option<T> {
+    parse(text.as_ref().filter(|text| !text.is_empty())?.as_bytes())
+}
+
+/// Form of addresses in replies to clients.
+pub(super) fn endpoint_kind(settings: &Settings) -> EndpointKind {
+    match settings.cluster.preferred_endpoint_type {
+        EndpointType::Ip => EndpointKind::Address,
+        EndpointType::Hostname => EndpointKind::HostName,
+        EndpointType::Unknown => EndpointKind::Unknown,
+    }
+}

@@ -1,0 +1,69 @@
+//! Counts and lists the keys of a slot, on the core that has them.
+
+use cluster::slots::Slot;
+use engine::keyspace::database::Database;
+use engine::shard::DbIndex;
+
+use crate::core::ServerCore;
+use crate::core::waiting::Waiting;
+
+/// Returns up to `most` keys of a slot, including expired ones that are not deleted yet. The work depends on `most`, not on the
+/// size of the slot.
+pub(super) fn keys_in(database: &Database, slot: Slot, most: usize) -> Vec<Box<[u8]>> {
+    let most = most.min(database.slot_len(slot));
+    let (mut keys, end) = (Vec::with_capacity(most), slot.index() as u16 + 1);
+    let mut cursor = (slot.index() as u64) << 48;
+    while keys.len() < most {
+        cursor = database.scan(cursor, end, &mut |entry| keys.push(entry.key().into()));
+        if cursor == 0 || cursor >> 48 >= u64::from(end) {
+            break;
+        }
+    }
+    keys.truncate(most);
+    keys
+}
+
+impl ServerCore {
+    /// Calls `then` with the number of keys in a slot.
+    pub(crate) fn count_in_slot(
+        &mut self,
+        slot: Slot,
+        waiting: Waiting,
+        then: impl FnOnce(&mut ServerCore, Waiting, usize) + Send + 'static,
+    ) {
+        self.read_slot(slot, waiting, move |database| database.slot_len(slot), then);
+    }
+
+    /// Replies with up to `most` keys of a slot.
+    pub(crate) fn list_slot(&mut self, slot: Slot, most: usize, waiting: Waiting) {
+        let list = move |database: &Database| keys_in(database, slot, most);
+        self.read_slot(slot, waiting, list, |core, waiting, keys| {
+            core.reply_to(waiting, |_, reply| {
+                reply.array(keys.len());
+                keys.iter().for_each(|key| reply.bulk(key));
+                Ok(())
+            });
+        });
+    }
+
+    /// Runs `read` on the core of a slot. A slot that is found empty during its move stays empty: no command that was admitted
+    /// before can still create a key in it.
+    fn read_slot<T: Default + Send + 'static>(
+        &mut self,
+        slot: Slot,
+        waiting: Waiting,
+        read: impl Fn(&Database) -> T + Clone + Send + 'static,
+        then: impl FnOnce(&mut ServerCore, Waiting, T) + Send + 'static,
+    ) {
+        // A script holds all locks, so the command whose turn it is may be waiting for the script.
+        let turn = Some(slot).filter(|_| !matches!(waiting, Waiting::Script(..)));
+        self.between_commands_on(turn, move |core| {
+            let home = std::iter::once(core.engine.placement().of_slot(slot));
+            let task =
+                move |core: &mut ServerCore| read(core.engine.shard_ref().database(DbIndex(0)));
+            core.ask(home, waiting, task, |core, waiting, mut results| {
+                then(core, waiting, results.pop().unwrap_or_default());
+            });
+        });
+    }
+}

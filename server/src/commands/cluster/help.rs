@@ -1,0 +1,63 @@
+//! CLUSTER HELP.
+
+use engine::command::help::help;
+use engine::resp::reply::ReplyWriter;
+
+const LINES: &[&str] = &[
+    "ADDSLOTS <slot> [<slot> ...]",
+    "    Assigns slots without an owner to this node.",
+    "ADDSLOTSRANGE <first> <last> [<first> <last> ...]",
+    "    Assigns ranges of slots without an owner to this node.",
+    "BUMPEPOCH",
+    "    Gives this node the greatest configuration epoch, without a vote.",
+    "COUNT-FAILURE-REPORTS <node-id>",
+    "    Counts the primaries that report a node as unreachable.",
+    "COUNTKEYSINSLOT <slot>",
+    "    Counts this node's keys in a slot.",
+    "DELSLOTS <slot> [<slot> ...]",
+    "    Makes this node forget the owners of slots.",
+    "DELSLOTSRANGE <first> <last> [<first> <last> ...]",
+    "    Makes this node forget the owners of ranges of slots.",
+    "FAILOVER [FORCE|TAKEOVER]",
+    "    Lets this replica replace its primary. FORCE does not wait for the primary, TAKEOVER not for votes either.",
+    "FLUSHSLOTS",
+    "    Gives up all slots of this node, which must have no keys.",
+    "FORGET <node-id>",
+    "    Removes a node, and ignores gossip about it for a minute.",
+    "GETKEYSINSLOT <slot> <count>",
+    "    Lists up to <count> of this node's keys in a slot.",
+    "INFO",
+    "    Returns the state of the cluster and the counters of the bus.",
+    "KEYSLOT <key>",
+    "    Returns the slot of a key.",
+    "LINKS",
+    "    Lists the connections to and from other nodes.",
+    "MEET <address> <port> [<bus-port>]",
+    "    Joins this node and another one in one cluster.",
+    "MYID",
+    "    Returns the id of this node.",
+    "MYSHARDID",
+    "    Returns the id that this node shares with its primary and replicas.",
+    "NODES",
+    "    Lists all nodes with their addresses, roles, epochs and slots, one in each line.",
+    "REPLICAS <node-id>",
+    "    Lists the replicas of a primary.",
+    "REPLICATE <node-id>",
+    "    Makes this node a replica of a primary.",
+    "RESET [HARD|SOFT]",
+    "    Forgets all other nodes and all slots. HARD also gives this node a new id and the epoch 0.",
+    "SAVECONFIG",
+    "    Writes the cluster configuration file.",
+    "SET-CONFIG-EPOCH <epoch>",
+    "    Sets the configuration epoch of a new node.",
+    "SETSLOT <slot> (IMPORTING <node-id>|MIGRATING <node-id>|NODE <node-id>|STABLE)",
+    "    Begins, completes or cancels the move of a slot.",
+    "SHARDS",
+    "    Lists each primary with its replicas and slots.",
+    "SLOTS",
+    "    Lists ranges of slots with the nodes that serve them.",
+];
+
+pub(super) fn write(reply: &mut ReplyWriter<'_>) {
+    help("CLUSTER", LINES, reply);
+}

@@ -1,0 +1,61 @@
+//! DEBUG CLUSTERLINK and DEBUG DROP-CLUSTER-PACKET-FILTER: faults on the cluster bus, for tests.
+
+use cluster::bus::Kind;
+use cluster::machine::Order;
+use cluster::nodes::NodeId;
+use engine::command::args::Args;
+use engine::command::error::CommandError;
+use engine::command::number::integer;
+use engine::resp::reply::ReplyWriter;
+
+use super::Done;
+use crate::commands::context::{Answered, SessionContext};
+
+/// DEBUG CLUSTERLINK KILL TO|FROM|ALL node-id
+pub(super) fn close_links(
+    context: &mut SessionContext<'_>,
+    args: &Args<'_>,
+    _: &mut ReplyWriter<'_>,
+) -> Done {
+    let text = |at| String::from_utf8_lossy(args.at(at));
+    let refuse = |line| Err(CommandError::with(line));
+    if !args.is(2, "kill") {
+        return refuse(format!(
+            "ERR unknown subcommand or wrong number of arguments for '{}'. Try DEBUG HELP.",
+            text(1)
+        ));
+    }
+    if !context.core.settings.cluster.enabled {
+        return refuse(
+            "ERR Debug option only available for cluster mode enabled setup!".to_owned(),
+        );
+    }
+    let Some(node) = NodeId::parse(args.at(4)) else {
+        return refuse(format!("ERR Unknown node {}", text(4)));
+    };
+    let [to, from] = ["to", "from"].map(|word| args.is(3, word) || args.is(3, "all"));
+    if !to && !from {
+        return refuse(format!("ERR Unknown direction {}", text(3)));
+    }
+    context
+        .core
+        .order_cluster(Order::CloseLinks { node, to, from }, context.waiting);
+    Ok(Answered::Later)
+}
+
+/// DEBUG DROP-CLUSTER-PACKET-FILTER type. A number that is no type ignores nothing.
+pub(super) fn ignore_messages(
+    context: &mut SessionContext<'_>,
+    args: &Args<'_>,
+    reply: &mut ReplyWriter<'_>,
+) -> Done {
+    let kind = u16::try_from(integer(args.at(2))?).ok().and_then(Kind::of);
+    if !context.core.settings.cluster.enabled {
+        reply.ok();
+        return Ok(Answered::Now);
+    }
+    context
+        .core
+        .order_cluster(Order::Ignore(kind), context.waiting);
+    Ok(Answered::Later)
+}
