@@ -192,6 +192,11 @@ impl Message {
         }
         Ok(Message { header, body })
     }
+
+    /// The type that a message names, even if it is malformed otherwise.
+    pub fn kind_of(frame: &[u8]) -> Option<Kind> {
+        Kind::of(u16::from_be_bytes(*frame.get(12..)?.first_chunk()?))
+    }
 }
 
 fn read_body(reader: &mut Reader<'_>, counts: &Counts) -> Result<Body, MessageFault> {

@@ -191,7 +191,7 @@ impl Machine {
         let mut header = self.header();
         header.message_flags |= flags;
         let body = Body::AuthRequest;
-        self.broadcast(Message { header, body }, |_| true);
+        self.broadcast(Message { header, body }, |_, _| true);
         self.election = Election::Asking {
             epoch,
             cause,

@@ -10,6 +10,8 @@ use crate::nodes::{Health, NodeKey};
 const REPORT_VALIDITY: i64 = 2;
 /// Least time for which a primary with slots counts as failed, in node timeouts. A replica needs it for its election.
 const LEAST_FAILURE: i64 = 2;
+/// Ticks after a new suspicion at which the other primaries are asked for theirs. Redis does not report one by itself.
+const INQUIRIES: [u64; 4] = [0, 2, 4, 8];
 
 impl Machine {
     /// Suspects a node if an answer has been missing for the node timeout, and nothing else came from it.
@@ -22,8 +24,22 @@ impl Machine {
             .is_some_and(|asked| now.0 - asked.0 > timeout);
         if node.health == Health::Reachable && is_late && node.silence(now) > timeout {
             self.table[key].health = Health::Suspected;
+            self.suspected_at = self.ticks;
             self.touch();
             self.consider_failed(key);
+        }
+    }
+
+    /// Exchanges new suspicions with the other primaries. The regular PINGs would take up to half a node timeout for that.
+    pub(super) fn spread_suspicion(&mut self) {
+        let is_due = INQUIRIES.contains(&(self.ticks - self.suspected_at)) && self.is_voter();
+        if !is_due || !self.table.others().any(|(_, node)| node.health == Health::Suspected) {
+            return;
+        }
+        for key in self.table.other_keys() {
+            if self.owners.has_slots(key) && self.table[key].is_reachable() {
+                self.ping(key);
+            }
         }
     }
 
@@ -55,7 +71,7 @@ impl Machine {
     /// Informs all other nodes, and the node itself, that it has failed.
     pub(super) fn send_fail(&mut self, failed: NodeKey) {
         let (header, body) = (self.header(), Body::Fail(self.table[failed].id));
-        self.broadcast(Message { header, body }, |_| true);
+        self.broadcast(Message { header, body }, |_, _| true);
     }
 
     /// Marks a node as failed.

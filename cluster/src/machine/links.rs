@@ -164,7 +164,12 @@ impl Machine {
                 Ok(None) => break,
                 Ok(Some(frame)) => match Message::decode(frame) {
                     Ok(message) => self.take_message(id, message),
-                    Err(fault) => self.note_fault(id, &fault.to_string()),
+                    Err(fault) => {
+                        if let Some(kind) = Message::kind_of(frame) {
+                            self.received.add(kind);
+                        }
+                        self.note_fault(id, &fault.to_string());
+                    }
                 },
                 Err(fault) => {
                     self.note_fault(id, &fault.to_string());

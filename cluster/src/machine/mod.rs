@@ -109,6 +109,8 @@ pub struct Machine {
     last_tick: SteadyMillis,
     /// Number of ticks so far.
     ticks: u64,
+    /// Number of the last tick in which a node became suspected.
+    suspected_at: u64,
     /// Something in the cores' view may have changed.
     view_is_old: bool,
     out: Vec<Action>,

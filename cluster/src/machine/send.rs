@@ -76,12 +76,13 @@ impl Machine {
         }
     }
 
-    /// Sends the same message to all nodes that `is_receiver` selects.
-    pub(super) fn broadcast(&mut self, message: Message, is_receiver: impl Fn(&Node) -> bool) {
+    /// Sends the same message to all nodes that `is_receiver` selects, by themselves or by their link.
+    pub(super) fn broadcast(&mut self, message: Message, is_receiver: impl Fn(&Node, LinkId) -> bool) {
         let kind = message.body.kind();
         let message: Arc<[u8]> = Arc::from(message.encode());
         for key in self.table.other_keys() {
-            if let Some(link) = self.link_to(key).filter(|_| is_receiver(&self.table[key])) {
+            let node = &self.table[key];
+            if let Some(link) = self.link_to(key).filter(|link| is_receiver(node, *link)) {
                 self.sent.add(kind);
                 let message = Arc::clone(&message);
                 self.out.push(Action::Send { link, message });
@@ -129,7 +130,10 @@ impl Machine {
         };
         let header = self.header();
         let message = Message { header, body };
-        self.broadcast(message, |node| !is_sharded || node.group == group);
+        // On two links, later messages could overtake earlier ones.
+        self.broadcast(message, |node, link| {
+            matches!(link, LinkId::Opened(_)) && (!is_sharded || node.group == group)
+        });
     }
 
     /// Gossip and extensions for a node; None if it is not known.

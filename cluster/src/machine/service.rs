@@ -16,6 +16,10 @@ const START_DELAY: i64 = 2000;
 /// Limits of the time in which a primary does not serve after it was cut off from a majority. Otherwise it is the node timeout.
 const REJOIN_DELAY: (i64, i64) = (500, 5000);
 
+/// Least time in milliseconds for which a message extends the service. PINGs are sent once a tick at most, so with a node timeout
+/// of a few ticks or less a healthy primary would stop between them.
+const LEAST_EXTENSION: i64 = 4 * TICK;
+
 /// State of the service.
 #[derive(Debug)]
 pub(super) struct Service {
@@ -109,8 +113,9 @@ impl Machine {
         if !self.is_voter() {
             return SteadyMillis::NEVER;
         }
+        let extension = self.settings.node_timeout.max(LEAST_EXTENSION);
         match self.majority_heard() {
-            Some(heard) => SteadyMillis(heard.0.saturating_add(self.settings.node_timeout)),
+            Some(heard) => SteadyMillis(heard.0.saturating_add(extension)),
             None => SteadyMillis(i64::MIN),
         }
     }

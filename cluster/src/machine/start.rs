@@ -81,6 +81,7 @@ impl Machine {
             ignored: None,
             last_tick: now.steady,
             ticks: 0,
+            suspected_at: 0,
             view_is_old: true,
             out: Vec::new(),
             settings: settings.clone(),

@@ -29,6 +29,7 @@ impl Machine {
         if self.ticks.is_multiple_of(1000 / TICK as u64) {
             self.ping_random();
         }
+        self.spread_suspicion();
         self.ping_majority();
         self.ping_successor();
         self.consider_migration();

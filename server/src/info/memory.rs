@@ -44,8 +44,7 @@ pub(super) fn write(report: &Report, text: &mut Text) {
     text.line("mem_total_replication_buffers", kept);
     text.line("mem_clients_slaves", excess);
     text.line("mem_clients_normal", usage.clients);
-    let bus = report.process.cluster.as_ref();
-    text.line("mem_cluster_links", bus.map_or(0, |bus| bus.unsent()));
+    text.line("mem_cluster_links", report.usage.bus);
     let waiting = report.process.append_only.pressure.waiting();
     text.line("mem_aof_buffer", waiting);
     text.line("mem_allocator", runtime::allocator::name());

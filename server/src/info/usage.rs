@@ -16,6 +16,8 @@ pub(crate) struct Usage {
     pub(crate) peak: usize,
     /// Buffers and state of clients.
     pub(crate) clients: usize,
+    /// Messages that wait on the links of the cluster bus.
+    pub(crate) bus: usize,
     /// Hash tables of keys, without their entries.
     pub(crate) tables: usize,
     /// Physical memory of the machine.
@@ -36,6 +38,7 @@ impl Usage {
             start,
             peak,
             clients: sum.gauges.client_bytes as usize,
+            bus: process.cluster.as_ref().map_or(0, |bus| bus.unsent()),
             tables: sum.all_databases().table_bytes as usize,
             machine: system.totalram as u64 * u64::from(system.mem_unit.max(1)),
         }

@@ -40,8 +40,8 @@ fn write(usage: &Usage, sum: &Metrics, reply: &mut ReplyWriter<'_>) {
     count("replication.backlog", 0, reply);
     count("clients.slaves", 0, reply);
     count("clients.normal", usage.clients, reply);
+    count("cluster.links", usage.bus, reply);
     for name in [
-        "cluster.links",
         "aof.buffer",
         "lua.caches",
         "functions.caches",
