@@ -32,7 +32,7 @@ fn unsupported_features_prevent_the_start() {
     for (options, why) in [
         (&["--tls-port", "6390"][..], "does not speak TLS"),
         (&["--tls-replication", "yes"], "does not speak TLS"),
-        (&["--cluster-enabled", "yes"], "cluster mode is not there"),
+        (&["--tls-cluster", "yes"], "does not speak TLS"),
         (&["--loadmodule", "/m.so"], "can't load modules"),
     ] {
         let (status, text) = run_to_end(options);

@@ -33,7 +33,12 @@ impl Machine {
     /// Exchanges new suspicions with the other primaries. The regular PINGs would take up to half a node timeout for that.
     pub(super) fn spread_suspicion(&mut self) {
         let is_due = INQUIRIES.contains(&(self.ticks - self.suspected_at)) && self.is_voter();
-        if !is_due || !self.table.others().any(|(_, node)| node.health == Health::Suspected) {
+        if !is_due
+            || !self
+                .table
+                .others()
+                .any(|(_, node)| node.health == Health::Suspected)
+        {
             return;
         }
         for key in self.table.other_keys() {

@@ -77,7 +77,11 @@ impl Machine {
     }
 
     /// Sends the same message to all nodes that `is_receiver` selects, by themselves or by their link.
-    pub(super) fn broadcast(&mut self, message: Message, is_receiver: impl Fn(&Node, LinkId) -> bool) {
+    pub(super) fn broadcast(
+        &mut self,
+        message: Message,
+        is_receiver: impl Fn(&Node, LinkId) -> bool,
+    ) {
         let kind = message.body.kind();
         let message: Arc<[u8]> = Arc::from(message.encode());
         for key in self.table.other_keys() {

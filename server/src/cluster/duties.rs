@@ -4,7 +4,7 @@ use cluster::slots::{Slot, SlotSet};
 use engine::command::error::CommandError;
 use engine::shard::DbIndex;
 
-use super::exchange::{Duty, ToBus};
+use super::exchange::{Asker, Duty, ToBus};
 use crate::config::topic::replication::Primary;
 use crate::core::ServerCore;
 use crate::core::own_units::own_command;
@@ -24,6 +24,26 @@ impl ServerCore {
             self.cluster().is_on_duty = true;
             self.begin_duty(duty);
         }
+    }
+
+    /// Adds a duty.
+    pub(super) fn take_duty(&mut self, duty: Duty) {
+        match duty {
+            // The script holds all locks, which an earlier duty may be waiting for.
+            Duty::Reply(asker, result) if matches!(asker.waiting, Waiting::Script(..)) => {
+                self.reply_to_order(asker, result);
+            }
+            duty => self.cluster().duties.push_back(duty),
+        }
+    }
+
+    fn reply_to_order(&mut self, asker: Asker, result: Result<String, String>) {
+        self.tell_one(asker.core, move |core| {
+            core.reply_to(asker.waiting, |_, reply| {
+                reply.simple(&result.map_err(CommandError::with)?);
+                Ok(())
+            });
+        });
     }
 
     fn begin_duty(&mut self, duty: Duty) {
@@ -47,12 +67,7 @@ impl ServerCore {
             }
             Duty::CheckKeys => self.report_used_slots(),
             Duty::Reply(asker, result) => {
-                self.tell_one(asker.core, move |core| {
-                    core.reply_to(asker.waiting, |_, reply| {
-                        reply.simple(&result.map_err(CommandError::with)?);
-                        Ok(())
-                    });
-                });
+                self.reply_to_order(asker, result);
                 self.end_duty(None);
             }
         }

@@ -80,6 +80,9 @@ pub fn set(settings: &Settings, arguments: &[&[u8]], access: Access) -> Result<C
     next.settle();
     let differs = |row: &&&Parameter| row.marks.has(Marks::VOLATILE) || !row.same(settings, &next);
     let names = rows.iter().filter(differs).map(|row| row.name).collect();
+    if let Some((name, why)) = next.conflict_with_cluster() {
+        return Err(Fault::Refused(name.into(), why.into()));
+    }
     Ok(Changed {
         settings: next,
         names,

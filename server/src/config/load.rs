@@ -278,8 +278,13 @@ impl Loader {
                 Fatal::Whole(format!("Can't open the log file: {}", os_text(&error)).into())
             })?;
         }
-        if let Some(conflict) = conflict_with_cluster(settings) {
-            return Err(Fatal::Whole(conflict.into()));
+        if settings.cluster.enabled && settings.replication.replicaof.is_some() {
+            return Err(Fatal::Whole(
+                "replicaof directive not allowed in cluster mode".into(),
+            ));
+        }
+        if let Some((name, why)) = settings.conflict_with_cluster() {
+            return Err(Fatal::Whole(format!("{name}: {why}").into()));
         }
         if settings.cluster.enabled && settings.general.databases > 1 {
             notes.push(format!(
@@ -320,22 +325,6 @@ fn unknown(name: &[u8]) -> Reason {
         .into(),
         None if !known => format!("{bad}: '{}'", String::from_utf8_lossy(name)).into(),
         _ => bad.into(),
-    }
-}
-
-/// Returns the reason why a node of a cluster can't have these settings, if there is one.
-fn conflict_with_cluster(settings: &Settings) -> Option<&'static str> {
-    let replication = &settings.replication;
-    if !settings.cluster.enabled {
-        None
-    } else if replication.replicaof.is_some() {
-        Some("replicaof directive not allowed in cluster mode")
-    } else if replication.sentinels.is_some() || replication.with_sentinel.is_some() {
-        Some("A cluster does its own failovers: remove sentinels and with-sentinel")
-    } else if settings.cluster.emulated {
-        Some("cluster-emulated is for a single server: remove it or cluster-enabled")
-    } else {
-        None
     }
 }
 

@@ -227,7 +227,11 @@ impl Client {
         Ok(replies.remove(0))
     }
 
-    fn read(&mut self) -> Result<Reply> {
+    /// Reads the next reply or message, such as one of a channel.
+    ///
+    /// # Errors
+    /// As [`Client::flush`].
+    pub fn read(&mut self) -> Result<Reply> {
         let mut line = Vec::new();
         self.stream.read_until(b'\n', &mut line)?;
         let line = String::from_utf8_lossy(&line);

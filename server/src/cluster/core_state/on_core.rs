@@ -160,7 +160,7 @@ impl ServerCore {
                     .lost
                     .get_or_insert_default()
                     .extend(slots.iter()),
-                ToCore::Duty(duty) => self.cluster().duties.push_back(duty),
+                ToCore::Duty(duty) => self.take_duty(duty),
             }
         }
     }

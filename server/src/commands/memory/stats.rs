@@ -41,11 +41,7 @@ fn write(usage: &Usage, sum: &Metrics, reply: &mut ReplyWriter<'_>) {
     count("clients.slaves", 0, reply);
     count("clients.normal", usage.clients, reply);
     count("cluster.links", usage.bus, reply);
-    for name in [
-        "aof.buffer",
-        "lua.caches",
-        "functions.caches",
-    ] {
+    for name in ["aof.buffer", "lua.caches", "functions.caches"] {
         count(name, 0, reply);
     }
     databases.for_each(|(number, database)| write_database(number, database, reply));

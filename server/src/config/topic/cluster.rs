@@ -3,6 +3,7 @@
 use ::cluster::nodes::{Address, NodeName};
 
 use super::{NATURAL, PORT, WIDE_NATURAL};
+use crate::config::Settings;
 use crate::config::value::{Kind, Reason, Text, choice};
 
 /// Length limit of host names: the cluster bus reserves 256 bytes including the final zero.
@@ -75,6 +76,36 @@ impl Cluster {
     /// True if clients see a node of a cluster, a real or an emulated one.
     pub fn answers_as_cluster(&self) -> bool {
         self.enabled || self.emulated
+    }
+}
+
+impl Settings {
+    /// Finds a parameter that a node of a cluster can't have. Returns its name and the reason.
+    pub(in crate::config) fn conflict_with_cluster(&self) -> Option<(&'static str, &'static str)> {
+        const FAILS_OVER: &str = "not allowed in cluster mode, which does its own failovers";
+        let replication = &self.replication;
+        let conflicts = [
+            (replication.sentinels.is_some(), "sentinels", FAILS_OVER),
+            (
+                replication.with_sentinel.is_some(),
+                "with-sentinel",
+                FAILS_OVER,
+            ),
+            (
+                replication.replicas_before_reply > 0,
+                "replicas-before-reply",
+                "not allowed in cluster mode, whose elections may choose a replica without these writes: use WAIT",
+            ),
+            (
+                self.cluster.emulated,
+                "cluster-emulated",
+                "not allowed with cluster-enabled",
+            ),
+        ];
+        let mut found = conflicts
+            .into_iter()
+            .filter(|(is_set, ..)| *is_set && self.cluster.enabled);
+        found.next().map(|(_, name, why)| (name, why))
     }
 }
 

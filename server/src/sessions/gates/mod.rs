@@ -51,7 +51,7 @@ use crate::snapshot::gates::{LOADING, SNAPSHOT_FAILED};
 
 /// All gates, in the order in which a command passes them. Clients see this order: the first gate that refuses a command
 /// decides the error.
-static GATES: [&Gate; 20] = [
+static GATES: [&Gate; 21] = [
     &FROM_REPLICA,
     &MIGRATE_ALONE,
     &transaction::NO_MULTI,
