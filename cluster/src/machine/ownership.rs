@@ -32,9 +32,9 @@ impl Machine {
     pub(super) fn take_claim(&mut self, claimant: NodeKey, config_epoch: u64, slots: &SlotSet) {
         let mine = self.me().primary().unwrap_or(NodeKey::ME);
         let (mut won, mut lost) = (false, SlotSet::default());
-        for slot in slots.iter() {
+        for slot in slots.difference(self.owners.slots_of(claimant)).iter() {
             let owner = self.owners.owner(slot);
-            if owner == Some(claimant) || self.open.importing.contains_key(&slot) {
+            if self.open.importing.contains_key(&slot) {
                 continue;
             }
             let is_newer = match owner {

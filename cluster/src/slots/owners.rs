@@ -117,13 +117,8 @@ impl Owners {
         let Some(owned) = self.sets.get(&node) else {
             return;
         };
-        for slot in owned.iter() {
-            if claimed.contains(slot) {
-                self.unclaimed.remove(slot);
-            } else {
-                self.unclaimed.insert(slot);
-            }
-        }
+        self.unclaimed = self.unclaimed.difference(owned);
+        self.unclaimed.extend(owned.difference(claimed).iter());
     }
 }
 

@@ -1,6 +1,6 @@
 //! Gate of a cluster node: redirects commands whose keys it does not serve.
 
-use cluster::redirect::{Access, Presence, Refusal, Route};
+use cluster::redirect::{Access, Refusal, Route};
 use cluster::slots::Slot;
 use cluster::view::View;
 use engine::command::error::CommandError;
@@ -29,7 +29,6 @@ fn check(candidate: &mut Candidate<'_>) -> Result<(), Stop> {
     let (Some(cluster), Some(bus)) = (&mut core.tasks.cluster, &core.process.cluster) else {
         return Ok(());
     };
-    let presence = cluster.open_slots.take_presence();
     if matches!(kind, Kind::Publish | Kind::ShardPublish) && bus.holds_publishers() {
         cluster.has_held_publishers = true;
         return Err(Stop::Hold(Hold::Cluster));
@@ -43,7 +42,6 @@ fn check(candidate: &mut Candidate<'_>) -> Result<(), Stop> {
                 slot,
                 is_mixed: spread.is_mixed,
                 is_asking,
-                presence,
             };
             route(candidate, &view, is_ok, command)?;
         }
@@ -64,7 +62,6 @@ struct Command {
     /// True if it has keys in other slots, too.
     is_mixed: bool,
     is_asking: bool,
-    presence: Option<Presence>,
 }
 
 /// Decides about a command that is not simply for this node.
@@ -89,7 +86,7 @@ fn route(
         has_several_keys: keys.iter().any(|key| *key != keys[0]),
         reads_replicas: candidate.connection.cluster.reads_replicas,
         is_asking: command.is_asking || candidate.row().flags.contains(Flags::ASKING),
-        presence: command.presence,
+        presence: candidate.core.cluster().open_slots.take_presence(&keys),
     };
     let settings = &candidate.core.settings;
     let service = service(is_ok, settings);

@@ -47,8 +47,8 @@ pub(super) struct OpenSlots<C> {
     queues: BTreeMap<Slot, Queue<C>>,
     /// Turns that this core uses at the end of the tick.
     granted: Vec<(Turn<C>, Presence)>,
-    /// Presence of the keys of the command that passes the gates next, during its turn.
-    presence: Option<Presence>,
+    /// During the turn of a command: its keys and their presence.
+    presence: Option<(Vec<Box<[u8]>>, Presence)>,
 }
 
 impl<C> Default for OpenSlots<C> {
@@ -66,10 +66,10 @@ impl<C> OpenSlots<C> {
         !self.granted.is_empty()
     }
 
-    /// Takes the presence of the current command's keys, if it is that command's turn.
-    #[inline]
-    pub(super) fn take_presence(&mut self) -> Option<Presence> {
-        self.presence.take()
+    /// Takes the presence of a command's keys, if it is that command's turn.
+    pub(super) fn take_presence(&mut self, keys: &[Box<[u8]>]) -> Option<Presence> {
+        let checked = self.presence.take().filter(|(checked, _)| checked == keys);
+        checked.map(|(_, presence)| presence)
     }
 
     fn enqueue(&mut self, turn: Turn<C>) {

@@ -12,6 +12,9 @@ const RESERVED: u64 = 32;
 /// Descriptors of a core: its rings and its waker.
 const OF_A_CORE: u64 = 6;
 
+/// Descriptors of the cluster bus: two links with each of 1000 nodes.
+const OF_THE_BUS: u64 = 2000;
+
 /// The limit of open files is too low for `maxclients`.
 #[derive(Debug)]
 pub struct TooFewFiles {
@@ -38,6 +41,10 @@ fn beside_clients(settings: &Settings, cores: u16) -> u64 {
 pub fn make_room(settings: &Settings, cores: u16) -> Result<(), TooFewFiles> {
     let beside = beside_clients(settings, cores);
     let needed = u64::from(settings.network.maxclients) + beside;
+    if settings.cluster.enabled {
+        // Most clusters need far fewer, so a low hard limit is no reason to refuse clients.
+        let _ = raise(needed + OF_THE_BUS);
+    }
     let Err((limit, error)) = raise(needed) else {
         return Ok(());
     };

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use cluster::machine::{Facts, Needs, Order};
 use cluster::redirect::{Access, Route, Service};
-use cluster::slots::{Slot, SlotSet};
+use cluster::slots::Slot;
 use cluster::view::View;
 use engine::command::error::CommandError;
 use engine::command::flags::Flags;
@@ -184,13 +184,7 @@ impl ServerCore {
         let former = std::mem::replace(&mut self.cluster().view, view.clone());
         self.scripting.pool.borrow_mut().set_view(view.clone());
         self.redirect_blocked(&view);
-        let lost = |slots: &SlotSet| {
-            let others = slots.difference(&view.mine).difference(&view.copied);
-            others.difference(&view.claiming)
-        };
-        for slots in [&former.mine, &former.copied, &former.claiming] {
-            self.end_subscriptions(&lost(slots));
-        }
+        self.end_subscriptions(|slot| is_served(&former, slot) && !is_served(&view, slot));
         self.release_all(Hold::Cluster);
     }
 
@@ -222,11 +216,8 @@ impl ServerCore {
         });
     }
 
-    /// Ends the subscriptions to sharded channels of these slots, and informs their clients.
-    fn end_subscriptions(&mut self, slots: &SlotSet) {
-        if slots.is_empty() {
-            return;
-        }
+    /// Ends the subscriptions to sharded channels of lost slots, and informs their clients.
+    fn end_subscriptions(&mut self, is_lost: impl Fn(Slot) -> bool) {
         let subscribers = self
             .connections
             .iter()
@@ -236,7 +227,7 @@ impl ServerCore {
                 continue;
             };
             let channels = client.pubsub.list(Kind::ShardChannel);
-            for channel in channels.iter().filter(|it| slots.contains(Slot::of(it))) {
+            for channel in channels.iter().filter(|it| is_lost(Slot::of(it))) {
                 let left = self.unsubscribe(&mut client, Kind::ShardChannel, channel);
                 let mut bytes = Vec::new();
                 let mut message = ReplyWriter::new(&mut bytes, client.protocol);
@@ -250,4 +241,9 @@ impl ServerCore {
             self.connections.put(client);
         }
     }
+}
+
+/// True if subscribers of a slot's channels may stay on this node.
+fn is_served(view: &View, slot: Slot) -> bool {
+    view.mine.contains(slot) || view.copied.contains(slot) || view.claiming.contains(slot)
 }

@@ -20,8 +20,9 @@ impl ServerCore {
         slot: Slot,
         keys: Vec<Box<[u8]>>,
     ) {
+        let checked = keys.clone();
         let work = move |core: &mut ServerCore, presence| {
-            core.cluster().open_slots.presence = Some(presence);
+            core.cluster().open_slots.presence = Some((checked, presence));
             core.release_at_once(conn, Hold::OpenSlot);
             core.cluster().open_slots.presence = None;
         };

@@ -110,6 +110,7 @@ mod tests {
             start: 1 << 20,
             peak,
             clients: 0,
+            bus: 0,
             tables: 0,
             machine: 1 << 30,
         }
