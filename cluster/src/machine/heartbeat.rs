@@ -27,7 +27,9 @@ impl Machine {
         self.take_extensions(sender, &header, &beat.extensions);
         // A replica's header contains the claim of its primary. Knowing that first keeps the slots served if the sender was a
         // primary until now.
-        if let Some(primary) = &header.primary {
+        if let Some(primary) = &header.primary
+            && (self.owners.has_slots(sender) || !self.awaits_first_message(primary))
+        {
             self.take_update(primary, header.config_epoch, &header.slots);
         }
         self.remind(sender, &header);
@@ -42,6 +44,13 @@ impl Machine {
             let reply = self.heartbeat(Some(sender));
             self.send(link, Body::Pong(reply));
         }
+    }
+
+    /// True if a node is known only by hearsay, and may still introduce itself. Its slots wait for that, because clients that are
+    /// sent there need its host name.
+    fn awaits_first_message(&self, id: &NodeId) -> bool {
+        let node = self.table.find(id).map(|key| &self.table[key]);
+        node.is_some_and(|node| node.contact.heard.is_none() && !node.is_failed())
     }
 
     /// Finds the sender of a heartbeat, which may just have become known. None if it is no known node, or not the expected one.

@@ -87,7 +87,8 @@ fn bus_port(settings: &Settings) -> Result<u16, String> {
     match (settings.network.port, settings.cluster.port) {
         (0, _) => Err("A node of a cluster needs a TCP port: set port".to_owned()),
         (port, 0) => port.checked_add(Endpoint::BUS_DISTANCE).ok_or_else(|| {
-            format!("The cluster bus listens 10000 above port {port}, which is too high: use a port up to 55535, or set cluster-port")
+            format!("The cluster bus listens 10000 above port {port}, which is too high: use a port up to 55535, or set \
+                 cluster-port")
         }),
         (_, bus_port) => Ok(bus_port),
     }

@@ -57,7 +57,7 @@ fn failover(
 ) -> Result<Answered, CommandError> {
     if context.core.settings.cluster.enabled {
         return Err(CommandError::new(
-            "ERR FAILOVER not allowed in cluster mode.",
+            "ERR FAILOVER not allowed in cluster mode. Use CLUSTER FAILOVER command instead.",
         ));
     }
     match read(args, context.core.steady)? {
