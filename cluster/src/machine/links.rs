@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 
-use engine::time::SteadyMillis;
+use engine::time::{SteadyMillis, UnixMillis};
 
 use super::{Action, Level, Machine};
 use crate::bus::{Frames, LinkId, Message};
@@ -29,6 +29,8 @@ pub(super) struct Link {
     pub(super) peer: Peer,
     /// Time at which it was requested or accepted.
     pub(super) since: SteadyMillis,
+    /// The same on the wall clock. Operators tell links apart by it, so it must not vary as a converted time does.
+    pub(super) created: UnixMillis,
     /// False until a requested connection is open.
     pub(super) is_open: bool,
     /// Address of this end.
@@ -69,6 +71,7 @@ impl Machine {
         let link = Link {
             peer,
             since: self.now.steady,
+            created: self.now.wall,
             is_open,
             local: None,
             remote: None,

@@ -106,7 +106,7 @@ impl Machine {
             links.into_iter().flatten().map(|link| (link, node.id))
         });
         let infos = links.filter_map(|(link, node)| {
-            let created = self.wall_time(self.links.all.get(&link)?.since);
+            let created = self.links.all.get(&link)?.created;
             Some(LinkInfo {
                 link,
                 node,
