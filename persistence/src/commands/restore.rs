@@ -201,7 +201,7 @@ fn read(context: &mut ShardContext<'_>, payload: &[u8]) -> Result<Value, Command
         now: context.now(),
         random: &mut Random::new(context.random().next_u64()),
     };
-    payload::read(bytes, &mut maker).map_err(|fault| {
+    payload::read_version(bytes, payload::version_of(payload), &mut maker).map_err(|fault| {
         context.shard().warn(|| refusal(bytes, fault));
         BAD_VALUE
     })

@@ -39,8 +39,9 @@ pub fn verify(payload: &[u8], check: Check) -> Result<&[u8], Fault> {
     };
     let end = payload.len().checked_sub(FOOTER).ok_or(fault(0))?;
     let (summed, checksum) = payload.split_at(payload.len() - 8);
-    let (value, version) = summed.split_at(end);
-    let is_known = Version(u16::from_le_bytes([version[0], version[1]])) <= Version::NEWEST;
+    let value = &summed[..end];
+    let is_known =
+        version_of(payload).is_some_and(|it| it <= Version::NEWEST || it == Version::VALKEY);
     let is_whole = check == Check::Version || crc64(0, summed).to_le_bytes() == *checksum;
     if is_known && is_whole {
         Ok(value)
@@ -49,16 +50,34 @@ pub fn verify(payload: &[u8], check: Check) -> Result<&[u8], Fault> {
     }
 }
 
+/// Returns the version in the footer of a payload; None if it is too short for one.
+pub fn version_of(payload: &[u8]) -> Option<Version> {
+    let [low, high, ..] = payload.last_chunk::<FOOTER>()?;
+    Some(Version(u16::from_le_bytes([*low, *high])))
+}
+
 /// Decodes a value that begins with its type. Ignores any data after it, as Redis does.
 pub fn read(value: &[u8], maker: &mut Maker<'_>) -> Result<Value, Fault> {
+    read_version(value, None, maker)
+}
+
+/// As [`read`], for a value from a payload of this version. Valkey gives one number of a type another meaning than Redis.
+pub fn read_version(
+    value: &[u8],
+    version: Option<Version>,
+    maker: &mut Maker<'_>,
+) -> Result<Value, Fault> {
     let mut reader = Reader::new(value);
     let fault = |code| Fault {
         kind: FaultKind::ValueType(code),
         offset: 0,
     };
     let code = reader.byte()?;
-    let layout = ValueType::from_code(code).ok_or(fault(code))?;
-    values::read(layout, &mut reader, maker)
+    let layout = match version {
+        Some(Version::VALKEY) => ValueType::from_valkey_code(code),
+        _ => ValueType::from_code(code),
+    };
+    values::read(layout.ok_or(fault(code))?, &mut reader, maker)
 }
 
 #[cfg(test)]

@@ -284,6 +284,9 @@ fn footers_are_verified() {
         verify(&sealed(b"\0\x01a", 15), Check::Version).is_err(),
         "a version that does not exist yet"
     );
+    let of_valkey = sealed(b"\0\x01a", 80);
+    assert_eq!(verify(&of_valkey, Check::Whole), Ok(&b"\0\x01a"[..]));
+    assert_eq!(version_of(&of_valkey), Some(Version::VALKEY));
     let unsealed = [b"\0\x01a\x0c\0".as_slice(), &[0; 8]].concat();
     assert_eq!(verify(&unsealed, Check::Version), Ok(&b"\0\x01a"[..]));
     for at in 0..whole.len() {
