@@ -13,5 +13,6 @@ pub mod shard;
 
 /// The layer below, under the paths of this crate: whoever runs commands needs both.
 pub use data::{
-    geo, hyperloglog, key, keyspace, packed, random, ranked, resp, spares, table, time, value,
+    defrag, geo, hyperloglog, key, keyspace, packed, random, ranked, resp, spares, table, time,
+    value,
 };

@@ -223,7 +223,11 @@ impl Driver {
         }
         let wait = (self.core.next_wake().0 - self.core.steady.0).clamp(1, 1000);
         let wake = now + Duration::from_millis(wait as u64);
-        let sooner = [self.core.next_round(), self.core.walk_rests_until()];
+        let sooner = [
+            self.core.next_round(),
+            self.core.walk_rests_until(),
+            self.core.next_defrag(),
+        ];
         let until = sooner.into_iter().flatten().fold(wake, Instant::min);
         // Other clients' commands keep the core busy while the disk writes.
         if self.core.waits_for_disk() && self.bursts.are_usual(&self.core.statistics.counts) {

@@ -18,7 +18,8 @@ from harness_log import OUTSIDE, Failure
 from server_process import ServerProcess, StartError
 
 
-# Tag of tests that never run: active defragmentation is unsupported, because the allocator manages memory.
+# Tag of tests that never run: those of active defragmentation need DEBUG MALLCTL, and expect the sizes of Redis's
+# allocations. tests/tests/defrag.rs replaces them.
 DENIED = "-defrag"
 
 # Units that run although they are tagged slow. They take only a few seconds.

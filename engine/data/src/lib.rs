@@ -3,6 +3,7 @@
 
 #[cfg(test)]
 mod cases;
+pub mod defrag;
 pub mod geo;
 pub mod hyperloglog;
 pub mod key;

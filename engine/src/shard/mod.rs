@@ -3,6 +3,7 @@
 pub mod access;
 pub mod caller;
 pub mod context;
+pub mod defrag;
 pub mod eviction;
 pub mod expiry;
 pub mod guard;

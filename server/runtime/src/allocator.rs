@@ -5,6 +5,10 @@
 //!
 //! Each core allocates from an arena of its own ([`use_own_arena`]); all other threads share the one automatic arena.
 
+mod compaction;
+
+pub use compaction::Compaction;
+
 use std::alloc::{GlobalAlloc, Layout};
 use std::ffi::{CStr, CString, c_char, c_int, c_void};
 use tikv_jemalloc_ctl::thread::ThreadLocal;

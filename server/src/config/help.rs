@@ -74,7 +74,6 @@ fn entry(row: &Parameter, default: &Settings) -> String {
 fn form(kind: &Kind) -> String {
     match kind {
         Kind::Switch => "yes|no".to_owned(),
-        Kind::OffOnly(_) => "no".to_owned(),
         Kind::Integer(..) => "NUMBER".to_owned(),
         Kind::Memory(..) => "SIZE".to_owned(),
         Kind::MemoryOrPercent => "SIZE|PERCENT%".to_owned(),

@@ -6,7 +6,7 @@ use super::newer::{self, Newer};
 use super::parameter::{Marks, Parameter};
 use super::settings::Settings;
 use super::topic::general::os_text;
-use super::value::{Kind, Reason};
+use super::value::Reason;
 use super::{catalogue, redis_file, toml_file, words};
 use std::io::Read;
 use std::path::{Path, PathBuf};
@@ -204,13 +204,6 @@ impl Loader {
             words = &split;
         }
         let slices: Vec<&[u8]> = words.iter().map(Vec::as_slice).collect();
-        if let (Kind::OffOnly(why), [word]) = (row.kind, &slices[..])
-            && word.eq_ignore_ascii_case(b"yes")
-        {
-            // The official container images turn it on. It only affects fragmentation, so the start continues with a note.
-            self.notes.push(format!("{why}: '{}' stays off", row.name));
-            return Ok(());
-        }
         row.assign(&mut self.settings, &slices)?;
         if row.name == "save" {
             self.join_save(row, words)?;
@@ -733,13 +726,6 @@ mod tests {
             note.contains(": array-slice-size, import-mode, log-format ("),
             "{note}"
         );
-    }
-
-    #[test]
-    fn defragmentation_stays_off_with_a_note() {
-        let loaded = run(&["-"], "activedefrag yes").expect("the configuration is valid");
-        assert_eq!(value(&loaded, "activedefrag"), "no");
-        assert_eq!(loaded.notes.len(), 1, "{:?}", loaded.notes);
     }
 
     #[test]

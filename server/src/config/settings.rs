@@ -45,7 +45,7 @@ settings! {
     events: events::Events,
     /// Encodings of small values, and background tasks.
     advanced: advanced::Advanced,
-    /// Defragmentation, which has no effect here.
+    /// Active defragmentation.
     defrag: defrag::Defrag,
     /// Parameters for test suites.
     testing: testing::Testing,

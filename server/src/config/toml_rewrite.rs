@@ -190,7 +190,7 @@ fn value(row: &Parameter, settings: &Settings, default: &Settings) -> Result<Val
     let text = std::str::from_utf8(&shown)
         .map_err(|_| format!("the value of {} is not UTF-8", row.name))?;
     Ok(match row.kind {
-        Kind::Switch | Kind::OffOnly(_) => Value::from(text == "yes"),
+        Kind::Switch => Value::from(text == "yes"),
         Kind::Integer(..) => scalar(text),
         Kind::Memory(..) | Kind::MemoryOrPercent => {
             let line = row

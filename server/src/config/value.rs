@@ -17,8 +17,6 @@ pub type Reason = Cow<'static, str>;
 pub enum Kind {
     /// `yes` or `no`.
     Switch,
-    /// `no` only, with the reason why `yes` is refused.
-    OffOnly(&'static str),
     /// An integer within inclusive bounds.
     Integer(i128, i128),
     /// A size in bytes within inclusive bounds; see [`memory_size`].
@@ -78,14 +76,11 @@ pub(super) fn single<'a>(words: &[&'a [u8]]) -> Result<&'a [u8], Reason> {
 }
 
 impl Value for bool {
-    fn assign(&mut self, words: &[&[u8]], kind: &Kind) -> Result<(), Reason> {
+    fn assign(&mut self, words: &[&[u8]], _kind: &Kind) -> Result<(), Reason> {
         let word = single(words)?;
         let on = word.eq_ignore_ascii_case(b"yes");
         if !on && !word.eq_ignore_ascii_case(b"no") {
             return Err("argument must be 'yes' or 'no'".into());
-        }
-        if let (true, Kind::OffOnly(why)) = (on, kind) {
-            return Err((*why).into());
         }
         *self = on;
         Ok(())

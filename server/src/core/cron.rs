@@ -11,7 +11,7 @@ pub struct Cron {
     next_clients: SteadyMillis,
     next_eviction: SteadyMillis,
     /// True while freed memory returns to the kernel at once.
-    returns_at_once: bool,
+    pub(super) returns_at_once: bool,
     /// Time at which this core last woke the others to evict keys, as its own shard had none left.
     asked_others: SteadyMillis,
     more: bool,

@@ -15,6 +15,7 @@ pub mod background;
 pub mod budget;
 pub mod clock;
 pub mod cron;
+pub mod defrag;
 pub mod exclusive;
 pub mod graceful_shutdown;
 pub mod hanging;
@@ -446,6 +447,7 @@ impl ServerCore {
         self.statistics.reset();
         if self.me() == ShardId(0) {
             self.process.replication.primary().counts = Default::default();
+            self.process.defrag.reset_time();
         }
         let shard = self.engine.shard();
         shard.stats = ShardStats::default();

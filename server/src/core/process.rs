@@ -12,6 +12,7 @@ use persistence::disk::{Disk, RealDisk};
 
 use super::budget::Budget;
 use super::clock::Rate;
+use super::defrag::Rounds;
 use super::workers::Workers;
 use crate::acl::log::AclLog;
 use crate::acl::published::Published;
@@ -73,6 +74,8 @@ pub struct Process {
     pub tracking: SharedTracking,
     /// Memory use of all cores and threads.
     pub budget: Budget,
+    /// Rounds of active defragmentation.
+    pub defrag: Rounds,
     /// Threads for blocking work.
     pub workers: Workers,
     /// Low-priority threads that write snapshots.
@@ -137,6 +140,7 @@ impl Process {
             directory: Directory::default(),
             tracking: SharedTracking::new(cores),
             budget: Budget::new(cores),
+            defrag: Rounds::default(),
             workers: Workers::default(),
             writers: Workers::nice(),
             links: Links::default(),

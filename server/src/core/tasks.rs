@@ -4,6 +4,7 @@ use super::ServerCore;
 use super::ask::Asks;
 use super::background::Awaited;
 use super::cron::Cron;
+use super::defrag::CoreDefrag;
 use super::exclusive::Exclusives;
 use super::hanging::Checks;
 use super::own_units::OwnUnits;
@@ -24,6 +25,8 @@ pub(crate) struct Tasks {
     pub(super) background: Awaited,
     /// Periodic work.
     pub(crate) cron: Cron,
+    /// Active defragmentation.
+    pub(super) defrag: CoreDefrag,
     /// Checks whether other cores hang.
     pub(crate) checks: Checks,
     /// Changes of the configuration that the runtime has to apply.

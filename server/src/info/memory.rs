@@ -48,7 +48,7 @@ pub(super) fn write(report: &Report, text: &mut Text) {
     let waiting = report.process.append_only.pressure.waiting();
     text.line("mem_aof_buffer", waiting);
     text.line("mem_allocator", runtime::allocator::name());
-    text.line("active_defrag_running", 0);
+    text.line("active_defrag_running", report.process.defrag.effort());
     text.line("lazyfree_pending_objects", report.sum.gauges.retired);
     text.line("lazyfreed_objects", report.sum.shard.lazy_freed);
 }

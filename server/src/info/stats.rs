@@ -79,12 +79,16 @@ stats! {
     "total_forks" = 0,
     "migrate_cached_sockets" = report.process.links.len(),
     "slave_expires_tracked_keys" = 0,
-    "active_defrag_hits" = 0,
-    "active_defrag_misses" = 0,
-    "active_defrag_key_hits" = 0,
-    "active_defrag_key_misses" = 0,
-    "total_active_defrag_time" = 0,
-    "current_active_defrag_time" = 0,
+    /// Allocations that defragmentation has moved.
+    defrag_hits: "active_defrag_hits",
+    /// Allocations that it has left in place.
+    defrag_misses: "active_defrag_misses",
+    /// Keys of which it has moved an allocation.
+    defrag_key_hits: "active_defrag_key_hits",
+    /// Keys that it has left in place.
+    defrag_key_misses: "active_defrag_key_misses",
+    "total_active_defrag_time" = report.process.defrag.total_time(report.steady),
+    "current_active_defrag_time" = report.process.defrag.current_time(report.steady),
     "tracking_total_keys" = report.sum.gauges.tracked_keys,
     "tracking_total_items" = report.sum.gauges.tracked_items,
     "tracking_total_prefixes" = report.sum.tracked_prefixes,

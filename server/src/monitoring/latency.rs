@@ -5,6 +5,7 @@
 //! | event | what took long |
 //! |---|---|
 //! | `command`, `fast-command` | one command; `fast-command` if it has the flag `fast` |
+//! | `active-defrag-cycle` | one slice of defragmentation |
 //! | `expire-cycle` | one slice of background work: deleting expired keys, freeing memory |
 //! | `eviction-cycle` | all evictions for one command or in one tick |
 //! | `eviction-del` | the longest deletion of a single key among them |

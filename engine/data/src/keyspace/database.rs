@@ -8,6 +8,10 @@
 //! - For an entry with mark `Exact`, the wheel has a position at its expiry; for one with mark `Early`, an earlier
 //!   position.
 
+mod defrag;
+
+pub use defrag::Pass;
+
 use super::chunk::{self, Chunk, SlotTable};
 use super::entry::{Detached, Entry, EntryBox, EntryMut, WheelMark};
 use super::expiry_wheel::{Due, ExpiryWheel, KeyId, Step};
@@ -204,6 +208,23 @@ impl Database {
     /// Passes the entries of the next bucket to the snapshot. Returns the next cursor.
     fn step(&mut self, cursor: u64, walk: &mut Walk) -> u64 {
         let (seed, epoch) = (self.seed, self.epoch);
+        self.step_tables(cursor, |table, from| {
+            let mut visited = false;
+            let next = table.scan_step_mut(from, seed, &mut |mut entry| {
+                visited = true;
+                walk.pass(&mut entry, epoch);
+            });
+            (next, visited)
+        })
+    }
+
+    /// Calls `step` for the buckets from `cursor` on, each with its table and its position there, until it returns true beside
+    /// the next position. Returns the next cursor, whose slot is [`Slot::COUNT`] at the end.
+    fn step_tables(
+        &mut self,
+        cursor: u64,
+        mut step: impl FnMut(&mut SlotTable, u64) -> (Option<u64>, bool),
+    ) -> u64 {
         let (mut slot, mut from) = ((cursor >> 48) as usize, cursor << 16);
         let mut visited = false;
         while slot < usize::from(Slot::COUNT) && !visited {
@@ -214,12 +235,8 @@ impl Database {
                 continue;
             };
             let table = chunk.table_mut(place).filter(|table| table.len() > 0);
-            let next = table.and_then(|table| {
-                table.scan_step_mut(from, seed, &mut |mut entry| {
-                    visited = true;
-                    walk.pass(&mut entry, epoch);
-                })
-            });
+            let next;
+            (next, visited) = table.map_or((None, false), |table| step(table, from));
             (slot, from) = next.map_or((slot + 1, 0), |next| (slot, next));
         }
         (slot as u64) << 48 | from >> 16

@@ -1,5 +1,5 @@
 //! Entry of the keyspace: a key, its value and its expiry, packed into one allocation. All unsafe code of the keyspace
-//! is in this file.
+//! is in this module.
 //!
 //! ```text
 //! +--------+---------------+------------+-----+-----------------------------------+---------+
@@ -16,6 +16,8 @@
 //! - The allocation is a `Box<[u8]>` of `size_class(contents)` bytes, all of them initialized. Its layout follows from
 //!   its contents, so no capacity is stored.
 //! - An entry has exactly one owner: an [`EntryBox`] or a [`Cell`] of a table.
+
+mod defrag;
 
 use super::key::HashSeed;
 use crate::table::cell::Cell;

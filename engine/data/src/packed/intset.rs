@@ -12,6 +12,7 @@
 //! - The width never shrinks, so it fits every member that was ever added.
 
 use super::room_for;
+use crate::defrag::Mover;
 
 const HEADER: usize = 8;
 
@@ -216,6 +217,12 @@ impl Intset {
             wide.extend_from_slice(&number.to_le_bytes()[..width as usize]);
         }
         self.bytes = wide;
+    }
+
+    /// Moves the bytes; see [`crate::defrag`]. Returns the cursor of the end.
+    pub(crate) fn defrag(&mut self, mover: &mut Mover<'_>) -> u64 {
+        mover.vec(&mut self.bytes);
+        0
     }
 }
 

@@ -21,6 +21,7 @@ mod validate;
 
 use super::element::{self, Element, Wanted, backlen_size, unpack_backlen};
 use super::room_for;
+use crate::defrag::Mover;
 
 const HEADER: usize = 6;
 const END: u8 = 0xff;
@@ -248,6 +249,12 @@ impl Listpack {
             front: HEADER,
             back: cursor.at() + self.span(cursor.at()),
         }
+    }
+
+    /// Moves the bytes; see [`crate::defrag`]. Returns the cursor of the end.
+    pub(crate) fn defrag(&mut self, mover: &mut Mover<'_>) -> u64 {
+        mover.vec(&mut self.bytes);
+        0
     }
 }
 

@@ -10,6 +10,7 @@
 use super::entries::Entries;
 use super::probe::{Key, Probe};
 use super::{MemberPtr, Ranked};
+use crate::defrag::Mover;
 use std::ops::Range;
 
 /// Maximum number of members in a leaf. With the count it makes an allocation of 1 KiB.
@@ -153,6 +154,27 @@ impl Node {
                 let member = inner.child_mut(at).remove(through)?;
                 inner.after_removal(at, 1, true);
                 Some(member)
+            }
+        }
+    }
+
+    /// Moves the leaf with the member of this rank, and the inner nodes whose first leaf it is. Returns the rank after that leaf.
+    pub(super) fn defrag(&mut self, rank: usize, mover: &mut Mover<'_>) -> usize {
+        match self {
+            Node::Leaf(leaf) => {
+                mover.boxed(leaf);
+                leaf.len()
+            }
+            Node::Inner(inner) => {
+                if rank == 0 {
+                    mover.boxed(inner);
+                }
+                let (mut at, mut before) = (0, 0);
+                while before + inner.counts[at] <= rank {
+                    (at, before) = (at + 1, before + inner.counts[at]);
+                }
+                let child = inner.children[at].as_mut().expect("a counted child exists");
+                before + child.defrag(rank - before, mover)
             }
         }
     }

@@ -4,6 +4,7 @@ use super::node::{Edge, Inner, LEAF, Leaf, Node, clamp, find_in_leaf, locate};
 use super::probe::{Key, Probe};
 use super::walk::{Direction, Walk};
 use super::{MemberPtr, Ranked};
+use crate::defrag::Mover;
 use std::ops::Range;
 
 /// Order statistic tree; see the module comment of [`ranked`](super).
@@ -193,6 +194,12 @@ impl Tree {
     /// Memory of the nodes in bytes. O(number of inner nodes).
     pub fn allocated(&self) -> usize {
         self.root.as_ref().map_or(0, allocated)
+    }
+
+    /// Moves the nodes on the way to the member of this rank; see [`crate::defrag`]. Returns the first rank of the next leaf.
+    pub(crate) fn defrag(&mut self, rank: usize, mover: &mut Mover<'_>) -> Option<usize> {
+        let root = self.root.as_mut().filter(|_| rank < self.len)?;
+        Some(root.defrag(rank, mover)).filter(|next| *next < self.len)
     }
 }
 

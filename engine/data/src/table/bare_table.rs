@@ -7,6 +7,7 @@ use super::item::Item;
 use super::iter::Iter;
 use super::segment::{Place, Segment, order};
 use super::shape::Shape;
+use crate::defrag::Mover;
 
 /// Largest capacity that [`BareTable::with_capacity`] allocates as a single segment.
 const LARGEST_SEGMENT: u32 = 500;
@@ -269,9 +270,29 @@ impl<I: Item> BareTable<I> {
             directory.check();
         }
     }
+
+    /// Moves the segment of the position `from`, once in a scan; see [`crate::defrag`].
+    pub(crate) fn defrag_segment(&mut self, from: u64, seed: HashSeed, mover: &mut Mover<'_>) {
+        self.segment_mut(from).defrag(from, seed, mover);
+    }
 }
 
 impl<I: Item + Clone> BareTable<I> {
+    /// Like [`BareTable::scan_step`], for [`Segment::defrag_items`].
+    pub(crate) fn defrag_step(
+        &mut self,
+        from: u64,
+        seed: HashSeed,
+        mover: &mut Mover<'_>,
+        see: &mut dyn FnMut(I::Ref<'_>) -> bool,
+    ) -> Option<u64> {
+        self.defrag_segment(from, seed, mover);
+        let segment = self.segment_mut(from);
+        let home = segment.home(from);
+        segment.defrag_items(home, mover, see);
+        segment.end_of_home(from, home)
+    }
+
     /// Copies the item with this key.
     pub(crate) fn copy(&self, probe: Probe<'_>) -> Option<I> {
         let segment = self.segment(probe.hash());

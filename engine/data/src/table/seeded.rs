@@ -5,6 +5,7 @@ use super::hash::{HashSeed, Probe};
 use super::item::Item;
 use super::iter::Iter;
 use super::past::{Past, PastReads};
+use crate::defrag::Mover;
 use crate::random::Random;
 
 /// Number of items whose size [`Table::allocated`] measures. It extrapolates from them if there are more.
@@ -172,6 +173,21 @@ impl<I: Item + Clone> Table<I> {
     #[cfg(test)]
     pub(super) fn check(&self) {
         self.bare.check();
+    }
+
+    /// Takes a step of defragmentation; see [`crate::defrag`].
+    /// Sparse items are replaced by copies if `see` returns true for them. Cursors are those of [`Table::scan_step`].
+    pub(crate) fn defrag(
+        &mut self,
+        cursor: u64,
+        mover: &mut Mover<'_>,
+        see: &mut dyn FnMut(I::Ref<'_>) -> bool,
+    ) -> u64 {
+        if cursor >> 48 != 0 || self.is_empty() {
+            return 0;
+        }
+        let next = self.bare.defrag_step(cursor << 16, self.seed, mover, see);
+        next.map_or(0, |next| next >> 16)
     }
 }
 

@@ -16,6 +16,8 @@
 //! - Each used cell owns a live item, and this segment is its only owner.
 //! - The distance of an item's bucket from its home bucket is at most the home bucket's reach.
 
+mod defrag;
+
 use super::cell::{Cell, prefetch};
 use super::hash::{HashSeed, Probe};
 use super::item::{Item, copy};
@@ -331,13 +333,19 @@ impl<I: Item> Segment<I> {
 
     #[inline]
     pub(crate) fn item_mut(&mut self, place: Place) -> I::Mut<'_> {
-        let used = self.used(place.bucket).0.len();
+        // SAFETY: a cell in use owns a live item, and `self` is borrowed exclusively.
+        unsafe { I::view_mut(&mut self.used_mut(place.bucket)[place.cell]) }
+    }
+
+    /// Cells of a bucket that are in use.
+    #[inline]
+    fn used_mut(&mut self, bucket: usize) -> &mut [Cell] {
+        let used = self.used(bucket).0.len();
         let cells = match self.shape.short_cells() {
             Some(cells) => self.short_mut(cells).1,
-            None => &mut self.buckets_mut()[place.bucket].cells,
+            None => &mut self.buckets_mut()[bucket].cells,
         };
-        // SAFETY: a cell in use owns a live item, and `self` is borrowed exclusively.
-        unsafe { I::view_mut(&mut cells[..used][place.cell]) }
+        &mut cells[..used]
     }
 
     /// Inserts an item with a key that the segment does not contain yet. Invariant: the segment is not full.

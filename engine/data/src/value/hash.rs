@@ -18,6 +18,7 @@ mod stored;
 mod timed;
 
 use super::collection::Collection;
+use crate::defrag::Mover;
 use crate::limits::Limits;
 use crate::packed::element::Element;
 use crate::packed::listpack::Listpack;
@@ -340,6 +341,23 @@ impl Hash {
             Form::Table(_) => return,
         }
         self.form = Form::Table(Box::new(table));
+    }
+
+    /// Takes a step of defragmentation; see [`crate::defrag`].
+    pub(crate) fn defrag(&mut self, cursor: u64, mover: &mut Mover<'_>) -> u64 {
+        match &mut self.form {
+            Form::Packed(pack) => pack.defrag(mover),
+            Form::Timed(timed) => {
+                mover.boxed(timed);
+                timed.pack.defrag(mover)
+            }
+            Form::Table(table) => {
+                if cursor == 0 {
+                    mover.boxed(table);
+                }
+                table.defrag(cursor, mover)
+            }
+        }
     }
 }
 

@@ -13,6 +13,7 @@ mod past;
 mod quicklist;
 
 use super::collection::Collection;
+use crate::defrag::Mover;
 use crate::packed::element::{Element, Wanted};
 use crate::packed::listpack::Listpack;
 use crate::table::past::PastReads;
@@ -225,6 +226,19 @@ impl List {
         match &mut self.0 {
             Encoding::Packed(pack) => node::remove_equal(pack, from, &wanted, max),
             Encoding::Quick(quick) => quick.remove_equal(from, &wanted, max),
+        }
+    }
+
+    /// Takes a step of defragmentation; see [`crate::defrag`].
+    pub(crate) fn defrag(&mut self, cursor: u64, mover: &mut Mover<'_>) -> u64 {
+        match &mut self.0 {
+            Encoding::Packed(pack) => pack.defrag(mover),
+            Encoding::Quick(quick) => {
+                if cursor == 0 {
+                    mover.boxed(quick);
+                }
+                quick.nodes.defrag(cursor, mover)
+            }
         }
     }
 }

@@ -20,6 +20,7 @@ mod range;
 mod walk;
 
 use super::collection::Collection;
+use crate::defrag::Mover;
 use crate::limits::Limits;
 use crate::packed::element::Element;
 use crate::packed::listpack::Listpack;
@@ -211,6 +212,19 @@ impl SortedSet {
             let seed = HashSeed(random.next_u64());
             let members = packed.walk(0..packed.len());
             self.0 = Form::Indexed(Box::new(Indexed::from_sorted(members, seed)));
+        }
+    }
+
+    /// Takes a step of defragmentation; see [`crate::defrag`].
+    pub(crate) fn defrag(&mut self, cursor: u64, mover: &mut Mover<'_>) -> u64 {
+        match &mut self.0 {
+            Form::Packed(packed) => packed.defrag(mover),
+            Form::Indexed(indexed) => {
+                if cursor == 0 {
+                    mover.boxed(indexed);
+                }
+                indexed.defrag(cursor, mover)
+            }
         }
     }
 }

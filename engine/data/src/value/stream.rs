@@ -28,6 +28,7 @@ mod tests;
 pub mod trim;
 
 use super::collection::Collection;
+use crate::defrag::Mover;
 use crate::limits::Limits;
 use crate::table::past::PastReads;
 use crate::time::UnixMillis;
@@ -301,6 +302,12 @@ impl Stream {
             }
             Err(_) => false,
         }
+    }
+
+    /// Takes a step of defragmentation; see [`crate::defrag`].
+    /// Consumer groups stay in place.
+    pub(crate) fn defrag(&mut self, cursor: u64, mover: &mut Mover<'_>) -> u64 {
+        self.nodes.defrag(cursor, mover, Node::defrag)
     }
 }
 

@@ -61,7 +61,9 @@ impl ServerCore {
             let used = self.process.budget.used(self.me());
             self.process.memory.saw(used as usize);
             self.return_memory();
+            self.check_fragmentation();
         }
+        self.defrag_some();
     }
 
     fn return_memory(&mut self) {

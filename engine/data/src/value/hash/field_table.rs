@@ -6,6 +6,7 @@
 
 use super::field::{Field, FieldRef};
 use super::{NewExpiry, is_alive};
+use crate::defrag::Mover;
 use crate::random::Random;
 use crate::table::hash::hash;
 use crate::table::iter::Iter;
@@ -198,6 +199,11 @@ impl FieldTable {
         self.fields
             .get_or_insert(name, || Field::new(name, value, expiry));
         self.note(name, None, expiry);
+    }
+
+    /// Takes a step of defragmentation; see [`crate::defrag`].
+    pub(super) fn defrag(&mut self, cursor: u64, mover: &mut Mover<'_>) -> u64 {
+        self.fields.defrag(cursor, mover, &mut |_| true)
     }
 }
 

@@ -1,6 +1,7 @@
 //! A node of a quicklist, and the limits of its size.
 
 use super::End;
+use crate::defrag::Mover;
 use crate::limits::Limits;
 use crate::packed::element::{Element, Wanted};
 use crate::packed::listpack::Listpack;
@@ -264,6 +265,13 @@ impl Node {
         };
         own.append(other);
         self.count += next.count;
+    }
+
+    /// Moves the bytes; see [`crate::defrag`]. A plain node is large, and has pages of its own.
+    pub(super) fn defrag(&mut self, mover: &mut Mover<'_>) {
+        if let Body::Packed(pack) = &mut self.body {
+            pack.defrag(mover);
+        }
     }
 }
 

@@ -13,6 +13,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::ops::{Deref, Range};
 
 use super::node::{Node, NodeRef};
+use crate::defrag::Mover;
 use crate::table::past::PastReads;
 
 /// Nodes of a quicklist; see the module comment. It dereferences to the ring buffer for reading.
@@ -146,6 +147,16 @@ impl Nodes {
             self.end_past_read();
         }
         has_more
+    }
+
+    /// Takes a step of defragmentation; see [`crate::defrag`].
+    /// The cursor is the index of a node.
+    pub(super) fn defrag(&mut self, cursor: u64, mover: &mut Mover<'_>) -> u64 {
+        let Some(node) = self.ring.get_mut(cursor as usize) else {
+            return 0;
+        };
+        node.defrag(mover);
+        cursor + 1
     }
 }
 

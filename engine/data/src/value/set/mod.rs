@@ -24,6 +24,7 @@ pub use packed_members::PackedMembers;
 
 use super::collection::Collection;
 use super::string::{int_len, parse_int};
+use crate::defrag::Mover;
 use crate::limits::Limits;
 use crate::packed::element::Element;
 use crate::packed::intset::Intset;
@@ -284,6 +285,16 @@ impl Set {
             pack.shrink();
         }
         set
+    }
+
+    /// Takes a step of defragmentation; see [`crate::defrag`].
+    pub(crate) fn defrag(&mut self, cursor: u64, mover: &mut Mover<'_>) -> u64 {
+        match &mut self.form {
+            Form::Empty => 0,
+            Form::Intset(intset) => intset.defrag(mover),
+            Form::Listpack(pack) => pack.defrag(mover),
+            Form::Table(table) => table.defrag(cursor, mover, &mut |_| true),
+        }
     }
 }
 

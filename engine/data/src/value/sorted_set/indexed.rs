@@ -7,6 +7,7 @@
 use super::addition::{Added, Addition, Condition, NotANumber};
 use super::past::Past;
 use super::range::{LexEnd, LexRange, ScoreRange};
+use crate::defrag::Mover;
 use crate::packed::element::Element;
 use crate::ranked::member::MemberBox;
 use crate::ranked::{Key, LexBound, MemberPtr, Ranked, Tree};
@@ -192,6 +193,29 @@ impl Indexed {
             return false;
         }
         self.table.release_some(members)
+    }
+
+    /// Takes a step of defragmentation; see [`crate::defrag`].
+    /// The steps go through the table, and then through the tree by rank.
+    pub(super) fn defrag(&mut self, cursor: u64, mover: &mut Mover<'_>) -> u64 {
+        /// Cursor of the first rank, above all cursors of the table.
+        const TREE: u64 = 1 << 48;
+        if let Some(rank) = cursor.checked_sub(TREE) {
+            let next = self.tree.defrag(rank as usize, mover);
+            return next.map_or(0, |rank| TREE + rank as u64);
+        }
+        // The tree points to the members, so they are removed and added again instead of being copied in the table.
+        let mut sparse = Vec::new();
+        let next = self.table.defrag(cursor, mover, &mut |member| {
+            sparse.push((member.score(), member.bytes().to_vec()));
+            false
+        });
+        for (score, member) in sparse {
+            self.remove(&member);
+            let added = self.add(score, &member, Addition::default());
+            debug_assert!(matches!(added, Ok(Added::New(_))), "it was just removed");
+        }
+        if next == 0 { TREE } else { next }
     }
 }
 

@@ -4,6 +4,7 @@
 
 use super::addition::{Added, Addition, Condition, NotANumber};
 use super::range::{LexEnd, LexRange, ScoreRange};
+use crate::defrag::Mover;
 use crate::limits::Limits;
 use crate::packed::element::Element;
 use crate::packed::listpack::{Cursor, Iter, Listpack};
@@ -270,6 +271,11 @@ impl Packed {
             self.0.remove_range(at, ranks.len() * 2);
         }
         ranks.len()
+    }
+
+    /// Moves the bytes; see [`crate::defrag`]. Returns the cursor of the end.
+    pub(super) fn defrag(&mut self, mover: &mut Mover<'_>) -> u64 {
+        self.0.defrag(mover)
     }
 }
 

@@ -12,6 +12,7 @@
 //! - No chunk is empty. Ids increase within and across chunks.
 //! - A chunk's floor is at most its first id and greater than every id in the chunks before it.
 
+use crate::defrag::Mover;
 use std::collections::VecDeque;
 
 use super::id::StreamId;
@@ -297,6 +298,25 @@ impl<V> IdMap<V> {
     pub fn allocated(&self) -> usize {
         let pairs: usize = self.chunks.iter().map(|chunk| chunk.pairs.capacity()).sum();
         self.chunks.capacity() * size_of::<Chunk<V>>() + pairs * size_of::<(StreamId, V)>()
+    }
+
+    /// Takes a step of defragmentation; see [`crate::defrag`].
+    /// The cursor is the index of a chunk, for whose values `each` is called.
+    pub(super) fn defrag(
+        &mut self,
+        cursor: u64,
+        mover: &mut Mover<'_>,
+        each: impl Fn(&mut V, &mut Mover<'_>),
+    ) -> u64 {
+        let Some(chunk) = self.chunks.get_mut(cursor as usize) else {
+            return 0;
+        };
+        mover.vec(&mut chunk.pairs);
+        chunk
+            .pairs
+            .iter_mut()
+            .for_each(|(_, value)| each(value, mover));
+        cursor + 1
     }
 }
 

@@ -16,6 +16,7 @@
 //! - In a stream, `count` is at least 1: a node is removed with its last living entry.
 
 use super::id::StreamId;
+use crate::defrag::Mover;
 use crate::packed::element::Element;
 use crate::packed::listpack::{Cursor, Iter, Listpack};
 
@@ -292,6 +293,11 @@ impl Node {
             forward: self.walk(first),
             end: self.pack.last(),
         }
+    }
+
+    /// Moves the bytes; see [`crate::defrag`].
+    pub(super) fn defrag(&mut self, mover: &mut Mover<'_>) {
+        self.pack.defrag(mover);
     }
 }
 

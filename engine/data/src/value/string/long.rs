@@ -8,6 +8,7 @@
 use std::collections::BTreeMap;
 use std::ops::Range;
 
+use crate::defrag::Mover;
 use crate::table::past::PastReads;
 
 const BLOCK: usize = if cfg!(test) { 16 } else { 4 << 10 };
@@ -94,6 +95,12 @@ impl LongString {
             self.end_past_read();
         }
         has_more
+    }
+
+    /// Moves the bytes; see [`crate::defrag`]. Returns the cursor of the end.
+    pub(crate) fn defrag(&mut self, mover: &mut Mover<'_>) -> u64 {
+        mover.vec(&mut self.bytes);
+        0
     }
 }
 

@@ -1,0 +1,49 @@
+//! Moves an entry and the box of its value; see [`crate::defrag`].
+
+use std::mem::ManuallyDrop;
+
+use super::{EntryBox, EntryMut, Kind, reboxed};
+use crate::defrag::Mover;
+use crate::value::hash::Hash;
+use crate::value::list::List;
+use crate::value::set::Set;
+use crate::value::sorted_set::SortedSet;
+use crate::value::stream::Stream;
+use crate::value::string::long::LongString;
+
+impl EntryMut<'_> {
+    /// Moves the entry and the box of its value, but not the allocations that the value owns.
+    pub(in crate::keyspace) fn defrag(&mut self, mover: &mut Mover<'_>) {
+        // SAFETY: the kind determines the type of the box.
+        unsafe {
+            match self.entry().header().kind() {
+                Kind::Int | Kind::Embedded | Kind::InlineRaw => {}
+                Kind::HeapRaw => self.move_box::<LongString>(mover),
+                Kind::List => self.move_box::<List>(mover),
+                Kind::Hash => self.move_box::<Hash>(mover),
+                Kind::Set => self.move_box::<Set>(mover),
+                Kind::SortedSet => self.move_box::<SortedSet>(mover),
+                Kind::Stream => self.move_box::<Stream>(mover),
+            }
+        }
+        // SAFETY: an entry is the start of its allocation.
+        if unsafe { mover.wants(self.entry().0.as_ptr()) } {
+            let copy: Box<[u8]> = self.own(|shell| Box::from(&*shell.bytes_mut()));
+            let memory = std::ptr::NonNull::from(Box::leak(copy)).cast();
+            // The copy owns the box of the value from now on.
+            self.exchange(EntryBox(memory)).free_shell();
+        }
+    }
+
+    /// # Safety
+    /// The entry's kind is boxed and its box is of type `T`.
+    unsafe fn move_box<T>(&mut self, mover: &mut Mover<'_>) {
+        let at = self.entry().value_at();
+        let address = self.entry().read_u64(at) as usize;
+        // SAFETY: the entry owns the box. `ManuallyDrop` keeps it alive until the entry has its address again.
+        let mut value = ManuallyDrop::new(unsafe { reboxed::<T>(address) });
+        mover.boxed(&mut value);
+        let address = Box::into_raw(ManuallyDrop::into_inner(value)).expose_provenance() as u64;
+        self.own(|shell| shell.bytes_mut()[at..at + 8].copy_from_slice(&address.to_le_bytes()));
+    }
+}
