@@ -10,7 +10,7 @@ use super::hanging::Checks;
 use super::own_units::OwnUnits;
 use super::reconfigure::Reconfigured;
 use crate::cluster::core_state::CoreCluster;
-use crate::sentinel::CoreSentinel;
+use crate::sentinel::core_state::CoreSentinel;
 
 /// Unfinished work of a core.
 #[derive(Default)]

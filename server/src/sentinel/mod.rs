@@ -13,7 +13,7 @@
 //! Invariant: a Sentinel never reads, writes or removes snapshots and append-only files. It may share its folder with a server.
 
 mod child;
-mod core_state;
+pub(crate) mod core_state;
 mod mailbox;
 mod scripts;
 mod start;
@@ -21,6 +21,5 @@ mod state_file;
 
 pub use child::ChildSentinel;
 pub(crate) use child::end_with_parent;
-pub(crate) use core_state::CoreSentinel;
 pub use start::Prepared;
 pub(crate) use start::{core_settings, prepare};
