@@ -16,7 +16,10 @@ from collections import defaultdict
 HERE = pathlib.Path(__file__).resolve().parent
 # Modes of Redis's Sentinel suite; see sentinel_run.py.
 SENTINEL_MODES = ("servers", "sentinels", "both", "quorum")
-MODES = ("ext", "own", "mix", *SENTINEL_MODES)
+# Modes of Redis's cluster suite; see cluster_run.py.
+CLUSTER_MODES = ("nodes", "nodes-mix")
+DEFAULT_MODES = ("ext", "own", "mix")
+MODES = (*DEFAULT_MODES, "one-node", *SENTINEL_MODES, *CLUSTER_MODES)
 
 
 class ListError(Exception):
@@ -47,8 +50,8 @@ def read_skips(units, path=HERE / "skips.tsv"):
     for number, (mode, unit, test, reason) in rows(path, 4):
         if (mode, unit) not in units:
             raise ListError(f"{path.name}:{number}: {mode} {unit} is not in units.tsv")
-        if mode in SENTINEL_MODES:
-            raise ListError(f"{path.name}:{number}: the Sentinel suite can't skip tests")
+        if mode in SENTINEL_MODES + CLUSTER_MODES:
+            raise ListError(f"{path.name}:{number}: the Sentinel and cluster suites can't skip tests")
         if test in skips[mode, unit]:
             raise ListError(f"{path.name}:{number}: {test!r} is listed twice")
         skips[mode, unit][test] = reason

@@ -2,8 +2,10 @@
 """Runs Redis's own test suite against a server, except for the tests in skips.tsv.
 
 Modes: `ext`: the harness connects to a new server for each unit. `own`: the harness starts the servers itself, through
-a wrapper in place of redis-server. `mix`: as `own`, but every second server is the installed redis-server. The other
-modes run Redis's Sentinel suite; see sentinel_run.py. They run only if --units or --mode selects them.
+a wrapper in place of redis-server. `mix`: as `own`, but every second server is the installed redis-server.
+
+`one-node`: as `ext`, but the server is a cluster node with all slots. It runs only if --mode selects it. The other modes run
+Redis's Sentinel and cluster suites; see sentinel_run.py and cluster_run.py. They run only if --units or --mode selects them.
 
 The status is 1 if a test fails, or if skips.tsv names a test that does not exist. The last line is
 `N passed, N failed`.
@@ -20,6 +22,7 @@ from concurrent.futures import ThreadPoolExecutor, as_completed
 from itertools import chain
 
 import lists
+from cluster_run import ClusterRun
 from harness_log import OUTSIDE, Failure
 from sentinel_run import SentinelRun
 from server_process import ServerProcess, StartError
@@ -41,7 +44,7 @@ def options():
     parser.add_argument("--shards", type=int, help="number of shards; 0 omits --shards (default for darter: 3)")
     parser.add_argument("--suite", type=pathlib.Path, help="sources of Redis (default: those cached by tests/suite/fetch)")
     parser.add_argument("--units", help="units or folders to run, separated by commas; units that are not in units.tsv need --mode")
-    parser.add_argument("--mode", choices=lists.MODES, help="mode to run (default: all but those of Sentinel)")
+    parser.add_argument("--mode", choices=lists.MODES, help="mode to run (default: ext, own and mix)")
     parser.add_argument("--jobs", type=int, default=2, help="number of units that run at the same time (default: 2)")
     parser.add_argument("--port", type=int, help="first port; each job uses 1000 (default: by process ID)")
     parser.add_argument("--timeout", type=int, default=120, help="seconds without progress that count as a hang (default: 120)")
@@ -60,9 +63,9 @@ BY_HAND = ("integration/replication", "integration/replication-psync")
 
 def selected(chosen, listed):
     """Pairs (mode, unit) to run. A unit that is not in units.tsv runs in the requested mode."""
-    pairs = [(mode, unit) for mode, unit in listed if not chosen.mode or mode == chosen.mode]
+    pairs = [(mode, unit) for mode, unit in listed if mode == chosen.mode or not (chosen.mode or mode == "one-node")]
     if not chosen.units:
-        by_default = [mode for mode in lists.MODES if chosen.mode or mode not in lists.SENTINEL_MODES]
+        by_default = [chosen.mode] if chosen.mode else lists.DEFAULT_MODES
         return [(mode, unit) for mode, unit in pairs if mode in by_default and unit not in BY_HAND]
     wanted = chosen.units.replace(",", " ").split()
     result = []
@@ -131,7 +134,7 @@ def trial_start(shared, mode):
         return str(error)
     server.stop()
     log = server.log.read_text(errors="replace")
-    expected = [f" PID: {server.process.pid}", "Ready to accept"] if mode != "ext" else []
+    expected = [f" PID: {server.process.pid}", "Ready to accept"] if mode not in ("ext", "one-node") else []
     missing = [text for text in expected if text not in log]
     return f"the harness looks in the log for {missing}\n{server.last_words()}" if missing else None
 
@@ -154,7 +157,9 @@ def run_all(chosen, pairs, skips, shared):
         try:
             if mode in lists.SENTINEL_MODES:
                 return SentinelRun(shared, slot, mode, units).run()
-            return [UnitRun(shared, slot, mode, unit, skips.get((mode, unit), {})).run() for unit in units]
+            if mode in lists.CLUSTER_MODES:
+                return ClusterRun(shared, slot, mode, units).run()
+            return [UnitRun(shared, slot, mode, unit, skips).run() for unit in units]
         finally:
             slots.put(slot)
 
@@ -174,7 +179,7 @@ def jobs(pairs):
 def show_unit(outcome):
     """Prints a line of the table."""
     counts = (len(outcome.passed), len(outcome.failures) + len(outcome.stale), len(outcome.skipped))
-    print("{:9} {:28}".format(outcome.mode, outcome.unit) + "{:7}{:8}{:9}".format(*counts), end="")
+    print("{:9} {:36}".format(outcome.mode, outcome.unit) + "{:7}{:8}{:9}".format(*counts), end="")
     print(f"{outcome.seconds:9.1f}", flush=True)
 
 
@@ -223,7 +228,7 @@ def main():
     shared = setup(chosen)
     pairs = selected(chosen, listed)
     print(f"server {shared.server}, shards {shared.shards or 'not given'}, suite {shared.suite}")
-    print(f"{'mode':9} {'unit':28}{'ok':>7}{'failed':>8}{'skipped':>9}{'seconds':>9}")
+    print(f"{'mode':9} {'unit':36}{'ok':>7}{'failed':>8}{'skipped':>9}{'seconds':>9}")
     outcomes = []
     reasons = {mode: trial_start(shared, mode) for mode in dict.fromkeys(mode for mode, _ in pairs)}
     able = [pair for pair in pairs if not reasons[pair[0]]]

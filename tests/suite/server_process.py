@@ -16,6 +16,10 @@ SETTINGS = [
     "--always-show-logo", "yes",
 ]  # fmt: skip
 
+# Distance from a cluster node's client port to its bus port. Tests of clusters put the bus ports into their range, and the client
+# ports below it. Above it the kernel takes ports for outgoing connections, so a restarted node could find its bus port in use.
+BUS_OFFSET = 10000
+
 
 def own_options(server, shards):
     """Options for darter only: the number of shards, and DARTER_OPTIONS, for example `--io-backend epoll`."""
@@ -29,15 +33,20 @@ class StartError(Exception):
     """The server has ended, or does not answer PING."""
 
 
-def answers(port):
-    """True if a server on this port of the loopback interface answers PING."""
+def reply(port, command):
+    """Start of the reply to an inline command, from this port of the loopback interface. Empty if there is none."""
     try:
         with socket.create_connection(("127.0.0.1", port), 1) as link:
             link.settimeout(1)
-            link.sendall(b"PING\r\n")
-            return link.recv(64)[:1] in (b"+", b"-")
+            link.sendall(command + b"\r\n")
+            return link.recv(4096)
     except OSError:
-        return False
+        return b""
+
+
+def answers(port):
+    """True if a server on this port of the loopback interface answers PING."""
+    return reply(port, b"PING")[:1] in (b"+", b"-")
 
 
 def free_port(first):
@@ -54,32 +63,41 @@ def free_port(first):
 
 
 class ServerProcess:
-    """A running server with its directory and its log."""
+    """A running server with its directory and its log. With `is_node` it is the only node of a cluster."""
 
-    def __init__(self, server, shards, folder, first_port):
+    def __init__(self, server, shards, folder, first_port, is_node=False):
         self.folder = pathlib.Path(folder)
         shutil.rmtree(self.folder, ignore_errors=True)
         self.folder.mkdir(parents=True)
         self.log = self.folder / "log"
-        self.port = free_port(first_port)
+        self.port, self.is_node = free_port(first_port), is_node
         command = [str(server), "--port", str(self.port), "--bind", "127.0.0.1", "--dir", str(self.folder), *SETTINGS]
         command += own_options(server, shards)
+        if is_node:
+            command += ["--cluster-enabled", "yes", "--cluster-port", str(free_port(self.port + 1))]
         with open(self.log, "wb") as out:
             self.process = subprocess.Popen(
                 command, cwd=self.folder, stdin=subprocess.DEVNULL, stdout=out, stderr=subprocess.STDOUT
             )
 
     def await_ready(self, seconds=20):
-        """Waits until PING is answered. On a timeout it stops the server, and raises StartError with the end of its log."""
+        """Waits until the server serves. On a timeout it stops the server, and raises StartError with the end of its log."""
         end = time.monotonic() + seconds
         while time.monotonic() < end and self.process.poll() is None:
-            if answers(self.port):
+            if answers(self.port) and (not self.is_node or self.serves_all_slots()):
                 return
             time.sleep(0.05)
         status = self.process.poll()
         self.stop()
-        what = "did not answer PING" if status is None else f"ended with status {status}"
+        what = "did not become ready" if status is None else f"ended with status {status}"
         raise StartError(f"the server {what}\n{self.last_words()}")
+
+    def serves_all_slots(self):
+        """Gives all slots to the node, unless it has them. True once it serves them."""
+        state = reply(self.port, b"CLUSTER INFO")
+        if b"cluster_slots_assigned:0" in state:
+            reply(self.port, b"CLUSTER ADDSLOTSRANGE 0 16383")
+        return b"cluster_state:ok" in state
 
     def last_words(self, lines=15):
         """Last lines of the log."""

@@ -15,7 +15,7 @@ from dataclasses import dataclass, field
 import harness_log
 import tree
 from harness_log import OUTSIDE, Failure
-from server_process import ServerProcess, StartError
+from server_process import BUS_OFFSET, ServerProcess, StartError
 
 
 # Tag of tests that never run: those of active defragmentation need DEBUG MALLCTL, and expect the sizes of Redis's
@@ -54,12 +54,16 @@ class Outcome:
 
 
 class UnitRun:
-    """Runs of a unit. `slot` is the number of the job, which determines its ports and its directory."""
+    """Runs of a unit. `slot` is the number of the job, which determines its ports and its directory. `skips` has
+    the skipped tests of all units."""
 
     def __init__(self, setup, slot, mode, unit, skips):
-        self.setup, self.slot, self.mode, self.unit, self.skips = setup, slot, mode, unit, skips
+        self.setup, self.slot, self.mode, self.unit = setup, slot, mode, unit
+        self.skips = skips.get((mode, unit), {})
+        # The reasons to skip a test with a plain server also hold for a node. The harness may leave out such a test by itself.
+        self.inherited = skips.get(("ext", unit), {}) if mode == "one-node" else {}
         self.folder = setup.work / f"job{slot}"
-        self.port = setup.first_port + slot * 1000
+        self.port = setup.first_port + slot * 1000 - (BUS_OFFSET if unit.startswith("unit/cluster") else 0)
 
     def run(self):
         """Runs the unit until no further test hangs, or until the attempts or the time are used up."""
@@ -88,8 +92,8 @@ class UnitRun:
         root = tree.build(self.folder / "tree", setup.suite, setup.server, setup.shards, is_mixed)
         server = None
         try:
-            if self.mode == "ext":
-                server = ServerProcess(self.setup.server, self.setup.shards, self.folder / "server", self.port)
+            if self.mode in ("ext", "one-node"):
+                server = ServerProcess(setup.server, setup.shards, self.folder / "server", self.port, self.mode == "one-node")
                 server.await_ready()
             text, in_time = self.harness(root, aside, seconds, server)
             death = server.death() if server else None
@@ -111,7 +115,7 @@ class UnitRun:
     def command(self, aside, server):
         """Command line of the harness."""
         skipfile = self.folder / "skipfile"
-        skipfile.write_text("\n".join([*self.skips, *aside]) + "\n")
+        skipfile.write_text("\n".join([*self.skips, *self.inherited, *aside]) + "\n")
         # The harness uses the upper half of the job's ports, and skips those in use.
         command = [tclsh(), "tests/test_helper.tcl", "--single", self.unit, "--durable"]
         command += ["--tags", DENIED if self.unit in QUICK_ALL_THE_SAME else f"-slow {DENIED}"]
@@ -119,6 +123,8 @@ class UnitRun:
         command += ["--baseport", str(self.port + 500), "--portcount", "400", "--dont-clean"]
         if server:
             command += ["--host", "127.0.0.1", "--port", str(server.port)]
+        if self.mode == "one-node":
+            command += ["--cluster-mode"]
         return command
 
     def harness(self, root, aside, seconds, server):

@@ -1,9 +1,9 @@
-"""Tests of the parser with output of the Sentinel suite's harness."""
+"""Tests of the parser with output of the harness of the Sentinel and cluster suites."""
 
 import unittest
 
 from harness_log import OUTSIDE
-from sentinel_log import SentinelLog
+from instances_log import InstancesLog
 
 GOOD = """Starting sentinel #0 at port 20000
 Testing unit: 00-base.tcl
@@ -34,11 +34,11 @@ Cleaning up...
 """
 
 
-class SentinelLogTest(unittest.TestCase):
+class InstancesLogTest(unittest.TestCase):
     """Results by unit."""
 
     def test_results_can_follow_messages(self):
-        log = SentinelLog(GOOD)
+        log = InstancesLog(GOOD)
         self.assertTrue(log.is_complete)
         base = log.units["00-base"]
         names = ["(init) Restart killed instances", "New master 127.0.0.1:30001 role matches", "Kill a slave instance"]
@@ -48,7 +48,7 @@ class SentinelLogTest(unittest.TestCase):
         self.assertEqual([unit.failures for unit in log.units.values()], [[], []])
 
     def test_each_kind_of_failure_belongs_to_its_unit(self):
-        units = SentinelLog(BAD).units
+        units = InstancesLog(BAD).units
         found = {name: [(f.test, f.kind, f.message) for f in unit.failures] for name, unit in units.items()}
         self.assertEqual(found["01-first"], [("one", "err", "Sentinel 1 did not\nreceive failover info")])
         self.assertEqual(found["02-second"], [("two", "exception", "ERR unknown command\n    while executing")])
@@ -57,7 +57,7 @@ class SentinelLogTest(unittest.TestCase):
         self.assertEqual(sum(len(unit.passed) for unit in units.values()), 0)
 
     def test_a_run_without_an_end_hangs(self):
-        log = SentinelLog("Testing unit: 01-x.tcl\n07:10:50> waits for ever: ")
+        log = InstancesLog("Testing unit: 01-x.tcl\n07:10:50> waits for ever: ")
         self.assertFalse(log.is_complete)
         self.assertEqual([f.kind for f in log.units["01-x"].failures], ["hang"])
 

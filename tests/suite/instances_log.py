@@ -1,4 +1,4 @@
-"""Parses the output of the harness of Redis's Sentinel suite.
+"""Parses the output of the harness of Redis's Sentinel and cluster suites.
 
     Testing unit: 05-manual.tcl
     07:10:50> (init) Restart killed instances: redis/0 OK      restarted servers are named before the result
@@ -37,7 +37,7 @@ class UnitLog:
         return (self.ended - self.began) % 86400
 
 
-class SentinelLog:
+class InstancesLog:
     """Results of a run: `units` by name, and `is_complete` if the harness came to its end."""
 
     def __init__(self, text):

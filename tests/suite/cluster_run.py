@@ -1,0 +1,36 @@
+"""Runs Redis's cluster suite. Each unit gets 20 new nodes, so that a failure does not spoil the next units.
+
+    mode        nodes
+    nodes       under test
+    nodes-mix   under test on odd ports, redis-server on even ports
+"""
+
+import pathlib
+import shutil
+
+import tree
+from instances_run import InstancesRun, replace
+from server_process import BUS_OFFSET
+
+# Units whose nodes announce host names of a public domain. A node may resolve such a name and connect to it, so the names are
+# moved to a domain that never resolves.
+PUBLIC_NAMES = ("27-endpoints.tcl", "28-cluster-shards.tcl")
+
+
+class ClusterRun(InstancesRun):
+    """A run of units in one mode."""
+
+    SUITE = "cluster"
+    OPTIONS = ("--config", "bind", "127.0.0.1")
+
+    def ports(self) -> dict[str, int]:
+        return {"redis_base_port": self.port - BUS_OFFSET, "redis_port_count": 400}
+
+    def adapt(self, units: pathlib.Path) -> None:
+        for name in PUBLIC_NAMES:
+            replace(units / name, [(".com", ".invalid")])
+        (self.root / "src/redis-cli").symlink_to(shutil.which("redis-cli"))
+        reference = shutil.which("redis-server") if self.mode == "nodes-mix" else None
+        server = self.root / "src/redis-server"
+        server.write_text(tree.wrapper(self.setup.server, self.setup.shards, reference))
+        server.chmod(0o755)
