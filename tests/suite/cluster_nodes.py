@@ -1,0 +1,205 @@
+"""Clusters of real processes on 127.0.0.1, for the programs in tests/real and tests/clients."""
+
+import contextlib
+import os
+import pathlib
+import shutil
+import signal
+import socket
+import subprocess
+import time
+from collections.abc import Callable, Iterable
+from typing import Any, TypeVar
+
+from resp_link import SLOTS, Link, ReplyError
+from server_process import BUS_OFFSET, own_options
+
+ROOT = pathlib.Path(__file__).resolve().parents[2]
+TARGET = pathlib.Path(os.environ.get("CARGO_TARGET_DIR", ROOT / "target")).resolve()
+DARTER = os.path.abspath(os.environ.get("DARTER", TARGET / "release/darter"))
+# Time limit for each condition, in seconds.
+PATIENCE = 90
+FIRST_PORT = 12000
+
+T = TypeVar("T")
+
+
+def until(what: str, probe: Callable[[], T]) -> T:
+    """Waits until `probe` returns a true value, and returns that. A node that is down or loads its data counts as false."""
+    end, error = time.monotonic() + PATIENCE, None
+    while time.monotonic() < end:
+        try:
+            if value := probe():
+                return value
+        except (OSError, ReplyError) as caught:
+            if isinstance(caught, ReplyError) and not str(caught).startswith("LOADING"):
+                raise
+            error = caught
+        time.sleep(0.05)
+    raise AssertionError(f"timeout while waiting for {what}") from error
+
+
+def is_free(port: int) -> bool:
+    """True if a server could listen on this port."""
+    with socket.socket() as probe, contextlib.suppress(OSError):
+        probe.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+        probe.bind(("127.0.0.1", port))
+        return True
+    return False
+
+
+class Node:
+    """A server with its folder. It keeps its port and its files through restarts, also with another program."""
+
+    def __init__(self, program: str, folder: pathlib.Path, port: int, options: Iterable[str]):
+        self.program, self.folder, self.port, self.options = program, folder, port, list(options)
+        self.address, self.log = f"127.0.0.1:{port}", folder / "log"
+        folder.mkdir(parents=True)
+        self.spawn()
+
+    def __str__(self) -> str:
+        return f"{self.program} on port {self.port}"
+
+    def spawn(self) -> None:
+        """Starts the process without waiting for it."""
+        command = [self.program, "--bind", "127.0.0.1", "--port", str(self.port), "--save", "", "--enable-debug-command", "yes"]
+        command += ["--repl-diskless-sync-delay", "0", *self.options]
+        if pathlib.Path(self.program).name.startswith("darter"):
+            # Nodes of one cluster may have different numbers of shards.
+            command += own_options(self.program, 1 + self.port % 3)
+        with open(self.log, "ab") as log:
+            self.process = subprocess.Popen(command, cwd=self.folder, stdin=subprocess.DEVNULL, stdout=log, stderr=log)
+
+    def await_ready(self) -> None:
+        """Waits until the server answers PING."""
+        until(f"the start of {self}", lambda: self.process.poll() is not None or self.ask("PING"))
+        assert self.process.poll() is None, f"{self} has ended:\n{self.log.read_text(errors='replace')[-1000:]}"
+
+    def start(self) -> None:
+        """Starts the server again."""
+        self.spawn()
+        self.await_ready()
+
+    def stop(self, how: signal.Signals = signal.SIGKILL) -> None:
+        """Sends the signal, and waits for the end of the process."""
+        self.process.send_signal(how)
+        self.process.wait(PATIENCE)
+
+    def ask(self, *words: object) -> Any:
+        """Reply to one command on a new connection."""
+        with contextlib.closing(Link(self.port, PATIENCE)) as link:
+            return link.ask(*words)
+
+    def fields(self, *words: str) -> dict[str, str]:
+        """Reply to INFO or CLUSTER INFO, by the names of its fields."""
+        return dict(line.split(":", 1) for line in self.ask(*words).splitlines() if ":" in line)
+
+    @property
+    def id(self) -> str:
+        """ID in the cluster."""
+        return self.ask("CLUSTER", "MYID")
+
+    def view(self) -> dict[str, tuple[str, ...]]:
+        """All nodes by ID, as this one knows them: flags without `myself`, primary, state of the link, slots."""
+        lines = (line.split() for line in self.ask("CLUSTER", "NODES").splitlines())
+        return {words[0]: (words[2].removeprefix("myself,"), words[3], *words[7:]) for words in lines}
+
+    def primary_port(self) -> int | None:
+        """Port of the server that this one replicates; None for a primary."""
+        role = self.ask("ROLE")
+        return role[2] if role[0] == "slave" else None
+
+
+class Cluster(contextlib.ExitStack):
+    """Nodes that are killed at the end of a `with` block. Their files stay in `folder` until the next run."""
+
+    def __init__(self, folder: pathlib.Path, options: Iterable[str] = (), first_port: int = FIRST_PORT):
+        super().__init__()
+        self.folder, self.options, self.next_port = folder, ["--cluster-enabled", "yes", *options], first_port
+        self.nodes: list[Node] = []
+        shutil.rmtree(folder, ignore_errors=True)
+
+    def server(self, program: str, options: Iterable[str] = ()) -> Node:
+        """Starts a server that is no member."""
+        port = next(port for port in range(self.next_port, self.next_port + 300) if is_free(port) and is_free(port + BUS_OFFSET))
+        self.next_port = port + 1
+        node = Node(program, self.folder / str(port), port, options)
+        self.callback(node.stop)
+        node.await_ready()
+        return node
+
+    def add(self, program: str) -> Node:
+        """Starts a member that knows no other node yet."""
+        self.nodes.append(self.server(program, self.options))
+        return self.nodes[-1]
+
+    def form(self, primaries: list[str], replicas: Iterable[str] = ()) -> None:
+        """Starts these programs as a cluster with equal ranges of slots. The nth replica replicates the nth primary."""
+        for number, program in enumerate(primaries):
+            node = self.add(program)
+            node.ask("CLUSTER", "SET-CONFIG-EPOCH", number + 1)
+            node.ask("CLUSTER", "ADDSLOTSRANGE", SLOTS * number // len(primaries), SLOTS * (number + 1) // len(primaries) - 1)
+        followers = [self.add(program) for program in replicas]
+        for number, node in enumerate(self.nodes):
+            for other in self.nodes[:number]:
+                node.ask("CLUSTER", "MEET", "127.0.0.1", other.port)
+        for replica, primary in zip(followers, self.nodes):
+            until(f"{replica} to know its primary", lambda: primary.id in replica.view())
+            replica.ask("CLUSTER", "REPLICATE", primary.id)
+        self.settle()
+
+    def settle(self) -> None:
+        """Waits until all members serve and agree on a view without failures or open slots, and all replicas are online."""
+        until(f"the nodes in {self.folder} to agree", self.is_settled)
+
+    def is_settled(self) -> bool:
+        """The condition of `settle`."""
+        first, *others = (node.view() for node in self.nodes)
+        if len(first) != len(self.nodes) or any(view != first for view in others):
+            return False
+        if any(flags not in ("master", "slave") or link != "connected" for flags, _, link, *_ in first.values()):
+            return False
+        return all(node.fields("CLUSTER", "INFO")["cluster_state"] == "ok" and self.is_online(node) for node in self.nodes)
+
+    def is_online(self, node: Node) -> bool:
+        """True for a primary, and for a replica that receives its primary's writes."""
+        if (port := node.primary_port()) is None:
+            return True
+        is_listed = f"port={node.port},state=online" in self.at(port).ask("INFO", "replication")
+        return is_listed and node.fields("INFO", "replication").get("master_link_status") == "up"
+
+    def at(self, port: int) -> Node:
+        """Member with this port."""
+        return next(node for node in self.nodes if node.port == port)
+
+    def primaries(self) -> list[Node]:
+        """Members that replicate no other."""
+        return [node for node in self.nodes if node.primary_port() is None]
+
+    def owner(self, slot: int) -> Node:
+        """Primary of a slot."""
+        return next(self.at(node[1]) for low, high, node, *_ in self.nodes[0].ask("CLUSTER", "SLOTS") if low <= slot <= high)
+
+    def replica_of(self, primary: Node) -> Node:
+        """First replica of a primary."""
+        return next(node for node in self.nodes if node.primary_port() == primary.port)
+
+
+def manage(*words: object, must_succeed: bool = True) -> str:
+    """Runs `redis-cli --cluster`, and returns its output. Its status must be 0, or with `must_succeed=False` any other."""
+    command = ["redis-cli", "--cluster", *map(str, words), "--cluster-yes"]
+    done = subprocess.run(command, input="yes\n", stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, timeout=400)
+    assert (done.returncode == 0) == must_succeed, f"{' '.join(command)}: status {done.returncode}\n{done.stdout[-3000:]}"
+    return done.stdout
+
+
+def reshard(source: Node, target: Node, slots: int) -> None:
+    """Moves the source's lowest slots with redis-cli."""
+    manage("reshard", source.address, "--cluster-from", source.id, "--cluster-to", target.id, "--cluster-slots", slots)
+
+
+def open_slot(slot: int, source: Node, target: Node, keys: list[str]) -> None:
+    """Begins the move of a slot, and moves these keys."""
+    target.ask("CLUSTER", "SETSLOT", slot, "IMPORTING", source.id)
+    source.ask("CLUSTER", "SETSLOT", slot, "MIGRATING", target.id)
+    assert source.ask("MIGRATE", "127.0.0.1", target.port, "", 0, PATIENCE * 1000, "KEYS", *keys) == "OK"
