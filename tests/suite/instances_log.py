@@ -7,7 +7,7 @@
     >>>>>>>> Problems starting redis #1                        the harness gives up
     Cleaning up...                                             after the last unit
 
-Procedures print messages while a test runs, so its result can be on a later line than its name.
+Procedures print messages while a test runs, so its result can follow other text, and be on a later line than its name.
 """
 
 import re
@@ -17,7 +17,7 @@ from harness_log import COLOUR, OUTSIDE, Failure
 
 UNIT = re.compile(r"^Testing unit: (\S+)\.tcl$")
 TEST = re.compile(r"^(\d\d):(\d\d):(\d\d)> (.*)$")
-RESULT = re.compile(r"^(?:(.*?):)? *(?:(?:redis|sentinel)/\d+ )*(OK|FAILED: .*)$")
+RESULT = re.compile(r"^(?:((?:(?!FAILED).)*?):)?[^:]*?(OK|FAILED: .*)$")
 ERROR = "FAILED: caught an error in the test "
 END = re.compile(r"^>>>>>>>> (.*)$|^(ERROR: Sentinel has leaked fds to scripts:)$")
 

@@ -56,6 +56,11 @@ class InstancesLogTest(unittest.TestCase):
         self.assertEqual(found["04-fourth"], [("four", "exception", "Problems starting redis #1: ping timeout")])
         self.assertEqual(sum(len(unit.passed) for unit in units.values()), 0)
 
+    def test_progress_may_precede_a_result_and_a_failure_may_end_with_ok(self):
+        text = "Testing unit: 01-x.tcl\n07:10:50> slow: WWW..OK\n07:10:51> bad: \nFAILED: expected OK\n"
+        unit = InstancesLog(text).units["01-x"]
+        self.assertEqual((unit.passed, [(f.test, f.message) for f in unit.failures]), (["slow"], [("bad", "expected OK")]))
+
     def test_a_run_without_an_end_hangs(self):
         log = InstancesLog("Testing unit: 01-x.tcl\n07:10:50> waits for ever: ")
         self.assertFalse(log.is_complete)

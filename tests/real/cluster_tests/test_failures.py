@@ -3,6 +3,7 @@
 import contextlib
 import os
 import pathlib
+import re
 import signal
 import time
 
@@ -21,6 +22,14 @@ def longest_pause(writer: Writer, since: float) -> float:
     """Longest time without an acknowledged write, in seconds."""
     times = [since, *(write.time for write in writer.writes if write.time > since)]
     return max(later - earlier for earlier, later in zip(times, times[1:]))
+
+
+def election_delay(replica: Node) -> float:
+    """Seconds that a redis-server has waited before its last election, by its log. No other node can shorten this wait."""
+    if replica.program == DARTER:
+        return 0
+    delays = re.findall(r"Start of election delayed for (\d+) milliseconds", replica.log.read_text())
+    return int(delays[-1]) / 1000
 
 
 def freeze(node: Node) -> None:
@@ -47,10 +56,10 @@ class Failures(ClusterTest):
             primary.start()
             cluster.settle()
         self.assertEqual(primary.primary_port(), replica.port)
-        pause = max(longest_pause(writer, killed) for writer in writers)
+        pause, delay = max(longest_pause(writer, killed) for writer in writers), election_delay(replica)
         names = (pathlib.Path(node.program).name for node in (primary, replica))
-        print(f"\n    {' to '.join(names)}: no writes for {pause:.2f} s", end=" ", flush=True)
-        self.assertLess(pause, TIMEOUT + 1)
+        print(f"\n    {' to '.join(names)}: no writes for {pause:.2f} s, election delay {delay:.2f} s", end=" ", flush=True)
+        self.assertLess(pause - delay, TIMEOUT + 1)
 
     def test_writes_continue_after_the_loss_of_any_primary(self) -> None:
         cluster = self.form([PEER, DARTER, DARTER], [DARTER, DARTER, PEER])
