@@ -202,4 +202,5 @@ def open_slot(slot: int, source: Node, target: Node, keys: list[str]) -> None:
     """Begins the move of a slot, and moves these keys."""
     target.ask("CLUSTER", "SETSLOT", slot, "IMPORTING", source.id)
     source.ask("CLUSTER", "SETSLOT", slot, "MIGRATING", target.id)
-    assert source.ask("MIGRATE", "127.0.0.1", target.port, "", 0, PATIENCE * 1000, "KEYS", *keys) == "OK"
+    if keys:
+        assert source.ask("MIGRATE", "127.0.0.1", target.port, "", 0, PATIENCE * 1000, "KEYS", *keys) == "OK"

@@ -109,9 +109,13 @@ class RedisCli(ClusterTest):
         self.cluster.settle()
 
     def fix(self) -> None:
-        """Leaves slots half moved, as a killed redis-cli does. `fix` gives each to the node that has most of its keys."""
+        """Leaves a slot open, as a killed redis-cli does. `fix` undoes a move of few keys, and completes one that had moved none.
+
+        If the target has most keys, redis-cli lets it claim the slot before it informs the source. Then the result depends on
+        which message reaches the source first, so that case is not tested.
+        """
         slot, source, target = THIRDS[1], self.cluster.owner(THIRDS[1]), self.cluster.owner(THIRDS[2])
-        for moved, owner, other in ((1, source, target), (4, target, source)):
+        for moved, owner, other in ((1, source, target), (0, target, source)):
             keys = source.ask("CLUSTER", "GETKEYSINSLOT", slot, 100)
             open_slot(slot, source, target, keys[:moved])
             self.assertIn(f"slots are open: {slot}", manage("check", self.entry, must_succeed=False))
