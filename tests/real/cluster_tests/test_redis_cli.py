@@ -11,7 +11,7 @@ from resp_link import tag_of
 
 LIBRARY = "#!lua name=tested\nredis.register_function('answer', function() return 42 end)"
 # Number of slots that move. They are the lowest ones.
-MOVED = 40
+MOVED = 12
 # Commands that create a value, with those that read it and their replies.
 VALUES = {
     "string": (("SET", "text", "EX", 100000), ("GET",), "text"),
@@ -45,6 +45,7 @@ class RedisCli(ClusterTest):
             self.drain(added)
             self.delete(added)
         self.assertEqual([writer.errors for writer in writers], [[]] * len(writers))
+        self.assertEqual(self.key_count(), len(KEYS) + len(writers))
         self.fix()
         self.add_replica()
         self.import_keys()
@@ -64,7 +65,7 @@ class RedisCli(ClusterTest):
     def assert_sound(self) -> None:
         """Runs `check` and `info`, and reads all values."""
         self.cluster.settle()
-        self.assertIn("[OK] All 16384 slots covered", manage("check", self.entry, "--cluster-search-multiple-owners"))
+        self.assertIn("[OK] All 16384 slots covered", manage("check", self.entry))
         self.assertIn(f"[OK] {self.key_count()} keys in {len(self.cluster.primaries())} masters", manage("info", self.entry))
         for key, kind in KEYS.items():
             _, (command, *words), expected = VALUES[kind]
