@@ -119,7 +119,7 @@ class BadFrames(ClusterTest):
 
 class DamagedFile(ClusterTest):
     def setUp(self) -> None:
-        cluster = self.new_cluster()
+        cluster = self.new_cluster("--cluster-node-timeout", "2000")
         cluster.form([DARTER] * 2)
         self.cluster, self.node = cluster, cluster.nodes[0]
         self.file = self.node.folder / "nodes.conf"

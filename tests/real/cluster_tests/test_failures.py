@@ -6,6 +6,7 @@ import pathlib
 import re
 import signal
 import time
+import unittest
 
 from cluster_nodes import DARTER, PATIENCE, Cluster, Node, until
 from common import PEER, THIRDS, ClusterTest, Writer, writing
@@ -100,6 +101,7 @@ class Failures(ClusterTest):
         self.assertEqual(node.id, identity)
         cluster.settle()
 
+    @unittest.skipIf(ROUNDS == 1, "takes long: runs with CLUSTER_ROUNDS above 1")
     def test_darter_replaces_redis_node_by_node_and_back(self) -> None:
         cluster = self.form([PEER] * 3, [PEER] * 3, "--appendonly", "yes")
         with writing(cluster, THIRDS):
