@@ -1,4 +1,4 @@
-"""Parses the output of the harness of Redis's Sentinel suite.
+"""Parses the output of the harness of Redis's Sentinel and cluster suites.
 
     Testing unit: 05-manual.tcl
     07:10:50> (init) Restart killed instances: redis/0 OK      restarted servers are named before the result
@@ -7,7 +7,7 @@
     >>>>>>>> Problems starting redis #1                        the harness gives up
     Cleaning up...                                             after the last unit
 
-Procedures print messages while a test runs, so its result can be on a later line than its name.
+Procedures print messages while a test runs, so its result can follow other text, and be on a later line than its name.
 """
 
 import re
@@ -17,7 +17,7 @@ from harness_log import COLOUR, OUTSIDE, Failure
 
 UNIT = re.compile(r"^Testing unit: (\S+)\.tcl$")
 TEST = re.compile(r"^(\d\d):(\d\d):(\d\d)> (.*)$")
-RESULT = re.compile(r"^(?:(.*?):)? *(?:(?:redis|sentinel)/\d+ )*(OK|FAILED: .*)$")
+RESULT = re.compile(r"^(?:((?:(?!FAILED).)*?):)?[^:]*?(OK|FAILED: .*)$")
 ERROR = "FAILED: caught an error in the test "
 END = re.compile(r"^>>>>>>>> (.*)$|^(ERROR: Sentinel has leaked fds to scripts:)$")
 
@@ -37,7 +37,7 @@ class UnitLog:
         return (self.ended - self.began) % 86400
 
 
-class SentinelLog:
+class InstancesLog:
     """Results of a run: `units` by name, and `is_complete` if the harness came to its end."""
 
     def __init__(self, text):
