@@ -11,7 +11,7 @@ use std::time::Instant;
 use engine::shard::defrag::ShardPass;
 use engine::time::SteadyMillis;
 
-use crate::config::topic::defrag::Defrag;
+use crate::config::Settings;
 
 /// State of the rounds, which all cores share.
 #[derive(Debug, Default)]
@@ -82,7 +82,8 @@ enum LastRound {
 }
 
 /// Share of time in percent for a round, if `wasted` bytes beside `allocated` ones call for one.
-fn effort(wanted: &Defrag, wasted: usize, allocated: usize) -> Option<u8> {
+fn effort(settings: &Settings, wasted: usize, allocated: usize) -> Option<u8> {
+    let wanted = &settings.defrag;
     let percent = wasted as u64 * 100 / allocated.max(1) as u64;
     let above = percent.checked_sub(wanted.threshold_lower.into())?;
     let span = wanted
@@ -99,12 +100,12 @@ mod tests {
 
     #[test]
     fn the_effort_grows_with_the_waste_between_both_thresholds() {
-        let of = |wasted: usize| effort(&Defrag::default(), wasted << 20, 2000 << 20);
+        let of = |wasted: usize| effort(&Settings::default(), wasted << 20, 2000 << 20);
         assert_eq!(of(199), None);
         assert_eq!(of(200), Some(1));
         assert_eq!(of(1100), Some(13));
         assert_eq!(of(2000), Some(25));
         assert_eq!(of(90_000), Some(25));
-        assert_eq!(effort(&Defrag::default(), 99 << 20, 1 << 20), None);
+        assert_eq!(effort(&Settings::default(), 99 << 20, 1 << 20), None);
     }
 }

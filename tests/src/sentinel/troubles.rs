@@ -76,7 +76,10 @@ impl World {
                 self.around.network.processes[sentinel].paused_until = ends;
             }
             Trouble::ChangeDisk(sentinel, state) => match self.sentinel(sentinel) {
-                Sentinel::Ours(ours) => ours.disk.state = state,
+                Sentinel::Ours(ours) => {
+                    ours.disk.state = state;
+                    self.around.rules.bad_disks.push(sentinel);
+                }
                 Sentinel::Redis(redis) => redis.can_save = state != DiskState::Full,
             },
             Trouble::ChangeClock(sentinel, skew) => {

@@ -161,10 +161,10 @@ fn the_winner_of_an_election_is_waited_for_while_it_answers() {
     assert_eq!(attempts(&world), 1);
     world.run(15_000);
     assert_eq!(attempts(&world), 2);
-    // A dead winner is not waited for.
+    // A dead winner is not waited for. Without it the votes are split, and the pause doubles each time.
     world.kill(102);
     world.run(25_000);
-    assert_eq!(attempts(&world), 3);
+    assert_eq!(attempts(&world), 6);
 }
 
 #[test]
@@ -245,6 +245,11 @@ fn a_planned_switch_takes_a_new_epoch_if_another_sentinel_has_this_one() {
     }
     world.run(11_000);
     world.text("SENTINEL FAILOVER m");
+    world.run(900);
+    assert_eq!(world.primary(), PRIMARY, "the other leader goes first");
+    for port in SENTINELS {
+        world.fake(port).votes_for = None;
+    }
     world.run(3000);
     assert_eq!(world.primary(), 2);
     assert_eq!(world.field("SENTINEL MASTER m", "config-epoch"), "2");
@@ -438,6 +443,13 @@ fn a_server_that_has_taken_over_stays_the_primary() {
     world.fake(PRIMARY).follows = Some(3);
     assert_eq!(world.text("SENTINEL FAILOVER m"), "+OK");
     world.run(2000);
+    assert_eq!(
+        world.primary(),
+        PRIMARY,
+        "the other switch may still be announced"
+    );
+    agree(&mut world);
+    world.run(40_000);
     assert_eq!(world.primary(), 3);
     assert!(!world.fake(2).got("SLAVEOF NO ONE"));
 }

@@ -57,7 +57,7 @@ impl ServerCore {
             }
             LastRound::None | LastRound::Left(..) => {}
         }
-        let Some(effort) = effort(&self.settings.defrag, wasted, figures.allocated) else {
+        let Some(effort) = effort(&self.settings, wasted, figures.allocated) else {
             return;
         };
         tracing::debug!("Defragmenting: {wasted} bytes are wasted, {effort} % of the time is used");

@@ -87,6 +87,8 @@ pub(super) struct Rules {
     pub(super) has_twins: bool,
     /// True while all Sentinels of a group must know each other.
     pub(super) has_forgotten: bool,
+    /// Our Sentinels whose disk was full or slow at some time.
+    pub(super) bad_disks: Vec<usize>,
 }
 
 impl Rules {
@@ -141,6 +143,7 @@ impl Rules {
             is_data_lost: false,
             has_twins: false,
             has_forgotten: false,
+            bad_disks: Vec::new(),
         }
     }
 
@@ -200,11 +203,15 @@ impl Around {
                 connected_since: None,
             };
         }
+        let had_bad_disk = self.rules.bad_disks.contains(&sentinel);
         for group in &mut self.record(sentinel).groups {
             group.is_forced = false;
             group.promoted = None;
-            // With a full or hanging disk, clients learn a new primary without a save, and so once more after a restart.
-            group.switched_at = group.switched_at.min(group.file_config_epoch);
+            if had_bad_disk {
+                // A new primary is made known even if it can't be saved, so a restart forgets it.
+                group.switched_at = group.switched_at.min(group.file_config_epoch);
+                group.config_epoch = group.config_epoch.min(group.file_config_epoch);
+            }
             group.answers.fill((i64::MIN / 2, false));
         }
     }
