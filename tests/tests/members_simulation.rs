@@ -56,7 +56,7 @@ fn no_acknowledged_write_is_lost() {
 #[test]
 fn rare_histories_lose_nothing() {
     for seed in [
-        3656, 34_308, 35_353, 43_865, 92_157, 123_021, 382_739, 420_271, 443_842, 525_566,
+        3656, 34_308, 35_353, 43_865, 92_157, 123_021, 382_739, 420_271, 443_842, 525_566, 992_557,
     ] {
         if let Err(failure) = run(seed, STEPS, Fault::None) {
             panic!("SIM_SEED={seed}: {failure}");

@@ -232,7 +232,8 @@ impl Leading {
         };
         let mut members = roster.members.keys();
         // If all members have restarted, the list may be outdated, and servers that it lacks may have their writes.
-        let survives = |id: &MemberId| votes.iter().any(|vote| vote == id || vote.succeeds(*id));
+        let survives =
+            |id: &MemberId| has_voted(&id) || votes.iter().any(|vote| vote.succeeds(*id));
         let is_witnessed = members.clone().any(survives);
         members.clone().filter(has_voted).count() >= roster.votes()
             || is_witnessed && members.all(|id| has_voted(&id) || self.is_lost(roster, *id))
