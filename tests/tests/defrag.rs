@@ -54,7 +54,7 @@ fn defragment(last: usize, add: &str, remove: &str) {
             && count(&mut client, "memory", "active_defrag_running") == 0
     });
     let after = waste(&mut client);
-    assert!(after < before / 4, "{remove}: {before} bytes, then {after}");
+    assert!(after < before / 4, "{add}: {before} bytes, then {after}");
     assert_eq!(ask(&mut client, "DEBUG DIGEST"), digest, "{remove}");
     assert!(count(&mut client, "stats", "total_active_defrag_time") > 0);
 }

@@ -6,8 +6,12 @@
 //!
 //! Invariant: no contents change, and no point-in-time read is active meanwhile.
 
+use std::collections::VecDeque;
 use std::mem::ManuallyDrop;
 use std::ptr;
+
+/// Size in bytes above which an allocation has pages of its own, so that moving it gains nothing.
+pub(crate) const LARGEST_SHARED: usize = 16 << 10;
 
 /// Knowledge of the allocator about its pages.
 pub trait Pages {
@@ -77,6 +81,15 @@ impl<'p> Mover<'p> {
             let mut moved = Vec::with_capacity(vec.capacity());
             moved.append(vec);
             *vec = moved;
+        }
+    }
+
+    /// Like [`Mover::vec`], for a ring that is small enough to share its pages.
+    pub(crate) fn ring<T>(&mut self, ring: &mut VecDeque<T>) {
+        if ring.capacity() * size_of::<T>() <= LARGEST_SHARED {
+            let mut vec = Vec::from(std::mem::take(ring));
+            self.vec(&mut vec);
+            *ring = vec.into();
         }
     }
 

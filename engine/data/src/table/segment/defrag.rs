@@ -1,12 +1,9 @@
 //! Moves the buckets and the items of a segment; see [`crate::defrag`].
 
 use super::Segment;
-use crate::defrag::Mover;
+use crate::defrag::{LARGEST_SHARED, Mover};
 use crate::table::hash::HashSeed;
 use crate::table::item::{Item, copy};
-
-/// Size in bytes above which an item is not copied. Allocations of this size have pages of their own.
-const LARGEST_ITEM: usize = 16 << 10;
 
 impl<I: Item> Segment<I> {
     /// Moves the buckets if `from` is a position in the first of them, so once in a scan.
@@ -33,7 +30,7 @@ impl<I: Item> Segment<I> {
             unsafe {
                 let item = I::view(*cell);
                 if mover.wants(cell.memory().as_ptr())
-                    && I::allocated(&item) <= LARGEST_ITEM
+                    && I::allocated(&item) <= LARGEST_SHARED
                     && see(item)
                 {
                     let moved = copy::<I>(*cell).into_cell();

@@ -152,6 +152,9 @@ impl Nodes {
     /// Takes a step of defragmentation; see [`crate::defrag`].
     /// The cursor is the index of a node.
     pub(super) fn defrag(&mut self, cursor: u64, mover: &mut Mover<'_>) -> u64 {
+        if cursor == 0 {
+            mover.ring(&mut self.ring);
+        }
         let Some(node) = self.ring.get_mut(cursor as usize) else {
             return 0;
         };

@@ -308,6 +308,9 @@ impl<V> IdMap<V> {
         mover: &mut Mover<'_>,
         each: impl Fn(&mut V, &mut Mover<'_>),
     ) -> u64 {
+        if cursor == 0 {
+            mover.ring(&mut self.chunks);
+        }
         let Some(chunk) = self.chunks.get_mut(cursor as usize) else {
             return 0;
         };
