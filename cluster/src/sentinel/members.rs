@@ -44,11 +44,11 @@ impl Electable {
 
     /// True if a replica with this report may be promoted.
     pub(super) fn includes(self, report: Option<&Report>) -> bool {
-        let own = report.and_then(age);
         match self {
             Electable::Any => true,
-            Electable::Members => own.is_some(),
-            Electable::Newest(newest) => own == Some(newest),
+            // Its report may be from before it got its list.
+            Electable::Members => report.is_some(),
+            Electable::Newest(newest) => report.and_then(age) == Some(newest),
             Electable::None(_) => false,
         }
     }

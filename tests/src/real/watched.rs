@@ -193,7 +193,18 @@ impl Group {
             let sees_all = value("flags") == Some("master")
                 && value("num-slaves") == Some("2")
                 && value("num-other-sentinels") == Some(&others);
-            if !sees_all {
+            // A Sentinel lists a replica before it has connected to it, and refuses a switch until then.
+            let replicas = client.ask(&format!("SENTINEL REPLICAS {NAME}"))?;
+            let has_reported = |replica: &Reply| {
+                fields(replica)
+                    .iter()
+                    .all(|(name, value)| match name.as_str() {
+                        "flags" => value == "slave",
+                        "runid" => !value.is_empty(),
+                        _ => true,
+                    })
+            };
+            if !sees_all || !replicas.elements().iter().all(has_reported) {
                 return Ok(false);
             }
             named.extend(primary_of(sentinel.address()));
