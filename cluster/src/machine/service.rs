@@ -67,7 +67,8 @@ impl Machine {
             .filter(|(key, _)| is_reachable(*key))
             .count();
         let has_majority = reachable >= self.majority() && now <= until;
-        if !has_majority || self.service.doubt.is_some() {
+        // A new node that knows no owner yet is not cut off from anything.
+        if !has_majority && self.owners.assigned() > 0 || self.service.doubt.is_some() {
             self.service.cut_off = Some(now);
         }
         let is_covered = !self.settings.require_full_coverage || self.is_covered();
