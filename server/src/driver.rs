@@ -249,8 +249,8 @@ impl CoreTask for Driver {
     fn on_start(&mut self, ops: &mut NetOps) {
         let opened = std::mem::take(&mut self.opened);
         self.listen(ops, opened);
-        // The memory that the start took is known once all cores run.
         self.core.process.budget.note(self.core.me());
+        self.core.process.memory.thread_started();
     }
 
     fn on_event(&mut self, ops: &mut NetOps, event: NetEvent<'_>) {

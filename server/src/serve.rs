@@ -127,7 +127,7 @@ fn run(launched: &mut Launched) -> Result<(), String> {
         None => Role::Primary,
     });
     process.budget.note_thread();
-    process.memory.started(process.budget.total() as usize);
+    process.memory.thread_started();
     if let Ok(file) = CString::new(unfinished_name())
         && !is_sentinel
     {

@@ -322,10 +322,11 @@ pub struct MemoryMarks {
 }
 
 impl MemoryMarks {
-    /// Records the memory use after the start.
-    pub fn started(&self, used: usize) {
-        self.start.store(used, Ordering::Relaxed);
-        self.saw(used);
+    /// Adds the memory that the calling thread has taken for the start. Each thread reports its own before it serves clients, whose
+    /// data would otherwise count as a fixed cost, beyond `maxmemory`.
+    pub fn thread_started(&self) {
+        let used = runtime::allocator::thread_allocated().max(0) as usize;
+        self.saw(self.start.fetch_add(used, Ordering::Relaxed) + used);
     }
 
     /// Bytes that `cores` cores use without any data, beyond the use of a server with few cores.
