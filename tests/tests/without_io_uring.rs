@@ -2,7 +2,7 @@
 
 use darter_tests::real::crowd::{ask, connect};
 use darter_tests::real::filling::{bytes, say};
-use darter_tests::real::harm::{limited, without_io_uring};
+use darter_tests::real::harm::{with_few_rings, without_io_uring};
 use darter_tests::real::replicas::{assert_same, follow, info, until};
 use darter_tests::real::{Client, Reply, Scene, Server, run_to_end_by};
 
@@ -54,15 +54,15 @@ fn the_start_fails_with_the_reason_if_io_uring_is_required() {
     );
 }
 
-/// The locked memory suffices for the rings of a few cores only.
+/// The locked memory suffices for the rings of some cores only.
 #[test]
 #[ignore = "starts processes"]
 fn cores_with_io_uring_and_epoll_work_together() {
-    let server = Server::by(limited(&["--memlock=262144"]), 8, &[]);
+    let scene = Scene::new("few-rings");
+    let server = Server::by(with_few_rings(scene.folder()), 8, &[]);
     let mut client = connect(server.address());
     let cores = info(&mut client, "server", "darter_io_cores");
-    let on_epoll = cores.split_once("epoll=").map(|(_, count)| count);
-    assert!(on_epoll.is_some_and(|count| count != "0"), "{cores}");
+    assert_eq!(cores, "io_uring=4,epoll=4");
     for number in 0..1000 {
         let key = format!("key-{number}");
         client.queue_words(&["SET", &key, "value"]);

@@ -226,3 +226,33 @@ impl Drop for Suspended {
         let _ = self.0.wait();
     }
 }
+
+/// C library that refuses rings to the cores with odd numbers, as a kernel does once the locked memory is used up. Not all kernels
+/// charge rings to that limit.
+const FEW_RINGS: &str = r#"
+#define _GNU_SOURCE
+#include <dlfcn.h>
+#include <errno.h>
+#include <stdio.h>
+#include <sys/prctl.h>
+#include <sys/syscall.h>
+static long (*real)(long, ...);
+long syscall(long number, long a, long b, long c, long d, long e, long f) {
+    char name[16];
+    int core;
+    if (number == SYS_io_uring_setup && !prctl(PR_GET_NAME, name) && sscanf(name, "darter-%d", &core) == 1 && core % 2) {
+        errno = ENOMEM;
+        return -1;
+    }
+    if (!real) real = dlsym(RTLD_NEXT, "syscall");
+    return real(number, a, b, c, d, e, f);
+}
+"#;
+
+/// Command for the binary in which every second core gets no ring. Temporary files are created in `folder`.
+///
+/// # Panics
+/// If there is no C compiler.
+pub fn with_few_rings(folder: &Path) -> Command {
+    with_library(FEW_RINGS, folder, folder)
+}
