@@ -12,7 +12,7 @@ use std::time::{Duration, Instant};
 
 use darter_tests::real::crowd::{ask, connect};
 use darter_tests::real::harm::{Suspended, suspend};
-use darter_tests::real::replicas::{info, until};
+use darter_tests::real::replicas::{follow, info, until};
 use darter_tests::real::watched::{DOWN_AFTER, Group, Lost, NAME, Watcher, Writer};
 use darter_tests::real::{Cable, Scene, Server};
 
@@ -20,6 +20,12 @@ use darter_tests::real::{Cable, Scene, Server};
 const MOST: Duration = Duration::from_secs(10);
 
 const PLANNED: &str = "planned switch";
+
+/// Faults after which the primary serves again before Sentinels can have replaced it.
+const BRIEF: [&str; 2] = [
+    "primary killed, restarted at once",
+    "primary restarted regularly",
+];
 
 /// A fault of one server.
 struct Fault {
@@ -39,7 +45,7 @@ const FAULTS: &[Fault] = &[
         heal: restart,
     },
     Fault {
-        name: "primary killed, restarted at once",
+        name: BRIEF[0],
         hits_primary: true,
         strike: |group, hit| {
             kill(group, hit);
@@ -49,7 +55,7 @@ const FAULTS: &[Fault] = &[
         heal: |_, _| {},
     },
     Fault {
-        name: "primary restarted regularly",
+        name: BRIEF[1],
         hits_primary: true,
         strike: |group, hit| {
             group.nodes[hit].server.terminate();
@@ -159,6 +165,7 @@ fn suffer_all(name: &str, watchers: &[Watcher]) {
     let writer = Writer::start(group.sentinels());
     let only = std::env::var("SENTINEL_FAULT").unwrap_or_default();
     for fault in FAULTS.iter().filter(|fault| fault.name.contains(&only)) {
+        let before = group.primary();
         let (gap, lost) = suffer(&mut group, &writer, fault);
         println!(
             "{name:16} {:36} {:6.2} s {:6} lost",
@@ -167,12 +174,15 @@ fn suffer_all(name: &str, watchers: &[Watcher]) {
             lost.acknowledged
         );
         assert!(gap < MOST, "{}: {gap:?}", fault.name);
-        if fault.name != PLANNED {
-            assert_eq!(lost.confirmed, 0, "{}: {lost:?}", fault.name);
-        } else if watchers.iter().all(|it| *it == Watcher::Darter) {
-            // Redis's Sentinel promotes a replica without waiting until it has all writes.
-            assert_eq!(lost.acknowledged, 0, "{}: {lost:?}", fault.name);
+        // Redis's Sentinel replaces a working primary without waiting until the replica has all writes: in a planned switch, and
+        // if it reconnects too late to a restarted one.
+        let is_replaced = group.primary() != before;
+        let was_working = fault.name == PLANNED || BRIEF.contains(&fault.name) && is_replaced;
+        if was_working && watchers.contains(&Watcher::Redis) {
+            continue;
         }
+        assert_eq!(lost.confirmed, 0, "{}: {lost:?}", fault.name);
+        assert!(fault.name != PLANNED || lost.acknowledged == 0, "{lost:?}");
     }
 }
 
@@ -217,6 +227,26 @@ fn a_primary_behind_address_translation_finds_itself() {
     cable.plug(server.address());
     until("it is the primary", || role(&server) == "master");
     assert!(ask(&mut connect(cable.address()), "SET a 1").is_ok());
+}
+
+/// Workers of Celery end at the error UNBLOCKED, but reconnect after a closed connection.
+#[test]
+#[ignore = "starts processes"]
+fn a_handover_closes_blocked_clients_without_an_error() {
+    let [primary, replica] =
+        [(); 2].map(|()| Server::with_options(2, &["--repl-diskless-sync-delay", "0"]));
+    let (mut operator, mut worker) = (connect(primary.address()), connect(primary.address()));
+    follow(&mut connect(replica.address()), primary.address());
+    worker
+        .queue("BRPOP jobs 0")
+        .send()
+        .expect("the server reads");
+    until("it is blocked", || {
+        info(&mut operator, "clients", "blocked_clients") == "1"
+    });
+    assert!(ask(&mut operator, "FAILOVER").is_ok());
+    let ended = worker.flush();
+    assert!(ended.is_err() && role(&primary) == "slave", "{ended:?}");
 }
 
 #[test]

@@ -231,8 +231,13 @@ impl ServerCore {
             return self.check_waits_again();
         }
         let waiting = self.connections.iter().filter(|it| it.blocked.is_some());
+        let is_planned = self.process.replication.failover().is_under_way();
         for conn in waiting.map(|it| it.conn).collect::<Vec<_>>() {
-            self.refuse_any_wait(conn, UNBLOCKED);
+            match is_planned {
+                // Workers of Celery end at the error, but reconnect after a closed connection, as in any other switch of Sentinel.
+                true => self.drop_wait(conn),
+                false => self.refuse_any_wait(conn, UNBLOCKED),
+            }
         }
     }
 
