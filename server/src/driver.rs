@@ -16,6 +16,7 @@ mod bursts;
 use crate::core::clock::{steady_now, unix_now};
 use crate::core::process::WakeCore;
 use std::os::fd::AsRawFd;
+use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 use engine::time::SteadyMillis;
@@ -251,6 +252,9 @@ impl CoreTask for Driver {
         self.listen(ops, opened);
         self.core.process.budget.note(self.core.me());
         self.core.process.memory.thread_started();
+        // Counted here, because INFO may be answered before the main thread knows that all cores run.
+        let on_epoll = &self.core.process.on_epoll;
+        on_epoll.fetch_add(ops.is_on_epoll().into(), Ordering::Relaxed);
     }
 
     fn on_event(&mut self, ops: &mut NetOps, event: NetEvent<'_>) {

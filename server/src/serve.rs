@@ -3,7 +3,6 @@
 use crate::core::random::random_bytes;
 use std::ffi::CString;
 use std::process::ExitCode;
-use std::sync::atomic::Ordering;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -119,8 +118,6 @@ fn run(launched: &mut Launched) -> Result<(), String> {
         Driver::new(server, port, opened)
     })
     .map_err(|error| error.to_string())?;
-    let on_epoll = handles.on_epoll();
-    process.on_epoll.store(on_epoll, Ordering::Relaxed);
     logging::set_role(match settings.replication.replicaof {
         _ if is_sentinel => Role::Sentinel,
         Some(_) => Role::Replica,

@@ -33,7 +33,9 @@ fn a_refusal_is_logged_once_and_clients_are_served() {
         );
         let cores = info(&mut client, "server", "darter_io_cores");
         assert_eq!(cores, "io_uring=0,epoll=3", "{name}");
-        let log = std::fs::read_to_string(scene.path("log")).expect("the server writes a log");
+        let read = || std::fs::read_to_string(scene.path("log")).expect("the server writes a log");
+        until("the start is logged", || read().contains("Ready to accept"));
+        let log = read();
         assert_eq!(log.matches("use epoll").count(), 1, "{name}: {log}");
         assert!(
             log.contains("io_uring") || log.contains("locked memory"),

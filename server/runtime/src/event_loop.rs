@@ -284,11 +284,6 @@ impl CoreHandles {
         self.stopper.clone()
     }
 
-    /// Number of cores whose sockets use epoll.
-    pub fn on_epoll(&self) -> usize {
-        self.on_epoll
-    }
-
     /// Waits until all cores have ended. If one fails, the others are stopped.
     ///
     /// # Errors

@@ -175,6 +175,11 @@ impl NetOps {
         self.conns.get(conn).map(|connection| connection.fd.as_fd())
     }
 
+    /// True if the sockets use epoll instead of io_uring.
+    pub fn is_on_epoll(&self) -> bool {
+        matches!(self.kernel, Kernel::Poll(_))
+    }
+
     /// Number of connections not yet reported as closed.
     pub fn connections(&self) -> usize {
         self.conns.len()
