@@ -1,18 +1,16 @@
 """The part that Redis's Sentinel and cluster suites share: a harness starts all servers, then runs units one after the other."""
 
 import abc
-import os
 import pathlib
 import re
 import shutil
-import subprocess
 import time
 
 import lists
 import tree
 from harness_log import OUTSIDE, Failure
 from instances_log import InstancesLog, UnitLog
-from unit_run import Outcome, Setup, end_group, tclsh
+from unit_run import Outcome, Setup, run_harness, tclsh
 
 # A foreign address: four numbers that do not start with 127, or a name in a public domain.
 FOREIGN = re.compile(r"(?<![\d.])(?!127\.)\d{1,3}\.\d{1,3}\.\d{1,3}\.\d{1,3}(?![\d.])|\"[^\"\s]*\.(com|org|net|io)\b")
@@ -93,24 +91,10 @@ class InstancesRun(abc.ABC):
     def harness(self):
         """Runs the harness. Returns its output, and True if it ended in time."""
         path = self.setup.work / "logs" / f"{self.root.name}.log"
-        path.parent.mkdir(parents=True, exist_ok=True)
         command = [tclsh(), f"tests/{self.SUITE}/run.tcl", "--dont-clean", *self.OPTIONS]
         for unit in self.units:
             command += ["--single", self.file_of(unit)]
-        environment = dict(os.environ, TERM="dumb", LC_ALL="C.UTF-8")
-        with open(path, "wb") as out:
-            process = subprocess.Popen(
-                command, cwd=self.root, env=environment, stdin=subprocess.DEVNULL,
-                stdout=out, stderr=subprocess.STDOUT, start_new_session=True,
-            )  # fmt: skip
-            try:
-                process.wait(self.setup.wall)
-                in_time = True
-            except subprocess.TimeoutExpired:
-                in_time = False
-            finally:
-                end_group(process)
-        return path.read_text(errors="replace"), in_time
+        return run_harness(command, self.root, path, self.setup.wall)
 
     def deaths(self):
         """Yields a failure for each log with a crash report."""

@@ -130,21 +130,26 @@ class UnitRun:
     def harness(self, root, aside, seconds, server):
         """Runs the harness. Returns its output, and True if it ended in time."""
         path = self.setup.work / "logs" / f"{self.mode}-{self.unit.replace('/', '_')}.log"
-        path.parent.mkdir(parents=True, exist_ok=True)
-        environment = dict(os.environ, TERM="dumb", LC_ALL="C.UTF-8")
-        with open(path, "wb") as out:
-            process = subprocess.Popen(
-                self.command(aside, server), cwd=root, env=environment, stdin=subprocess.DEVNULL,
-                stdout=out, stderr=subprocess.STDOUT, start_new_session=True,
-            )  # fmt: skip
-            try:
-                process.wait(max(seconds, self.setup.idle))
-                in_time = True
-            except subprocess.TimeoutExpired:
-                in_time = False
-            finally:
-                end_group(process)
-        return path.read_text(errors="replace"), in_time
+        return run_harness(self.command(aside, server), root, path, max(seconds, self.setup.idle))
+
+
+def run_harness(command, root, path, seconds):
+    """Runs a harness in `root` with its output in the file `path`. Returns the output, and True if it ended in time."""
+    path.parent.mkdir(parents=True, exist_ok=True)
+    environment = dict(os.environ, TERM="dumb", LC_ALL="C.UTF-8")
+    with open(path, "wb") as out:
+        process = subprocess.Popen(
+            command, cwd=root, env=environment, stdin=subprocess.DEVNULL,
+            stdout=out, stderr=subprocess.STDOUT, start_new_session=True,
+        )  # fmt: skip
+        try:
+            process.wait(seconds)
+            in_time = True
+        except subprocess.TimeoutExpired:
+            in_time = False
+        finally:
+            end_group(process)
+    return path.read_text(errors="replace"), in_time
 
 
 def tclsh():
