@@ -1,0 +1,181 @@
+//! A snapshot of a database: its steps, and the entries that it saves before they change; see [`crate::keyspace::walk`].
+
+use super::Database;
+use crate::key::slot::Slot;
+use crate::keyspace::entry::EntryMut;
+use crate::keyspace::expiry_wheel::ExpiryWheel;
+use crate::keyspace::field_wheel::FieldWheel;
+use crate::keyspace::key::Key;
+use crate::keyspace::walk::{Long, Sink, Walk};
+use crate::random::Random;
+use crate::time::UnixMillis;
+
+impl Database {
+    /// Starts a snapshot: the current entries are passed to `sink` step by step. Invariant: no other snapshot is
+    /// running.
+    pub fn begin_walk(&mut self, sink: Box<dyn Sink>) {
+        debug_assert!(self.walk.is_none(), "one walk at a time");
+        self.epoch = !self.epoch;
+        debug_assert!(
+            self.discarded.is_empty(),
+            "discarded values are collected after each change"
+        );
+        self.walk = Some(Box::new(Walk::new(sink)));
+    }
+
+    /// True while a snapshot is running.
+    pub fn is_walking(&self) -> bool {
+        self.walk.is_some()
+    }
+
+    /// Cancels the snapshot. [`Database::walk_some`] must still be called until it ends, see [`crate::keyspace::walk`].
+    pub fn give_up_walk(&mut self) {
+        if let Some(walk) = &mut self.walk {
+            walk.give_up();
+        }
+    }
+
+    /// True if a part of a long entry has been saved and other parts are missing.
+    pub fn is_within_entry(&self) -> bool {
+        self.walk
+            .as_ref()
+            .is_some_and(|walk| walk.is_within_entry())
+    }
+
+    /// True if the running snapshot saves this entry in pieces and is not done with it. A change that needs the
+    /// complete value would now save all missing pieces at once.
+    pub fn is_kept_for_walk(&self, key: Key<'_>) -> bool {
+        let walk = self.walk.as_ref();
+        walk.is_some_and(|walk| {
+            self.get(key)
+                .is_some_and(|entry| walk.is_kept(entry, self.epoch))
+        })
+    }
+
+    /// Moves an entry to the front of the snapshot's queue because a command waits for it.
+    pub fn want_walked(&mut self, key: Key<'_>) {
+        if let Some(walk) = &mut self.walk {
+            walk.want(key.bytes());
+        }
+    }
+
+    /// Continues the snapshot with some entries, usually those of one bucket, or with a piece of a long entry. Returns
+    /// true if there is more.
+    pub fn walk_some(&mut self) -> bool {
+        let Some(mut walk) = self.walk.take() else {
+            return false;
+        };
+        if let Some(long) = walk.take_long() {
+            self.hand_piece_over(&mut walk, long);
+            self.walk = Some(walk);
+            return true;
+        }
+        walk.cursor = self.step(walk.cursor, &mut walk);
+        if !walk.has_long() && walk.cursor >> 48 == u64::from(Slot::COUNT) {
+            walk.end();
+            return false;
+        }
+        self.walk = Some(walk);
+        true
+    }
+
+    /// Passes the next piece of a long entry to the snapshot.
+    fn hand_piece_over(&mut self, walk: &mut Walk, mut long: Long) {
+        let epoch = self.epoch;
+        let has_more = match &mut long {
+            Long::There(key) => {
+                let entry = self.get_to_touch(Key::new(key, self.seed));
+                entry.is_some_and(|entry| walk.hand_piece_over(entry, epoch))
+            }
+            Long::Gone(entry, _) => entry.edit(|entry| walk.hand_piece_over(entry, epoch)),
+        };
+        match long {
+            long if has_more => walk.put_back(long),
+            Long::There(_) => {}
+            Long::Gone(entry, bytes) => {
+                walk.freed(bytes);
+                self.discard(entry);
+            }
+        }
+    }
+
+    /// Passes the entries of the next bucket to the snapshot. Returns the next cursor.
+    fn step(&mut self, cursor: u64, walk: &mut Walk) -> u64 {
+        let (seed, epoch) = (self.seed, self.epoch);
+        self.step_tables(cursor, |table, from| {
+            let mut visited = false;
+            let next = table.scan_step_mut(from, seed, &mut |mut entry| {
+                visited = true;
+                walk.pass(&mut entry, epoch);
+            });
+            (next, visited)
+        })
+    }
+
+    /// Memory in bytes of removed entries that are kept only until the running snapshot has saved them.
+    pub fn bytes_for_walk(&self) -> usize {
+        self.walk.as_ref().map_or(0, |walk| walk.gone_bytes())
+    }
+
+    /// Estimates the memory of all entries in bytes from a random sample.
+    fn estimated_bytes(&self) -> usize {
+        const SAMPLES: usize = 64;
+        let mut random = Random::new(self.len as u64);
+        let sample = || self.random(|| random.next_u64());
+        let sampled = std::iter::repeat_with(sample).take(SAMPLES).flatten();
+        let bytes: usize = sampled.map(|entry| entry.allocated()).sum();
+        bytes / SAMPLES * self.len
+    }
+
+    /// Moves all entries, and the running snapshot of them, into a new database.
+    pub fn set_aside(&mut self) -> Database {
+        let time = self.wheel.time();
+        let mut aside = Database::new(self.seed);
+        aside.epoch = self.epoch;
+        if let Some(mut walk) = self.walk.take() {
+            walk.put_aside(self.estimated_bytes());
+            aside.walk = Some(walk);
+        }
+        aside.chunks = std::mem::take(&mut self.chunks);
+        aside.wheel = std::mem::replace(&mut self.wheel, ExpiryWheel::starting_at(time));
+        self.field_wheel = FieldWheel::default();
+        debug_assert!(self.walk.is_none() && self.chunks.is_empty());
+        (self.len, self.expiring) = (0, 0);
+        aside
+    }
+
+    /// Calls `show` with the running snapshot and the entry of a key that is about to change.
+    #[cold]
+    pub(super) fn for_walk(
+        &mut self,
+        key: Key<'_>,
+        show: impl FnOnce(&mut Walk, &mut EntryMut<'_>, bool),
+    ) {
+        let epoch = self.epoch;
+        let Some(mut walk) = self.walk.take() else {
+            return;
+        };
+        if let Some(mut entry) = self.get_to_touch(key) {
+            show(&mut walk, &mut entry, epoch);
+        }
+        self.walk = Some(walk);
+    }
+
+    /// Prepares a key for being overwritten while a snapshot is running. If the snapshot saves the old entry in pieces,
+    /// moves the entry there and returns its expiry and access clock. Otherwise saves it at once.
+    #[cold]
+    pub(super) fn prepare_overwrite(&mut self, key: Key<'_>) -> Option<(Option<UnixMillis>, u32)> {
+        let mut kept = None;
+        self.for_walk(key, |walk, entry, epoch| {
+            if walk.is_kept(entry.entry(), epoch) {
+                kept = Some((entry.expiry(), entry.access()));
+            } else {
+                walk.hand_over(entry, epoch);
+            }
+        });
+        if kept.is_some() {
+            self.delete(key);
+        }
+        kept
+    }
+}
