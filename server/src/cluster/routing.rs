@@ -29,7 +29,7 @@ pub(super) enum Kind {
     ShardPublish,
     /// SSUBSCRIBE and SUNSUBSCRIBE.
     ShardSubscription,
-    /// A subcommand of DEBUG. It inspects this node, whoever owns the key.
+    /// A subcommand of DEBUG. It is never redirected, even if another node owns the key's slot.
     Debug,
     Select,
     Move,
