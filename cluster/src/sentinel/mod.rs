@@ -46,6 +46,7 @@ mod scripts;
 mod server;
 mod setup;
 mod state;
+mod switch_request;
 mod tilt;
 
 use std::collections::BTreeMap;
@@ -61,6 +62,7 @@ use address::Address;
 use context::Context;
 use group::Group;
 use peer::Peers;
+use switch_request::SwitchRequest;
 
 /// Longest time between two timers, in milliseconds. It varies, so that Sentinels do not run in step.
 const TIMER: i64 = 100;
@@ -73,6 +75,8 @@ pub struct Sentinel {
     groups: BTreeMap<String, Group>,
     /// MONITOR commands that wait for the address of a host name.
     waiting: Vec<(Address, ClientId, Vec<Vec<u8>>)>,
+    /// FAILOVER commands that wait for reports of the servers.
+    switch_requests: Vec<SwitchRequest>,
     /// Last address at which another Sentinel had the id of this one.
     twin: Option<Address>,
     next_wake: SteadyMillis,
@@ -89,6 +93,7 @@ impl Sentinel {
             peers: Peers::default(),
             groups: BTreeMap::new(),
             waiting: Vec::new(),
+            switch_requests: Vec::new(),
             twin: None,
             next_wake: now,
         };
@@ -162,6 +167,7 @@ impl Sentinel {
         }
         cx.run_scripts();
         self.next_wake = SteadyMillis(cx.now.0 + TIMER - cx.jitter(TIMER / 2));
+        self.retry_switch_requests();
     }
 
     /// Runs commands again that waited for this host name.

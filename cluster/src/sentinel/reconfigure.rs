@@ -109,6 +109,13 @@ impl Group {
         }
         let to = self.current_address().clone();
         self.tell(notice::SWITCH, notice::switch(self, &to, cx), cx);
+        let reported = self.replica(promoted).map(|one| (one.role, one.role_since));
         self.switch_to(to, cx);
+        // If it has lost its role again, the time until it counts as down must not start anew.
+        if let Some((Role::Replica, since)) = reported {
+            let primary = &mut self.primary;
+            (primary.role, primary.role_since) = (Role::Replica, since);
+            primary.was_primary_at = since;
+        }
     }
 }

@@ -24,6 +24,10 @@ impl Sentinel {
                 let mut servers = std::iter::once(&mut group.primary).chain(&mut group.replicas);
                 if let Some(server) = servers.find(|one| one.id == server) {
                     server.link.connected(link, local, &group.access, cx);
+                    // The server may have restarted with another role, and a request on the old connection may be lost.
+                    if !server.link.is_channel(link) {
+                        server.request_info(&group.access, cx);
+                    }
                 }
             }
             Some(Owner::Peer(id)) => {

@@ -10,7 +10,6 @@ use crate::sentinel::action::Level;
 use crate::sentinel::context::Failures;
 use crate::sentinel::election::Ballot;
 use crate::sentinel::event::ClientId;
-use crate::sentinel::failover::Purpose;
 use crate::sentinel::group::Group;
 use crate::sentinel::names::Lookup;
 use crate::sentinel::notice;
@@ -91,30 +90,12 @@ pub(super) fn reset(sentinel: &mut Sentinel, words: &[&[u8]], _: ClientId) -> Op
 }
 
 /// FAILOVER name
-pub(super) fn failover(sentinel: &mut Sentinel, words: &[&[u8]], _: ClientId) -> Option<Value> {
-    if let Err(error) = sentinel.group(words[0]) {
-        return Some(error);
-    }
-    let cx = &mut sentinel.cx;
-    let group = sentinel.groups.get_mut(&shown(words[0]))?;
-    if group.failover.is_some() {
-        return Some(Value::error("INPROG Failover already in progress"));
-    }
-    if let Err(obstacles) = group.best_replica(cx) {
-        group.log_obstacles(&obstacles, cx);
-        let line = "NOGOODSLAVE No suitable replica to promote";
-        return Some(Value::error(line));
-    }
-    if cx.saves.is_failing() {
-        let line = "ERR Failed to save config file. Check server logs.";
-        return Some(Value::error(line));
-    }
-    cx.log(
-        Level::Notice,
-        format!("A client requested a failover of {}", group.name),
-    );
-    group.start_failover(Purpose::Forced, cx);
-    Some(Value::status("OK"))
+pub(super) fn failover(
+    sentinel: &mut Sentinel,
+    words: &[&[u8]],
+    client: ClientId,
+) -> Option<Value> {
+    sentinel.request_switch(client, words[0])
 }
 
 /// FLUSHCONFIG

@@ -116,7 +116,7 @@ impl Sentinel {
     }
 
     /// A group by the name that a client has sent.
-    fn group(&self, name: &[u8]) -> Result<&Group, Value> {
+    pub(super) fn group(&self, name: &[u8]) -> Result<&Group, Value> {
         let group = std::str::from_utf8(name).ok();
         let group = group.and_then(|name| self.groups.get(name));
         group.ok_or_else(|| Value::error("ERR No such master with that name"))

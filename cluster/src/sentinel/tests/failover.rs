@@ -453,3 +453,39 @@ fn a_server_that_has_taken_over_stays_the_primary() {
     assert_eq!(world.primary(), 3);
     assert!(!world.fake(2).got("SLAVEOF NO ONE"));
 }
+
+/// Reply to the last command of a client, if there is one by now.
+fn last_reply(world: &World) -> Option<&Value> {
+    world.replies.get(&(world.clients - 1))
+}
+
+#[test]
+fn a_planned_switch_waits_for_the_first_reports() {
+    let mut world = World::new(&FAST);
+    assert_eq!(world.ask("SENTINEL FAILOVER m"), None);
+    world.run(300);
+    assert_eq!(last_reply(&world), Some(&Value::status("OK")));
+    world.run(3000);
+    assert_eq!(world.primary(), 2);
+}
+
+#[test]
+fn a_planned_switch_waits_only_briefly_for_lost_replicas() {
+    let mut world = World::new(&[]);
+    world.run(1000);
+    REPLICAS.into_iter().for_each(|port| world.kill(port));
+    assert_eq!(world.ask("SENTINEL FAILOVER m"), None);
+    world.run(2700);
+    let refusal = Value::error("NOGOODSLAVE No suitable replica to promote");
+    assert_eq!(last_reply(&world), Some(&refusal));
+}
+
+#[test]
+fn a_changed_role_is_noticed_on_the_new_connection() {
+    let mut world = World::new(&[]);
+    world.run(1000);
+    world.kill(PRIMARY);
+    *world.fake(PRIMARY) = Fake::server(Some(2));
+    world.run(200);
+    assert_eq!(world.field("SENTINEL MASTER m", "role-reported"), "slave");
+}

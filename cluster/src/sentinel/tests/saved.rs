@@ -72,7 +72,6 @@ fn repeated_lines_are_merged_with_a_warning() {
         "monitor m 10.0.0.1 1 2",
     ];
     let mut world = read(&lines).expect("valid lines");
-    world.send(Event::Tick);
     assert_eq!(world.field("SENTINEL MASTER m", "num-slaves"), "1");
     assert!(world.log.iter().any(|line| line.contains("repeated line")));
 }
