@@ -8,6 +8,7 @@ use data::time::SteadyMillis;
 
 use super::Sentinel;
 use super::action::{Action, Level};
+use super::address::Address;
 use super::choice::Obstacle;
 use super::event::ClientId;
 use super::failover::Purpose;
@@ -20,15 +21,22 @@ const PATIENCE: i64 = 2500;
 pub(super) struct SwitchRequest {
     client: ClientId,
     group: Vec<u8>,
+    /// The primary at the time of the request.
+    primary: Address,
     since: SteadyMillis,
 }
 
 impl Sentinel {
     /// Handles `SENTINEL FAILOVER`. None if the reply follows later.
     pub(super) fn request_switch(&mut self, client: ClientId, group: &[u8]) -> Option<Value> {
+        let primary = match self.group(group) {
+            Ok(group) => group.current_address().clone(),
+            Err(error) => return Some(error),
+        };
         self.start_or_postpone(SwitchRequest {
             client,
             group: group.to_vec(),
+            primary,
             since: self.cx.now,
         })
     }
@@ -50,6 +58,10 @@ impl Sentinel {
         };
         let cx = &mut self.cx;
         let group = self.groups.get_mut(&name)?;
+        // Another switch has done the work meanwhile. A second one could return the role to the server that should lose it.
+        if !group.current_address().is(&request.primary) {
+            return Some(Value::status("OK"));
+        }
         if group.failover.is_some() {
             return Some(Value::error("INPROG Failover already in progress"));
         }

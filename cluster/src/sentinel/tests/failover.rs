@@ -489,3 +489,17 @@ fn a_changed_role_is_noticed_on_the_new_connection() {
     world.run(200);
     assert_eq!(world.field("SENTINEL MASTER m", "role-reported"), "slave");
 }
+
+#[test]
+fn a_waiting_switch_is_not_added_to_that_of_another_sentinel() {
+    let mut world = World::with_sentinels(&[]);
+    REPLICAS.into_iter().for_each(|port| world.kill(port));
+    assert_eq!(world.ask("SENTINEL FAILOVER m"), None);
+    let client = world.clients - 1;
+    *world.fake(2) = Fake::server(None);
+    *world.fake(PRIMARY) = Fake::server(Some(2));
+    world.hello(SENTINELS[0], LOW, 1, 2, 1);
+    world.run(3000);
+    assert_eq!(world.replies.get(&client), Some(&Value::status("OK")));
+    assert_eq!(world.primary(), 2);
+}
