@@ -187,8 +187,8 @@ impl Machine {
         }
         for slot in slots {
             self.open.importing.remove(slot);
-            self.owners.assign(*slot, NodeKey::ME);
         }
+        self.owners.assign(&seen, NodeKey::ME);
         self.note_first_slots(NodeKey::ME);
         Ok(())
     }
@@ -203,8 +203,8 @@ impl Machine {
         }
         for slot in slots {
             self.open.importing.remove(slot);
-            self.owners.release(*slot);
         }
+        self.owners.release(&seen);
         Ok(())
     }
 
@@ -255,12 +255,10 @@ impl Machine {
 
     /// Ends a move by hand. The target takes a new epoch, so that its claim wins everywhere.
     fn assign_slot(&mut self, slot: Slot, node: NodeKey, facts: Facts) {
-        if !facts.has_keys {
-            self.open.migrating.remove(&slot);
-        }
-        let was_mine = self.owners.owner(slot) == Some(NodeKey::ME);
-        self.owners.release(slot);
-        self.owners.assign(slot, node);
+        let is_emptied = !facts.has_keys && self.open.migrating.remove(&slot).is_some();
+        // The target's claim may have arrived before this command.
+        let was_mine = is_emptied || self.owners.owner(slot) == Some(NodeKey::ME);
+        self.owners.assign(&SlotSet::from_iter([slot]), node);
         self.note_first_slots(node);
         if node == NodeKey::ME {
             if self.open.importing.remove(&slot).is_some() {

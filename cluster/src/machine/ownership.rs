@@ -7,7 +7,7 @@ use super::election::Cause;
 use super::{Action, Level, Machine};
 use crate::bus::{Body, Header};
 use crate::nodes::{NodeFlags, NodeId, NodeKey, Role};
-use crate::slots::{Slot, SlotSet};
+use crate::slots::SlotSet;
 
 impl Machine {
     /// Handles the slots in the header of a heartbeat.
@@ -31,28 +31,17 @@ impl Machine {
     /// Handles the claim of a primary to slots.
     pub(super) fn take_claim(&mut self, claimant: NodeKey, config_epoch: u64, slots: &SlotSet) {
         let mine = self.me().primary().unwrap_or(NodeKey::ME);
-        let (mut won, mut lost) = (false, SlotSet::default());
-        for slot in slots.difference(self.owners.slots_of(claimant)).iter() {
-            let owner = self.owners.owner(slot);
-            if self.open.importing.contains_key(&slot) {
-                continue;
-            }
-            let is_newer = match owner {
-                Some(owner) => {
-                    self.owners.is_unclaimed(slot) || self.table[owner].config_epoch < config_epoch
-                }
-                None => true,
-            };
-            if is_newer {
-                if owner == Some(mine) {
-                    lost.insert(slot);
-                }
-                self.owners.assign(slot, claimant);
-                won = true;
-            }
+        let holds = |owner| owner == claimant || self.table[owner].config_epoch >= config_epoch;
+        let given_up = slots.intersection(self.owners.unclaimed());
+        let given_up = given_up.difference(self.owners.slots_of(claimant));
+        let mut won = self.owners.apart_from(slots, holds).union(&given_up);
+        for slot in self.open.importing.keys() {
+            won.remove(*slot);
         }
+        let lost = won.intersection(self.owners.slots_of(mine));
+        self.owners.assign(&won, claimant);
         self.owners.set_claimed(claimant, slots);
-        if won {
+        if !won.is_empty() {
             self.touch();
             self.note_first_slots(claimant);
         }
@@ -64,6 +53,14 @@ impl Machine {
     /// Handles slots that this node's group has lost. If nothing is left, this node becomes a replica of the new owner.
     fn lose(&mut self, mine: NodeKey, claimant: NodeKey, claimed: &SlotSet, lost: SlotSet) {
         let is_replaced = self.settings.allow_replica_migration || claimed.is_subset(&lost);
+        // The target of a move by hand can claim a slot before it has all keys: `redis-cli --cluster fix` makes it do so. The
+        // remaining keys stay here, and the operator's SETSLOT NODE ends the move.
+        let moving = self.open.migrating.iter();
+        let moving = moving.filter_map(|(slot, target)| (*target == claimant).then_some(*slot));
+        let lost = lost.difference(&moving.collect());
+        if lost.is_empty() {
+            return;
+        }
         if !self.owners.has_slots(mine) && is_replaced {
             let line = format!(
                 "{} owns the slots now: this node becomes its replica",
@@ -89,10 +86,8 @@ impl Machine {
         let owners = self.owners.iter().filter(|(owner, _)| {
             *owner != sender && self.config_epoch_of(*owner) > header.config_epoch
         });
-        let owners = owners.filter(|(owner, _)| {
-            let claimed = self.announced_slots(*owner);
-            !claimed.intersection(&header.slots).is_empty()
-        });
+        let owners =
+            owners.filter(|(owner, _)| !self.announced_slots(*owner).is_disjoint(&header.slots));
         let owners: Vec<NodeKey> = owners.map(|(owner, _)| owner).collect();
         for owner in owners {
             let update = Body::Update {
@@ -144,14 +139,9 @@ impl Machine {
 
     /// Takes those slots of a claim that no other node owns under a newer one. Returns false if there are none.
     pub(super) fn assign_older(&mut self, config_epoch: u64, slots: &SlotSet) -> bool {
-        let is_older = |owner: NodeKey| self.table[owner].config_epoch < config_epoch;
-        let slots = slots
-            .iter()
-            .filter(|slot| self.owners.owner(*slot).is_none_or(is_older));
-        let slots: Vec<Slot> = slots.collect();
-        for slot in &slots {
-            self.owners.assign(*slot, NodeKey::ME);
-        }
+        let is_newer = |owner| self.table[owner].config_epoch >= config_epoch;
+        let slots = self.owners.apart_from(slots, is_newer);
+        self.owners.assign(&slots, NodeKey::ME);
         self.touch();
         !slots.is_empty()
     }

@@ -124,12 +124,9 @@ impl Machine {
                 }
                 continue;
             }
-            for slot in info.slots.iter() {
-                // As in Redis, the first of several owners counts.
-                if self.owners.owner(slot).is_none() {
-                    self.owners.assign(slot, key);
-                }
-            }
+            // As in Redis, the first of several owners counts.
+            let free = self.owners.apart_from(&info.slots, |_| true);
+            self.owners.assign(&free, key);
             let known = |(slot, id): &(_, NodeId)| Some((*slot, *keys.get(id)?));
             self.open
                 .migrating

@@ -60,14 +60,10 @@ impl Machine {
         if node.voted_at.is_some_and(|voted| now.0 - voted.0 < least) {
             return Some("there was a vote for another replica of its primary".to_owned());
         }
-        let mut claimed = request
-            .slots
-            .iter()
-            .filter(|slot| !self.owners.is_unclaimed(*slot));
-        let newer = claimed.find(|slot| {
-            let owner = self.owners.owner(*slot);
-            owner.is_some_and(|owner| self.table[owner].config_epoch > request.config_epoch)
-        });
+        let claimed = request.slots.difference(self.owners.unclaimed());
+        let is_newer = |owner| self.table[owner].config_epoch > request.config_epoch;
+        let older = self.owners.apart_from(&claimed, is_newer);
+        let newer = claimed.difference(&older).iter().next();
         newer.map(|slot| format!("slot {} has a newer owner", slot.index()))
     }
 

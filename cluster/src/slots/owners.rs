@@ -69,35 +69,44 @@ impl Owners {
         self.assigned
     }
 
-    /// Makes `node` the owner of a slot, instead of another one if there is any.
-    pub fn assign(&mut self, slot: Slot, node: NodeKey) {
-        if self.owner(slot) != Some(node) {
-            self.release(slot);
-            self.by_slot[slot.index()] = Some(node);
-            self.assigned += 1;
-            self.sets.entry(node).or_default().insert(slot);
+    /// Gives slots to a node, which claims them.
+    pub fn assign(&mut self, slots: &SlotSet, node: NodeKey) {
+        if slots.is_empty() {
+            return;
         }
-        self.unclaimed.remove(slot);
+        self.release(slots);
+        self.mark(slots, Some(node));
+        self.assigned += slots.len();
+        self.sets.insert(node, self.slots_of(node).union(slots));
     }
 
-    /// Removes the owner of a slot.
-    pub fn release(&mut self, slot: Slot) -> Option<NodeKey> {
-        let owner = self.by_slot[slot.index()].take()?;
-        self.assigned -= 1;
-        if let Some(set) = self.sets.get_mut(&owner) {
-            set.remove(slot);
-            if set.is_empty() {
-                self.sets.remove(&owner);
-            }
-        }
-        self.unclaimed.remove(slot);
-        Some(owner)
+    /// Takes slots from their owners.
+    pub fn release(&mut self, slots: &SlotSet) {
+        self.mark(slots, None);
+        self.sets.retain(|_, owned| {
+            *owned = owned.difference(slots);
+            !owned.is_empty()
+        });
+        self.assigned = self.sets.values().map(SlotSet::len).sum();
+        self.unclaimed = self.unclaimed.difference(slots);
     }
 
-    /// Removes a node from all its slots.
+    /// Takes all slots from a node.
     pub fn release_all(&mut self, node: NodeKey) {
-        for slot in self.slots_of(node).clone().iter() {
-            self.release(slot);
+        if let Some(slots) = self.sets.get(&node).cloned() {
+            self.release(&slots);
+        }
+    }
+
+    /// Those of `slots` whose owners are not `keepers`, or that have none.
+    pub fn apart_from(&self, slots: &SlotSet, keepers: impl Fn(NodeKey) -> bool) -> SlotSet {
+        let kept = self.iter().filter(|(node, _)| keepers(*node));
+        kept.fold(slots.clone(), |rest, (_, owned)| rest.difference(owned))
+    }
+
+    fn mark(&mut self, slots: &SlotSet, owner: Option<NodeKey>) {
+        for (first, last) in slots.ranges() {
+            self.by_slot[first.index()..=last.index()].fill(owner);
         }
     }
 
@@ -106,19 +115,18 @@ impl Owners {
         self.slots_of(node).difference(&self.unclaimed)
     }
 
-    /// True if the owner no longer claims the slot.
-    pub fn is_unclaimed(&self, slot: Slot) -> bool {
-        self.unclaimed.contains(slot)
+    /// Slots that their owners no longer claim.
+    pub fn unclaimed(&self) -> &SlotSet {
+        &self.unclaimed
     }
 
-    /// Records which slots their owner claims. Others keep it as their owner until another node claims them, so that clients
     /// are redirected instead of refused.
     pub fn set_claimed(&mut self, node: NodeKey, claimed: &SlotSet) {
         let Some(owned) = self.sets.get(&node) else {
             return;
         };
-        self.unclaimed = self.unclaimed.difference(owned);
-        self.unclaimed.extend(owned.difference(claimed).iter());
+        let of_others = self.unclaimed.difference(owned);
+        self.unclaimed = of_others.union(&owned.difference(claimed));
     }
 }
 
@@ -134,9 +142,9 @@ mod tests {
     fn a_slot_has_one_owner() {
         let mut owners = Owners::default();
         let (a, b) = (NodeKey(1), NodeKey(2));
-        owners.assign(slot(5), a);
-        owners.assign(slot(6), a);
-        owners.assign(slot(5), b);
+        owners.assign(&SlotSet::from_iter([slot(5)]), a);
+        owners.assign(&SlotSet::from_iter([slot(6)]), a);
+        owners.assign(&SlotSet::from_iter([slot(5)]), b);
         assert_eq!(owners.owner(slot(5)), Some(b));
         assert_eq!(owners.slots_of(a), &SlotSet::range(slot(6), slot(6)));
         assert_eq!((owners.len(), owners.assigned()), (2, 2));
@@ -148,15 +156,15 @@ mod tests {
     fn an_unclaimed_slot_keeps_its_owner_until_it_is_assigned() {
         let mut owners = Owners::default();
         let (a, b) = (NodeKey(1), NodeKey(2));
-        (5..8).for_each(|number| owners.assign(slot(number), a));
+        owners.assign(&SlotSet::range(slot(5), slot(7)), a);
         owners.set_claimed(a, &SlotSet::range(slot(5), slot(6)));
-        assert!(owners.is_unclaimed(slot(7)) && !owners.is_unclaimed(slot(6)));
+        assert!(owners.unclaimed().contains(slot(7)) && !owners.unclaimed().contains(slot(6)));
         assert_eq!(owners.owner(slot(7)), Some(a));
         assert_eq!(owners.claimed_by(a).len(), 2);
-        owners.assign(slot(7), b);
-        assert!(!owners.is_unclaimed(slot(7)));
+        owners.assign(&SlotSet::from_iter([slot(7)]), b);
+        assert!(!owners.unclaimed().contains(slot(7)));
         owners.set_claimed(a, &SlotSet::default());
         owners.set_claimed(a, &SlotSet::all());
-        assert!(!owners.is_unclaimed(slot(5)));
+        assert!(!owners.unclaimed().contains(slot(5)));
     }
 }

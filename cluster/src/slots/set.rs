@@ -1,18 +1,19 @@
 //! Set of slots, laid out as in messages of the bus: slot n is bit n mod 8 of byte n / 8.
 
 use std::fmt;
+use std::sync::Arc;
 
 use super::Slot;
 
 const WORDS: usize = Slot::COUNT as usize / 64;
 
-/// Set of slots.
+/// Set of slots. Clones share their 2 KiB until one of them changes, because nearly every event copies or compares unchanged sets.
 #[derive(Clone, PartialEq, Eq)]
-pub struct SlotSet(Box<[u64; WORDS]>);
+pub struct SlotSet(Arc<[u64; WORDS]>);
 
 impl Default for SlotSet {
     fn default() -> Self {
-        SlotSet(Box::new([0; WORDS]))
+        SlotSet(Arc::new([0; WORDS]))
     }
 }
 
@@ -23,7 +24,7 @@ impl SlotSet {
     /// Reads a set from a message.
     pub fn from_bytes(bytes: &[u8; SlotSet::BYTES]) -> Self {
         let mut set = SlotSet::default();
-        for (word, bytes) in set.0.iter_mut().zip(bytes.as_chunks::<8>().0) {
+        for (word, bytes) in set.words().iter_mut().zip(bytes.as_chunks::<8>().0) {
             *word = u64::from_le_bytes(*bytes);
         }
         set
@@ -31,10 +32,7 @@ impl SlotSet {
 
     /// Appends the set to a message.
     pub fn write(&self, out: &mut Vec<u8>) {
-        out.reserve(SlotSet::BYTES);
-        for word in self.0.iter() {
-            out.extend_from_slice(&word.to_le_bytes());
-        }
+        out.extend(self.0.iter().flat_map(|word| word.to_le_bytes()));
     }
 
     /// The slots from `first` to `last`, both included.
@@ -45,7 +43,7 @@ impl SlotSet {
 
     /// All slots.
     pub fn all() -> Self {
-        SlotSet(Box::new([u64::MAX; WORDS]))
+        SlotSet(Arc::new([u64::MAX; WORDS]))
     }
 
     /// True if the set contains `slot`.
@@ -56,14 +54,14 @@ impl SlotSet {
     /// Adds a slot. Returns false if the set contains it already.
     pub fn insert(&mut self, slot: Slot) -> bool {
         let is_new = !self.contains(slot);
-        self.0[slot.index() / 64] |= 1 << (slot.index() % 64);
+        self.words()[slot.index() / 64] |= 1 << (slot.index() % 64);
         is_new
     }
 
     /// Removes a slot. Returns false if the set does not contain it.
     pub fn remove(&mut self, slot: Slot) -> bool {
         let is_there = self.contains(slot);
-        self.0[slot.index() / 64] &= !(1 << (slot.index() % 64));
+        self.words()[slot.index() / 64] &= !(1 << (slot.index() % 64));
         is_there
     }
 
@@ -74,31 +72,56 @@ impl SlotSet {
 
     /// True if there are no slots.
     pub fn is_empty(&self) -> bool {
-        self.0.iter().all(|word| *word == 0)
+        !self.has_any(self, |word, _| word)
     }
 
     /// True if `other` contains all slots of this set.
     pub fn is_subset(&self, other: &SlotSet) -> bool {
-        let mut words = self.0.iter().zip(other.0.iter());
-        words.all(|(ours, theirs)| ours & !theirs == 0)
+        Arc::ptr_eq(&self.0, &other.0) || !self.has_any(other, |ours, theirs| ours & !theirs)
+    }
+
+    /// True if no slot is in both sets.
+    pub fn is_disjoint(&self, other: &SlotSet) -> bool {
+        !self.has_any(other, |ours, theirs| ours & theirs)
+    }
+
+    /// True if the combination of the sets has a slot. It does not stop at the first one, so that it can be vectorised.
+    fn has_any(&self, other: &SlotSet, of_words: impl Fn(u64, u64) -> u64) -> bool {
+        let words = self.0.iter().zip(other.0.iter());
+        words.fold(0, |any, (ours, theirs)| any | of_words(*ours, *theirs)) != 0
+    }
+
+    /// Slots that are in either set.
+    pub fn union(&self, other: &SlotSet) -> SlotSet {
+        self.combined(other, |ours, theirs| ours | theirs)
     }
 
     /// The slots that both sets contain.
     pub fn intersection(&self, other: &SlotSet) -> SlotSet {
+        if self.is_subset(other) {
+            return self.clone();
+        }
         self.combined(other, |ours, theirs| ours & theirs)
     }
 
     /// The slots of this set that `other` does not contain.
     pub fn difference(&self, other: &SlotSet) -> SlotSet {
+        if self.is_disjoint(other) {
+            return self.clone();
+        }
         self.combined(other, |ours, theirs| ours & !theirs)
     }
 
     fn combined(&self, other: &SlotSet, of_words: impl Fn(u64, u64) -> u64) -> SlotSet {
         let mut set = self.clone();
-        for (word, other) in set.0.iter_mut().zip(other.0.iter()) {
+        for (word, other) in set.words().iter_mut().zip(other.0.iter()) {
             *word = of_words(*word, *other);
         }
         set
+    }
+
+    fn words(&mut self) -> &mut [u64; WORDS] {
+        Arc::make_mut(&mut self.0)
     }
 
     /// The slots in ascending order.
@@ -146,8 +169,9 @@ impl FromIterator<Slot> for SlotSet {
 
 impl Extend<Slot> for SlotSet {
     fn extend<I: IntoIterator<Item = Slot>>(&mut self, slots: I) {
+        let words = self.words();
         for slot in slots {
-            self.insert(slot);
+            words[slot.index() / 64] |= 1 << (slot.index() % 64);
         }
     }
 }
@@ -194,7 +218,15 @@ mod tests {
         assert!(some.is_subset(&more) && !more.is_subset(&some));
         assert_eq!(more.difference(&some), set(&[200]));
         assert_eq!(more.intersection(&set(&[200, 300])), set(&[200]));
-        let mut some = some;
-        assert!(some.remove(Slot::of(b"")) || !some.insert(set(&[1]).iter().next().unwrap()));
+        assert_eq!(some.union(&set(&[200])), more);
+        assert!(some.is_disjoint(&set(&[200])) && !some.is_disjoint(&more));
+    }
+
+    #[test]
+    fn a_change_does_not_reach_clones() {
+        let (first, slot) = (set(&[1, 100]), Slot::new(1).unwrap());
+        let mut second = first.clone();
+        assert!(second.remove(slot) && !second.remove(slot));
+        assert_eq!((first, second), (set(&[1, 100]), set(&[100])));
     }
 }
