@@ -48,6 +48,8 @@ bitflags::bitflags! {
         const FORCED = 2;
         /// Extensions may follow the gossip. Redis 7.0 sets it if there are some; 7.2 always does, to show that it reads them.
         const READS_EXTENSIONS = 4;
+        /// Darter's own: as a replica, the sender begins an election without Redis's delay. Other servers ignore it.
+        const ELECTS_AT_ONCE = 128;
 
         const _ = !0;
     }

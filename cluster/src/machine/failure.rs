@@ -12,12 +12,14 @@ const REPORT_VALIDITY: i64 = 2;
 const LEAST_FAILURE: i64 = 2;
 /// Ticks after a new suspicion at which the other primaries are asked for theirs. Redis does not report one by itself.
 const INQUIRIES: [u64; 4] = [0, 2, 4, 8];
+/// Least wait of a replica of Redis before its election, in milliseconds.
+const REDIS_ELECTION_DELAY: i64 = 500;
 
 impl Machine {
     /// Suspects a node if an answer has been missing for the node timeout, and nothing else came from it.
     pub(super) fn suspect_silent(&mut self, key: NodeKey) {
         let now = self.now.steady;
-        let (node, timeout) = (&self.table[key], self.settings.node_timeout);
+        let (node, timeout) = (&self.table[key], self.patience_with(key));
         let is_late = node
             .contact
             .asked
@@ -27,6 +29,23 @@ impl Machine {
             self.suspected_at = self.ticks;
             self.touch();
             self.consider_failed(key);
+        }
+    }
+
+    /// Time without an answer after which a node is suspected: the node timeout, with one exception. If a primary refuses
+    /// connections and only replicas of Redis can replace it, their least wait overlaps with the end of the timeout. They still
+    /// take over after the timeout at the earliest.
+    fn patience_with(&self, key: NodeKey) -> i64 {
+        let timeout = self.settings.node_timeout;
+        if !self.table[key].contact.is_refusing {
+            return timeout;
+        }
+        let mut replicas = self.table.replicas_of(key).peekable();
+        let is_delayed = replicas.peek().is_some()
+            && replicas.all(|(_, replica)| replica.contact.delays_elections);
+        match is_delayed {
+            true => timeout - REDIS_ELECTION_DELAY.min(timeout / 4),
+            false => timeout,
         }
     }
 

@@ -73,6 +73,8 @@ impl Machine {
         let node = &mut self.table[sender];
         node.heard(now);
         node.offset = (header.offset, now);
+        node.contact.delays_elections =
+            !header.message_flags.contains(MessageFlags::ELECTS_AT_ONCE);
         if header.primary.is_none() && header.config_epoch > node.config_epoch {
             node.config_epoch = header.config_epoch;
             self.touch();

@@ -28,7 +28,7 @@ impl Machine {
         flags.set(NodeFlags::PRIMARY, primary.is_none());
         flags.set(NodeFlags::REPLICA, primary.is_some());
         let paused_at = self.paused_offset();
-        let mut message_flags = MessageFlags::READS_EXTENSIONS;
+        let mut message_flags = MessageFlags::READS_EXTENSIONS | MessageFlags::ELECTS_AT_ONCE;
         message_flags.set(MessageFlags::PAUSED, paused_at.is_some());
         Header {
             sender: me.id,

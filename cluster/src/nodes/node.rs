@@ -61,6 +61,10 @@ pub struct Contact {
     pub meets_left: u8,
     /// It reads all extensions of messages.
     pub reads_extensions: bool,
+    /// It waits at least half a second before an election, as Redis does.
+    pub delays_elections: bool,
+    /// An attempt to connect has failed since its last message.
+    pub is_refusing: bool,
 }
 
 /// A node.
@@ -155,6 +159,7 @@ impl Node {
     pub fn heard(&mut self, now: SteadyMillis) {
         self.contact.heard = Some(now);
         self.contact.alive = Some(now);
+        self.contact.is_refusing = false;
     }
 
     /// Flags for messages, files and replies.

@@ -46,8 +46,8 @@ class Failures(ClusterTest):
         cluster.form(primaries, replicas)
         return cluster
 
-    def kill_primary(self, cluster: Cluster, slot: int) -> None:
-        """Kills the owner of a slot, and starts it again after the failover."""
+    def kill_primary(self, cluster: Cluster, slot: int) -> tuple[float, float]:
+        """Kills the owner of a slot, and starts it again after the failover. Returns the pause and the election delay in it."""
         primary = cluster.owner(slot)
         replica = cluster.replica_of(primary)
         with writing(cluster, THIRDS, waits=True) as writers:
@@ -60,12 +60,24 @@ class Failures(ClusterTest):
         pause, delay = max(longest_pause(writer, killed) for writer in writers), election_delay(replica)
         names = (pathlib.Path(node.program).name for node in (primary, replica))
         print(f"\n    {' to '.join(names)}: no writes for {pause:.2f} s, election delay {delay:.2f} s", end=" ", flush=True)
-        self.assertLess(pause - delay, TIMEOUT + 1)
+        return pause, delay
 
     def test_writes_continue_after_the_loss_of_any_primary(self) -> None:
-        cluster = self.form([PEER, DARTER, DARTER], [DARTER, DARTER, PEER])
+        cluster = self.form([DARTER] * 3, [DARTER, DARTER, PEER])
         for slot in THIRDS * ROUNDS:
-            self.kill_primary(cluster, slot)
+            # A redis-server that has become a primary is replaced again, so that only Darters have to agree.
+            for _ in range(2 if cluster.replica_of(cluster.owner(slot)).program == PEER else 1):
+                pause, delay = self.kill_primary(cluster, slot)
+                # The random part of Redis's delay leaves too little margin for a machine that runs other tests, too.
+                self.assertLess(pause - (delay if ROUNDS == 1 else 0), TIMEOUT + 1)
+        self.assert_replicas_equal(cluster)
+
+    def test_writes_continue_if_redis_has_to_agree(self) -> None:
+        cluster = self.form([DARTER, PEER, DARTER], [DARTER, DARTER, PEER])
+        for slot in THIRDS[:1] * ROUNDS:
+            pause, delay = self.kill_primary(cluster, slot)
+            # Redis counts from its first unanswered PING, which it sends up to half a timeout after the last reply.
+            self.assertLess(pause - delay, 1.5 * TIMEOUT + 1)
         self.assert_replicas_equal(cluster)
 
     def test_a_minority_refuses_writes(self) -> None:

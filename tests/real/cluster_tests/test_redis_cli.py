@@ -35,6 +35,22 @@ class RedisCli(ClusterTest):
     def test_mixed(self) -> None:
         self.run_steps([PEER, DARTER])
 
+    def test_an_early_claim_of_the_target_loses_no_key(self) -> None:
+        cluster = self.new_cluster("--cluster-node-timeout", "5000")
+        cluster.form([DARTER] * 3, [])
+        slot, source, target = THIRDS[1], cluster.owner(THIRDS[1]), cluster.owner(THIRDS[2])
+        keys = [f"{tag_of(slot)}:{number}" for number in range(6)]
+        for key in keys:
+            source.ask("SET", key, key)
+        open_slot(slot, source, target, keys[:4])
+        target.ask("CLUSTER", "SETSLOT", slot, "NODE", target.id)
+        until("the claim", lambda: str(slot) in source.view()[target.id][3:])
+        self.assertIn(f"slots are open: {slot}", manage("check", source.address, must_succeed=False))
+        manage("fix", source.address)
+        cluster.settle()
+        self.assertEqual(target.ask("MGET", *keys), keys)
+        self.assertEqual(source.ask("DBSIZE"), 0)
+
     def run_steps(self, programs: list[str]) -> None:
         """Runs all commands on nodes that use these programs in turn."""
         self.create(list(itertools.islice(itertools.cycle(programs), 6)))
@@ -110,14 +126,15 @@ class RedisCli(ClusterTest):
         self.cluster.settle()
 
     def fix(self) -> None:
-        """Leaves a slot open, as a killed redis-cli does. `fix` undoes a move of few keys, and completes one that had moved none.
-
-        If the target has most keys, redis-cli lets it claim the slot before it informs the source. Then the result depends on
-        which message reaches the source first, so that case is not tested.
-        """
-        slot, source, target = THIRDS[1], self.cluster.owner(THIRDS[1]), self.cluster.owner(THIRDS[2])
-        for moved, owner, other in ((1, source, target), (0, target, source)):
-            keys = source.ask("CLUSTER", "GETKEYSINSLOT", slot, 100)
+        """Leaves a slot open, as a killed redis-cli does. `fix` undoes a move of few keys, and completes the others."""
+        slot, first, second = THIRDS[1], self.cluster.owner(THIRDS[1]), self.cluster.owner(THIRDS[2])
+        cases = [(1, first, second, first), (0, first, second, second)]
+        # If the target has most keys, it claims the slot before redis-cli informs the source. Redis deletes the rest if the claim
+        # reaches it first.
+        if second.program == DARTER:
+            cases.append((len(VALUES) - 1, second, first, first))
+        for moved, source, target, owner in cases:
+            keys, other = source.ask("CLUSTER", "GETKEYSINSLOT", slot, 100), target if owner is source else source
             open_slot(slot, source, target, keys[:moved])
             self.assertIn(f"slots are open: {slot}", manage("check", self.entry, must_succeed=False))
             manage("fix", self.entry)
