@@ -7,7 +7,7 @@ use engine::time::{SteadyMillis, UnixMillis};
 
 use super::{Action, Level, Machine};
 use crate::bus::{Frames, LinkId, Message};
-use crate::nodes::{Address, Endpoint, NodeKey};
+use crate::nodes::{Address, Endpoint, NodeId, NodeKey};
 
 /// Time in milliseconds after which an accepted link is closed if its peer sends nothing and is no known node.
 const STRANGER_PATIENCE: i64 = 60_000;
@@ -37,6 +37,8 @@ pub(super) struct Link {
     pub(super) local: Option<IpAddr>,
     /// Address of the other end of an accepted link.
     pub(super) remote: Option<IpAddr>,
+    /// Sender of the last message, while that is no known node.
+    pub(super) stranger: Option<NodeId>,
     /// Time of the last message.
     heard: SteadyMillis,
     frames: Frames,
@@ -75,6 +77,7 @@ impl Machine {
             is_open,
             local: None,
             remote: None,
+            stranger: None,
             heard: self.now.steady,
             frames: Frames::default(),
             has_fault: false,

@@ -297,6 +297,7 @@ impl Machine {
             return refuse("To set a master the node must be empty and without assigned slots.");
         }
         self.follow(node);
+        self.announce_change();
         Ok(())
     }
 

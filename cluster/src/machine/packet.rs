@@ -51,19 +51,44 @@ impl Machine {
 
     /// The known node that has sent a message. An accepted link belongs to the node whose id it carries.
     fn identify(&mut self, id: LinkId, header: &Header) -> Option<NodeKey> {
-        let sender = self.table.find(&header.sender);
-        let sender = sender.filter(|sender| *sender != NodeKey::ME)?;
         let link = self.links.all.get_mut(&id)?;
-        if matches!(id, LinkId::Accepted(_)) && link.peer != Peer::Node(sender) {
-            link.peer = Peer::Node(sender);
-            let before = self.table[sender].contact.accepted.replace(id);
-            // A node that connects again has lost its former link.
-            if let Some(before) = before.filter(|before| *before != id) {
-                self.close_link(before);
-                self.table[sender].contact.accepted = Some(id);
+        let Some(sender) = self.table.find(&header.sender) else {
+            link.stranger = Some(header.sender);
+            return None;
+        };
+        if sender == NodeKey::ME {
+            return None;
+        }
+        if matches!(id, LinkId::Accepted(_)) {
+            self.attach_accepted(id, sender);
+        } else if self.table[sender].contact.accepted.is_none() {
+            // It may have connected before it was known here, and may send nothing more on that link for long.
+            let mut links = self.links.all.iter().rev();
+            let early = links.find(|(_, link)| {
+                link.peer == Peer::Stranger && link.stranger == Some(header.sender)
+            });
+            if let Some((early, _)) = early {
+                self.attach_accepted(*early, sender);
             }
         }
         Some(sender)
+    }
+
+    /// Records that a known node has opened this link.
+    fn attach_accepted(&mut self, id: LinkId, sender: NodeKey) {
+        let link = self.links.all.get_mut(&id);
+        let Some(link) = link.filter(|link| link.peer != Peer::Node(sender)) else {
+            return;
+        };
+        link.peer = Peer::Node(sender);
+        match self.table[sender].contact.accepted {
+            // A node that connects again has lost its former link.
+            Some(before) => self.close_link(before),
+            // Redis recognises a link that it has accepted from a stranger only by the next message on it.
+            None if self.table[sender].contact.asked.is_none() => self.ping(sender),
+            None => {}
+        }
+        self.table[sender].contact.accepted = Some(id);
     }
 
     /// Records what every message says about its sender.
