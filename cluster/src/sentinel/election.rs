@@ -22,6 +22,8 @@ const JITTER: i64 = 1000;
 const SPLIT_PAUSE: i64 = 250;
 /// Most doublings of that pause.
 const MOST_DOUBLINGS: u32 = 5;
+/// Number of failovers of other Sentinels in a row that get their full time.
+const FRUITLESS_FAILOVERS: u32 = 1;
 
 /// Highest epoch that is accepted from others. Own elections can always add to it.
 pub(super) const HIGHEST_EPOCH: u64 = 1 << 62;
@@ -54,13 +56,15 @@ pub(super) struct Delay {
     reason: Reason,
     /// Elections without a winner in a row.
     lost: u32,
+    /// Failovers of other Sentinels that this one has waited for in a row.
+    awaited: u32,
     is_logged: bool,
 }
 
 impl Delay {
     /// The group has recovered, so the next pause is a short one again.
     pub(super) fn forget_losses(&mut self) {
-        self.lost = 0;
+        (self.lost, self.awaited) = (0, 0);
     }
 }
 
@@ -100,8 +104,7 @@ impl Group {
         self.ballot.save = Some(cx.saves.need());
         if candidate != cx.id {
             let start = cx.now.0.saturating_add(cx.jitter(JITTER));
-            let full = self.options.failover_timeout.saturating_mul(2);
-            let full = SteadyMillis(start.saturating_add(full));
+            let full = SteadyMillis(start.saturating_add(self.time_for_rival()));
             let short = SteadyMillis(start.saturating_add(self.pause(cx)));
             self.delay.reason = Reason::Rival(candidate.to_owned(), full, short);
             self.delay.is_logged = false;
@@ -314,14 +317,27 @@ impl Group {
         let short = SteadyMillis(cx.now.0.saturating_add(pause));
         self.delay.reason = match winner {
             Some(winner) => {
-                let full = self.options.failover_timeout.saturating_mul(2);
-                let full = SteadyMillis(cx.now.0.saturating_add(full));
+                let full = SteadyMillis(cx.now.0.saturating_add(self.time_for_rival()));
                 Reason::Rival(winner, full, short)
             }
             None => Reason::Until(short),
         };
         self.delay.lost = self.delay.lost.saturating_add(1);
         self.delay.is_logged = false;
+    }
+
+    /// Time that another leader gets for its failover. Redis's Sentinels try again after two timeouts, and may refuse a replica that
+    /// this one accepts. So after an attempt without a result, this one comes first.
+    fn time_for_rival(&mut self) -> i64 {
+        let timeout = self.options.failover_timeout;
+        self.delay.awaited = self
+            .delay
+            .awaited
+            .saturating_add(self.o_down.is_down.into());
+        match self.delay.awaited > FRUITLESS_FAILOVERS {
+            true => timeout.saturating_add(timeout / 4),
+            false => timeout.saturating_mul(2),
+        }
     }
 
     fn pause(&self, cx: &Context) -> i64 {

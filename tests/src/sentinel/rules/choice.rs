@@ -53,11 +53,14 @@ impl Around {
         }
         let now = self.now;
         let facts = Facts::read(text, &mut self.ids);
+        // A text that ends before the role is no report.
+        if facts.role.is_none() {
+            return;
+        }
         let view = &mut self.record(sentinel).views[server];
         let last = view.info.map(|(_, facts)| facts).unwrap_or_default();
         // Lines that were cut off keep their last values.
         let facts = Facts {
-            role: facts.role.or(last.role),
             priority: facts.priority.or(last.priority),
             offset: facts.offset.or(last.offset),
             is_link_up: facts.is_link_up.or(last.is_link_up),

@@ -203,6 +203,8 @@ impl Around {
                 connected_since: None,
             };
         }
+        // It may have a new id, which its next hello message shows.
+        self.record(sentinel).id = None;
         let had_bad_disk = self.rules.bad_disks.contains(&sentinel);
         for group in &mut self.record(sentinel).groups {
             group.is_forced = false;

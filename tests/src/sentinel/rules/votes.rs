@@ -143,7 +143,7 @@ impl Around {
         let group = &mut record.groups[group];
         group.answers[peer] = (now, is_down);
         if let Some((candidate, epoch)) = vote
-            && Some(candidate) == id
+            && id.is_none_or(|id| id == candidate)
             && !group.support.contains(&(epoch, from))
         {
             group.support.push((epoch, from));
