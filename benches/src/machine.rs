@@ -120,6 +120,23 @@ pub fn resident_bytes(pid: u32) -> Result<u64, Failure> {
     kibibytes(&format!("/proc/{pid}/status"), "VmRSS:")
 }
 
+/// Number of times that the current threads of process `pid` have gone to sleep.
+///
+/// # Errors
+/// The process does not exist.
+pub fn sleeps(pid: u32) -> Result<u64, Failure> {
+    let mut sum = 0;
+    for task in fs::read_dir(format!("/proc/{pid}/task"))? {
+        // A thread may have ended meanwhile.
+        let status = fs::read_to_string(task?.path().join("status")).unwrap_or_default();
+        let mut lines = status.lines();
+        if let Some(count) = lines.find_map(|line| line.strip_prefix("voluntary_ctxt_switches:")) {
+            sum += count.trim().parse::<u64>()?;
+        }
+    }
+    Ok(sum)
+}
+
 /// Private memory of all processes on this machine in bytes; memory shared between a process and its children counts once. A
 /// sum over processes is avoided, because the kernel would scan all their pages and delay them.
 ///

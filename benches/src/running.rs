@@ -135,7 +135,8 @@ impl Drop for Running {
     }
 }
 
-fn free_port() -> Result<u16, Failure> {
+/// A port of 127.0.0.1 on which nothing listens.
+pub(crate) fn free_port() -> Result<u16, Failure> {
     Ok(TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?
         .local_addr()?
         .port())

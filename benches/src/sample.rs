@@ -27,9 +27,16 @@ impl Sample {
     /// # Errors
     /// redis-benchmark fails.
     pub fn take(server: &Running, load: &Load, length: Duration) -> Result<Self, Failure> {
+        Sample::of_requests(server, load, Sample::requests_for(server, load, length)?)
+    }
+
+    /// Warms `server` up with `load`. Returns the number of requests that take about `length`.
+    ///
+    /// # Errors
+    /// redis-benchmark fails.
+    pub fn requests_for(server: &Running, load: &Load, length: Duration) -> Result<u64, Failure> {
         let warm_up = load.run(server, WARM_UP)?;
-        let requests = (warm_up.rate * length.as_secs_f64()).max(WARM_UP as f64) as u64;
-        Sample::of_requests(server, load, requests)
+        Ok((warm_up.rate * length.as_secs_f64()).max(WARM_UP as f64) as u64)
     }
 
     /// Measures `server` for this number of requests, without warming it up.

@@ -1,6 +1,9 @@
 //! Scenarios of load tests. Each one starts its own servers, measures them, and returns a table.
 
 mod beside;
+mod cluster;
+mod cores;
+mod defrag;
 mod drivers;
 mod durable;
 mod elements;
@@ -46,7 +49,7 @@ pub struct Plan {
     pub growth_keys: u64,
     /// Pipeline lengths to measure; None for those of the scenario.
     pub pipelines: Option<Vec<u32>>,
-    /// Names of commands for `types`, and of policies for `eviction` and `hits`. If empty, all are measured.
+    /// Names of commands for `types` and `cores`, and of policies for `eviction` and `hits`. If empty, all are measured.
     pub commands: Vec<String>,
 }
 
@@ -96,11 +99,17 @@ pub enum Scenario {
     Durable,
     /// Throughput and idle CPU time with io_uring and with epoll.
     Drivers,
+    /// Processor time, sleeps and ticks per request on 1 to 32 shards.
+    Cores,
+    /// Cost of cluster mode.
+    Cluster,
+    /// Memory and latency with `activedefrag`.
+    Defrag,
 }
 
 impl Scenario {
     /// All scenarios in the order in which they run.
-    pub const ALL: [Scenario; 19] = [
+    pub const ALL: [Scenario; 22] = [
         Scenario::Throughput,
         Scenario::Beside,
         Scenario::Shards,
@@ -120,6 +129,9 @@ impl Scenario {
         Scenario::Stall,
         Scenario::Durable,
         Scenario::Drivers,
+        Scenario::Cores,
+        Scenario::Cluster,
+        Scenario::Defrag,
     ];
 
     /// Name on the command line.
@@ -144,6 +156,9 @@ impl Scenario {
             Scenario::Stall => "stall",
             Scenario::Durable => "durable",
             Scenario::Drivers => "drivers",
+            Scenario::Cores => "cores",
+            Scenario::Cluster => "cluster",
+            Scenario::Defrag => "defrag",
         }
     }
 
@@ -172,6 +187,9 @@ impl Scenario {
             Scenario::Stall => stall::run(plan),
             Scenario::Durable => durable::run(plan),
             Scenario::Drivers => drivers::run(plan),
+            Scenario::Cores => cores::run(plan),
+            Scenario::Cluster => cluster::run(plan),
+            Scenario::Defrag => defrag::run(plan),
         }
     }
 }
