@@ -25,6 +25,12 @@ impl ClientCluster {
         self.was_asking
     }
 
+    /// Begins a command, unless ASKING applies to it. Returns true if it has begun.
+    #[inline]
+    pub(super) fn begin_without_asking(&mut self) -> bool {
+        !self.is_asking && !self.begin_command(false)
+    }
+
     /// Restores the state before the last command, which is held back and will begin again.
     pub(crate) fn repeat_command(&mut self) {
         self.is_asking = self.was_asking;

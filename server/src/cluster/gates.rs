@@ -3,19 +3,48 @@
 use cluster::redirect::{Access, Refusal, Route};
 use cluster::slots::Slot;
 use cluster::view::View;
+use engine::command::args::Args;
 use engine::command::error::CommandError;
 use engine::command::flags::Flags;
+use engine::command::table::CommandId;
 
 use super::routing::{Kind, Spread, each_key, service};
 use super::settings::endpoint_kind;
-use crate::sessions::Hold;
+use crate::core::ServerCore;
 use crate::sessions::gates::{Candidate, Gate, Stop, When};
+use crate::sessions::{Connection, Hold};
 
 /// Admits commands without keys, and those on slots that this node serves.
-pub(crate) const CLUSTER: Gate = Gate {
+pub(crate) static CLUSTER: Gate = Gate {
     when: When::Core(|core| core.tasks.cluster.is_some()),
     check,
 };
+
+impl ServerCore {
+    /// The usual case of [`CLUSTER`], which it would admit: one key in a settled slot of a cluster that is ok, and no ASKING. `slot`
+    /// is that of the key, if it is known.
+    #[inline]
+    pub(crate) fn serves_plainly(
+        &self,
+        connection: &mut Connection,
+        command: CommandId,
+        args: &Args<'_>,
+        slot: Option<Slot>,
+    ) -> bool {
+        let (Kind::OneKey(at), Some(cluster), Some(bus)) = (
+            Kind::of(command),
+            &self.tasks.cluster,
+            &self.process.cluster,
+        ) else {
+            return false;
+        };
+        let slot = slot.or_else(|| args.get(at.into()).map(Slot::of));
+        cluster.view.is_ok
+            && bus.may_serve(self.steady)
+            && slot.is_some_and(|slot| is_settled(&cluster.view, slot))
+            && connection.cluster.begin_without_asking()
+    }
+}
 
 fn check(candidate: &mut Candidate<'_>) -> Result<(), Stop> {
     let kind = Kind::of(candidate.command);

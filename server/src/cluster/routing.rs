@@ -8,7 +8,9 @@ use cluster::slots::Slot;
 use cluster::view::View;
 use engine::command::args::Args;
 use engine::command::error::CommandError;
+use engine::command::keys::{Begin, Find};
 use engine::command::number::integer;
+use engine::command::spec::Command;
 use engine::command::table::{CommandId, table};
 
 use crate::commands::keys::found_at_all;
@@ -21,6 +23,8 @@ pub(crate) type LocalView = Rc<Arc<View>>;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Kind {
     Ordinary,
+    /// An ordinary command with one key, which is the argument with this index.
+    OneKey(u8),
     Multi,
     /// EXEC and DISCARD.
     EndOfMulti,
@@ -50,10 +54,19 @@ static KINDS: LazyLock<Vec<Kind>> = LazyLock::new(|| {
         "swapdb" => Kind::SwapDb,
         "sort" | "sort_ro" => Kind::Sort,
         name if name.starts_with("debug|") => Kind::Debug,
-        _ => Kind::Ordinary,
+        _ => only_key(table().row(id)).map_or(Kind::Ordinary, Kind::OneKey),
     };
     table().ids().map(kind).collect()
 });
+
+/// Index of the key of a command that always has exactly one.
+fn only_key(row: &Command) -> Option<u8> {
+    let [spec] = row.keys else { return None };
+    match (spec.begin, spec.find) {
+        (Begin::Index(at), Find::Range { last: 0, .. }) => u8::try_from(at).ok(),
+        _ => None,
+    }
+}
 
 impl Kind {
     #[inline]

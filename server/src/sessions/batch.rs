@@ -3,16 +3,29 @@
 //! Invariant: parsing in advance has no effect that a client can see. Before a login, which raises the size limits, requests
 //! are parsed one at a time. If a request has to wait, the requests after it are dropped and parsed again later.
 
+use std::cell::Cell;
+
 use engine::command::args::{Args, Span};
+use engine::command::table::CommandId;
+use engine::key::slot::Slot;
 
 /// Maximum number of requests parsed in advance. With more of them, prefetched keys would evict each other from the CPU cache.
 pub(super) const MOST: usize = 16;
+
+/// Facts about a request that were found while its key was prefetched, so that they need not be found again.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Known {
+    pub(super) command: Option<CommandId>,
+    /// Slot of its first key.
+    pub(super) slot: Option<Slot>,
+}
 
 /// Position of a request: the index of its first span in the batch, and its start and end in the input.
 struct Parsed {
     first_span: usize,
     start: usize,
     end: usize,
+    known: Cell<Known>,
 }
 
 /// Requests parsed in advance.
@@ -40,8 +53,14 @@ impl Batch {
             first_span: self.spans.len(),
             start,
             end,
+            known: Cell::default(),
         });
         self.spans.extend_from_slice(&self.parsing);
+    }
+
+    /// Facts that are known about a request.
+    pub(super) fn known(&self, index: usize) -> &Cell<Known> {
+        &self.requests[index].known
     }
 
     /// Returns the arguments of a request and its end in `input`, which must be the input that was parsed.

@@ -8,6 +8,7 @@ use engine::command::error::CommandError;
 use engine::command::flags::Flags;
 use engine::command::spec::Run;
 use engine::command::table::{CommandId, table};
+use engine::key::slot::Slot;
 use engine::order::core::{Queued, Request, Submitted};
 use engine::resp::outgoing::LARGE;
 use engine::resp::reply::ReplyWriter;
@@ -17,6 +18,7 @@ use crate::commands::context::{Answered, Handler, SessionContext};
 use crate::commands::listing::reads_subcommands;
 use crate::core::ServerCore;
 use crate::core::waiting::Waiting;
+use crate::sessions::batch::Known;
 use crate::sessions::gates::Stop;
 use crate::sessions::gates::flags::{WRITES, gate_flags};
 use crate::sessions::http::is_http;
@@ -25,13 +27,14 @@ use crate::sessions::{Connection, Hold};
 
 impl ServerCore {
     /// Runs a request of `connection`. An empty request is ignored.
-    pub(super) fn dispatch(&mut self, connection: &mut Connection, args: &Args<'_>) {
+    pub(super) fn dispatch(&mut self, connection: &mut Connection, args: &Args<'_>, known: Known) {
         if args.is_empty() {
             return;
         }
         let muted = connection.options.mutes_next();
-        match table().resolve_after(connection.last_command, args) {
-            Ok(id) => self.dispatch_command(connection, id, args, muted),
+        let resolve = || table().resolve_after(connection.last_command, args);
+        match known.command.map_or_else(resolve, Ok) {
+            Ok(id) => self.dispatch_command(connection, id, args, known.slot, muted),
             Err(error) if args.is(0, "exec") => self.refuse_exec(connection, &error, muted),
             Err(_) if is_http(args) => self.refuse_http(connection),
             Err(error) => {
@@ -47,10 +50,11 @@ impl ServerCore {
         connection: &mut Connection,
         id: CommandId,
         args: &Args<'_>,
+        slot: Option<Slot>,
         muted: bool,
     ) {
         let row = table().row(id);
-        match self.pass_gates(connection, id, args) {
+        match self.pass_gates(connection, id, args, slot) {
             Ok(()) => {}
             Err(Stop::Error(error)) if row.name == "exec" => {
                 return self.refuse_exec(connection, &error, muted);

@@ -29,6 +29,7 @@ use engine::command::args::Args;
 use engine::command::error::CommandError;
 use engine::command::flags::Flags;
 use engine::command::table::{CommandId, table};
+use engine::key::slot::Slot;
 
 use crate::acl::check::Refusal;
 use crate::aof::gates::LOG_FAILED;
@@ -74,6 +75,9 @@ static GATES: [&Gate; 21] = [
     &WRITE_BLOCK,
     &REPLICAS_BEFORE_REPLY,
 ];
+
+/// The active gates of a cluster node in its usual state.
+const ONLY_CLUSTER: GateSet = GateSet(1 << 6);
 
 /// Gates that a blocked command passes again when the role of the server has changed.
 const GATES_OF_ROLE: [&Gate; 2] = [&READ_ONLY, &STALE_DATA];
@@ -143,22 +147,27 @@ pub(crate) fn pass_script_gates(call: &ScriptCall<'_>) -> Result<(), Box<Refusal
 }
 
 impl ServerCore {
-    /// Checks whether a command of `connection` may run now, or may be queued by MULTI.
+    /// Checks whether a command of `connection` may run now, or may be queued by MULTI. `slot` is that of its first key, if it is
+    /// known.
     #[inline]
     pub(super) fn pass_gates(
         &mut self,
         connection: &mut Connection,
         command: CommandId,
         args: &Args<'_>,
+        slot: Option<Slot>,
     ) -> Result<(), Stop> {
         debug_assert!(
             self.knows_gates(connection),
             "the active gates follow from the state of client and core"
         );
-        let is_active = !(self.sessions.gates | connection.gates).is_empty();
-        match is_active || table().row(command).flags.intersects(ALWAYS_CHECKED) {
-            true => self.check_gates(connection, command, args),
-            false => Ok(()),
+        let active = self.sessions.gates | connection.gates;
+        let is_open = !table().row(command).flags.intersects(ALWAYS_CHECKED)
+            && (active.is_empty()
+                || active == ONLY_CLUSTER && self.serves_plainly(connection, command, args, slot));
+        match is_open {
+            true => Ok(()),
+            false => self.check_gates(connection, command, args),
         }
     }
 

@@ -44,7 +44,7 @@ fn passes(core: &mut ServerCore, client: &mut Connection, line: &str) -> String 
     let words = words(line);
     let args: Args<'_> = words.as_args();
     let command = table().resolve(&args).expect("the command exists");
-    match core.pass_gates(client, command, &args) {
+    match core.pass_gates(client, command, &args, None) {
         Ok(()) => "ok".to_owned(),
         Err(Stop::Error(error)) => error.code().to_owned(),
         Err(Stop::Hold(Hold::Pause | Hold::Load)) => "hold".to_owned(),
@@ -145,4 +145,13 @@ fn the_first_gate_decides_the_error() {
     core.subscribe(&mut client, Kind::Channel, b"news");
     assert_eq!(reply(&mut core, &mut client), "ERR", "only for subscribers");
     assert_eq!(passes(&mut core, &mut client, "ping"), "ok");
+}
+
+#[test]
+fn the_fast_path_of_cluster_nodes_names_their_gate() {
+    let gates: Vec<_> = super::ONLY_CLUSTER.into_iter().collect();
+    let [gate] = gates[..] else {
+        panic!("it is one gate")
+    };
+    assert!(std::ptr::eq(gate, &crate::cluster::gates::CLUSTER));
 }

@@ -10,7 +10,7 @@ use engine::resp::request::{Parsed, ProtocolError, RequestLimits, Sender};
 use crate::core::ServerCore;
 use crate::core::output::Output;
 use crate::sessions::batch;
-use crate::sessions::batch::Batch;
+use crate::sessions::batch::{Batch, Known};
 use crate::sessions::{Connection, Hold};
 use runtime::allocator;
 use runtime::net::ConnId;
@@ -155,7 +155,11 @@ impl ServerCore {
                 Behind::Inline { line, end } => {
                     connection.input.request_len = end - at;
                     self.engine.shard().meter.start();
-                    self.dispatch(connection, &Args::new(&line, &batch.parsing));
+                    self.dispatch(
+                        connection,
+                        &Args::new(&line, &batch.parsing),
+                        Known::default(),
+                    );
                     end
                 }
                 Behind::Incomplete { need } => {
@@ -230,7 +234,7 @@ impl ServerCore {
         for index in 0..batch.len() {
             let (args, end) = batch.request(index, input);
             connection.input.request_len = end - done;
-            self.dispatch(connection, &args);
+            self.dispatch(connection, &args, batch.known(index).get());
             done = end;
             if self.must_wait(connection) {
                 return (done, Some(index + 1));
@@ -252,14 +256,19 @@ impl ServerCore {
             if args.is_empty() {
                 continue;
             }
-            if let Ok(id) = table().resolve_after(last, &args) {
-                last = Some(id);
-                match self.engine.first_key(table().row(id), &args) {
-                    FirstKey::Here(here) => *key = Some((connection.db, here)),
-                    FirstKey::Elsewhere => break,
-                    FirstKey::Unknown => {}
-                }
-            }
+            let Ok(id) = table().resolve_after(last, &args) else {
+                continue;
+            };
+            last = Some(id);
+            let slot = match self.engine.first_key(table().row(id), &args) {
+                FirstKey::Here(here) => key.insert((connection.db, here)).1.slot().into(),
+                FirstKey::Elsewhere => break,
+                FirstKey::Unknown => None,
+            };
+            batch.known(index).set(Known {
+                command: last,
+                slot,
+            });
         }
         let shard = self.engine.shard_ref();
         shard.prefetch(keys.iter().flatten().copied());
