@@ -77,12 +77,13 @@ fn all_sentinels_agree() {
 
 /// These seeds have found faults: planned switches in two groups that raised the epoch without end, simultaneous ones that lost
 /// writes, a published change from a primary to itself, hello messages with an unsaved epoch, long pauses after split votes, a
-/// failover because a switch had ended a new connection, and a restarted primary that was noticed late.
+/// failover because a switch had ended a new connection, a restarted primary that was noticed late, and Sentinels of Redis that
+/// always came first with a failover that failed.
 #[test]
 fn rare_histories_stay_correct() {
     for seed in [
         16_901, 17_224, 21_966, 28_973, 31_321, 41_883, 45_575, 61_156, 64_718, 67_293, 104_488,
-        123_851, 181_335, 184_589, 334_533, 635_297, 677_578,
+        123_851, 181_335, 184_589, 300_187, 334_533, 635_297, 677_578, 729_541,
     ] {
         if let Err(failure) = run(seed, Fault::None) {
             panic!("SIM_SEED={seed}: {failure}");

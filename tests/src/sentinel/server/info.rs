@@ -94,7 +94,7 @@ impl Facts {
         let mut facts = Facts::default();
         let mut host = "";
         for line in text.split("\r\n") {
-            let Some((key, value)) = line.split_once(':') else {
+            let Some((key, value)) = line.trim_end().split_once(':') else {
                 continue;
             };
             match key {
