@@ -15,14 +15,17 @@ use crate::table::{Table, figure};
 /// The memory counts as returned below this ratio of resident to used memory.
 const RETURNED: f64 = 1.5;
 const PATIENCE: Duration = Duration::from_secs(60);
-/// Both servers are read in turns of this length, so that other programs disturb both alike.
+/// Percentiles are medians of turns of this length, so that a disturbance by another program spoils only few.
 const TURN: Duration = Duration::from_millis(250);
+/// Number of turns before the defragmentation, and again after it.
+const QUIET_TURNS: usize = 12;
+const ACTIVATE: [&[u8]; 4] = [b"CONFIG", b"SET", b"activedefrag", b"yes"];
 
 pub(super) fn run(plan: &Plan) -> Result<Table, Failure> {
     let keys = 3 * plan.keys;
     let title = format!(
         "defrag: 90 % of {keys} values of 20 to 419 B are deleted on one shard; time until RSS is below {RETURNED} x used memory; \
-         p99 of a GET loop meanwhile, and on an equal server without activedefrag"
+         p99 of a GET loop meanwhile, and before and after"
     );
     let columns = [
         "server",
@@ -36,41 +39,49 @@ pub(super) fn run(plan: &Plan) -> Result<Table, Failure> {
     ];
     let mut table = Table::new(&title, &columns);
     for contestant in &plan.contestants {
+        // Debian's redis-server is built without the allocator that this needs.
+        let trial = Running::start(contestant, 1, &Processors::one(0))?;
+        if trial.connect()?.ask(&ACTIVATE).is_err() {
+            continue;
+        }
         let mut cells = vec![contestant.name.clone()];
-        cells.extend(measure(contestant, keys)?.map(figure));
+        let pinned = || {
+            Processors::one(1).stay()?;
+            measure(contestant, keys)
+        };
+        let figures = std::thread::scope(|scope| scope.spawn(pinned).join());
+        cells.extend(figures.map_err(|_| "the client has panicked")??.map(figure));
         table.row(cells);
     }
     Ok(table)
 }
 
 fn measure(contestant: &Contestant, keys: u64) -> Result<[f64; 7], Failure> {
-    let (active, passive) = (thinned(contestant, keys)?, thinned(contestant, keys)?);
-    let mut clients = [active.connect()?, passive.connect()?];
+    let server = thinned(contestant, keys)?;
+    let mut client = server.connect()?;
     let mebibytes = |bytes: u64| bytes as f64 / f64::from(1 << 20);
-    let resident = || machine::resident_bytes(active.pid()).map(mebibytes);
-    let used = clients[0].info("memory", "used_memory");
+    let resident = || machine::resident_bytes(server.pid()).map(mebibytes);
+    let quiet_turns = |client: &mut Client| -> Result<Vec<f64>, Failure> {
+        (0..QUIET_TURNS)
+            .map(|_| p99_of_turn(client, keys))
+            .collect()
+    };
+    let (mut quiet, mut busy) = (quiet_turns(&mut client)?, Vec::new());
+    let used = client.info("memory", "used_memory");
     let (used, before) = (
         mebibytes(used.ok_or("INFO has no used_memory")?),
         resident()?,
     );
-    clients[0].ask(&[b"CONFIG", b"SET", b"activedefrag", b"yes"])?;
-    let (began, mut tails) = (Instant::now(), [Vec::new(), Vec::new()]);
+    client.ask(&ACTIVATE)?;
+    let began = Instant::now();
     while resident()? > RETURNED * used && began.elapsed() < PATIENCE {
-        for (client, tails) in clients.iter_mut().zip(&mut tails) {
-            tails.push(p99_of_turn(client, keys)?);
-        }
+        busy.push(p99_of_turn(&mut client, keys)?);
     }
-    let [with, without] = tails.map(median);
-    let seconds = began.elapsed().as_secs_f64();
-    Ok([
-        used,
-        before,
-        resident()?,
-        seconds,
-        with,
-        without,
-        with / without,
-    ])
+    let (seconds, after) = (began.elapsed().as_secs_f64(), resident()?);
+    client.ask(&[b"CONFIG", b"SET", b"activedefrag", b"no"])?;
+    quiet.extend(quiet_turns(&mut client)?);
+    let (with, without) = (median(busy), median(quiet));
+    Ok([used, before, after, seconds, with, without, with / without])
 }
 
 /// Starts a server, fills it, and deletes nine of ten keys.

@@ -62,6 +62,8 @@ pub(crate) struct CoreDefrag {
     round: u64,
     /// Its pass, and the time of the next slice.
     pass: Option<(ShardPass, Instant)>,
+    /// Number of reads from clients at the last slice.
+    reads: u64,
     /// On core 0: time of the next measurement.
     next_look: SteadyMillis,
     /// On core 0: result of the last round.

@@ -13,7 +13,11 @@ use super::{LastRound, effort};
 use crate::core::ServerCore;
 
 /// Longest time by which a slice delays a tick.
-const SLICE: Duration = Duration::from_micros(250);
+const SLICE: Duration = Duration::from_micros(500);
+
+/// Highest share of time in percent while clients send commands, unless `active-defrag-cycle-min` is higher. Slices are then so rare
+/// that they delay far less than one in a hundred commands of a busy client.
+const EFFORT_BESIDE_CLIENTS: u8 = 4;
 
 /// Period in milliseconds in which the waste is measured.
 const LOOK_PERIOD: i64 = 1000;
@@ -88,8 +92,12 @@ impl ServerCore {
         let Some((mut pass, due)) = self.tasks.defrag.pass.take() else {
             return;
         };
-        let rounds = &self.process.defrag;
-        let effort = u32::from(rounds.effort().max(1));
+        let reads = self.statistics.counts.reads;
+        let most = match std::mem::replace(&mut self.tasks.defrag.reads, reads) == reads {
+            true => u8::MAX,
+            false => EFFORT_BESIDE_CLIENTS.max(self.settings.defrag.cycle_min),
+        };
+        let effort = u32::from(self.process.defrag.effort().clamp(1, most));
         if self.settings.defrag.activedefrag && self.move_until(&mut pass, began + SLICE) {
             let since = due.max(began.checked_sub(LATE).unwrap_or(began));
             self.tasks.defrag.pass = Some((pass, since + began.elapsed() * 100 / effort));
