@@ -156,9 +156,11 @@ impl Machine {
         siblings.into_iter().for_each(|key| self.ping(key));
     }
 
-    /// Takes the next epoch for an election. Votes are requested once it is durable.
+    /// Takes a new epoch for an election. Votes are requested once it is durable. An epoch is skipped for each primary: those
+    /// that are cut off may have taken them without a vote, and the winner's must be greater.
     pub(super) fn stand(&mut self, cause: Cause) {
-        self.epochs.current = self.epochs.current.saturating_add(1);
+        let step = 1 + self.owners.len() as u64;
+        self.epochs.current = self.epochs.current.saturating_add(step);
         let epoch = self.epochs.current;
         self.election = Election::Preparing { epoch, cause };
         self.saves
@@ -185,7 +187,10 @@ impl Machine {
             Cause::Failure | Cause::Reminder => (end, MessageFlags::empty()),
         };
         self.log(Level::Notice, format!("Requesting votes for epoch {epoch}"));
-        if let Some((primary, _)) = self.failed_primary() {
+        // Replicas that repeated the FAIL of a primary that has returned would keep each other's elections going for ever.
+        if let Some((primary, _)) = self.failed_primary()
+            && self.table[primary].silence(now) > self.settings.node_timeout / 2
+        {
             self.send_fail(primary);
         }
         let mut header = self.header();

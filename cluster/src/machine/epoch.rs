@@ -30,6 +30,11 @@ impl Machine {
         if !is_collision || me.id >= other.id {
             return;
         }
+        // A replica may have replaced this node, and a new epoch would take the slots back from it.
+        let has_replicas = self.table.replicas_of(NodeKey::ME).next().is_some();
+        if has_replicas && !self.is_backed() {
+            return;
+        }
         self.take_next_epoch();
         let line = format!(
             "{} has the same config epoch: this node takes {}",

@@ -2,16 +2,18 @@
 
 use engine::time::SteadyMillis;
 
-use super::{Level, Machine};
+use super::{Level, Machine, TICK};
 use crate::bus::{Body, Message};
-use crate::nodes::{Health, NodeKey};
+use crate::nodes::{Health, Node, NodeKey};
 
 /// Time for which a failure report counts, in node timeouts.
 const REPORT_VALIDITY: i64 = 2;
 /// Least time for which a primary with slots counts as failed, in node timeouts. A replica needs it for its election.
 const LEAST_FAILURE: i64 = 2;
-/// Ticks after a new suspicion at which the other primaries are asked for theirs. Redis does not report one by itself.
-const INQUIRIES: [u64; 4] = [0, 2, 4, 8];
+/// Ticks between two inquiries about a new suspicion at the other primaries. Redis does not report one by itself.
+const INQUIRY_TICKS: u64 = 2;
+/// Time in milliseconds for which inquiries continue, besides the half node timeout by which Redis may suspect a node later.
+const INQUIRY_TIME: i64 = 800;
 /// Least wait of a replica of Redis before its election, in milliseconds.
 const REDIS_ELECTION_DELAY: i64 = 500;
 
@@ -51,20 +53,31 @@ impl Machine {
 
     /// Exchanges new suspicions with the other primaries. The regular PINGs would take up to half a node timeout for that.
     pub(super) fn spread_suspicion(&mut self) {
-        let is_due = INQUIRIES.contains(&(self.ticks - self.suspected_at)) && self.is_voter();
-        if !is_due
-            || !self
-                .table
-                .others()
-                .any(|(_, node)| node.health == Health::Suspected)
-        {
+        let ticks = self.ticks - self.suspected_at;
+        let last = (self.settings.node_timeout / 2 + INQUIRY_TIME) / TICK;
+        if !ticks.is_multiple_of(INQUIRY_TICKS) || ticks > last as u64 || !self.is_voter() {
             return;
         }
-        for key in self.table.other_keys() {
-            if self.owners.has_slots(key) && self.table[key].is_reachable() {
-                self.ping(key);
-            }
-        }
+        let suspects = self.table.others().map(|(_, node)| node);
+        let suspects: Vec<&Node> = suspects
+            .filter(|node| node.health == Health::Suspected)
+            .collect();
+        let has_reported = |key| {
+            let mut suspects = suspects.iter();
+            suspects.all(|node| node.reports.iter().any(|report| report.by == key))
+        };
+        // The first PING also informs those who have reported.
+        let is_asked = |key: &NodeKey| {
+            let is_open = !has_reported(*key) || ticks == 0 && !suspects.is_empty();
+            *key != NodeKey::ME && self.table[*key].is_reachable() && is_open
+        };
+        let asked: Vec<NodeKey> = self
+            .owners
+            .iter()
+            .map(|(key, _)| key)
+            .filter(is_asked)
+            .collect();
+        asked.into_iter().for_each(|key| self.ping(key));
     }
 
     /// Number of valid failure reports about a node.
@@ -108,10 +121,15 @@ impl Machine {
         }
     }
 
-    /// Handles the answer of a node that has failed. Replicas and primaries without slots are reachable again at once.
-    pub(super) fn consider_recovery(&mut self, key: NodeKey, since: SteadyMillis) {
+    /// True if an answer ends the failure of a node. Replicas and primaries without slots are reachable again at once.
+    pub(super) fn may_recover(&self, key: NodeKey, since: SteadyMillis) -> bool {
         let least = LEAST_FAILURE * self.settings.node_timeout;
-        if self.owners.has_slots(key) && self.now.steady.0 - since.0 <= least {
+        !self.owners.has_slots(key) || self.now.steady.0 - since.0 > least
+    }
+
+    /// Handles the answer of a node that has failed.
+    pub(super) fn consider_recovery(&mut self, key: NodeKey, since: SteadyMillis) {
+        if !self.may_recover(key, since) {
             return;
         }
         self.table[key].health = Health::Reachable;

@@ -90,10 +90,7 @@ impl Machine {
     /// True if the unknown sender of a message becomes known. MEETs request it. After a start from an older file also PINGs count,
     /// because the sender may have been known.
     fn accepts_stranger(&self, kind: Kind) -> bool {
-        let is_alone = self.table.len() == 1;
-        let is_forgetful = self.service.is_from_older_file
-            && (is_alone || self.now.steady < self.service.abstains_until);
-        kind == Kind::Meet || kind == Kind::Ping && is_forgetful
+        kind == Kind::Meet || kind == Kind::Ping && self.is_forgetful()
     }
 
     /// Records that another node answers at the address of `expected`. The address stays, because the node may return there, but

@@ -132,13 +132,12 @@ impl Machine {
                             .is_some_and(|heard| heard.0 > since.0 + TIME)
                     });
                 let is_unclear = !is_over && now.0 - since.0 > LONGEST_PAUSE;
-                if is_unclear {
-                    // The replica may have been elected and cut off. Its claim must not win when it returns.
-                    self.take_next_epoch();
-                }
                 if is_over || is_unclear {
                     self.log(Level::Warning, "Manual failover timed out.".to_owned());
                     self.reset_failover();
+                }
+                if is_unclear {
+                    self.fence_silent_winner();
                 }
             }
         }

@@ -120,6 +120,7 @@ impl Machine {
     /// Handles an event. The caller carries out the actions that are added to `out`.
     pub fn on(&mut self, event: Event<'_>, now: Now, out: &mut Vec<Action>) {
         self.now = now;
+        self.check_lease();
         let is_tick = matches!(event, Event::Tick);
         match event {
             Event::Tick => self.tick(),

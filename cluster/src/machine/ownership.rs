@@ -6,7 +6,7 @@
 use super::election::Cause;
 use super::{Action, Level, Machine};
 use crate::bus::{Body, Header};
-use crate::nodes::{NodeFlags, NodeId, NodeKey, Role};
+use crate::nodes::{Health, NodeFlags, NodeId, NodeKey, Role};
 use crate::slots::SlotSet;
 
 impl Machine {
@@ -39,6 +39,10 @@ impl Machine {
             won.remove(*slot);
         }
         let lost = won.intersection(self.owners.slots_of(mine));
+        // It was elected after its failure. Otherwise its new replicas would replace it at once.
+        if !won.is_empty() && !self.owners.has_slots(claimant) && self.table[claimant].is_failed() {
+            self.table[claimant].health = Health::Suspected;
+        }
         self.owners.assign(&won, claimant);
         self.owners.set_claimed(claimant, slots);
         if !won.is_empty() {

@@ -3,7 +3,7 @@
 use super::links::Peer;
 use super::{Action, Level, Machine};
 use crate::bus::{Body, Header, LinkId, Message, MessageFlags};
-use crate::nodes::{NodeId, NodeKey, Role};
+use crate::nodes::{NodeId, NodeKey};
 
 impl Machine {
     /// Handles a message.
@@ -105,8 +105,11 @@ impl Machine {
             self.touch();
         }
         let is_paused = header.message_flags.contains(MessageFlags::PAUSED);
-        if is_paused && self.me().role == (Role::Replica { of: Some(sender) }) {
-            self.take_final_offset(header.offset);
+        if self.me().primary() == Some(sender) && header.primary.is_none() {
+            self.take_primary_offset(header.offset);
+            if is_paused {
+                self.take_final_offset(header.offset);
+            }
         }
     }
 

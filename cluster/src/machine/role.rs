@@ -13,9 +13,11 @@ pub(super) struct Data {
     is_synced: bool,
     /// A snapshot is being loaded.
     is_loading: bool,
-    /// The data is a copy of this group's data, of any age. False after an operator or a migration has moved the node to another
-    /// group, until the first synchronisation.
+    /// The data is a copy of this group's data, of any age. False for a node that has started, was a primary or has joined the
+    /// group, until it has all writes from before that: WAIT did not count this node for them.
     pub(super) is_of_group: bool,
+    /// Lowest offset that the primary has announced since this node follows it.
+    goal: Option<u64>,
     /// Time of the last bytes from a primary of this group.
     heard: Option<SteadyMillis>,
 }
@@ -40,12 +42,21 @@ impl Machine {
         }
         match sync {
             Sync::Waiting => {}
-            Sync::Loading => (data.is_loading, data.is_of_group) = (true, false),
+            // A snapshot contains all earlier writes.
+            Sync::Loading => {
+                (data.is_loading, data.is_of_group, data.goal) = (true, false, Some(0))
+            }
             Sync::Synced { heard } => {
-                (data.is_synced, data.is_of_group) = (true, true);
+                data.is_synced = true;
+                data.is_of_group |= data.goal.is_some_and(|goal| data.offset >= goal);
                 data.heard = Some(heard);
             }
         }
+    }
+
+    /// Records the offset that this replica's primary has announced.
+    pub(super) fn take_primary_offset(&mut self, offset: u64) {
+        self.data.goal = Some(self.data.goal.map_or(offset, |goal| goal.min(offset)));
     }
 
     /// Replication offset for other nodes. It is 0 until the first synchronisation with the current primary, so that old data
@@ -90,12 +101,14 @@ impl Machine {
         self.reset_failover();
         self.open.close_all();
         let group = self.table[primary].group;
-        self.data.is_of_group &= group == self.me().group;
-        self.data.is_synced = false;
+        self.data.is_of_group &= group == self.me().group && !self.me().is_primary();
+        (self.data.is_synced, self.data.goal) = (false, None);
         self.table.me_mut().group = group;
         self.table
             .set_role(NodeKey::ME, Role::Replica { of: Some(primary) });
         self.request_replication(primary);
+        // The answer contains its offset.
+        self.ping(primary);
         self.touch();
     }
 

@@ -84,6 +84,10 @@ impl Machine {
         if self.saves.running.is_some() || self.saves.due.is_none_or(|due| now < due) {
             return;
         }
+        // A new file would hide from the next start that the state is old.
+        if self.is_forgetful() && self.saves.then.is_empty() && self.is_claim_durable() {
+            return;
+        }
         self.saves.due = None;
         self.saves.last += 1;
         let save = SaveId(self.saves.last);

@@ -105,6 +105,7 @@ impl Machine {
         let beat = self.heartbeat(Some(key));
         let contact = &mut self.table[key].contact;
         contact.asked.get_or_insert(now);
+        contact.pinged = Some(now);
         let body = if contact.meets_left > 0 {
             contact.meets_left -= 1;
             Body::Meet(beat)

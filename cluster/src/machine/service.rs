@@ -26,7 +26,7 @@ pub(super) struct Service {
     is_ok: bool,
     started: SteadyMillis,
     /// This node has started from an older generation of nodes.conf.
-    pub(super) is_from_older_file: bool,
+    is_from_older_file: bool,
     /// End of the time in which it takes part in no election because of that.
     pub(super) abstains_until: SteadyMillis,
     /// Last time at which no majority was reachable.
@@ -35,6 +35,10 @@ pub(super) struct Service {
     doubt: Option<BTreeSet<NodeKey>>,
     /// Time that the cores know as the end of the service.
     until: SteadyMillis,
+    /// Current epoch at the last time at which the cluster was ok.
+    served_epoch: u64,
+    /// If the current epoch is above this one, there may have been an election; see [`Machine::fence_silent_winner`].
+    fence_above: Option<u64>,
 }
 
 impl Service {
@@ -47,6 +51,8 @@ impl Service {
             cut_off: None,
             doubt: None,
             until: now,
+            served_epoch: 0,
+            fence_above: None,
         }
     }
 
@@ -71,7 +77,11 @@ impl Machine {
         if !has_majority && self.owners.assigned() > 0 || self.service.doubt.is_some() {
             self.service.cut_off = Some(now);
         }
-        let is_covered = !self.settings.require_full_coverage || self.is_covered();
+        // A node that lacks owners would take too few primaries for a majority.
+        let may_lack_owners =
+            self.is_forgetful() && self.owners.assigned() < usize::from(Slot::COUNT);
+        let is_covered =
+            !may_lack_owners && (!self.settings.require_full_coverage || self.is_covered());
         let is_ok = has_majority && self.service.doubt.is_none() && is_covered;
         if is_ok != self.service.is_ok && !(is_ok && self.must_wait()) {
             self.service.is_ok = is_ok;
@@ -83,12 +93,54 @@ impl Machine {
             };
             self.log(level, format!("Cluster state changed: {state}"));
         }
+        if self.service.is_ok {
+            self.take_fence();
+        }
         // Each message extends the time a little. The cores need not know it that exactly.
         let extension = until.0.saturating_sub(self.service.until.0);
         if self.service.is_ok && !(0..TICK).contains(&extension) {
             self.service.until = until;
             self.out.push(Action::ServeUntil(until));
         }
+    }
+
+    /// True if a majority has been in contact with this node for long enough to have told it of a replacement.
+    pub(super) fn is_backed(&self) -> bool {
+        self.service.doubt.is_none() && self.now.steady <= self.served_until() && !self.must_wait()
+    }
+
+    /// Ends the service if its time has run out. This precedes the handling of messages, which may have waited while this process
+    /// was stopped, and would extend the time.
+    pub(super) fn check_lease(&mut self) {
+        if self.service.is_ok && self.now.steady > self.service.until {
+            self.update_service();
+        }
+    }
+
+    /// Notes that a replica may have been elected without its claim becoming known, for example because it crashed. The claim must
+    /// not win later, so this node takes a new epoch. It waits with that until it serves: else it may have been replaced for good.
+    pub(super) fn fence_silent_winner(&mut self) {
+        self.service.fence_above = Some(0);
+        self.update_service();
+    }
+
+    fn take_fence(&mut self) {
+        let fence = self.service.fence_above.take();
+        if fence.is_some_and(|epoch| self.epochs.current > epoch) && self.is_voter() {
+            self.take_next_epoch();
+            let epoch = self.me().config_epoch;
+            let line =
+                format!("A replica may have been elected unnoticed: this node takes epoch {epoch}");
+            self.log(Level::Notice, line);
+        }
+        self.service.served_epoch = self.epochs.current;
+    }
+
+    /// True after a start from an older file, as long as this node may not know all others.
+    pub(super) fn is_forgetful(&self) -> bool {
+        let is_alone = self.table.len() == 1;
+        self.service.is_from_older_file
+            && (is_alone || self.now.steady < self.service.abstains_until)
     }
 
     /// True if all slots have an owner that has not failed.
@@ -165,6 +217,9 @@ impl Machine {
             return;
         }
         self.service.doubt = Some(BTreeSet::new());
+        self.service
+            .fence_above
+            .get_or_insert(self.service.served_epoch);
         self.view_is_old = true;
         for key in self.table.other_keys() {
             if self.owners.has_slots(key) {

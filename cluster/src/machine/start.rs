@@ -136,7 +136,7 @@ impl Machine {
                 .extend(info.importing.iter().filter_map(known));
         }
         if let Some(primary) = self.me().primary() {
-            self.data.is_of_group = true;
+            self.data.is_of_group = self.settings.replica_validity_factor == 0;
             self.request_replication(primary);
         }
     }

@@ -4,7 +4,7 @@ use engine::time::SteadyMillis;
 
 use super::links::Peer;
 use super::{Machine, TICK};
-use crate::nodes::NodeKey;
+use crate::nodes::{Health, NodeKey};
 
 /// Pause between attempts to connect to a node that has failed, in milliseconds. Others are tried with each tick.
 const RETRY: i64 = 1000;
@@ -70,6 +70,12 @@ impl Machine {
                     self.close_link(id);
                 } else if node.contact.asked.is_none() && self.is_ping_due(key) {
                     self.ping(key);
+                } else if is_unanswered
+                    && node.silence(now) <= half
+                    && node.contact.pinged.is_none_or(|at| now.0 - at.0 > half)
+                {
+                    // It is alive, and has left a PING unanswered, as a node does while it takes over.
+                    self.ping(key);
                 }
             }
         }
@@ -83,7 +89,13 @@ impl Machine {
         let is_unknown_there =
             node.contact.meets_left > 0 && age(node.added) > self.settings.handshake_timeout();
         let is_old = |alive| age(alive) > self.settings.ping_age();
-        is_unknown_there || node.contact.alive.is_none_or(is_old)
+        // Only an answer ends a failure; the node's own PINGs don't.
+        let awaits_answer = match node.health {
+            Health::Reachable => false,
+            Health::Suspected => true,
+            Health::Failed { since } => self.may_recover(key, since),
+        };
+        is_unknown_there || awaits_answer || node.contact.alive.is_none_or(is_old)
     }
 
     fn connect(&mut self, key: NodeKey) {

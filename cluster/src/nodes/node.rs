@@ -49,6 +49,8 @@ pub struct Contact {
     pub accepted: Option<LinkId>,
     /// Time since which an answer is missing: that of the first unanswered PING, or of the first attempt to connect.
     pub asked: Option<SteadyMillis>,
+    /// Time of the last PING to it.
+    pub pinged: Option<SteadyMillis>,
     /// Time of the last message from it.
     pub heard: Option<SteadyMillis>,
     /// Latest time at which it was alive, also according to other nodes.

@@ -48,7 +48,9 @@ impl World {
             let serves = self.servers[server].serves(slot, now, ignores_lease);
             // An operator can force two owners.
             if !self.mix.is_managed {
-                self.checks.serve(now, slot.index(), server, serves, most);
+                let accepts_writes = serves && !self.servers[server].is_paused;
+                self.checks
+                    .serve(now, slot.index(), server, accepts_writes, most);
             }
             if serves {
                 served.push(slot);
@@ -64,19 +66,21 @@ impl World {
                 slot,
                 server,
                 at: now,
-                replicas: self.replicas_of(server),
+                replicas: self.replicas_of(server, slot),
                 is_confirmed: false,
             });
         }
         self.confirm_writes(server);
     }
 
-    /// Replicas of a server as bits, also those that are down.
-    fn replicas_of(&self, server: usize) -> u64 {
+    /// Replicas of a server as bits, also those that are down or still follow an earlier owner of the slot.
+    fn replicas_of(&self, server: usize, slot: Slot) -> u64 {
         let id = self.servers[server].id();
         let is_replica = |role: Role| matches!(role, Role::Replica { of, .. } if Some(of) == id);
         let all = self.servers.iter().enumerate();
-        let replicas = all.filter(|(_, other)| is_replica(other.role));
+        let replicas = all.filter(|(number, other)| {
+            is_replica(other.role) || *number != server && other.view.copied.contains(slot)
+        });
         replicas.fold(0, |bits, (number, _)| bits | 1 << number)
     }
 
