@@ -31,7 +31,15 @@ impl Machine {
     /// Handles the claim of a primary to slots.
     pub(super) fn take_claim(&mut self, claimant: NodeKey, config_epoch: u64, slots: &SlotSet) {
         let mine = self.me().primary().unwrap_or(NodeKey::ME);
-        let holds = |owner| owner == claimant || self.table[owner].config_epoch >= config_epoch;
+        // An epoch that this node could not announce yet does not undo its replacement.
+        let is_replaced = self.durable.config_epoch < config_epoch
+            && self.owners.slots_of(NodeKey::ME).is_subset(slots)
+            && self.durable.slots.is_subset(slots)
+            && !self.durable.slots.is_empty();
+        let holds = |owner| match owner {
+            NodeKey::ME if is_replaced => false,
+            _ => owner == claimant || self.table[owner].config_epoch >= config_epoch,
+        };
         let given_up = slots.intersection(self.owners.unclaimed());
         let given_up = given_up.difference(self.owners.slots_of(claimant));
         let mut won = self.owners.apart_from(slots, holds).union(&given_up);

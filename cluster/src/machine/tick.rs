@@ -65,8 +65,9 @@ impl Machine {
                     .all
                     .get(&id)
                     .is_none_or(|link| now.0 - link.since.0 > self.settings.node_timeout);
-                if is_old && is_unanswered && node.silence(now) > half {
-                    // The connection may be broken although the node is alive. The next tick opens a new one.
+                if is_old && (!self.is_open(id) || is_unanswered && node.silence(now) > half) {
+                    // The connection may be broken, or stuck in its start, although the node is alive. The next tick
+                    // opens a new one.
                     self.close_link(id);
                 } else if node.contact.asked.is_none() && self.is_ping_due(key) {
                     self.ping(key);
