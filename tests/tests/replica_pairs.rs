@@ -276,3 +276,19 @@ fn assert_prefix(client: &mut Client, name: usize, confirmed: u64) {
     // A writer waits for each key, so at most one more was written.
     assert_eq!(is_there(confirmed + 2), Some(0));
 }
+
+#[test]
+#[ignore = "starts the server"]
+fn the_offset_in_info_counts_all_acknowledged_writes() {
+    let mut pair = Pair::start([false, false]);
+    let mut last = count(&mut pair.at_primary, "replication", "master_repl_offset");
+    for key in 0..1000 {
+        assert!(ask(&mut pair.at_primary, &format!("SET {key} value")).is_ok());
+        let offset = count(&mut pair.at_primary, "replication", "master_repl_offset");
+        assert!(
+            offset > last,
+            "the offset is still {last} after write {key}"
+        );
+        last = offset;
+    }
+}

@@ -139,6 +139,12 @@ impl Wanted {
         shown || section.names.iter().any(|name| self.has(name))
     }
 
+    /// True if section Replication is selected.
+    pub(crate) fn holds_replication(&self) -> bool {
+        let mut sections = SECTIONS.iter();
+        sections.any(|section| section.title == "Replication" && self.holds(section))
+    }
+
     /// True if statistics by command are selected. They are copied from the cores only then.
     pub(crate) fn holds_commands(&self) -> bool {
         SECTIONS.iter().any(|section| {

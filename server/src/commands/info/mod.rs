@@ -7,6 +7,8 @@ use engine::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Run};
 use engine::resp::reply::ReplyWriter;
 
 use crate::commands::context::{Answered, Handler, SessionContext};
+use crate::core::ServerCore;
+use crate::core::waiting::Waiting;
 use crate::info::section::Wanted;
 
 /// Tips of commands whose replies a cluster client has to combine from all shards.
@@ -45,11 +47,21 @@ fn info(
 ) -> Result<Answered, CommandError> {
     let wanted = Wanted::read(args);
     let with_commands = wanted.holds_commands();
-    Ok(context.ask_all(
-        move |core| core.metrics(with_commands),
-        move |core, cores, reply| {
-            reply.verbatim("txt", core.info_report(cores).text(&wanted).as_bytes());
-            Ok(())
-        },
-    ))
+    // Clients compare `master_repl_offset` with that of a replica to learn whether it has their writes.
+    let shows_offset = wanted.holds_replication();
+    let metrics = move |core: &mut ServerCore| core.metrics(with_commands);
+    let write = move |core: &mut ServerCore, cores, reply: &mut ReplyWriter<'_>| {
+        reply.verbatim("txt", core.info_report(cores).text(&wanted).as_bytes());
+        Ok(())
+    };
+    if shows_offset
+        && context.core.may_lag_in_offset()
+        && matches!(context.waiting, Waiting::Client(_))
+    {
+        context
+            .core
+            .ask_all_and_merge_log(context.waiting, metrics, write);
+        return Ok(Answered::Later);
+    }
+    Ok(context.ask_all(metrics, write))
 }

@@ -5,8 +5,10 @@ use crate::config::topic::append_only::AppendFsync;
 use crate::core::ServerCore;
 use crate::core::mail::{Answer, Mail, Request};
 use crate::core::waiting::Waiting;
+use engine::command::error::CommandError;
 use engine::effect::readers::Reader;
 use engine::order::{LogPosition, ShardId};
+use engine::resp::reply::ReplyWriter;
 use engine::shard::DbIndex;
 use engine::time::SteadyMillis;
 use persistence::log::{Keeper, Shipment};
@@ -156,6 +158,43 @@ impl ServerCore {
                 then(core)
             });
         });
+    }
+
+    /// True if the replication offset may not count all acknowledged writes yet: cores ship them only once a millisecond.
+    pub(crate) fn may_lag_in_offset(&self) -> bool {
+        let readers = self.engine.shard_ref().log.readers();
+        self.process.cores > 1 && readers.has(Reader::Replicas)
+    }
+
+    /// As [`ServerCore::ask_all`], but `join` runs after core 0 has merged the writes that were finished before.
+    pub(crate) fn ask_all_and_merge_log<T: Send + 'static>(
+        &mut self,
+        waiting: Waiting,
+        task: impl Fn(&mut ServerCore) -> T + Clone + Send + 'static,
+        join: impl FnOnce(&mut ServerCore, Vec<T>, &mut ReplyWriter<'_>) -> Result<(), CommandError>
+        + 'static,
+    ) {
+        // Each core ships in the tick in which it answers, and core 0 merges in the tick in which it answers the second question.
+        let ship = move |core: &mut ServerCore| {
+            core.ask_for_log();
+            task(core)
+        };
+        self.ask(
+            self.process.all_cores(),
+            waiting,
+            ship,
+            |core, waiting, results| {
+                let keeper = std::iter::once(ShardId(0));
+                core.ask(
+                    keeper,
+                    waiting,
+                    |_| (),
+                    |core, waiting, _| {
+                        core.reply_to(waiting, |core, reply| join(core, results, reply));
+                    },
+                );
+            },
+        );
     }
 
     /// On core 0: the database that is selected at the end of the merged log.
