@@ -168,7 +168,13 @@ fn evict(client: &mut Client) {
     let used = info(client, "memory", "used_memory");
     let used: u64 = used.parse().expect("the size is a number");
     ask(client, &format!("CONFIG SET maxmemory {used}"));
-    write(client, "new");
+    // The limit includes the log that was still on its way to disk and replica, so it may leave room for more than one round.
+    for round in 0..10 {
+        write(client, &format!("new{round}:"));
+        if count(client, "stats", "evicted_keys") > 0 {
+            break;
+        }
+    }
     ask(client, "CONFIG SET maxmemory 0");
 }
 
