@@ -176,6 +176,15 @@ impl KeySpec {
         KeySpec { notes, ..self }
     }
 
+    /// Index of the key, if the spec names exactly one at a fixed position.
+    #[inline]
+    pub fn only_index(&self) -> Option<usize> {
+        match (self.begin, self.find) {
+            (Begin::Index(at), Find::Range { last: 0, .. }) => Some(at),
+            _ => None,
+        }
+    }
+
     /// Calls `found` with the index of each key of this group. Returns false if the arguments do not contain the group: the
     /// number of keys is not a number, or the range ends before it begins.
     pub fn each(&self, args: &Args<'_>, found: &mut dyn FnMut(usize)) -> bool {

@@ -6,7 +6,7 @@ use super::stamp::ShardId;
 use crate::command::args::Args;
 use crate::command::error::CommandError;
 use crate::command::execute::{first_key_word, key_positions};
-use crate::command::keys::{Begin, Find};
+use crate::command::keys::Begin;
 use crate::command::spec::{Command, Run};
 use crate::key::placement::Placement;
 use crate::key::slot::Slot;
@@ -97,8 +97,7 @@ pub(super) fn first_key_at<'a>(command: &Command, args: &Args<'a>) -> Option<&'a
 /// The key of a command that has at most one.
 #[inline]
 fn first_key<'a>(command: &Command, args: &Args<'a>) -> Option<&'a [u8]> {
-    let spec = command.keys.first()?;
-    if let (Begin::Index(at), Find::Range { last: 0, .. }) = (spec.begin, spec.find) {
+    if let Some(at) = command.keys.first()?.only_index() {
         return args.get(at);
     }
     key_positions(command.keys, args)

@@ -8,7 +8,6 @@ use cluster::slots::Slot;
 use cluster::view::View;
 use engine::command::args::Args;
 use engine::command::error::CommandError;
-use engine::command::keys::{Begin, Find};
 use engine::command::number::integer;
 use engine::command::spec::Command;
 use engine::command::table::{CommandId, table};
@@ -62,10 +61,7 @@ static KINDS: LazyLock<Vec<Kind>> = LazyLock::new(|| {
 /// Index of the key of a command that always has exactly one.
 fn only_key(row: &Command) -> Option<u8> {
     let [spec] = row.keys else { return None };
-    match (spec.begin, spec.find) {
-        (Begin::Index(at), Find::Range { last: 0, .. }) => u8::try_from(at).ok(),
-        _ => None,
-    }
+    u8::try_from(spec.only_index()?).ok()
 }
 
 impl Kind {

@@ -141,15 +141,17 @@ impl Wanted {
 
     /// True if section Replication is selected.
     pub(crate) fn holds_replication(&self) -> bool {
-        let mut sections = SECTIONS.iter();
-        sections.any(|section| section.title == "Replication" && self.holds(section))
+        self.holds_any(&["Replication"])
     }
 
     /// True if statistics by command are selected. They are copied from the cores only then.
     pub(crate) fn holds_commands(&self) -> bool {
-        SECTIONS.iter().any(|section| {
-            matches!(section.title, "Commandstats" | "Latencystats") && self.holds(section)
-        })
+        self.holds_any(&["Commandstats", "Latencystats"])
+    }
+
+    fn holds_any(&self, titles: &[&str]) -> bool {
+        let mut sections = SECTIONS.iter();
+        sections.any(|section| titles.contains(&section.title) && self.holds(section))
     }
 }
 

@@ -261,7 +261,10 @@ impl ServerCore {
             };
             last = Some(id);
             let slot = match self.engine.first_key(table().row(id), &args) {
-                FirstKey::Here(here) => key.insert((connection.db, here)).1.slot().into(),
+                FirstKey::Here(here) => {
+                    *key = Some((connection.db, here));
+                    Some(here.slot())
+                }
                 FirstKey::Elsewhere => break,
                 FirstKey::Unknown => None,
             };
