@@ -66,7 +66,7 @@ impl Machine {
             let mut suspects = suspects.iter();
             suspects.all(|node| node.reports.iter().any(|report| report.by == key))
         };
-        // The first PING also informs those who have reported.
+        // The first round also goes to primaries that have reported already, so that they receive this node's suspicion.
         let is_asked = |key: &NodeKey| {
             let is_open = !has_reported(*key) || ticks == 0 && !suspects.is_empty();
             *key != NodeKey::ME && self.table[*key].is_reachable() && is_open

@@ -31,7 +31,7 @@ impl Machine {
     /// Handles the claim of a primary to slots.
     pub(super) fn take_claim(&mut self, claimant: NodeKey, config_epoch: u64, slots: &SlotSet) {
         let mine = self.me().primary().unwrap_or(NodeKey::ME);
-        // An epoch that this node could not announce yet does not undo its replacement.
+        // A claim to all slots of this node wins against an epoch of this node that is not saved yet.
         let is_replaced = self.durable.config_epoch < config_epoch
             && self.owners.slots_of(NodeKey::ME).is_subset(slots)
             && self.durable.slots.is_subset(slots)
@@ -47,7 +47,8 @@ impl Machine {
             won.remove(*slot);
         }
         let lost = won.intersection(self.owners.slots_of(mine));
-        // It was elected after its failure. Otherwise its new replicas would replace it at once.
+        // A failed node that wins its first slots was elected after that failure. If it stayed failed, its new replicas would
+        // start an election at once.
         if !won.is_empty() && !self.owners.has_slots(claimant) && self.table[claimant].is_failed() {
             self.table[claimant].health = Health::Suspected;
         }

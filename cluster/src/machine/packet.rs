@@ -62,7 +62,7 @@ impl Machine {
         if matches!(id, LinkId::Accepted(_)) {
             self.attach_accepted(id, sender);
         } else if self.table[sender].contact.accepted.is_none() {
-            // It may have connected before it was known here, and may send nothing more on that link for long.
+            // The sender may have opened its link before this node knew it. Without a further message that link would stay anonymous.
             let mut links = self.links.all.iter().rev();
             let early = links.find(|(_, link)| {
                 link.peer == Peer::Stranger && link.stranger == Some(header.sender)

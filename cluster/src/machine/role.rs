@@ -107,7 +107,7 @@ impl Machine {
         self.table
             .set_role(NodeKey::ME, Role::Replica { of: Some(primary) });
         self.request_replication(primary);
-        // The answer contains its offset.
+        // The PONG contains the primary's offset, which this replica must reach before it may be elected.
         self.ping(primary);
         self.touch();
     }

@@ -84,7 +84,7 @@ impl Machine {
         if self.saves.running.is_some() || self.saves.due.is_none_or(|due| now < due) {
             return;
         }
-        // A new file would hide from the next start that the state is old.
+        // After a start from the older file, optional saves wait: the next start would take a new file for complete.
         if self.is_forgetful() && self.saves.then.is_empty() && self.is_claim_durable() {
             return;
         }

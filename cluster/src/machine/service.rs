@@ -77,7 +77,7 @@ impl Machine {
         if !has_majority && self.owners.assigned() > 0 || self.service.doubt.is_some() {
             self.service.cut_off = Some(now);
         }
-        // A node that lacks owners would take too few primaries for a majority.
+        // The older file may lack primaries, and then the computed majority would be too small.
         let may_lack_owners =
             self.is_forgetful() && self.owners.assigned() < usize::from(Slot::COUNT);
         let is_covered =

@@ -75,7 +75,7 @@ impl Machine {
                     && node.silence(now) <= half
                     && node.contact.pinged.is_none_or(|at| now.0 - at.0 > half)
                 {
-                    // It is alive, and has left a PING unanswered, as a node does while it takes over.
+                    // Repeat a PING that a live node has not answered. An elected replica ignores PINGs until its claim is saved.
                     self.ping(key);
                 }
             }

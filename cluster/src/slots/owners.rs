@@ -120,6 +120,7 @@ impl Owners {
         &self.unclaimed
     }
 
+    /// Records which slots their owner claims. Others keep it as their owner until another node claims them, so that clients
     /// are redirected instead of refused.
     pub fn set_claimed(&mut self, node: NodeKey, claimed: &SlotSet) {
         let Some(owned) = self.sets.get(&node) else {

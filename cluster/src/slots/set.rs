@@ -227,6 +227,7 @@ mod tests {
         let (first, slot) = (set(&[1, 100]), Slot::new(1).unwrap());
         let mut second = first.clone();
         assert!(second.remove(slot) && !second.remove(slot));
+        assert!(!first.clone().insert(slot) && second.clone().insert(slot));
         assert_eq!((first, second), (set(&[1, 100]), set(&[100])));
     }
 }

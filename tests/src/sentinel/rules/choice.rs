@@ -115,7 +115,8 @@ impl Around {
         });
         let mut better: Vec<usize> = better.collect();
         let followed = primary.and_then(|primary| views[primary].info?.1.primary);
-        // If the primary has left its address since, the record can't tell whom it followed.
+        // No server has the old primary's address any more, so its last INFO can't be looked up. A replica that already reports
+        // the role of a primary is then taken for its successor.
         let may_be_followed = primary.is_none() && facts.role == Some(ReportedRole::Primary);
         if may_be_followed || followed.and_then(|followed| self.owner(followed)) == Some(chosen) {
             // The primary has handed over its role to this one.

@@ -203,7 +203,7 @@ impl Around {
                 connected_since: None,
             };
         }
-        // It may have a new id, which its next hello message shows.
+        // A restarted Sentinel may have a new id. Its next hello message contains the id.
         self.record(sentinel).id = None;
         let had_bad_disk = self.rules.bad_disks.contains(&sentinel);
         for group in &mut self.record(sentinel).groups {
