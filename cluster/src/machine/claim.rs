@@ -57,7 +57,7 @@ impl Machine {
     pub(super) fn announced(&self) -> Announced {
         let primary = match self.election {
             // Elected, but the claim is not durable yet.
-            Election::Claiming { from } => Some(from),
+            Election::Claiming { from, .. } => Some(from),
             _ => self.me().primary(),
         };
         if self.me().is_primary() && primary.is_none() {

@@ -39,6 +39,8 @@ pub(super) enum Cause {
     Failure,
     /// An operator has sent CLUSTER FAILOVER. The primary may resume its writes after this time.
     Operator { until: SteadyMillis },
+    /// An operator has sent CLUSTER FAILOVER TAKEOVER. There are no votes.
+    TakeOver,
     /// This node was a primary, and had lost the file that says so. There are no votes.
     Reminder,
 }
@@ -64,7 +66,7 @@ pub(super) enum Election {
         slots: SlotSet,
     },
     /// The server is a primary, and the claim to the slots of its former primary is being saved.
-    Claiming { from: NodeKey },
+    Claiming { from: NodeKey, cause: Cause },
 }
 
 impl Default for Election {
@@ -184,7 +186,7 @@ impl Machine {
         let end = SteadyMillis(now.0 + time);
         let (until, flags) = match cause {
             Cause::Operator { until } => (until.min(end), MessageFlags::FORCED),
-            Cause::Failure | Cause::Reminder => (end, MessageFlags::empty()),
+            Cause::Failure | Cause::TakeOver | Cause::Reminder => (end, MessageFlags::empty()),
         };
         self.log(Level::Notice, format!("Requesting votes for epoch {epoch}"));
         // Replicas that repeated the FAIL of a primary that has returned would keep each other's elections going for ever.
@@ -289,13 +291,21 @@ impl Machine {
         self.table.set_role(NodeKey::ME, Role::Primary);
         self.table.me_mut().config_epoch = epoch;
         self.note_first_slots(NodeKey::ME);
-        self.election = Election::Claiming { from };
+        self.election = Election::Claiming { from, cause };
     }
 
-    /// Ends the election once the claim is durable.
+    /// Ends the election once the slots are durable, because the cores serve them from then on. A later epoch need not be.
     pub(super) fn finish_claiming(&mut self) {
-        if matches!(self.election, Election::Claiming { .. }) && self.is_claim_durable() {
-            self.election = Election::default();
+        let Election::Claiming { from, cause } = self.election else {
+            return;
+        };
+        let slots = self.owners.slots_of(NodeKey::ME);
+        if !slots.is_subset(&self.durable.slots) {
+            return;
+        }
+        self.election = Election::default();
+        if matches!(cause, Cause::Failure | Cause::Operator { .. }) {
+            self.begin_probation(from);
         }
     }
 
@@ -303,7 +313,7 @@ impl Machine {
     pub(super) fn is_taking_over(&self, primary: NodeKey) -> bool {
         match self.election {
             Election::Promoting { .. } => self.me().primary() == Some(primary),
-            Election::Claiming { from } => from == primary,
+            Election::Claiming { from, .. } => from == primary,
             _ => false,
         }
     }

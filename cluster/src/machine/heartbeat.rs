@@ -37,7 +37,7 @@ impl Machine {
         self.take_claims(sender, &header);
         let doubts_me = self.take_gossip(sender, &beat.gossip);
         if kind == Kind::Pong && matches!(link, LinkId::Opened(_)) {
-            self.take_reply(sender, doubts_me);
+            self.take_reply(sender, &header, doubts_me);
         }
         // The reply comes last, so that it contains what the message has changed.
         if kind != Kind::Pong && self.is_open(link) && !self.is_taking_over(sender) {
@@ -229,9 +229,18 @@ impl Machine {
     }
 
     /// Handles the answer to a PING: the node is reachable.
-    fn take_reply(&mut self, sender: NodeKey, doubts_me: bool) {
+    fn take_reply(&mut self, sender: NodeKey, header: &Header, doubts_me: bool) {
         let contact = &mut self.table[sender].contact;
         (contact.asked, contact.wrong_address_since) = (None, None);
+        let is_current = contact.outdated == 0;
+        contact.outdated = contact.outdated.saturating_sub(1);
+        contact.unanswered = contact.unanswered.saturating_sub(1);
+        if is_current {
+            self.take_acknowledgement(sender);
+            if self.me().primary() == Some(sender) && header.primary.is_none() {
+                self.take_primary_offset(header.offset);
+            }
+        }
         match self.table[sender].health {
             Health::Reachable => {}
             Health::Suspected => {

@@ -129,6 +129,7 @@ impl Machine {
                 let contact = &mut node.contact;
                 if contact.link == Some(id) {
                     contact.link = None;
+                    (contact.unanswered, contact.outdated) = (0, 0);
                     contact.is_refusing |= !link.is_open;
                     // A node that can't be connected must become suspected, too.
                     contact.asked.get_or_insert(self.now.steady);

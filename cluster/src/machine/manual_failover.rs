@@ -47,17 +47,16 @@ impl Machine {
     pub(super) fn begin_failover(&mut self, primary: NodeKey, mode: FailoverMode) {
         self.reset_failover();
         let until = SteadyMillis(self.now.steady.0 + TIME);
-        let cause = Cause::Operator { until };
         match mode {
             FailoverMode::Normal => {
                 let offset = None;
                 self.manual_failover = ManualFailover::Waiting { until, offset };
                 self.send_to(primary, Body::MfStart);
             }
-            FailoverMode::Force => self.stand(cause),
+            FailoverMode::Force => self.stand(Cause::Operator { until }),
             FailoverMode::TakeOver => {
                 self.epochs.current = self.epochs.current.saturating_add(1);
-                self.replace_primary(self.epochs.current, cause);
+                self.replace_primary(self.epochs.current, Cause::TakeOver);
             }
         }
     }

@@ -38,6 +38,7 @@ mod order;
 mod overview;
 mod ownership;
 mod packet;
+mod probation;
 mod replica_migration;
 mod role;
 mod save;
@@ -66,6 +67,7 @@ use election::Election;
 use handshake::Handshakes;
 use links::Links;
 use manual_failover::ManualFailover;
+use probation::Probation;
 use role::Data;
 use save::Saves;
 use service::Service;
@@ -101,6 +103,7 @@ pub struct Machine {
     service: Service,
     data: Data,
     election: Election,
+    probation: Option<Probation>,
     manual_failover: ManualFailover,
     sent: Counters,
     received: Counters,

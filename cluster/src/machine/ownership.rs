@@ -137,7 +137,9 @@ impl Machine {
     /// Takes this node's last claim up again. Epochs are only taken once they are durable, so a greater one than this node's can
     /// only mean that its file was lost.
     fn take_reminder(&mut self, config_epoch: u64, slots: &SlotSet) {
-        if self.me().config_epoch >= config_epoch {
+        // Nodes that have already taken this one for a replica no longer know the slots.
+        let is_late = !self.me().is_primary() && slots.is_empty();
+        if self.me().config_epoch >= config_epoch || is_late {
             return;
         }
         let line = format!("This node had forgotten its claim under epoch {config_epoch}");

@@ -105,11 +105,8 @@ impl Machine {
             self.touch();
         }
         let is_paused = header.message_flags.contains(MessageFlags::PAUSED);
-        if self.me().primary() == Some(sender) && header.primary.is_none() {
-            self.take_primary_offset(header.offset);
-            if is_paused {
-                self.take_final_offset(header.offset);
-            }
+        if is_paused && self.me().primary() == Some(sender) && header.primary.is_none() {
+            self.take_final_offset(header.offset);
         }
     }
 

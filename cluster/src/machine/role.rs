@@ -2,6 +2,7 @@
 
 use engine::time::SteadyMillis;
 
+use super::election::{Cause, Election};
 use super::{Action, Machine, Replication, Sync};
 use crate::nodes::{NodeKey, Role};
 
@@ -16,7 +17,8 @@ pub(super) struct Data {
     /// The data is a copy of this group's data, of any age. False for a node that has started, was a primary or has joined the
     /// group, until it has all writes from before that: WAIT did not count this node for them.
     pub(super) is_of_group: bool,
-    /// Lowest offset that the primary has announced since this node follows it.
+    /// Lowest offset in the primary's replies to PINGs since this node follows it. Its other messages may have waited while this
+    /// process was stopped.
     goal: Option<u64>,
     /// Time of the last bytes from a primary of this group.
     heard: Option<SteadyMillis>,
@@ -54,7 +56,12 @@ impl Machine {
         }
     }
 
-    /// Records the offset that this replica's primary has announced.
+    /// True if `key` is this replica's primary, and its offset is still needed.
+    pub(super) fn awaits_offset_of(&self, key: NodeKey) -> bool {
+        self.me().primary() == Some(key) && !self.data.is_of_group && self.data.goal.is_none()
+    }
+
+    /// Records the offset with which this replica's primary has replied.
     pub(super) fn take_primary_offset(&mut self, offset: u64) {
         self.data.goal = Some(self.data.goal.map_or(offset, |goal| goal.min(offset)));
     }
@@ -100,6 +107,7 @@ impl Machine {
         );
         self.reset_failover();
         self.open.close_all();
+        self.probation = None;
         let group = self.table[primary].group;
         self.data.is_of_group &= group == self.me().group && !self.me().is_primary();
         (self.data.is_synced, self.data.goal) = (false, None);
@@ -108,7 +116,7 @@ impl Machine {
             .set_role(NodeKey::ME, Role::Replica { of: Some(primary) });
         self.request_replication(primary);
         // The PONG contains the primary's offset, which this replica must reach before it may be elected.
-        self.ping(primary);
+        self.ping_in_new_role(primary);
         self.touch();
     }
 
@@ -121,14 +129,33 @@ impl Machine {
 
     /// A replica whose primary has become a replica itself switches to that one's primary.
     pub(super) fn avoid_chains(&mut self) {
+        if matches!(
+            self.election,
+            Election::Promoting {
+                cause: Cause::Reminder,
+                ..
+            }
+        ) {
+            return;
+        }
         let primary = self
             .me()
             .primary()
             .and_then(|primary| self.table.get(primary));
         let next = primary.and_then(|primary| primary.primary());
+        // After a start from an older file, two replicas can name each other. The owner in their group is the primary then.
+        let next = next.and_then(|next| match next {
+            NodeKey::ME => self.owner_in_group(),
+            _ => Some(next),
+        });
         let is_primary = |next: &NodeKey| *next != NodeKey::ME && self.table[*next].is_primary();
         if let Some(next) = next.filter(is_primary) {
             self.follow(next);
         }
+    }
+
+    fn owner_in_group(&self) -> Option<NodeKey> {
+        let mut owners = self.owners.iter().map(|(key, _)| key);
+        owners.find(|key| self.table[*key].group == self.me().group)
     }
 }

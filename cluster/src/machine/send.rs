@@ -106,6 +106,7 @@ impl Machine {
         let contact = &mut self.table[key].contact;
         contact.asked.get_or_insert(now);
         contact.pinged = Some(now);
+        contact.unanswered = contact.unanswered.saturating_add(1);
         let body = if contact.meets_left > 0 {
             contact.meets_left -= 1;
             Body::Meet(beat)
@@ -113,6 +114,13 @@ impl Machine {
             Body::Ping(beat)
         };
         self.send(link, body);
+    }
+
+    /// Sends a PING after a change of this node's role. Replies to earlier ones are outdated from now on.
+    pub(super) fn ping_in_new_role(&mut self, key: NodeKey) {
+        let contact = &mut self.table[key].contact;
+        contact.outdated = contact.unanswered;
+        self.ping(key);
     }
 
     /// Sends a PONG to all nodes, because something has changed that they should know at once.

@@ -110,9 +110,9 @@ impl Machine {
     }
 
     /// Ends the service if its time has run out. This precedes the handling of messages, which may have waited while this process
-    /// was stopped, and would extend the time.
+    /// was stopped, and would extend the time. A node that is not serving records the stop, too, and waits for news after it.
     pub(super) fn check_lease(&mut self) {
-        if self.service.is_ok && self.now.steady > self.service.until {
+        if self.is_voter() && (!self.service.is_ok || self.now.steady > self.service.until) {
             self.update_service();
         }
     }
@@ -166,11 +166,14 @@ impl Machine {
         if !self.is_voter() {
             return SteadyMillis::NEVER;
         }
+        let Some(heard) = self.majority_heard() else {
+            return SteadyMillis(i64::MIN);
+        };
+        let backed = self
+            .probation_start()
+            .map_or(heard, |start| start.min(heard));
         let extension = self.settings.node_timeout.max(LEAST_EXTENSION);
-        match self.majority_heard() {
-            Some(heard) => SteadyMillis(heard.0.saturating_add(extension)),
-            None => SteadyMillis(i64::MIN),
-        }
+        SteadyMillis(backed.0.saturating_add(extension))
     }
 
     /// Latest time since which a majority of the primaries with slots has sent something. This node counts as one of them.

@@ -75,6 +75,7 @@ impl Machine {
             service: Service::new(now.steady, SteadyMillis(silent_until)),
             data: Data::default(),
             election: Election::default(),
+            probation: None,
             manual_failover: Default::default(),
             sent: Default::default(),
             received: Default::default(),

@@ -96,7 +96,8 @@ impl Machine {
             Health::Suspected => true,
             Health::Failed { since } => self.may_recover(key, since),
         };
-        is_unknown_there || awaits_answer || node.contact.alive.is_none_or(is_old)
+        let has_question = self.awaits_offset_of(key) || self.awaits_acknowledgement_of(key);
+        is_unknown_there || awaits_answer || has_question || node.contact.alive.is_none_or(is_old)
     }
 
     fn connect(&mut self, key: NodeKey) {

@@ -51,6 +51,10 @@ pub struct Contact {
     pub asked: Option<SteadyMillis>,
     /// Time of the last PING to it.
     pub pinged: Option<SteadyMillis>,
+    /// Number of PINGs on `link` that have no reply yet.
+    pub unanswered: u32,
+    /// Number of those that were sent before this node's last change of role. Their replies may be of any age.
+    pub outdated: u32,
     /// Time of the last message from it.
     pub heard: Option<SteadyMillis>,
     /// Latest time at which it was alive, also according to other nodes.

@@ -19,6 +19,8 @@ mod fault;
 mod live;
 mod network;
 mod operators;
+#[cfg(test)]
+mod scenarios;
 mod server;
 mod traffic;
 mod troubles;

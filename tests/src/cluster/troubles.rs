@@ -86,6 +86,23 @@ impl Mix {
         }
     }
 
+    /// Properties of a run whose troubles are given by a test.
+    #[cfg(test)]
+    pub(super) fn scripted(primaries: usize, replicas: usize, node_timeout: i64) -> Mix {
+        Mix {
+            primaries,
+            replicas,
+            node_timeout,
+            requires_coverage: false,
+            allows_migration: false,
+            sets_epochs: true,
+            is_calm: false,
+            is_managed: false,
+            weights: Vec::new(),
+            pace: 1,
+        }
+    }
+
     fn trouble(&self, dice: &mut Random) -> Trouble {
         let sum: u64 = self.weights.iter().map(|(_, weight)| weight).sum();
         let mut at = dice.below(sum);
@@ -144,7 +161,7 @@ impl World {
             Trouble::Freeze => {
                 let millis = self.dice.below(4 * self.mix.node_timeout as u64) as i64;
                 self.say(|_| format!("{server} freezes for {millis}"));
-                self.servers[server].frozen_until = self.now + millis;
+                self.freeze(server, millis);
             }
             Trouble::Break => {
                 let conns = self.network.ids();
@@ -176,7 +193,7 @@ impl World {
     }
 
     /// Cuts all ways between the servers for which `is_there` holds and the others.
-    fn split(&mut self, is_there: impl Fn(usize) -> bool) {
+    pub(super) fn split(&mut self, is_there: impl Fn(usize) -> bool) {
         let count = self.servers.len();
         let there: Vec<usize> = (0..count).filter(|server| is_there(*server)).collect();
         self.say(|_| format!("{there:?} are cut off"));
@@ -189,7 +206,7 @@ impl World {
     }
 
     /// Ends a server whose last file is damaged, and starts it again.
-    fn damage(&mut self, server: usize) {
+    pub(super) fn damage(&mut self, server: usize) {
         if self.servers[server].disk.before.is_none() {
             return;
         }
@@ -207,7 +224,7 @@ impl World {
         self.say(|_| "the troubles are over".to_owned());
         self.heal();
         for server in 0..self.servers.len() {
-            self.servers[server].frozen_until = self.now;
+            self.freeze(server, 0);
             self.servers[server].disk.is_failing = false;
             self.servers[server].disk.slowness = 5;
             if !self.is_up(server) {

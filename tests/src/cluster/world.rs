@@ -75,13 +75,22 @@ pub(super) struct World {
     number: u64,
     /// Last answer to an operator, for each server.
     pub(super) answers: Vec<Option<Result<String, String>>>,
-    trace: Option<Vec<String>>,
+    pub(super) trace: Option<Vec<String>>,
 }
 
 impl World {
     pub(super) fn new(seed: u64, fault: Fault, trace: Option<Vec<String>>) -> Self {
         let mut dice = Random::new(seed ^ 0xc105_7e40_0000);
         let mix = Mix::draw(&mut dice);
+        Self::of_mix(mix, dice, fault, trace)
+    }
+
+    pub(super) fn of_mix(
+        mix: Mix,
+        mut dice: Random,
+        fault: Fault,
+        trace: Option<Vec<String>>,
+    ) -> Self {
         let latency = 1 + [2, 10, 40][dice.below(3) as usize];
         let servers = (0..mix.primaries + mix.replicas).map(|number| {
             let mut settings = Settings::of_port(7000 + number as u16);
@@ -165,6 +174,22 @@ impl World {
 
     fn delay(&mut self) -> i64 {
         1 + self.dice.below(self.latency) as i64
+    }
+
+    /// Stops a server for some time, or lets a stopped one continue at once. What waits for it keeps its order.
+    pub(super) fn freeze(&mut self, server: usize, millis: i64) {
+        let before = std::mem::replace(&mut self.servers[server].frozen_until, self.now + millis);
+        if before <= self.now {
+            return;
+        }
+        let waiting = self.queue.range((before, 0)..(before + 1, 0));
+        let waiting = waiting.filter(|(_, (other, ..))| *other == server);
+        let waiting: Vec<(i64, u64)> = waiting.map(|(key, _)| *key).collect();
+        for (time, number) in waiting {
+            let entry = self.queue.remove(&(time, number));
+            self.queue
+                .extend(entry.map(|entry| ((self.now, number), entry)));
+        }
     }
 
     /// Lets time pass.

@@ -1,0 +1,147 @@
+//! Orders of troubles that random runs find too rarely. Server `n` is a replica of server `n % primaries`.
+
+use cluster::machine::{FailoverMode, Order};
+use cluster::slots::Slot;
+use engine::random::Random;
+
+use super::failure::Failure;
+use super::fault::Fault;
+use super::server::{Copying, Role};
+use super::troubles::Mix;
+use super::world::World;
+
+const TIMEOUT: i64 = 1000;
+/// Each scenario runs with this number of seeds, which vary latencies and the phases of ticks.
+const SEEDS: u64 = 16;
+
+/// Runs a script on a formed cluster, then ends all troubles. The checks of random runs apply.
+fn play(primaries: usize, replicas: usize, script: impl Fn(&mut World) -> Result<(), Failure>) {
+    for seed in 0..SEEDS {
+        let mix = Mix::scripted(primaries, replicas, TIMEOUT);
+        let mut world = World::of_mix(mix, Random::new(seed), Fault::None, Some(Vec::new()));
+        let mut run = || {
+            world.form_cluster()?;
+            world.run(3 * TIMEOUT)?;
+            script(&mut world)?;
+            world.come_to_rest()
+        };
+        if let Err(failure) = run() {
+            panic!("{}\nseed {seed}: {failure}", world.into_trace().join("\n"));
+        }
+    }
+}
+
+impl World {
+    /// Lets time pass up to the first millisecond in which something is the case.
+    fn run_until(&mut self, what: &str, is_so: impl Fn(&World) -> bool) -> Result<(), Failure> {
+        for _ in 0..10 * TIMEOUT {
+            if is_so(self) {
+                return Ok(());
+            }
+            self.run(1)?;
+        }
+        Err(Failure::Panic(format!("this did not happen: {what}")))
+    }
+
+    fn is_primary(&self, server: usize) -> bool {
+        self.servers[server].role == Role::Primary
+    }
+
+    /// True if a server accepts writes to the slots that server 0 had at the beginning.
+    fn serves_first(&self, server: usize) -> bool {
+        let first = Slot::new(0).expect("the slot exists");
+        self.servers[server].serves(first, self.now, false)
+    }
+}
+
+#[test]
+fn a_primary_that_was_stopped_before_it_served_does_not_trust_old_messages() {
+    play(3, 3, |world| {
+        world.crash(0, true);
+        world.start(0);
+        world.run(TIMEOUT / 2)?;
+        world.freeze(0, 5 * TIMEOUT);
+        world.run_until("the replica serves", |world| world.serves_first(3))?;
+        // All waiting messages are handled in one millisecond, so only the log shows what happens between them.
+        world.trace = Some(Vec::new());
+        world.run_until("the primary steps down", |world| !world.is_primary(0))?;
+        let lines = world.trace.iter().flatten();
+        let mut before = lines.take_while(|line| !line.ends_with("becomes its replica"));
+        assert!(!before.any(|line| line.ends_with(" 0: Cluster state changed: ok")));
+        Ok(())
+    });
+}
+
+#[test]
+fn a_winner_and_its_predecessor_do_not_both_keep_a_majority() {
+    play(5, 1, |world| {
+        world.freeze(0, 3 * TIMEOUT);
+        world.run_until("the replica is elected", |world| world.is_primary(5))?;
+        world.split(|server| [5, 1, 2].contains(&server));
+        world.run(10 * TIMEOUT)?;
+        assert!(world.serves_first(0) && !world.serves_first(5));
+        Ok(())
+    });
+}
+
+#[test]
+fn a_winner_whose_claim_is_known_needs_no_more_than_a_majority() {
+    play(3, 1, |world| {
+        world.crash(0, true);
+        world.run_until("the replica serves", |world| world.serves_first(3))?;
+        world.run(100)?;
+        world.crash(1, true);
+        world.run(5 * TIMEOUT)?;
+        assert!(world.serves_first(3));
+        Ok(())
+    });
+}
+
+#[test]
+fn a_winner_that_crashed_before_its_claim_was_known_does_not_take_the_slots_later() {
+    play(3, 1, |world| {
+        world.split(|server| server == 0);
+        world.run_until("the replica is elected", |world| world.is_primary(3))?;
+        world.run_until("its claim is durable", |world| world.serves_first(3))?;
+        world.crash(3, true);
+        world.heal();
+        world.run(10 * TIMEOUT)?;
+        world.start(3);
+        world.run(5 * TIMEOUT)?;
+        assert!(world.serves_first(0) && !world.is_primary(3));
+        Ok(())
+    });
+}
+
+#[test]
+fn a_winner_that_loses_its_file_gets_its_slots_back() {
+    play(3, 6, |world| {
+        world.order(3, Order::Failover(FailoverMode::Normal));
+        world.run_until("the primary steps down", |world| !world.is_primary(0))?;
+        world.run(100)?;
+        world.damage(3);
+        Ok(())
+    });
+}
+
+#[test]
+fn a_former_primary_is_not_elected_before_it_has_caught_up() {
+    play(3, 6, |world| {
+        // Long enough for more writes than a replica copies in a few ticks.
+        world.freeze(0, 60 * TIMEOUT);
+        world.run(60 * TIMEOUT)?;
+        world.run_until("the former primary copies", |world| {
+            let role = world.servers[0].role;
+            matches!(
+                role,
+                Role::Replica {
+                    state: Copying::Synced { .. },
+                    ..
+                }
+            )
+        })?;
+        world.run(100)?;
+        world.split(|server| [3, 6].contains(&server));
+        world.run(5 * TIMEOUT)
+    });
+}
