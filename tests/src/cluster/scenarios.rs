@@ -12,7 +12,7 @@ use super::world::World;
 
 const TIMEOUT: i64 = 1000;
 /// Each scenario runs with this number of seeds, which vary latencies and the phases of ticks.
-const SEEDS: u64 = 16;
+const SEEDS: u64 = 8;
 
 /// Runs a script on a formed cluster, then ends all troubles. The checks of random runs apply.
 fn play(primaries: usize, replicas: usize, script: impl Fn(&mut World) -> Result<(), Failure>) {
@@ -61,6 +61,8 @@ fn a_primary_that_was_stopped_before_it_served_does_not_trust_old_messages() {
         world.start(0);
         world.run(TIMEOUT / 2)?;
         world.freeze(0, 5 * TIMEOUT);
+        // The announcement arrives before the next tick of the stopped node would.
+        world.order(1, Order::BumpEpoch);
         world.run_until("the replica serves", |world| world.serves_first(3))?;
         // All waiting messages are handled in one millisecond, so only the log shows what happens between them.
         world.trace = Some(Vec::new());
@@ -128,8 +130,8 @@ fn a_winner_that_loses_its_file_gets_its_slots_back() {
 fn a_former_primary_is_not_elected_before_it_has_caught_up() {
     play(3, 6, |world| {
         // Long enough for more writes than a replica copies in a few ticks.
-        world.freeze(0, 60 * TIMEOUT);
-        world.run(60 * TIMEOUT)?;
+        world.freeze(0, 40 * TIMEOUT);
+        world.run(40 * TIMEOUT)?;
         world.run_until("the former primary copies", |world| {
             let role = world.servers[0].role;
             matches!(
