@@ -50,6 +50,8 @@ bitflags::bitflags! {
         const READS_EXTENSIONS = 4;
         /// Darter's own: as a replica, the sender begins an election without Redis's delay. Other servers ignore it.
         const ELECTS_AT_ONCE = 128;
+        /// Darter's own: too few primaries have acknowledged the sender's election in time, so it counts in no majority.
+        const UNACKNOWLEDGED = 64;
 
         const _ = !0;
     }

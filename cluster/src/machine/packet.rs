@@ -100,6 +100,8 @@ impl Machine {
         node.offset = (header.offset, now);
         node.contact.delays_elections =
             !header.message_flags.contains(MessageFlags::ELECTS_AT_ONCE);
+        node.contact.is_unacknowledged =
+            header.message_flags.contains(MessageFlags::UNACKNOWLEDGED);
         if header.primary.is_none() && header.config_epoch > node.config_epoch {
             node.config_epoch = header.config_epoch;
             self.touch();

@@ -30,6 +30,10 @@ impl Machine {
         let paused_at = self.paused_offset();
         let mut message_flags = MessageFlags::READS_EXTENSIONS | MessageFlags::ELECTS_AT_ONCE;
         message_flags.set(MessageFlags::PAUSED, paused_at.is_some());
+        message_flags.set(
+            MessageFlags::UNACKNOWLEDGED,
+            self.now.steady > self.probation_end(),
+        );
         Header {
             sender: me.id,
             primary,

@@ -166,14 +166,16 @@ impl Machine {
         if !self.is_voter() {
             return SteadyMillis::NEVER;
         }
-        let Some(heard) = self.majority_heard() else {
-            return SteadyMillis(i64::MIN);
-        };
-        let backed = self
-            .probation_start()
-            .map_or(heard, |start| start.min(heard));
+        match self.majority_heard() {
+            Some(heard) => self.extended(heard).min(self.probation_end()),
+            None => SteadyMillis(i64::MIN),
+        }
+    }
+
+    /// End of the time for which a message extends the service.
+    pub(super) fn extended(&self, heard: SteadyMillis) -> SteadyMillis {
         let extension = self.settings.node_timeout.max(LEAST_EXTENSION);
-        SteadyMillis(backed.0.saturating_add(extension))
+        SteadyMillis(heard.0.saturating_add(extension))
     }
 
     /// Latest time since which a majority of the primaries with slots has sent something. This node counts as one of them.
@@ -183,7 +185,8 @@ impl Machine {
         };
         let others = self.owners.iter().filter(|(key, _)| *key != NodeKey::ME);
         let mut heard: Vec<Option<SteadyMillis>> = others
-            .map(|(key, _)| self.table[key].contact.heard)
+            .map(|(key, _)| &self.table[key].contact)
+            .map(|contact| contact.heard.filter(|_| !contact.is_unacknowledged))
             .collect();
         heard.sort_unstable_by(|a, b| b.cmp(a));
         heard.get(needed).copied().flatten()
@@ -201,7 +204,9 @@ impl Machine {
         for (key, _) in self.owners.iter().filter(|(key, _)| *key != NodeKey::ME) {
             let contact = &self.table[key].contact;
             match contact.heard {
-                Some(heard) if now.0 - heard.0 <= limit => recent += 1,
+                Some(heard) if now.0 - heard.0 <= limit => {
+                    recent += usize::from(!contact.is_unacknowledged)
+                }
                 heard if contact.asked.is_none() => old.push((heard, key)),
                 _ => {}
             }

@@ -30,6 +30,7 @@ impl Machine {
             self.ping_random();
         }
         self.spread_suspicion();
+        self.review_probation();
         self.ping_majority();
         self.ping_successor();
         self.consider_migration();

@@ -39,6 +39,9 @@ impl Machine {
         if now < self.service.abstains_until {
             return Some("this node's last votes may be unknown".to_owned());
         }
+        if self.is_on_probation() {
+            return Some("too few primaries have acknowledged this node's election".to_owned());
+        }
         if epoch < self.epochs.current {
             return Some(format!("the epoch is {} already", self.epochs.current));
         }

@@ -69,6 +69,8 @@ pub struct Contact {
     pub reads_extensions: bool,
     /// It waits at least half a second before an election, as Redis does.
     pub delays_elections: bool,
+    /// Too few primaries have acknowledged its election in time.
+    pub is_unacknowledged: bool,
     /// An attempt to connect has failed since its last message.
     pub is_refusing: bool,
 }

@@ -76,12 +76,15 @@ fn a_primary_that_was_stopped_before_it_served_does_not_trust_old_messages() {
 
 #[test]
 fn a_winner_and_its_predecessor_do_not_both_keep_a_majority() {
-    play(5, 1, |world| {
+    play(5, 5, |world| {
         world.freeze(0, 3 * TIMEOUT);
         world.run_until("the replica is elected", |world| world.is_primary(5))?;
-        world.split(|server| [5, 1, 2].contains(&server));
-        world.run(10 * TIMEOUT)?;
+        // Each side has replicas of the primaries on the other side.
+        world.split(|server| [5, 1, 2, 8, 9].contains(&server));
+        world.run(15 * TIMEOUT)?;
         assert!(world.serves_first(0) && !world.serves_first(5));
+        assert!(world.is_primary(6) && world.is_primary(7));
+        assert!(!world.is_primary(8) && !world.is_primary(9));
         Ok(())
     });
 }

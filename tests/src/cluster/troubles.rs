@@ -234,7 +234,10 @@ impl World {
         let (timeouts, millis) = AGREEMENT;
         let limit = timeouts * self.mix.node_timeout + millis;
         let start = self.now;
-        self.wait_until("all nodes agree", limit, |world| {
+        // An earlier agreement may only mean that the last troubles are not noticed yet.
+        let unnoticed = 2 * self.mix.node_timeout;
+        self.run(unnoticed)?;
+        self.wait_until("all nodes agree", limit - unnoticed, |world| {
             world.disagreement().is_none()
         })?;
         self.checks.figures.slowest = self.now - start;
