@@ -39,6 +39,33 @@ impl Client {
         self.reply()
     }
 
+    /// Sends encoded `requests`, and returns the total length of their replies in bytes. No reply may be `PONG`.
+    ///
+    /// # Errors
+    /// The connection breaks, or a reply is an error or a null.
+    pub fn length_of_replies(&mut self, requests: &[u8]) -> Result<usize, Failure> {
+        let mut requests = requests.to_vec();
+        append_request(&mut requests, &["PING"]);
+        self.stream.get_mut().write_all(&requests)?;
+        let mut length = 0;
+        loop {
+            let mut line = Vec::new();
+            self.stream.read_until(b'\n', &mut line)?;
+            match &line[..] {
+                b"+PONG\r\n" => return Ok(length),
+                b"" => return Err("the server closed the connection".into()),
+                b"$-1\r\n" => return Err("the server replied null".into()),
+                [b'-', ..] => return Err(String::from_utf8_lossy(&line).trim().into()),
+                _ => length += line.len(),
+            }
+        }
+    }
+
+    /// The socket. All replies must have been read.
+    pub fn into_stream(self) -> TcpStream {
+        self.stream.into_inner()
+    }
+
     /// Sets the keys with numbers `0..count` to `value`; see [`append_key`].
     ///
     /// # Errors

@@ -23,6 +23,8 @@ pub struct Contestant {
     path: PathBuf,
     /// Additional arguments.
     more: Vec<String>,
+    /// Program that runs the server, with its arguments; empty if there is none.
+    launcher: Vec<String>,
     dialect: Dialect,
 }
 
@@ -36,6 +38,7 @@ impl Contestant {
             // The program runs in another directory, so the path must be absolute. A plain name is searched in PATH.
             path: path.canonicalize().unwrap_or_else(|_| path.to_owned()),
             more: more.iter().map(|word| (*word).to_owned()).collect(),
+            launcher: Vec::new(),
             dialect: if file.starts_with("darter") {
                 Dialect::Darter
             } else {
@@ -53,6 +56,12 @@ impl Contestant {
         other
     }
 
+    /// The same program, run by another one such as valgrind.
+    pub fn under(mut self, launcher: &[&str]) -> Self {
+        self.launcher = launcher.iter().map(|word| (*word).to_owned()).collect();
+        self
+    }
+
     /// True if the number of shards can be set.
     pub fn has_shards(&self) -> bool {
         self.dialect == Dialect::Darter
@@ -61,6 +70,10 @@ impl Contestant {
     /// Command that serves on `port` of 127.0.0.1, without persistence.
     pub fn command(&self, port: u16, shards: u16) -> Command {
         let mut command = Command::new(&self.path);
+        if let Some((launcher, arguments)) = self.launcher.split_first() {
+            command = Command::new(launcher);
+            command.args(arguments).arg(&self.path);
+        }
         command.args([
             "--bind",
             "127.0.0.1",

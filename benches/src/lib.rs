@@ -1,19 +1,24 @@
 //! Load tests: start and pin servers, generate load, and measure what they use.
 
+pub mod activity;
 pub mod arrivals;
+pub mod callgrind;
 pub mod client;
 pub mod closed_loop;
 pub mod contestant;
 pub mod fan_out;
 pub mod machine;
 pub mod paced;
+pub mod pipelines;
+pub mod placement;
 pub mod processors;
-pub mod readers;
 pub mod redis_benchmark;
 pub mod running;
 pub mod sample;
 pub mod scenario;
+pub mod system_calls;
 pub mod table;
+pub mod template;
 pub mod zipf;
 
 /// Failure of a load test: a server does not start, a reply is unexpected, or a file can't be read.

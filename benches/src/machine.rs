@@ -137,6 +137,16 @@ pub fn sleeps(pid: u32) -> Result<u64, Failure> {
     Ok(sum)
 }
 
+/// Number of calls of `write` and its variants by process `pid`. Calls of `send` don't count.
+///
+/// # Errors
+/// The process does not exist.
+pub fn writes(pid: u32) -> Result<u64, Failure> {
+    let text = fs::read_to_string(format!("/proc/{pid}/io"))?;
+    let count = text.lines().find_map(|line| line.strip_prefix("syscw:"));
+    Ok(count.ok_or("the kernel counts no writes")?.trim().parse()?)
+}
+
 /// Private memory of all processes on this machine in bytes; memory shared between a process and its children counts once. A
 /// sum over processes is avoided, because the kernel would scan all their pages and delay them.
 ///

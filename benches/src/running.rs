@@ -4,7 +4,7 @@
 
 use std::fs::File;
 use std::net::{Ipv4Addr, SocketAddr, TcpListener};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::{Child, Stdio};
 use std::time::{Duration, Instant};
 
@@ -15,7 +15,8 @@ use crate::client::Client;
 use crate::contestant::Contestant;
 use crate::processors::Processors;
 
-const TIME_TO_START: Duration = Duration::from_secs(10);
+/// Long enough for a server under valgrind on a busy machine.
+const TIME_TO_START: Duration = Duration::from_secs(60);
 const TIME_TO_END: Duration = Duration::from_secs(5);
 
 /// A running server process.
@@ -36,7 +37,7 @@ impl Running {
     /// Starts `contestant` on `processors` and waits until it answers.
     ///
     /// # Errors
-    /// It does not start, or does not answer within ten seconds.
+    /// It does not start, or does not answer within a minute.
     pub fn start(
         contestant: &Contestant,
         shards: u16,
@@ -73,6 +74,11 @@ impl Running {
     /// Process ID.
     pub fn pid(&self) -> u32 {
         self.child.id()
+    }
+
+    /// Working directory.
+    pub fn folder(&self) -> &Path {
+        &self.folder
     }
 
     /// Opens a new connection.

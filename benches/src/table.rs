@@ -6,6 +6,8 @@ use std::fmt;
 pub struct Table {
     title: String,
     rows: Vec<Vec<String>>,
+    /// Lines printed below the rows.
+    notes: Vec<String>,
     /// Table printed after this one.
     next: Option<Box<Table>>,
 }
@@ -16,6 +18,7 @@ impl Table {
         Table {
             title: title.to_owned(),
             rows: vec![columns.iter().map(|name| (*name).to_owned()).collect()],
+            notes: Vec::new(),
             next: None,
         }
     }
@@ -24,6 +27,11 @@ impl Table {
     pub fn followed_by(mut self, next: Table) -> Self {
         self.next = Some(Box::new(next));
         self
+    }
+
+    /// Adds a line below the rows.
+    pub fn note(&mut self, line: String) {
+        self.notes.push(line);
     }
 
     /// Adds a row, with one cell for each column.
@@ -56,6 +64,9 @@ impl fmt::Display for Table {
                 };
             }
             writeln!(f, "{}", line.trim_end())?;
+        }
+        for note in &self.notes {
+            writeln!(f, "{note}")?;
         }
         self.next.as_ref().map_or(Ok(()), |next| next.fmt(f))
     }

@@ -10,8 +10,8 @@ use darter_benches::Failure;
 use darter_benches::contestant::Contestant;
 use darter_benches::scenario::{Plan, Scenario};
 
-const USAGE: &str = "usage: load [--server NAME=PATH[ ARGS]].. [--scenario throughput|beside|shards|mset|memory|growth|types|elements|release|snapshot|pubsub|scripts|eviction|hits|replication|members|stall|durable|drivers|cores|cluster|defrag].. \
-                     [--seconds N] [--rounds N] [--keys N] [--growth-keys N] [--pipeline N].. [--command NAME]..";
+const USAGE: &str = "usage: load [--server NAME=PATH[ ARGS]].. [--scenario throughput|beside|shards|mset|memory|growth|types|elements|release|snapshot|pubsub|scripts|eviction|hits|replication|members|stall|durable|drivers|cores|messages|instructions|cluster|defrag].. \
+                     [--seconds N] [--rounds N] [--keys N] [--growth-keys N] [--pipeline N].. [--shards N].. [--command NAME]..";
 
 fn main() -> ExitCode {
     match run(std::env::args().skip(1)) {
@@ -43,6 +43,7 @@ fn read(mut words: impl Iterator<Item = String>) -> Result<(Plan, Vec<Scenario>)
         keys: 1_000_000,
         growth_keys: 20_000_000,
         pipelines: None,
+        shards: Vec::new(),
         commands: Vec::new(),
     };
     let mut scenarios = Vec::new();
@@ -51,9 +52,10 @@ fn read(mut words: impl Iterator<Item = String>) -> Result<(Plan, Vec<Scenario>)
         match option.as_str() {
             "--server" => plan.contestants.push(value.parse()?),
             "--scenario" => scenarios.push(value.parse()?),
-            "--seconds" => plan.length = Duration::from_secs(number(&value)?),
+            "--seconds" => plan.length = Duration::try_from_secs_f64(number(&value)?)?,
             "--rounds" => plan.rounds = number(&value)?,
             "--keys" => plan.keys = number(&value)?,
+            "--shards" => plan.shards.push(number(&value)?),
             "--command" => plan.commands.push(value),
             "--growth-keys" => plan.growth_keys = number(&value)?,
             "--pipeline" => plan.pipelines.get_or_insert_default().push(number(&value)?),

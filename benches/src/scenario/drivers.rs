@@ -8,8 +8,8 @@ use super::{Plan, throughput};
 use crate::Failure;
 use crate::contestant::Contestant;
 use crate::machine;
+use crate::pipelines::Pipelines;
 use crate::processors::Processors;
-use crate::readers::Readers;
 use crate::redis_benchmark::{Load, Test};
 use crate::running::Running;
 use crate::sample::{Meter, Sample};
@@ -85,15 +85,15 @@ fn in_turns(plan: &Plan, servers: &[Running], load: Load) -> Result<Vec<Sample>,
     let turns = (plan.length * plan.rounds as u32).as_millis() / TURN.as_millis();
     let measure = || {
         Processors::one(1).stay()?;
-        let mut readers: Vec<Readers<'_>> = servers
+        let mut clients: Vec<Pipelines<'_>> = servers
             .iter()
-            .map(|server| Readers::new(server, load))
+            .map(|server| Pipelines::new(server, load))
             .collect::<Result<_, _>>()?;
         let mut samples = vec![Vec::new(); servers.len()];
         // The first turn is a warm-up.
         for turn in 0..=turns {
-            for (readers, samples) in readers.iter_mut().zip(&mut samples) {
-                let sample = readers.run(TURN)?;
+            for (clients, samples) in clients.iter_mut().zip(&mut samples) {
+                let sample = clients.run(TURN)?;
                 if turn > 0 {
                     samples.push(sample);
                 }

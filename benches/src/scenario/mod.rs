@@ -13,6 +13,7 @@ mod growth;
 mod hits;
 mod members;
 mod memory;
+mod messages;
 mod mset;
 mod pubsub;
 mod release;
@@ -49,7 +50,10 @@ pub struct Plan {
     pub growth_keys: u64,
     /// Pipeline lengths to measure; None for those of the scenario.
     pub pipelines: Option<Vec<u32>>,
-    /// Names of commands for `types` and `cores`, and of policies for `eviction` and `hits`. If empty, all are measured.
+    /// Numbers of shards to compare with one shard. If empty, those of the scenario.
+    pub shards: Vec<u16>,
+    /// Names of commands for `types` and the scenarios on many shards, and of policies for `eviction` and `hits`. If empty,
+    /// all are measured.
     pub commands: Vec<String>,
 }
 
@@ -101,6 +105,10 @@ pub enum Scenario {
     Drivers,
     /// Processor time, sleeps and ticks per request on 1 to 32 shards.
     Cores,
+    /// System calls, sleeps and ticks per request and per message between cores.
+    Messages,
+    /// Instructions per request and per message between cores.
+    Instructions,
     /// Cost of cluster mode.
     Cluster,
     /// Memory and latency with `activedefrag`.
@@ -109,7 +117,7 @@ pub enum Scenario {
 
 impl Scenario {
     /// All scenarios in the order in which they run.
-    pub const ALL: [Scenario; 22] = [
+    pub const ALL: [Scenario; 24] = [
         Scenario::Throughput,
         Scenario::Beside,
         Scenario::Shards,
@@ -130,6 +138,8 @@ impl Scenario {
         Scenario::Durable,
         Scenario::Drivers,
         Scenario::Cores,
+        Scenario::Messages,
+        Scenario::Instructions,
         Scenario::Cluster,
         Scenario::Defrag,
     ];
@@ -157,6 +167,8 @@ impl Scenario {
             Scenario::Durable => "durable",
             Scenario::Drivers => "drivers",
             Scenario::Cores => "cores",
+            Scenario::Messages => "messages",
+            Scenario::Instructions => "instructions",
             Scenario::Cluster => "cluster",
             Scenario::Defrag => "defrag",
         }
@@ -188,6 +200,8 @@ impl Scenario {
             Scenario::Durable => durable::run(plan),
             Scenario::Drivers => drivers::run(plan),
             Scenario::Cores => cores::run(plan),
+            Scenario::Messages => messages::run(plan),
+            Scenario::Instructions => messages::run_under_callgrind(plan),
             Scenario::Cluster => cluster::run(plan),
             Scenario::Defrag => defrag::run(plan),
         }
@@ -224,6 +238,23 @@ impl Plan {
         self.pipelines.clone().unwrap_or_else(|| usual.to_vec())
     }
 
+    /// Numbers of shards in ascending order. The first is one, as the reference.
+    fn shards(&self, usual: &[u16]) -> Vec<u16> {
+        let mut shards = match self.shards.is_empty() {
+            true => [&[1], usual].concat(),
+            false => [&[1], &self.shards[..]].concat(),
+        };
+        shards.sort_unstable();
+        shards.dedup();
+        shards
+    }
+
+    /// The first server, for scenarios that only apply to Darter.
+    fn darter(&self) -> Result<&Contestant, Failure> {
+        let first = self.contestants.first().filter(|it| it.has_shards());
+        Ok(first.ok_or("the first server must be Darter")?)
+    }
+
     /// Starts a server of `contestant` with all keys.
     fn loaded(
         &self,
@@ -236,17 +267,24 @@ impl Plan {
         Ok(server)
     }
 
-    /// Medians of `servers` under `load`. They are measured in turns, so that a busy machine affects all of them.
+    /// Medians of `servers` under `load`.
     fn measure(&self, servers: &[&Running], load: &Load) -> Result<Vec<Sample>, Failure> {
-        let mut samples = vec![Vec::new(); servers.len()];
+        let all = self.in_turns(servers, |server| Sample::take(server, load, self.length))?;
+        Ok(all.iter().map(|rounds| Sample::median(rounds)).collect())
+    }
+
+    /// Results of all rounds for each of `servers`. They are measured in turns, so that a busy machine affects all of them.
+    fn in_turns<S, T>(
+        &self,
+        servers: &[S],
+        mut measure: impl FnMut(&S) -> Result<T, Failure>,
+    ) -> Result<Vec<Vec<T>>, Failure> {
+        let mut all: Vec<Vec<T>> = servers.iter().map(|_| Vec::new()).collect();
         for _ in 0..self.rounds.max(1) {
-            for (server, samples) in servers.iter().zip(&mut samples) {
-                samples.push(Sample::take(server, load, self.length)?);
+            for (server, rounds) in servers.iter().zip(&mut all) {
+                rounds.push(measure(server)?);
             }
         }
-        Ok(samples
-            .iter()
-            .map(|samples| Sample::median(samples))
-            .collect())
+        Ok(all)
     }
 }

@@ -1,5 +1,5 @@
-//! Client that reads keys over permanent connections. Each connection sends a pipeline of GETs, and the next one after all replies
-//! have arrived.
+//! Client with permanent connections. Each connection sends a pipeline of commands with random keys, and the next one after all
+//! replies have arrived.
 //!
 //! A measurement needs no new connections or processes, so it can be short. Servers can take turns several times a second, and
 //! other processes disturb all of them equally.
@@ -12,20 +12,26 @@ use hdrhistogram::Histogram;
 
 use crate::Failure;
 use crate::arrivals::Arrivals;
-use crate::client::{append_key, append_request, spread};
+use crate::placement;
 use crate::redis_benchmark::{Load, Seen};
 use crate::running::Running;
 use crate::sample::{Meter, Sample};
+use crate::template::Template;
+
+/// Longest time without any reply.
+const PATIENCE: Duration = Duration::from_secs(60);
 
 /// See the top of the file.
-pub struct Readers<'a> {
+pub struct Pipelines<'a> {
     server: &'a Running,
     load: Load,
     arrivals: Arrivals,
     conns: Vec<Conn>,
-    /// Requests sent since the start.
-    sent: u64,
-    request: Vec<u8>,
+    template: Template,
+    /// Length of the replies to a pipeline in bytes.
+    replies: usize,
+    /// Number of requests of the last run.
+    requests: f64,
     /// Buffer for replies.
     room: Vec<u8>,
 }
@@ -37,17 +43,31 @@ struct Conn {
     missing: usize,
 }
 
-impl<'a> Readers<'a> {
-    /// Connects to `server`, which holds all keys of `load`, each with a value of the same length.
+impl<'a> Pipelines<'a> {
+    /// Connects to `server`, whose replies to the commands of `load` must all have the same length.
     ///
     /// # Errors
-    /// The server does not accept.
+    /// The server does not accept, or refuses the command.
     pub fn new(server: &'a Running, load: Load) -> Result<Self, Failure> {
+        let streams = (0..load.connections).map(|_| Ok(server.connect()?.into_stream()));
+        Pipelines::over(streams.collect::<Result<_, Failure>>()?, server, load)
+    }
+
+    /// As [`Pipelines::new`], with connections that are distributed evenly over the cores of Darter.
+    ///
+    /// # Errors
+    /// As [`Pipelines::new`] and [`placement::even`].
+    pub fn on_all_cores(server: &'a Running, load: Load) -> Result<Self, Failure> {
+        let streams = placement::even(server, load.connections as usize)?;
+        Pipelines::over(streams, server, load)
+    }
+
+    fn over(streams: Vec<TcpStream>, server: &'a Running, load: Load) -> Result<Self, Failure> {
+        let mut template = Template::new(&load);
+        let replies = server.connect()?.length_of_replies(template.fill())?;
         let arrivals = Arrivals::new()?;
         let mut conns = Vec::new();
-        for number in 0..load.connections as usize {
-            let stream = TcpStream::connect(server.address)?;
-            stream.set_nodelay(true)?;
+        for (number, stream) in streams.into_iter().enumerate() {
             arrivals.watch(&stream, number)?;
             conns.push(Conn {
                 stream,
@@ -55,15 +75,21 @@ impl<'a> Readers<'a> {
                 missing: 0,
             });
         }
-        Ok(Readers {
+        Ok(Pipelines {
             server,
             load,
             arrivals,
             conns,
-            sent: 0,
-            request: Vec::new(),
+            template,
+            replies,
+            requests: 0.0,
             room: vec![0; 64 << 10],
         })
+    }
+
+    /// Number of requests of the last run.
+    pub fn requests(&self) -> f64 {
+        self.requests
     }
 
     /// Sends requests for `length` and then waits for the last replies.
@@ -79,7 +105,10 @@ impl<'a> Readers<'a> {
             self.send(number)?;
         }
         while under_way > 0 {
-            self.arrivals.wait(None, &mut ready)?;
+            self.arrivals.wait(Some(PATIENCE), &mut ready)?;
+            if ready.is_empty() {
+                return Err("replies are missing, or shorter than the first one".into());
+            }
             let is_over = begun.elapsed() >= length;
             for &number in &ready {
                 if let Some(latency) = self.receive(number)? {
@@ -93,34 +122,26 @@ impl<'a> Readers<'a> {
         }
         let elapsed = begun.elapsed();
         let (spent, others) = meter.stop()?;
-        let requests = latencies.len() as f64 * f64::from(self.load.pipeline);
+        self.requests = latencies.len() as f64 * f64::from(self.load.pipeline);
         let millis = |share| latencies.value_at_quantile(share) as f64 / 1e6;
         Ok(Sample {
             seen: Seen {
-                rate: requests / elapsed.as_secs_f64(),
+                rate: self.requests / elapsed.as_secs_f64(),
                 p50: millis(0.5),
                 p99: millis(0.99),
                 p999: millis(0.999),
             },
-            cpu: spent.as_secs_f64() * 1e6 / requests,
+            cpu: spent.as_secs_f64() * 1e6 / self.requests,
             others,
         })
     }
 
     fn send(&mut self, number: usize) -> Result<(), Failure> {
-        self.request.clear();
-        for _ in 0..self.load.pipeline {
-            let mut key = Vec::with_capacity(16);
-            append_key(&mut key, spread(self.sent, self.load.keys));
-            append_request(&mut self.request, &[&b"GET"[..], &key]);
-            self.sent += 1;
-        }
-        let value = self.load.value;
-        let reply = format!("${value}\r\n").len() + value + 2;
+        let request = self.template.fill();
         let conn = &mut self.conns[number];
-        (conn.sent_at, conn.missing) = (Instant::now(), reply * self.load.pipeline as usize);
+        (conn.sent_at, conn.missing) = (Instant::now(), self.replies);
         // An empty socket buffer has room for a pipeline.
-        Ok(conn.stream.write_all(&self.request)?)
+        Ok(conn.stream.write_all(request)?)
     }
 
     /// Returns the latency of the pipeline after its last reply.
@@ -129,7 +150,7 @@ impl<'a> Readers<'a> {
         match conn.stream.read(&mut self.room) {
             Ok(0) => Err("the server hung up".into()),
             Ok(count) if count > conn.missing || self.room[0] == b'-' => {
-                Err("the reply to GET is not a value of the expected length".into())
+                Err("a reply is an error, or longer than the first one".into())
             }
             Ok(count) => {
                 conn.missing -= count;
