@@ -8,6 +8,7 @@ pub mod closed_loop;
 pub mod contestant;
 pub mod fan_out;
 pub mod machine;
+pub mod model;
 pub mod paced;
 pub mod pipelines;
 pub mod placement;

@@ -10,7 +10,7 @@ use darter_benches::Failure;
 use darter_benches::contestant::Contestant;
 use darter_benches::scenario::{Plan, Scenario};
 
-const USAGE: &str = "usage: load [--server NAME=PATH[ ARGS]].. [--scenario throughput|beside|shards|mset|memory|growth|types|elements|release|snapshot|pubsub|scripts|eviction|hits|replication|members|stall|durable|drivers|cores|messages|instructions|cluster|defrag].. \
+const USAGE: &str = "usage: load [--server NAME=PATH[ ARGS]].. [--scenario throughput|beside|shards|mset|memory|growth|types|elements|release|snapshot|pubsub|scripts|eviction|hits|replication|members|stall|durable|drivers|cores|messages|instructions|model|cluster|defrag].. \
                      [--seconds N] [--rounds N] [--keys N] [--growth-keys N] [--pipeline N].. [--shards N].. [--command NAME]..";
 
 fn main() -> ExitCode {

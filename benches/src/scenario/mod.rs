@@ -1,6 +1,7 @@
 //! Scenarios of load tests. Each one starts its own servers, measures them, and returns a table.
 
 mod beside;
+mod calibration;
 mod cluster;
 mod cores;
 mod defrag;
@@ -14,6 +15,7 @@ mod hits;
 mod members;
 mod memory;
 mod messages;
+mod model;
 mod mset;
 mod pubsub;
 mod release;
@@ -109,6 +111,8 @@ pub enum Scenario {
     Messages,
     /// Instructions per request and per message between cores.
     Instructions,
+    /// Modelled throughput and latency of 16 to 64 cores.
+    Model,
     /// Cost of cluster mode.
     Cluster,
     /// Memory and latency with `activedefrag`.
@@ -117,7 +121,7 @@ pub enum Scenario {
 
 impl Scenario {
     /// All scenarios in the order in which they run.
-    pub const ALL: [Scenario; 24] = [
+    pub const ALL: [Scenario; 25] = [
         Scenario::Throughput,
         Scenario::Beside,
         Scenario::Shards,
@@ -140,6 +144,7 @@ impl Scenario {
         Scenario::Cores,
         Scenario::Messages,
         Scenario::Instructions,
+        Scenario::Model,
         Scenario::Cluster,
         Scenario::Defrag,
     ];
@@ -169,6 +174,7 @@ impl Scenario {
             Scenario::Cores => "cores",
             Scenario::Messages => "messages",
             Scenario::Instructions => "instructions",
+            Scenario::Model => "model",
             Scenario::Cluster => "cluster",
             Scenario::Defrag => "defrag",
         }
@@ -202,6 +208,7 @@ impl Scenario {
             Scenario::Cores => cores::run(plan),
             Scenario::Messages => messages::run(plan),
             Scenario::Instructions => messages::run_under_callgrind(plan),
+            Scenario::Model => model::run(plan),
             Scenario::Cluster => cluster::run(plan),
             Scenario::Defrag => defrag::run(plan),
         }

@@ -1,0 +1,181 @@
+//! Measurements for the model: loads on two processors whose steps are counted, and the prices that follow from them.
+
+use std::collections::BTreeMap;
+use std::collections::btree_map::Entry;
+use std::time::Duration;
+
+use super::{Plan, VALUE};
+use crate::Failure;
+use crate::activity::Activity;
+use crate::machine;
+use crate::model::cost::{ByCost, Cost};
+use crate::model::fit::{self, Observation};
+use crate::pipelines::Pipelines;
+use crate::processors::Processors;
+use crate::redis_benchmark::{Load, Test};
+use crate::running::Running;
+use crate::sample::Sample;
+
+/// Number of processors that the server and the client share.
+pub(super) const PROCESSORS: usize = 2;
+
+/// Duration of a turn. Short turns find the moments in which other programs are idle.
+const TURN: Duration = Duration::from_millis(100);
+
+/// Numbers of shards, of connections, and of commands in a pipeline.
+pub(super) type Shape = (u16, u32, u32);
+
+/// The load whose latency gives the delay of a wake-up.
+const PING_PONG: Shape = (1, 1, 1);
+
+/// Loads from which the prices are derived. No two connections share one of several cores, so the number of messages is known.
+/// Pipelines of 128 fit into one reception.
+#[rustfmt::skip]
+pub(super) const FOR_PRICES: [Shape; 21] = [
+    PING_PONG, (1, 1, 128), (1, 4, 1), (1, 64, 1), (1, 64, 16), (1, 16, 128),
+    (2, 2, 1), (2, 2, 16), (2, 2, 128),
+    (8, 1, 16), (8, 8, 1), (8, 8, 16), (8, 8, 128),
+    (32, 1, 128), (32, 32, 1), (32, 32, 4), (32, 32, 16), (32, 32, 128),
+    (64, 64, 1), (64, 64, 32), (64, 64, 128),
+];
+
+/// Results of a load in one turn.
+#[derive(Clone, Copy)]
+pub(super) struct Turn {
+    pub(super) sample: Sample,
+    /// Activity of the server per request.
+    pub(super) activity: Activity,
+    /// Processor time of the client per request, in microseconds.
+    client_time: f64,
+    /// Sleeps of the client per request.
+    client_sleeps: f64,
+}
+
+/// A load and the fastest third of its turns, in which other programs have disturbed it least.
+pub(super) struct Measured {
+    pub(super) shape: Shape,
+    turns: Vec<Turn>,
+}
+
+impl Measured {
+    /// Mean of a figure over the turns.
+    pub(super) fn mean(&self, figure: impl Fn(&Turn) -> f64) -> f64 {
+        self.turns.iter().map(figure).sum::<f64>() / self.turns.len() as f64
+    }
+
+    /// Steps and processor time per request, of the server and of the client.
+    pub(super) fn observations(&self) -> [Observation; 2] {
+        let (shards, _, pipeline) = self.shape;
+        let (others, pipelines) = (f64::from(shards - 1), 1.0 / f64::from(pipeline));
+        let ticks = self.mean(|it| it.activity.ticks);
+        let sleeps = self.mean(|it| it.activity.sleeps);
+        let wakes = self.mean(|it| it.activity.wakes);
+        let client_sleeps = self.mean(|it| it.client_sleeps);
+        let messages = self.mean(|it| it.activity.messages(shards, pipeline, pipeline as usize));
+        let server = ByCost::of(&[
+            (Cost::Pipeline, pipelines),
+            (Cost::Command, 1.0),
+            (Cost::Forward, others / f64::from(shards)),
+            (Cost::Message, messages),
+            (Cost::Tick, ticks),
+            (Cost::Scan, ticks * others),
+            (Cost::Sleep, sleeps),
+            // Over the loopback interface the sender of a packet wakes the receiver.
+            (Cost::Wake, wakes + client_sleeps),
+        ]);
+        let client = ByCost::of(&[
+            (Cost::ClientPipeline, pipelines),
+            (Cost::ClientCommand, 1.0),
+            (Cost::Sleep, client_sleeps),
+            (Cost::Wake, (sleeps - wakes).max(0.0)),
+        ]);
+        [
+            (server, self.mean(|it| it.sample.cpu)),
+            (client, self.mean(|it| it.client_time)),
+        ]
+        .map(|(counts, time)| Observation { counts, time })
+    }
+}
+
+/// Measures all `shapes` in turns, each for `--seconds` times `--rounds`.
+pub(super) fn measure(plan: &Plan, test: Test, shapes: &[Shape]) -> Result<Vec<Measured>, Failure> {
+    let (darter, processors) = (plan.darter()?, Processors::first(PROCESSORS));
+    machine::allow_open_files(4096)?;
+    let mut servers = BTreeMap::new();
+    for &(shards, ..) in shapes {
+        if let Entry::Vacant(entry) = servers.entry(shards) {
+            entry.insert(plan.loaded(darter, shards, &processors)?);
+        }
+    }
+    // A thread of its own, so that later scenarios are not pinned.
+    std::thread::scope(|scope| {
+        let client = scope.spawn(|| {
+            processors.stay()?;
+            in_turns(plan, test, shapes, &servers)
+        });
+        let result = client.join();
+        result.unwrap_or_else(|panic| std::panic::resume_unwind(panic))
+    })
+}
+
+fn in_turns(
+    plan: &Plan,
+    test: Test,
+    shapes: &[Shape],
+    servers: &BTreeMap<u16, Running>,
+) -> Result<Vec<Measured>, Failure> {
+    let (mut clients, mut all) = (Vec::new(), Vec::new());
+    for &shape @ (shards, connections, pipeline) in shapes {
+        let load = Load {
+            test,
+            pipeline,
+            connections,
+            keys: plan.keys,
+            value: VALUE,
+        };
+        clients.push(Pipelines::on_all_cores(&servers[&shards], load)?);
+        let turns = Vec::new();
+        all.push(Measured { shape, turns });
+    }
+    // One more turn as a warm-up. It is slow, so it is dropped with the disturbed ones.
+    for _ in 0..=(plan.length * plan.rounds as u32).as_millis() / TURN.as_millis() {
+        for (client, measured) in clients.iter_mut().zip(&mut all) {
+            let server = &servers[&measured.shape.0];
+            measured.turns.push(turn(server, client)?);
+        }
+    }
+    for Measured { turns, .. } in &mut all {
+        turns.sort_by(|one, other| other.sample.seen.rate.total_cmp(&one.sample.seen.rate));
+        turns.truncate(turns.len().div_ceil(3));
+    }
+    Ok(all)
+}
+
+fn turn(server: &Running, client: &mut Pipelines<'_>) -> Result<Turn, Failure> {
+    let (own, mut observer) = (std::process::id(), server.connect()?);
+    let before = Activity::read(server, &mut observer)?;
+    let (sleeps, time) = (machine::sleeps(own)?, machine::process_time(own)?);
+    let sample = client.run(TURN)?;
+    let time = machine::process_time(own)?.saturating_sub(time);
+    let sleeps = machine::sleeps(own)?.saturating_sub(sleeps);
+    let requests = client.requests();
+    Ok(Turn {
+        sample,
+        activity: Activity::read(server, &mut observer)?.since(before, requests),
+        client_time: time.as_secs_f64() * 1e6 / requests,
+        client_sleeps: sleeps as f64 / requests,
+    })
+}
+
+/// The prices that explain `loads` best. Loads with an unknown number of messages are left out.
+pub(super) fn prices(loads: &[&Measured]) -> ByCost {
+    let observations = loads.iter().flat_map(|load| load.observations());
+    let known = observations.filter(|it| it.counts[Cost::Message].is_finite());
+    let mut prices = fit::prices(&known.collect::<Vec<_>>());
+    if let Some(load) = loads.iter().find(|load| load.shape == PING_PONG) {
+        // A round trip consists of the work of both sides and of two wake-ups.
+        let idle = load.mean(|it| it.sample.seen.p50 * 1e3 - it.sample.cpu - it.client_time);
+        prices[Cost::WakeDelay] = idle.max(0.0) / 2.0;
+    }
+    prices
+}
