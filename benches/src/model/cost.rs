@@ -21,6 +21,9 @@ pub enum Cost {
     Sleep,
     /// A thread wakes another one.
     Wake,
+    /// A core that resumes refills the caches that other cores on the same processors have used. It has none of these steps on a
+    /// processor of its own, and one more for each doubling of the cores otherwise; see [`refills_per_sleep`].
+    Refill,
     /// A local client sends a pipeline and receives its replies.
     ClientPipeline,
     /// A local client encodes a command.
@@ -33,7 +36,7 @@ pub enum Cost {
 
 impl Cost {
     /// All kinds of steps.
-    pub const ALL: [Cost; 12] = [
+    pub const ALL: [Cost; 13] = [
         Cost::Pipeline,
         Cost::Command,
         Cost::Forward,
@@ -42,6 +45,7 @@ impl Cost {
         Cost::Scan,
         Cost::Sleep,
         Cost::Wake,
+        Cost::Refill,
         Cost::ClientPipeline,
         Cost::ClientCommand,
         Cost::WakeDelay,
@@ -59,12 +63,19 @@ impl Cost {
             Cost::Scan => "scan",
             Cost::Sleep => "sleep",
             Cost::Wake => "wake",
+            Cost::Refill => "refill",
             Cost::ClientPipeline => "client pipeline",
             Cost::ClientCommand => "client command",
             Cost::WakeDelay => "wake delay",
             Cost::Transfer => "transfer",
         }
     }
+}
+
+/// Steps of [`Cost::Refill`] after each sleep, if this number of active cores share the processors. The logarithm is an
+/// assumption: each further core evicts less than the one before.
+pub fn refills_per_sleep(cores: usize) -> f64 {
+    (cores as f64).log2()
 }
 
 /// A figure for each kind of step: its price in microseconds, or its count.

@@ -9,7 +9,7 @@
 //! The model counts steps ([`cost::Cost`]), and time passes by their prices. The prices come from measurements
 //! ([`fit::prices`]). Ticks, batching and sleeps are no inputs: they follow from the rules in `core.rs`.
 //!
-//! Left out: variation of a step's price, caches shared with other threads, memory bandwidth, limits of the network card,
+//! Left out: variation of a step's price, memory bandwidth, limits of the network card,
 //! waiting for another core's flush, and the kernel's preference for a thread that has just woken up.
 
 mod core;

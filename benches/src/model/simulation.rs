@@ -6,7 +6,7 @@ use std::collections::{BinaryHeap, VecDeque};
 use std::mem::{replace, take};
 
 use super::core::Core;
-use super::cost::{ByCost, Cost};
+use super::cost::{ByCost, Cost, refills_per_sleep};
 use super::gathering::WINDOW;
 use super::scheduler::Scheduler;
 use crate::zipf::random;
@@ -229,6 +229,9 @@ impl Simulation {
             return false;
         }
         self.threads[thread].owed[Cost::Sleep] += 1.0;
+        if matches!(self.setup.clients, Clients::Local(_)) && thread < self.setup.cores {
+            self.threads[thread].owed[Cost::Refill] += refills_per_sleep(self.setup.cores);
+        }
         self.schedule(self.prices[Cost::WakeDelay], Event::Runnable(thread));
         true
     }

@@ -8,7 +8,7 @@ use super::{Plan, VALUE};
 use crate::Failure;
 use crate::activity::Activity;
 use crate::machine;
-use crate::model::cost::{ByCost, Cost};
+use crate::model::cost::{ByCost, Cost, refills_per_sleep};
 use crate::model::fit::{self, Observation};
 use crate::pipelines::Pipelines;
 use crate::processors::Processors;
@@ -29,15 +29,21 @@ pub(super) type Shape = (u16, u32, u32);
 const PING_PONG: Shape = (1, 1, 1);
 
 /// Loads from which the prices are derived. No two connections share one of several cores, so the number of messages is known.
-/// Pipelines of 128 fit into one reception.
+/// Pipelines of 128 fit into one reception. More than 32 active threads would mostly measure how they evict each other from the caches.
 #[rustfmt::skip]
-pub(super) const FOR_PRICES: [Shape; 21] = [
+pub(super) const FOR_PRICES: [Shape; 20] = [
     PING_PONG, (1, 1, 128), (1, 4, 1), (1, 64, 1), (1, 64, 16), (1, 16, 128),
     (2, 2, 1), (2, 2, 16), (2, 2, 128),
-    (8, 1, 16), (8, 8, 1), (8, 8, 16), (8, 8, 128),
-    (32, 1, 128), (32, 32, 1), (32, 32, 4), (32, 32, 16), (32, 32, 128),
-    (64, 64, 1), (64, 64, 32), (64, 64, 128),
+    (8, 1, 16), (8, 8, 1), (8, 8, 4), (8, 8, 16), (8, 8, 128),
+    (32, 1, 128), (32, 32, 1), (32, 32, 4), (32, 32, 16), (32, 32, 48), (32, 32, 128),
 ];
+
+/// A command without keys, so that only the core of its connection is active.
+pub(super) const KEYLESS: Test = Test::Command("echo", "ECHO x");
+
+/// Loads of [`KEYLESS`], from which the prices are derived, too. One core checks the rings of all others while they sleep. Without
+/// these loads, the cost of cold caches with many active threads would be taken for the price of that check.
+pub(super) const FOR_SCAN: [Shape; 3] = [(1, 1, 1), (32, 1, 1), (64, 1, 1)];
 
 /// Results of a load in one turn.
 #[derive(Clone, Copy)]
@@ -53,6 +59,7 @@ pub(super) struct Turn {
 
 /// A load and the fastest third of its turns, in which other programs have disturbed it least.
 pub(super) struct Measured {
+    test: Test,
     pub(super) shape: Shape,
     turns: Vec<Turn>,
 }
@@ -67,19 +74,21 @@ impl Measured {
     pub(super) fn observations(&self) -> [Observation; 2] {
         let (shards, _, pipeline) = self.shape;
         let (others, pipelines) = (f64::from(shards - 1), 1.0 / f64::from(pipeline));
+        let active = if self.test == KEYLESS { 1 } else { shards };
         let ticks = self.mean(|it| it.activity.ticks);
         let sleeps = self.mean(|it| it.activity.sleeps);
         let wakes = self.mean(|it| it.activity.wakes);
         let client_sleeps = self.mean(|it| it.client_sleeps);
-        let messages = self.mean(|it| it.activity.messages(shards, pipeline, pipeline as usize));
+        let messages = self.mean(|it| it.activity.messages(active, pipeline, pipeline as usize));
         let server = ByCost::of(&[
             (Cost::Pipeline, pipelines),
             (Cost::Command, 1.0),
-            (Cost::Forward, others / f64::from(shards)),
+            (Cost::Forward, 1.0 - 1.0 / f64::from(active)),
             (Cost::Message, messages),
             (Cost::Tick, ticks),
             (Cost::Scan, ticks * others),
             (Cost::Sleep, sleeps),
+            (Cost::Refill, sleeps * refills_per_sleep(active.into())),
             // Over the loopback interface the sender of a packet wakes the receiver.
             (Cost::Wake, wakes + client_sleeps),
         ]);
@@ -97,12 +106,12 @@ impl Measured {
     }
 }
 
-/// Measures all `shapes` in turns, each for `--seconds` times `--rounds`.
-pub(super) fn measure(plan: &Plan, test: Test, shapes: &[Shape]) -> Result<Vec<Measured>, Failure> {
+/// Measures all `loads` in turns, each for `--seconds` times `--rounds`.
+pub(super) fn measure(plan: &Plan, loads: &[(Test, Shape)]) -> Result<Vec<Measured>, Failure> {
     let (darter, processors) = (plan.darter()?, Processors::first(PROCESSORS));
     machine::allow_open_files(4096)?;
     let mut servers = BTreeMap::new();
-    for &(shards, ..) in shapes {
+    for &(_, (shards, ..)) in loads {
         if let Entry::Vacant(entry) = servers.entry(shards) {
             entry.insert(plan.loaded(darter, shards, &processors)?);
         }
@@ -111,7 +120,7 @@ pub(super) fn measure(plan: &Plan, test: Test, shapes: &[Shape]) -> Result<Vec<M
     std::thread::scope(|scope| {
         let client = scope.spawn(|| {
             processors.stay()?;
-            in_turns(plan, test, shapes, &servers)
+            in_turns(plan, loads, &servers)
         });
         let result = client.join();
         result.unwrap_or_else(|panic| std::panic::resume_unwind(panic))
@@ -120,12 +129,11 @@ pub(super) fn measure(plan: &Plan, test: Test, shapes: &[Shape]) -> Result<Vec<M
 
 fn in_turns(
     plan: &Plan,
-    test: Test,
-    shapes: &[Shape],
+    loads: &[(Test, Shape)],
     servers: &BTreeMap<u16, Running>,
 ) -> Result<Vec<Measured>, Failure> {
     let (mut clients, mut all) = (Vec::new(), Vec::new());
-    for &shape @ (shards, connections, pipeline) in shapes {
+    for &(test, shape @ (shards, connections, pipeline)) in loads {
         let load = Load {
             test,
             pipeline,
@@ -135,7 +143,7 @@ fn in_turns(
         };
         clients.push(Pipelines::on_all_cores(&servers[&shards], load)?);
         let turns = Vec::new();
-        all.push(Measured { shape, turns });
+        all.push(Measured { test, shape, turns });
     }
     // One more turn as a warm-up. It is slow, so it is dropped with the disturbed ones.
     for _ in 0..=(plan.length * plan.rounds as u32).as_millis() / TURN.as_millis() {

@@ -1,7 +1,7 @@
 //! Throughput and latency of large machines, predicted by [`crate::model`] from prices that are measured in the same run.
 
 use super::Plan;
-use super::calibration::{self, FOR_PRICES, Measured, PROCESSORS, Shape};
+use super::calibration::{self, FOR_PRICES, FOR_SCAN, KEYLESS, Measured, PROCESSORS, Shape};
 use crate::Failure;
 use crate::model::cost::{ByCost, Cost};
 use crate::model::simulation::{Clients, Prediction, Setup, predict};
@@ -25,7 +25,9 @@ const FOR_VALIDATION: [Shape; 10] = [
     (16, 192, 1), (16, 64, 16), (16, 64, 64),
 ];
 
-/// Largest share of the processors for other programs at which throughput and latency can be compared with the model.
+/// Limit for the measured share of other programs, which is imprecise and may exceed 1.
+const MOST_OTHERS: f64 = 0.95;
+/// Largest share of the processors for other programs at which latency can be compared with the model.
 const QUIET: f64 = 0.1;
 
 const CORES: [u16; 4] = [1, 16, 32, 64];
@@ -39,9 +41,12 @@ pub(super) fn run(plan: &Plan) -> Result<Table, Failure> {
         .into_iter()
         .find(|test| plan.wants(test.name()));
     let test = test.ok_or("the model knows only the commands get and set")?;
-    let shapes = [&FOR_PRICES[..], &FOR_VALIDATION].concat();
-    let measured = calibration::measure(plan, test, &shapes)?;
-    let (for_prices, for_validation) = measured.split_at(FOR_PRICES.len());
+    let mut loads = FOR_PRICES.map(|shape| (test, shape)).to_vec();
+    loads.extend(FOR_SCAN.map(|shape| (KEYLESS, shape)));
+    let first_for_validation = loads.len();
+    loads.extend(FOR_VALIDATION.map(|shape| (test, shape)));
+    let measured = calibration::measure(plan, &loads)?;
+    let (for_prices, for_validation) = measured.split_at(first_for_validation);
     let for_prices: Vec<&Measured> = for_prices.iter().collect();
     let prices = calibration::prices(&for_prices);
     let mut on_large = prices;
@@ -96,7 +101,10 @@ fn validation(loads: &[Measured], prices: &ByCost) -> Table {
             pipeline,
             clients: Clients::Local(PROCESSORS),
         };
-        let Prediction { rate, p99, steps } = predict(setup, prices, SEED);
+        // The model gets only the share of the processors that other programs have left.
+        let others = load.mean(|it| it.sample.others);
+        let slowed = prices.times(1.0 / (1.0 - others.min(MOST_OTHERS)));
+        let Prediction { rate, p99, steps } = predict(setup, &slowed, SEED);
         let pairs = [
             (rate, load.mean(|it| it.sample.seen.rate)),
             (p99, load.mean(|it| it.sample.seen.p99)),
@@ -110,7 +118,7 @@ fn validation(loads: &[Measured], prices: &ByCost) -> Table {
         for (modelled, measured) in pairs {
             cells.extend([measured, modelled / measured].map(figure));
         }
-        cells.push(figure(load.mean(|it| it.sample.others) * 100.0));
+        cells.push(figure(others * 100.0));
         table.row(cells);
         ratios.push(pairs.map(|(modelled, measured)| modelled / measured));
     }
@@ -120,7 +128,7 @@ fn validation(loads: &[Measured], prices: &ByCost) -> Table {
     let others = loads.iter().map(|load| load.mean(|it| it.sample.others));
     if median(others.collect()) > QUIET {
         table.note(
-            "other programs used the processors, which the model does not know: repeat the run"
+            "other programs used the processors: the model is slowed down by their share, but lacks their pauses, which decide p99"
                 .into(),
         );
     }
@@ -200,8 +208,8 @@ fn sensitivity(plan: &Plan, prices: &ByCost) -> Table {
     let title = format!(
         "model, predicted: change of req/s and of p99 on {cores} cores in percent, if one price is halved"
     );
-    let of_client = [Cost::ClientPipeline, Cost::ClientCommand];
-    let costs = Cost::ALL.into_iter().filter(|it| !of_client.contains(it));
+    let only_local = [Cost::Refill, Cost::ClientPipeline, Cost::ClientCommand];
+    let costs = Cost::ALL.into_iter().filter(|it| !only_local.contains(it));
     let mut columns = vec!["pipeline", "conns/core"];
     columns.extend(costs.clone().map(Cost::name));
     let mut table = Table::new(&title, &columns);

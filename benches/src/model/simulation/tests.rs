@@ -83,6 +83,16 @@ fn a_core_with_many_clients_sleeps_until_several_have_sent() {
 }
 
 #[test]
+fn only_cores_that_share_processors_refill_caches() {
+    let prices = ByCost::of(&[(Cost::Tick, 1.0), (Cost::ClientPipeline, 5.0)]);
+    let mut setup = remote(4, 4, 1);
+    assert_eq!(predict(setup, &prices, 1).steps[Cost::Refill], 0.0);
+    setup.clients = Clients::Local(2);
+    let steps = predict(setup, &prices, 1).steps;
+    assert_near(steps[Cost::Refill], 2.0 * steps[Cost::Sleep]);
+}
+
+#[test]
 fn the_seed_decides_the_result() {
     let prices = ByCost::of(&[(Cost::Pipeline, 5.0), (Cost::Message, 1.0)]);
     let with = |seed| predict(remote(4, 16, 2), &prices, seed);
