@@ -2,6 +2,8 @@
 //!
 //! Each core has exactly one connection, so that the number of messages is known; see [`Activity::messages`].
 
+use std::time::Instant;
+
 use super::cores::{SHARDS, TESTS};
 use super::{Plan, VALUE};
 use crate::Failure;
@@ -68,12 +70,24 @@ pub(super) fn run_under_callgrind(plan: &Plan) -> Result<Table, Failure> {
     for shards in plan.shards(&SHARDS) {
         let callgrind = Callgrind::start(darter, shards, &Processors::first(2))?;
         callgrind.server.connect()?.load(keys, &[b'x'; VALUE])?;
-        // The first run of instrumented code is slow. It must happen in the warm-up.
-        callgrind.reset()?;
-        let measure = |work: &mut Work<'_>| {
+        let count = |work: &mut Work<'_>| -> Result<(f64, f64), Failure> {
             callgrind.reset()?;
+            let begun = Instant::now();
             work()?;
-            Ok(callgrind.instructions()? as f64)
+            let seconds = begun.elapsed().as_secs_f64();
+            Ok((callgrind.instructions()? as f64, seconds))
+        };
+        // Timers run at full speed while requests are much slower, so their work is subtracted. The first
+        // pause lets the server finish what the loading has left to do.
+        let mut pause = || {
+            std::thread::sleep(plan.length);
+            Ok(())
+        };
+        count(&mut pause)?;
+        let (idle, idle_seconds) = count(&mut pause)?;
+        let measure = |work: &mut Work<'_>| {
+            let (instructions, seconds) = count(work)?;
+            Ok(instructions - idle * seconds / idle_seconds)
         };
         for load in loads(plan, shards, keys) {
             rows.push(row(plan, &callgrind.server, shards, load, &measure)?);
