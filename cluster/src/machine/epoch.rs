@@ -16,7 +16,9 @@ impl Machine {
         let greatest = self.table.iter().map(|(_, node)| node.config_epoch).max();
         let greatest = greatest.unwrap_or(0).max(self.epochs.current);
         let mine = self.me().config_epoch;
-        let is_needed = mine == 0 || mine != greatest;
+        // Such a replica may have forgotten its election. With a new epoch it would take the reminder for outdated.
+        let may_be_reminded = self.service.is_from_older_file && !self.me().is_primary();
+        let is_needed = (mine == 0 || mine != greatest) && !may_be_reminded;
         if is_needed {
             self.take_next_epoch();
         }

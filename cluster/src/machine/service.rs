@@ -26,7 +26,7 @@ pub(super) struct Service {
     is_ok: bool,
     started: SteadyMillis,
     /// This node has started from an older generation of nodes.conf.
-    is_from_older_file: bool,
+    pub(super) is_from_older_file: bool,
     /// End of the time in which it takes part in no election because of that.
     pub(super) abstains_until: SteadyMillis,
     /// Last time at which no majority was reachable.

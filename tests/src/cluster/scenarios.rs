@@ -125,6 +125,7 @@ fn a_winner_that_loses_its_file_gets_its_slots_back() {
         world.run_until("the primary steps down", |world| !world.is_primary(0))?;
         world.run(100)?;
         world.damage(3);
+        world.order(3, Order::BumpEpoch);
         Ok(())
     });
 }
