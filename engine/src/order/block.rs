@@ -32,6 +32,9 @@ use crate::table::cell::prefetch_to_write;
 
 /// Capacity in bytes that an emptied block keeps for words, and again for replies. A larger buffer is freed as a whole.
 const ROOM_KEPT: usize = 64 << 10;
+/// Additional capacity in bytes for each operation that the block has room for. Buffers that many small operations have
+/// filled are needed again in the next tick, and new ones would cause page faults.
+const ROOM_PER_OP: usize = 512;
 
 /// The id of a transaction. The top 16 bits are the number of its coordinating core.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
@@ -599,8 +602,9 @@ impl Block {
         self.spans.clear();
         self.bytes.clear();
         self.payloads.clear();
+        let kept = ROOM_KEPT + ROOM_PER_OP * self.ops.capacity();
         for room in [&mut self.replies, &mut self.bytes] {
-            if room.capacity() > ROOM_KEPT {
+            if room.capacity() > kept {
                 *room = Vec::new();
             }
         }
@@ -610,6 +614,29 @@ impl Block {
 impl Reusable for Block {
     fn held(&self) -> usize {
         let packed = self.bytes.capacity() + self.replies.capacity();
-        packed + self.ops.capacity() * (size_of::<Op>() + size_of::<Done>())
+        let spans = self.spans.capacity() * size_of::<Span>();
+        packed + spans + self.ops.capacity() * (size_of::<Op>() + size_of::<Done>())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Capacity for words that remains after `count` operations with a word of `len` bytes each.
+    fn kept(count: usize, len: usize) -> usize {
+        let (mut block, word) = (Block::default(), vec![b'x'; len]);
+        for _ in 0..count {
+            let (kind, words) = (OpKind::CopyKey, std::iter::once(word.as_slice()));
+            block.push(kind, DbIndex(0), Caller::default(), ReplyTo::Nobody, words);
+        }
+        block.clear();
+        block.bytes.capacity()
+    }
+
+    #[test]
+    fn room_of_many_small_words_is_kept_and_that_of_a_large_one_is_freed() {
+        assert!(kept(4096, 100) >= 4096 * 100);
+        assert_eq!(kept(1, 4096 * 100), 0);
     }
 }

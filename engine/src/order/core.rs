@@ -47,8 +47,9 @@ use crate::shard::{DbIndex, Shard};
 use crate::spares::Spares;
 use crate::time::UnixMillis;
 
-/// Total size in bytes of the empty blocks that are kept for reuse.
-const SPARE_BLOCKS: usize = 512 << 10;
+/// Total size in bytes of the empty blocks that are kept for reuse: enough for some ten thousand commands in
+/// flight. Blocks that the load does not need are freed soon, see [`Core::release_unused`].
+const SPARE_BLOCKS: usize = 8 << 20;
 
 /// The state of a command after it was submitted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

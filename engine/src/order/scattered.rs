@@ -18,7 +18,7 @@ use crate::shard::context::Caller;
 use crate::spares::{Reusable, Spares};
 
 /// Bytes of memory kept for reuse: enough for some hundred clients that use pipelining.
-const SPARE: usize = 512 << 10;
+const SPARE: usize = 2 << 20;
 /// Capacity in bytes that the reply buffer keeps.
 const REPLY_KEPT: usize = 1 << 10;
 
