@@ -304,7 +304,11 @@ impl Core {
 
     /// Processes a block of answers. Calls `reply` for each answer that is a client's complete reply; finished
     /// transactions are returned by [`Core::take_finished`].
-    pub fn take_answers(&mut self, mut block: Block, reply: &mut dyn FnMut(Client, Cow<'_, [u8]>)) {
+    pub fn take_answers(
+        &mut self,
+        mut block: Block,
+        reply: &mut impl FnMut(Client, Cow<'_, [u8]>),
+    ) {
         for index in 0..block.ops.len() {
             let (op, done) = (&block.ops[index], block.done(index));
             if done.answer == Answer::Deferred {

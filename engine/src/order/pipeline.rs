@@ -103,6 +103,7 @@ impl Pipeline {
     }
 
     /// Assigns a slot to a command that is answered later.
+    #[inline]
     pub fn wait(&mut self, command: CommandId, muted: bool) -> u32 {
         let place = self.next_place();
         self.places.push_back(Place::Waiting { command, muted });
@@ -148,6 +149,7 @@ impl Pipeline {
     }
 
     /// Takes the reply of the command in a slot, and appends to `out` all replies that can be sent now.
+    #[inline(always)]
     pub fn answer(&mut self, place: u32, reply: Cow<'_, [u8]>, out: &mut Outgoing) {
         let index = place.wrapping_sub(self.first) as usize;
         let Some(Place::Waiting { muted, .. }) = self.places.get(index) else {
@@ -183,6 +185,7 @@ impl Pipeline {
         }
     }
 
+    #[inline(always)]
     fn keep(&mut self, reply: Cow<'_, [u8]>) -> Place {
         self.held += reply.len();
         match reply {
@@ -202,9 +205,18 @@ impl Pipeline {
         }
     }
 
+    /// Removes the first slot, whose reply is in `out`.
+    #[inline(always)]
     fn advance(&mut self, out: &mut Outgoing) {
         self.places.pop_front();
         self.first = self.first.wrapping_add(1);
+        if !self.asides.is_empty() || self.places.is_empty() {
+            self.tidy(out);
+        }
+    }
+
+    /// Sends the push messages that are due, and empties `early` if no command is unanswered.
+    fn tidy(&mut self, out: &mut Outgoing) {
         let first = self.first;
         while let Some((_, message)) = self.asides.front().filter(|(place, _)| *place == first) {
             out.extend_from_slice(message);

@@ -76,8 +76,10 @@ impl Core {
     #[inline]
     pub(super) fn note_op(&mut self, client: Client, block: &Block, index: usize) {
         let op = &block.ops[index];
-        if let OpKind::Run(command) | OpKind::Script(command) = op.kind {
-            let took = block.done(index).took;
+        let took = block.done(index).took;
+        if self.shard_ref().meter.is_notable(took)
+            && let OpKind::Run(command) | OpKind::Script(command) = op.kind
+        {
             self.note_time(client, command, took, block.ended, &block.args(op));
         }
     }

@@ -56,6 +56,7 @@ use engine::limits::{AccessPolicy, Limits};
 use engine::order::block::Client;
 use engine::order::core::Core;
 use engine::order::{Outcome, ShardId, Stamp, Tag};
+use engine::resp::elements::is_error;
 use engine::resp::reply::Protocol;
 use engine::shard::Shard;
 use engine::shard::eviction::{Among, Policy};
@@ -274,15 +275,15 @@ impl ServerCore {
                 engine.take_answers(block, &mut |client, reply| {
                     replayed += u64::from(client == REPLAY);
                     if is_stream(client) {
-                        let is_error = reply.first() == Some(&b'-');
-                        let error = is_error.then(|| reply.to_vec());
+                        let error = (reply.first() == Some(&b'-')).then(|| reply.to_vec());
                         applied.push((client.place, error));
                     }
                     if let Some(connection) =
                         connections.get_mut(ConnId::from_bits(client.connection))
                     {
-                        let command = connection.pipeline.command(client.place);
-                        statistics.answered(command, &reply);
+                        if is_error(&reply) {
+                            statistics.answered(connection.pipeline.command(client.place), &reply);
+                        }
                         let goes_on = connection.take_reply(client.place, reply);
                         mark_dirty(dirty, connection);
                         if let Some(hold) = goes_on {

@@ -292,6 +292,7 @@ impl Connection {
 
     /// Adds the reply of the command in slot `place` of the pipeline. If the connection was held and may continue now, returns
     /// the reason of the hold, which the caller has to end.
+    #[inline(always)]
     pub(crate) fn take_reply(&mut self, place: u32, reply: Cow<'_, [u8]>) -> Option<Hold> {
         self.output.expectation.learn(reply.len());
         self.pipeline.answer(place, reply, &mut self.out);

@@ -53,6 +53,7 @@ impl Registry {
     }
 
     /// Returns a mutable reference to a connection, unless it is closed or being served.
+    #[inline]
     pub fn get_mut(&mut self, conn: ConnId) -> Option<&mut Connection> {
         self.places
             .get_mut(conn.index())?
