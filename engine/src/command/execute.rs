@@ -18,7 +18,7 @@ use crate::shard::{DbIndex, Shard};
 use crate::time::UnixMillis;
 
 /// Runs `command` and appends its reply to `out`. Invariant: all its keys belong to this shard.
-#[inline]
+#[inline(always)]
 pub fn execute(
     shard: &mut Shard,
     command: &Command,
@@ -28,7 +28,22 @@ pub fn execute(
     args: &Args<'_>,
     out: &mut Vec<u8>,
 ) {
-    let mut context = ShardContext::new(shard, db, now, caller);
+    execute_in(
+        &mut ShardContext::new(shard, db, now, caller),
+        command,
+        args,
+        out,
+    );
+}
+
+/// As [`execute`], in a context that the caller has prepared.
+pub(crate) fn execute_in(
+    context: &mut ShardContext<'_>,
+    command: &Command,
+    args: &Args<'_>,
+    out: &mut Vec<u8>,
+) {
+    let caller = context.caller();
     // If a function joins the parts, it reads them in RESP2, and not the client.
     let protocol = if is_joined_by_function(command) {
         Protocol::Resp2
@@ -43,27 +58,26 @@ pub fn execute(
     let mut reply = ReplyWriter::bounded(out, protocol, bound);
     let start = reply.position();
     let result = match command.run {
-        Run::OneShard(handler) => handler(&mut context, args, &mut reply),
-        Run::Walk(walk) => (walk.step)(&mut context, args, &mut reply),
+        Run::OneShard(handler) => handler(context, args, &mut reply),
+        Run::Walk(walk) => (walk.step)(context, args, &mut reply),
         Run::PerKey { part, width, .. } => {
             context.ask_for(args, first_key_word(command), width);
-            part(&mut context, args, &mut reply)
+            part(context, args, &mut reply)
         }
-        Run::EveryShard { part, .. } => part(&mut context, args, &mut reply),
+        Run::EveryShard { part, .. } => part(context, args, &mut reply),
         Run::ReadThenWrite(steps) => {
-            steps_in_a_row(command, steps, None, &mut context, args, &mut reply)
+            steps_in_a_row(command, steps, None, context, args, &mut reply)
         }
         Run::Follow(following) => steps_in_a_row(
             command,
             &following.steps,
             Some(following).filter(|_| (following.reach)(args) != Reach::Nowhere),
-            &mut context,
+            context,
             args,
             &mut reply,
         ),
         Run::Blocking(waits) => {
-            let result =
-                steps_in_a_row(command, &waits.steps, None, &mut context, args, &mut reply);
+            let result = steps_in_a_row(command, &waits.steps, None, context, args, &mut reply);
             if result.is_ok() && reply.position() == start {
                 (waits.nothing)(&mut reply);
             }
@@ -74,19 +88,10 @@ pub fn execute(
         }
         Run::Container => Err(CommandError::arity(command.name)),
     };
-    remember_reads(&mut context, command, args);
+    remember_reads(context, command, args);
     if let Err(error) = result {
         reply.truncate(start);
         reply.error(error.line());
-    }
-}
-
-/// True if a command prefetches its own keys when it runs, because it has several.
-#[inline]
-pub(crate) fn asks_for_keys(command: &Command, args: &Args<'_>) -> bool {
-    match command.run {
-        Run::PerKey { width, .. } => args.len() > first_key_word(command) + width,
-        _ => false,
     }
 }
 

@@ -22,6 +22,7 @@ use super::stamp::ShardId;
 use crate::command::args::{Args, Span};
 use crate::command::payload::Payload;
 use crate::command::table::CommandId;
+use crate::key::slot::Slot;
 use crate::resp::outgoing::LARGE;
 use crate::shard::DbIndex;
 use crate::shard::context::Caller;
@@ -248,6 +249,8 @@ pub struct Op {
     pub reply_to: ReplyTo,
     /// Number of requests that the sender had submitted since its last flush. All parts of a transaction share it.
     pub submission: u32,
+    /// Slot of the command's first key, if the sender has computed it.
+    pub(super) slot: Option<Slot>,
     first_word: u32,
     words: u32,
     /// Index of the payload in `payloads` plus 1.
@@ -335,17 +338,26 @@ impl Block {
         self.push_words(kind, db, caller, reply_to);
     }
 
+    /// Records the slot of the last operation's first key, so that the shard need not compute it again.
+    #[inline]
+    pub(super) fn set_slot(&mut self, slot: Option<Slot>) {
+        if let Some(op) = self.ops.last_mut() {
+            op.slot = slot;
+        }
+    }
+
     /// Adds words for an operation that [`Block::push_words`] will add. The words lie close together in the request, so
     /// one copy takes them including the bytes between them.
-    #[inline]
+    #[inline(always)]
     pub(super) fn add_words(&mut self, words: &Args<'_>) {
         let base = self.bytes.len() as u32;
         let (stretch, spans) = words.stretch();
         self.bytes.extend_from_slice(stretch);
-        self.spans.extend(spans.map(|span| Span {
-            start: base + span.start,
-            len: span.len,
-        }));
+        // Most commands have too few words to repay the preparations of `extend`.
+        for Span { start, len } in spans {
+            let start = base + start;
+            self.spans.push(Span { start, len });
+        }
     }
 
     /// True if words were added that belong to no operation yet.
@@ -381,6 +393,7 @@ impl Block {
             caller,
             reply_to,
             submission: self.submission,
+            slot: None,
             first_word: first_word as u32,
             words: (self.spans.len() - first_word) as u32,
             payload: None,
@@ -454,6 +467,7 @@ impl Block {
     }
 
     /// The arguments of an operation.
+    #[inline]
     pub fn args(&self, op: &Op) -> Args<'_> {
         Args::new(
             &self.bytes,
@@ -462,6 +476,7 @@ impl Block {
     }
 
     /// The arguments of an operation, and the buffer for its reply.
+    #[inline]
     pub(super) fn args_and_replies(&mut self, op: usize) -> (Args<'_>, &mut Vec<u8>) {
         let op = &self.ops[op];
         let spans = &self.spans[op.first_word as usize..][..op.words as usize];
@@ -484,6 +499,7 @@ impl Block {
     }
 
     /// The reply of an operation; empty until there is one.
+    #[inline]
     pub fn reply(&self, op: usize) -> &[u8] {
         match self.done(op).answer {
             Answer::Reply { start, len } => &self.replies[start as usize..][..len as usize],

@@ -19,7 +19,6 @@ use super::participant::{EvictionResult, Participant};
 use super::plan::{Owners, Plan, first_key_at, plan};
 use super::requests::Requests;
 use super::scattered::ScatteredTable;
-use super::script::is_script;
 use super::slow::Slow;
 use super::stamp::{ShardId, Stamp, Tag};
 use super::transaction::{Outcome, Stage, Transaction, Unit};
@@ -27,11 +26,9 @@ use super::undo::REFUSED;
 use super::waits::Wait;
 use crate::command::args::{Args, OwnedArgs};
 use crate::command::error::CommandError;
-use crate::command::execute::execute;
 use crate::command::payload::Payload;
-use crate::command::spec::{Command, Run};
+use crate::command::spec::Command;
 use crate::command::table::{CommandId, table};
-use crate::command::timeout::Patience;
 use crate::effect::log_position::LogPosition;
 use crate::effect::readers::Reader;
 use crate::key::placement::Placement;
@@ -386,82 +383,6 @@ impl Core {
         }
         for block in self.local_answers.drain(..) {
             send(self.me, block);
-        }
-    }
-
-    /// Runs a command, or sends it to its shards. If the reply is available at once, it is appended to `out`.
-    #[inline]
-    pub fn submit(
-        &mut self,
-        request: Request,
-        command: CommandId,
-        args: &Args<'_>,
-        out: &mut Vec<u8>,
-    ) -> Submitted {
-        let row = table().row(command);
-        if is_script(row) {
-            return self.submit_script(request, command, args, out);
-        }
-        let plan = match plan(row, args, &self.placement, self.me) {
-            Ok(plan) => plan,
-            Err(error) => return answer_error(&error, out),
-        };
-        if matches!(row.run, Run::Blocking(_)) && patience(row, args) != Patience::None {
-            return self.submit_blocking(request, command, args, plan, out);
-        }
-        let start = out.len();
-        match plan {
-            Plan::One(first) if self.has_walk_behind(row, first) => {
-                self.begin_walk(request, command, args, first)
-            }
-            plan if self.is_linked(row, args) => {
-                let shards = self.placement.shards();
-                let unit = Unit::new(command, request.db, OwnedArgs::copy(args), plan, shards);
-                self.begin(request, vec![unit], false, None, None)
-            }
-            Plan::One(shard)
-                if shard == self.me
-                    && !request.must_travel
-                    && self.participant.may_run(row, request.db, args) =>
-            {
-                let changes = self.shard_ref().changes;
-                self.begin_own();
-                execute(
-                    &mut self.participant.shard,
-                    row,
-                    request.db,
-                    request.caller,
-                    request.now,
-                    args,
-                    out,
-                );
-                self.participant.record(changes, request.db, args);
-                self.serve_after(request.now);
-                self.answer_now_or_later(request.client, command, args, start, out)
-            }
-            Plan::One(shard) => {
-                let reply_to = ReplyTo::Client(request.client);
-                self.requests.begin();
-                self.requests[shard].push_args(
-                    OpKind::Run(command),
-                    request.db,
-                    request.caller,
-                    reply_to,
-                    args,
-                );
-                Submitted::Pending
-            }
-            Plan::Split(_) | Plan::Everywhere => self.scatter(request, command, args, plan),
-            Plan::Steps(_) => {
-                let unit = Unit::new(
-                    command,
-                    request.db,
-                    OwnedArgs::copy(args),
-                    plan,
-                    self.placement.shards(),
-                );
-                self.begin(request, vec![unit], false, None, None)
-            }
         }
     }
 
@@ -870,16 +791,8 @@ impl Core {
     }
 }
 
-/// The maximum time for which a command blocks. The plan has checked the timeout argument already.
-fn patience(row: &Command, args: &Args<'_>) -> Patience {
-    match row.run {
-        Run::Blocking(waits) => (waits.patience)(args).unwrap_or(Patience::None),
-        _ => Patience::None,
-    }
-}
-
 /// Writes an error that was found without a shard. The pipeline keeps the order of replies.
-fn answer_error(error: &CommandError, out: &mut Vec<u8>) -> Submitted {
+pub(super) fn answer_error(error: &CommandError, out: &mut Vec<u8>) -> Submitted {
     ReplyWriter::new(out, Protocol::Resp2).error(error.line());
     Submitted::Done
 }

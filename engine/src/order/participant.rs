@@ -14,22 +14,23 @@ use super::block::{Answer, Block, Group, OpKind};
 use super::links::Links;
 use super::lock_table::{Holder, LockKey, LockKeys, LockTable, Scope};
 use super::logged::Now;
+use super::lookahead::Lookahead;
 use super::paused_script::Paused;
-use super::plan::first_key_at;
 use super::script::ScriptRunner;
 use super::serving::{Asker, Held};
 use super::snapshot_reservations::SnapshotReservation;
 use super::stamp::{ShardId, Tag};
 use super::undo::{ScriptState, holder_of};
 use crate::command::args::{Args, OwnedArgs};
-use crate::command::execute::{asks_for_keys, execute, key_positions, remember_read};
+use crate::command::execute::{execute_in, key_positions, remember_read};
 use crate::command::look::look;
 use crate::command::payload::Payload;
 use crate::command::spec::{Command, Reach};
-use crate::command::table::table;
+use crate::command::table::{CommandId, table};
 use crate::effect::log_position::LogPosition;
 use crate::keyspace::key::Key;
 use crate::shard::context::ShardContext;
+use crate::shard::known_key::KnownKey;
 use crate::shard::waiting::WaiterId;
 use crate::shard::watch::WatcherId;
 use crate::shard::{DbIndex, Shard};
@@ -37,9 +38,6 @@ use crate::time::UnixMillis;
 
 /// First id of holders that are no transactions: operations that wait for a lock but do not keep it.
 const PASSING: u64 = 1 << 63;
-
-/// Number of operations for which memory is prefetched at a time.
-const AHEAD: usize = 16;
 
 /// Circumstances in which operations run.
 #[derive(Clone, Copy)]
@@ -99,6 +97,8 @@ pub struct Participant {
     pub(super) snapshot_reservations: Vec<SnapshotReservation>,
     /// Copies of other shards' keys, see [`super::key_copies`]. Allocated when the first copy arrives.
     pub(super) copies: Option<Box<Shard>>,
+    /// Kept between blocks for its memory.
+    lookahead: Option<Box<Lookahead>>,
 }
 
 impl Participant {
@@ -121,6 +121,7 @@ impl Participant {
             script_states: HashMap::default(),
             snapshot_reservations: Vec::new(),
             copies: None,
+            lookahead: None,
         }
     }
 
@@ -207,23 +208,20 @@ impl Participant {
             self.make_room(now);
         }
         self.shard.meter.start();
-        let (mut index, mut asked_for) = (0, 0);
+        let mut lookahead = self.lookahead.take().unwrap_or_default();
+        lookahead.restart();
+        let mut index = 0;
         while index < block.ops.len() {
-            if index >= asked_for {
-                asked_for = index + AHEAD;
-                self.prefetch(block, index, asked_for);
-            }
-            let count = match block.ops[index].kind {
-                OpKind::Group(group) => 1 + block.group(group).size as usize,
-                _ => 1,
+            let known = lookahead.keys_of(&self.shard, block, index);
+            let op = &block.ops[index];
+            self.at(LogPosition::of_message(stamp, from, op.submission));
+            let count = match op.kind {
+                OpKind::Run(command) if self.is_unhindered() => {
+                    self.run_unhindered(command, block, index, known, now);
+                    1
+                }
+                _ => self.run_unit(from, block, index, now),
             };
-            debug_assert!(
-                index + count <= block.ops.len(),
-                "a group ends within its block"
-            );
-            let submission = block.ops[index].submission;
-            self.at(LogPosition::of_message(stamp, from, submission));
-            self.run_or_park(from, block, index, count, now);
             if self.shard.waiting.has_touched() {
                 self.serve_touched(now);
             }
@@ -236,26 +234,72 @@ impl Participant {
             }
             index += count;
         }
+        self.lookahead = Some(lookahead);
     }
 
-    /// Prefetches the memory for the operations with indices from `first` to before `end`.
-    fn prefetch(&self, block: &Block, first: usize, end: usize) {
-        let ops = &block.ops[first..end.min(block.ops.len())];
-        if ops.len() < 2 {
-            return;
+    /// True if no command has to wait for a lock or a snapshot, and no write may have to be undone.
+    #[inline]
+    fn is_unhindered(&self) -> bool {
+        self.locks.is_empty() && !self.shard.is_walking() && self.script_states.is_empty()
+    }
+
+    /// The steps of [`Participant::run_unit`] that remain for a command while [`Participant::is_unhindered`].
+    #[inline]
+    fn run_unhindered(
+        &mut self,
+        command: CommandId,
+        block: &mut Block,
+        index: usize,
+        known: &[KnownKey],
+        now: UnixMillis,
+    ) {
+        let (start, changes) = (block.replies.len(), self.shard.changes);
+        if self.shard.log.is_read {
+            self.set_position(&block.ops[index]);
         }
-        let mut keys = [None; AHEAD];
-        for (key, op) in keys.iter_mut().zip(ops) {
-            if let OpKind::Run(command) = op.kind {
-                let (row, args) = (table().row(command), block.args(op));
-                if asks_for_keys(row, &args) {
-                    continue;
-                }
-                let word = first_key_at(row, &args);
-                *key = word.map(|word| (op.db, Key::new(word, self.shard.seed())));
-            }
+        self.run_command(command, block, index, known, now);
+        if self.shard.log.is_read {
+            self.record_op(changes, block, index);
         }
-        self.shard.prefetch(keys.iter().flatten().copied());
+        block.set_answer(index, start);
+        block.ended = self.shard.meter.ended();
+    }
+
+    #[inline(always)]
+    fn run_command(
+        &mut self,
+        command: CommandId,
+        block: &mut Block,
+        index: usize,
+        known: &[KnownKey],
+        now: UnixMillis,
+    ) {
+        let op = &block.ops[index];
+        let mut context = ShardContext::new(&mut self.shard, op.db, now, op.caller).knowing(known);
+        let (args, replies) = block.args_and_replies(index);
+        execute_in(&mut context, table().row(command), &args, replies);
+        block.done_mut(index).took = self.shard.meter.lap(command);
+    }
+
+    /// Runs or parks the operation `first`, with its group if it has one. Returns the number of operations.
+    #[inline(never)]
+    fn run_unit(
+        &mut self,
+        from: ShardId,
+        block: &mut Block,
+        first: usize,
+        now: UnixMillis,
+    ) -> usize {
+        let count = match block.ops[first].kind {
+            OpKind::Group(group) => 1 + block.group(group).size as usize,
+            _ => 1,
+        };
+        debug_assert!(
+            first + count <= block.ops.len(),
+            "a group ends within its block"
+        );
+        self.run_or_park(from, block, first, count, now);
+        count
     }
 
     #[inline]
@@ -550,17 +594,7 @@ impl Participant {
         };
         match kind {
             OpKind::Run(command) | OpKind::RunHeld(command) => {
-                let (args, replies) = block.args_and_replies(index);
-                execute(
-                    &mut self.shard,
-                    table().row(command),
-                    db,
-                    caller,
-                    now,
-                    &args,
-                    replies,
-                );
-                block.done_mut(index).took = self.shard.meter.lap(command);
+                self.run_command(command, block, index, &[], now)
             }
             OpKind::Group(group) => {
                 let watcher = block.group(group).watcher;

@@ -37,7 +37,7 @@ impl Owners {
 }
 
 /// Plans `command`; a command without keys runs on `here`. Returns an error if the arguments as a whole are invalid.
-#[inline]
+#[inline(always)]
 pub fn plan(
     command: &Command,
     args: &Args<'_>,
@@ -52,8 +52,10 @@ pub fn plan(
             validate, width, ..
         } => {
             validate(args)?;
-            let keys = (first_key_word(command), width);
-            Ok(split(args, keys, placement, here))
+            Ok(match placement.shards() {
+                1 => Plan::One(here),
+                _ => split(args, (first_key_word(command), width), placement, here),
+            })
         }
         Run::EveryShard { validate, .. } => {
             validate(args)?;
@@ -94,6 +96,12 @@ pub(super) fn first_key_at<'a>(command: &Command, args: &Args<'a>) -> Option<&'a
     }
 }
 
+/// The key of a command that has at most one, if it has a fixed position among the words.
+#[inline]
+pub(super) fn only_key<'a>(command: &Command, args: &Args<'a>) -> Option<&'a [u8]> {
+    args.get(command.keys.first()?.only_index()?)
+}
+
 /// The key of a command that has at most one.
 #[inline]
 fn first_key<'a>(command: &Command, args: &Args<'a>) -> Option<&'a [u8]> {
@@ -111,11 +119,10 @@ fn split(
     placement: &Placement,
     here: ShardId,
 ) -> Plan {
-    if placement.shards() == 1 {
-        return Plan::One(here);
+    let mut owners = SmallVec::<[ShardId; 16]>::new();
+    for at in (first..args.len()).step_by(width) {
+        owners.push(placement.of_slot(Slot::of(args.at(at))));
     }
-    let keys = (first..args.len()).step_by(width);
-    let owners: SmallVec<[ShardId; 16]> = keys.map(|at| placement.of_key(args.at(at))).collect();
     let only = owners.first().copied().unwrap_or(here);
     match owners.iter().all(|owner| *owner == only) {
         true => Plan::One(only),

@@ -10,6 +10,7 @@ use std::ptr::NonNull;
 use super::access;
 pub use super::caller::{Caller, UserTicket};
 use super::guard::Guard;
+use super::known_key::KnownKey;
 use super::owned_slots::OwnedSlots;
 use super::parcel::{Loan, Parcel};
 use super::string_guard::StringGuard;
@@ -47,6 +48,8 @@ pub struct ShardContext<'a> {
     /// Keys that expire up to this time are hidden.
     due_by: UnixMillis,
     caller: Caller,
+    /// Keys of the command that are hashed and prefetched already.
+    known: &'a [KnownKey],
 }
 
 impl<'a> ShardContext<'a> {
@@ -67,7 +70,14 @@ impl<'a> ShardContext<'a> {
             now,
             due_by,
             caller,
+            known: &[],
         }
+    }
+
+    /// Provides the keys of the command that are hashed and prefetched already.
+    #[inline]
+    pub(crate) fn knowing(self, known: &'a [KnownKey]) -> Self {
+        ShardContext { known, ..self }
     }
 
     /// The time at which the command runs. It does not change while the command runs.
@@ -150,9 +160,21 @@ impl<'a> ShardContext<'a> {
         result
     }
 
-    #[inline]
+    #[inline(always)]
     fn key<'k>(&self, bytes: &'k [u8]) -> Key<'k> {
-        Key::new(bytes, self.shard.seed)
+        match self.known.is_empty() {
+            true => Key::new(bytes, self.shard.seed),
+            false => self.known_key(bytes),
+        }
+    }
+
+    /// Hashes the key only if it is not among the known ones. Not inlined, to keep handlers small.
+    #[inline(never)]
+    fn known_key<'k>(&self, bytes: &'k [u8]) -> Key<'k> {
+        let hashed = || Key::new(bytes, self.shard.seed);
+        let known = self.known.iter().find_map(|known| known.of(bytes));
+        debug_assert!(known.is_none_or(|key| key.hash() == hashed().hash()));
+        known.unwrap_or_else(hashed)
     }
 
     /// Prefetches the memory of up to 16 keys that will be read next.
@@ -310,17 +332,18 @@ impl<'a> ShardContext<'a> {
         const MOST: usize = 128;
         const TOGETHER: usize = 16;
         let words = first..args.len().min(first + MOST * width);
-        if words.len() <= width {
+        if words.len() <= width || !self.known.is_empty() {
             return;
         }
         let (db, seed) = (self.db, self.shard.seed());
         for start in words.clone().step_by(TOGETHER * width) {
             let mut keys = [None; TOGETHER];
-            let here = (start..words.end).step_by(width);
+            let (here, mut count) = ((start..words.end).step_by(width), 0);
             for (key, at) in keys.iter_mut().zip(here) {
                 *key = Some((db, Key::new(args.at(at), seed)));
+                count += 1;
             }
-            self.shard.prefetch(keys.iter().flatten().copied());
+            self.shard.prefetch(keys[..count].iter().flatten().copied());
         }
     }
 

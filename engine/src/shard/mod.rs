@@ -7,6 +7,7 @@ pub mod defrag;
 pub mod eviction;
 pub mod expiry;
 pub mod guard;
+pub(crate) mod known_key;
 pub mod load;
 pub mod meter;
 pub mod own_expiries;
@@ -187,9 +188,9 @@ impl Shard {
     #[inline]
     pub fn prefetch<'k>(&self, keys: impl Iterator<Item = (DbIndex, Key<'k>)> + Clone) {
         let all = || keys.clone();
-        all().for_each(|(db, key)| self.database(db).prefetch_table(key));
-        all().for_each(|(db, key)| self.database(db).prefetch_bucket(key));
-        all().for_each(|(db, key)| self.database(db).prefetch_entry(key));
+        all().for_each(|(db, key)| self.database(db).prefetch_table(key.slot()));
+        all().for_each(|(db, key)| self.database(db).prefetch_bucket(key.slot(), key.hash()));
+        all().for_each(|(db, key)| self.database(db).prefetch_entry(key.slot(), key.hash()));
     }
 
     /// Records a write. This is the only place that informs watchers, blocked clients and client-side caches, counts

@@ -191,6 +191,7 @@ impl ServerCore {
                     connection.pipeline.answer_now(reply, &mut connection.out);
                 }
             }
+            Submitted::Pending => _ = connection.pipeline.travel(self.clock.logical, id, muted),
             Submitted::Waiting(waiter) => self.travel_and_wait(connection, id, args, muted, waiter),
             later => self.travel(connection, request, id, args, muted, later),
         }

@@ -145,25 +145,25 @@ impl Database {
     /// [`Database::prefetch_bucket`], then [`Database::prefetch_entry`]. Each step reads what the previous one has
     /// prefetched, so the cache misses of all keys overlap.
     #[inline]
-    pub fn prefetch_table(&self, key: Key<'_>) {
-        if let Some(table) = self.slot(key.slot().index()) {
+    pub fn prefetch_table(&self, slot: Slot) {
+        if let Some(table) = self.slot(slot.index()) {
             prefetch(std::ptr::from_ref(table).cast());
         }
     }
 
     /// Prefetches the key's bucket, see [`Database::prefetch_table`].
     #[inline]
-    pub fn prefetch_bucket(&self, key: Key<'_>) {
-        if let Some(table) = self.slot(key.slot().index()) {
-            table.prefetch_bucket(key.hash());
+    pub fn prefetch_bucket(&self, slot: Slot, hash: u64) {
+        if let Some(table) = self.slot(slot.index()) {
+            table.prefetch_bucket(hash);
         }
     }
 
     /// Prefetches the key's entry, see [`Database::prefetch_table`].
-    #[inline]
-    pub fn prefetch_entry(&self, key: Key<'_>) {
-        if let Some(table) = self.slot(key.slot().index()) {
-            table.prefetch_item(key.hash());
+    #[inline(always)]
+    pub fn prefetch_entry(&self, slot: Slot, hash: u64) {
+        if let Some(table) = self.slot(slot.index()) {
+            table.prefetch_item(hash);
         }
     }
 

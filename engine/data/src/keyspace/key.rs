@@ -28,6 +28,16 @@ impl<'a> Key<'a> {
         }
     }
 
+    /// Creates a key if the caller knows its slot and its hash. Invariant: both are those of [`Key::new`].
+    #[inline]
+    pub fn with_hash(bytes: &'a [u8], slot: Slot, hash: u64) -> Key<'a> {
+        debug_assert_eq!(slot, Slot::of(bytes));
+        Key {
+            probe: Probe::with_hash(bytes, hash),
+            slot,
+        }
+    }
+
     /// Returns the bytes of the key.
     #[inline]
     pub fn bytes(&self) -> &'a [u8] {

@@ -22,6 +22,12 @@ impl<'a> Probe<'a> {
         }
     }
 
+    /// Takes a hash that was computed before. Invariant: it is that of `bytes`, with the seed of the table.
+    #[inline]
+    pub fn with_hash(bytes: &'a [u8], hash: u64) -> Probe<'a> {
+        Probe { bytes, hash }
+    }
+
     /// Returns the key.
     #[inline]
     pub fn bytes(self) -> &'a [u8] {

@@ -1,0 +1,141 @@
+//! The start of a client's command: it runs at once, joins the block for its shard, or begins a transaction.
+
+use super::block::{OpKind, ReplyTo};
+use super::core::{Core, Request, Submitted, answer_error};
+use super::plan::{Plan, only_key, plan};
+use super::script::is_script;
+use super::stamp::ShardId;
+use super::transaction::Unit;
+use crate::command::args::{Args, OwnedArgs};
+use crate::command::execute::execute;
+use crate::command::spec::{Command, Run};
+use crate::command::table::{CommandId, table};
+use crate::command::timeout::Patience;
+use crate::key::slot::Slot;
+
+impl Core {
+    /// Runs a command, or sends it to its shards. If the reply is available at once, it is appended to `out`.
+    #[inline(always)]
+    pub fn submit(
+        &mut self,
+        request: Request,
+        command: CommandId,
+        args: &Args<'_>,
+        out: &mut Vec<u8>,
+    ) -> Submitted {
+        match table().row(command).run {
+            Run::OneShard(_) => self.submit_by_key(request, command, args, out),
+            _ => self.submit_planned(request, command, args, out),
+        }
+    }
+
+    /// As [`Core::submit`], for a command that runs on the shard of its key. The slot of this key is the whole plan.
+    #[inline(never)]
+    fn submit_by_key(
+        &mut self,
+        request: Request,
+        command: CommandId,
+        args: &Args<'_>,
+        out: &mut Vec<u8>,
+    ) -> Submitted {
+        let key = only_key(table().row(command), args);
+        let Some(key) = key.filter(|_| self.participant.links.is_empty()) else {
+            return self.submit_planned(request, command, args, out);
+        };
+        let slot = (self.placement.shards() > 1).then(|| Slot::of(key));
+        let shard = slot.map_or(self.me(), |slot| self.placement.of_slot(slot));
+        self.submit_to(shard, slot, request, command, args, out)
+    }
+
+    /// As [`Core::submit`], for any command.
+    #[inline(never)]
+    fn submit_planned(
+        &mut self,
+        request: Request,
+        command: CommandId,
+        args: &Args<'_>,
+        out: &mut Vec<u8>,
+    ) -> Submitted {
+        let row = table().row(command);
+        if is_script(row) {
+            return self.submit_script(request, command, args, out);
+        }
+        let plan = match plan(row, args, &self.placement, self.me()) {
+            Ok(plan) => plan,
+            Err(error) => return answer_error(&error, out),
+        };
+        if matches!(row.run, Run::Blocking(_)) && patience(row, args) != Patience::None {
+            return self.submit_blocking(request, command, args, plan, out);
+        }
+        match plan {
+            Plan::One(first) if self.has_walk_behind(row, first) => {
+                self.begin_walk(request, command, args, first)
+            }
+            plan if self.is_linked(row, args) => self.begin_single(request, command, args, plan),
+            Plan::One(shard) => self.submit_to(shard, None, request, command, args, out),
+            Plan::Split(_) | Plan::Everywhere => self.scatter(request, command, args, plan),
+            Plan::Steps(_) => self.begin_single(request, command, args, plan),
+        }
+    }
+
+    /// Runs or sends a command that concerns `shard` alone. `slot` is that of its first key, if it is known.
+    #[inline(always)]
+    fn submit_to(
+        &mut self,
+        shard: ShardId,
+        slot: Option<Slot>,
+        request: Request,
+        command: CommandId,
+        args: &Args<'_>,
+        out: &mut Vec<u8>,
+    ) -> Submitted {
+        let Request {
+            client,
+            caller,
+            db,
+            must_travel,
+            now,
+        } = request;
+        let row = table().row(command);
+        if shard != self.me() || must_travel || !self.participant.may_run(row, db, args) {
+            self.requests.begin();
+            let block = &mut self.requests[shard];
+            block.push_args(
+                OpKind::Run(command),
+                db,
+                caller,
+                ReplyTo::Client(client),
+                args,
+            );
+            block.set_slot(slot);
+            return Submitted::Pending;
+        }
+        let (start, changes) = (out.len(), self.shard_ref().changes);
+        self.begin_own();
+        execute(&mut self.participant.shard, row, db, caller, now, args, out);
+        self.participant.record(changes, db, args);
+        self.serve_after(now);
+        self.answer_now_or_later(client, command, args, start, out)
+    }
+
+    /// Begins a transaction of one command.
+    fn begin_single(
+        &mut self,
+        request: Request,
+        command: CommandId,
+        args: &Args<'_>,
+        plan: Plan,
+    ) -> Submitted {
+        let shards = self.placement.shards();
+        let unit = Unit::new(command, request.db, OwnedArgs::copy(args), plan, shards);
+        self.begin(request, vec![unit], false, None, None)
+    }
+}
+
+/// The maximum time for which a command blocks. The plan has checked the timeout argument already.
+fn patience(row: &Command, args: &Args<'_>) -> Patience {
+    match row.run {
+        Run::Blocking(waits) => (waits.patience)(args).unwrap_or(Patience::None),
+        _ => Patience::None,
+    }
+}
