@@ -4,7 +4,7 @@
 //! parks sleeps until an event of a socket, a message of another core, or the task's deadline.
 
 use super::allocator;
-use super::gathering::{Gathering, WINDOW};
+use super::gathering::Gathering;
 use super::net::{Net, NetConfig, NetDriver, NetEvent, NetOps, Wait};
 use super::park::Waker;
 use super::probe::{self, Footprint, SMALL_ENTRIES, StartError};
@@ -119,6 +119,15 @@ impl CoreSpec {
         self.wakers.len()
     }
 
+    /// Number of cores that share a processor, rounded down; at least 1.
+    fn cores_per_processor(&self) -> usize {
+        let processors = match self.processors.len() {
+            0 => available_cores(),
+            pinned => pinned,
+        };
+        (self.cores() / processors).max(1)
+    }
+
     /// Wakers of all cores by core ID, for the mesh, which is built before the cores run.
     pub fn wakers(&self) -> &[Waker] {
         &self.wakers
@@ -199,6 +208,7 @@ pub fn run_cores<T: CoreTask>(
     if footprint == Some(Footprint::Small) {
         spec.net.entries = spec.net.entries.min(SMALL_ENTRIES);
     }
+    let sharing = spec.cores_per_processor();
     let mut processors = spec.processors.iter().copied().cycle();
     let (sender, news) = mpsc::channel();
     let stopper = Stopper {
@@ -215,6 +225,7 @@ pub fn run_cores<T: CoreTask>(
         let core_thread = CoreThread {
             core: CoreId(index as u16),
             processor: processors.next(),
+            sharing,
             footprint,
             spec: spec.clone(),
             stop: handles.stopper.stop.clone(),
@@ -314,6 +325,8 @@ impl CoreHandles {
 struct CoreThread {
     core: CoreId,
     processor: Option<usize>,
+    /// Number of cores on each processor.
+    sharing: usize,
     /// None if the core gets no ring.
     footprint: Option<Footprint>,
     spec: CoreSpec,
@@ -392,7 +405,7 @@ impl CoreThread {
             idle: 0,
             now,
             rest: None,
-            gathering: Gathering::new(now),
+            gathering: Gathering::new(now, self.sharing),
         }
         .drive()
     }
@@ -503,9 +516,11 @@ impl<T: CoreTask> Driver<'_, T> {
     /// Chooses the number of events to wait for. After a wait for several events without any, the first event ends the next
     /// sleep.
     fn sleep(&self, until: Option<Instant>) -> Wait {
-        let has_time = until.is_none_or(|until| until > self.now + WINDOW);
-        match self.gathering.least() {
-            least @ 2.. if has_time && self.idle <= self.spin => Wait::Gather(least, WINDOW),
+        let has_time = |window| until.is_none_or(|until| until > self.now + window);
+        match self.gathering.awaited(self.now) {
+            Some((least, window)) if has_time(window) && self.idle <= self.spin => {
+                Wait::Gather(least, window)
+            }
             _ => Wait::Until(until),
         }
     }

@@ -2,51 +2,70 @@
 //!
 //! A wake-up costs both sides as much as several commands do. On a machine that clients share with the server it also takes the
 //! processor from a client that was about to send its next command. So if many clients send in quick succession, a core sleeps
-//! until several events have arrived, or until [`WINDOW`] is over.
+//! until several events have arrived, or until a short window is over.
 //!
 //! The number of active clients is estimated in laps. A lap begins when one connection sends something, and ends when the same
 //! connection sends again. A client that waits for each reply sends once a lap, so the number of receptions in a lap is the
 //! number of active clients. Small groups of clients never wait for each other, and no client waits if fewer than two events
 //! arrive within the window.
+//!
+//! If there are more cores than processors, each wake-up also interrupts another core, and each core sees only a part of its
+//! processor's clients. Then a core counts the clients of the others, too, and its window grows with the length of a lap.
 
 use std::time::{Duration, Instant};
 
 use super::net::ConnId;
 
-/// Longest time to wait for more events.
-pub(super) const WINDOW: Duration = Duration::from_micros(100);
+/// Longest time to wait for more events, on a core with a processor of its own.
+const WINDOW: Duration = Duration::from_micros(100);
 /// Largest number of events to wait for.
 const MOST: u32 = 8;
 /// Divisor: the core waits for one in this number of active clients.
 const PART: u32 = 4;
 /// Number of receptions after which a lap ends even if its first connection stays silent.
 const LONGEST_LAP: u32 = 64;
+/// Largest number of cores on one processor that is taken into account. It limits the window to 400 us.
+const MOST_SHARING: u32 = 4;
+/// Number of a core's own active clients from which it assumes that other cores have as many.
+const TYPICAL: u32 = 4;
+/// Divisor: a window longer than [`WINDOW`] is at most this part of a lap. A request for another core meets up to three
+/// windows, so they take at most half of its client's lap.
+const LAP_PART: u32 = 6;
 
 /// Estimates the number of active clients, and from it the number of events to wait for.
 #[derive(Debug)]
 pub(super) struct Gathering {
+    /// Number of cores on each processor, 1 to [`MOST_SHARING`].
+    sharing: u32,
     /// Connection that began the lap.
     first: Option<ConnId>,
     since: Instant,
     /// Number of receptions in the lap.
     heard: u32,
     least: u32,
+    window: Duration,
+    /// End of the estimate, unless another lap ends before. Messages of other cores end no lap, so without this limit they
+    /// would wait for clients that are gone.
+    expiry: Instant,
 }
 
 impl Gathering {
-    /// An estimate without receptions so far.
-    pub(super) fn new(now: Instant) -> Self {
+    /// An estimate without receptions so far, for a core that is one of `sharing` on its processor.
+    pub(super) fn new(now: Instant, sharing: usize) -> Self {
         Gathering {
+            sharing: sharing.clamp(1, MOST_SHARING as usize) as u32,
             first: None,
             since: now,
             heard: 0,
             least: 1,
+            window: WINDOW,
+            expiry: now,
         }
     }
 
-    /// Number of events to wait for, at least 1.
-    pub(super) fn least(&self) -> u32 {
-        self.least
+    /// Number of events to wait for, and the longest time to wait. None if the first event is to wake the core.
+    pub(super) fn awaited(&self, now: Instant) -> Option<(u32, Duration)> {
+        (self.least > 1 && now < self.expiry).then_some((self.least, self.window))
     }
 
     /// Counts a reception.
@@ -54,13 +73,28 @@ impl Gathering {
     pub(super) fn count_reception(&mut self, conn: ConnId, now: Instant) {
         self.heard += 1;
         if self.first == Some(conn) || self.heard == LONGEST_LAP {
-            let is_dense = now - self.since < WINDOW * self.heard / 2;
-            self.least = match is_dense {
-                true => (self.heard / PART).clamp(1, MOST),
-                false => 1,
-            };
+            self.end_lap(now);
             (self.first, self.since, self.heard) = (Some(conn), now, 0);
         }
+    }
+
+    fn end_lap(&mut self, now: Instant) {
+        let lap = now - self.since;
+        let clients = match self.heard >= TYPICAL {
+            true => self.heard * self.sharing,
+            false => self.heard,
+        };
+        self.least = (clients / PART).min(MOST);
+        if self.least < 2 {
+            return;
+        }
+        self.window = (lap / LAP_PART).clamp(WINDOW, WINDOW * self.sharing);
+        // In a lap of this length, one client sends in each window.
+        let sparse = self.window * clients;
+        self.expiry = match lap < sparse / 2 {
+            true => now + sparse,
+            false => now,
+        };
     }
 }
 
@@ -68,29 +102,68 @@ impl Gathering {
 mod tests {
     use super::*;
 
-    /// Result after `clients` connections have sent in turns for a while, with `pause` between two receptions.
-    fn least(clients: u32, pause: Duration) -> u32 {
+    const SOON: Duration = Duration::from_micros(20);
+
+    /// State and time after `clients` connections have sent in turns for a while, with `pause` between two receptions.
+    fn after(sharing: usize, clients: u32, pause: Duration) -> (Gathering, Instant) {
         let mut now = Instant::now();
-        let mut gathering = Gathering::new(now);
+        let mut gathering = Gathering::new(now, sharing);
         for turn in 0..LONGEST_LAP * 4 {
             now += pause;
             gathering.count_reception(ConnId::from_bits(u64::from(turn % clients)), now);
         }
-        gathering.least()
+        (gathering, now)
+    }
+
+    fn awaited(sharing: usize, clients: u32, pause: Duration) -> Option<(u32, Duration)> {
+        let (gathering, now) = after(sharing, clients, pause);
+        gathering.awaited(now)
     }
 
     #[test]
     fn many_active_clients_are_batched() {
-        let soon = Duration::from_micros(20);
-        assert_eq!(least(50, soon), MOST);
-        assert_eq!(least(1000, soon), MOST, "the wait has a limit");
-        assert_eq!(least(10, soon), 2);
+        assert_eq!(awaited(1, 50, SOON), Some((MOST, WINDOW)));
+        assert_eq!(
+            awaited(1, 1000, SOON),
+            Some((MOST, WINDOW)),
+            "the wait has a limit"
+        );
+        assert_eq!(awaited(1, 10, SOON), Some((2, WINDOW)));
     }
 
     #[test]
     fn few_or_slow_clients_are_not_batched() {
-        assert_eq!(least(1, Duration::from_micros(20)), 1);
-        assert_eq!(least(4, Duration::from_micros(20)), 1);
-        assert_eq!(least(50, WINDOW), 1);
+        assert_eq!(awaited(1, 1, SOON), None);
+        assert_eq!(awaited(1, 4, SOON), None);
+        assert_eq!(awaited(1, 50, WINDOW), None);
+    }
+
+    #[test]
+    fn cores_that_share_a_processor_wait_longer_for_many_clients() {
+        assert_eq!(awaited(4, 50, WINDOW), Some((MOST, 4 * WINDOW)));
+        assert_eq!(
+            awaited(16, 50, WINDOW),
+            Some((MOST, 4 * WINDOW)),
+            "the window has a limit"
+        );
+        assert_eq!(
+            awaited(4, 12, WINDOW),
+            Some((MOST, 2 * WINDOW)),
+            "a part of the lap"
+        );
+        assert_eq!(awaited(4, 4, SOON), Some((4, WINDOW)));
+    }
+
+    #[test]
+    fn cores_that_share_a_processor_do_not_wait_for_few_or_slow_clients() {
+        assert_eq!(awaited(16, 3, SOON), None);
+        assert_eq!(awaited(16, 50, 10 * WINDOW), None);
+    }
+
+    #[test]
+    fn batching_ends_when_the_clients_stop_sending() {
+        let (gathering, now) = after(1, 50, SOON);
+        assert!(gathering.awaited(now + 50 * SOON).is_some());
+        assert_eq!(gathering.awaited(now + 50 * WINDOW), None);
     }
 }
