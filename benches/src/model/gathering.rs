@@ -1,5 +1,5 @@
 //! The number of events for which a sleeping core waits. The rule and its constants are those of
-//! `server/runtime/src/gathering.rs`.
+//! `server/runtime/src/gathering.rs` for a core with a processor of its own and with clients that keep sending.
 
 /// Longest time to wait for more events, in microseconds.
 pub(super) const WINDOW: f64 = 100.0;
