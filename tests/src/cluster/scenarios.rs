@@ -14,20 +14,37 @@ const TIMEOUT: i64 = 1000;
 /// Each scenario runs with this number of seeds, which vary latencies and the phases of ticks.
 const SEEDS: u64 = 8;
 
-/// Runs a script on a formed cluster, then ends all troubles. The checks of random runs apply.
-fn play(primaries: usize, replicas: usize, script: impl Fn(&mut World) -> Result<(), Failure>) {
-    for seed in 0..SEEDS {
+/// Steps of a scenario.
+type Script = fn(&mut World) -> Result<(), Failure>;
+
+/// Runs a script on a formed cluster, then ends all troubles. Returns the first failure of the checks, with the log.
+fn first_failure(
+    primaries: usize,
+    replicas: usize,
+    fault: Fault,
+    script: Script,
+) -> Option<(Failure, String)> {
+    (0..SEEDS).find_map(|seed| {
         let mix = Mix::scripted(primaries, replicas, TIMEOUT);
-        let mut world = World::of_mix(mix, Random::new(seed), Fault::None, Some(Vec::new()));
+        let mut world = World::of_mix(mix, Random::new(seed), fault, Some(Vec::new()));
         let mut run = || {
             world.form_cluster()?;
             world.run(3 * TIMEOUT)?;
             script(&mut world)?;
             world.come_to_rest()
         };
-        if let Err(failure) = run() {
-            panic!("{}\nseed {seed}: {failure}", world.into_trace().join("\n"));
-        }
+        let failure = run().err()?;
+        Some((
+            failure,
+            format!("seed {seed}\n{}", world.into_trace().join("\n")),
+        ))
+    })
+}
+
+/// Runs a script that must pass the checks.
+fn play(primaries: usize, replicas: usize, script: Script) {
+    if let Some((failure, log)) = first_failure(primaries, replicas, Fault::None, script) {
+        panic!("{log}\n{failure}");
     }
 }
 
@@ -150,4 +167,49 @@ fn a_former_primary_is_not_elected_before_it_has_caught_up() {
         world.split(|server| [3, 6].contains(&server));
         world.run(5 * TIMEOUT)
     });
+}
+
+#[test]
+fn the_cores_of_a_stopped_primary_do_not_serve_before_its_bus_thread_runs() {
+    let script: Script = |world| {
+        world.split(|server| server == 0);
+        world.freeze(0, 5 * TIMEOUT);
+        world.run(6 * TIMEOUT)
+    };
+    play(3, 1, script);
+    let found = first_failure(3, 1, Fault::LeaseIgnored, script);
+    assert!(
+        matches!(found, Some((Failure::ServedTwice(_), _))),
+        "{found:?}"
+    );
+}
+
+#[test]
+fn a_restarted_voter_does_not_vote_again_in_an_epoch() {
+    let script: Script = |world| {
+        // Both take the same epoch, and the second asks for votes only after the restart.
+        world.servers[4].disk.slowness = 3000;
+        world.order(3, Order::Failover(FailoverMode::Force));
+        world.order(4, Order::Failover(FailoverMode::Force));
+        world.run_until("the first is elected", |world| world.is_primary(3))?;
+        world.crash(2, true);
+        world.start(2);
+        world.run(4 * TIMEOUT)
+    };
+    play(3, 2, script);
+    let found = first_failure(3, 2, Fault::VoteForgotten, script);
+    assert!(
+        matches!(found, Some((Failure::SecondVote(_), _))),
+        "{found:?}"
+    );
+}
+
+#[test]
+fn a_replica_needs_votes_to_replace_its_primary() {
+    let script: Script = |world| {
+        world.crash(0, true);
+        world.run_until("the replica serves", |world| world.serves_first(3))
+    };
+    play(3, 1, script);
+    assert!(first_failure(3, 1, Fault::VotesLost, script).is_some());
 }

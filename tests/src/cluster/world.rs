@@ -25,6 +25,8 @@ use super::troubles::Mix;
 const EPOCH: i64 = 1_700_000_000_000;
 /// Time after which [`Fault::ViewLate`] gives cores their view.
 const LATE: i64 = 3000;
+/// Number of writes that [`Fault::OffsetEarly`] leaves out.
+const EARLY: u64 = 2;
 
 /// Something that happens at a certain time.
 #[derive(Debug)]
@@ -248,10 +250,11 @@ impl World {
             }
             Item::Paused => {
                 let it = &mut self.servers[server];
-                if self.fault != Fault::OffsetEarly {
-                    it.data.flush();
-                }
-                let offset = it.data.offset();
+                it.data.flush();
+                let offset = match self.fault {
+                    Fault::OffsetEarly => it.data.offset().saturating_sub(EARLY),
+                    _ => it.data.offset(),
+                };
                 self.feed(server, Event::WritesPaused { offset });
             }
             Item::View(view) => self.servers[server].view = view,
@@ -383,7 +386,7 @@ impl World {
             self.checks
                 .see(self.now, server, receiver, &message, self.mix.is_managed);
         }
-        if let Some(message) = self.fault.change(message) {
+        if let Some(message) = self.fault.pass(message) {
             self.post(conn, 1 - end, Packet::Message(message));
         }
     }
