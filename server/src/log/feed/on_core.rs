@@ -35,6 +35,7 @@ impl ServerCore {
             state.announce(core);
             self.process.wake(core);
         }
+        self.count_stream_bytes(bytes.len());
         Some(Fed { start, trail })
     }
 

@@ -29,6 +29,7 @@ impl ServerCore {
     /// Sends new data to the replicas of this core. Called at the end of each tick.
     pub(crate) fn supply_replicas(&mut self) {
         self.replication.has_full_replica = false;
+        self.limit_replica_buffers();
         if self.process.replication.take_news(self.me()) {
             self.end_replica_waits();
             for conn in self.replication.supplied.clone() {

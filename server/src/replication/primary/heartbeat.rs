@@ -3,10 +3,15 @@
 mod on_core;
 
 use engine::time::SteadyMillis;
+use replication::primary::ReplicaId;
 
-/// Times of the last PING and of the next check of the replicas.
+/// Time of the last PING, and state of the checks of the replicas.
 #[derive(Debug, Default)]
 pub struct Heartbeat {
+    /// Bytes added to the stream since the last check of the output buffer limits.
+    unchecked: usize,
+    /// Replicas that exceeded their limit at that check. Their cores may not have closed them yet.
+    overdue: Vec<ReplicaId>,
     pinged: SteadyMillis,
     next_look: SteadyMillis,
 }

@@ -10,6 +10,8 @@ use replication::primary::{Limit, LogStatus, ReplicaId, Stage};
 
 /// Milliseconds between two checks of the replicas.
 const PERIOD: i64 = 1000;
+/// Bytes of the stream after which the output buffer limits are checked without waiting for the periodic work.
+const MOST_UNCHECKED: usize = 1 << 20;
 
 impl ServerCore {
     /// Does the periodic work for replicas. Does nothing on other cores than core 0.
@@ -88,6 +90,19 @@ impl ServerCore {
     }
 
     /// Disconnects replicas that lag by more than `client-output-buffer-limit replica`. Writers never wait for replicas.
+    /// Counts bytes that were added to the stream.
+    pub(crate) fn count_stream_bytes(&mut self, len: usize) {
+        self.replication.heartbeat.unchecked += len;
+    }
+
+    /// Checks the output buffer limits if the stream has grown much. Fast writers add tens of megabytes between periodic checks.
+    #[inline]
+    pub(crate) fn limit_replica_buffers(&mut self) {
+        if self.replication.heartbeat.unchecked >= MOST_UNCHECKED {
+            self.drop_overdue();
+        }
+    }
+
     fn drop_overdue(&mut self) {
         let wanted = self.settings.memory.client_output_buffer_limit.replica;
         let backlog = self.settings.replication.backlog_size;
@@ -98,11 +113,15 @@ impl ServerCore {
             soft: least(wanted.soft),
             soft_time: i64::from(wanted.soft_seconds) * 1000,
         };
-        let overdue = self
+        let mut overdue = self
             .process
             .replication
             .primary()
             .overdue(limit, self.steady);
+        let heartbeat = &mut self.replication.heartbeat;
+        heartbeat.unchecked = 0;
+        let closing = std::mem::replace(&mut heartbeat.overdue, overdue.clone());
+        overdue.retain(|id| !closing.contains(id));
         self.statistics.counts.output_buffer_limit_disconnections += overdue.len() as u64;
         self.drop_replicas(&overdue, |name, _| {
             tracing::warn!("Replica {name} closed for overcoming of output buffer limits.");
