@@ -39,13 +39,24 @@ impl Processors {
     /// # Errors
     /// The program can't be started, or one of the processors does not exist.
     pub fn spawn(&self, command: &mut Command) -> io::Result<Child> {
-        // A child inherits the processors of the thread that starts it, so a temporary thread does that.
+        // A child inherits the processors of the thread that starts it.
+        self.run(|| command.spawn())
+    }
+
+    /// Runs `work` on these processors. It gets a thread of its own, so that the caller is not pinned afterwards.
+    ///
+    /// # Errors
+    /// Those of `work` and of [`Processors::stay`].
+    pub fn run<T: Send, E: From<io::Error> + Send>(
+        &self,
+        work: impl FnOnce() -> Result<T, E> + Send,
+    ) -> Result<T, E> {
         std::thread::scope(|scope| {
-            let starter = scope.spawn(|| {
+            let worker = scope.spawn(|| {
                 self.stay()?;
-                command.spawn()
+                work()
             });
-            starter
+            worker
                 .join()
                 .unwrap_or_else(|panic| std::panic::resume_unwind(panic))
         })

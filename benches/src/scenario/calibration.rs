@@ -2,9 +2,8 @@
 
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
-use std::time::Duration;
 
-use super::{Plan, VALUE};
+use super::{Plan, TURN, VALUE};
 use crate::Failure;
 use crate::activity::Activity;
 use crate::machine;
@@ -18,9 +17,6 @@ use crate::sample::Sample;
 
 /// Number of processors that the server and the client share.
 pub(super) const PROCESSORS: usize = 2;
-
-/// Duration of a turn. Short turns find the moments in which other programs are idle.
-const TURN: Duration = Duration::from_millis(100);
 
 /// Numbers of shards, of connections, and of commands in a pipeline.
 pub(super) type Shape = (u16, u32, u32);
@@ -116,15 +112,7 @@ pub(super) fn measure(plan: &Plan, loads: &[(Test, Shape)]) -> Result<Vec<Measur
             entry.insert(plan.loaded(darter, shards, &processors)?);
         }
     }
-    // A thread of its own, so that later scenarios are not pinned.
-    std::thread::scope(|scope| {
-        let client = scope.spawn(|| {
-            processors.stay()?;
-            in_turns(plan, loads, &servers)
-        });
-        let result = client.join();
-        result.unwrap_or_else(|panic| std::panic::resume_unwind(panic))
-    })
+    processors.run(|| in_turns(plan, loads, &servers))
 }
 
 fn in_turns(
@@ -146,7 +134,7 @@ fn in_turns(
         all.push(Measured { test, shape, turns });
     }
     // One more turn as a warm-up. It is slow, so it is dropped with the disturbed ones.
-    for _ in 0..=(plan.length * plan.rounds as u32).as_millis() / TURN.as_millis() {
+    for _ in 0..=plan.turns() {
         for (client, measured) in clients.iter_mut().zip(&mut all) {
             let server = &servers[&measured.shape.0];
             measured.turns.push(turn(server, client)?);

@@ -4,7 +4,7 @@ use std::net::TcpStream;
 use std::time::Duration;
 
 use super::memory::TIME_TO_SETTLE;
-use super::{Plan, throughput};
+use super::{Plan, TURN, throughput};
 use crate::Failure;
 use crate::contestant::Contestant;
 use crate::machine;
@@ -21,8 +21,6 @@ const BUSY: [u32; 2] = [50, 2000];
 /// Numbers of idle connections.
 const SILENT: [usize; 2] = [0, 1000];
 const IDLE: Duration = Duration::from_secs(20);
-/// Duration of a measurement, after which the next server has its turn.
-const TURN: Duration = Duration::from_millis(100);
 
 pub(super) fn run(plan: &Plan) -> Result<Table, Failure> {
     let contestants = contestants(plan)?;
@@ -82,16 +80,14 @@ fn busy(plan: &Plan, servers: &[Running]) -> Result<Table, Failure> {
 
 /// Measures `servers` in turns until each has run for the duration of all rounds.
 fn in_turns(plan: &Plan, servers: &[Running], load: Load) -> Result<Vec<Sample>, Failure> {
-    let turns = (plan.length * plan.rounds as u32).as_millis() / TURN.as_millis();
-    let measure = || {
-        Processors::one(1).stay()?;
+    Processors::one(1).run(|| {
         let mut clients: Vec<Pipelines<'_>> = servers
             .iter()
             .map(|server| Pipelines::new(server, load))
             .collect::<Result<_, _>>()?;
         let mut samples = vec![Vec::new(); servers.len()];
         // The first turn is a warm-up.
-        for turn in 0..=turns {
+        for turn in 0..=plan.turns() {
             for (clients, samples) in clients.iter_mut().zip(&mut samples) {
                 let sample = clients.run(TURN)?;
                 if turn > 0 {
@@ -100,12 +96,6 @@ fn in_turns(plan: &Plan, servers: &[Running], load: Load) -> Result<Vec<Sample>,
             }
         }
         Ok(samples.into_iter().map(Sample::quiet).collect())
-    };
-    std::thread::scope(|scope| {
-        let client = scope.spawn(measure);
-        client
-            .join()
-            .unwrap_or_else(|panic| std::panic::resume_unwind(panic))
     })
 }
 

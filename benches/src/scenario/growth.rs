@@ -51,15 +51,8 @@ pub(super) fn run(plan: &Plan) -> Result<Table, Failure> {
 
 /// Inserts the keys in a separate thread, pinned to the client's processor.
 fn insert(server: &Running, keys: u64) -> Result<Vec<Window>, Failure> {
-    std::thread::scope(|scope| {
-        let client = scope.spawn(|| {
-            Processors::one(1).stay()?;
-            ClosedLoop::new(server, CONNECTIONS as usize, keys, b"12345678")?.run(WINDOW)
-        });
-        client
-            .join()
-            .unwrap_or_else(|panic| std::panic::resume_unwind(panic))
-    })
+    Processors::one(1)
+        .run(|| ClosedLoop::new(server, CONNECTIONS as usize, keys, b"12345678")?.run(WINDOW))
 }
 
 fn row(name: &str, windows: &[Window], resident: f64) -> Vec<String> {

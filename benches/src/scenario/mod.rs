@@ -61,6 +61,8 @@ pub struct Plan {
 
 /// Size of a value in bytes.
 const VALUE: usize = 32;
+/// Duration of a turn with permanent connections. Short turns find the moments in which other programs are idle.
+const TURN: Duration = Duration::from_millis(100);
 /// Number of client connections.
 const CONNECTIONS: u32 = 50;
 
@@ -254,6 +256,11 @@ impl Plan {
         shards.sort_unstable();
         shards.dedup();
         shards
+    }
+
+    /// Number of turns of [`TURN`] that last as long as all rounds.
+    fn turns(&self) -> u128 {
+        (self.length * self.rounds as u32).as_millis() / TURN.as_millis()
     }
 
     /// The first server, for scenarios that only apply to Darter.
