@@ -161,10 +161,7 @@ impl Core {
         if shards.any(|other| other != shard) {
             return Submitted::NeedsKeyLocks;
         }
-        if shard != self.me()
-            || request.must_travel
-            || !self.participant.may_run(row, request.db, args)
-        {
+        if self.must_send(shard, request, row, args) {
             self.send_script(request, command, args, shard);
             return Submitted::PendingAlone;
         }

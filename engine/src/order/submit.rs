@@ -93,11 +93,11 @@ impl Core {
             client,
             caller,
             db,
-            must_travel,
             now,
+            ..
         } = request;
         let row = table().row(command);
-        if shard != self.me() || must_travel || !self.participant.may_run(row, db, args) {
+        if self.must_send(shard, request, row, args) {
             self.requests.begin();
             let block = &mut self.requests[shard];
             block.push_args(
@@ -116,6 +116,20 @@ impl Core {
         self.participant.record(changes, db, args);
         self.serve_after(now);
         self.answer_now_or_later(client, command, args, start, out)
+    }
+
+    /// True if a command for `shard` can't run at once, and has to join a block.
+    #[inline(always)]
+    pub(super) fn must_send(
+        &self,
+        shard: ShardId,
+        request: Request,
+        row: &Command,
+        args: &Args<'_>,
+    ) -> bool {
+        shard != self.me()
+            || request.must_travel
+            || !self.participant.may_run(row, request.db, args)
     }
 
     /// Begins a transaction of one command.
