@@ -275,7 +275,7 @@ impl ServerCore {
                 engine.take_answers(block, &mut |client, reply| {
                     replayed += u64::from(client == REPLAY);
                     if is_stream(client) {
-                        let error = (reply.first() == Some(&b'-')).then(|| reply.to_vec());
+                        let error = is_error(&reply).then(|| reply.to_vec());
                         applied.push((client.place, error));
                     }
                     if let Some(connection) =

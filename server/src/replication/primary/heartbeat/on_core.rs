@@ -89,7 +89,6 @@ impl ServerCore {
         });
     }
 
-    /// Disconnects replicas that lag by more than `client-output-buffer-limit replica`. Writers never wait for replicas.
     /// Counts bytes that were added to the stream.
     pub(crate) fn count_stream_bytes(&mut self, len: usize) {
         self.replication.heartbeat.unchecked += len;
@@ -103,6 +102,7 @@ impl ServerCore {
         }
     }
 
+    /// Disconnects replicas that lag by more than `client-output-buffer-limit replica`. Writers never wait for replicas.
     fn drop_overdue(&mut self) {
         let wanted = self.settings.memory.client_output_buffer_limit.replica;
         let backlog = self.settings.replication.backlog_size;
