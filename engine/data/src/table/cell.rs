@@ -41,6 +41,14 @@ impl Cell {
         unsafe { NonNull::new_unchecked(ptr::with_exposed_provenance_mut(self.address())) }
     }
 
+    /// Prefetches the first 48 bytes of the item. Small items are not aligned to cache lines, so most have their key or value
+    /// in two of them.
+    #[inline]
+    pub(super) fn prefetch_start(self) {
+        self.prefetch();
+        prefetch(ptr::with_exposed_provenance(self.address() + 47));
+    }
+
     /// Prefetches the first cache line of the item.
     #[inline]
     pub(super) fn prefetch(self) {
@@ -50,7 +58,7 @@ impl Cell {
 
 /// Prefetches a cache line for reading.
 #[inline]
-pub(crate) fn prefetch(memory: *const u8) {
+pub fn prefetch(memory: *const u8) {
     #[cfg(target_arch = "x86_64")]
     {
         use std::arch::x86_64::{_MM_HINT_T0, _mm_prefetch};

@@ -314,14 +314,27 @@ impl<I: Item> Segment<I> {
         prefetch(self.memory.as_ptr().wrapping_add(offset));
     }
 
+    /// Prefetches the item that `find` will compare first. It is the one with this hash, unless another has the same tag.
     #[inline]
     pub(crate) fn prefetch_item(&self, hash: u64) {
-        let (tags, cells) = self.used(self.home(hash));
-        let tag = tag(hash);
-        tags.iter()
-            .zip(cells)
-            .filter(|&(&stored, _)| stored == tag)
-            .for_each(|(_, cell)| cell.prefetch());
+        if let Some(cell) = self.first_with_tag(hash) {
+            cell.prefetch_start();
+        }
+    }
+
+    #[inline(always)]
+    fn first_with_tag(&self, hash: u64) -> Option<Cell> {
+        let (tag, home) = (tag(hash), self.home(hash));
+        if self.shape.short_cells().is_some() {
+            let (tags, cells) = self.used(home);
+            return Some(cells[tags.iter().position(|stored| *stored == tag)?]);
+        }
+        let buckets = self.buckets();
+        let within = |bucket: &Bucket| Some(bucket.cells[bucket.candidates(tag).next()?]);
+        within(&buckets[home]).or_else(|| {
+            let mut distances = 1..self.reach(home) + 1;
+            distances.find_map(|distance| within(&buckets[self.bucket_after(home, distance)]))
+        })
     }
 
     #[inline]
