@@ -15,6 +15,8 @@ pub enum Test {
     Set,
     /// MSET of ten keys.
     Mset,
+    /// Another test that is built into redis-benchmark.
+    Named(&'static str),
     /// Another command: its name in tables and its arguments, in which `__rand_int__` becomes 12 digits.
     Command(&'static str, &'static str),
 }
@@ -26,7 +28,7 @@ impl Test {
             Test::Get => "get",
             Test::Set => "set",
             Test::Mset => "mset",
-            Test::Command(name, _) => name,
+            Test::Named(name) | Test::Command(name, _) => name,
         }
     }
 
@@ -48,7 +50,7 @@ pub struct Load {
     pub pipeline: u32,
     /// Number of connections.
     pub connections: u32,
-    /// Number of different keys.
+    /// Number of different keys. With 0, redis-benchmark leaves the placeholder in its one key.
     pub keys: u64,
     /// Size of a value in bytes.
     pub value: usize,
@@ -102,10 +104,12 @@ impl Load {
             ("-n", requests.div_ceil(u64::from(clients)).to_string()),
             ("-c", self.connections.div_ceil(clients).to_string()),
             ("-P", self.pipeline.to_string()),
-            ("-r", self.keys.to_string()),
             ("-d", self.value.to_string()),
         ] {
             command.args([option, &value]);
+        }
+        if self.keys > 0 {
+            command.args(["-r", &self.keys.to_string()]);
         }
         command
             .args(self.test.words())
@@ -146,6 +150,8 @@ fn finish(server: &Running, client: Child) -> Result<Seen, Failure> {
 }
 
 fn parse(text: &str) -> Option<Seen> {
+    // The tests of LRANGE first print the figures of an LPUSH that fills their list.
+    let text = text.rsplit("======").next()?;
     let rate = text
         .split("throughput summary:")
         .nth(1)?
@@ -196,7 +202,8 @@ mod tests {
 
     #[test]
     fn output_is_parsed() {
-        let text = "====== GET ======\n  100000 requests completed in 1.00 seconds\n\n\
+        let text = "====== LPUSH ======\n  throughput summary: 1.00 requests per second\n\
+            ====== GET ======\n  100000 requests completed in 1.00 seconds\n\n\
             Latency by percentile distribution:\n0.000% <= 0.1 milliseconds (cumulative count 1)\n\
             99.805% <= 2.5 milliseconds (cumulative count 9)\n99.902% <= 3.5 milliseconds (cumulative count 10)\n\
             100.000% <= 9.5 milliseconds (cumulative count 11)\n\nCumulative distribution of latencies:\n\

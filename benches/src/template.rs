@@ -26,6 +26,7 @@ impl Template {
             Test::Get => vec!["GET", key],
             Test::Set => vec!["SET", key, &value],
             Test::Mset => [vec!["MSET"], [key, &value].repeat(10)].concat(),
+            Test::Named(name) => unreachable!("only redis-benchmark knows the test {name}"),
             Test::Command(_, words) => words.split(' ').collect(),
         };
         let mut bytes = Vec::new();
@@ -37,11 +38,6 @@ impl Template {
             keys: load.keys,
             chosen: 0,
         }
-    }
-
-    /// Number of keys in the pipeline.
-    pub fn keys(&self) -> usize {
-        self.places.len()
     }
 
     /// The pipeline with the next keys.
@@ -78,6 +74,5 @@ mod tests {
             append_set(&mut expected, spread(first + 1, 1000), b"xxx");
             assert_eq!(template.fill(), expected);
         }
-        assert_eq!(template.keys(), 2);
     }
 }

@@ -1,4 +1,4 @@
-//! A modelled core: the steps of its tick, and its rule for waking other cores. Both follow `server/src/driver.rs`.
+//! A modelled core: the steps of its tick, and its rules for visiting and waking other cores. They follow `server/src/driver.rs`.
 
 use std::collections::VecDeque;
 use std::mem::take;
@@ -9,6 +9,10 @@ use crate::zipf::random;
 
 /// Number of receptions after which a busy core wakes the cores it has sent messages to, as in the driver.
 const GATHERED_PER_WAKE: usize = 8;
+/// Largest number of commands of two words that a visitor runs, as in `server/src/core/visit.rs`.
+const MOST_VISITED: usize = 256;
+/// Assumed number of cache lines of a core's state that move to a visitor. As many move back later.
+const LINES_PER_VISIT: f64 = 60.0;
 /// Assumed number of cache lines that the receiver of a message fetches: the ring's slot and the list of blocks.
 const LINES_PER_MESSAGE: f64 = 2.0;
 /// Assumed number of cache lines for each command or reply in a message.
@@ -45,16 +49,21 @@ pub(super) struct Core {
     since_wake: usize,
     /// True if the current tick has received something.
     is_busy: bool,
+    /// Cores that got requests from the last tick, and nothing else since they were woken.
+    pub(super) asked: Vec<usize>,
+    /// True if a core could not be visited, and no answer has arrived since.
+    pub(super) awaits_answer: bool,
 }
 
 impl Core {
-    /// Core `id` of `cores`, which together have `connections`.
-    pub(super) fn new(id: usize, cores: usize, connections: usize) -> Self {
+    /// Core `id` of `cores`, which together have `connections` and `processors`.
+    pub(super) fn new(id: usize, cores: usize, connections: usize, processors: usize) -> Self {
         Core {
             id,
             cores,
             missing: vec![0; connections.div_ceil(cores)],
             blocks: vec![Vec::new(); cores],
+            gathering: Gathering::new(cores, processors),
             ..Core::default()
         }
     }
@@ -90,11 +99,35 @@ impl Core {
         }
         // Measurements give only the sum for both sides of a message, so each side gets half.
         steps[Cost::Message] += self.outgoing.len() as f64 / 2.0;
-        for (to, _) in &self.outgoing {
+        // Answers precede requests.
+        for (to, message) in &self.outgoing {
             if !self.unwoken.contains(to) {
                 self.unwoken.push(*to);
+                self.asked.extend((!message.is_answer).then_some(*to));
             }
         }
+    }
+
+    /// Runs the waiting requests on another core's thread, adds the steps to `steps`, and returns the answers with their
+    /// receivers. None if the core has to be woken instead.
+    pub(super) fn visit(&mut self, steps: &mut ByCost) -> Option<Vec<(usize, Message)>> {
+        let commands: usize = self.mail.iter().map(|message| message.conns.len()).sum();
+        if commands > MOST_VISITED || self.mail.iter().any(|message| message.is_answer) {
+            return None;
+        }
+        steps[Cost::Tick] += 1.0;
+        steps[Cost::Scan] += (self.cores - 1) as f64;
+        steps[Cost::Transfer] += 2.0 * LINES_PER_VISIT + self.cores as f64;
+        for message in take(&mut self.mail) {
+            self.take_message(message, steps);
+        }
+        steps[Cost::Message] += self.outgoing.len() as f64 / 2.0;
+        Some(take(&mut self.outgoing))
+    }
+
+    /// Notes that this core has visited `receiver`, which therefore needs no wake-up.
+    pub(super) fn spare_wake(&mut self, receiver: usize) {
+        self.unwoken.retain(|unwoken| *unwoken != receiver);
     }
 
     /// The cores to wake at the end of this tick.
@@ -120,6 +153,7 @@ impl Core {
             self.outgoing.push((message.from, answer));
             return;
         }
+        self.awaits_answer = false;
         for conn in message.conns {
             let missing = &mut self.missing[conn / self.cores];
             *missing -= 1;
@@ -160,7 +194,7 @@ mod tests {
 
     #[test]
     fn the_pipelines_of_a_tick_share_a_message() {
-        let mut core = Core::new(0, 2, 16);
+        let mut core = Core::new(0, 2, 16, 2);
         assert_eq!(tick(&mut core, GATHERED_PER_WAKE), [1]);
         assert_eq!(core.outgoing.len(), 1);
         assert!(core.replies.is_empty() && !core.has_work());
@@ -168,7 +202,7 @@ mod tests {
 
     #[test]
     fn a_core_with_few_receptions_wakes_the_receiver_in_its_next_idle_tick() {
-        let mut core = Core::new(0, 2, 16);
+        let mut core = Core::new(0, 2, 16, 2);
         assert_eq!(tick(&mut core, 1), []);
         assert!(core.has_work());
         assert_eq!(tick(&mut core, 0), [1]);

@@ -7,7 +7,6 @@ use std::mem::{replace, take};
 
 use super::core::Core;
 use super::cost::{ByCost, Cost, refills_per_sleep};
-use super::gathering::WINDOW;
 use super::scheduler::Scheduler;
 use crate::zipf::random;
 
@@ -138,7 +137,7 @@ impl Simulation {
             Clients::Remote(_) => setup.cores,
             Clients::Local(processors) => processors,
         };
-        let core = |id| Core::new(id, setup.cores, setup.connections);
+        let core = |id| Core::new(id, setup.cores, setup.connections, processors);
         Simulation {
             setup,
             prices,
@@ -315,19 +314,45 @@ impl Simulation {
         }
     }
 
-    /// Publishes the messages of a tick, and wakes the receivers if that is due.
+    /// Publishes the messages of a tick, visits their receivers if possible, and wakes the others if that is due.
     fn flush(&mut self, core: usize) {
         for (to, message) in take(&mut self.cores[core].outgoing) {
             self.cores[to].mail.push(message);
             self.threads[core].last_flush = self.now;
         }
+        let asked = take(&mut self.cores[core].asked);
+        for &to in &asked {
+            let receiver = &self.threads[to];
+            let only_sends = asked.len() == 1 && matches!(receiver.action, Action::Reply(_));
+            match (!receiver.is_awake || only_sends) && self.visit(core, to) {
+                true => self.cores[core].spare_wake(to),
+                false => self.cores[core].awaits_answer = true,
+            }
+        }
         for to in self.cores[core].take_due_wakes() {
-            let receiver = &mut self.threads[to];
-            if !receiver.is_awake && !replace(&mut receiver.is_signalled, true) {
-                self.threads[core].owed[Cost::Wake] += 1.0;
-                if self.has_enough_events(to) {
-                    self.wake(to);
-                }
+            self.signal(core, to);
+        }
+    }
+
+    /// Lets `visitor` run the requests for `host`. Their time passes before the visitor's next action; the host is not held up.
+    fn visit(&mut self, visitor: usize, host: usize) -> bool {
+        let Some(answers) = self.cores[host].visit(&mut self.threads[visitor].owed) else {
+            return false;
+        };
+        for (to, answer) in answers {
+            self.cores[to].mail.push(answer);
+            self.signal(visitor, to);
+        }
+        true
+    }
+
+    /// Tells core `to` about its messages, at the cost of `from`.
+    fn signal(&mut self, from: usize, to: usize) {
+        let receiver = &mut self.threads[to];
+        if !receiver.is_awake && !replace(&mut receiver.is_signalled, true) {
+            self.threads[from].owed[Cost::Wake] += 1.0;
+            if self.has_enough_events(to) {
+                self.wake(to);
             }
         }
     }
@@ -337,13 +362,13 @@ impl Simulation {
         (thread.is_awake, thread.is_signalled) = (false, false);
         thread.sleep += 1;
         // After a sleep that brought no work, the first event ends the next one.
-        thread.least = match take(&mut thread.has_ticked) {
+        thread.least = match take(&mut thread.has_ticked) && !self.cores[id].awaits_answer {
             true => self.cores[id].gathering.least(),
             false => 1,
         };
         if thread.least > 1 {
             let deadline = Event::Deadline(id, thread.sleep);
-            self.schedule(WINDOW, deadline);
+            self.schedule(self.cores[id].gathering.window(), deadline);
         }
     }
 }

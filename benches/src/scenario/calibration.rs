@@ -24,7 +24,7 @@ pub(super) type Shape = (u16, u32, u32);
 /// The load whose latency gives the delay of a wake-up.
 const PING_PONG: Shape = (1, 1, 1);
 
-/// Loads from which the prices are derived. No two connections share one of several cores, so the number of messages is known.
+/// Loads from which the prices are derived.
 /// Pipelines of 128 fit into one reception. More than 32 active threads would mostly measure how they evict each other from the caches.
 #[rustfmt::skip]
 pub(super) const FOR_PRICES: [Shape; 20] = [
@@ -71,11 +71,12 @@ impl Measured {
         let (shards, _, pipeline) = self.shape;
         let (others, pipelines) = (f64::from(shards - 1), 1.0 / f64::from(pipeline));
         let active = if self.test == KEYLESS { 1 } else { shards };
-        let ticks = self.mean(|it| it.activity.ticks);
+        // A visit is a tick of the visited core.
+        let ticks = self.mean(|it| it.activity.ticks + it.activity.visits);
         let sleeps = self.mean(|it| it.activity.sleeps);
         let wakes = self.mean(|it| it.activity.wakes);
         let client_sleeps = self.mean(|it| it.client_sleeps);
-        let messages = self.mean(|it| it.activity.messages(active, pipeline, pipeline as usize));
+        let messages = self.mean(|it| it.activity.messages);
         let server = ByCost::of(&[
             (Cost::Pipeline, pipelines),
             (Cost::Command, 1.0),
@@ -163,11 +164,10 @@ fn turn(server: &Running, client: &mut Pipelines<'_>) -> Result<Turn, Failure> {
     })
 }
 
-/// The prices that explain `loads` best. Loads with an unknown number of messages are left out.
+/// The prices that explain `loads` best.
 pub(super) fn prices(loads: &[&Measured]) -> ByCost {
     let observations = loads.iter().flat_map(|load| load.observations());
-    let known = observations.filter(|it| it.counts[Cost::Message].is_finite());
-    let mut prices = fit::prices(&known.collect::<Vec<_>>());
+    let mut prices = fit::prices(&observations.collect::<Vec<_>>());
     if let Some(load) = loads.iter().find(|load| load.shape == PING_PONG) {
         // A round trip consists of the work of both sides and of two wake-ups.
         let idle = load.mean(|it| it.sample.seen.p50 * 1e3 - it.sample.cpu - it.client_time);

@@ -1,6 +1,6 @@
 //! Cost of a message between cores: system calls, sleeps and instructions, per request and per message.
 //!
-//! Each core has exactly one connection, so that the number of messages is known; see [`Activity::messages`].
+//! Each core has exactly one connection, so that no two pipelines share a message.
 
 use std::time::Instant;
 
@@ -11,12 +11,11 @@ use crate::activity::Activity;
 use crate::callgrind::Callgrind;
 use crate::pipelines::Pipelines;
 use crate::processors::Processors;
-use crate::redis_benchmark::{Load, Test};
+use crate::redis_benchmark::Load;
 use crate::running::Running;
 use crate::sample::median;
 use crate::system_calls::SystemCalls;
 use crate::table::{Table, figure};
-use crate::template::Template;
 
 const PIPELINES: [u32; 3] = [1, 16, 64];
 
@@ -27,9 +26,9 @@ const FEW_KEYS: u64 = 10_000;
 struct Row {
     load: Load,
     shards: u16,
-    /// Messages per request; NaN if unknown.
+    /// Messages per request.
     messages: f64,
-    /// Counts per request: that of the tool (perf or callgrind), sleeps, wakes and ticks.
+    /// Counts per request: that of the tool (perf or callgrind), sleeps, wakes and visits.
     counts: [f64; 4],
 }
 
@@ -50,7 +49,7 @@ pub(super) fn run(plan: &Plan) -> Result<Table, Failure> {
             rows.push(row(plan, &server, shards, load, &measure)?);
         }
     }
-    let mut table = table("messages", &["calls", "sleeps", "wakes", "ticks"], rows);
+    let mut table = table("messages", &["calls", "sleeps", "wakes", "visits"], rows);
     if let Err(why) = perf {
         table.note(why.to_string());
     }
@@ -125,29 +124,22 @@ fn row(
     let mut observer = server.connect()?;
     let mut client = Pipelines::on_all_cores(server, load)?;
     client.run(plan.length / 4)?;
-    let (mut rounds, mut messages) = (Vec::new(), f64::NAN);
+    let (mut rounds, mut messages) = (Vec::new(), Vec::new());
     for _ in 0..plan.rounds.max(1) {
         // INFO is expensive, so it is read while the tool does not count.
         let before = Activity::read(server, &mut observer)?;
         let count = tool(&mut || client.run(plan.length).map(drop))?;
         let requests = client.requests();
         let each = Activity::read(server, &mut observer)?.since(before, requests);
-        if has_one_round(load.test) {
-            messages = each.messages(shards, load.pipeline, Template::new(&load).keys());
-        }
-        rounds.push([count / requests, each.sleeps, each.wakes, each.ticks]);
+        messages.push(each.messages);
+        rounds.push([count / requests, each.sleeps, each.wakes, each.visits]);
     }
     Ok(Row {
         load,
         shards,
-        messages,
+        messages: median(messages),
         counts: std::array::from_fn(|at| median(rounds.iter().map(|it| it[at]).collect())),
     })
-}
-
-/// False for a script: it locks its keys, so its number of messages depends on the other clients.
-fn has_one_round(test: Test) -> bool {
-    test.name() != "script"
 }
 
 /// The first counts of the rows, as many as have names: each per request, and then its increase over one shard per message.

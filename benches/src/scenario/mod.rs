@@ -4,6 +4,7 @@ mod beside;
 mod calibration;
 mod cluster;
 mod cores;
+mod defaults;
 mod defrag;
 mod drivers;
 mod durable;
@@ -73,6 +74,8 @@ pub enum Scenario {
     Throughput,
     /// One client and one server that share two processors.
     Beside,
+    /// The same with all tests and default options of redis-benchmark.
+    Defaults,
     /// Two shards compared with one.
     Shards,
     /// MSET of ten keys, on two shards compared with one.
@@ -123,9 +126,10 @@ pub enum Scenario {
 
 impl Scenario {
     /// All scenarios in the order in which they run.
-    pub const ALL: [Scenario; 25] = [
+    pub const ALL: [Scenario; 26] = [
         Scenario::Throughput,
         Scenario::Beside,
+        Scenario::Defaults,
         Scenario::Shards,
         Scenario::Mset,
         Scenario::Memory,
@@ -156,6 +160,7 @@ impl Scenario {
         match self {
             Scenario::Throughput => "throughput",
             Scenario::Beside => "beside",
+            Scenario::Defaults => "defaults",
             Scenario::Shards => "shards",
             Scenario::Mset => "mset",
             Scenario::Memory => "memory",
@@ -190,6 +195,7 @@ impl Scenario {
         match self {
             Scenario::Throughput => throughput::run(plan),
             Scenario::Beside => beside::run(plan),
+            Scenario::Defaults => defaults::run(plan),
             Scenario::Shards => shards::run(plan),
             Scenario::Mset => mset::run(plan),
             Scenario::Memory => memory::run(plan),

@@ -110,7 +110,10 @@ fn validation(loads: &[Measured], prices: &ByCost) -> Table {
             (p99, load.mean(|it| it.sample.seen.p99)),
             (steps.time(prices), load.mean(|it| it.sample.cpu)),
             (steps[Cost::Sleep], load.mean(|it| it.activity.sleeps)),
-            (steps[Cost::Tick], load.mean(|it| it.activity.ticks)),
+            (
+                steps[Cost::Tick],
+                load.mean(|it| it.activity.ticks + it.activity.visits),
+            ),
         ];
         let mut cells = [shards.into(), connections, pipeline]
             .map(|number| number.to_string())

@@ -99,3 +99,11 @@ fn the_seed_decides_the_result() {
     assert_eq!(with(7), with(7));
     assert_ne!(with(7), with(8));
 }
+
+#[test]
+fn a_single_client_wakes_only_its_own_core() {
+    let prices = ByCost::of(&[(Cost::Tick, 1.0), (Cost::Sleep, 3.0)]);
+    let steps = predict(remote(8, 1, 1), &prices, 1).steps;
+    assert_near(steps[Cost::Sleep], 1.0);
+    assert_near(steps[Cost::Message], 2.0 * 7.0 / 8.0);
+}
