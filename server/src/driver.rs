@@ -4,7 +4,8 @@
 //!   turn of the sockets:      submit operations of the last tick, reap completions
 //!   before the first event:   take a logical time, run requests of other cores in order        (`begin`)
 //!   events:                   parse and run clients' commands
-//!   tick:                     background work, clients that can continue, flush, replies to the sockets
+//!   tick:                     background work, clients that can continue, flush, replies to the sockets,
+//!                             visits or wake-ups of the receivers
 //! ```
 //!
 //! Invariants:
@@ -27,7 +28,8 @@ use crate::core::output::Output;
 use crate::listeners::sockets::Opened;
 use crate::listeners::{Accept, LISTENERS};
 use bursts::Bursts;
-use runtime::event_loop::{CoreTask, Next};
+use runtime::event_loop::{CoreId, CoreTask, Next};
+use runtime::lending::{Peers, Visit};
 use runtime::mesh::{Mail as MeshMail, MonotonicClock, Port};
 use runtime::net::{ConnId, ListenerId, NetEvent, NetOps};
 
@@ -66,8 +68,19 @@ pub struct Driver {
     times_read: u64,
     /// Time at which the port next frees unused memory.
     next_release: SteadyMillis,
+    /// Time at which the core wakes up by itself, as the last tick has planned.
+    next_wake: SteadyMillis,
+    /// True if a block was sent since the last tick. Other requests allow no visit, and may have no answer.
+    has_sent_block: bool,
+    /// True if a request went to a core that could not be visited, and no answer has arrived since.
+    awaits_answer: bool,
     bursts: Bursts,
 }
+
+// SAFETY: a core is not `Send` by itself, because it has a Lua state, `Rc`s and closures. All of them are created by this core
+// and reachable only through it: what leaves it as a message or for a thread is `Send`, and no thread-local variable refers to
+// it. So they always move together, and none depends on the thread that created it.
+unsafe impl Send for Driver {}
 
 impl Driver {
     /// A driver for `core`, which will listen on the sockets `opened`.
@@ -82,6 +95,9 @@ impl Driver {
             since_wake: 0,
             times_read: 0u64.wrapping_sub(FRESH),
             next_release: SteadyMillis(0),
+            next_wake: SteadyMillis(0),
+            has_sent_block: false,
+            awaits_answer: false,
             bursts: Bursts::default(),
         }
     }
@@ -93,32 +109,25 @@ impl Driver {
             return;
         }
         self.begun = true;
+        self.read_times();
         let Driver {
             core,
             port,
             busy,
             since_wake,
-            times_read,
+            awaits_answer,
             ..
         } = self;
-        // The core needs the time before the first message runs. These messages all have earlier stamps.
-        let logical = port.logical_time().next();
-        let counter = core.engine.shard_ref().meter.now();
-        let steady = match counter.wrapping_sub(*times_read) < FRESH {
-            true => core.steady,
-            false => {
-                *times_read = counter;
-                steady_now()
-            }
-        };
-        core.begin_tick(logical, unix_now(), steady);
         let before = *since_wake;
         let logical = port.receive(&mut |_, mail| {
             *busy = true;
             *since_wake += 1;
             match mail {
                 MeshMail::Message(tag, request) => core.take_request(tag, request),
-                MeshMail::Reply(_, answer) => core.take_answer(answer),
+                MeshMail::Reply(_, answer) => {
+                    *awaits_answer = false;
+                    core.take_answer(answer);
+                }
             }
         });
         core.continue_tick(logical, *since_wake != before);
@@ -128,19 +137,54 @@ impl Driver {
         }
     }
 
+    /// Gives the core the time before the first message runs. These messages all have earlier stamps.
+    #[inline]
+    fn read_times(&mut self) {
+        let logical = self.port.logical_time().next();
+        let counter = self.core.engine.shard_ref().meter.now();
+        let steady = match counter.wrapping_sub(self.times_read) < FRESH {
+            true => self.core.steady,
+            false => {
+                self.times_read = counter;
+                steady_now()
+            }
+        };
+        self.core.begin_tick(logical, unix_now(), steady);
+    }
+
     /// Sends the messages that the tick collected. Returns true if replies to clients may be sent.
     fn flush(&mut self) -> bool {
         let Driver { core, port, .. } = self;
-        core.take_mail(|to, mail| match mail {
-            Mail::Request(request) => port.send(to, request),
-            Mail::Answer(answer) => port.reply(to, answer),
+        let mut to_others = 0;
+        core.take_mail(|to, mail| {
+            to_others += u64::from(to != port.id());
+            self.has_sent_block |= matches!(mail, Mail::Request(Request::Block(_)));
+            match mail {
+                Mail::Request(request) => port.send(to, request),
+                Mail::Answer(answer) => port.reply(to, answer),
+            }
         });
+        core.statistics.counts.core_messages += to_others;
         if port.has_unsent() && port.publish().is_some() {
             core.engine.flushed();
         }
         let blocked = port.has_unsent();
         core.set_flush_blocked(blocked);
         !blocked
+    }
+
+    /// Runs this core's messages on receivers that have lent their task.
+    ///
+    /// A receiver that only sends replies will soon find its messages by itself, together with those of other cores, which is
+    /// cheaper for all than a visit of each sender. It is visited only if no other answer is needed.
+    fn visit_receivers(&mut self, peers: &Peers<Self>) {
+        let is_only = self.port.asked() == 1;
+        self.port.spare_wake_ups(|receiver| {
+            let core = CoreId(receiver.0);
+            let is_done = (is_only || peers.is_asleep(core)) && peers.visit(core);
+            self.awaits_answer |= !is_done;
+            is_done
+        });
     }
 
     /// Wakes the receivers of this core's messages, unless more messages for them are likely to follow soon.
@@ -214,15 +258,21 @@ impl Driver {
         now.wrapping_sub(self.times_read) < FRESH
     }
 
+    /// True if another tick has to follow at once.
+    fn has_work(&self) -> bool {
+        let unsent = self.port.has_unsent() || self.port.has_unwoken();
+        self.core.has_work() || self.core.has_links_to_open() || unsent || self.has_mail()
+    }
+
     fn next(&mut self, now: Instant) -> Next {
         if self.core.process.is_shutting_down() {
             return Next::Stop;
         }
-        let unsent = self.port.has_unsent() || self.port.has_unwoken();
-        if self.core.has_work() || self.core.has_links_to_open() || unsent || self.has_mail() {
+        if self.has_work() {
             return Next::Again;
         }
-        let wait = (self.core.next_wake().0 - self.core.steady.0).clamp(1, 1000);
+        self.next_wake = self.core.next_wake();
+        let wait = (self.next_wake.0 - self.core.steady.0).clamp(1, 1000);
         let wake = now + Duration::from_millis(wait as u64);
         let sooner = [
             self.core.next_round(),
@@ -241,6 +291,8 @@ impl Driver {
         match self.core.awaits_disk() {
             // New commands would not be answered before those that already wait.
             true => Next::Doze(until.min(now + DISK_PATIENCE)),
+            // A client has waited for the other core already.
+            false if self.awaits_answer => Next::Listen(until),
             false => Next::Park(Some(until)),
         }
     }
@@ -290,7 +342,7 @@ impl CoreTask for Driver {
         }
     }
 
-    fn tick(&mut self, ops: &mut NetOps, now: Instant) -> Next {
+    fn tick(&mut self, ops: &mut NetOps, now: Instant, peers: &Peers<Self>) -> Next {
         self.begin();
         self.core.end_tick();
         self.reconfigure(ops);
@@ -298,10 +350,36 @@ impl CoreTask for Driver {
             self.core.clock.moment = now;
             self.hand_out(ops);
         }
+        if std::mem::take(&mut self.has_sent_block) {
+            self.visit_receivers(peers);
+        }
         self.wake();
         self.begun = false;
         self.busy = false;
         self.next(now)
+    }
+
+    fn visit(&mut self) -> Visit {
+        debug_assert!(!self.begun, "a core is lent between ticks");
+        let (core, mut words) = (&self.core, 0);
+        let is_brief = |request: &Request| core.is_brief(request, &mut words);
+        let Some(visible) = self.port.collect_if(is_brief) else {
+            return Visit::Refused;
+        };
+        self.read_times();
+        let Driver { core, port, .. } = self;
+        let logical = port.deliver(visible, &mut |_, mail| match mail {
+            MeshMail::Message(tag, request) => core.take_brief(tag, request),
+            MeshMail::Reply(..) => unreachable!("a visit is refused if replies wait"),
+        });
+        core.continue_tick(logical, true);
+        core.end_visit();
+        self.flush();
+        self.port.wake_receivers();
+        match self.has_work() || self.core.needs_owner_before(self.next_wake) {
+            true => Visit::WorkLeft,
+            false => Visit::Complete,
+        }
     }
 
     fn is_settled(&self) -> bool {

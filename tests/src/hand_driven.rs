@@ -3,6 +3,7 @@
 //! Invariants:
 //! - Time is a counter that increases with every turn, so each flush is complete before the next core takes its logical time.
 //! - Replies of a core leave after its flush, as in the real driver.
+//! - The sender of brief requests visits their receiver, as in the real driver: always if that sleeps, otherwise at times.
 //! - While messages run, the core's time is only known to be later than its last tick, as in the real driver.
 
 use std::collections::VecDeque;
@@ -35,6 +36,14 @@ const A_MOMENT: Duration = Duration::from_micros(50);
 struct Inbox {
     requests: VecDeque<(Tag, Request)>,
     answers: VecDeque<Answer>,
+    /// True if a visit has left work for the core's next tick.
+    is_notified: bool,
+}
+
+impl Inbox {
+    fn is_empty(&self) -> bool {
+        self.requests.is_empty() && self.answers.is_empty() && !self.is_notified
+    }
 }
 
 /// A client of a [`HandDriven`] server.
@@ -60,6 +69,8 @@ pub struct HandDriven {
     ticks: Vec<u64>,
     /// A core that does not run, if any.
     hanging: Option<usize>,
+    /// A core that does not run until it is needed, if any.
+    sleeping: Option<usize>,
     now: UnixMillis,
     steady: SteadyMillis,
 }
@@ -81,6 +92,7 @@ impl HandDriven {
             time: 1,
             ticks: vec![0; usize::from(shards)],
             hanging: None,
+            sleeping: None,
             now: START,
             steady: SteadyMillis(0),
         }
@@ -150,6 +162,16 @@ impl HandDriven {
         self.hanging = core;
     }
 
+    /// Lets a core sleep until a message or a visit needs its own thread. Its clients must be silent.
+    pub fn let_sleep(&mut self, core: usize) {
+        self.sleeping = Some(core);
+    }
+
+    /// True if the core of [`HandDriven::let_sleep`] was not woken.
+    pub fn sleeps(&self) -> bool {
+        self.sleeping.is_some()
+    }
+
     /// Changes the wall clock by `millis`, which may be negative.
     pub fn set_clock(&mut self, millis: i64) {
         self.now.0 += millis;
@@ -177,22 +199,18 @@ impl HandDriven {
         self.cores
             .iter()
             .all(|core| !core.has_mail_to_send() && !core.has_work())
-            && self
-                .inboxes
-                .iter()
-                .all(|inbox| inbox.requests.is_empty() && inbox.answers.is_empty())
+            && self.inboxes.iter().all(Inbox::is_empty)
             && self.clients.iter().all(|client| client.sent.is_empty())
     }
 
     /// Runs a tick of a core, unless it hangs.
     fn turn(&mut self, index: usize) {
-        if self.hanging == Some(index) {
+        if self.hanging == Some(index) || self.sleeping == Some(index) {
             return;
         }
-        self.time += 1;
-        let last = std::mem::replace(&mut self.ticks[index], self.time);
+        self.begin(index);
         let (core, inbox) = (&mut self.cores[index], &mut self.inboxes[index]);
-        core.begin_tick(Stamp(last).next(), self.now, self.steady);
+        inbox.is_notified = false;
         inbox
             .answers
             .drain(..)
@@ -216,6 +234,46 @@ impl HandDriven {
         core.end_tick();
         self.flush(index);
         self.hand_out(index);
+        for other in (0..self.cores.len()).filter(|other| *other != index) {
+            let is_lent = self.sleeping == Some(other) || self.time.count_ones().is_multiple_of(2);
+            if is_lent && self.hanging != Some(other) && self.is_brief(other) {
+                self.visit(other);
+            }
+        }
+        self.sleeping
+            .take_if(|core| !self.inboxes[*core].is_empty());
+    }
+
+    fn begin(&mut self, index: usize) {
+        self.time += 1;
+        let last = std::mem::replace(&mut self.ticks[index], self.time);
+        self.cores[index].begin_tick(Stamp(last).next(), self.now, self.steady);
+    }
+
+    /// True if a core has requests, and nothing else, that a visitor may run.
+    fn is_brief(&self, index: usize) -> bool {
+        let (core, inbox, mut words) = (&self.cores[index], &self.inboxes[index], 0);
+        let mut requests = inbox.requests.iter();
+        let is_parked = !core.has_work() && !core.has_mail_to_send() && inbox.answers.is_empty();
+        is_parked
+            && !inbox.requests.is_empty()
+            && requests.all(|(_, it)| core.is_brief(it, &mut words))
+    }
+
+    fn visit(&mut self, index: usize) {
+        let planned = self.cores[index].next_wake();
+        self.begin(index);
+        let core = &mut self.cores[index];
+        for (tag, request) in self.inboxes[index].requests.drain(..) {
+            core.take_brief(tag, request);
+        }
+        core.continue_tick(Stamp(self.time), true);
+        core.end_visit();
+        self.flush(index);
+        if self.cores[index].needs_owner_before(planned) {
+            self.sleeping.take_if(|core| *core == index);
+            self.inboxes[index].is_notified = true;
+        }
     }
 
     fn flush(&mut self, index: usize) {

@@ -29,7 +29,7 @@ use crate::shard::context::Caller;
 use crate::shard::waiting::WaiterId;
 use crate::shard::watch::WatcherId;
 use crate::spares::Reusable;
-use crate::table::cell::prefetch_to_write;
+use crate::table::cell::{prefetch, prefetch_to_write};
 
 /// Capacity in bytes that an emptied block keeps for words, and again for replies. A larger buffer is freed as a whole.
 const ROOM_KEPT: usize = 64 << 10;
@@ -304,6 +304,11 @@ impl Block {
         self.ops.is_empty()
     }
 
+    /// Number of words of all operations, as a measure of their work.
+    pub fn words(&self) -> usize {
+        self.spans.len()
+    }
+
     /// Adds an operation with the arguments `words`.
     pub fn push<'w>(
         &mut self,
@@ -416,6 +421,35 @@ impl Block {
         prefetch_to_write(bytes.wrapping_add(64));
         let spans = self.spans.as_ptr().wrapping_add(self.spans.len());
         prefetch_to_write(spans.cast::<u8>().wrapping_add(64));
+    }
+
+    /// Prefetches the operations that follow `op` at some distance, and their words. The sender has written them, so they are
+    /// in the cache of another core.
+    #[inline]
+    pub(super) fn prefetch_requests(&self, op: &Op) {
+        let later = std::ptr::from_ref(op).wrapping_add(8).cast::<u8>();
+        prefetch(later);
+        prefetch(later.wrapping_add(64));
+        let first = op.first_word as usize;
+        prefetch(self.spans.as_ptr().wrapping_add(first + 32).cast());
+        if let Some(span) = self.spans.get(first) {
+            prefetch(self.bytes.as_ptr().wrapping_add(span.start as usize + 384));
+        }
+    }
+
+    /// Prefetches the room for later replies. The sender has read it when the block was last used.
+    #[inline]
+    pub(super) fn prefetch_room(&self) {
+        prefetch_to_write(self.replies.as_ptr().wrapping_add(self.replies.len() + 256));
+    }
+
+    /// Prefetches the answers that follow that of `op` at some distance, which the shard has written.
+    #[inline]
+    pub(super) fn prefetch_answers(&self, op: usize) {
+        prefetch(self.done.as_ptr().wrapping_add(op + 16).cast());
+        if let Answer::Reply { start, .. } = self.done(op).answer {
+            prefetch(self.replies.as_ptr().wrapping_add(start as usize + 512));
+        }
     }
 
     /// Adds the head of a group, with `words`. Operations pushed until [`Block::close_group`] belong to the group.

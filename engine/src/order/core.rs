@@ -307,6 +307,7 @@ impl Core {
         reply: &mut impl FnMut(Client, Cow<'_, [u8]>),
     ) {
         for index in 0..block.ops.len() {
+            block.prefetch_answers(index);
             let (op, done) = (&block.ops[index], block.done(index));
             if done.answer == Answer::Deferred {
                 continue;

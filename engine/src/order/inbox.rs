@@ -73,6 +73,12 @@ impl<T> Inbox<T> {
         self.taken = self.taken.max(time);
     }
 
+    /// The messages that wait, in no particular order.
+    pub fn iter(&self) -> impl Iterator<Item = &T> {
+        let all = self.waiting.iter().flatten();
+        all.map(|(.., payload)| payload)
+    }
+
     /// True if no message waits.
     pub fn is_empty(&self) -> bool {
         self.waiting.iter().all(VecDeque::is_empty)

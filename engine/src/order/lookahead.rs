@@ -108,6 +108,7 @@ impl Batch {
         while self.keys.len() < BATCH
             && let Some(op) = block.ops.get(self.end)
         {
+            block.prefetch_requests(op);
             self.add_keys(shard, block, op);
             self.end += 1;
         }

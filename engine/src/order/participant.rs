@@ -130,6 +130,11 @@ impl Participant {
         self.held.is_empty()
     }
 
+    /// True if operations wait for locks, or a script for its continuation.
+    pub(super) fn has_waiting_work(&self) -> bool {
+        !self.parked.is_empty() || self.paused.is_some()
+    }
+
     /// True if there is no lock request. Then a local command may run without a check of its keys.
     #[inline]
     pub fn is_unlocked(&self) -> bool {
@@ -257,6 +262,7 @@ impl Participant {
         if self.shard.log.is_read {
             self.set_position(&block.ops[index]);
         }
+        block.prefetch_room();
         self.run_command(command, block, index, known, now);
         if self.shard.log.is_read {
             self.record_op(changes, block, index);

@@ -10,6 +10,7 @@ mod compaction;
 pub use compaction::Compaction;
 
 use std::alloc::{GlobalAlloc, Layout};
+use std::cell::Cell;
 use std::ffi::{CStr, CString, c_char, c_int, c_void};
 use tikv_jemalloc_ctl::thread::ThreadLocal;
 use tikv_jemalloc_ctl::{epoch, raw, stats, thread};
@@ -88,16 +89,26 @@ unsafe impl GlobalAlloc for Jemalloc {
 thread_local! {
     static COUNTERS: Option<(ThreadLocal<u64>, ThreadLocal<u64>)> =
         thread::allocatedp::read().ok().zip(thread::deallocatedp::read().ok());
+    /// Bytes that count for this thread although another one has allocated them, or the reverse if negative.
+    static ADOPTED: Cell<i64> = const { Cell::new(0) };
 }
 
-/// Bytes this thread has allocated minus those it has freed, including blocks of other threads. Exact, and as cheap as two
+/// Bytes this thread has allocated minus those it has freed, including blocks of other threads. Exact, and as cheap as a few
 /// loads. Negative on a thread that frees what others allocated.
 pub fn thread_allocated() -> i64 {
-    COUNTERS.with(|counters| {
+    let own = COUNTERS.with(|counters| {
         counters.map_or(0, |(allocated, freed)| {
             allocated.get().wrapping_sub(freed.get()) as i64
         })
-    })
+    });
+    own + ADOPTED.get()
+}
+
+/// Makes [`thread_allocated`] continue from `bytes`, for a thread that does the work of another. Returns the former value.
+pub(super) fn replace_thread_allocated(bytes: i64) -> i64 {
+    let former = thread_allocated();
+    ADOPTED.set(ADOPTED.get() + bytes - former);
+    former
 }
 
 /// Actual size of the block for a request of `size` bytes, which must be above 0.

@@ -5,6 +5,7 @@
 
 use super::allocator;
 use super::gathering::Gathering;
+use super::lending::{Owner, Peers, Visit};
 use super::net::{Net, NetConfig, NetDriver, NetEvent, NetOps, Wait};
 use super::park::Waker;
 use super::probe::{self, Footprint, SMALL_ENTRIES, StartError};
@@ -31,8 +32,8 @@ const RELEASE_PERIOD: Duration = Duration::from_millis(500);
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct CoreId(pub u16);
 
-/// Work of a core. It stays on the core's thread.
-pub trait CoreTask {
+/// Work of a core. All methods but [`CoreTask::visit`] run on the core's own thread.
+pub trait CoreTask: Send + Sized + 'static {
     /// Called before the first turn, to open listeners.
     fn on_start(&mut self, ops: &mut NetOps) {
         let _ = ops;
@@ -42,7 +43,13 @@ pub trait CoreTask {
     fn on_event(&mut self, ops: &mut NetOps, event: NetEvent<'_>);
 
     /// Called after the events of a turn. `now` is read once per tick.
-    fn tick(&mut self, ops: &mut NetOps, now: Instant) -> Next;
+    fn tick(&mut self, ops: &mut NetOps, now: Instant, peers: &Peers<Self>) -> Next;
+
+    /// Handles waiting messages on the thread of another core, see [`super::lending`]. Called only after a tick that returned
+    /// [`Next::Park`] or [`Next::Listen`].
+    fn visit(&mut self) -> Visit {
+        Visit::Refused
+    }
 
     /// True if the events since the last tick changed nothing that a tick would handle. After a tick that returned
     /// [`Next::Park`] or [`Next::Listen`], the core then skips ticks until the deadline, as if it slept.
@@ -210,6 +217,7 @@ pub fn run_cores<T: CoreTask>(
     }
     let sharing = spec.cores_per_processor();
     let mut processors = spec.processors.iter().copied().cycle();
+    let peers = Arc::new(Peers::new(spec.wakers()));
     let (sender, news) = mpsc::channel();
     let stopper = Stopper {
         stop: Arc::new(AtomicBool::new(false)),
@@ -231,9 +239,9 @@ pub fn run_cores<T: CoreTask>(
             stop: handles.stopper.stop.clone(),
             news: sender.clone(),
         };
-        let make = make.clone();
+        let (make, peers) = (make.clone(), peers.clone());
         let thread = std::thread::Builder::new().name(format!("darter-{index}"));
-        match thread.spawn(move || core_thread.run_and_report(make)) {
+        match thread.spawn(move || core_thread.run_and_report(make, &peers)) {
             Ok(thread) => handles.threads.push(thread),
             Err(error) => {
                 handles.abandon();
@@ -335,8 +343,8 @@ struct CoreThread {
 }
 
 impl CoreThread {
-    fn run_and_report<T: CoreTask>(self, make: impl Fn(CoreId) -> T) {
-        let outcome = std::panic::catch_unwind(AssertUnwindSafe(|| self.run(make)));
+    fn run_and_report<T: CoreTask>(self, make: impl Fn(CoreId) -> T, peers: &Peers<T>) {
+        let outcome = std::panic::catch_unwind(AssertUnwindSafe(|| self.run(make, peers)));
         let cause = match outcome {
             Ok(Ok(())) => None,
             Ok(Err(error)) => Some(error.to_string()),
@@ -352,7 +360,11 @@ impl CoreThread {
         let _ = self.news.send(News::Ended(ended));
     }
 
-    fn run<T: CoreTask>(&self, make: impl Fn(CoreId) -> T) -> std::io::Result<()> {
+    fn run<T: CoreTask>(
+        &self,
+        make: impl Fn(CoreId) -> T,
+        peers: &Peers<T>,
+    ) -> std::io::Result<()> {
         // The loop is the executor's only task, and also runs without an executor.
         let executor = match self.footprint {
             Some(Footprint::Full) => match probe::patiently(executor) {
@@ -366,8 +378,8 @@ impl CoreThread {
         // Pin the thread after the executor has started its helper thread, which would inherit the setting.
         self.use_processor_and_arena();
         match executor {
-            Some(executor) => executor.run(async { self.serve(make) }),
-            None => self.serve(make),
+            Some(executor) => executor.run(async { self.serve(make, peers) }),
+            None => self.serve(make, peers),
         }
     }
 
@@ -388,7 +400,11 @@ impl CoreThread {
         Ok((Net::new(&config)?, Sockets::OnEpoll(refused)))
     }
 
-    fn serve<T: CoreTask>(&self, make: impl Fn(CoreId) -> T) -> std::io::Result<()> {
+    fn serve<T: CoreTask>(
+        &self,
+        make: impl Fn(CoreId) -> T,
+        peers: &Peers<T>,
+    ) -> std::io::Result<()> {
         let (mut net, sockets) = self.net()?;
         let waker = self.spec.wakers[usize::from(self.core.0)].clone();
         net.ops().watch(waker.eventfd());
@@ -398,14 +414,16 @@ impl CoreThread {
         let (spin, now) = (self.spec.spin, Instant::now());
         Driver {
             net,
-            task,
+            owner: Owner::new(peers, self.core, task),
+            peers,
+            lends: self.spec.cores() > 1,
             waker,
             stop: &self.stop,
             spin,
             idle: 0,
             now,
             rest: None,
-            gathering: Gathering::new(now, self.sharing),
+            gathering: Gathering::new(now, self.spec.cores(), self.sharing),
         }
         .drive()
     }
@@ -440,7 +458,10 @@ fn executor() -> std::io::Result<glommio::LocalExecutor> {
 
 struct Driver<'a, T> {
     net: Net,
-    task: T,
+    owner: Owner<'a, T>,
+    peers: &'a Peers<T>,
+    /// True if there are other cores that could visit.
+    lends: bool,
     waker: Waker,
     stop: &'a AtomicBool,
     spin: u32,
@@ -474,7 +495,7 @@ impl<T: CoreTask> Driver<'_, T> {
                 Some(rest) => rest,
                 None => {
                     self.waker.begin_tick();
-                    self.task.tick(self.net.ops(), now)
+                    self.owner.task().tick(self.net.ops(), now, self.peers)
                 }
             };
             self.rest = matches!(next, Next::Park(_) | Next::Listen(_)).then_some(next);
@@ -494,19 +515,20 @@ impl<T: CoreTask> Driver<'_, T> {
     }
 
     /// True if a tick would find nothing new: no event that concerns it, no message, and the deadline is not reached.
-    fn is_resting(&self, rest: Next) -> bool {
+    fn is_resting(&mut self, rest: Next) -> bool {
         let is_early = match rest {
             Next::Park(until) => until.is_none_or(|until| self.now < until),
             Next::Listen(until) => self.now < until,
             _ => false,
         };
-        is_early && self.task.is_settled() && !self.waker.is_notified() && !self.task.has_mail()
+        let task = self.owner.task();
+        is_early && task.is_settled() && !self.waker.is_notified() && !task.has_mail()
     }
 
     /// Sleeps without watching the sockets. Their events are kept for the next turn.
     fn doze(&mut self, until: Instant) -> std::io::Result<Wait> {
         self.net.submit()?;
-        let (task, stop) = (&self.task, self.stop);
+        let (task, stop) = (self.owner.task(), self.stop);
         let has_mail = || task.has_mail() || stop.load(Ordering::Relaxed);
         let span = until.saturating_duration_since(self.now);
         self.waker.doze(span, has_mail);
@@ -528,7 +550,7 @@ impl<T: CoreTask> Driver<'_, T> {
     fn turn(&mut self, wait: Wait) -> std::io::Result<usize> {
         let Driver {
             net,
-            task,
+            owner,
             waker,
             stop,
             now,
@@ -538,17 +560,20 @@ impl<T: CoreTask> Driver<'_, T> {
         let asleep = match wait {
             Wait::No => None,
             Wait::Until(_) | Wait::Gather(..) => {
-                waker.fall_asleep(|| task.has_mail() || stop.load(Ordering::Relaxed))
+                waker.fall_asleep(|| owner.task().has_mail() || stop.load(Ordering::Relaxed))
             }
         };
         let wait = if asleep.is_some() { wait } else { Wait::No };
+        if self.lends && self.rest.is_some() {
+            owner.lend();
+        }
         let mut asleep = asleep;
         net.turn(wait, &mut |ops, event| {
             asleep = None;
             if let NetEvent::Received { conn, .. } = &event {
                 gathering.count_reception(*conn, *now);
             }
-            task.on_event(ops, event);
+            owner.task().on_event(ops, event);
         })
     }
 }

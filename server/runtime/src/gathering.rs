@@ -9,6 +9,8 @@
 //! number of active clients. Small groups of clients never wait for each other, and no client waits if fewer than two events
 //! arrive within the window.
 //!
+//! With several cores, a request may have to wait for two of them. So if laps are short, their window is shorter.
+//!
 //! If there are more cores than processors, each wake-up also interrupts another core, and each core sees only a part of its
 //! processor's clients. Then a core counts the clients of the others, too, and its window grows with the length of a lap.
 
@@ -18,6 +20,8 @@ use super::net::ConnId;
 
 /// Longest time to wait for more events, on a core with a processor of its own.
 const WINDOW: Duration = Duration::from_micros(100);
+/// Shortest window of a core that is one of several.
+const SHORT_WINDOW: Duration = Duration::from_micros(50);
 /// Largest number of events to wait for.
 const MOST: u32 = 8;
 /// Divisor: the core waits for one in this number of active clients.
@@ -28,8 +32,8 @@ const LONGEST_LAP: u32 = 64;
 const MOST_SHARING: u32 = 4;
 /// Number of a core's own active clients from which it assumes that other cores have as many.
 const TYPICAL: u32 = 4;
-/// Divisor: a window longer than [`WINDOW`] is at most this part of a lap. A request for another core meets up to three
-/// windows, so they take at most half of its client's lap.
+/// Divisor: a window longer than [`WINDOW`] is at most this part of a lap. A request for another core meets up to two
+/// windows, so they take at most a third of its client's lap. On a processor of its own, a core waits half as long.
 const LAP_PART: u32 = 6;
 
 /// Estimates the number of active clients, and from it the number of events to wait for.
@@ -37,6 +41,8 @@ const LAP_PART: u32 = 6;
 pub(super) struct Gathering {
     /// Number of cores on each processor, 1 to [`MOST_SHARING`].
     sharing: u32,
+    /// Lower limit of the window on a processor of its own.
+    shortest: Duration,
     /// Connection that began the lap.
     first: Option<ConnId>,
     since: Instant,
@@ -50,10 +56,11 @@ pub(super) struct Gathering {
 }
 
 impl Gathering {
-    /// An estimate without receptions so far, for a core that is one of `sharing` on its processor.
-    pub(super) fn new(now: Instant, sharing: usize) -> Self {
+    /// An estimate without receptions so far, for one of `cores` cores, of which `sharing` are on its processor.
+    pub(super) fn new(now: Instant, cores: usize, sharing: usize) -> Self {
         Gathering {
             sharing: sharing.clamp(1, MOST_SHARING as usize) as u32,
+            shortest: if cores > 1 { SHORT_WINDOW } else { WINDOW },
             first: None,
             since: now,
             heard: 0,
@@ -88,7 +95,10 @@ impl Gathering {
         if self.least < 2 {
             return;
         }
-        self.window = (lap / LAP_PART).clamp(WINDOW, WINDOW * self.sharing);
+        self.window = match self.sharing {
+            1 => (lap / (2 * LAP_PART)).clamp(self.shortest, WINDOW),
+            sharing => (lap / LAP_PART).clamp(WINDOW, WINDOW * sharing),
+        };
         // In a lap of this length, one client sends in each window.
         let sparse = self.window * clients;
         self.expiry = match lap < sparse / 2 {
@@ -106,8 +116,17 @@ mod tests {
 
     /// State and time after `clients` connections have sent in turns for a while, with `pause` between two receptions.
     fn after(sharing: usize, clients: u32, pause: Duration) -> (Gathering, Instant) {
+        after_on(sharing, sharing, clients, pause)
+    }
+
+    fn after_on(
+        cores: usize,
+        sharing: usize,
+        clients: u32,
+        pause: Duration,
+    ) -> (Gathering, Instant) {
         let mut now = Instant::now();
-        let mut gathering = Gathering::new(now, sharing);
+        let mut gathering = Gathering::new(now, cores, sharing);
         for turn in 0..LONGEST_LAP * 4 {
             now += pause;
             gathering.count_reception(ConnId::from_bits(u64::from(turn % clients)), now);
@@ -129,6 +148,16 @@ mod tests {
             "the wait has a limit"
         );
         assert_eq!(awaited(1, 10, SOON), Some((2, WINDOW)));
+    }
+
+    #[test]
+    fn one_of_several_cores_waits_less_if_laps_are_short() {
+        let awaited = |clients| {
+            let (gathering, now) = after_on(2, 1, clients, SOON);
+            gathering.awaited(now)
+        };
+        assert_eq!(awaited(24), Some((6, SHORT_WINDOW)));
+        assert_eq!(awaited(1000), Some((MOST, WINDOW)));
     }
 
     #[test]

@@ -4,6 +4,7 @@
 //! - [`net`]: the sockets of a core.
 //! - [`mesh`]: ordered messages between cores.
 //! - `gathering`: number of events for which a sleeping core waits.
+//! - [`lending`]: a core runs the messages for a sleeping core instead of waking it.
 //! - [`park`]: sleeping and waking.
 //! - [`probe`]: checks before the start whether this machine allows io_uring.
 //! - [`processors`]: pinning of cores to processors.
@@ -15,6 +16,7 @@ pub mod allocator;
 pub mod code;
 pub mod event_loop;
 mod gathering;
+pub mod lending;
 pub mod mesh;
 pub mod net;
 pub mod park;

@@ -6,6 +6,7 @@
 
 use runtime::allocator;
 use runtime::event_loop::{Backend, CoreId, CoreSpec, CoreTask, Next, available_cores, run_cores};
+use runtime::lending::Peers;
 use runtime::net::{ConnId, ListenerKind, NetDriver, NetEvent, NetOps, socket};
 use std::collections::HashMap;
 use std::io::{BufRead, BufReader, Read, Write};
@@ -115,7 +116,7 @@ impl CoreTask for Echo {
         }
     }
 
-    fn tick(&mut self, ops: &mut NetOps, _now: Instant) -> Next {
+    fn tick(&mut self, ops: &mut NetOps, _now: Instant, _: &Peers<Self>) -> Next {
         self.flush(ops);
         Next::Park(None)
     }

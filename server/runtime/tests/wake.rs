@@ -1,6 +1,7 @@
 //! Cores that wake each other: no message is slept through, whoever is how fast.
 
 use runtime::event_loop::{CoreId, CoreSpec, CoreTask, Next, run_cores};
+use runtime::lending::Peers;
 use runtime::net::{NetEvent, NetOps};
 use runtime::park::Waker;
 use rustix::thread::{CpuSet, sched_getaffinity};
@@ -26,7 +27,7 @@ impl Relay {
 impl CoreTask for Relay {
     fn on_event(&mut self, _ops: &mut NetOps, _event: NetEvent<'_>) {}
 
-    fn tick(&mut self, _ops: &mut NetOps, _now: Instant) -> Next {
+    fn tick(&mut self, _ops: &mut NetOps, _now: Instant, _: &Peers<Self>) -> Next {
         let number = self.inbox();
         if number != self.seen {
             self.seen = number;
@@ -85,7 +86,7 @@ struct Clock {
 impl CoreTask for Clock {
     fn on_event(&mut self, _ops: &mut NetOps, _event: NetEvent<'_>) {}
 
-    fn tick(&mut self, _ops: &mut NetOps, now: Instant) -> Next {
+    fn tick(&mut self, _ops: &mut NetOps, now: Instant, _: &Peers<Self>) -> Next {
         self.ticks += 1;
         let end = self.start + Duration::from_millis(200);
         if now < end {
@@ -119,7 +120,7 @@ struct Hasty;
 impl CoreTask for Hasty {
     fn on_event(&mut self, _ops: &mut NetOps, _event: NetEvent<'_>) {}
 
-    fn tick(&mut self, _ops: &mut NetOps, _now: Instant) -> Next {
+    fn tick(&mut self, _ops: &mut NetOps, _now: Instant, _: &Peers<Self>) -> Next {
         Next::Stop
     }
 

@@ -29,6 +29,7 @@ pub mod reconfigure;
 pub mod shutdown;
 pub(crate) mod tasks;
 pub(crate) mod tick_time;
+mod visit;
 pub mod waiting;
 pub mod workers;
 
@@ -53,7 +54,7 @@ use tick_time::TickTime;
 
 use engine::effect::readers::Reader;
 use engine::limits::{AccessPolicy, Limits};
-use engine::order::block::Client;
+use engine::order::block::{Block, Client};
 use engine::order::core::Core;
 use engine::order::{Outcome, ShardId, Stamp, Tag};
 use engine::resp::elements::is_error;
@@ -221,8 +222,7 @@ impl ServerCore {
     pub fn take_request(&mut self, tag: Tag, request: Request) {
         match request {
             Request::Block(block) => {
-                self.statistics.blocks += 1;
-                self.engine.run_block(tag, block, self.data_now());
+                self.run_block(tag, block);
                 self.take_own_answers();
                 self.notify_readers(None);
             }
@@ -248,6 +248,13 @@ impl ServerCore {
                     .push_back((tag.sender, Mail::Answer(answer)));
             }
         }
+    }
+
+    /// Runs a block of operations on the shard.
+    #[inline]
+    fn run_block(&mut self, tag: Tag, block: Block) {
+        self.statistics.blocks += 1;
+        self.engine.run_block(tag, block, self.data_now());
     }
 
     /// Handles the answers of this core to its own requests.
@@ -422,21 +429,37 @@ impl ServerCore {
         self.serve_ready();
         self.take_own_answers();
         self.take_finished();
-        self.publish_notices();
-        self.limit_tracking();
-        self.notify_readers(None);
-        self.broadcast_invalid();
+        self.publish_effects();
         self.limit_clients();
         self.replay_some();
         self.follow_on();
         self.finish_takeovers();
-        // Written to the log before any reply about the same events is sent.
+        self.record_effects();
+        self.supply_replicas();
+        self.statistics.counts.ticks += 1;
+        self.count_tick_time();
+    }
+
+    /// Tells subscribers and tracking clients about the changes of this tick.
+    #[inline]
+    fn publish_effects(&mut self) {
+        self.publish_notices();
+        self.limit_tracking();
+        self.notify_readers(None);
+        self.broadcast_invalid();
+    }
+
+    /// Writes warnings, and passes the writes of this tick to the log. Both precede any reply about the same events.
+    #[inline]
+    fn record_effects(&mut self) {
         for warning in self.engine.shard().take_warnings() {
             tracing::warn!("{warning}");
         }
         self.ship_writes();
-        self.supply_replicas();
-        self.statistics.counts.ticks += 1;
+    }
+
+    #[inline]
+    fn count_tick_time(&mut self) {
         if let Some(began) = self.clock.tick_began.take() {
             self.statistics.counts.tick_time +=
                 self.engine.shard_ref().meter.now().wrapping_sub(began);

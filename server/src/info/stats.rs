@@ -118,6 +118,10 @@ stats! {
     "instantaneous_eventloop_cycles_per_sec" = report.sum.rates.ticks,
     "instantaneous_eventloop_duration_usec" =
         report.micros(report.sum.rates.tick_time).checked_div(report.sum.rates.ticks).unwrap_or(0),
+    /// Messages sent to other cores. One carries any number of commands or replies.
+    core_messages: "total_core_messages",
+    /// Times that another core ran this core's messages instead of waking it.
+    core_visits: "total_core_visits",
     /// Logins with a wrong password.
     denied_logins: "acl_access_denied_auth",
     /// Requests for a command that is not allowed.

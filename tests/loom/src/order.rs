@@ -59,11 +59,13 @@ impl Clock for View {
 #[derive(Clone, Copy)]
 enum Step {
     Receive,
+    /// Collects the mail without delivering it, as a refused visit does.
+    Refuse,
     /// Flushes a message to each of these cores.
     Flush(&'static [u16]),
 }
 
-use Step::{Flush, Receive};
+use Step::{Flush, Receive, Refuse};
 
 type Wake = fn(ShardId);
 
@@ -80,6 +82,7 @@ impl Core {
         for step in steps {
             match step {
                 Receive => self.receive(),
+                Refuse => drop(self.port.collect_if(|()| false)),
                 Flush(receivers) => self.flush(receivers),
             }
         }
@@ -168,7 +171,7 @@ fn check_interleavings(
         }
         let sent = scripts.iter().copied().flatten().map(|step| match step {
             Flush(receivers) => receivers.len(),
-            Receive => 0,
+            Receive | Refuse => 0,
         });
         assert_eq!(
             done.iter().map(|core| core.ran.len()).sum::<usize>(),
@@ -204,6 +207,16 @@ fn no_message_is_late_both_ways() {
 #[test]
 fn no_message_is_late_after_two_flushes() {
     check_interleavings(TWICE, 1, None, Broken::Nothing);
+}
+
+#[test]
+fn no_message_is_late_or_lost_after_a_refused_visit() {
+    check_interleavings(
+        &[&[Refuse, Receive], &[Flush(&[0]), Flush(&[0])]],
+        1,
+        None,
+        Broken::Nothing,
+    );
 }
 
 #[test]

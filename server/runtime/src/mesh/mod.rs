@@ -27,7 +27,7 @@ pub use clock::Clock;
 #[cfg(not(loom))]
 pub use clock::MonotonicClock;
 pub use outbox::Outbox;
-pub use port::{Mail, Port};
+pub use port::{Mail, Port, Visible};
 
 pub(crate) use flags::Flags;
 

@@ -72,6 +72,11 @@ impl<T, R> Outbox<T, R> {
         self.receivers().next().is_some()
     }
 
+    /// True if the next flush has replies for `receiver`.
+    pub(super) fn has_replies_for(&self, receiver: ShardId) -> bool {
+        !self.unsent[receiver.index()].replies.is_empty()
+    }
+
     /// Receivers of the next flush.
     pub(super) fn receivers(&self) -> impl Iterator<Item = ShardId> {
         let blocks = self.unsent.iter().zip((0..).map(ShardId));

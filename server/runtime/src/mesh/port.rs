@@ -19,13 +19,17 @@ pub enum Mail<T, R> {
     Reply(ShardId, R),
 }
 
+/// A reading of the clock, below which all messages for a core are visible to it.
+#[derive(Debug)]
+pub struct Visible(Stamp);
+
 /// This core's ends of the rings, ordered by the core at the other end.
 pub(super) struct Ends<T, R> {
     pub(super) outgoing: Vec<Sender<Block<T, R>>>,
     pub(super) incoming: Vec<Receiver<Block<T, R>>>,
 }
 
-/// A core's port. It moves to the core's thread and is never shared.
+/// A core's port. One thread at a time uses it.
 ///
 /// Invariants:
 /// - Once [`Port::receive`] has taken a logical time L, no message stamped below L becomes visible to this core later.
@@ -38,10 +42,14 @@ pub struct Port<T, R, C, W> {
     outbox: Outbox<T, R>,
     /// Receivers of the current flush.
     receivers: Vec<ShardId>,
+    /// Other cores that got messages from the last flush, and nothing else since they were last woken.
+    asked: Vec<ShardId>,
     /// Cores that were sent something and have not been woken since.
     unwoken: Vec<ShardId>,
     /// Visible messages with stamps not below the logical time, grouped by flush.
     inbox: Inbox<Vec<(u32, T)>>,
+    /// Visible replies that are not delivered yet, grouped by flush.
+    replies: Vec<(ShardId, Vec<R>)>,
     time: LogicalTime,
     flags: Arc<Flags>,
     clock: C,
@@ -56,8 +64,10 @@ impl<T: Send, R: Send, C: Clock, W: Fn(ShardId)> Port<T, R, C, W> {
             ends,
             outbox: Outbox::new(cores),
             receivers: Vec::with_capacity(cores),
+            asked: Vec::with_capacity(cores),
             unwoken: Vec::with_capacity(cores),
             inbox: Inbox::new(cores as u16),
+            replies: Vec::new(),
             time: LogicalTime::default(),
             flags,
             clock,
@@ -112,6 +122,7 @@ impl<T: Send, R: Send, C: Clock, W: Fn(ShardId)> Port<T, R, C, W> {
         if !self.find_room() {
             return None;
         }
+        self.note_unwoken();
         self.flags.raise(self.me);
         let stamp = self.time.stamp(self.clock.now());
         for receiver in &self.receivers {
@@ -124,7 +135,6 @@ impl<T: Send, R: Send, C: Clock, W: Fn(ShardId)> Port<T, R, C, W> {
         }
         self.flags.lower(self.me);
         self.outbox.taken();
-        self.note_unwoken();
         Some(stamp)
     }
 
@@ -138,15 +148,28 @@ impl<T: Send, R: Send, C: Clock, W: Fn(ShardId)> Port<T, R, C, W> {
     }
 
     fn note_unwoken(&mut self) {
-        let Self {
-            me,
-            receivers,
-            unwoken,
-            ..
-        } = self;
-        for receiver in receivers.drain(..).filter(|receiver| receiver != me) {
-            if !unwoken.contains(&receiver) {
-                unwoken.push(receiver);
+        self.asked.clear();
+        for &receiver in &self.receivers {
+            if receiver != self.me && !self.unwoken.contains(&receiver) {
+                self.unwoken.push(receiver);
+                if !self.outbox.has_replies_for(receiver) {
+                    self.asked.push(receiver);
+                }
+            }
+        }
+    }
+
+    /// Number of cores that [`Port::spare_wake_ups`] will name.
+    pub fn asked(&self) -> usize {
+        self.asked.len()
+    }
+
+    /// Calls `handle` for each core that has only messages of the last flush to handle. If it returns true, it has made that
+    /// core receive them, and the core is not woken.
+    pub fn spare_wake_ups(&mut self, mut handle: impl FnMut(ShardId) -> bool) {
+        for receiver in self.asked.drain(..) {
+            if handle(receiver) {
+                self.unwoken.retain(|unwoken| *unwoken != receiver);
             }
         }
     }
@@ -163,6 +186,7 @@ impl<T: Send, R: Send, C: Clock, W: Fn(ShardId)> Port<T, R, C, W> {
         }
         // Pairs with the barrier in `has_mail`.
         fence(Ordering::SeqCst);
+        self.asked.clear();
         for receiver in self.unwoken.drain(..) {
             (self.wake)(receiver);
         }
@@ -173,39 +197,58 @@ impl<T: Send, R: Send, C: Clock, W: Fn(ShardId)> Port<T, R, C, W> {
     ///
     /// `deliver` may add to the next flush. It must not wait for another core, as that may be waiting for this one.
     pub fn receive(&mut self, deliver: &mut impl FnMut(&mut Outbox<T, R>, Mail<T, R>)) -> Stamp {
-        let time = self.take_time();
-        let Self {
-            ends,
-            outbox,
-            inbox,
-            ..
-        } = self;
-        for (ring, sender) in ends.incoming.iter_mut().zip((0..).map(ShardId)) {
+        let visible = self.collect();
+        self.deliver(visible, deliver)
+    }
+
+    /// Takes visible mail out of the rings, and checks whether it consists of messages that `accepts` is true for. If so, the
+    /// result is for [`Port::deliver`]. Otherwise the mail is kept for the next call, and the logical time stays.
+    pub fn collect_if(&mut self, mut accepts: impl FnMut(&T) -> bool) -> Option<Visible> {
+        let visible = self.collect();
+        let mut messages = self.inbox.iter().flatten();
+        let is_accepted = self.replies.is_empty() && messages.all(|(_, message)| accepts(message));
+        is_accepted.then_some(visible)
+    }
+
+    #[inline]
+    fn collect(&mut self) -> Visible {
+        let visible = self.wait_for_flushes();
+        for (ring, sender) in self.ends.incoming.iter_mut().zip((0..).map(ShardId)) {
             ring.drain(|block| {
-                let Block {
+                match block.replies.is_empty() {
+                    true => self.outbox.keep_replies(block.replies),
+                    false => self.replies.push((sender, block.replies)),
+                }
+                let (stamp, place) = (block.stamp, 0);
+                let tag = Tag {
                     stamp,
-                    messages,
-                    mut replies,
-                } = block;
-                replies
-                    .drain(..)
-                    .for_each(|reply| deliver(outbox, Mail::Reply(sender, reply)));
-                outbox.keep_replies(replies);
-                if messages.is_empty() {
-                    outbox.keep_messages(messages);
-                } else {
-                    inbox.push(
-                        Tag {
-                            stamp,
-                            sender,
-                            place: 0,
-                        },
-                        messages,
-                    );
+                    sender,
+                    place,
+                };
+                match block.messages.is_empty() {
+                    true => self.outbox.keep_messages(block.messages),
+                    false => self.inbox.push(tag, block.messages),
                 }
             });
         }
-        inbox.take_below(time, &mut |tag, mut messages| {
+        visible
+    }
+
+    /// The second half of [`Port::receive`]. Invariant: nothing was published since `visible` was obtained.
+    #[inline]
+    pub fn deliver(
+        &mut self,
+        visible: Visible,
+        deliver: &mut impl FnMut(&mut Outbox<T, R>, Mail<T, R>),
+    ) -> Stamp {
+        let (time, outbox) = (self.time.take(visible.0), &mut self.outbox);
+        for (sender, mut replies) in self.replies.drain(..) {
+            for reply in replies.drain(..) {
+                deliver(outbox, Mail::Reply(sender, reply));
+            }
+            outbox.keep_replies(replies);
+        }
+        self.inbox.take_below(time, &mut |tag, mut messages| {
             for (place, payload) in messages.drain(..) {
                 deliver(outbox, Mail::Message(Tag { place, ..tag }, payload));
             }
@@ -214,7 +257,8 @@ impl<T: Send, R: Send, C: Clock, W: Fn(ShardId)> Port<T, R, C, W> {
         time
     }
 
-    fn take_time(&mut self) -> Stamp {
+    /// Reads the clock, and waits until all messages with lower stamps are in the rings.
+    fn wait_for_flushes(&mut self) -> Visible {
         let mut patience = Patience::default();
         let reading = loop {
             let reading = self.clock.now();
@@ -224,7 +268,7 @@ impl<T: Send, R: Send, C: Clock, W: Fn(ShardId)> Port<T, R, C, W> {
             patience.wait();
         };
         self.flags.wait_for_others(self.me);
-        self.time.take(reading)
+        Visible(reading)
     }
 
     /// True if [`Port::receive`] has something to deliver, now or soon. A core may sleep if it has marked itself as asleep (by
@@ -232,7 +276,8 @@ impl<T: Send, R: Send, C: Clock, W: Fn(ShardId)> Port<T, R, C, W> {
     pub fn has_mail(&self) -> bool {
         // Pairs with the barrier in `wake_receivers`, and comes after the caller has marked itself as asleep.
         fence(Ordering::SeqCst);
-        !self.inbox.is_empty() || self.ends.incoming.iter().any(|ring| !ring.is_empty())
+        let is_collected = !self.inbox.is_empty() || !self.replies.is_empty();
+        is_collected || self.ends.incoming.iter().any(|ring| !ring.is_empty())
     }
 }
 
@@ -328,6 +373,39 @@ mod tests {
         });
         ports[1].flush().unwrap();
         assert_eq!(received(&mut ports[0]), [Mail::Reply(ShardId(1), 21)]);
+    }
+
+    #[test]
+    fn refused_mail_is_kept_and_the_time_stays() {
+        let mut ports = ports(2, 4);
+        ports[0].send(ShardId(1), 'a');
+        ports[0].send(ShardId(1), 'b');
+        ports[0].flush().unwrap();
+        let before = ports[1].logical_time();
+        assert!(ports[1].collect_if(|message| *message == 'a').is_none());
+        assert!(ports[1].has_mail() && ports[1].logical_time() == before);
+        assert!(ports[1].collect_if(|_| true).is_some());
+        assert_eq!(received(&mut ports[1]).len(), 2);
+        ports[0].reply(ShardId(1), 'r');
+        ports[0].flush().unwrap();
+        assert!(ports[1].collect_if(|_| true).is_none() && ports[1].has_mail());
+        assert_eq!(received(&mut ports[1]), [Mail::Reply(ShardId(0), 'r')]);
+    }
+
+    #[test]
+    fn only_a_receiver_without_replies_can_be_spared_its_wake_up() {
+        let woken = Mutex::new(Vec::new());
+        let wake = |core: ShardId| woken.lock().unwrap().push(core.0);
+        let port = &mut mesh(5, 4, MonotonicClock, wake)[0];
+        port.reply(ShardId(1), ());
+        port.publish().unwrap();
+        port.reply(ShardId(2), ());
+        ShardId::first(5).for_each(|to| port.send(to, ()));
+        port.publish().unwrap();
+        assert_eq!(port.asked(), 2);
+        port.spare_wake_ups(|core| core != ShardId(4));
+        port.wake_receivers();
+        assert_eq!(*woken.lock().unwrap(), [1, 2, 4]);
     }
 
     /// Runs one core until all cores have all replies, and returns the tags of the messages it ran.

@@ -38,11 +38,7 @@ impl ServerCore {
         self.end_pause_in_time();
         self.end_disk_waits();
         self.end_load_waits();
-        if self.engine.shard_ref().has_memory_limit()
-            && self.steady >= self.tasks.cron.next_eviction
-        {
-            self.make_room();
-        }
+        self.evict_if_due();
         if self.tasks.cron.more || self.steady >= self.tasks.cron.next_expiry {
             self.watch_latency("expire-cycle", Self::run_slice);
         }
@@ -64,6 +60,15 @@ impl ServerCore {
             self.check_fragmentation();
         }
         self.defrag_some();
+    }
+
+    #[inline]
+    pub(in crate::core) fn evict_if_due(&mut self) {
+        if self.engine.shard_ref().has_memory_limit()
+            && self.steady >= self.tasks.cron.next_eviction
+        {
+            self.make_room();
+        }
     }
 
     fn return_memory(&mut self) {

@@ -1,0 +1,124 @@
+//! Visits between real threads: core 0 hands numbered jobs to core 1, and runs them itself whenever it may.
+
+use runtime::allocator::thread_allocated;
+use runtime::event_loop::{CoreId, CoreSpec, CoreTask, Next, run_cores};
+use runtime::lending::{Peers, Visit};
+use runtime::net::{NetEvent, NetOps};
+use runtime::park::Waker;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicI64, AtomicU64, Ordering::SeqCst};
+use std::time::{Duration, Instant};
+
+/// Bytes that each job allocates and keeps: a size class of the allocator.
+const BLOCK: usize = 4096;
+
+#[derive(Default)]
+struct Counts {
+    sent: AtomicU64,
+    done: AtomicU64,
+    visits: AtomicU64,
+    /// Growth of each core's memory from its first to its last tick.
+    grown: [AtomicI64; 2],
+}
+
+struct Worker {
+    core: usize,
+    jobs: u64,
+    /// Result of a visit. With [`Visit::WorkLeft`], only a tick of the owner reports the job as done.
+    visit: Visit,
+    counts: Arc<Counts>,
+    other: Waker,
+    kept: Vec<Vec<u8>>,
+    allocated: Option<i64>,
+}
+
+impl Worker {
+    fn work(&mut self) {
+        let sent = self.counts.sent.load(SeqCst) as usize;
+        self.kept.resize_with(sent, || vec![1; BLOCK]);
+    }
+
+    fn report(&self) {
+        self.counts.done.store(self.kept.len() as u64, SeqCst);
+        self.other.wake();
+    }
+}
+
+impl CoreTask for Worker {
+    fn on_event(&mut self, _ops: &mut NetOps, _event: NetEvent<'_>) {}
+
+    fn tick(&mut self, _ops: &mut NetOps, _now: Instant, peers: &Peers<Self>) -> Next {
+        let before = *self.allocated.get_or_insert_with(thread_allocated);
+        if self.core == 1 {
+            self.work();
+            self.report();
+        }
+        if self.counts.done.load(SeqCst) == self.jobs {
+            self.counts.grown[self.core].store(thread_allocated() - before, SeqCst);
+            self.other.notify();
+            return Next::Stop;
+        }
+        if self.core == 0 && self.has_mail() {
+            // Most jobs meet the other core at any point of its loop. Some are sure to find it asleep.
+            let job = self.counts.sent.load(SeqCst);
+            while job.is_multiple_of(16) && !peers.is_asleep(CoreId(1)) {
+                std::thread::sleep(Duration::from_micros(50));
+            }
+            self.counts.sent.store(job + 1, SeqCst);
+            if !peers.visit(CoreId(1)) {
+                self.other.wake();
+            }
+        }
+        Next::Park(None)
+    }
+
+    fn visit(&mut self) -> Visit {
+        if self.visit != Visit::Refused {
+            self.counts.visits.fetch_add(1, SeqCst);
+            self.work();
+        }
+        if self.visit == Visit::Complete {
+            self.report();
+        }
+        self.visit
+    }
+
+    fn has_mail(&self) -> bool {
+        let sent = self.counts.sent.load(SeqCst);
+        match self.core {
+            0 => self.counts.done.load(SeqCst) == sent,
+            _ => sent > self.kept.len() as u64,
+        }
+    }
+}
+
+/// Runs all jobs. No core has a deadline, so a lost wake-up would make this hang.
+fn run(jobs: u64, visit: Visit) -> Arc<Counts> {
+    let (spec, counts) = (CoreSpec::new(2).unwrap(), Arc::new(Counts::default()));
+    let (wakers, shared) = (spec.wakers().to_vec(), counts.clone());
+    let make = move |core: CoreId| Worker {
+        core: core.0.into(),
+        jobs,
+        visit,
+        counts: shared.clone(),
+        other: wakers[1 - usize::from(core.0)].clone(),
+        kept: Vec::with_capacity(jobs as usize),
+        allocated: None,
+    };
+    run_cores(spec, make).unwrap().join().unwrap();
+    counts
+}
+
+#[test]
+fn no_job_is_lost_and_its_memory_counts_for_the_owner() {
+    const JOBS: u64 = 5000;
+    for visit in [Visit::Complete, Visit::WorkLeft, Visit::Refused] {
+        let counts = run(JOBS, visit);
+        assert_eq!(counts.visits.load(SeqCst) > 0, visit != Visit::Refused);
+        let blocks = counts
+            .grown
+            .each_ref()
+            .map(|it| it.load(SeqCst) / BLOCK as i64);
+        assert_eq!(blocks, [0, JOBS as i64], "{visit:?}");
+    }
+}

@@ -1,0 +1,54 @@
+//! A visit: a short tick of a sleeping core, which the sender of its messages runs on its own thread (see
+//! [`runtime::lending`]).
+//!
+//! It is the beginning of the tick that the core would run if it were woken: the same logical time is taken, and the same
+//! messages run in the same order. It ends with those steps of [`ServerCore::end_tick`] that have to precede the answers.
+//! Clients, sockets, scripts and periodic work are left to the core's own thread.
+
+use engine::order::Tag;
+use engine::time::SteadyMillis;
+
+use super::ServerCore;
+use super::mail::Request;
+
+/// Largest number of words in the messages of a visit. More take longer to run than a wake-up does.
+const MOST_WORDS: usize = 512;
+
+impl ServerCore {
+    /// True if a visitor may run `request`. `words` counts the words of all requests of the visit.
+    pub fn is_brief(&self, request: &Request, words: &mut usize) -> bool {
+        let Request::Block(block) = request else {
+            return false;
+        };
+        *words += block.words();
+        *words <= MOST_WORDS && self.engine.is_brief(block) && !self.process.is_shutting_down()
+    }
+
+    /// Runs a request for which [`ServerCore::is_brief`] is true. Answers for the core's own clients stay in its mail.
+    pub fn take_brief(&mut self, tag: Tag, request: Request) {
+        let Request::Block(block) = request else {
+            unreachable!("only blocks are brief");
+        };
+        self.run_block(tag, block);
+        self.notify_readers(None);
+    }
+
+    /// Ends a visit, in place of [`ServerCore::end_tick`].
+    pub fn end_visit(&mut self) {
+        self.evict_if_due();
+        self.publish_effects();
+        self.record_effects();
+        self.statistics.counts.core_visits += 1;
+        self.count_tick_time();
+    }
+
+    /// True if a visit has left work that can't wait until `planned`, when the core wakes up by itself.
+    pub fn needs_owner_before(&self, planned: SteadyMillis) -> bool {
+        let has_output = !self.outgoing.dirty.is_empty() || !self.outgoing.output.is_empty();
+        has_output
+            || self.has_work()
+            || self.next_round().is_some()
+            || self.engine.shard_ref().retired() > 0
+            || self.next_wake() < planned
+    }
+}

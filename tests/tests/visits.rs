@@ -1,0 +1,95 @@
+//! Requests for a sleeping core: the sender runs brief ones itself, and wakes the core for everything that needs its thread.
+
+use darter_tests::hand_driven::{ClientId, HandDriven};
+use server::config::settings::Settings;
+
+/// A server with two cores, and a client on each. Keys with the tag `{a}` are on the second core, those with `{b}` on the first.
+struct Pair {
+    server: HandDriven,
+    near: ClientId,
+    far: ClientId,
+}
+
+impl Pair {
+    /// The second core's client sends `lines`, and then that core sleeps.
+    fn after(lines: &[&str]) -> Self {
+        let mut server = HandDriven::new(2, Settings::default());
+        let (near, far) = (server.connect(), server.connect());
+        let mut pair = Pair { server, near, far };
+        lines.iter().for_each(|line| drop(pair.ask_on(far, line)));
+        pair.server.settle();
+        pair.server.let_sleep(1);
+        pair
+    }
+
+    fn ask(&mut self, line: &str) -> String {
+        self.ask_on(self.near, line)
+    }
+
+    fn ask_on(&mut self, client: ClientId, line: &str) -> String {
+        self.server.send(client, format!("{line}\r\n").as_bytes());
+        self.server.settle();
+        self.received(client)
+    }
+
+    fn received(&mut self, client: ClientId) -> String {
+        String::from_utf8(self.server.take_received(client)).expect("the replies are text")
+    }
+}
+
+#[test]
+fn commands_on_keys_leave_the_core_asleep() {
+    let mut pair = Pair::after(&[]);
+    for (line, reply) in [
+        ("SET {a} 1", "+OK\r\n"),
+        ("MGET {a} {b}", "*2\r\n$1\r\n1\r\n$-1\r\n"),
+        ("RENAME {a} {b}", "+OK\r\n"),
+        ("WATCH {a}", "+OK\r\n"),
+        ("MULTI", "+OK\r\n"),
+        ("INCR {a}", "+QUEUED\r\n"),
+        ("INCR {b}", "+QUEUED\r\n"),
+        ("EXEC", "*2\r\n:1\r\n:2\r\n"),
+    ] {
+        assert_eq!(pair.ask(line), reply);
+        assert!(pair.server.sleeps(), "{line}");
+    }
+}
+
+#[test]
+fn scripts_whole_shards_and_long_batches_wake_the_core() {
+    let many = format!("MGET{}", " {a}".repeat(600));
+    for line in ["EVAL return(1) 1 {a}", "KEYS *", "FLUSHALL", "INFO", &many] {
+        let mut pair = Pair::after(&[]);
+        assert!(!pair.ask(line).starts_with('-'));
+        assert!(!pair.server.sleeps(), "{line}");
+    }
+}
+
+#[test]
+fn clients_of_the_sleeping_core_hear_of_a_write() {
+    let notified = [
+        "CONFIG SET notify-keyspace-events KA",
+        "SUBSCRIBE __keyspace@0__:{a}",
+    ];
+    let tracking = ["HELLO 3", "CLIENT TRACKING on", "LLEN {a}"];
+    let broadcast = ["HELLO 3", "CLIENT TRACKING on BCAST"];
+    for (lines, expected) in [
+        (&notified[..], "rpush"),
+        (&tracking, "invalidate"),
+        (&broadcast, "invalidate"),
+        (&["BLPOP {a} 0"], "element"),
+    ] {
+        let mut pair = Pair::after(lines);
+        assert_eq!(pair.ask("RPUSH {a} element"), ":1\r\n");
+        let heard = pair.received(pair.far);
+        assert!(heard.contains(expected), "{lines:?}: {heard:?}");
+    }
+}
+
+#[test]
+fn a_large_deleted_value_wakes_the_core_to_free_it() {
+    let members: String = (0..5000).map(|number| format!(" m{number}")).collect();
+    let mut pair = Pair::after(&[&format!("SADD {{a}}{members}")]);
+    assert_eq!(pair.ask("UNLINK {a}"), ":1\r\n");
+    assert!(!pair.server.sleeps());
+}
