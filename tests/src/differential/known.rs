@@ -147,7 +147,8 @@ fn shorten(reply: &mut Reply) -> bool {
     }
 }
 
-/// 7.2 reports when a consumer was last active. The internals of radix trees are not compared.
+/// 7.2 reports when a consumer was last active. It also corrects a group's count of read entries, which in 7.0 may exceed the
+/// stream and give a negative lag. The internals of radix trees are not compared.
 fn stream_information(both: Both<'_>) -> Option<(&'static str, Reply)> {
     let mut reply = both.theirs.clone();
     let mut ours = both.ours.clone();
@@ -155,14 +156,16 @@ fn stream_information(both: Both<'_>) -> Option<(&'static str, Reply)> {
     drop_names(&mut ours);
     (reply == ours).then(|| {
         (
-            "7.2: XINFO knows active times; trees look different inside",
+            "7.2: XINFO knows active times and corrects the lag; trees look different inside",
             both.ours.clone(),
         )
     })
 }
 
 fn drop_names(reply: &mut Reply) {
-    const NAMES: [&[u8]; 4] = [
+    const NAMES: [&[u8]; 6] = [
+        b"lag",
+        b"entries-read",
         b"radix-tree-keys",
         b"radix-tree-nodes",
         b"inactive",
