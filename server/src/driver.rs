@@ -79,7 +79,8 @@ pub struct Driver {
 
 // SAFETY: a core is not `Send` by itself, because it has a Lua state, `Rc`s and closures. All of them are created by this core
 // and reachable only through it: what leaves it as a message or for a thread is `Send`, and no thread-local variable refers to
-// it. So they always move together, and none depends on the thread that created it.
+// it. So they always move together. Only the stack of a suspended script may depend on its thread, and a visit neither starts nor
+// resumes a script.
 unsafe impl Send for Driver {}
 
 impl Driver {

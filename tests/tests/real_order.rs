@@ -12,7 +12,8 @@
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use darter_tests::real::crowd::{Count, ask, at_once, connect, flush};
-use darter_tests::real::{Client, Reply};
+use darter_tests::real::replicas::{count, until};
+use darter_tests::real::{Client, Reply, Server};
 
 fn words(command: &str) -> Vec<&str> {
     command.split(' ').collect()
@@ -265,4 +266,20 @@ fn a_renamed_key_exists_exactly_once() {
     at_once(&[&words("SET here 1")], &[(3, &rename), (6, &read)]);
     println!("renames: {} moves, {} reads", moves.get(), reads.get());
     assert!(moves.get() > 0 && reads.get() > 0);
+}
+
+#[test]
+#[ignore = "starts the server"]
+fn a_single_client_visits_sleeping_cores() {
+    let server = Server::start(4);
+    let (mut client, mut value) = (connect(server.address()), 0);
+    until("a hundred visits", || {
+        value += 1;
+        for key in 0..100 {
+            let reply = ask(&mut client, &format!("INCR k{key}"));
+            assert_eq!(reply.number(), Some(value));
+        }
+        count(&mut client, "stats", "total_core_visits") >= 100
+    });
+    assert!(count(&mut client, "stats", "total_core_messages") >= 200);
 }

@@ -363,6 +363,7 @@ impl Block {
             let start = base + start;
             self.spans.push(Span { start, len });
         }
+        self.prefetch_next_words();
     }
 
     /// True if words were added that belong to no operation yet.
@@ -406,7 +407,7 @@ impl Block {
         self.prefetch_next();
     }
 
-    /// Prefetches the memory after the last entries. Another core has read it, so the next write would otherwise have
+    /// Prefetches the memory after the last operation. Another core has read it, so the next write would otherwise have
     /// to wait for that core's cache.
     #[inline]
     fn prefetch_next(&self) {
@@ -417,24 +418,32 @@ impl Block {
             .cast::<u8>();
         prefetch_to_write(ops);
         prefetch_to_write(ops.wrapping_add(64));
-        let bytes = self.bytes.as_ptr().wrapping_add(self.bytes.len());
-        prefetch_to_write(bytes.wrapping_add(64));
-        let spans = self.spans.as_ptr().wrapping_add(self.spans.len());
-        prefetch_to_write(spans.cast::<u8>().wrapping_add(64));
     }
 
-    /// Prefetches the operations that follow `op` at some distance, and their words. The sender has written them, so they are
+    /// As [`Block::prefetch_next`], for words. A command with many keys adds several cache lines of them.
+    #[inline(always)]
+    fn prefetch_next_words(&self) {
+        prefetch_to_write(self.bytes.as_ptr().wrapping_add(self.bytes.len() + 256));
+        prefetch_to_write(
+            self.spans
+                .as_ptr()
+                .wrapping_add(self.spans.len() + 16)
+                .cast(),
+        );
+    }
+
+    /// Prefetches the operations that follow `op` at some distance, and their spans. The sender has written them, so they are
     /// in the cache of another core.
     #[inline]
     pub(super) fn prefetch_requests(&self, op: &Op) {
         let later = std::ptr::from_ref(op).wrapping_add(8).cast::<u8>();
         prefetch(later);
         prefetch(later.wrapping_add(64));
-        let first = op.first_word as usize;
-        prefetch(self.spans.as_ptr().wrapping_add(first + 32).cast());
-        if let Some(span) = self.spans.get(first) {
-            prefetch(self.bytes.as_ptr().wrapping_add(span.start as usize + 384));
-        }
+        let spans = self
+            .spans
+            .as_ptr()
+            .wrapping_add(op.first_word as usize + 32);
+        prefetch(spans.cast());
     }
 
     /// Prefetches the room for later replies. The sender has read it when the block was last used.

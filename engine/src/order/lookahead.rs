@@ -18,11 +18,14 @@ use crate::key::slot::Slot;
 use crate::keyspace::key::Key;
 use crate::shard::Shard;
 use crate::shard::known_key::KnownKey;
+use crate::table::cell::prefetch;
 
 /// Number of keys from which a batch is complete. Running them takes longer than an access to memory.
 const BATCH: usize = 8;
 /// Maximum number of keys of a command. A command with more prefetches them itself, when it runs.
 const MOST_KEYS: usize = 16;
+/// Distance in bytes at which later words of the block are prefetched from the cache of their sender.
+const WORDS_AHEAD: usize = 384;
 /// Number of stages, including that of the running batch.
 const STAGES: usize = 4;
 
@@ -134,6 +137,7 @@ impl Batch {
 
     #[inline(always)]
     fn add(&mut self, shard: &Shard, op: &Op, word: &[u8], slot: Slot) {
+        prefetch(word.as_ptr().wrapping_add(WORDS_AHEAD));
         shard.database(op.db).prefetch_table(slot);
         let key = Key::in_slot(word, slot, shard.seed());
         self.keys.push(KnownKey::new(key, op.db, self.end));
