@@ -93,3 +93,20 @@ fn a_large_deleted_value_wakes_the_core_to_free_it() {
     assert_eq!(pair.ask("UNLINK {a}"), ":1\r\n");
     assert!(!pair.server.sleeps());
 }
+
+#[test]
+fn a_command_that_reads_a_whole_value_wakes_the_core_if_that_is_large() {
+    for (fill, size, line, sleeps) in [
+        ("SADD {a}", 100, "SMEMBERS {a}", true),
+        ("SADD {a}", 5000, "SMEMBERS {a}", false),
+        ("SADD {a}", 5000, "SUNIONSTORE {b} {a}", false),
+        ("SADD {a}", 5000, "SCARD {a}", true),
+        ("SETRANGE {a} 100", 1, "BITCOUNT {a}", true),
+        ("SETRANGE {a} 1000000", 1, "BITCOUNT {a}", false),
+    ] {
+        let members: String = (0..size).map(|number| format!(" m{number}")).collect();
+        let mut pair = Pair::after(&[&format!("{fill}{members}")]);
+        assert!(!pair.ask(line).starts_with('-'));
+        assert_eq!(pair.server.sleeps(), sleeps, "{line} after {fill}, {size}");
+    }
+}

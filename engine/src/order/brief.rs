@@ -1,21 +1,29 @@
 //! Recognizes blocks that are usually short. Another core's thread may run these, which is faster than waking this core.
 
-use super::block::{Block, OpKind};
+use super::block::{Block, Op, OpKind};
 use super::core::Core;
-use crate::command::table::table;
+use crate::command::execute::key_positions;
+use crate::command::flags::{Acl, Flags};
+use crate::command::table::{CommandId, table};
+use crate::keyspace::key::Key;
+use crate::value::ValueRef;
+
+/// Largest number of elements of a collection that a brief command may read as a whole.
+const MOST_ELEMENTS: usize = 1024;
+/// The same for the bytes of a string.
+const MOST_BYTES: usize = 64 << 10;
 
 impl Core {
     /// True if `block` only works on keys that it names, and can't start other work that has waited for it. Scripts, tasks of
     /// the server and commands on the whole shard are never brief.
     pub fn is_brief(&self, block: &Block) -> bool {
-        let is_brief = |kind| match kind {
-            OpKind::Run(command) | OpKind::RunHeld(command) => {
-                !table().row(command).keys.is_empty()
+        let is_brief = |op: &Op| match op.kind {
+            OpKind::Run(command) | OpKind::RunHeld(command) | OpKind::Gather { command, .. } => {
+                self.is_brief_command(command, block, op)
             }
             // The end of a lock starts whatever has waited for it, which may be a script.
             OpKind::Unlock(_) => !self.participant.has_waiting_work(),
             OpKind::Group(_)
-            | OpKind::Gather { .. }
             | OpKind::CopyKey
             | OpKind::LookUp(_)
             | OpKind::Apply { .. }
@@ -25,6 +33,28 @@ impl Core {
             _ => false,
         };
         // During a snapshot, a write first has to save the old value.
-        !self.shard_ref().is_walking() && block.ops.iter().all(|op| is_brief(op.kind))
+        !self.shard_ref().is_walking() && block.ops.iter().all(is_brief)
+    }
+
+    /// True if the command has keys, and its duration does not depend on their values, or these are small.
+    #[inline]
+    fn is_brief_command(&self, command: CommandId, block: &Block, op: &Op) -> bool {
+        let row = table().row(command);
+        // SET and MSET are not flagged as fast, although they only copy their arguments.
+        let is_fast = row.flags.contains(Flags::FAST)
+            || row.flags.contains(Flags::WRITE) && row.acl.contains(Acl::STRING);
+        let args = || block.args(op);
+        let is_small = |at: &usize| self.is_small(op, args().at(*at));
+        !row.keys.is_empty() && (is_fast || key_positions(row.keys, &args()).iter().all(is_small))
+    }
+
+    /// True if the value of `key` is small, or is not on this shard.
+    fn is_small(&self, op: &Op, key: &[u8]) -> bool {
+        let shard = self.shard_ref();
+        let entry = shard.database(op.db).get(Key::new(key, shard.seed()));
+        entry.is_none_or(|entry| match entry.value() {
+            ValueRef::String(_) => entry.allocated() <= MOST_BYTES,
+            collection => collection.elements() <= MOST_ELEMENTS,
+        })
     }
 }
