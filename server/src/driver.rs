@@ -293,7 +293,7 @@ impl Driver {
             // New commands would not be answered before those that already wait.
             true => Next::Doze(until.min(now + DISK_PATIENCE)),
             // A client has waited for the other core already.
-            false if self.awaits_answer => Next::Listen(until),
+            false if self.awaits_answer => Next::Await(until),
             false => Next::Park(Some(until)),
         }
     }

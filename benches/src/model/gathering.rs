@@ -34,6 +34,10 @@ impl Gathering {
         }
     }
 
+    pub(super) fn is_shared(&self) -> bool {
+        self.sharing > 1
+    }
+
     /// Longest time to wait, in microseconds.
     pub(super) fn window(&self) -> f64 {
         self.window

@@ -46,13 +46,13 @@ pub trait CoreTask: Send + Sized + 'static {
     fn tick(&mut self, ops: &mut NetOps, now: Instant, peers: &Peers<Self>) -> Next;
 
     /// Handles waiting messages on the thread of another core, see [`super::lending`]. Called only after a tick that returned
-    /// [`Next::Park`] or [`Next::Listen`].
+    /// [`Next::Park`], [`Next::Listen`] or [`Next::Await`].
     fn visit(&mut self) -> Visit {
         Visit::Refused
     }
 
     /// True if the events since the last tick changed nothing that a tick would handle. After a tick that returned
-    /// [`Next::Park`] or [`Next::Listen`], the core then skips ticks until the deadline, as if it slept.
+    /// [`Next::Park`], [`Next::Listen`] or [`Next::Await`], the core then skips ticks until the deadline, as if it slept.
     fn is_settled(&self) -> bool {
         false
     }
@@ -71,12 +71,21 @@ pub enum Next {
     Park(Option<Instant>),
     /// As `Park`, but wake up for the first event.
     Listen(Instant),
+    /// An answer of another core is due: as `Listen`, or as `Park` if cores share processors, where a wake-up interrupts one.
+    Await(Instant),
     /// Sleep until another core or thread wakes this one, or until the deadline. Events of sockets don't wake it.
     Doze(Instant),
     /// Sleep until this number of socket events, or until the deadline. All messages of other cores count as one event.
     Gather(u32, Instant),
     /// End the core. Buffers passed to `send` are submitted once more, but not waited for.
     Stop,
+}
+
+impl Next {
+    /// True if the task has nothing to do until an event, a message or its deadline.
+    fn is_rest(self) -> bool {
+        matches!(self, Next::Park(_) | Next::Listen(_) | Next::Await(_))
+    }
 }
 
 /// System interface for the sockets of all cores.
@@ -498,13 +507,17 @@ impl<T: CoreTask> Driver<'_, T> {
                     self.owner.task().tick(self.net.ops(), now, self.peers)
                 }
             };
-            self.rest = matches!(next, Next::Park(_) | Next::Listen(_)).then_some(next);
+            let next = match next {
+                Next::Await(until) if self.gathering.is_shared() => Next::Park(Some(until)),
+                next => next,
+            };
+            self.rest = next.is_rest().then_some(next);
             wait = match next {
                 Next::Stop => break,
                 Next::Again => Wait::No,
-                Next::Park(_) | Next::Listen(_) if self.idle < self.spin => Wait::No,
+                _ if next.is_rest() && self.idle < self.spin => Wait::No,
                 Next::Park(until) => self.sleep(until),
-                Next::Listen(until) => Wait::Until(Some(until)),
+                Next::Listen(until) | Next::Await(until) => Wait::Until(Some(until)),
                 Next::Doze(until) => self.doze(until)?,
                 Next::Gather(least, until) => {
                     Wait::Gather(least, until.saturating_duration_since(now))
@@ -518,7 +531,7 @@ impl<T: CoreTask> Driver<'_, T> {
     fn is_resting(&mut self, rest: Next) -> bool {
         let is_early = match rest {
             Next::Park(until) => until.is_none_or(|until| self.now < until),
-            Next::Listen(until) => self.now < until,
+            Next::Listen(until) | Next::Await(until) => self.now < until,
             _ => false,
         };
         let task = self.owner.task();

@@ -75,6 +75,11 @@ impl Gathering {
         (self.least > 1 && now < self.expiry).then_some((self.least, self.window))
     }
 
+    /// True if several cores share each processor.
+    pub(super) fn is_shared(&self) -> bool {
+        self.sharing > 1
+    }
+
     /// Counts a reception.
     #[inline]
     pub(super) fn count_reception(&mut self, conn: ConnId, now: Instant) {
