@@ -362,8 +362,9 @@ impl Simulation {
         (thread.is_awake, thread.is_signalled) = (false, false);
         thread.sleep += 1;
         // After a sleep that brought no work, the first event ends the next one.
-        let core = &self.cores[id];
-        let may_gather = !core.awaits_answer || core.gathering.is_shared();
+        // The local client is a thread without a core.
+        let core = self.cores.get(id);
+        let may_gather = core.is_some_and(|it| !it.awaits_answer || it.gathering.is_shared());
         thread.least = match take(&mut thread.has_ticked) && may_gather {
             true => self.cores[id].gathering.least(),
             false => 1,
