@@ -147,6 +147,24 @@ impl HandDriven {
         std::mem::take(&mut self.clients[client.0].received)
     }
 
+    /// As [`HandDriven::take_received`], as text.
+    ///
+    /// # Panics
+    /// If the bytes are not UTF-8.
+    pub fn take_text(&mut self, client: ClientId) -> String {
+        String::from_utf8(self.take_received(client)).expect("the replies are text")
+    }
+
+    /// Sends an inline command, settles, and returns the text that the client has received.
+    ///
+    /// # Panics
+    /// As [`HandDriven::settle`] and [`HandDriven::take_text`].
+    pub fn ask(&mut self, client: ClientId, line: &str) -> String {
+        self.send(client, format!("{line}\r\n").as_bytes());
+        self.settle();
+        self.take_text(client)
+    }
+
     /// Advances the wall clock, and lets the server do the work that is due.
     ///
     /// # Panics

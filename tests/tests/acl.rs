@@ -80,7 +80,7 @@ impl Game {
         self.server.take_received(client);
         self.send(client, line);
         self.server.settle();
-        String::from_utf8(self.server.take_received(client)).expect("UTF-8")
+        self.server.take_text(client)
     }
 
     /// Sends a command from every client before any of them runs.

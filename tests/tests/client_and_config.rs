@@ -13,7 +13,7 @@ fn server() -> (HandDriven, [ClientId; CORES as usize]) {
 }
 
 fn received(server: &mut HandDriven, client: ClientId) -> String {
-    String::from_utf8(server.take_received(client)).expect("UTF-8")
+    server.take_text(client)
 }
 
 /// Sends a command line, and returns the data received so far.

@@ -22,7 +22,7 @@ impl Server {
         self.cores
             .send(self.client, (lines.join("\r\n") + "\r\n").as_bytes());
         self.cores.settle();
-        String::from_utf8(self.cores.take_received(self.client)).expect("UTF-8")
+        self.cores.take_text(self.client)
     }
 
     /// Value of a field of INFO.

@@ -18,7 +18,7 @@ fn ask(server: &mut HandDriven, client: ClientId, lines: &str) -> String {
 }
 
 fn received(server: &mut HandDriven, client: ClientId) -> String {
-    String::from_utf8(server.take_received(client)).expect("UTF-8")
+    server.take_text(client)
 }
 
 #[test]

@@ -56,7 +56,7 @@ impl Scene {
     }
 
     fn received(&mut self, client: ClientId) -> String {
-        String::from_utf8(self.server.take_received(client)).expect("UTF-8")
+        self.server.take_text(client)
     }
 }
 

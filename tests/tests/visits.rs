@@ -15,25 +15,14 @@ impl Pair {
     fn after(lines: &[&str]) -> Self {
         let mut server = HandDriven::new(2, Settings::default());
         let (near, far) = (server.connect(), server.connect());
-        let mut pair = Pair { server, near, far };
-        lines.iter().for_each(|line| drop(pair.ask_on(far, line)));
-        pair.server.settle();
-        pair.server.let_sleep(1);
-        pair
+        lines.iter().for_each(|line| drop(server.ask(far, line)));
+        server.settle();
+        server.let_sleep(1);
+        Pair { server, near, far }
     }
 
     fn ask(&mut self, line: &str) -> String {
-        self.ask_on(self.near, line)
-    }
-
-    fn ask_on(&mut self, client: ClientId, line: &str) -> String {
-        self.server.send(client, format!("{line}\r\n").as_bytes());
-        self.server.settle();
-        self.received(client)
-    }
-
-    fn received(&mut self, client: ClientId) -> String {
-        String::from_utf8(self.server.take_received(client)).expect("the replies are text")
+        self.server.ask(self.near, line)
     }
 }
 
@@ -81,7 +70,7 @@ fn clients_of_the_sleeping_core_hear_of_a_write() {
     ] {
         let mut pair = Pair::after(lines);
         assert_eq!(pair.ask("RPUSH {a} element"), ":1\r\n");
-        let heard = pair.received(pair.far);
+        let heard = pair.server.take_text(pair.far);
         assert!(heard.contains(expected), "{lines:?}: {heard:?}");
     }
 }
