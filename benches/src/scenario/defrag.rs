@@ -45,12 +45,8 @@ pub(super) fn run(plan: &Plan) -> Result<Table, Failure> {
             continue;
         }
         let mut cells = vec![contestant.name.clone()];
-        let pinned = || {
-            Processors::one(1).stay()?;
-            measure(contestant, keys)
-        };
-        let figures = std::thread::scope(|scope| scope.spawn(pinned).join());
-        cells.extend(figures.map_err(|_| "the client has panicked")??.map(figure));
+        let figures = Processors::one(1).run(|| measure(contestant, keys))?;
+        cells.extend(figures.map(figure));
         table.row(cells);
     }
     Ok(table)
