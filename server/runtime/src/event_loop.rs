@@ -57,6 +57,11 @@ pub trait CoreTask: Send + Sized + 'static {
         false
     }
 
+    /// True if the task knows that no more cores have active clients than there are processors, even if there are more cores.
+    fn has_own_processor(&self) -> bool {
+        false
+    }
+
     /// True if another core has sent something. The core calls this between announcing that it sleeps and sleeping, so it must
     /// check the queues themselves.
     fn has_mail(&self) -> bool;
@@ -504,7 +509,9 @@ impl<T: CoreTask> Driver<'_, T> {
                 Some(rest) => rest,
                 None => {
                     self.waker.begin_tick();
-                    self.owner.task().tick(self.net.ops(), now, self.peers)
+                    let task = self.owner.task();
+                    self.gathering.set_alone(task.has_own_processor());
+                    task.tick(self.net.ops(), now, self.peers)
                 }
             };
             let next = match next {

@@ -40,6 +40,8 @@ const LAP_PART: u32 = 6;
 #[derive(Debug)]
 pub(super) struct Gathering {
     /// Number of cores on each processor, 1 to [`MOST_SHARING`].
+    cores_per_processor: u32,
+    /// The same, or 1 while the others on this core's processor have no clients.
     sharing: u32,
     /// Lower limit of the window on a processor of its own.
     shortest: Duration,
@@ -58,8 +60,10 @@ pub(super) struct Gathering {
 impl Gathering {
     /// An estimate without receptions so far, for one of `cores` cores, of which `sharing` are on its processor.
     pub(super) fn new(now: Instant, cores: usize, sharing: usize) -> Self {
+        let sharing = sharing.clamp(1, MOST_SHARING as usize) as u32;
         Gathering {
-            sharing: sharing.clamp(1, MOST_SHARING as usize) as u32,
+            cores_per_processor: sharing,
+            sharing,
             shortest: if cores > 1 { SHORT_WINDOW } else { WINDOW },
             first: None,
             since: now,
@@ -73,6 +77,16 @@ impl Gathering {
     /// Number of events to wait for, and the longest time to wait. None if the first event is to wake the core.
     pub(super) fn awaited(&self, now: Instant) -> Option<(u32, Duration)> {
         (self.least > 1 && now < self.expiry).then_some((self.least, self.window))
+    }
+
+    /// Sets whether this is the only core with clients on its processor.
+    #[inline]
+    pub(super) fn set_alone(&mut self, is_alone: bool) {
+        self.sharing = if is_alone {
+            1
+        } else {
+            self.cores_per_processor
+        };
     }
 
     /// True if several cores share each processor.
@@ -192,6 +206,17 @@ mod tests {
     fn cores_that_share_a_processor_do_not_wait_for_few_or_slow_clients() {
         assert_eq!(awaited(16, 3, SOON), None);
         assert_eq!(awaited(16, 50, 10 * WINDOW), None);
+    }
+
+    #[test]
+    fn a_core_that_has_all_clients_does_not_wait_for_those_of_others() {
+        let (mut gathering, mut now) = after(4, 4, SOON);
+        gathering.set_alone(true);
+        for turn in 0..8 {
+            now += SOON;
+            gathering.count_reception(ConnId::from_bits(turn % 4), now);
+        }
+        assert_eq!(gathering.awaited(now), None);
     }
 
     #[test]

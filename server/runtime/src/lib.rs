@@ -8,6 +8,7 @@
 //! - [`park`]: sleeping and waking.
 //! - [`probe`]: checks before the start whether this machine allows io_uring.
 //! - [`processors`]: pinning of cores to processors.
+//! - [`load`]: processor time of a thread, and the time that other programs leave.
 //! - [`run_delay`]: measures how long a core waits for a processor.
 //! - [`allocator`]: the global allocator and its statistics.
 //! - [`code`]: releases the memory of code that is no longer needed.
@@ -17,6 +18,7 @@ pub mod code;
 pub mod event_loop;
 mod gathering;
 pub mod lending;
+pub mod load;
 pub mod mesh;
 pub mod net;
 pub mod park;

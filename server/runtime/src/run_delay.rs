@@ -24,7 +24,7 @@ pub struct RunDelay {
 impl RunDelay {
     /// Starts measuring the calling thread.
     pub fn new(now: Instant) -> Self {
-        let file = File::open("/proc/thread-self/schedstat").ok();
+        let file = open();
         let waited = file.as_ref().and_then(waited).unwrap_or_default();
         RunDelay {
             file,
@@ -46,6 +46,15 @@ impl RunDelay {
         }
         self.share
     }
+}
+
+/// Time for which the calling thread has waited since its start. Keeps no file open.
+pub(super) fn total() -> Option<Duration> {
+    waited(&open()?)
+}
+
+fn open() -> Option<File> {
+    File::open("/proc/thread-self/schedstat").ok()
 }
 
 fn waited(file: &File) -> Option<Duration> {

@@ -48,7 +48,7 @@ pub enum NetEvent<'a> {
         /// Number of bytes it held.
         written: usize,
     },
-    /// The connection is closed. Reported exactly once for each connection, even if this side closed it.
+    /// The connection is closed. Reported exactly once for each connection that is not detached, even if this side closed it.
     Closed {
         /// Its ID, now stale.
         conn: ConnId,

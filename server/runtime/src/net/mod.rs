@@ -35,5 +35,5 @@ pub use address::PeerAddr;
 pub use event::{CloseReason, NetEvent};
 pub use id::{ConnId, ListenerId};
 pub use listener::ListenerKind;
-pub use operations::{NetOps, Traffic};
+pub use operations::{Detachment, NetOps, Traffic};
 pub use turn::{Net, NetConfig, NetDriver, Wait};

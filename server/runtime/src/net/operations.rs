@@ -41,6 +41,19 @@ struct Prompt {
     number: u64,
 }
 
+/// Result of [`NetOps::detach`].
+#[derive(Debug)]
+pub enum Detachment {
+    /// The socket. Its ID is stale, and no event follows.
+    Done(OwnedFd),
+    /// The kernel confirms the pause within the next turns, which causes no event.
+    Pausing,
+    /// Buffers are being sent. `Sent` follows when the peer has room for them.
+    Sending,
+    /// One side has ended the connection, so it stays here.
+    Ending,
+}
+
 /// Traffic of a core's sockets since its start.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Traffic {
@@ -98,12 +111,33 @@ impl NetOps {
         }
     }
 
-    /// Takes over a connected socket, which receives from the next turn on.
-    #[cfg(test)]
-    pub(super) fn adopt(&mut self, fd: OwnedFd) -> ConnId {
-        socket::tune(&fd, self.keepalive);
+    /// Takes over a connected socket, which keeps its options and receives from the next turn on.
+    pub fn adopt(&mut self, fd: OwnedFd) -> ConnId {
         socket::set_blocking(&fd, self.kernel.wants_blocking());
         self.admit(fd)
+    }
+
+    /// Gives up a connection without closing it, for [`NetOps::adopt`] on another core. This first pauses it, and has to be
+    /// repeated until the kernel has ended all its operations. Input is either delivered before, or stays in the socket.
+    ///
+    /// Invariant: this is called between turns, when no completion of the connection is left to be reported.
+    pub fn detach(&mut self, conn: ConnId) -> Detachment {
+        self.pause_receive(conn);
+        let Some(connection) = self.conns.get(conn) else {
+            return Detachment::Ending;
+        };
+        if connection.stage != Stage::Open || connection.receive == Receive::Ended {
+            return Detachment::Ending;
+        }
+        if connection.outbox.is_in_flight() {
+            return Detachment::Sending;
+        }
+        if connection.receive.is_with_kernel() {
+            return Detachment::Pausing;
+        }
+        self.kernel.release(conn.index() as u32);
+        let connection = self.conns.remove(conn);
+        connection.map_or(Detachment::Ending, |it| Detachment::Done(it.fd))
     }
 
     /// Takes over a TCP socket of [`socket::connect_tcp`], which gets TCP_NODELAY and the keepalive of this core. `Connected` or

@@ -119,6 +119,45 @@ fn bytes_go_both_ways() {
 }
 
 #[test]
+fn a_detached_connection_loses_no_byte_in_either_direction() {
+    let (mut old, mut new) = (net(), net());
+    let (conn, mut peer) = adopted(&mut old);
+    assert_eq!(listen_to(&mut old), []);
+    peer.write_all(b"one").unwrap();
+    old.ops().send(conn, b"reply".to_vec());
+    assert!(matches!(old.ops().detach(conn), Detachment::Sending));
+    let mut heard = listen_to(&mut old);
+    assert_eq!(heard.remove(0), Heard::Sent(conn, 5));
+    peer.write_all(b"two").unwrap();
+    let Detachment::Done(socket) = old.ops().detach(conn) else {
+        panic!("the kernel has had its turn");
+    };
+    assert_eq!(old.ops().connections(), 0);
+    let conn = new.ops().adopt(socket);
+    heard.extend(listen_to(&mut new));
+    assert_eq!(received(heard), b"onetwo");
+    assert_eq!(listen_to(&mut old), []);
+    new.ops().send(conn, b"!".to_vec());
+    assert_eq!(listen_to(&mut new), [Heard::Sent(conn, 1)]);
+    let mut back = [0; 6];
+    peer.read_exact(&mut back).unwrap();
+    assert_eq!(&back, b"reply!");
+}
+
+#[test]
+fn a_connection_can_go_on_instead_of_being_detached() {
+    let mut net = net();
+    let (conn, mut peer) = adopted(&mut net);
+    assert!(matches!(net.ops().detach(conn), Detachment::Pausing));
+    net.ops().resume_receive(conn);
+    peer.write_all(b"more").unwrap();
+    assert_eq!(received(listen_to(&mut net)), b"more");
+    drop(peer);
+    assert_eq!(listen_to(&mut net), [Heard::Ended(conn)]);
+    assert!(matches!(net.ops().detach(conn), Detachment::Ending));
+}
+
+#[test]
 fn a_turn_without_events_ends_at_its_deadline() {
     let mut net = net();
     let start = Instant::now();
