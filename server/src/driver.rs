@@ -105,7 +105,7 @@ impl Driver {
 
     /// Takes the logical time and runs the messages that precede it. Has an effect once a tick.
     #[inline]
-    fn begin(&mut self) {
+    fn begin(&mut self, ops: &mut NetOps) {
         if self.begun {
             return;
         }
@@ -124,7 +124,9 @@ impl Driver {
             *busy = true;
             *since_wake += 1;
             match mail {
-                MeshMail::Message(tag, request) => core.take_request(tag, request),
+                MeshMail::Message(tag, request) => {
+                    core.take_request(tag, request, &mut |socket| ops.adopt(socket))
+                }
                 MeshMail::Reply(_, answer) => {
                     *awaits_answer = false;
                     core.take_answer(answer);
@@ -244,10 +246,10 @@ impl Driver {
     }
 
     /// Handles a sent buffer. Usually nothing waits for it, so no tick is needed.
-    fn sent(&mut self, ops: &NetOps, conn: ConnId, buffer: Vec<u8>) {
+    fn sent(&mut self, ops: &mut NetOps, conn: ConnId, buffer: Vec<u8>) {
         let unsent = ops.unsent(conn);
         if unsent > 0 || !self.times_are_fresh() || self.core.waits_for_output(conn) {
-            self.begin();
+            self.begin(ops);
         }
         self.core.reuse(buffer);
         self.core.set_unsent(conn, unsent);
@@ -312,7 +314,7 @@ impl CoreTask for Driver {
 
     fn on_event(&mut self, ops: &mut NetOps, event: NetEvent<'_>) {
         if !matches!(event, NetEvent::Sent { .. }) {
-            self.begin();
+            self.begin(ops);
         }
         match event {
             NetEvent::Accepted {
@@ -344,9 +346,11 @@ impl CoreTask for Driver {
     }
 
     fn tick(&mut self, ops: &mut NetOps, now: Instant, peers: &Peers<Self>) -> Next {
-        self.begin();
+        self.begin(ops);
         self.core.end_tick();
         self.reconfigure(ops);
+        self.core.report_load();
+        self.core.send_off_clients(|conn| ops.detach(conn));
         if self.flush() {
             self.core.clock.moment = now;
             self.hand_out(ops);
@@ -385,6 +389,10 @@ impl CoreTask for Driver {
 
     fn is_settled(&self) -> bool {
         !self.begun
+    }
+
+    fn has_own_processor(&self) -> bool {
+        self.core.serves_balanced_clients()
     }
 
     fn has_mail(&self) -> bool {

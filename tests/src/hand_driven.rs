@@ -7,7 +7,9 @@
 //! - While messages run, the core's time is only known to be later than its last tick, as in the real driver.
 
 use std::collections::VecDeque;
+use std::fs::File;
 use std::net::{Ipv4Addr, SocketAddr};
+use std::os::fd::{AsRawFd, OwnedFd, RawFd};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -15,7 +17,7 @@ use engine::keyspace::key::HashSeed;
 use engine::order::{ShardId, Stamp, Tag};
 use engine::time::{SteadyMillis, UnixMillis};
 use persistence::disk::MemoryDisk;
-use runtime::net::{ConnId, PeerAddr};
+use runtime::net::{ConnId, Detachment, PeerAddr};
 use server::commands;
 use server::config::load::Source;
 use server::config::settings::Settings;
@@ -57,6 +59,8 @@ struct Client {
     sent: Vec<u8>,
     received: Vec<u8>,
     is_open: bool,
+    /// Descriptor that represents its socket while it is on the way to another core.
+    detached: Option<RawFd>,
 }
 
 /// A whole server that the test drives step by step.
@@ -98,8 +102,22 @@ impl HandDriven {
         }
     }
 
-    /// Connects a client to the next core.
+    /// Connects a client to the next core, where it stays.
     pub fn connect(&mut self) -> ClientId {
+        self.accept(None)
+    }
+
+    /// Connects a client to the next core, from where it may be handed over to others.
+    pub fn connect_movable(&mut self) -> ClientId {
+        self.accept(Some(self.clients.len() as RawFd))
+    }
+
+    /// The core that serves a client, or that it has last left.
+    pub fn core_of(&self, client: ClientId) -> usize {
+        self.clients[client.0].core
+    }
+
+    fn accept(&mut self, descriptor: Option<RawFd>) -> ClientId {
         let number = self.clients.len();
         let core = number % self.cores.len();
         let conn = ConnId::from_bits(number as u64);
@@ -109,13 +127,14 @@ impl HandDriven {
             40_000 + number as u16,
         )));
         self.cores[core].begin_tick(Stamp(self.time), self.now, self.steady);
-        self.cores[core].accept(conn, peer, local, None);
+        self.cores[core].accept(conn, peer, local, descriptor);
         self.clients.push(Client {
             core,
             conn,
             sent: Vec::new(),
             received: Vec::new(),
             is_open: true,
+            detached: None,
         });
         ClientId(number)
     }
@@ -217,7 +236,8 @@ impl HandDriven {
         self.cores
             .iter()
             .all(|core| !core.has_mail_to_send() && !core.has_work())
-            && self.inboxes.iter().all(Inbox::is_empty)
+            && (self.inboxes.iter().enumerate())
+                .all(|(core, inbox)| inbox.is_empty() || self.hanging == Some(core))
             && self.clients.iter().all(|client| client.sent.is_empty())
     }
 
@@ -226,30 +246,46 @@ impl HandDriven {
         if self.hanging == Some(index) || self.sleeping == Some(index) {
             return;
         }
+        self.run_until_flush(index);
+        self.finish_turn(index);
+    }
+
+    /// Runs a tick of the core `inner` in the middle of one of `outer`: after that has served its clients, and before its flush.
+    pub fn overlap(&mut self, outer: usize, inner: usize) {
+        self.run_until_flush(outer);
+        let hanging = self.hanging.replace(outer);
+        self.turn(inner);
+        self.hanging = hanging;
+        self.time += 1;
+        self.finish_turn(outer);
+    }
+
+    fn run_until_flush(&mut self, index: usize) {
         self.begin(index);
         let (core, inbox) = (&mut self.cores[index], &mut self.inboxes[index]);
+        let clients = &mut self.clients;
         inbox.is_notified = false;
         inbox
             .answers
             .drain(..)
             .for_each(|answer| core.take_answer(answer));
         // Messages arrive turn by turn, so they are already ordered by their stamps.
-        inbox
-            .requests
-            .drain(..)
-            .for_each(|(tag, request)| core.take_request(tag, request));
+        for (tag, request) in inbox.requests.drain(..) {
+            core.take_request(tag, request, &mut |socket| adopt(clients, &socket, index));
+        }
         core.begin_tick(Stamp(self.time), self.now, self.steady);
-        for client in self
-            .clients
-            .iter_mut()
-            .filter(|client| client.core == index)
-        {
+        let is_here = |client: &&mut Client| client.core == index && client.detached.is_none();
+        for client in clients.iter_mut().filter(is_here) {
             let bytes = std::mem::take(&mut client.sent);
             if client.is_open && !bytes.is_empty() {
                 core.receive(client.conn, &bytes);
             }
         }
         core.end_tick();
+        core.send_off_clients(|conn| detach(&mut clients[conn.bits() as usize]));
+    }
+
+    fn finish_turn(&mut self, index: usize) {
         self.flush(index);
         self.hand_out(index);
         for other in (0..self.cores.len()).filter(|other| *other != index) {
@@ -309,19 +345,39 @@ impl HandDriven {
     }
 
     fn hand_out(&mut self, index: usize) {
-        let mut closed = Vec::new();
+        let (mut sent, mut closed) = (Vec::new(), Vec::new());
         let clients = &mut self.clients;
         self.cores[index].take_output(|output| match output {
-            Output::Send(conn, bytes) => clients[conn.bits() as usize]
-                .received
-                .extend_from_slice(&bytes),
+            Output::Send(conn, bytes) => {
+                clients[conn.bits() as usize]
+                    .received
+                    .extend_from_slice(&bytes);
+                sent.push(conn);
+            }
             Output::CloseAfterSend(conn) | Output::Close(conn) => closed.push(conn),
             // Pausing is ignored, because clients send no more than their transcript.
             Output::PauseReceive(_) | Output::ResumeReceive(_) => {}
         });
+        for conn in sent {
+            self.cores[index].set_unsent(conn, 0);
+        }
         for conn in closed {
             self.clients[conn.bits() as usize].is_open = false;
             self.cores[index].closed(conn);
         }
     }
+}
+
+fn detach(client: &mut Client) -> Detachment {
+    let socket = File::open("/dev/null").expect("a descriptor is left");
+    client.detached = Some(socket.as_raw_fd());
+    Detachment::Done(socket.into())
+}
+
+fn adopt(clients: &mut [Client], socket: &OwnedFd, core: usize) -> ConnId {
+    let is_its = |client: &&mut Client| client.detached == Some(socket.as_raw_fd());
+    let client = clients.iter_mut().find(is_its);
+    let client = client.expect("the socket was detached");
+    (client.core, client.detached) = (core, None);
+    client.conn
 }

@@ -100,7 +100,8 @@ impl Cores {
                             sender: ShardId(from as u16),
                             place: 0,
                         };
-                        receiver.take_request(tag, request);
+                        receiver
+                            .take_request(tag, request, &mut |_| unreachable!("no client moves"));
                     }
                     Mail::Answer(answer) => receiver.take_answer(answer),
                 }

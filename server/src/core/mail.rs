@@ -9,6 +9,7 @@ use engine::order::block::Block;
 use persistence::log::Shipment;
 
 use super::ServerCore;
+use crate::sessions::handover::Handover;
 
 /// Closure that another core runs without an answer.
 pub type Word = Box<dyn FnOnce(&mut ServerCore) + Send>;
@@ -25,6 +26,8 @@ pub enum Request {
     Block(Block),
     /// Asks the receiver to report its log position to core 0, which merges the log.
     TellLog,
+    /// A client that the receiver serves from now on.
+    Handover(Box<Handover>),
     /// Work without an answer.
     Tell {
         /// Position among the requests of this sender.

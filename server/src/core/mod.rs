@@ -46,6 +46,7 @@ use outgoing::Outgoing;
 pub use output::Output;
 use std::borrow::Cow;
 use std::cell::RefCell;
+use std::os::fd::OwnedFd;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -218,14 +219,21 @@ impl ServerCore {
         self.process.data_time(self.now)
     }
 
-    /// Handles the next request of a core in the global order. This core sends requests to itself, too.
-    pub fn take_request(&mut self, tag: Tag, request: Request) {
+    /// Handles the next request of a core in the global order. This core sends requests to itself, too. `adopt` takes over the
+    /// socket of a client that arrives from another core.
+    pub fn take_request(
+        &mut self,
+        tag: Tag,
+        request: Request,
+        adopt: &mut dyn FnMut(OwnedFd) -> ConnId,
+    ) {
         match request {
             Request::Block(block) => {
                 self.run_block(tag, block);
                 self.take_own_answers();
                 self.notify_readers(None);
             }
+            Request::Handover(handover) => self.take_over(*handover, adopt),
             Request::TellLog => self.ask_for_log(),
             Request::Tell { submission, word } => {
                 self.engine.take_question(tag, submission);
@@ -497,6 +505,7 @@ impl ServerCore {
     /// True if this core has more work at once, without further input.
     pub fn has_work(&self) -> bool {
         !self.outgoing.ready.is_empty()
+            || self.sessions.departures.is_imminent()
             || self.tasks.cron.has_more()
             || self.tracking.has_more()
             || self.has_waiting_script()

@@ -16,3 +16,15 @@ pub enum Output {
     /// Read from the connection again.
     ResumeReceive(ConnId),
 }
+
+impl Output {
+    /// The connection that the action concerns.
+    pub fn conn(&self) -> ConnId {
+        let (Output::Send(conn, _)
+        | Output::CloseAfterSend(conn)
+        | Output::Close(conn)
+        | Output::PauseReceive(conn)
+        | Output::ResumeReceive(conn)) = self;
+        *conn
+    }
+}

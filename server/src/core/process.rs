@@ -34,6 +34,7 @@ use crate::scripting::busy::Busy;
 use crate::scripting::cache::ScriptCache;
 use crate::scripting::library::Libraries;
 use crate::scripting::random::ScriptRandom;
+use crate::sessions::balance::Balance;
 use crate::sessions::client_memory::SharedClientSizes;
 use crate::snapshot::loading::Loading;
 use crate::snapshot::saves::Saves;
@@ -84,6 +85,8 @@ pub struct Process {
     pub(crate) links: Links,
     /// Memory held by clients, for `maxmemory-clients`.
     pub client_sizes: SharedClientSizes,
+    /// Number of cores that serve local clients.
+    pub balance: Balance,
     /// Number of monitoring clients (MONITOR) on each core.
     pub monitors: Monitors,
     users: OnceLock<Published>,
@@ -145,6 +148,7 @@ impl Process {
             writers: Workers::nice(),
             links: Links::default(),
             client_sizes: SharedClientSizes::new(cores),
+            balance: Balance::new(cores),
             monitors: Monitors::new(cores),
             users: OnceLock::new(),
             acl_log: Mutex::default(),

@@ -62,6 +62,10 @@ pub(super) fn write(report: &Report, text: &mut Text) {
     }
     text.line("darter_version", identity::VERSION);
     text.line("darter_cores", cores);
+    text.line(
+        "darter_local_client_cores",
+        process.balance.serving(settings),
+    );
     let on_rings = cores - on_epoll;
     text.line(
         "darter_io_cores",

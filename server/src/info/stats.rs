@@ -122,6 +122,8 @@ stats! {
     core_messages: "total_core_messages",
     /// Times that another core ran this core's messages instead of waking it.
     core_visits: "total_core_visits",
+    /// Times that a client has moved to another core.
+    client_handovers: "total_client_handovers",
     /// Logins with a wrong password.
     denied_logins: "acl_access_denied_auth",
     /// Requests for a command that is not allowed.

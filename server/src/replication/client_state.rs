@@ -55,6 +55,11 @@ impl ClientReplication {
         link.is_some_and(|link| !matches!(link.supply, Supply::Unasked))
     }
 
+    /// True if the client is a replica, or is about to become one.
+    pub(crate) fn is_link(&self) -> bool {
+        self.replica.is_some()
+    }
+
     /// True if this describes the link to the primary.
     pub(crate) fn is_primary(&self) -> bool {
         self.is_primary

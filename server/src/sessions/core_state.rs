@@ -1,9 +1,11 @@
 //! Session state of a core that does not belong to a single connection.
 
+use super::balance::LoadMeter;
 use super::batch::Batch;
 use super::blocked::Deadlines;
 use super::client_memory::ClientsBySize;
 use super::gate_set::GateSet;
+use super::handover::Departures;
 use super::pause::Pause;
 use crate::info::statistics::Peaks;
 
@@ -22,6 +24,10 @@ pub(crate) struct CoreSessions {
     pub(crate) peaks: Peaks,
     /// Requests parsed in advance for the connection that is being served.
     pub(crate) batch: Batch,
+    /// Load of this core's thread, while it serves local clients.
+    pub(super) load: LoadMeter,
+    /// Clients that are about to move to other cores.
+    pub(crate) departures: Departures,
     /// Reused buffer for a reply.
     pub(super) scratch: Vec<u8>,
 }

@@ -66,6 +66,11 @@ impl ClientInput {
         self.has_ended = true;
     }
 
+    /// Notes that the runtime does not read from the socket until the client's hold ends.
+    pub(super) fn note_paused(&mut self) {
+        self.is_paused = true;
+    }
+
     /// Keeps a request, to run it when the client's hold ends. It is encoded again, as the original bytes may be gone by then.
     pub(super) fn hold_back(&mut self, args: &Args<'_>) {
         let mut bytes = Vec::new();

@@ -2,6 +2,7 @@
 
 use crate::core::ServerCore;
 use crate::core::output::Output;
+use crate::sessions::handover::Mobility;
 use crate::sessions::{Connection, Hold};
 use runtime::net::{ConnId, PeerAddr};
 
@@ -31,6 +32,8 @@ impl ServerCore {
         let user = self.users.users.default_user().clone();
         let mut connection = Connection::new(conn, self.me(), id, peer, local, self.steady, user);
         connection.socket.descriptor = descriptor;
+        let is_local = descriptor.is_some() && connection.socket.peer.is_local();
+        connection.mobility = Mobility::new(is_local && self.process.cores > 1);
         self.measure_memory(&mut connection);
         self.connections.put(Box::new(connection));
     }
@@ -70,6 +73,7 @@ impl ServerCore {
 
     /// Closes `conn` immediately, even if it is blocked or has unsent replies.
     pub(crate) fn kill(&mut self, conn: ConnId) {
+        self.kill_departed(conn);
         self.closed(conn);
         self.act(Output::Close(conn));
     }
@@ -122,7 +126,8 @@ impl ServerCore {
     /// True if something may continue once a buffer was sent to `conn`.
     pub fn waits_for_output(&self, conn: ConnId) -> bool {
         let connection = self.connections.get(conn);
-        connection.is_none_or(|it| it.hold == Hold::Output || it.is_replica())
+        connection
+            .is_none_or(|it| matches!(it.hold, Hold::Output | Hold::Handover) || it.is_replica())
     }
 
     /// Sets the number of bytes that the runtime still has to send to `conn`. Called after a buffer was sent.

@@ -1,5 +1,6 @@
 //! Client connections: the state that a core keeps for each of them, and the processing of their requests.
 
+pub mod balance;
 pub(crate) mod batch;
 pub mod blocked;
 pub mod client_memory;
@@ -9,6 +10,7 @@ pub mod dispatch;
 mod expectation;
 mod gate_set;
 pub(crate) mod gates;
+pub mod handover;
 mod http;
 pub mod input;
 pub mod lifecycle;
@@ -47,6 +49,7 @@ use crate::sessions::blocked::Blocked;
 use crate::sessions::client_memory::ClientSize;
 use crate::tracking::tracked::Tracked;
 use gate_set::GateSet;
+use handover::Mobility;
 use input::ClientInput;
 use output::ClientOutput;
 use pending::PendingCommand;
@@ -85,6 +88,8 @@ pub enum Hold {
     UnderWay,
     /// A script is running that may have to be rolled back and run again.
     Script,
+    /// The client moves to another core, once its earlier commands are answered.
+    Handover,
     /// The connection is about to be closed. Further input is ignored.
     Closing,
 }
@@ -144,6 +149,8 @@ pub struct Connection {
     pub blocked: Option<Blocked>,
     /// Memory use when it was last measured.
     client_size: ClientSize,
+    /// Relation to the cores that serve local clients.
+    mobility: Mobility,
     /// MULTI, EXEC and WATCH.
     pub(crate) transaction: ClientTransaction,
     /// Names and modes set by CLIENT.
@@ -201,6 +208,7 @@ impl Connection {
             out: Outgoing::default(),
             output: ClientOutput::default(),
             client_size: ClientSize::default(),
+            mobility: Mobility::Fixed,
             pending: PendingCommand::default(),
             input: ClientInput::default(),
         };
@@ -215,6 +223,11 @@ impl Connection {
             core: self.core.0,
             connection: self.conn.bits(),
         }
+    }
+
+    /// Keeps the client on this core for good, as its [`Connection::origin`] is stored elsewhere.
+    pub(crate) fn pin(&mut self) {
+        self.mobility = Mobility::Fixed;
     }
 
     /// Changes the ACL user. `authenticated` is true if the client has logged in or needs no password.

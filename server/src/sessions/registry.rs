@@ -4,21 +4,25 @@ use crate::sessions::Connection;
 use runtime::net::ConnId;
 
 /// Connections of a core. A connection that is being served is taken out and put back afterwards.
+///
+/// Stand-ins of clients that have left by a [handover](super::handover) are counted and iterated over, but can't be found by their
+/// [`ConnId`], which is stale.
 #[derive(Default)]
 pub struct Registry {
     places: Vec<Option<Box<Connection>>>,
     len: usize,
+    stand_ins: Vec<Connection>,
 }
 
 impl Registry {
     /// Number of connections, except for those being served.
     pub fn len(&self) -> usize {
-        self.len
+        self.len + self.stand_ins.len()
     }
 
     /// True if there are no connections, except for those being served.
     pub fn is_empty(&self) -> bool {
-        self.len == 0
+        self.len() == 0
     }
 
     /// Takes a connection out to serve it. Returns `None` if it is closed.
@@ -63,11 +67,28 @@ impl Registry {
 
     /// Iterates over all connections, except for those being served.
     pub fn iter(&self) -> impl Iterator<Item = &Connection> {
-        self.places.iter().filter_map(Option::as_deref)
+        let here = self.places.iter().filter_map(Option::as_deref);
+        here.chain(&self.stand_ins)
     }
 
     /// As [`Registry::iter`], with mutable references.
     pub fn iter_mut(&mut self) -> impl Iterator<Item = &mut Connection> {
-        self.places.iter_mut().filter_map(Option::as_deref_mut)
+        let here = self.places.iter_mut().filter_map(Option::as_deref_mut);
+        here.chain(&mut self.stand_ins)
+    }
+
+    /// Adds the stand-in of a client that has left.
+    pub(super) fn add_stand_in(&mut self, stand_in: Connection) {
+        self.stand_ins.push(stand_in);
+    }
+
+    /// Removes and returns the stand-in of the client that had this [`ConnId`].
+    pub(super) fn remove_stand_in(&mut self, conn: ConnId) -> Option<Connection> {
+        let index = self.stand_ins.iter().position(|it| it.conn == conn)?;
+        let stand_in = self.stand_ins.swap_remove(index);
+        if self.stand_ins.is_empty() {
+            self.stand_ins = Vec::new();
+        }
+        Some(stand_in)
     }
 }

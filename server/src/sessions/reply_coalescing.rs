@@ -55,7 +55,10 @@ impl DelayedReplies {
 
 /// True if the connection has little output, and more replies will follow soon without any action of the client.
 fn awaits_more_replies(connection: &Connection) -> bool {
-    let is_soon = matches!(connection.hold, Hold::None | Hold::UnderWay | Hold::Script);
+    let is_soon = matches!(
+        connection.hold,
+        Hold::None | Hold::UnderWay | Hold::Script | Hold::Handover
+    );
     is_soon && !connection.pipeline.is_idle() && connection.out.len() < ENOUGH_BYTES
 }
 

@@ -4,7 +4,7 @@ use engine::time::SteadyMillis;
 use runtime::net::PeerAddr;
 
 /// Addresses and times of a client's socket.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(crate) struct ClientSocket {
     /// File descriptor, if there is one.
     pub(crate) descriptor: Option<i32>,

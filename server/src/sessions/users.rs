@@ -7,7 +7,7 @@ use std::sync::Arc;
 use crate::acl::user::User;
 
 /// ACL user of a client.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(crate) struct Login {
     user: Arc<User>,
     /// True if the client has logged in or needs no password.

@@ -5,11 +5,19 @@ use engine::resp::reply::{Protocol, ReplyWriter};
 use engine::shard::tracking::Origin;
 
 use crate::core::ServerCore;
+use crate::core::waiting::Waiting;
 use crate::sessions::{Connection, Hold};
 use runtime::net::ConnId;
 
 use super::delivery::{Cause, Stale};
 use super::tracked::Redirect;
+
+/// Answer of the core that knows a client.
+enum Target {
+    Here(Redirect),
+    /// The client is on its way to another core.
+    Moving,
+}
 
 impl Redirect {
     /// Creates a redirection to this client.
@@ -24,10 +32,33 @@ impl Redirect {
 }
 
 impl ServerCore {
-    /// Returns the client with this CLIENT ID as a target for redirection, if it is connected to this core.
-    pub(crate) fn find_client(&self, id: u64) -> Option<Redirect> {
-        let client = self.connections.iter().find(|there| there.id == id);
-        client.map(Redirect::to)
+    /// Asks all cores for the client with this CLIENT ID, and calls `then` with it as a target for redirection.
+    pub(crate) fn look_up_target(
+        &mut self,
+        id: u64,
+        waiting: Waiting,
+        then: impl FnOnce(&mut ServerCore, Waiting, Option<Redirect>) + 'static,
+    ) {
+        let find = move |core: &mut ServerCore| core.find_target(id);
+        self.ask(
+            self.process.all_cores(),
+            waiting,
+            find,
+            move |core, waiting, found| match found.into_iter().flatten().next() {
+                Some(Target::Moving) => core.look_up_target(id, waiting, then),
+                Some(Target::Here(redirect)) => then(core, waiting, Some(redirect)),
+                None => then(core, waiting, None),
+            },
+        );
+    }
+
+    fn find_target(&mut self, id: u64) -> Option<Target> {
+        let conn = self.connections.iter().find(|there| there.id == id)?.conn;
+        let Some(client) = self.connections.get_mut(conn) else {
+            return Some(Target::Moving);
+        };
+        client.pin();
+        Some(Target::Here(Redirect::to(client)))
     }
 
     /// Sends an invalidation to the client that `reader` redirects to, which may be on another core.

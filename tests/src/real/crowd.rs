@@ -35,17 +35,23 @@ impl Count {
 pub type Kind<'a> = (usize, &'a (dyn Fn(&mut Client, u64) + Sync));
 
 /// Starts a server with `REAL_SHARDS` shards (default 4), runs the commands `prepare`, then all clients at the same time for
-/// `REAL_SECONDS` seconds (default 1). Returns the server.
+/// `REAL_SECONDS` seconds (default 1), and for half as long while they move between the cores. Returns the server.
 pub fn at_once(prepare: &[&[&str]], kinds: &[Kind<'_>]) -> Server {
-    let mut server = Server::start(number("REAL_SHARDS", 4) as u16);
+    let shards = number("REAL_SHARDS", 4) as u16;
+    let mut server = Server::start(shards);
     let address = server.address();
     let mut client = connect(address);
     for words in prepare {
         let replies = flush(client.queue_words(words));
         assert!(!matches!(replies[0], Reply::Error(_)), "{words:?}");
     }
-    let end = Instant::now() + Duration::from_secs(number("REAL_SECONDS", 1));
+    let length = Duration::from_secs(number("REAL_SECONDS", 1));
+    let end = Instant::now() + length + length / 2;
     std::thread::scope(|scope| {
+        scope.spawn(|| {
+            std::thread::sleep(length);
+            move_clients(&mut client, shards, || Instant::now() < end);
+        });
         for (count, round) in kinds {
             for client in 0..*count as u64 {
                 scope.spawn(move || {
@@ -59,6 +65,17 @@ pub fn at_once(prepare: &[&[&str]], kinds: &[Kind<'_>]) -> Server {
     });
     assert!(server.is_alive(), "the server ended");
     server
+}
+
+/// Changes the number of cores that serve local clients all the time, while `goes_on` returns true.
+///
+/// # Panics
+/// If the server refuses that.
+pub fn move_clients(client: &mut Client, shards: u16, mut goes_on: impl FnMut() -> bool) {
+    for serving in (1..=shards).cycle().take_while(|_| goes_on()) {
+        assert!(ask(client, &format!("CONFIG SET local-client-shards {serving}")).is_ok());
+        std::thread::sleep(Duration::from_millis(5));
+    }
 }
 
 /// Connects a client to the server at `address`.

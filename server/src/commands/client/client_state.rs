@@ -13,7 +13,7 @@ pub(super) enum ReplyMode {
 }
 
 /// Names and modes of a client.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(crate) struct ClientOptions {
     /// Name set by CLIENT SETNAME.
     pub(super) name: Box<[u8]>,

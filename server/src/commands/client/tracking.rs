@@ -189,13 +189,9 @@ fn tracking(
     let is_on = args.is(2, "on");
     let is_off = args.is(2, "off");
     let conn = context.connection.conn;
-    let cores = context.core.process.all_cores();
-    context.core.ask(
-        cores,
-        context.waiting,
-        move |core| core.find_client(id),
-        move |core, waiting, found| {
-            let found = found.into_iter().flatten().next();
+    context
+        .core
+        .look_up_target(id, context.waiting, move |core, waiting, found| {
             let result = match found {
                 None => Err(CommandError::new(
                     "ERR The client ID you want redirect to does not exist",
@@ -204,8 +200,7 @@ fn tracking(
                 Some(redirect) => core.switch_later(conn, is_on, options, redirect),
             };
             core.spread(waiting, result);
-        },
-    );
+        });
     Ok(Answered::Later)
 }
 

@@ -22,6 +22,9 @@ topic! {
     pub struct Threads in threads {
         /// Number of shards, each with a thread of its own; 0 uses one for each available core. Specific to Darter.
         shards: u16 = 0, "shards", Kind::Integer(0, 1024), [IMMUTABLE | OWN];
+        /// Number of shards whose threads serve the active clients on this machine; 0 uses as few as the load allows. With that
+        /// of all shards, new clients stay where they were accepted. Specific to Darter.
+        local_client_shards: u16 = 0, "local-client-shards", Kind::Integer(0, 1024), [OWN];
         /// Kernel interface for sockets: io_uring, epoll, or auto for io_uring with epoll on shards for which the kernel
         /// refuses it. Specific to Darter.
         io_backend: IoBackend = IoBackend::Auto, "io-backend", Kind::Choice(IoBackend::WORDS), [IMMUTABLE | OWN];

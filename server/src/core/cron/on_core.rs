@@ -161,6 +161,7 @@ impl ServerCore {
         let own = [
             self.sessions.pause.end(self.steady),
             self.sessions.deadlines.first(),
+            self.sessions.departures.first_overdue(),
             self.next_walk(),
             self.next_shipment(),
             self.outgoing.coalescing.first_overdue(),

@@ -5,6 +5,7 @@ use super::Away;
 use crate::aof::orders::Order;
 use crate::core::ServerCore;
 use crate::core::output::Output;
+use runtime::net::ConnId;
 use std::time::Instant;
 
 impl ServerCore {
@@ -62,6 +63,12 @@ impl ServerCore {
     /// True if output waits for a sync.
     pub fn awaits_disk(&self) -> bool {
         !self.log.held.ticks.is_empty()
+    }
+
+    /// True if output of `conn` waits for a sync.
+    pub(crate) fn holds_for_disk(&self, conn: ConnId) -> bool {
+        let mut held = self.log.held.ticks.iter().flat_map(|(_, outputs)| outputs);
+        held.any(|output| output.conn() == conn)
     }
 
     /// True if output that waited for a sync can leave now.

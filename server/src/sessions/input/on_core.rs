@@ -81,6 +81,7 @@ impl ServerCore {
         connection.socket.last_active = self.steady;
         self.statistics.counts.bytes_received += bytes.len() as u64;
         self.statistics.counts.reads += 1;
+        self.follow_balance(&mut connection, bytes.len());
         if connection.input.bytes.is_empty() && !self.must_wait(&mut connection) {
             let Served { used, need } = self.serve(&mut connection, bytes);
             let found = connection.input.parser.consumed();
@@ -316,7 +317,7 @@ impl ServerCore {
         let too_fast = hold.is_for_others()
             || matches!(
                 hold,
-                Hold::Answer | Hold::UnderWay | Hold::Script | Hold::OpenSlot
+                Hold::Answer | Hold::UnderWay | Hold::Script | Hold::OpenSlot | Hold::Handover
             );
         if waiting > READ_AHEAD && too_fast && !connection.input.is_paused {
             connection.input.is_paused = true;

@@ -72,6 +72,13 @@ impl ClientTransaction {
             .is_some_and(|state| state.assembly.is_some())
     }
 
+    /// True if no transaction is open or running, and no key is watched.
+    pub(super) fn is_idle(&self) -> bool {
+        self.0.as_ref().is_none_or(|state| {
+            state.queue.is_none() && state.watching.is_none() && state.assembly.is_none()
+        })
+    }
+
     /// Adds a command to the transaction, which is open. `flags` are those that gates check.
     pub(super) fn push(&mut self, command: CommandId, flags: Flags, args: &Args<'_>) {
         debug_assert!(self.is_open(), "only MULTI queues commands");

@@ -158,6 +158,12 @@ impl ServerCore {
         }
         out.iter().any(|(_, id)| *id == asker)
     }
+
+    /// Switches a client from an older version of the ACL users to that of this core. Returns false if it has to be closed.
+    pub(in crate::sessions) fn update_user(&self, connection: &mut Connection) -> bool {
+        let change = user_change(connection, &self.users.users);
+        !matches!(change, UserChange::Disconnect)
+    }
 }
 
 /// Returns the context of a command of `connection` for the ACL log.

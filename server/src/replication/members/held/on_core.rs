@@ -28,6 +28,11 @@ impl ServerCore {
         self.settings.replication.replicas_before_reply > 0
     }
 
+    /// True if output of `conn` waits for replicas.
+    pub(crate) fn holds_for_replicas(&self, conn: ConnId) -> bool {
+        self.replication.held.reign_of(conn).is_some()
+    }
+
     fn hold_unconfirmed(&mut self, act: &mut dyn FnMut(Output)) {
         let mut outputs = Vec::new();
         self.collect_output(|output| outputs.push(output));

@@ -1,0 +1,108 @@
+//! Chooses the number of cores that serve local clients, those on this machine: as few as their load allows.
+//!
+//! A local client wakes a sleeping core with its own thread, and needs a processor itself. So one busy core serves it faster and
+//! with less work than several that sleep between their requests. The other cores keep their shards, and are mostly visited.
+//!
+//! Each core with local clients reports its load. The report may change the number, which clients then follow by a
+//! [handover](super::handover).
+
+mod on_core;
+mod policy;
+
+use std::sync::atomic::{AtomicU16, AtomicU32, Ordering};
+use std::sync::{Mutex, PoisonError};
+
+use engine::order::ShardId;
+use engine::time::SteadyMillis;
+use runtime::event_loop::available_cores;
+use runtime::load::{OwnProcessors, ThreadTimes};
+
+use crate::config::Settings;
+use policy::{Load, Policy};
+
+/// State shared by all cores.
+pub struct Balance {
+    cores: u16,
+    /// Result of the policy, for readers without the lock.
+    serving: AtomicU16,
+    next_ticket: AtomicU32,
+    policy: Mutex<Policy>,
+    processors: OwnProcessors,
+}
+
+impl Balance {
+    /// Creates the state on a thread that is not pinned.
+    pub fn new(cores: u16) -> Self {
+        let policy = Policy::new(cores, available_cores());
+        Balance {
+            cores,
+            serving: AtomicU16::new(policy.serving()),
+            next_ticket: AtomicU32::new(0),
+            policy: Mutex::new(policy),
+            processors: OwnProcessors::of_thread(),
+        }
+    }
+
+    /// Number of cores that serve active local clients. They are those with the lowest numbers.
+    #[inline]
+    pub(crate) fn serving(&self, settings: &Settings) -> u16 {
+        match settings.threads.local_client_shards {
+            0 => self.serving.load(Ordering::Relaxed),
+            fixed => fixed.min(self.cores),
+        }
+    }
+
+    /// Returns a number for an active client. Consecutive numbers spread clients evenly over any number of cores.
+    pub(super) fn take_ticket(&self) -> u32 {
+        self.next_ticket.fetch_add(1, Ordering::Relaxed)
+    }
+
+    fn report(&self, core: ShardId, load: Load) {
+        let mut policy = self.policy.lock().unwrap_or_else(PoisonError::into_inner);
+        policy.report(core, load, || self.processors.time_left());
+        self.serving.store(policy.serving(), Ordering::Relaxed);
+    }
+}
+
+/// Measures the load of one core.
+#[derive(Debug, Default)]
+pub(crate) struct LoadMeter {
+    /// True if an active local client has sent something since the last reading.
+    pub(super) has_local_load: bool,
+    /// Time and result of the last reading.
+    last: Option<(SteadyMillis, ThreadTimes)>,
+}
+
+impl LoadMeter {
+    #[inline]
+    fn is_due(&self, now: SteadyMillis) -> bool {
+        self.has_local_load
+            && self
+                .last
+                .is_none_or(|(at, _)| now.0 - at.0 >= policy::PERIOD)
+    }
+
+    /// True if readings follow each other without a pause.
+    #[inline]
+    fn is_recent(&self, now: SteadyMillis) -> bool {
+        self.last
+            .is_some_and(|(at, _)| now.0 - at.0 < 2 * policy::PERIOD)
+    }
+
+    /// Takes a reading. Returns the load since the one before.
+    fn read(&mut self, now: SteadyMillis, times: ThreadTimes) -> Option<Load> {
+        self.has_local_load = false;
+        let (since, before) = self.last.replace((now, times))?;
+        let share = |now_at: std::time::Duration, before| {
+            let part = now_at.saturating_sub(before);
+            part.div_duration_f64(now.since(since))
+        };
+        let waiting = times.waiting.zip(before.waiting);
+        Some(Load {
+            since,
+            until: now,
+            running: share(times.running, before.running),
+            waiting: waiting.map_or(0.0, |(total, before)| share(total, before)),
+        })
+    }
+}
