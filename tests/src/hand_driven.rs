@@ -209,6 +209,11 @@ impl HandDriven {
         self.sleeping.is_some()
     }
 
+    /// Time at which a core wakes up by itself.
+    pub fn next_wake(&self, core: usize) -> SteadyMillis {
+        self.cores[core].next_wake()
+    }
+
     /// Changes the wall clock by `millis`, which may be negative.
     pub fn set_clock(&mut self, millis: i64) {
         self.now.0 += millis;

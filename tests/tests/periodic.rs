@@ -79,3 +79,14 @@ fn a_shutdown_does_not_wait_for_disconnected_replicas() {
     server.pass(200);
     assert!(server.has_ended());
 }
+
+/// A deadline that is always near makes each sleep of the core program a timer.
+#[test]
+fn replies_of_other_cores_leave_no_deadline_behind() {
+    let mut server = HandDriven::new(2, Settings::default());
+    let client = server.connect();
+    server.settle();
+    let planned = server.next_wake(0);
+    assert_eq!(server.ask(client, "SET a 1"), "+OK\r\n");
+    assert_eq!(server.next_wake(0), planned);
+}

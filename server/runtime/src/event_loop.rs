@@ -427,6 +427,7 @@ impl CoreThread {
         let _ = self.news.send(News::Running(sockets));
         let (spin, now) = (self.spec.spin, Instant::now());
         Driver {
+            gathers: !net.ops().is_on_epoll(),
             net,
             owner: Owner::new(peers, self.core, task),
             peers,
@@ -476,6 +477,8 @@ struct Driver<'a, T> {
     peers: &'a Peers<T>,
     /// True if there are other cores that could visit.
     lends: bool,
+    /// False on epoll, which returns with the first event. A window would only make each sleep program a timer.
+    gathers: bool,
     waker: Waker,
     stop: &'a AtomicBool,
     spin: u32,
@@ -560,7 +563,7 @@ impl<T: CoreTask> Driver<'_, T> {
     fn sleep(&self, until: Option<Instant>) -> Wait {
         let has_time = |window| until.is_none_or(|until| until > self.now + window);
         match self.gathering.awaited(self.now) {
-            Some((least, window)) if has_time(window) && self.idle <= self.spin => {
+            Some((least, window)) if self.gathers && has_time(window) && self.idle <= self.spin => {
                 Wait::Gather(least, window)
             }
             _ => Wait::Until(until),

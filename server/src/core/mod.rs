@@ -580,6 +580,7 @@ impl ServerCore {
                 act(Output::CloseAfterSend(conn));
             }
         }
+        self.outgoing.coalescing.forget_sent(&self.connections);
         self.pubsub.batching.end(told, self.clock.moment);
         for conn in over_limit {
             self.closed(conn);

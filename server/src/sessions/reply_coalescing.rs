@@ -8,6 +8,7 @@ use std::collections::VecDeque;
 
 use engine::time::SteadyMillis;
 
+use crate::sessions::registry::Registry;
 use crate::sessions::{Connection, Hold};
 use runtime::net::ConnId;
 
@@ -43,6 +44,19 @@ impl DelayedReplies {
     pub(crate) fn next_overdue(&mut self, now: SteadyMillis) -> Option<(SteadyMillis, ConnId)> {
         let (since, _) = self.0.front()?;
         is_over(Some(*since), now).then(|| self.0.pop_front())?
+    }
+
+    /// Removes connections from the front of the list whose replies are sent. Their deadlines would follow each other closely,
+    /// and a near deadline makes each sleep program a timer, which on a virtual machine costs as much as a request.
+    #[inline]
+    pub(crate) fn forget_sent(&mut self, connections: &Registry) {
+        while let Some((since, conn)) = self.0.front()
+            && !connections
+                .get(*conn)
+                .is_some_and(|it| it.output.is_delayed_since(*since))
+        {
+            self.0.pop_front();
+        }
     }
 
     /// Time at which the first connection reaches the maximum delay.
