@@ -71,6 +71,18 @@ impl Running {
         Ok(running)
     }
 
+    /// Runs `work` while the server is suspended.
+    ///
+    /// # Errors
+    /// The server can't be signalled.
+    pub fn while_suspended<T>(&self, work: impl FnOnce() -> T) -> Result<T, Failure> {
+        let pid = Pid::from_child(&self.child);
+        kill_process(pid, Signal::STOP)?;
+        let result = work();
+        kill_process(pid, Signal::CONT)?;
+        Ok(result)
+    }
+
     /// Process ID.
     pub fn pid(&self) -> u32 {
         self.child.id()

@@ -88,6 +88,13 @@ pub fn median(mut figures: Vec<f64>) -> f64 {
     }
 }
 
+/// Median of the ratios of a figure in `ours` to that in `theirs`, round by round. The machine's speed changes less within a round
+/// than between rounds.
+pub fn paired<T>(ours: &[T], theirs: &[T], figure: impl Fn(&T) -> f64) -> f64 {
+    let pairs = ours.iter().zip(theirs);
+    median(pairs.map(|(a, b)| figure(a) / figure(b)).collect())
+}
+
 /// Measures the processor time of a server, of its client and of unrelated programs. The client may be this process or its
 /// children.
 pub struct Meter {

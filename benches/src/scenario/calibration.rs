@@ -105,7 +105,10 @@ impl Measured {
 
 /// Measures all `loads` in turns, each for `--seconds` times `--rounds`.
 pub(super) fn measure(plan: &Plan, loads: &[(Test, Shape)]) -> Result<Vec<Measured>, Failure> {
-    let (darter, processors) = (plan.darter()?, Processors::first(PROCESSORS));
+    let (darter, processors) = (
+        &plan.darter()?.as_if_remote(),
+        Processors::first(PROCESSORS),
+    );
     machine::allow_open_files(4096)?;
     let mut servers = BTreeMap::new();
     for &(_, (shards, ..)) in loads {

@@ -6,7 +6,7 @@ use crate::activity::Activity;
 use crate::processors::Processors;
 use crate::redis_benchmark::{Load, Test};
 use crate::running::Running;
-use crate::sample::{Sample, median};
+use crate::sample::{Sample, median, paired};
 use crate::table::{Table, figure};
 
 pub(super) const SHARDS: [u16; 6] = [1, 2, 4, 8, 16, 32];
@@ -55,11 +55,12 @@ pub(super) fn run(plan: &Plan) -> Result<Table, Failure> {
     for test in TESTS.into_iter().filter(|test| plan.wants(test.name())) {
         for pipeline in plan.pipelines(&[1, 16, 64, 256]) {
             let load = load(plan, test, pipeline);
-            let all = plan.in_turns(&servers, |server| measure(plan, server, &load))?;
-            let all: Vec<_> = all.iter().map(|rounds| medians(rounds)).collect();
-            for (shards, (sample, counts)) in all_shards.iter().zip(&all) {
+            let measured = plan.in_turns(&servers, |server| measure(plan, server, &load))?;
+            for (shards, rounds) in all_shards.iter().zip(&measured) {
+                let (sample, counts) = medians(rounds);
                 let mut cells = vec![test.name().into(), pipeline.to_string(), shards.to_string()];
-                cells.extend([sample.seen.rate, sample.cpu, sample.cpu / all[0].0.cpu].map(figure));
+                let ratio = paired(rounds, &measured[0], |(sample, _)| sample.cpu);
+                cells.extend([sample.seen.rate, sample.cpu, ratio].map(figure));
                 cells.extend(counts.map(|count| figure(count * 1000.0)));
                 cells.push(figure(sample.others * 100.0));
                 table.row(cells);

@@ -4,7 +4,7 @@ use super::Plan;
 use crate::Failure;
 use crate::redis_benchmark::{Load, Test};
 use crate::running::Running;
-use crate::sample::Sample;
+use crate::sample::{Sample, paired};
 use crate::table::{Table, figure};
 
 /// The tests of redis-benchmark 7.0 in its own order, in which those that remove elements follow those that add them.
@@ -34,10 +34,10 @@ pub(super) fn run(plan: &Plan) -> Result<Table, Failure> {
             value: 3,
         };
         let all = plan.in_turns(&servers, |it| Sample::of_requests(it, &load, requests))?;
-        let first = Sample::median(&all[0]).seen;
         for ((server, rounds), ratios) in servers.iter().zip(&all).zip(&mut ratios) {
             let seen = Sample::median(rounds).seen;
-            let (rate, p50) = (first.rate / seen.rate, first.p50 / seen.p50);
+            let rate = paired(&all[0], rounds, |it| it.seen.rate);
+            let p50 = paired(&all[0], rounds, |it| it.seen.p50);
             let mut cells = vec![name.to_owned(), server.name.clone()];
             cells.extend([seen.rate, seen.p50, rate, p50].map(figure));
             table.row(cells);

@@ -9,7 +9,7 @@ use crate::contestant::Contestant;
 use crate::machine;
 use crate::processors::Processors;
 use crate::running::Running;
-use crate::sample::median;
+use crate::sample::{median, paired};
 use crate::table::{Table, figure};
 
 /// The memory counts as returned below this ratio of resident to used memory.
@@ -17,15 +17,13 @@ const RETURNED: f64 = 1.5;
 const PATIENCE: Duration = Duration::from_secs(60);
 /// Percentiles are medians of turns of this length, so that a disturbance by another program spoils only few.
 const TURN: Duration = Duration::from_millis(250);
-/// Number of turns before the defragmentation, and again after it.
-const QUIET_TURNS: usize = 12;
 const ACTIVATE: [&[u8]; 4] = [b"CONFIG", b"SET", b"activedefrag", b"yes"];
 
 pub(super) fn run(plan: &Plan) -> Result<Table, Failure> {
     let keys = 3 * plan.keys;
     let title = format!(
         "defrag: 90 % of {keys} values of 20 to 419 B are deleted on one shard; time until RSS is below {RETURNED} x used memory; \
-         p99 of a GET loop meanwhile, and before and after"
+         p99 of a GET loop meanwhile, and on a twin without it"
     );
     let columns = [
         "server",
@@ -52,32 +50,35 @@ pub(super) fn run(plan: &Plan) -> Result<Table, Failure> {
     Ok(table)
 }
 
+/// The server takes turns with a twin that is not defragmented. It is suspended meanwhile, and only its own turns count as time.
 fn measure(contestant: &Contestant, keys: u64) -> Result<[f64; 7], Failure> {
-    let server = thinned(contestant, keys)?;
-    let mut client = server.connect()?;
+    let (server, twin) = (thinned(contestant, keys)?, thinned(contestant, keys)?);
+    let (mut client, mut twins_client) = (server.connect()?, twin.connect()?);
     let mebibytes = |bytes: u64| bytes as f64 / f64::from(1 << 20);
     let resident = || machine::resident_bytes(server.pid()).map(mebibytes);
-    let quiet_turns = |client: &mut Client| -> Result<Vec<f64>, Failure> {
-        (0..QUIET_TURNS)
-            .map(|_| p99_of_turn(client, keys))
-            .collect()
-    };
-    let (mut quiet, mut busy) = (quiet_turns(&mut client)?, Vec::new());
     let used = client.info("memory", "used_memory");
     let (used, before) = (
         mebibytes(used.ok_or("INFO has no used_memory")?),
         resident()?,
     );
     client.ask(&ACTIVATE)?;
-    let began = Instant::now();
-    while resident()? > RETURNED * used && began.elapsed() < PATIENCE {
+    let (mut busy, mut quiet, mut time) = (Vec::new(), Vec::new(), Duration::ZERO);
+    while resident()? > RETURNED * used && time < PATIENCE {
+        let began = Instant::now();
         busy.push(p99_of_turn(&mut client, keys)?);
+        time += began.elapsed();
+        quiet.push(server.while_suspended(|| p99_of_turn(&mut twins_client, keys))??);
     }
-    let (seconds, after) = (began.elapsed().as_secs_f64(), resident()?);
-    client.ask(&[b"CONFIG", b"SET", b"activedefrag", b"no"])?;
-    quiet.extend(quiet_turns(&mut client)?);
-    let (with, without) = (median(busy), median(quiet));
-    Ok([used, before, after, seconds, with, without, with / without])
+    let (seconds, ratio) = (time.as_secs_f64(), paired(&busy, &quiet, |p99| *p99));
+    Ok([
+        used,
+        before,
+        resident()?,
+        seconds,
+        median(busy),
+        median(quiet),
+        ratio,
+    ])
 }
 
 /// Starts a server, fills it, and deletes nine of ten keys.

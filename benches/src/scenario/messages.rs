@@ -34,7 +34,7 @@ struct Row {
 
 /// The scenario `messages`.
 pub(super) fn run(plan: &Plan) -> Result<Table, Failure> {
-    let (darter, perf) = (plan.darter()?, SystemCalls::check());
+    let (darter, perf) = (&plan.darter()?.as_if_remote(), SystemCalls::check());
     let mut rows = Vec::new();
     for shards in plan.shards(&SHARDS) {
         let server = plan.loaded(darter, shards, &Processors::first(2))?;
@@ -67,7 +67,7 @@ pub(super) fn run_under_callgrind(plan: &Plan) -> Result<Table, Failure> {
     }
     let mut rows = Vec::new();
     for shards in plan.shards(&SHARDS) {
-        let callgrind = Callgrind::start(darter, shards, &Processors::first(2))?;
+        let callgrind = Callgrind::start(&darter.as_if_remote(), shards, &Processors::first(2))?;
         callgrind.server.connect()?.load(keys, &[b'x'; VALUE])?;
         let count = |work: &mut Work<'_>| -> Result<(f64, f64), Failure> {
             callgrind.reset()?;
