@@ -28,7 +28,7 @@ use crate::core::output::Output;
 use crate::listeners::sockets::Opened;
 use crate::listeners::{Accept, LISTENERS};
 use bursts::Bursts;
-use runtime::event_loop::{CoreId, CoreTask, Next};
+use runtime::event_loop::{CoreId, CoreTask, Demand, Next};
 use runtime::lending::{Peers, Visit};
 use runtime::mesh::{Mail as MeshMail, MonotonicClock, Port};
 use runtime::net::{ConnId, ListenerId, NetEvent, NetOps};
@@ -391,8 +391,8 @@ impl CoreTask for Driver {
         !self.begun
     }
 
-    fn has_own_processor(&self) -> bool {
-        self.core.serves_balanced_clients()
+    fn demand(&self) -> Demand {
+        self.core.demand()
     }
 
     fn has_mail(&self) -> bool {

@@ -8,6 +8,7 @@ use super::gathering::Gathering;
 use super::lending::{Owner, Peers, Visit};
 use super::net::{Net, NetConfig, NetDriver, NetEvent, NetOps, Wait};
 use super::park::Waker;
+use super::polling::Polling;
 use super::probe::{self, Footprint, SMALL_ENTRIES, StartError};
 use super::processors;
 use std::panic::AssertUnwindSafe;
@@ -57,14 +58,25 @@ pub trait CoreTask: Send + Sized + 'static {
         false
     }
 
-    /// True if the task knows that no more cores have active clients than there are processors, even if there are more cores.
-    fn has_own_processor(&self) -> bool {
-        false
+    /// What the task knows about the demand for processors.
+    fn demand(&self) -> Demand {
+        Demand::Unknown
     }
 
     /// True if another core has sent something. The core calls this between announcing that it sleeps and sleeping, so it must
     /// check the queues themselves.
     fn has_mail(&self) -> bool;
+}
+
+/// Demand for the processors of this machine.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Demand {
+    /// All cores may have active clients.
+    Unknown,
+    /// No more cores have active clients than there are processors.
+    Matched,
+    /// Fewer cores do, and no other program waits for the processor of this one. It may poll.
+    Low,
 }
 
 /// Action of a core after a tick.
@@ -438,6 +450,8 @@ impl CoreThread {
             idle: 0,
             now,
             rest: None,
+            demand: Demand::Unknown,
+            polling: Polling::default(),
             gathering: Gathering::new(now, self.spec.cores(), self.sharing),
         }
         .drive()
@@ -489,6 +503,9 @@ struct Driver<'a, T> {
     /// Result of the last tick if the core may sleep after it.
     rest: Option<Next>,
     gathering: Gathering,
+    /// The task's answer at its last tick.
+    demand: Demand,
+    polling: Polling,
 }
 
 impl<T: CoreTask> Driver<'_, T> {
@@ -512,8 +529,10 @@ impl<T: CoreTask> Driver<'_, T> {
                 Some(rest) => rest,
                 None => {
                     self.waker.begin_tick();
+                    self.polling.end();
                     let task = self.owner.task();
-                    self.gathering.set_alone(task.has_own_processor());
+                    self.demand = task.demand();
+                    self.gathering.set_alone(self.demand != Demand::Unknown);
                     task.tick(self.net.ops(), now, self.peers)
                 }
             };
@@ -526,6 +545,7 @@ impl<T: CoreTask> Driver<'_, T> {
                 Next::Stop => break,
                 Next::Again => Wait::No,
                 _ if next.is_rest() && self.idle < self.spin => Wait::No,
+                Next::Park(_) if self.polls() => Wait::No,
                 Next::Park(until) => self.sleep(until),
                 Next::Listen(until) | Next::Await(until) => Wait::Until(Some(until)),
                 Next::Doze(until) => self.doze(until)?,
@@ -535,6 +555,18 @@ impl<T: CoreTask> Driver<'_, T> {
             };
         }
         self.turn(Wait::No).map(drop)
+    }
+
+    /// True if the core looks for events again instead of sleeping, as many clients send in quick succession.
+    #[inline]
+    fn polls(&mut self) -> bool {
+        let goes_on = self.demand == Demand::Low
+            && self.idle == self.spin
+            && self.gathering.awaited(self.now).is_some()
+            && self.polling.goes_on(self.now);
+        // The next sleep is still the first one after an event.
+        self.idle = self.idle.saturating_sub(goes_on.into());
+        goes_on
     }
 
     /// True if a tick would find nothing new: no event that concerns it, no message, and the deadline is not reached.

@@ -9,7 +9,8 @@
 //! number of active clients. Small groups of clients never wait for each other, and no client waits if fewer than two events
 //! arrive within the window.
 //!
-//! With several cores, a request may have to wait for two of them. So if laps are short, their window is shorter.
+//! With several cores, a request may have to wait for two of them. So if laps are short, their window is shorter, unless
+//! the others have no clients and are visited.
 //!
 //! If there are more cores than processors, each wake-up also interrupts another core, and each core sees only a part of its
 //! processor's clients. Then a core counts the clients of the others, too, and its window grows with the length of a lap.
@@ -41,8 +42,8 @@ const LAP_PART: u32 = 6;
 pub(super) struct Gathering {
     /// Number of cores on each processor, 1 to [`MOST_SHARING`].
     cores_per_processor: u32,
-    /// The same, or 1 while the others on this core's processor have no clients.
-    sharing: u32,
+    /// True while this is the only core with clients on its processor.
+    is_alone: bool,
     /// Lower limit of the window on a processor of its own.
     shortest: Duration,
     /// Connection that began the lap.
@@ -60,10 +61,9 @@ pub(super) struct Gathering {
 impl Gathering {
     /// An estimate without receptions so far, for one of `cores` cores, of which `sharing` are on its processor.
     pub(super) fn new(now: Instant, cores: usize, sharing: usize) -> Self {
-        let sharing = sharing.clamp(1, MOST_SHARING as usize) as u32;
         Gathering {
-            cores_per_processor: sharing,
-            sharing,
+            cores_per_processor: sharing.clamp(1, MOST_SHARING as usize) as u32,
+            is_alone: false,
             shortest: if cores > 1 { SHORT_WINDOW } else { WINDOW },
             first: None,
             since: now,
@@ -82,16 +82,20 @@ impl Gathering {
     /// Sets whether this is the only core with clients on its processor.
     #[inline]
     pub(super) fn set_alone(&mut self, is_alone: bool) {
-        self.sharing = if is_alone {
-            1
-        } else {
-            self.cores_per_processor
-        };
+        self.is_alone = is_alone;
     }
 
     /// True if several cores share each processor.
     pub(super) fn is_shared(&self) -> bool {
-        self.sharing > 1
+        self.sharing() > 1
+    }
+
+    fn sharing(&self) -> u32 {
+        if self.is_alone {
+            1
+        } else {
+            self.cores_per_processor
+        }
     }
 
     /// Counts a reception.
@@ -107,14 +111,15 @@ impl Gathering {
     fn end_lap(&mut self, now: Instant) {
         let lap = now - self.since;
         let clients = match self.heard >= TYPICAL {
-            true => self.heard * self.sharing,
+            true => self.heard * self.sharing(),
             false => self.heard,
         };
         self.least = (clients / PART).min(MOST);
         if self.least < 2 {
             return;
         }
-        self.window = match self.sharing {
+        self.window = match self.sharing() {
+            1 if self.is_alone => WINDOW,
             1 => (lap / (2 * LAP_PART)).clamp(self.shortest, WINDOW),
             sharing => (lap / LAP_PART).clamp(WINDOW, WINDOW * sharing),
         };

@@ -14,7 +14,7 @@ use std::sync::{Mutex, PoisonError};
 
 use engine::order::ShardId;
 use engine::time::SteadyMillis;
-use runtime::event_loop::available_cores;
+use runtime::event_loop::{Demand, available_cores};
 use runtime::load::{OwnProcessors, ThreadTimes};
 
 use crate::config::Settings;
@@ -57,10 +57,11 @@ impl Balance {
         self.next_ticket.fetch_add(1, Ordering::Relaxed)
     }
 
-    fn report(&self, core: ShardId, load: Load) {
+    fn report(&self, core: ShardId, load: Load) -> Demand {
         let mut policy = self.policy.lock().unwrap_or_else(PoisonError::into_inner);
         policy.report(core, load, || self.processors.time_left());
         self.serving.store(policy.serving(), Ordering::Relaxed);
+        policy.demand(load)
     }
 }
 
@@ -71,6 +72,8 @@ pub(crate) struct LoadMeter {
     pub(super) has_local_load: bool,
     /// Time and result of the last reading.
     last: Option<(SteadyMillis, ThreadTimes)>,
+    /// Result of the last report, and the time until which it holds.
+    demand: Option<(Demand, SteadyMillis)>,
 }
 
 impl LoadMeter {
@@ -80,13 +83,6 @@ impl LoadMeter {
             && self
                 .last
                 .is_none_or(|(at, _)| now.0 - at.0 >= policy::PERIOD)
-    }
-
-    /// True if readings follow each other without a pause.
-    #[inline]
-    fn is_recent(&self, now: SteadyMillis) -> bool {
-        self.last
-            .is_some_and(|(at, _)| now.0 - at.0 < 2 * policy::PERIOD)
     }
 
     /// Takes a reading. Returns the load since the one before.
@@ -101,7 +97,8 @@ impl LoadMeter {
         Some(Load {
             since,
             until: now,
-            running: share(times.running, before.running),
+            running: (share(times.running, before.running) - share(times.polling, before.polling))
+                .max(0.0),
             waiting: waiting.map_or(0.0, |(total, before)| share(total, before)),
         })
     }

@@ -1,16 +1,23 @@
 //! Methods of [`ServerCore`] for `balance.rs`, which has the state and its invariants.
 
+use engine::time::SteadyMillis;
+use runtime::event_loop::Demand;
 use runtime::load::ThreadTimes;
 
+use super::policy::PERIOD;
 use crate::core::ServerCore;
 use crate::core::clock::steady_now;
 
 impl ServerCore {
-    /// True if this core has recently served local clients that follow the load. These are on few enough cores that each has a
-    /// processor.
+    /// Demand for processors, as this core's last report has found it.
     #[inline]
-    pub fn serves_balanced_clients(&self) -> bool {
-        self.sessions.load.is_recent(self.steady) && self.settings.threads.local_client_shards == 0
+    pub fn demand(&self) -> Demand {
+        let known = self
+            .sessions
+            .load
+            .demand
+            .filter(|(_, until)| self.steady < *until);
+        known.map_or(Demand::Unknown, |(demand, _)| demand)
     }
 
     /// Reports the load of this core's thread, if that is due. Must run on that thread.
@@ -27,7 +34,8 @@ impl ServerCore {
         if let Some(load) = self.sessions.load.read(steady_now(), ThreadTimes::now())
             && self.settings.threads.local_client_shards == 0
         {
-            self.process.balance.report(self.me(), load);
+            let demand = self.process.balance.report(self.me(), load);
+            self.sessions.load.demand = Some((demand, SteadyMillis(load.until.0 + 2 * PERIOD)));
         }
     }
 }

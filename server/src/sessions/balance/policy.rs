@@ -13,6 +13,7 @@ use std::time::Duration;
 
 use engine::order::ShardId;
 use engine::time::SteadyMillis;
+use runtime::event_loop::Demand;
 
 /// Time between two reports of a core, in milliseconds.
 pub(super) const PERIOD: i64 = 20;
@@ -25,6 +26,8 @@ const ROOM_PERIOD: i64 = 200;
 const SATURATED: f64 = 0.9;
 /// Mean share of their time up to which cores run that are too many.
 const UNDERUSED: f64 = 0.5;
+/// Share of its time from which a waiting core competes with others for its processor. Wake-ups alone cause less.
+const CONTENDED: f64 = 0.2;
 /// Share of the last processor up to which other programs may use it, for it to be taken.
 const TAKEN_BELOW: f64 = 0.4;
 /// Share of the last processor from which it is given back.
@@ -41,7 +44,7 @@ const REGRET: i64 = 1000;
 pub(super) struct Load {
     pub(super) since: SteadyMillis,
     pub(super) until: SteadyMillis,
-    /// Share of the period on a processor.
+    /// Share of the period spent working.
     pub(super) running: f64,
     /// Share of the period spent waiting for a processor.
     pub(super) waiting: f64,
@@ -93,6 +96,14 @@ impl Policy {
     /// Number of cores that serve local clients.
     pub(super) fn serving(&self) -> u16 {
         self.serving
+    }
+
+    /// Demand for processors, as a core with this load sees it.
+    pub(super) fn demand(&self, load: Load) -> Demand {
+        match usize::from(self.serving) < self.processors && load.waiting < CONTENDED {
+            true => Demand::Low,
+            false => Demand::Matched,
+        }
     }
 
     /// Takes the report of a core, and decides. `time_left` reads the total processor time that other programs have left.
@@ -288,6 +299,22 @@ mod tests {
     fn a_crowded_machine_costs_only_the_last_processor() {
         let mut machine = Machine::new(8, 8);
         assert_eq!(machine.run(2000, 6.0, |_| [0.3, 0.7]), [2, 4, 7]);
+    }
+
+    #[test]
+    fn a_core_polls_only_while_processors_are_free() {
+        let demand = |processors, waiting| {
+            let (since, until, running) = (SteadyMillis(0), SteadyMillis(PERIOD), 0.5);
+            Policy::new(2, processors).demand(Load {
+                since,
+                until,
+                running,
+                waiting,
+            })
+        };
+        assert_eq!(demand(2, 0.05), Demand::Low);
+        assert_eq!(demand(2, 0.4), Demand::Matched);
+        assert_eq!(demand(1, 0.05), Demand::Matched);
     }
 
     #[test]
