@@ -367,9 +367,10 @@ impl Machine {
         Ok(())
     }
 
-    /// Applies the configuration. Others learn changed addresses and names with the next message.
+    /// Applies the configuration. Others learn changed names with the next message.
     pub(super) fn configure(&mut self, settings: Settings) {
         let me = self.table.me_mut();
+        let before = me.endpoint.clone();
         me.endpoint = Endpoint {
             address: settings.address.clone().or(me.endpoint.address.take()),
             port: settings.port,
@@ -381,6 +382,12 @@ impl Machine {
         me.is_passive = settings.replica_no_failover;
         self.settings = settings;
         self.touch();
+        // Only a PING changes an address, and a node whose own PINGs come first may get none for a long time.
+        if self.me().endpoint != before {
+            for key in self.table.other_keys() {
+                self.ping(key);
+            }
+        }
     }
 }
 

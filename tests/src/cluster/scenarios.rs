@@ -1,6 +1,6 @@
 //! Orders of troubles that random runs find too rarely. Server `n` is a replica of server `n % primaries`.
 
-use cluster::machine::{FailoverMode, Order};
+use cluster::machine::{Event, FailoverMode, Order};
 use cluster::slots::Slot;
 use engine::random::Random;
 
@@ -87,6 +87,22 @@ fn a_primary_that_was_stopped_before_it_served_does_not_trust_old_messages() {
         let lines = world.trace.iter().flatten();
         let mut before = lines.take_while(|line| !line.ends_with("becomes its replica"));
         assert!(!before.any(|line| line.ends_with(" 0: Cluster state changed: ok")));
+        Ok(())
+    });
+}
+
+#[test]
+fn all_nodes_learn_a_changed_address_at_once() {
+    play(3, 3, |world| {
+        let first = Slot::new(0).expect("the slot exists");
+        let mut settings = world.servers[0].settings.clone();
+        settings.tls_port = 9999;
+        world.feed(0, Event::Configured(settings));
+        world.run(TIMEOUT / 10)?;
+        for server in &world.servers[1..] {
+            let owner = server.view.owner(first).expect("the slot is served");
+            assert_eq!(owner.endpoint.tls_port, 9999);
+        }
         Ok(())
     });
 }
