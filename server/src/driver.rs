@@ -31,7 +31,7 @@ use bursts::Bursts;
 use runtime::event_loop::{CoreId, CoreTask, Demand, Next};
 use runtime::lending::{Peers, Visit};
 use runtime::mesh::{Mail as MeshMail, MonotonicClock, Port};
-use runtime::net::{ConnId, ListenerId, NetEvent, NetOps};
+use runtime::net::{CloseReason, ConnId, ListenerId, NetEvent, NetOps};
 
 /// A core's port to the mesh.
 pub type ServerPort = Port<Request, Answer, MonotonicClock, WakeCore>;
@@ -337,11 +337,11 @@ impl CoreTask for Driver {
             NetEvent::Ended { conn } => self.core.ended(conn),
             NetEvent::Progressed { conn } => self.core.progressed(conn),
             NetEvent::Sent { conn, buf, .. } => self.sent(ops, conn, buf),
-            NetEvent::Closed { conn, reason } => {
-                if !self.core.link_closed(conn, reason) {
-                    self.core.closed(conn);
-                }
-            }
+            NetEvent::Closed { conn, reason } => match reason {
+                _ if self.core.link_closed(conn, reason) => {}
+                CloseReason::Broken(_) => self.core.broke(conn),
+                CloseReason::Asked | CloseReason::Finished => self.core.closed(conn),
+            },
         }
     }
 

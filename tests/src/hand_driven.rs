@@ -148,7 +148,7 @@ impl HandDriven {
     pub fn leave(&mut self, client: ClientId) {
         let client = &mut self.clients[client.0];
         client.is_open = false;
-        self.cores[client.core].closed(client.conn);
+        self.cores[client.core].broke(client.conn);
     }
 
     /// True if the server has finished its shutdown.

@@ -168,8 +168,8 @@ fn a_moving_client_becomes_a_target_of_invalidations_and_then_stays() {
     assert_eq!(server.core_of(mover), 1);
 }
 
-#[test]
-fn input_is_held_only_briefly_for_an_unanswered_command() {
+/// The mover's last command, `SET b 2`, is held, as an earlier one waits for a hanging core. Returns another client, too.
+fn held_behind_a_command() -> (HandDriven, ClientId, ClientId) {
     let Scene {
         mut server, mover, ..
     } = Scene::after(&["MULTI"]);
@@ -179,12 +179,37 @@ fn input_is_held_only_briefly_for_an_unanswered_command() {
     server.ask(mover, "DISCARD\r\nGET a\r\nSET b 1");
     server.ask(mover, "SET b 2");
     assert_eq!(server.ask(reader, "GET b"), "$1\r\n1\r\n");
+    (server, mover, reader)
+}
+
+#[test]
+fn input_is_held_only_briefly_for_an_unanswered_command() {
+    let (mut server, mover, reader) = held_behind_a_command();
     server.pass(50);
     assert_eq!(server.ask(reader, "GET b"), "$1\r\n2\r\n");
     server.hang(None);
     server.settle();
     assert_eq!(server.take_text(mover), "+OK\r\n$-1\r\n+OK\r\n+OK\r\n");
     assert_eq!(server.core_of(mover), 1);
+}
+
+#[test]
+fn held_input_runs_if_its_client_resets_the_connection() {
+    let (mut server, mover, reader) = held_behind_a_command();
+    server.leave(mover);
+    server.settle();
+    assert_eq!(server.ask(reader, "GET b"), "$1\r\n2\r\n");
+}
+
+#[test]
+fn no_client_moves_to_a_hanging_core() {
+    let Scene {
+        mut server, mover, ..
+    } = Scene::after(&[]);
+    (0..20).for_each(|_| server.pass(100));
+    server.hang(Some(0));
+    (0..20).for_each(|_| server.pass(100));
+    assert_eq!(server.ask(mover, "SET a 1"), "+OK\r\n");
 }
 
 /// Runs `work` while the clients of a server with four cores move all the time. `work` gets a function that tells whether there

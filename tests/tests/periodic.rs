@@ -83,8 +83,7 @@ fn a_shutdown_does_not_wait_for_disconnected_replicas() {
 /// A deadline that is always near makes each sleep of the core program a timer.
 #[test]
 fn replies_of_other_cores_leave_no_deadline_behind() {
-    let mut server = HandDriven::new(2, Settings::default());
-    let client = server.connect();
+    let (mut server, client) = start();
     server.settle();
     let planned = server.next_wake(0);
     assert_eq!(server.ask(client, "SET a 1"), "+OK\r\n");

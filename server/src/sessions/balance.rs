@@ -61,7 +61,7 @@ impl Balance {
         let mut policy = self.policy.lock().unwrap_or_else(PoisonError::into_inner);
         policy.report(core, load, || self.processors.time_left());
         self.serving.store(policy.serving(), Ordering::Relaxed);
-        policy.demand(load)
+        policy.demand(core, load)
     }
 }
 

@@ -48,6 +48,18 @@ impl ServerCore {
         self.settings.network.protected_mode && is_open && !peer.is_local()
     }
 
+    /// The client has reset its connection. Commands that were held only for a handover still run, as they would have without it.
+    pub fn broke(&mut self, conn: ConnId) {
+        if self
+            .connections
+            .get(conn)
+            .is_some_and(|it| it.hold == Hold::Handover)
+        {
+            self.release_at_once(conn, Hold::Handover);
+        }
+        self.closed(conn);
+    }
+
     /// Removes all state of a connection that was closed by the client or the server.
     pub fn closed(&mut self, conn: ConnId) {
         let Some(mut connection) = self.connections.take(conn) else {

@@ -98,8 +98,12 @@ impl Policy {
         self.serving
     }
 
-    /// Demand for processors, as a core with this load sees it.
-    pub(super) fn demand(&self, load: Load) -> Demand {
+    /// Demand for processors, as `core` with this load sees it.
+    pub(super) fn demand(&self, core: ShardId, load: Load) -> Demand {
+        if core.0 >= self.serving {
+            // Its clients can't move.
+            return Demand::Unknown;
+        }
         match usize::from(self.serving) < self.processors && load.waiting < CONTENDED {
             true => Demand::Low,
             false => Demand::Matched,
@@ -305,12 +309,15 @@ mod tests {
     fn a_core_polls_only_while_processors_are_free() {
         let demand = |processors, waiting| {
             let (since, until, running) = (SteadyMillis(0), SteadyMillis(PERIOD), 0.5);
-            Policy::new(2, processors).demand(Load {
-                since,
-                until,
-                running,
-                waiting,
-            })
+            Policy::new(2, processors).demand(
+                ShardId(0),
+                Load {
+                    since,
+                    until,
+                    running,
+                    waiting,
+                },
+            )
         };
         assert_eq!(demand(2, 0.05), Demand::Low);
         assert_eq!(demand(2, 0.4), Demand::Matched);

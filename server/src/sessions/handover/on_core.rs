@@ -56,7 +56,8 @@ impl ServerCore {
         }
         let leaving = &mut self.sessions.departures.leaving;
         let is_free = connection.hold == Hold::None && connection.output.unsent() == 0;
-        if is_free && leaving.len() < MOST_LEAVING && connection.is_self_contained() {
+        let has_room = leaving.len() < MOST_LEAVING && self.tasks.checks.hanging() != Some(to);
+        if is_free && has_room && connection.is_self_contained() {
             connection.hold = Hold::Handover;
             let (conn, until) = (connection.conn, SteadyMillis(self.steady.0 + PATIENCE));
             leaving.push(Leaving { conn, to, until });

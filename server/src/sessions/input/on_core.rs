@@ -347,7 +347,7 @@ impl ServerCore {
         }
     }
 
-    /// As [`ServerCore::release`], but runs the commands of the connection before it returns. Only for the end of a tick.
+    /// As [`ServerCore::release`], but runs the commands of the connection before it returns. Only after the messages of a tick.
     pub(crate) fn release_at_once(&mut self, conn: ConnId, hold: Hold) {
         self.release(conn, hold);
         self.forget_gates();
