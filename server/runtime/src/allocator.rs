@@ -40,16 +40,21 @@ static ALLOCATOR: Jemalloc = Jemalloc;
 /// jemalloc as Rust's allocator.
 struct Jemalloc;
 
+thread_local! {
+    /// Flags of jemalloc that choose this thread's cache of blocks: 0, or none during a [`Compaction`].
+    static CACHE: Cell<c_int> = const { Cell::new(0) };
+}
+
+#[inline]
 fn flags(layout: Layout) -> c_int {
-    if layout.align() <= PLAIN_ALIGN {
-        0
-    } else {
-        layout.align().trailing_zeros() as c_int
+    match layout.align() <= PLAIN_ALIGN {
+        true => CACHE.get(),
+        false => CACHE.get() | layout.align().trailing_zeros() as c_int,
     }
 }
 
 // SAFETY: jemalloc returns blocks of at least the requested size, aligned to at least 8 bytes or as the flags request. The same
-// flags are passed with a block until it is freed. Nothing here unwinds.
+// alignment is passed with a block until it is freed. Nothing here unwinds.
 unsafe impl GlobalAlloc for Jemalloc {
     #[inline]
     unsafe fn alloc(&self, layout: Layout) -> *mut u8 {

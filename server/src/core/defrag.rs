@@ -6,7 +6,7 @@
 mod on_core;
 
 use std::sync::atomic::{AtomicU8, AtomicU16, AtomicU64, Ordering};
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use engine::shard::defrag::ShardPass;
 use engine::time::SteadyMillis;
@@ -60,14 +60,32 @@ impl Rounds {
 pub(crate) struct CoreDefrag {
     /// Number of the last round that this core has joined.
     round: u64,
-    /// Its pass, and the time of the next slice.
-    pass: Option<(ShardPass, Instant)>,
-    /// Number of reads from clients at the last slice.
-    reads: u64,
+    pass: Option<Pass>,
+    /// Number of reads from clients and of blocks from other cores at the last slice.
+    requests: u64,
     /// On core 0: time of the next measurement.
     next_look: SteadyMillis,
     /// On core 0: result of the last round.
     last: LastRound,
+}
+
+/// A core's pass through its shard. It earns time for slices at the rate of its effort.
+#[derive(Debug)]
+struct Pass {
+    shard: ShardPass,
+    /// Time from which it has earned what it has not used yet.
+    since: Instant,
+    /// Current effort in percent.
+    effort: u32,
+    /// True if a slice is due, and has let the replies of a tick go first.
+    is_deferred: bool,
+}
+
+impl Pass {
+    /// Time at which a slice of this length is earned.
+    fn earns(&self, slice: Duration) -> Instant {
+        self.since + slice * 100 / self.effort
+    }
 }
 
 /// Result of the last round since `activedefrag` was turned on.

@@ -7,6 +7,8 @@ use engine::defrag::Pages;
 use tikv_jemalloc_ctl::raw;
 use tikv_jemalloc_sys as jemalloc;
 
+use super::CACHE;
+
 /// Answer of jemalloc's `experimental.utilization.query`. A slab is a run of pages with blocks of one size; a bin is all slabs of
 /// that size in an arena.
 #[repr(C)]
@@ -24,24 +26,19 @@ struct Utilization {
 /// A bin is left alone if at most one of this many blocks is free.
 const DENSE: usize = 32;
 
-/// While this exists, the thread's cache of blocks is off: it would hand out the blocks that were just given up.
+/// While this exists, the thread's cache of blocks is bypassed: it would hand out the blocks that were just given up.
 pub struct Compaction {
     query: [usize; 3],
     /// The cache belongs to the thread.
     thread: PhantomData<*const ()>,
 }
 
-fn set_thread_cache(is_on: bool) -> Option<()> {
-    // SAFETY: the option is a `bool`.
-    unsafe { raw::write(b"thread.tcache.enabled\0", is_on) }.ok()
-}
-
 impl Compaction {
-    /// Turns the cache of this thread off. None if jemalloc lacks the support.
+    /// Begins to bypass the cache of this thread. None if jemalloc lacks the support.
     pub fn begin() -> Option<Compaction> {
         let mut query = [0; 3];
         raw::name_to_mib(b"experimental.utilization.query\0", &mut query).ok()?;
-        set_thread_cache(false)?;
+        CACHE.set(jemalloc::MALLOCX_TCACHE_NONE);
         let thread = PhantomData;
         Some(Compaction { query, thread })
     }
@@ -49,7 +46,7 @@ impl Compaction {
 
 impl Drop for Compaction {
     fn drop(&mut self) {
-        set_thread_cache(true);
+        CACHE.set(0);
     }
 }
 

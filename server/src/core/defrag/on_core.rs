@@ -9,14 +9,15 @@ use engine::shard::defrag::ShardPass;
 use engine::time::SteadyMillis;
 use runtime::allocator::{self, Compaction};
 
-use super::{LastRound, effort};
+use super::{LastRound, Pass, effort};
 use crate::core::ServerCore;
 
-/// Longest time by which a slice delays a tick.
-const SLICE: Duration = Duration::from_micros(500);
+/// Shortest slice. A core that is awake anyway runs it after its replies, in less time than a client needs for its next request.
+const SHORTEST: Duration = Duration::from_micros(25);
+/// Longest slice. A sleeping core wakes up when it has earned that much.
+const LONGEST: Duration = Duration::from_micros(500);
 
-/// Highest share of time in percent while clients send commands, unless `active-defrag-cycle-min` is higher. Slices are then so rare
-/// that they delay far less than one in a hundred commands of a busy client.
+/// Highest share of time in percent while clients send commands, unless `active-defrag-cycle-min` is higher.
 const EFFORT_BESIDE_CLIENTS: u8 = 4;
 
 /// Period in milliseconds in which the waste is measured.
@@ -25,7 +26,7 @@ const LOOK_PERIOD: i64 = 1000;
 /// Time in milliseconds after which waste that a round has left causes another one.
 const RETRY: i64 = 60_000;
 
-/// A core sleeps whole milliseconds. It makes up for this much lost time by slices in a row.
+/// A core sleeps whole milliseconds. It makes up for this much lost time.
 const LATE: Duration = Duration::from_millis(1);
 
 impl ServerCore {
@@ -40,7 +41,12 @@ impl ServerCore {
         }
         let round = self.process.defrag.number.load(Ordering::Acquire);
         if std::mem::replace(&mut self.tasks.defrag.round, round) != round {
-            self.tasks.defrag.pass = Some((ShardPass::default(), Instant::now()));
+            self.tasks.defrag.pass = Some(Pass {
+                shard: ShardPass::default(),
+                since: Instant::now(),
+                effort: 1,
+                is_deferred: false,
+            });
         }
     }
 
@@ -72,35 +78,57 @@ impl ServerCore {
         rounds.number.fetch_add(1, Ordering::AcqRel);
     }
 
-    /// Time of the next slice of this core, if it takes part in a round. Snapshots and loads go first.
-    pub(crate) fn next_defrag(&self) -> Option<Instant> {
-        let (_, due) = self.tasks.defrag.pass.as_ref()?;
+    /// The pass of this core, if it may go on. Snapshots and loads go first.
+    #[inline]
+    fn running_pass(&self) -> Option<&Pass> {
+        let pass = self.tasks.defrag.pass.as_ref()?;
         let is_busy = self.engine.shard_ref().is_walking() || self.process.loading.is_under_way();
-        (!is_busy).then_some(*due)
+        (!is_busy).then_some(pass)
     }
 
-    /// Runs a slice if one is due.
+    /// Time at which this core wakes up for a slice, if it takes part in a round.
+    pub(crate) fn next_defrag(&self) -> Option<Instant> {
+        let pass = self.running_pass()?;
+        Some(pass.earns(if pass.is_deferred { SHORTEST } else { LONGEST }))
+    }
+
+    /// Runs a slice if one is due. Replies that are ready go first, but only once.
     #[inline]
     pub(in crate::core) fn defrag_some(&mut self) {
-        if self.next_defrag().is_some_and(|due| due <= Instant::now()) {
-            self.watch_latency("active-defrag-cycle", Self::defrag_slice);
+        let is_due = |pass: &Pass| pass.earns(SHORTEST) <= Instant::now();
+        if !self.running_pass().is_some_and(is_due) {
+            return;
+        }
+        match &mut self.tasks.defrag.pass {
+            Some(pass) if !pass.is_deferred && !self.outgoing.dirty.is_empty() => {
+                pass.is_deferred = true
+            }
+            _ => self.watch_latency("active-defrag-cycle", Self::defrag_slice),
         }
     }
 
     fn defrag_slice(&mut self) {
         let began = Instant::now();
-        let Some((mut pass, due)) = self.tasks.defrag.pass.take() else {
+        let Some(mut pass) = self.tasks.defrag.pass.take() else {
             return;
         };
-        let reads = self.statistics.counts.reads;
-        let most = match std::mem::replace(&mut self.tasks.defrag.reads, reads) == reads {
-            true => u8::MAX,
-            false => EFFORT_BESIDE_CLIENTS.max(self.settings.defrag.cycle_min),
-        };
-        let effort = u32::from(self.process.defrag.effort().clamp(1, most));
-        if self.settings.defrag.activedefrag && self.move_until(&mut pass, began + SLICE) {
-            let since = due.max(began.checked_sub(LATE).unwrap_or(began));
-            self.tasks.defrag.pass = Some((pass, since + began.elapsed() * 100 / effort));
+        let earned = ((began - pass.since) * pass.effort / 100).min(LONGEST);
+        if self.settings.defrag.activedefrag && self.move_until(&mut pass.shard, began + earned) {
+            let requests = self.statistics.counts.reads + self.statistics.blocks;
+            let most =
+                match std::mem::replace(&mut self.tasks.defrag.requests, requests) == requests {
+                    true => u8::MAX,
+                    false => EFFORT_BESIDE_CLIENTS.max(self.settings.defrag.cycle_min),
+                };
+            let late = began
+                .saturating_duration_since(pass.earns(LONGEST))
+                .min(LATE);
+            pass.effort = self.process.defrag.effort().clamp(1, most).into();
+            // The time for a slice that has taken longer than it had earned is earned first.
+            let overdrawn = began.elapsed().saturating_sub(earned);
+            pass.since = began - late + overdrawn * 100 / pass.effort;
+            pass.is_deferred = false;
+            self.tasks.defrag.pass = Some(pass);
             return;
         }
         let rounds = &self.process.defrag;
