@@ -85,8 +85,13 @@ use runtime::net::ConnId;
 /// Smallest step back of the wall clock, in milliseconds, that counts as a change by hand. Smaller steps are corrections by
 /// time synchronization.
 const SET_BACK: i64 = 1000;
-/// Maximum capacity in bytes of a buffer kept for reuse while `maxmemory` is set.
+/// Maximum capacity in bytes of a buffer that is always kept for reuse.
 const SMALL_BUFFER: usize = 1 << 10;
+/// A larger buffer is kept if another one was sent within this many milliseconds. Otherwise each INFO would raise the memory use
+/// that the next one reports.
+const LARGE_AGAIN: i64 = 10;
+/// Capacity in bytes from which a buffer is kept even then, as a new one would need new pages.
+const COSTLY_BUFFER: usize = 16 << 10;
 
 /// State and logic of one core; the module documentation lists the steps of a tick.
 ///
@@ -590,12 +595,16 @@ impl ServerCore {
 
     /// Takes back a buffer that was sent, for reuse.
     pub fn reuse(&mut self, mut buffer: Vec<u8>) {
-        // While `maxmemory` is set, memory kept for reuse would cause keys to be evicted.
-        let is_scarce = self.settings.memory.maxmemory > 0;
-        if !is_scarce || buffer.capacity() <= SMALL_BUFFER {
-            buffer.clear();
-            self.outgoing.spare_buffers.keep(buffer);
+        if buffer.capacity() > SMALL_BUFFER {
+            let last = std::mem::replace(&mut self.outgoing.last_large, self.steady);
+            let is_rare = self.steady.0 - last.0 > LARGE_AGAIN && buffer.capacity() < COSTLY_BUFFER;
+            // While `maxmemory` is set, memory kept for reuse would cause keys to be evicted.
+            if self.settings.memory.maxmemory > 0 || is_rare {
+                return;
+            }
         }
+        buffer.clear();
+        self.outgoing.spare_buffers.keep(buffer);
     }
 
     /// Records whether messages wait for room in the mesh. No client is served meanwhile.

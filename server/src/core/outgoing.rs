@@ -4,6 +4,7 @@ use std::collections::VecDeque;
 
 use engine::order::ShardId;
 use engine::spares::Spares;
+use engine::time::SteadyMillis;
 
 use super::mail::Mail;
 use crate::core::output::Output;
@@ -28,6 +29,8 @@ pub(crate) struct Outgoing {
     /// Connections that were held and may continue.
     pub(super) ready: Vec<ConnId>,
     pub(super) spare_buffers: Spares<Vec<u8>>,
+    /// Time at which a large buffer was last sent.
+    pub(super) last_large: SteadyMillis,
     /// Connections to other servers.
     pub(crate) peers: Links,
     /// True while messages wait for room in the mesh. No client is served meanwhile.
@@ -44,6 +47,7 @@ impl Default for Outgoing {
             resumable: Vec::new(),
             ready: Vec::new(),
             spare_buffers: Spares::new(SPARE_BUFFERS),
+            last_large: SteadyMillis(0),
             peers: Links::default(),
             is_flush_blocked: false,
         }
