@@ -41,7 +41,7 @@ static ALLOCATOR: Jemalloc = Jemalloc;
 struct Jemalloc;
 
 thread_local! {
-    /// Flags of jemalloc that choose this thread's cache of blocks: 0, or none during a [`Compaction`].
+    /// Flags for jemalloc: 0 uses this thread's cache of blocks, and `MALLOCX_TCACHE_NONE` bypasses it during a [`Compaction`].
     static CACHE: Cell<c_int> = const { Cell::new(0) };
 }
 

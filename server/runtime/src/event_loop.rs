@@ -58,7 +58,8 @@ pub trait CoreTask: Send + Sized + 'static {
         false
     }
 
-    /// What the task knows about the demand for processors.
+    /// Compares the number of cores that have active clients with the number of processors. It decides whether this core polls
+    /// before it sleeps, and how long it waits for several events.
     fn demand(&self) -> Demand {
         Demand::Unknown
     }
@@ -503,7 +504,7 @@ struct Driver<'a, T> {
     /// Result of the last tick if the core may sleep after it.
     rest: Option<Next>,
     gathering: Gathering,
-    /// The task's answer at its last tick.
+    /// Result of [`CoreTask::demand`] before the last tick.
     demand: Demand,
     polling: Polling,
 }

@@ -129,7 +129,7 @@ impl Connection {
             && *mobility != Mobility::Fixed
     }
 
-    /// A copy of what questions about clients look at.
+    /// A copy of the fields that CLIENT LIST, CLIENT KILL and ACL changes read.
     fn stand_in(&self) -> Connection {
         let (socket, user) = (self.socket.clone(), self.login.user().clone());
         let (peer, local) = (socket.peer.clone(), socket.local.clone());

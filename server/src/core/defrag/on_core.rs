@@ -124,7 +124,7 @@ impl ServerCore {
                 .saturating_duration_since(pass.earns(LONGEST))
                 .min(LATE);
             pass.effort = self.process.defrag.effort().clamp(1, most).into();
-            // The time for a slice that has taken longer than it had earned is earned first.
+            // If the slice has exceeded its time budget, the next one is postponed to make up for it.
             let overdrawn = began.elapsed().saturating_sub(earned);
             pass.since = began - late + overdrawn * 100 / pass.effort;
             pass.is_deferred = false;

@@ -24,13 +24,13 @@ const ROOM_PERIOD: i64 = 200;
 
 /// Share of its time that a saturated core is awake.
 const SATURATED: f64 = 0.9;
-/// Mean share of their time up to which cores run that are too many.
+/// Mean utilization of the serving cores at or below which their number is reduced.
 const UNDERUSED: f64 = 0.5;
 /// Share of its time from which a waiting core competes with others for its processor. Wake-ups alone cause less.
 const CONTENDED: f64 = 0.2;
-/// Share of the last processor up to which other programs may use it, for it to be taken.
+/// The last processor gets a serving core only while other programs use less than this share of a processor.
 const TAKEN_BELOW: f64 = 0.4;
-/// Share of the last processor from which it is given back.
+/// That core stops serving when other programs use at least this share of a processor.
 const GIVEN_BACK_FROM: f64 = 0.65;
 
 /// Shortest and longest time in milliseconds for which added cores are kept. It doubles whenever fewer cores turn out to be too
@@ -101,7 +101,7 @@ impl Policy {
     /// Demand for processors, as `core` with this load sees it.
     pub(super) fn demand(&self, core: ShardId, load: Load) -> Demand {
         if core.0 >= self.serving {
-            // Its clients can't move.
+            // This core is not a serving one, so its local clients can't move, and other cores may have such clients, too.
             return Demand::Unknown;
         }
         match usize::from(self.serving) < self.processors && load.waiting < CONTENDED {
