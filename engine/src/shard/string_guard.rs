@@ -7,8 +7,8 @@ use super::{DbIndex, Shard};
 use crate::effect::event::Event;
 use crate::keyspace::entry::{Entry, EntryMut, Place};
 use crate::keyspace::key::Key;
-use crate::value::ValueRef;
 use crate::value::string::StringRef;
+use crate::value::{NewValue, ValueRef};
 use std::ops::Range;
 
 /// An existing string, borrowed for changes.
@@ -16,7 +16,7 @@ pub struct StringGuard<'s> {
     shard: &'s mut Shard,
     db: DbIndex,
     key: Key<'s>,
-    /// Invariant: the location of the string in `shard`, which is borrowed. No method here adds or removes keys.
+    /// Invariant: the location of the string in `shard`, which is borrowed. No key is added or removed before its last use.
     place: Place,
     changed: bool,
 }
@@ -72,9 +72,16 @@ impl<'s> StringGuard<'s> {
         self.entry_mut().into_bytes_mut(some)
     }
 
-    /// Replaces the string by a number. The expiry stays.
-    pub fn set_int(&mut self, value: i64) {
-        self.entry_mut().set_int(value);
+    /// Replaces the string by a number and records the write, with a notification. Expiry and access clock stay.
+    #[inline]
+    pub fn commit_int(mut self, number: i64, event: Event) {
+        if !self.entry_mut().overwrite_int(number) {
+            // A running snapshot may still need the old text, so it is overwritten as by SET. `place` is not used again.
+            let (value, access) = (NewValue::Int(number), self.entry().access());
+            let database = self.shard.database_mut(self.db);
+            database.put_with(self.key, value, |expiry| expiry, |_| access);
+        }
+        self.commit(event);
     }
 
     /// Ends the access without recording a write. The bytes must be unchanged; the encoding may differ.

@@ -704,14 +704,15 @@ impl<'a> EntryMut<'a> {
         self.write_header(Header((header.0 & !Header::EPOCH) | bit));
     }
 
-    /// Replaces the value by an integer. An existing integer is overwritten in place.
-    pub fn set_int(&mut self, number: i64) {
-        if self.entry().header().kind() == Kind::Int {
+    /// Replaces an integer by another one. Returns false, and changes nothing, if the value has another encoding.
+    #[inline]
+    pub fn overwrite_int(&mut self, number: i64) -> bool {
+        let is_int = self.entry().header().kind() == Kind::Int;
+        if is_int {
             let at = self.entry().value_at();
             self.own(|shell| shell.bytes_mut()[at..at + 8].copy_from_slice(&number.to_le_bytes()));
-        } else {
-            self.set_value(NewValue::Int(number));
         }
+        is_int
     }
 
     /// Returns the string's bytes for changes. The caller may change those in the range `some` and append others at the
@@ -763,12 +764,6 @@ impl<'a> EntryMut<'a> {
         let old = self.entry();
         let zero = EntryBox::pack(old.header(), old.expiry(), old.key(), Body::int(0));
         self.exchange(zero).detach().value
-    }
-
-    /// Replaces the value. Expiry and access clock stay the same.
-    pub fn set_value(&mut self, mut value: NewValue<'_>) {
-        let expiry = self.expiry();
-        self.set_body(expiry, Body::take(&mut value));
     }
 
     /// Replaces value, expiry and access clock.

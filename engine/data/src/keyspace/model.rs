@@ -126,8 +126,11 @@ impl Model {
         };
         match how % 3 {
             0 => {
-                entry.set_int(how as i64);
-                known.value = (how as i64).to_string().into_bytes();
+                let is_int = entry.value().encoding() == "int";
+                assert_eq!(entry.overwrite_int(how as i64), is_int);
+                if is_int {
+                    known.value = (how as i64).to_string().into_bytes();
+                }
             }
             1 => {
                 entry

@@ -107,13 +107,12 @@ fn add(
     by: i64,
     reply: &mut ReplyWriter<'_>,
 ) -> Result<(), CommandError> {
-    if let Some(mut string) = context.edit_string(key)? {
+    if let Some(string) = context.edit_string(key)? {
         let old = string.get().as_int().ok_or(CommandError::NOT_AN_INTEGER)?;
         let new = old.checked_add(by).ok_or(CommandError::new(
             "ERR increment or decrement would overflow",
         ))?;
-        string.set_int(new);
-        string.commit(EVENT);
+        string.commit_int(new, EVENT);
         reply.integer(new);
         return Ok(());
     }

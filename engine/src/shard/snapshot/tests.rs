@@ -453,6 +453,23 @@ fn a_large_value_expires_after_the_snapshot_has_saved_it() {
 }
 
 #[test]
+fn an_increment_leaves_the_old_text_to_the_snapshot() {
+    for steps in 0..3 {
+        let mut shard = shard();
+        run(&mut shard, "SET k -1 PX 5000");
+        run(&mut shard, "APPEND k 0");
+        let (film, at_cut) = (Film::default(), image(&shard));
+        film.begin(&mut shard);
+        walk(&mut shard, steps);
+        assert_eq!(run(&mut shard, "INCRBY k -1"), ":-11");
+        finish(&mut shard);
+        assert_eq!(digest(film.take().0), digest(at_cut));
+        assert_eq!(run(&mut shard, "GET k"), "$3 -11");
+        assert_eq!(run(&mut shard, "PTTL k"), ":5000");
+    }
+}
+
+#[test]
 fn a_cancelled_snapshot_ends_without_a_sink() {
     let mut shard = shard();
     (0..2000).for_each(|key| drop(run(&mut shard, &format!("SET key{key} {key}"))));
