@@ -12,6 +12,9 @@ pub use compaction::Compaction;
 use std::alloc::{GlobalAlloc, Layout};
 use std::cell::Cell;
 use std::ffi::{CStr, CString, c_char, c_int, c_void};
+use std::sync::atomic::{AtomicI64, Ordering};
+
+use engine::keyspace::slabs;
 use tikv_jemalloc_ctl::thread::ThreadLocal;
 use tikv_jemalloc_ctl::{epoch, raw, stats, thread};
 use tikv_jemalloc_sys as jemalloc;
@@ -24,12 +27,13 @@ const KEPT: isize = 250;
 
 /// Options that jemalloc reads before main; `_RJEM_MALLOC_CONF` in the environment overrides them. One automatic arena, no
 /// background threads, and unused pages returned after 250 ms. A shorter time would not be slower, but a second kept a tenth of
-/// `maxmemory` more in memory while values of all sizes come and go.
+/// `maxmemory` more in memory while values of all sizes come and go. Large blocks get no extra page for a random offset, which
+/// would leave a gap after each slab of the keyspace.
 // SAFETY: the name and type jemalloc declares for its options: a pointer to a C string.
 #[unsafe(export_name = "_rjem_malloc_conf")]
 static OPTIONS: &c_char = {
     const TEXT: &CStr =
-        c"narenas:1,background_thread:false,dirty_decay_ms:250,muzzy_decay_ms:0,abort_conf:false";
+        c"narenas:1,background_thread:false,dirty_decay_ms:250,muzzy_decay_ms:0,cache_oblivious:false,abort_conf:false";
     // SAFETY: points to the first byte of a static string.
     unsafe { &*TEXT.as_ptr() }
 };
@@ -96,17 +100,34 @@ thread_local! {
         thread::allocatedp::read().ok().zip(thread::deallocatedp::read().ok());
     /// Bytes that count for this thread although another one has allocated them, or the reverse if negative.
     static ADOPTED: Cell<i64> = const { Cell::new(0) };
+    /// This thread's part of [`UNUSED_IN_SLABS`].
+    static PUBLISHED: Cell<i64> = const { Cell::new(0) };
+}
+
+/// Bytes in the slabs of the keyspace that hold no entry. jemalloc regards them as allocated.
+static UNUSED_IN_SLABS: AtomicI64 = AtomicI64::new(0);
+
+/// A thread updates [`UNUSED_IN_SLABS`] when its part has changed by this many bytes, so that cores rarely write to it.
+const PUBLISH_STEP: u64 = 64 << 10;
+
+/// This thread's share of the unused bytes in slabs. Publishes it if it has changed enough.
+fn unused_in_slabs() -> i64 {
+    let unused = slabs::thread_unused();
+    if unused.abs_diff(PUBLISHED.get()) >= PUBLISH_STEP {
+        UNUSED_IN_SLABS.fetch_add(unused - PUBLISHED.replace(unused), Ordering::Relaxed);
+    }
+    unused
 }
 
 /// Bytes this thread has allocated minus those it has freed, including blocks of other threads. Exact, and as cheap as a few
-/// loads. Negative on a thread that frees what others allocated.
+/// loads. Negative on a thread that frees what others allocated. Of a slab of the keyspace, only the entries count.
 pub fn thread_allocated() -> i64 {
     let own = COUNTERS.with(|counters| {
         counters.map_or(0, |(allocated, freed)| {
             allocated.get().wrapping_sub(freed.get()) as i64
         })
     });
-    own + ADOPTED.get()
+    own - unused_in_slabs() + ADOPTED.get()
 }
 
 /// Makes [`thread_allocated`] continue from `bytes`, for a thread that does the work of another. Returns the former value.
@@ -138,8 +159,9 @@ pub fn figures() -> Figures {
     if epoch::advance().is_err() {
         return Figures::default();
     }
+    let unused = usize::try_from(UNUSED_IN_SLABS.load(Ordering::Relaxed)).unwrap_or(0);
     Figures {
-        allocated: stats::allocated::read().unwrap_or(0),
+        allocated: stats::allocated::read().unwrap_or(0).saturating_sub(unused),
         active: stats::active::read().unwrap_or(0),
         resident: stats::resident::read().unwrap_or(0),
     }
@@ -274,6 +296,8 @@ pub(super) fn use_own_arena() {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use engine::keyspace::{Database, HashSeed, Key};
+    use engine::value::NewValue;
 
     #[test]
     fn size_classes_are_eight_bytes_apart() {
@@ -334,6 +358,25 @@ mod tests {
         })
         .join()
         .unwrap();
+    }
+
+    #[test]
+    fn entries_count_with_their_exact_size() {
+        let seed = HashSeed(1);
+        let mut database = Database::new(seed);
+        let mut store_all = |value: &[u8]| {
+            for number in 0..100_000 {
+                let key = format!("key:{number:012}");
+                let value = NewValue::from_bytes(value);
+                database.put(Key::new(key.as_bytes(), seed), value, None, 0);
+            }
+            thread_allocated()
+        };
+        let before = store_all(&[b'x'; 32]);
+        let grown = store_all(&[b'x'; 33]) - before;
+        // The first few thousand entries are not in slabs, and keep their size class.
+        assert!((90_000..=100_000).contains(&grown), "{grown}");
+        assert!(PUBLISHED.get().abs_diff(slabs::thread_unused()) < PUBLISH_STEP);
     }
 
     #[test]

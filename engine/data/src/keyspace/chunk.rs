@@ -171,7 +171,8 @@ mod tests {
         let name = slot.to_string();
         let key = Key::new(name.as_bytes(), SEED);
         let mark = super::super::entry::WheelMark::Absent;
-        let entry = EntryBox::new(key.bytes(), NewValue::Int(1), None, 0, mark, false);
+        let slabs = super::super::slabs::Slabs::default();
+        let entry = EntryBox::new(key.bytes(), NewValue::Int(1), None, 0, mark, false, &slabs);
         chunk
             .table_for_new_key(slot)
             .insert(key.hash(), entry, SEED);

@@ -19,6 +19,7 @@ use super::expiry_wheel::{Due, ExpiryWheel, KeyId, Step};
 use super::field_wheel::{self, FieldWheel};
 use super::key::{HashSeed, Key};
 use super::retired::Retired;
+use super::slabs::Slabs;
 use super::walk::Walk;
 use crate::key::slot::Slot;
 use crate::table::bare_table::below;
@@ -35,6 +36,8 @@ const MAX_STEPS: usize = 512;
 const STALE_ALLOWED: usize = 4096;
 /// Number of insertions after which a chunk of 128 positions is swept.
 const SWEEP_EVERY: u32 = 32;
+/// Number of keys from which new entries go into slabs. With fewer, partly used slabs would waste more than they save.
+const SLABS_FROM: usize = if cfg!(test) { 4 } else { 4096 };
 
 /// Result of [`Database::look`].
 pub enum Look<'a> {
@@ -51,6 +54,8 @@ pub struct Database {
     seed: HashSeed,
     /// All 256 chunks, or none until the first key is added.
     chunks: Vec<Chunk>,
+    /// Invariant: when the entries leave the database, this leaves with them or is dropped.
+    slabs: Slabs,
     len: usize,
     expiring: usize,
     epoch: bool,
@@ -70,6 +75,7 @@ impl Database {
         Database {
             seed,
             chunks: Vec::new(),
+            slabs: Slabs::default(),
             len: 0,
             expiring: 0,
             epoch: false,
@@ -120,7 +126,7 @@ impl Database {
     /// Calls `step` for the buckets from `cursor` on, each with its table and its position there, until it returns true beside
     /// the next position. Returns the next cursor, whose slot is [`Slot::COUNT`] at the end.
     fn step_tables(
-        &mut self,
+        chunks: &mut [Chunk],
         cursor: u64,
         mut step: impl FnMut(&mut SlotTable, u64) -> (Option<u64>, bool),
     ) -> u64 {
@@ -128,7 +134,7 @@ impl Database {
         let mut visited = false;
         while slot < usize::from(Slot::COUNT) && !visited {
             let (number, place) = split(slot);
-            let chunk = self.chunks.get_mut(number);
+            let chunk = chunks.get_mut(number);
             let Some(chunk) = chunk.filter(|chunk| chunk.keys() > 0) else {
                 (slot, from) = ((number + 1) * chunk::SLOTS, 0);
                 continue;
@@ -216,7 +222,7 @@ impl Database {
     }
 
     /// Stores a key with value, expiry and access clock (24 bits), replacing an existing entry. Returns true if the key
-    /// existed. Reuses the entry's memory if its size class stays the same.
+    /// existed. Reuses the entry's memory if it has the right size.
     pub fn put(
         &mut self,
         key: Key<'_>,
@@ -274,11 +280,12 @@ impl Database {
             let (expiry, access) = (expiry(old), access(Some(entry.access())));
             self.expiring += usize::from(expiry.is_some());
             self.expiring -= usize::from(old.is_some());
-            reschedule(&mut self.wheel, &key, &mut entry, expiry);
+            let mark = reschedule(&mut self.wheel, &key, entry.entry(), expiry);
             if entry.value().is_large() {
                 self.discarded.push(entry.take_value());
             }
-            entry.replace(value, expiry, access);
+            entry.set_access(access);
+            entry.replace(value, expiry, mark, &self.slabs);
             self.sweep_now_and_then(expiry);
             return true;
         }
@@ -294,7 +301,11 @@ impl Database {
             }
             None => WheelMark::Absent,
         };
-        let entry = EntryBox::new(key.bytes(), value, expiry, access, mark, self.epoch);
+        if self.len == SLABS_FROM {
+            self.slabs.enable();
+        }
+        let (epoch, slabs) = (self.epoch, &self.slabs);
+        let entry = EntryBox::new(key.bytes(), value, expiry, access, mark, epoch, slabs);
         let table = chunk.table_for_new_key(slot);
         table.insert(key.hash(), entry, self.seed);
         self.len += 1;
@@ -367,8 +378,8 @@ impl Database {
         };
         self.expiring += usize::from(expiry.is_some());
         self.expiring -= usize::from(entry.expiry().is_some());
-        reschedule(&mut self.wheel, &key, &mut entry, expiry);
-        entry.set_expiry(expiry);
+        let mark = reschedule(&mut self.wheel, &key, entry.entry(), expiry);
+        entry.set_expiry(expiry, mark, &self.slabs);
         debug_assert!(self.expiring <= self.len, "only keys expire");
         self.sweep_now_and_then(expiry);
         true
@@ -399,7 +410,7 @@ impl Database {
         let table = chunk.and_then(|chunk| chunk.table_mut(slot));
         if let Some(mut entry) = table.and_then(|table| table.get_mut(key.probe())) {
             let expiry = entry.expiry();
-            reschedule(&mut self.wheel, &key, &mut entry, expiry);
+            entry.set_mark(reschedule(&mut self.wheel, &key, entry.entry(), expiry));
             self.sweep_now_and_then(expiry);
         }
     }
@@ -658,6 +669,7 @@ impl Database {
         let time = self.wheel.time();
         let wheel = std::mem::replace(&mut self.wheel, ExpiryWheel::starting_at(time));
         self.field_wheel = FieldWheel::default();
+        self.slabs = Slabs::default();
         Retired::new(std::mem::take(&mut self.chunks), wheel)
     }
 
@@ -695,16 +707,16 @@ fn skip(number: &mut usize, width: usize) -> bool {
     within
 }
 
-/// Updates the wheel and the entry's mark for a new expiry. The caller then sets the expiry itself.
+/// Updates the wheel for a new expiry of an entry. Returns the mark, which the caller sets with the expiry.
+#[inline]
 fn reschedule(
     wheel: &mut ExpiryWheel,
     key: &Key<'_>,
-    entry: &mut EntryMut<'_>,
+    entry: Entry<'_>,
     expiry: Option<UnixMillis>,
-) {
-    let mark = match (entry.mark(), entry.expiry(), expiry) {
-        (WheelMark::Absent, _, None) => return,
-        (WheelMark::Exact, Some(old), Some(new)) if new == old => return,
+) -> WheelMark {
+    match (entry.mark(), entry.expiry(), expiry) {
+        (WheelMark::Exact, Some(old), Some(new)) if new == old => WheelMark::Exact,
         (WheelMark::Exact | WheelMark::Early, Some(old), Some(new)) if new >= old => {
             WheelMark::Early
         }
@@ -718,8 +730,7 @@ fn reschedule(
             wheel.insert(KeyId::of(key), new);
             WheelMark::Exact
         }
-    };
-    entry.set_mark(mark);
+    }
 }
 
 /// Visits the entries with an expiry that a position may belong to, except those that have no valid position.

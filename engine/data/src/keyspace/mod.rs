@@ -2,7 +2,7 @@
 //!
 //! A database is an array of slots. The table of a slot is a segment (a hash table of at most about 500 entries) or a
 //! directory of segments. A segment is an array of buckets, each one cache line long. A bucket points to entries, each
-//! in an allocation of its own.
+//! in a block of its own: from the global allocator, or from the [`slabs`] of the database.
 
 mod chunk;
 pub mod database;
@@ -14,6 +14,7 @@ pub mod key;
 #[cfg(test)]
 mod model;
 pub mod retired;
+pub mod slabs;
 pub mod walk;
 
 pub use database::Database;

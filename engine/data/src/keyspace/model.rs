@@ -482,6 +482,7 @@ fn colliding_hashes_only_cost_time() {
             0,
             super::entry::WheelMark::Absent,
             false,
+            &super::slabs::Slabs::default(),
         );
         table.insert(same.hash(), entry, SEED);
     }

@@ -19,6 +19,7 @@
 use std::collections::{BTreeMap, VecDeque};
 
 use super::entry::{Entry, EntryBox, EntryMut};
+use super::slabs::Slabs;
 use crate::time::UnixMillis;
 
 /// Receiver of the entries of one database as they were at the cut.
@@ -77,10 +78,10 @@ fn with_former_expiry<R>(
     let Some(former) = expiries.remove(entry.key()) else {
         return show(entry.reborrow());
     };
-    let now = entry.expiry();
-    entry.set_expiry(former);
+    let (now, mark, no_slabs) = (entry.expiry(), entry.mark(), Slabs::default());
+    entry.set_expiry(former, mark, &no_slabs);
     let result = show(entry.reborrow());
-    entry.set_expiry(now);
+    entry.set_expiry(now, mark, &no_slabs);
     result
 }
 

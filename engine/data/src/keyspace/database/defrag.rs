@@ -31,11 +31,11 @@ impl Database {
             return false;
         }
         let seed = self.seed;
-        pass.cursor = self.step_tables(pass.cursor, |table, from| {
+        pass.cursor = Database::step_tables(&mut self.chunks, pass.cursor, |table, from| {
             table.defrag_segment(from, seed, mover);
             let next = table.scan_step_mut(from, seed, &mut |mut entry| {
                 let hits = mover.blocks.hits;
-                entry.defrag(mover);
+                entry.defrag(&self.slabs, mover);
                 let cursor = defrag_value(entry.reborrow(), 0, most, mover);
                 if cursor != 0 {
                     pass.unfinished.push((entry.key().into(), cursor));

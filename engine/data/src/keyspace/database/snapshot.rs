@@ -102,7 +102,7 @@ impl Database {
     /// Passes the entries of the next bucket to the snapshot. Returns the next cursor.
     fn step(&mut self, cursor: u64, walk: &mut Walk) -> u64 {
         let (seed, epoch) = (self.seed, self.epoch);
-        self.step_tables(cursor, |table, from| {
+        Database::step_tables(&mut self.chunks, cursor, |table, from| {
             let mut visited = false;
             let next = table.scan_step_mut(from, seed, &mut |mut entry| {
                 visited = true;
@@ -137,6 +137,7 @@ impl Database {
             aside.walk = Some(walk);
         }
         aside.chunks = std::mem::take(&mut self.chunks);
+        aside.slabs = std::mem::take(&mut self.slabs);
         aside.wheel = std::mem::replace(&mut self.wheel, ExpiryWheel::starting_at(time));
         self.field_wheel = FieldWheel::default();
         debug_assert!(self.walk.is_none() && self.chunks.is_empty());

@@ -2,8 +2,9 @@
 
 use std::mem::ManuallyDrop;
 
-use super::{EntryBox, EntryMut, Kind, reboxed};
+use super::{EntryMut, Kind, reboxed};
 use crate::defrag::Mover;
+use crate::keyspace::slabs::{self, Slabs};
 use crate::value::hash::Hash;
 use crate::value::list::List;
 use crate::value::set::Set;
@@ -13,7 +14,7 @@ use crate::value::string::long::LongString;
 
 impl EntryMut<'_> {
     /// Moves the entry and the box of its value, but not the allocations that the value owns.
-    pub(in crate::keyspace) fn defrag(&mut self, mover: &mut Mover<'_>) {
+    pub(in crate::keyspace) fn defrag(&mut self, slabs: &Slabs, mover: &mut Mover<'_>) {
         // SAFETY: the kind determines the type of the box.
         unsafe {
             match self.entry().header().kind() {
@@ -26,12 +27,21 @@ impl EntryMut<'_> {
                 Kind::Stream => self.move_box::<Stream>(mover),
             }
         }
-        // SAFETY: an entry is the start of its allocation.
-        if unsafe { mover.wants(self.entry().0.as_ptr()) } {
-            let copy: Box<[u8]> = self.own(|shell| Box::from(&*shell.bytes_mut()));
-            let memory = std::ptr::NonNull::from(Box::leak(copy)).cast();
+        let entry = self.entry();
+        // SAFETY: an entry is the start of its block, and the header tells where that is from.
+        let is_sparse = unsafe {
+            if entry.header().is_in_slab() {
+                let is_sparse = slabs::is_sparse(entry.0);
+                mover.blocks.count(is_sparse);
+                is_sparse
+            } else {
+                mover.wants(entry.0.as_ptr())
+            }
+        };
+        if is_sparse {
+            let copy = entry.repack(entry.expiry(), entry.mark(), entry.body(), slabs);
             // The copy owns the box of the value from now on.
-            self.exchange(EntryBox(memory)).free_shell();
+            self.exchange(copy).free_shell();
         }
     }
 
@@ -44,6 +54,7 @@ impl EntryMut<'_> {
         let mut value = ManuallyDrop::new(unsafe { reboxed::<T>(address) });
         mover.boxed(&mut value);
         let address = Box::into_raw(ManuallyDrop::into_inner(value)).expose_provenance() as u64;
-        self.own(|shell| shell.bytes_mut()[at..at + 8].copy_from_slice(&address.to_le_bytes()));
+        // SAFETY: an address has eight bytes.
+        unsafe { self.writer(at) }.bytes(&address.to_le_bytes());
     }
 }

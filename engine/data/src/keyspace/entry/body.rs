@@ -1,0 +1,158 @@
+//! Stored form of an entry's value, and the writer of an entry's fields.
+
+use std::mem;
+use std::ptr::NonNull;
+
+use super::header::{Header, Kind};
+use crate::value::string::StringValue;
+use crate::value::string::long::LongString;
+use crate::value::{NewValue, Value};
+
+/// Maximum length in bytes of a string that is stored inside its entry. Longer strings get an allocation of their own,
+/// so that editing them never moves the key.
+const INLINE_MAX: usize = 1024;
+/// First byte of a length field that has four more.
+pub(super) const LONG: u8 = u8::MAX;
+const _: () = assert!(NewValue::EMBEDDED_MAX <= Header::LONGEST_EMBEDDED);
+
+/// Value in the form in which an entry stores it.
+#[derive(Clone, Copy)]
+pub(super) enum Body<'a> {
+    Word(Kind, [u8; 8]),
+    /// Invariant: the header can hold the length.
+    Embedded(&'a [u8]),
+    Raw(&'a [u8]),
+}
+
+impl<'a> Body<'a> {
+    /// Converts `value` to its stored form. Boxed values move out of `value`; the caller must pass their ownership to
+    /// an entry.
+    #[inline]
+    pub(super) fn take(value: &'a mut NewValue<'_>) -> Body<'a> {
+        let is_collection =
+            matches!(value, NewValue::Owned(owned) if !matches!(owned, Value::String(_)));
+        if is_collection && let NewValue::Owned(owned) = mem::replace(value, NewValue::Int(0)) {
+            return Body::collection(owned);
+        }
+        match value {
+            NewValue::Int(number) => Body::int(*number),
+            NewValue::Embedded(bytes) => Body::embedded(bytes),
+            NewValue::Raw(bytes) if bytes.len() <= INLINE_MAX => Body::Raw(bytes),
+            NewValue::Raw(bytes) => Body::heap(bytes.to_vec()),
+            NewValue::Owned(Value::String(string)) => match string {
+                StringValue::Int(number) => Body::int(*number),
+                StringValue::Embedded(bytes) => Body::embedded(bytes),
+                StringValue::Raw(bytes) if bytes.len() > INLINE_MAX => Body::heap(mem::take(bytes)),
+                StringValue::Raw(bytes) => Body::Raw(bytes),
+            },
+            NewValue::Owned(_) => unreachable!("collections were taken above"),
+        }
+    }
+
+    fn collection(value: Value) -> Body<'a> {
+        match value {
+            Value::String(_) => unreachable!("strings are stored in their own ways"),
+            Value::List(list) => Body::boxed(Kind::List, list),
+            Value::Hash(hash) => Body::boxed(Kind::Hash, hash),
+            Value::Set(set) => Body::boxed(Kind::Set, set),
+            Value::SortedSet(sorted_set) => Body::boxed(Kind::SortedSet, sorted_set),
+            Value::Stream(stream) => Body::boxed(Kind::Stream, stream),
+        }
+    }
+
+    pub(super) fn int(number: i64) -> Body<'a> {
+        Body::Word(Kind::Int, number.to_le_bytes())
+    }
+
+    pub(super) fn heap(bytes: Vec<u8>) -> Body<'a> {
+        Body::boxed(Kind::HeapRaw, Box::new(LongString::from(bytes)))
+    }
+
+    fn boxed<T>(kind: Kind, value: Box<T>) -> Body<'a> {
+        let address = Box::into_raw(value).expose_provenance() as u64;
+        Body::Word(kind, address.to_le_bytes())
+    }
+
+    #[inline]
+    fn embedded(bytes: &'a [u8]) -> Body<'a> {
+        match bytes.len() <= Header::LONGEST_EMBEDDED {
+            true => Body::Embedded(bytes),
+            false => Body::Raw(bytes),
+        }
+    }
+
+    /// Returns `header` with the form of this value.
+    #[inline]
+    pub(super) fn describe(self, header: Header) -> Header {
+        match self {
+            Body::Word(kind, _) => header.with_form(kind, 0),
+            Body::Embedded(bytes) => header.with_form(Kind::Embedded, bytes.len()),
+            Body::Raw(_) => header.with_form(Kind::InlineRaw, 0),
+        }
+    }
+
+    /// Number of bytes that [`Writer::body`] writes.
+    #[inline]
+    pub(super) fn len(self) -> usize {
+        match self {
+            Body::Word(..) => 8,
+            Body::Embedded(bytes) => bytes.len(),
+            Body::Raw(bytes) => length_len(bytes.len()) + bytes.len(),
+        }
+    }
+}
+
+/// Number of bytes that [`Writer::length`] writes.
+#[inline]
+pub(super) fn length_len(length: usize) -> usize {
+    if length < LONG as usize { 1 } else { 5 }
+}
+
+/// Writes fields one after the other, without checks of bounds.
+pub(super) struct Writer(NonNull<u8>);
+
+impl Writer {
+    /// # Safety
+    /// All that will be written fits into the memory at `start`, to which there is no other access meanwhile.
+    #[inline]
+    pub(super) unsafe fn at(start: NonNull<u8>) -> Writer {
+        Writer(start)
+    }
+
+    /// Address after the last field.
+    pub(super) fn end(self) -> NonNull<u8> {
+        self.0
+    }
+
+    #[inline]
+    pub(super) fn bytes(&mut self, bytes: &[u8]) {
+        // SAFETY: the caller of `at` guarantees the room, and that `bytes` is not within it.
+        unsafe {
+            let from = NonNull::from(bytes).cast();
+            self.0.copy_from_nonoverlapping(from, bytes.len());
+            self.0 = self.0.add(bytes.len());
+        }
+    }
+
+    #[inline]
+    pub(super) fn length(&mut self, length: usize) {
+        if length < LONG as usize {
+            return self.bytes(&[length as u8]);
+        }
+        let length = u32::try_from(length).expect("keys and inline strings are shorter than 4 GiB");
+        self.bytes(&[LONG]);
+        self.bytes(&length.to_le_bytes());
+    }
+
+    #[inline]
+    pub(super) fn body(&mut self, body: Body<'_>) {
+        match body {
+            Body::Word(_, word) => self.bytes(&word),
+            Body::Embedded(bytes) => self.bytes(bytes),
+            Body::Raw(bytes) => {
+                self.length(bytes.len());
+                self.bytes(bytes);
+            }
+        }
+    }
+}

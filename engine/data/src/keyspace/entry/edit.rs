@@ -1,0 +1,294 @@
+//! Changes of an entry that a table owns.
+
+use std::mem;
+use std::ops::Range;
+use std::ptr::{self, NonNull};
+
+use super::body::{Body, Writer};
+use super::header::{Header, Kind, WheelMark};
+use super::{ACCESS_AT, Entry, EntryBox, FIXED, block_size};
+use crate::keyspace::slabs::Slabs;
+use crate::table::cell::Cell;
+use crate::table::item::Item;
+use crate::time::UnixMillis;
+use crate::value::string::long::LongString;
+use crate::value::{NewValue, Value, ValueMut, ValueRef};
+
+/// Borrowed entry for changes. A change that needs another allocation moves the entry and updates the table.
+pub struct EntryMut<'a> {
+    pub(super) cell: &'a mut Cell,
+}
+
+/// Location of an entry in its table, with which a guard returns to the entry without a lookup.
+#[derive(Clone, Copy, Debug)]
+pub struct Place(NonNull<Cell>);
+
+impl Place {
+    /// Returns the entry at this location.
+    ///
+    /// # Safety
+    /// No key was inserted or removed since the location was obtained, and the table is not changed during 'a.
+    #[inline]
+    pub unsafe fn entry<'a>(self) -> Entry<'a> {
+        // SAFETY: the table has not moved its cells. Each of them owns a live entry, which is not changed during 'a.
+        unsafe { EntryBox::view(*self.0.as_ref()) }
+    }
+
+    /// Returns the entry at this location for changes.
+    ///
+    /// # Safety
+    /// No key was inserted or removed since the location was obtained, and there is no other access to the table during
+    /// 'a.
+    #[inline]
+    pub unsafe fn entry_mut<'a>(mut self) -> EntryMut<'a> {
+        // SAFETY: the table has not moved its cells, and the caller guarantees exclusive access.
+        let cell = unsafe { self.0.as_mut() };
+        EntryMut { cell }
+    }
+}
+
+impl<'a> EntryMut<'a> {
+    /// Borrows the entry again for a shorter lifetime.
+    pub fn reborrow(&mut self) -> EntryMut<'_> {
+        EntryMut { cell: self.cell }
+    }
+
+    /// Calls [`ValueMut::begin_past_read`] if the value supports it.
+    pub fn begin_past_read(&mut self) {
+        if let Some(value) = self.reborrow().into_value_mut() {
+            value.begin_past_read();
+        }
+    }
+
+    /// Calls [`ValueMut::end_past_read`] if the value supports it.
+    pub fn end_past_read(&mut self) {
+        if let Some(value) = self.reborrow().into_value_mut() {
+            value.end_past_read();
+        }
+    }
+
+    /// Returns the location of the entry in its table.
+    #[inline]
+    pub fn place(self) -> Place {
+        Place(NonNull::from(self.cell))
+    }
+
+    /// Borrows the entry for reading.
+    #[inline]
+    pub fn entry(&self) -> Entry<'_> {
+        // SAFETY: the cell owns a live entry, which is not changed while `self` is borrowed.
+        unsafe { EntryBox::view(*self.cell) }
+    }
+
+    /// Converts the mutable borrow of the table into a shared one of the same lifetime.
+    #[inline]
+    pub fn into_entry(self) -> Entry<'a> {
+        let cell: &'a Cell = self.cell;
+        // SAFETY: the cell owns a live entry. The table is borrowed for 'a, so the entry is not changed.
+        unsafe { EntryBox::view(*cell) }
+    }
+
+    /// Returns the key.
+    pub fn key(&self) -> &[u8] {
+        self.entry().key()
+    }
+
+    /// Returns the value.
+    #[inline]
+    pub fn value(&self) -> ValueRef<'_> {
+        self.entry().value()
+    }
+
+    /// Returns the expiry time, if the key expires.
+    pub fn expiry(&self) -> Option<UnixMillis> {
+        self.entry().expiry()
+    }
+
+    /// Returns the access clock (24 bits).
+    pub fn access(&self) -> u32 {
+        self.entry().access()
+    }
+
+    /// Returns the snapshot epoch, see [`Entry::epoch`].
+    pub fn epoch(&self) -> bool {
+        self.entry().epoch()
+    }
+
+    /// Memory in bytes, see [`Entry::allocated`].
+    pub fn allocated(&self) -> usize {
+        self.entry().allocated()
+    }
+
+    /// Sets the access clock. The upper 8 bits of `access` are ignored.
+    #[inline]
+    pub fn set_access(&mut self, access: u32) {
+        // SAFETY: the clock has three bytes.
+        unsafe { self.writer(ACCESS_AT) }.bytes(&access.to_le_bytes()[..3]);
+    }
+
+    /// Sets the snapshot epoch.
+    pub fn set_epoch(&mut self, epoch: bool) {
+        // SAFETY: the layout stays the same.
+        unsafe { self.write_header(self.entry().header().with_epoch(epoch)) };
+    }
+
+    /// Replaces an integer by another one. Returns false, and changes nothing, if the value has another encoding.
+    #[inline]
+    pub fn overwrite_int(&mut self, number: i64) -> bool {
+        let is_int = self.entry().header().kind() == Kind::Int;
+        if is_int {
+            // SAFETY: an integer has eight bytes.
+            unsafe { self.writer(self.entry().value_at()) }.body(Body::int(number));
+        }
+        is_int
+    }
+
+    /// Returns the string's bytes for changes. The caller may change those in the range `some` and append others at the
+    /// end. Afterwards the string has the encoding "raw". Long strings are edited in place.
+    pub fn into_bytes_mut(mut self, some: Range<usize>) -> &'a mut Vec<u8> {
+        if self.entry().header().kind() != Kind::HeapRaw {
+            let ValueRef::String(string) = self.value() else {
+                unreachable!("the caller has checked that the value is a string")
+            };
+            let body = Body::heap(string.to_vec());
+            self.set_body(self.expiry(), self.mark(), body, &Slabs::default());
+        }
+        // SAFETY: the entry is of kind HeapRaw by now.
+        let string: &mut LongString = unsafe { self.into_boxed_mut() };
+        string.change(some)
+    }
+
+    /// Returns the value for changes in place, for as long as the table is borrowed. Returns None for a string that is
+    /// stored inside the entry.
+    #[inline]
+    pub fn into_value_mut(self) -> Option<ValueMut<'a>> {
+        // SAFETY: the kind determines the type of the box.
+        unsafe {
+            Some(match self.entry().header().kind() {
+                Kind::Int | Kind::Embedded | Kind::InlineRaw => return None,
+                Kind::HeapRaw => ValueMut::String(self.into_boxed_mut()),
+                Kind::List => ValueMut::List(self.into_boxed_mut()),
+                Kind::Hash => ValueMut::Hash(self.into_boxed_mut()),
+                Kind::Set => ValueMut::Set(self.into_boxed_mut()),
+                Kind::SortedSet => ValueMut::SortedSet(self.into_boxed_mut()),
+                Kind::Stream => ValueMut::Stream(self.into_boxed_mut()),
+            })
+        }
+    }
+
+    /// # Safety
+    /// The entry's kind is boxed and its box is of type `T`.
+    #[inline]
+    unsafe fn into_boxed_mut<T>(self) -> &'a mut T {
+        let entry = self.entry();
+        debug_assert!(entry.header().kind().is_boxed());
+        let address = entry.read_u64(entry.value_at()) as usize;
+        // SAFETY: the entry owns the box at this exposed address, and `self` borrows the entry exclusively for 'a.
+        unsafe { &mut *ptr::with_exposed_provenance_mut::<T>(address) }
+    }
+
+    /// Takes the value out of the entry and leaves the integer 0 in its place.
+    pub(in crate::keyspace) fn take_value(&mut self) -> Value {
+        let (expiry, mark) = (self.expiry(), self.mark());
+        let zero = self
+            .entry()
+            .repack(expiry, mark, Body::int(0), &Slabs::default());
+        self.exchange(zero).detach().value
+    }
+
+    /// Replaces value, expiry and wheel mark.
+    #[inline]
+    pub(in crate::keyspace) fn replace(
+        &mut self,
+        mut value: NewValue<'_>,
+        expiry: Option<UnixMillis>,
+        mark: WheelMark,
+        slabs: &Slabs,
+    ) {
+        self.set_body(expiry, mark, Body::take(&mut value), slabs);
+    }
+
+    pub(in crate::keyspace) fn mark(&self) -> WheelMark {
+        self.entry().mark()
+    }
+
+    /// Sets the wheel mark. Invariant: that of an entry without an expiry is `Absent`.
+    pub(in crate::keyspace) fn set_mark(&mut self, mark: WheelMark) {
+        let header = self.entry().header();
+        debug_assert!(header.has_expiry() || mark == WheelMark::Absent);
+        // SAFETY: the layout stays the same.
+        unsafe { self.write_header(header.with_expiry(header.has_expiry(), mark)) };
+    }
+
+    /// Replaces expiry and wheel mark.
+    pub(in crate::keyspace) fn set_expiry(
+        &mut self,
+        expiry: Option<UnixMillis>,
+        mark: WheelMark,
+        slabs: &Slabs,
+    ) {
+        let entry = self.entry();
+        if entry.header().has_expiry() != expiry.is_some() {
+            let moved = entry.repack(expiry, mark, entry.body(), slabs);
+            // The new entry owns the box of the value.
+            self.exchange(moved).free_shell();
+        } else if let Some(expiry) = expiry {
+            // SAFETY: the entry has an expiry.
+            unsafe { self.writer(FIXED) }.bytes(&expiry.0.to_le_bytes());
+            self.set_mark(mark);
+        }
+    }
+
+    /// Replaces value, expiry and wheel mark. The entry moves unless its block has the right size.
+    #[inline]
+    fn set_body(
+        &mut self,
+        expiry: Option<UnixMillis>,
+        mark: WheelMark,
+        body: Body<'_>,
+        slabs: &Slabs,
+    ) {
+        let entry = self.entry();
+        let (header, at) = (entry.header(), entry.value_at());
+        let (old, new) = (entry.len(), at + body.len());
+        let fits = header.has_expiry() == expiry.is_some()
+            && !header.kind().is_boxed()
+            && (new == old || block_size(header, new) == block_size(header, old));
+        if !fits {
+            let moved = entry.repack(expiry, mark, body, slabs);
+            drop(self.exchange(moved));
+            return;
+        }
+        // SAFETY: the new contents need a block of the same size, and all fields begin where they did.
+        unsafe {
+            self.write_header(body.describe(header).with_expiry(expiry.is_some(), mark));
+            if let Some(expiry) = expiry {
+                self.writer(FIXED).bytes(&expiry.0.to_le_bytes());
+            }
+            self.writer(at).body(body);
+        }
+        debug_assert_eq!(self.entry().len(), new, "it is read as it was written");
+    }
+
+    /// # Safety
+    /// The header describes the contents before the entry is read again.
+    #[inline]
+    unsafe fn write_header(&mut self, header: Header) {
+        // SAFETY: the block starts with the header.
+        unsafe { self.writer(0) }.bytes(&header.0.to_le_bytes());
+    }
+
+    /// # Safety
+    /// The caller writes within the entry's block, at once, and leaves valid contents that need a block of this size.
+    #[inline]
+    pub(super) unsafe fn writer(&mut self, at: usize) -> Writer {
+        // SAFETY: the cell owns a live entry and is borrowed exclusively. The caller guarantees the rest.
+        unsafe { Writer::at(self.cell.memory().add(at)) }
+    }
+
+    pub(super) fn exchange(&mut self, entry: EntryBox) -> EntryBox {
+        let old = mem::replace(self.cell, entry.into_cell());
+        // SAFETY: the old cell owned a live entry and has just been overwritten.
+        unsafe { EntryBox::from_cell(old) }
+    }
+}

@@ -1,0 +1,338 @@
+//! Memory for the small entries of one database, in blocks of their exact size.
+//!
+//! The global allocator rounds sizes up to a multiple of 8 or 16, which wastes about 7 % of a small entry. A slab is one
+//! aligned allocation that is cut into blocks of one size, so a block finds its slab by its address.
+//!
+//! ```text
+//! | Slab | block | block | free block: offset of the next one | block | .. never used .. |
+//! ```
+//!
+//! Invariants:
+//! - Each slab has a block in use; it is freed with its last one.
+//! - A slab is in the list of its size exactly if it has room.
+//! - A [`Slabs`] and its blocks are used by one thread at a time: they all belong to one database, or to its retired
+//!   contents.
+
+use std::alloc::{self, Layout};
+use std::cell::Cell;
+use std::ptr::NonNull;
+use std::rc::Rc;
+
+/// Size of the largest block in bytes. More sizes would mean more partly used slabs.
+const LARGEST: usize = 128;
+/// Size and alignment of a slab in bytes. Tests use small ones, so that a few entries fill several.
+const SLAB: usize = if cfg!(test) { 512 } else { 64 << 10 };
+const LAYOUT: Layout = match Layout::from_size_align(SLAB, SLAB) {
+    Ok(layout) => layout,
+    Err(_) => panic!("the size of a slab is a power of two"),
+};
+const _: () = assert!(SLAB - 1 <= u16::MAX as usize && size_of::<Slab>() + 2 * LARGEST <= SLAB);
+/// Number of requests that are refused before a size gets its first slab. A rare size is not worth one.
+const WAIT_FOR_FIRST: u16 = if cfg!(test) { 2 } else { 1024 };
+/// The same after one of several slabs was freed, so that an entry that comes and goes does not allocate a slab each time.
+const WAIT_AGAIN: u16 = if cfg!(test) { 1 } else { 16 };
+/// Defragmentation leaves a slab alone if at most one of this many blocks is free.
+const DENSE: u16 = 32;
+
+thread_local! {
+    static UNUSED: Cell<i64> = const { Cell::new(0) };
+}
+
+/// Bytes of slabs that are not in use, as far as this thread has changed them. The global allocator counts whole slabs, so the
+/// memory in use is its figure less this one.
+#[inline]
+pub fn thread_unused() -> i64 {
+    UNUSED.get()
+}
+
+#[inline]
+fn add_unused(bytes: i64) {
+    UNUSED.set(UNUSED.get() + bytes);
+}
+
+/// The slabs of one block size.
+struct Class {
+    /// First of the slabs with room. New blocks come from it.
+    first: Cell<Option<NonNull<Slab>>>,
+    slabs: Cell<u32>,
+    /// Number of requests that are refused before another slab is allocated.
+    wait: Cell<u16>,
+}
+
+/// One class for each size.
+type Classes = [Class; LARGEST + 1];
+
+/// Header of a slab.
+struct Slab {
+    /// Shared, so that blocks may outlive their [`Slabs`].
+    classes: Rc<Classes>,
+    previous: Cell<Option<NonNull<Slab>>>,
+    next: Cell<Option<NonNull<Slab>>>,
+    /// Offset of the block that was freed last, or 0. Without one, the blocks in use are the first `used` ones.
+    free: Cell<u16>,
+    used: Cell<u16>,
+    capacity: u16,
+}
+
+/// Source of blocks. The default refuses all requests.
+#[derive(Default)]
+pub(super) struct Slabs(Option<Rc<Classes>>);
+
+// SAFETY: by the module's invariant, all that shares the `Rc` moves to another thread together.
+unsafe impl Send for Slabs {}
+
+impl Slabs {
+    /// Begins to serve requests. Does nothing the second time.
+    pub(super) fn enable(&mut self) {
+        let class = |_| Class {
+            first: Cell::new(None),
+            slabs: Cell::new(0),
+            wait: Cell::new(WAIT_FOR_FIRST),
+        };
+        self.0
+            .get_or_insert_with(|| Rc::new(std::array::from_fn(class)));
+    }
+
+    /// Returns an uninitialized block of `size` bytes without alignment, or None if the caller shall use the global allocator.
+    #[inline]
+    pub(super) fn allocate(&self, size: usize) -> Option<NonNull<u8>> {
+        assert!(size >= size_of::<u16>(), "a free block holds an offset");
+        let classes = self.0.as_ref()?;
+        let class = classes.get(size)?;
+        let at = class.first.get().or_else(|| add_slab(classes, size))?;
+        // SAFETY: a slab in a list is alive and has room. Its free blocks hold the offset of the next one.
+        unsafe {
+            let slab = at.as_ref();
+            let used = slab.used.replace(slab.used.get() + 1);
+            let block = match usize::from(slab.free.get()) {
+                0 => at.byte_add(size_of::<Slab>() + usize::from(used) * size),
+                offset => {
+                    let block = at.byte_add(offset);
+                    slab.free.set(block.cast::<u16>().read_unaligned());
+                    block
+                }
+            };
+            if used + 1 == slab.capacity {
+                class.unlink(slab);
+            }
+            add_unused(-(size as i64));
+            Some(block.cast())
+        }
+    }
+}
+
+/// Allocates a slab for a size that has none with room, unless the size has to wait.
+#[inline(never)]
+fn add_slab(classes: &Rc<Classes>, size: usize) -> Option<NonNull<Slab>> {
+    let class = &classes[size];
+    if let Some(wait) = class.wait.get().checked_sub(1) {
+        class.wait.set(wait);
+        return None;
+    }
+    // SAFETY: the layout is not empty.
+    let at = NonNull::new(unsafe { alloc::alloc(LAYOUT) })?.cast::<Slab>();
+    let slab = Slab {
+        classes: Rc::clone(classes),
+        previous: Cell::new(None),
+        next: Cell::new(None),
+        free: Cell::new(0),
+        used: Cell::new(0),
+        capacity: ((SLAB - size_of::<Slab>()) / size) as u16,
+    };
+    // SAFETY: the allocation is new, and large and aligned enough for the header.
+    unsafe {
+        at.write(slab);
+        class.push(at);
+    }
+    class.slabs.set(class.slabs.get() + 1);
+    add_unused(SLAB as i64);
+    Some(at)
+}
+
+/// # Safety
+/// `block` is in use and was returned by [`Slabs::allocate`].
+#[inline]
+unsafe fn slab_of(block: NonNull<u8>) -> NonNull<Slab> {
+    // SAFETY: the block lies within a slab, which is aligned to its size.
+    unsafe { block.sub(block.addr().get() % SLAB).cast() }
+}
+
+/// Frees a block, and its slab if that was the last one in use.
+///
+/// # Safety
+/// `block` was returned by [`Slabs::allocate`] for this size, and is not used again.
+#[inline]
+pub(super) unsafe fn free(block: NonNull<u8>, size: usize) {
+    add_unused(size as i64);
+    // SAFETY: the block keeps its slab alive. It has room for an offset, and nothing else refers to it.
+    unsafe {
+        let at = slab_of(block);
+        let slab = at.as_ref();
+        let offset = (block.addr().get() % SLAB) as u16;
+        let next = slab.free.replace(offset);
+        block.cast::<u16>().write_unaligned(next);
+        match slab.used.replace(slab.used.get() - 1) {
+            1 => release(at, size),
+            // At the front: the block is in the cache, and the fullest slabs are filled first.
+            used if used == slab.capacity => slab.classes[size].push(at),
+            _ => {}
+        }
+    }
+}
+
+/// # Safety
+/// `at` is a slab with blocks of this size, of which none is in use.
+#[cold]
+unsafe fn release(at: NonNull<Slab>, size: usize) {
+    // SAFETY: the header is moved out once, and the slab is freed as it was allocated. As it has room, it is in the list.
+    let slab = unsafe {
+        let slab = at.read();
+        slab.classes[size].unlink(&slab);
+        alloc::dealloc(at.as_ptr().cast(), LAYOUT);
+        slab
+    };
+    let class = &slab.classes[size];
+    class.slabs.set(class.slabs.get() - 1);
+    class.wait.set(match class.slabs.get() {
+        0 => WAIT_FOR_FIRST,
+        _ => WAIT_AGAIN,
+    });
+    add_unused(-(SLAB as i64));
+}
+
+/// True if a new block of the same size would be in a better place than `block`; see [`crate::defrag`].
+///
+/// # Safety
+/// `block` is in use and was returned by [`Slabs::allocate`].
+pub(super) unsafe fn is_sparse(block: NonNull<u8>) -> bool {
+    // SAFETY: the block keeps its slab alive.
+    let slab = unsafe { slab_of(block).as_ref() };
+    let is_being_filled = slab.previous.get().is_none();
+    slab.capacity - slab.used.get() > slab.capacity / DENSE && !is_being_filled
+}
+
+impl Class {
+    /// # Safety
+    /// `at` is a live slab of this class that is not in the list.
+    unsafe fn push(&self, at: NonNull<Slab>) {
+        let next = self.first.replace(Some(at));
+        // SAFETY: this slab and those in the list are alive.
+        unsafe {
+            at.as_ref().previous.set(None);
+            at.as_ref().next.set(next);
+            if let Some(next) = next {
+                next.as_ref().previous.set(Some(at));
+            }
+        }
+    }
+
+    /// # Safety
+    /// `slab` is the header of a slab in the list.
+    unsafe fn unlink(&self, slab: &Slab) {
+        let (previous, next) = (slab.previous.get(), slab.next.get());
+        // SAFETY: the slabs in the list are alive.
+        unsafe {
+            match previous {
+                Some(previous) => previous.as_ref().next.set(next),
+                None => self.first.set(next),
+            }
+            if let Some(next) = next {
+                next.as_ref().previous.set(previous);
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use proptest::prelude::*;
+    use std::collections::BTreeSet;
+
+    /// Block that is filled with one byte, which is checked when it is dropped.
+    struct Block(NonNull<u8>, usize, u8);
+
+    impl Block {
+        fn new(slabs: &Slabs, size: usize, byte: u8) -> Option<Block> {
+            let block = slabs.allocate(size)?;
+            // SAFETY: the block has this size.
+            unsafe { block.write_bytes(byte, size) };
+            Some(Block(block, size, byte))
+        }
+    }
+
+    impl Drop for Block {
+        fn drop(&mut self) {
+            // SAFETY: the block has this size, is initialized, and is freed once.
+            unsafe {
+                let bytes = std::slice::from_raw_parts(self.0.as_ptr(), self.1);
+                assert!(bytes.iter().all(|byte| *byte == self.2), "blocks overlap");
+                free(self.0, self.1);
+            }
+        }
+    }
+
+    fn enabled() -> Slabs {
+        let mut slabs = Slabs::default();
+        slabs.enable();
+        slabs
+    }
+
+    fn slabs_of(blocks: &[Block]) -> usize {
+        let numbers = blocks.iter().map(|block| block.0.addr().get() / SLAB);
+        numbers.collect::<BTreeSet<_>>().len()
+    }
+
+    proptest! {
+        #![proptest_config(crate::cases::cases(100))]
+        #[test]
+        fn blocks_are_disjoint_and_the_rest_counts_as_unused(
+            steps in proptest::collection::vec((0..6_usize, any::<u8>()), 0..400),
+        ) {
+            let (slabs, mut blocks) = (enabled(), Vec::new());
+            for (step, byte) in steps {
+                match [2, 53, 53, LARGEST].get(step) {
+                    Some(&size) => blocks.extend(Block::new(&slabs, size, byte)),
+                    None if blocks.is_empty() => {}
+                    None => drop(blocks.swap_remove(usize::from(byte) % blocks.len())),
+                }
+                let used: usize = blocks.iter().map(|block| block.1).sum();
+                prop_assert_eq!(thread_unused(), (slabs_of(&blocks) * SLAB - used) as i64);
+            }
+            drop(slabs);
+            drop(blocks);
+            prop_assert_eq!(thread_unused(), 0);
+        }
+    }
+
+    #[test]
+    fn only_small_and_frequent_sizes_get_slabs() {
+        let (never, slabs) = (Slabs::default(), enabled());
+        for _ in 0..2 {
+            for _ in 0..WAIT_FOR_FIRST {
+                assert!(Block::new(&slabs, 20, 0).is_none());
+            }
+            assert!(Block::new(&slabs, 20, 0).is_some());
+        }
+        for _ in 0..=WAIT_FOR_FIRST {
+            assert!(Block::new(&slabs, LARGEST + 1, 0).is_none());
+            assert!(Block::new(&never, 20, 0).is_none());
+        }
+    }
+
+    #[test]
+    fn moving_sparse_blocks_once_fills_the_slabs() {
+        let (slabs, each) = (enabled(), (SLAB - size_of::<Slab>()) / 20);
+        let all = (0..400).filter_map(|_| Block::new(&slabs, 20, 1));
+        let mut blocks: Vec<Block> = all.collect();
+        assert_eq!(slabs_of(&blocks), blocks.len().div_ceil(each));
+        blocks = blocks.into_iter().step_by(5).collect();
+        for block in &mut blocks {
+            // SAFETY: the block is in use.
+            if unsafe { is_sparse(block.0) } {
+                *block = Block::new(&slabs, 20, 2).expect("the first slab has room");
+            }
+        }
+        assert_eq!(slabs_of(&blocks), blocks.len().div_ceil(each));
+    }
+}
