@@ -41,12 +41,12 @@ impl Cell {
         unsafe { NonNull::new_unchecked(ptr::with_exposed_provenance_mut(self.address())) }
     }
 
-    /// Prefetches the first 48 bytes of the item. Small items are not aligned to cache lines, so most have their key or value
+    /// Prefetches the first 56 bytes of the item. Small items are not aligned to cache lines, so most have their key or value
     /// in two of them.
     #[inline]
     pub(super) fn prefetch_start(self) {
         self.prefetch();
-        prefetch(ptr::with_exposed_provenance(self.address() + 47));
+        prefetch(ptr::with_exposed_provenance(self.address() + 55));
     }
 
     /// Prefetches the first cache line of the item.

@@ -375,11 +375,10 @@ impl<I: Item> Segment<I> {
         }
         let home = self.home(hash);
         let buckets = self.buckets();
-        let count = buckets.len();
-        let distance = (0..count)
-            .find(|distance| buckets[(home + distance) % count].used() < BUCKET_CELLS)
+        let distance = (0..buckets.len())
+            .find(|&distance| buckets[self.bucket_after(home, distance)].used() < BUCKET_CELLS)
             .expect("a segment below its limit has an unused cell");
-        self.append((home + distance) % count, tag(hash), cell);
+        self.append(self.bucket_after(home, distance), tag(hash), cell);
         let reach = distance.min(FAR as usize) as u8;
         let home = &mut self.buckets_mut()[home];
         if reach > home.reach() {

@@ -77,12 +77,14 @@ impl Shape {
         BUCKETS[self.index()]
     }
 
-    /// Maximum number of entries: all cells of a short bucket, or 7/8 of the cells of full buckets.
+    /// Maximum number of entries: all cells of a short bucket, or about 7/8 of the cells of full buckets. A segment of few
+    /// buckets may be filled to 15/16, as no search in it can be long.
     #[inline]
     pub(crate) fn limit(self) -> u32 {
+        let cells = self.buckets() * BUCKET_CELLS as u32;
         match SHORT_CELLS.get(self.index()) {
             Some(&cells) => cells,
-            None => self.buckets() * BUCKET_CELLS as u32 * 7 / 8,
+            None => (cells * 15 / 16).min(cells * 7 / 8 + 4),
         }
     }
 
