@@ -1,6 +1,9 @@
 //! Tests of [`Database`] against a model, and of its limits.
 
+use super::database::Pass;
+use super::slabs::thread_unused;
 use super::{Database, Entry, HashSeed, Key};
+use crate::defrag::{Mover, Pages};
 use crate::key::slot::Slot;
 use crate::table::segment::moves;
 use crate::time::UnixMillis;
@@ -236,6 +239,21 @@ enum Action {
     SetExpiry(u8, Option<u16>),
     Edit(u8, u64),
     Turn(u16),
+    Defrag,
+}
+
+/// An allocator that wants every block moved, or none.
+struct Sparse(bool);
+
+impl Pages for Sparse {
+    unsafe fn is_sparse(&mut self, _: *const u8) -> bool {
+        self.0
+    }
+}
+
+fn defrag(db: &mut Database, mut pages: Sparse) {
+    let (mut pass, mut mover) = (Pass::default(), Mover::new(&mut pages));
+    while db.defrag(&mut pass, 100, &mut mover) {}
 }
 
 fn action() -> impl Strategy<Value = Action> {
@@ -251,6 +269,7 @@ fn action() -> impl Strategy<Value = Action> {
         3 => (any::<u8>(), expiry()).prop_map(|(name, expiry)| Action::SetExpiry(name, expiry)),
         3 => (any::<u8>(), any::<u64>()).prop_map(|(name, how)| Action::Edit(name, how)),
         1 => (0..9000u16).prop_map(Action::Turn),
+        1 => Just(Action::Defrag),
     ]
 }
 
@@ -283,11 +302,14 @@ proptest! {
                     now += i64::from(by);
                     model.take_due(&mut db, now);
                 }
+                Action::Defrag => defrag(&mut db, Sparse(turn % 2 == 0)),
             }
         }
         model.check(&db);
         model.take_due(&mut db, i64::MAX);
         model.check(&db);
+        drop(db);
+        prop_assert_eq!(thread_unused(), 0, "all slabs are freed");
     }
 }
 
@@ -520,6 +542,41 @@ fn flushed_keys_are_freed_in_batches() {
     }
     assert!(slices > 100, "{slices}");
     assert_eq!(db.len(), 1);
+}
+
+/// The lengths are those at which the header, a length field or the source of the block changes.
+#[test]
+fn entries_of_all_layouts_can_be_overwritten() {
+    let (mut db, mut model) = (Database::new(SEED), Model::default());
+    let names = [0, 1, 62, 63, 64, 254, 255, 256].map(|length| vec![b'k'; length]);
+    for length in [
+        0, 1, 2, 44, 45, 58, 59, 121, 122, 254, 255, 1024, 1025, 44, 0,
+    ] {
+        for expiry in [None, Some(i64::MAX), Some(-1), None] {
+            for name in &names {
+                model.put(&mut db, name, vec![b'v'; length], expiry, u32::MAX);
+            }
+            for name in &names {
+                assert_eq!(db.get(key(name)).map(known).as_ref(), model.keys.get(name));
+            }
+        }
+    }
+}
+
+#[test]
+fn defragmentation_frees_the_slabs_of_deleted_entries() {
+    let (mut db, mut model) = (Database::new(SEED), Model::default());
+    let name = |number: usize| format!("{{x}}{number:04}").into_bytes();
+    for number in 0..1000 {
+        model.put(&mut db, &name(number), vec![b'v'; 9], None, 7);
+    }
+    for number in (0..1000).filter(|number| number % 10 != 0) {
+        model.remove(&mut db, &name(number));
+    }
+    let before = thread_unused();
+    defrag(&mut db, Sparse(false));
+    assert!(thread_unused() < before / 10, "{before}");
+    model.check(&db);
 }
 
 #[test]

@@ -18,6 +18,8 @@ use std::cell::Cell;
 use std::ptr::NonNull;
 use std::rc::Rc;
 
+use crate::table::cell::prefetch;
+
 /// Size of the largest block in bytes. More sizes would mean more partly used slabs.
 const LARGEST: usize = 128;
 /// Size and alignment of a slab in bytes. Tests use small ones, so that a few entries fill several.
@@ -155,6 +157,12 @@ fn add_slab(classes: &Rc<Classes>, size: usize) -> Option<NonNull<Slab>> {
 unsafe fn slab_of(block: NonNull<u8>) -> NonNull<Slab> {
     // SAFETY: the block lies within a slab, which is aligned to its size.
     unsafe { block.sub(block.addr().get() % SLAB).cast() }
+}
+
+/// Prefetches what [`free`] needs for this block.
+#[inline]
+pub(super) fn prefetch_to_free(block: NonNull<u8>) {
+    prefetch(block.as_ptr().wrapping_sub(block.addr().get() % SLAB));
 }
 
 /// Frees a block, and its slab if that was the last one in use.

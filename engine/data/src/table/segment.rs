@@ -306,12 +306,13 @@ impl<I: Item> Segment<I> {
         I::key(&unsafe { I::view(cell) }) == probe.bytes()
     }
 
-    /// Prefetches the home bucket of a hash, which `find` reads first. `prefetch_item` then prefetches the items that
-    /// it points to.
+    /// Prefetches the home bucket of a hash and the next one, which one lookup in ten needs, too. `prefetch_item` then
+    /// prefetches the item that they point to.
     #[inline]
     pub(crate) fn prefetch_bucket(&self, hash: u64) {
-        let offset = self.home(hash) * size_of::<Bucket>();
-        prefetch(self.memory.as_ptr().wrapping_add(offset));
+        let (home, buckets) = (self.home(hash), self.memory.as_ptr().cast::<Bucket>());
+        prefetch(buckets.wrapping_add(home).cast());
+        prefetch(buckets.wrapping_add(self.bucket_after(home, 1)).cast());
     }
 
     /// Prefetches the item that `find` will compare first. It is the one with this hash, unless another has the same tag.

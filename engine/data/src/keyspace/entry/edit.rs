@@ -7,7 +7,7 @@ use std::ptr::{self, NonNull};
 use super::body::{Body, Writer};
 use super::header::{Header, Kind, WheelMark};
 use super::{ACCESS_AT, Entry, EntryBox, FIXED, block_size};
-use crate::keyspace::slabs::Slabs;
+use crate::keyspace::slabs::{Slabs, prefetch_to_free};
 use crate::table::cell::Cell;
 use crate::table::item::Item;
 use crate::time::UnixMillis;
@@ -255,6 +255,9 @@ impl<'a> EntryMut<'a> {
             && !header.kind().is_boxed()
             && (new == old || block_size(header, new) == block_size(header, old));
         if !fits {
+            if header.is_in_slab() {
+                prefetch_to_free(entry.0);
+            }
             let moved = entry.repack(expiry, mark, body, slabs);
             drop(self.exchange(moved));
             return;
