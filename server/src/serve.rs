@@ -30,11 +30,11 @@ use crate::replication::named_primary;
 use crate::sentinel::{self, ChildSentinel};
 use crate::snapshot::job::unfinished_name;
 use crate::snapshot::recovery::Recovery;
-use runtime::code;
 use runtime::event_loop::{Backend, CoreSpec, available_cores, run_cores};
 use runtime::mesh::{MonotonicClock, mesh};
 use runtime::net::NetDriver;
 use runtime::park::Waker;
+use runtime::{allocator, code};
 
 /// Largest number of flushes in transit between two cores. The next flush waits for the receiver.
 const MESH_CAPACITY: usize = 64;
@@ -138,6 +138,8 @@ fn run(launched: &mut Launched) -> Result<(), String> {
     if !process.is_shutting_down() {
         announce(launched);
     }
+    // This thread only waits from now on.
+    allocator::flush_cache();
     code::release();
     let ended = handles.join().map_err(|error| error.to_string());
     process.append_only.finish();

@@ -203,6 +203,11 @@ pub fn return_unused() {
     OWN_DECAY.with(|decay| decay.map(ArenaCommand::run));
 }
 
+/// Empties this thread's cache of freed blocks, which keeps their pages in use.
+pub fn flush_cache() {
+    run_command(c"thread.tcache.flush");
+}
+
 /// Returns all unused pages of this thread's arena at once.
 pub fn return_unused_now() {
     if let Some(name) =
