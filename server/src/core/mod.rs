@@ -26,6 +26,7 @@ pub(crate) mod own_units;
 pub mod process;
 pub(crate) mod random;
 pub mod reconfigure;
+mod reply_buffers;
 pub mod shutdown;
 pub(crate) mod tasks;
 pub(crate) mod tick_time;
@@ -85,13 +86,6 @@ use runtime::net::ConnId;
 /// Smallest step back of the wall clock, in milliseconds, that counts as a change by hand. Smaller steps are corrections by
 /// time synchronization.
 const SET_BACK: i64 = 1000;
-/// Maximum capacity in bytes of a buffer that is always kept for reuse.
-const SMALL_BUFFER: usize = 1 << 10;
-/// A larger buffer is kept if another one was sent within this many milliseconds. Otherwise each INFO would raise the memory use
-/// that the next one reports.
-const LARGE_AGAIN: i64 = 10;
-/// Capacity in bytes from which a buffer is kept even then, as a new one would need new pages.
-const COSTLY_BUFFER: usize = 16 << 10;
 
 /// State and logic of one core; the module documentation lists the steps of a tick.
 ///
@@ -562,7 +556,7 @@ impl ServerCore {
             if !connection.out.is_empty() {
                 told += usize::from(connection.pubsub.note_sent());
                 let len = connection.out.len();
-                let fresh = self.outgoing.spare_buffers.take();
+                let fresh = self.outgoing.buffers.take();
                 let full = connection.out.take_full();
                 let bytes = std::mem::replace(&mut connection.out.tail, fresh);
                 connection.output.note_sending(len);
@@ -594,17 +588,11 @@ impl ServerCore {
     }
 
     /// Takes back a buffer that was sent, for reuse.
-    pub fn reuse(&mut self, mut buffer: Vec<u8>) {
-        if buffer.capacity() > SMALL_BUFFER {
-            let last = std::mem::replace(&mut self.outgoing.last_large, self.steady);
-            let is_rare = self.steady.0 - last.0 > LARGE_AGAIN && buffer.capacity() < COSTLY_BUFFER;
-            // While `maxmemory` is set, memory kept for reuse would cause keys to be evicted.
-            if self.settings.memory.maxmemory > 0 || is_rare {
-                return;
-            }
-        }
-        buffer.clear();
-        self.outgoing.spare_buffers.keep(buffer);
+    pub fn reuse(&mut self, buffer: Vec<u8>) {
+        let has_limit = self.settings.memory.maxmemory > 0;
+        self.outgoing
+            .buffers
+            .give_back(buffer, self.steady, has_limit);
     }
 
     /// Records whether messages wait for room in the mesh. No client is served meanwhile.

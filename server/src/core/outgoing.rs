@@ -3,20 +3,17 @@
 use std::collections::VecDeque;
 
 use engine::order::ShardId;
-use engine::spares::Spares;
-use engine::time::SteadyMillis;
 
 use super::mail::Mail;
+use super::reply_buffers::ReplyBuffers;
 use crate::core::output::Output;
 use crate::peers::links::Links;
 use crate::sessions::Hold;
 use crate::sessions::reply_coalescing::DelayedReplies;
 use runtime::net::ConnId;
 
-/// Maximum size of the sent buffers kept for reuse, in bytes.
-const SPARE_BUFFERS: usize = 1 << 20;
-
 /// Pending output of a core.
+#[derive(Default)]
 pub(crate) struct Outgoing {
     pub(super) mail: VecDeque<(ShardId, Mail)>,
     /// Connections with bytes in `out`, or that are to be closed.
@@ -28,28 +25,9 @@ pub(crate) struct Outgoing {
     pub(super) resumable: Vec<(ConnId, Hold)>,
     /// Connections that were held and may continue.
     pub(super) ready: Vec<ConnId>,
-    pub(super) spare_buffers: Spares<Vec<u8>>,
-    /// Time at which a large buffer was last sent.
-    pub(super) last_large: SteadyMillis,
+    pub(super) buffers: ReplyBuffers,
     /// Connections to other servers.
     pub(crate) peers: Links,
     /// True while messages wait for room in the mesh. No client is served meanwhile.
     pub(crate) is_flush_blocked: bool,
-}
-
-impl Default for Outgoing {
-    fn default() -> Self {
-        Outgoing {
-            mail: VecDeque::new(),
-            dirty: Vec::new(),
-            output: Vec::new(),
-            coalescing: DelayedReplies::default(),
-            resumable: Vec::new(),
-            ready: Vec::new(),
-            spare_buffers: Spares::new(SPARE_BUFFERS),
-            last_large: SteadyMillis(0),
-            peers: Links::default(),
-            is_flush_blocked: false,
-        }
-    }
 }

@@ -71,6 +71,11 @@ impl Registry {
         here.chain(&self.stand_ins)
     }
 
+    /// Searches the connections of [`Registry::iter`] for the one with this client id.
+    pub fn find(&self, id: u64) -> Option<&Connection> {
+        self.iter().find(|connection| connection.id == id)
+    }
+
     /// As [`Registry::iter`], with mutable references.
     pub fn iter_mut(&mut self) -> impl Iterator<Item = &mut Connection> {
         let here = self.places.iter_mut().filter_map(Option::as_deref_mut);

@@ -53,7 +53,7 @@ impl ServerCore {
     }
 
     fn find_target(&mut self, id: u64) -> Option<Target> {
-        let conn = self.connections.iter().find(|there| there.id == id)?.conn;
+        let conn = self.connections.find(id)?.conn;
         let Some(client) = self.connections.get_mut(conn) else {
             return Some(Target::Moving);
         };

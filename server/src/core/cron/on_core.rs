@@ -73,7 +73,7 @@ impl ServerCore {
 
     fn return_memory(&mut self) {
         self.engine.release_unused();
-        self.outgoing.spare_buffers.release_unused();
+        self.outgoing.buffers.release_unused();
         self.scripting.pool.borrow_mut().release_unused();
         allocator::return_unused();
         if self.me() == ShardId(0) {

@@ -114,7 +114,7 @@ impl ServerCore {
         };
         let earned = ((began - pass.since) * pass.effort / 100).min(LONGEST);
         if self.settings.defrag.activedefrag && self.move_until(&mut pass.shard, began + earned) {
-            let requests = self.statistics.counts.reads + self.statistics.blocks;
+            let requests = self.statistics.served();
             let most =
                 match std::mem::replace(&mut self.tasks.defrag.requests, requests) == requests {
                     true => u8::MAX,

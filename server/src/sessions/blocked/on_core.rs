@@ -174,8 +174,7 @@ impl ServerCore {
     pub(crate) fn unblock(&mut self, id: u64, why: UnblockReason) -> bool {
         let blocked = self
             .connections
-            .iter()
-            .find(|connection| connection.id == id)
+            .find(id)
             .and_then(|it| Some((it.conn, it.blocked.as_ref()?.awaited)));
         blocked.is_some_and(|(conn, awaited)| self.leave(conn, awaited, why))
     }

@@ -177,8 +177,7 @@ impl ServerCore {
         };
         let id = stand_in.id;
         self.tell(self.process.all_cores(), move |core| {
-            let found = core.connections.iter().find(|it| it.id == id);
-            if let Some(conn) = found.map(|it| it.conn) {
+            if let Some(conn) = core.connections.find(id).map(|it| it.conn) {
                 core.kill(conn);
             }
         });
