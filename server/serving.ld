@@ -5,7 +5,7 @@ SECTIONS {
     .text.serving : {
         /* Ticks and clients */
         *(.text.*7runtime* .text.*6server6driver* .text.*server..driver* .text.*6server4core* .text.*6server8sessions*)
-        *(.text.*6server8commands7context* .text.*6server10monitoring* .text.*6server3log*)
+        *(.text.*6server8commands7context* .text.*10connection4ping* .text.*6server10monitoring* .text.*6server3log*)
         *(.text.*6server6pubsub8batching* .text.*6server6pubsub8delivery*)
         /* Commands on strings */
         *(.text.*6engine5order* .text.*6engine5shard* .text.*6engine7command* .text.*6engine8commands6string*)
@@ -14,7 +14,8 @@ SECTIONS {
         *(.text.*check_failover* .text.*check_full_sync* .text.*run_member_* .text.*7members4held* .text.*may_snapshot*)
         *(.text.*run_sentinel* .text.*publish_script_trace* .text.*end_tracking*)
         /* Threads that wait */
-        *(.text.*obey_signals* .text.*6server5serve3run* .text.*3std6thread* .text.*4sync4mpmc*4recv*)
+        *(.text.*obey_signals* .text.*6server5serve3run* .text.*3std6thread* .text.*catch_unwind*)
+        *(.text.*4sync4mpmc*4recv* .text.*4sync4mpmc5waker* .text.*5uring7Reactor*)
         /* INFO */
         *(.text.*6server4info* .text.*6server8commands4info* .text.*EvictionPolicy*)
         /* The standard library */
