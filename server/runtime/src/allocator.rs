@@ -27,8 +27,8 @@ const KEPT: isize = 250;
 
 /// Options that jemalloc reads before main; `_RJEM_MALLOC_CONF` in the environment overrides them. One automatic arena, no
 /// background threads, and unused pages returned after 250 ms. A shorter time would not be slower, but a second kept a tenth of
-/// `maxmemory` more in memory while values of all sizes come and go. Large blocks get no extra page for a random offset, which
-/// would leave a gap after each slab of the keyspace.
+/// `maxmemory` more in memory while values of all sizes come and go. `cache_oblivious` is off: its extra page for each large
+/// block would leave a gap after each slab of the keyspace.
 // SAFETY: the name and type jemalloc declares for its options: a pointer to a C string.
 #[unsafe(export_name = "_rjem_malloc_conf")]
 static OPTIONS: &c_char = {

@@ -1,7 +1,7 @@
 //! Hash table that the keyspace and all large collections use.
 //!
 //! A [`Table`] is a segment (a hash table of at most about 500 items) or a directory of segments. A segment is an array
-//! of buckets, each one cache line long. A bucket points to items, each in an allocation of its own; a pointer costs
+//! of buckets, each one cache line long. A bucket points to items, each in a block of memory of its own; a pointer costs
 //! about 9 bytes. The table grows and shrinks one segment at a time, so no insert stalls. Items stay in the order of
 //! their hashes, so a scan by cursor stays valid while the table grows or shrinks.
 //!
