@@ -16,6 +16,7 @@ pub mod number;
 pub mod payload;
 pub mod spec;
 pub mod steps;
+pub mod syntax;
 pub mod table;
 pub mod timeout;
 pub mod waits;

@@ -19,6 +19,7 @@ mod stream;
 mod string;
 
 use crate::command::spec::Command;
+use crate::command::syntax::Syntax;
 
 /// All commands that run on shards.
 pub fn families() -> impl Iterator<Item = &'static Command> {
@@ -34,6 +35,23 @@ pub fn families() -> impl Iterator<Item = &'static Command> {
         generic::FAMILY,
         list::FAMILY,
         keyspace_admin::FAMILY,
+    ];
+    families.into_iter().flatten().copied()
+}
+
+/// The checks of all writes that take options, or whose arguments have limits.
+pub fn syntax() -> impl Iterator<Item = Syntax> {
+    let families = [
+        string::SYNTAX,
+        bitmap::SYNTAX,
+        set::SYNTAX,
+        hash::SYNTAX,
+        geo::SYNTAX,
+        sorted_set::SYNTAX,
+        stream::SYNTAX,
+        generic::SYNTAX,
+        list::SYNTAX,
+        keyspace_admin::SYNTAX,
     ];
     families.into_iter().flatten().copied()
 }

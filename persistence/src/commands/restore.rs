@@ -10,13 +10,16 @@ use engine::command::flags::{Acl, Flags};
 use engine::command::keys::{KeyFlags, KeySpec};
 use engine::command::number::integer;
 use engine::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Run};
+use engine::command::syntax::Syntax;
 use engine::effect::event::Event;
+use engine::effect::log_form::deletion;
 use engine::limits::{AccessPolicy, Limits};
 use engine::random::Random;
 use engine::resp::reply::ReplyWriter;
 use engine::shard::access;
 use engine::shard::context::ShardContext;
 use engine::shard::parcel::Parcel;
+use engine::table::HashSeed;
 use engine::time::UnixMillis;
 use engine::value::Value;
 
@@ -168,10 +171,7 @@ fn restore(
     let value = read(context, args.at(3))?;
     if expiry.is_some_and(|at| at <= now) {
         // The key would be expired, so it is not created. An old value is deleted nevertheless.
-        let deletion: &[u8] = match context.limits().lazy_expire {
-            true => b"UNLINK",
-            false => b"DEL",
-        };
+        let deletion = deletion(context.limits().lazy_server_del);
         if context.delete(key, Event::DEL) {
             context.log().instead(&[deletion, key]);
         }
@@ -229,4 +229,28 @@ fn log_absolute(
     words[2] = at.as_bytes();
     words.push(b"ABSTTL");
     context.log().instead(&words);
+}
+
+pub(super) const SYNTAX: Syntax = (&["restore", "restore-asking"], check);
+
+/// Checks the options, and that the payload has a known version and type. Only the newest type of stream is decoded, as it
+/// can contain parts that are not supported.
+fn check(args: &Args<'_>, limits: &Limits) -> Result<(), CommandError> {
+    RestoreOptions::parse(args)?;
+    let bytes = payload::verify(args.at(3), Check::Version).map_err(|_| BAD_PAYLOAD)?;
+    let version = payload::version_of(args.at(3));
+    let layout = bytes
+        .first()
+        .and_then(|code| payload::layout_of(*code, version));
+    if layout.ok_or(BAD_VALUE)? != ValueType::StreamListpacks5 {
+        return Ok(());
+    }
+    let mut maker = Maker {
+        limits: &limits.values,
+        seed: HashSeed(0),
+        now: UnixMillis::default(),
+        random: &mut Random::new(0),
+    };
+    let value = payload::read_version(bytes, version, &mut maker);
+    value.map(drop).map_err(|_| BAD_VALUE)
 }

@@ -73,11 +73,19 @@ pub fn read_version(
         offset: 0,
     };
     let code = reader.byte()?;
-    let layout = match version {
+    values::read(
+        layout_of(code, version).ok_or(fault(code))?,
+        &mut reader,
+        maker,
+    )
+}
+
+/// Returns the type that `code` stands for in a payload of this version; None if it is unknown.
+pub fn layout_of(code: u8, version: Option<Version>) -> Option<ValueType> {
+    match version {
         Some(Version::VALKEY) => ValueType::from_valkey_code(code),
         _ => ValueType::from_code(code),
-    };
-    values::read(layout.ok_or(fault(code))?, &mut reader, maker)
+    }
 }
 
 #[cfg(test)]

@@ -6,6 +6,7 @@ use crate::command::error::CommandError;
 use crate::command::flags::{Acl, Flags};
 use crate::command::keys::{KeyFlags, KeySpec};
 use crate::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Run};
+use crate::command::syntax::Syntax;
 use crate::commands::string::stored::raw;
 use crate::effect::event::Event;
 use crate::resp::reply::ReplyWriter;
@@ -121,3 +122,7 @@ fn getbit(
     reply.integer((byte & offset.mask() != 0).into());
     Ok(())
 }
+
+pub(super) const SYNTAX: Syntax = (&["setbit"], |args, limits| {
+    BitOffset::parse(args.at(2), limits).map(drop)
+});

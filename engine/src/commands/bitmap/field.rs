@@ -8,6 +8,7 @@ use crate::command::error::CommandError;
 use crate::command::flags::{Acl, Flags};
 use crate::command::keys::{KeyFlags, KeySpec};
 use crate::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Run};
+use crate::command::syntax::Syntax;
 use crate::commands::string::stored::raw;
 use crate::resp::reply::ReplyWriter;
 use crate::shard::context::{ShardContext, Ttl};
@@ -206,3 +207,7 @@ fn bitfield_ro(
     }
     read(context, args.at(1), &operations, reply)
 }
+
+pub(super) const SYNTAX: Syntax = (&["bitfield"], |args, limits| {
+    FieldOperation::parse_all(args, limits).map(drop)
+});

@@ -11,6 +11,7 @@ mod operation;
 mod position;
 
 use crate::command::spec::Command;
+use crate::command::syntax::Syntax;
 
 pub(super) const FAMILY: &[&Command] = &[
     &bit::SETBIT,
@@ -21,6 +22,8 @@ pub(super) const FAMILY: &[&Command] = &[
     &field::BITFIELD,
     &field::BITFIELD_RO,
 ];
+
+pub(super) const SYNTAX: &[Syntax] = &[bit::SYNTAX, field::SYNTAX, operation::SYNTAX];
 
 #[cfg(test)]
 mod tests;

@@ -7,6 +7,7 @@ use crate::command::flags::{Acl, Flags};
 use crate::command::keys::{KeyFlags, KeySpec};
 use crate::command::payload::Payload;
 use crate::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Run, Steps};
+use crate::command::syntax::Syntax;
 use crate::effect::event::Event;
 use crate::limits::Limits;
 use crate::resp::reply::ReplyWriter;
@@ -136,6 +137,16 @@ fn apply(context: &mut ShardContext<'_>, args: &Args<'_>, key: usize, payload: P
         context.install(args.at(key), parcel, Event::generic("copy_to"))
     });
 }
+
+/// Checks the options. Whether a key is copied to itself depends on the selected database, which is not known here.
+fn check(args: &Args<'_>, limits: &Limits) -> Result<(), CommandError> {
+    match CopyOptions::parse(args, DbIndex(u32::MAX), limits) {
+        Err(error) if error != CommandError::SAME_OBJECT => Err(error),
+        _ => Ok(()),
+    }
+}
+
+pub(super) const SYNTAX: Syntax = (&["copy"], check);
 
 #[cfg(test)]
 mod tests {

@@ -11,6 +11,7 @@ use crate::command::flags::{Acl, Flags};
 use crate::command::keys::{KeyFlags, KeySpec};
 use crate::command::number::integer;
 use crate::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Handler, Run};
+use crate::command::syntax::Syntax;
 use crate::effect::event::Event;
 use crate::effect::log_form::deletion;
 use crate::resp::reply::ReplyWriter;
@@ -159,6 +160,11 @@ fn expire(
     reply.integer(allowed.into());
     Ok(())
 }
+
+pub(super) const SYNTAX: Syntax = (
+    &["expire", "pexpire", "expireat", "pexpireat"],
+    |args, _| ExpireCondition::parse(args, 3).map(drop),
+);
 
 #[cfg(test)]
 mod tests {

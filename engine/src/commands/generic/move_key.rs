@@ -6,6 +6,7 @@ use crate::command::error::CommandError;
 use crate::command::flags::{Acl, Flags};
 use crate::command::keys::{KeyFlags, KeySpec};
 use crate::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Run};
+use crate::command::syntax::Syntax;
 use crate::effect::event::Event;
 use crate::resp::reply::ReplyWriter;
 use crate::shard::context::ShardContext;
@@ -52,6 +53,10 @@ fn move_key(
     reply.integer(moved.into());
     Ok(())
 }
+
+pub(super) const SYNTAX: Syntax = (&["move"], |args, limits| {
+    target_db(args.at(2), limits).map(drop)
+});
 
 #[cfg(test)]
 mod tests {

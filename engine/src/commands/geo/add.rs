@@ -6,6 +6,7 @@ use crate::command::error::CommandError;
 use crate::command::flags::{Acl, Flags};
 use crate::command::keys::{KeyFlags, KeySpec};
 use crate::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Run};
+use crate::command::syntax::Syntax;
 use crate::effect::event::Event;
 use crate::effect::log_form::ShardLog;
 use crate::resp::reply::ReplyWriter;
@@ -150,3 +151,5 @@ fn log_as_scores(log: &mut ShardLog, args: &Args<'_>, places: &Places) {
     }
     log.instead(&words);
 }
+
+pub(super) const SYNTAX: Syntax = (&["geoadd"], |args, _| Places::parse(args).map(drop));

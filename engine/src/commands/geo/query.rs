@@ -9,6 +9,7 @@ use super::unit::{self, Unit};
 use crate::command::args::Args;
 use crate::command::error::CommandError;
 use crate::command::number::integer;
+use crate::command::syntax::Syntax;
 use crate::geo::{Position, Shape};
 use crate::value::sorted_set::SortedSet;
 
@@ -258,3 +259,15 @@ enum Origin {
     Member,
     Place,
 }
+
+pub(super) const SEARCH_SYNTAX: Syntax = (&["geosearchstore"], |args, _| {
+    Query::parse(args, Form::SearchStore, None).map(drop)
+});
+
+pub(super) const RADIUS_SYNTAX: Syntax = (&["georadius"], |args, _| {
+    Query::parse(args, Form::Radius, None).map(drop)
+});
+
+pub(super) const BY_MEMBER_SYNTAX: Syntax = (&["georadiusbymember"], |args, _| {
+    Query::parse(args, Form::ByMember, None).map(drop)
+});

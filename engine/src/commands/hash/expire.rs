@@ -11,6 +11,7 @@ use crate::command::error::CommandError;
 use crate::command::flags::{Acl, Flags};
 use crate::command::keys::{KeyFlags, KeySpec};
 use crate::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Handler, Run};
+use crate::command::syntax::Syntax;
 use crate::commands::generic::expiration::CONDITION;
 use crate::effect::event::Event;
 use crate::resp::reply::ReplyWriter;
@@ -138,6 +139,12 @@ enum Outcome {
     Deleted = 2,
 }
 
+fn condition_and_names<'a>(args: &Args<'a>) -> Result<(Condition, Args<'a>), CommandError> {
+    let condition = Condition::at(args, 3);
+    let first = 3 + usize::from(condition != Condition::Always);
+    Ok((condition, names(args, first, NOT_POSITIVE)?))
+}
+
 fn expire(
     context: &mut ShardContext<'_>,
     args: &Args<'_>,
@@ -147,9 +154,7 @@ fn expire(
 ) -> Result<(), CommandError> {
     let key = args.at(1);
     let at = unit.moment(args.at(2), context.now(), command)?;
-    let condition = Condition::at(args, 3);
-    let first = 3 + usize::from(condition != Condition::Always);
-    let names = names(args, first, NOT_POSITIVE)?;
+    let (condition, names) = condition_and_names(args)?;
     reply.array(names.len());
     let Some(mut hash) = context.edit::<Hash>(key)? else {
         names
@@ -214,3 +219,12 @@ pub(super) fn settle(mut hash: Guard<'_, Hash>, key: &[u8], done: &[&[u8]], at: 
     hash.counts(done.len());
     hash.commit(if is_past { delete::EVENT } else { EVENT });
 }
+
+/// Checks the time as milliseconds since 1970, the form of logs. No other unit admits a larger number.
+pub(super) const SYNTAX: Syntax = (
+    &["hexpire", "hpexpire", "hexpireat", "hpexpireat"],
+    |args, _| {
+        Unit::UnixMillis.moment(args.at(2), UnixMillis::default(), "hpexpireat")?;
+        condition_and_names(args).map(drop)
+    },
+);

@@ -9,6 +9,7 @@ use crate::command::error::CommandError;
 use crate::command::flags::{Acl, Flags};
 use crate::command::keys::{KeyFlags, KeySpec};
 use crate::command::spec::{Argument, Arity, Command, Docs, Run};
+use crate::command::syntax::Syntax;
 use crate::commands::element::reply_value;
 use crate::commands::generic::expiration::EXPIRES_OR_PERSISTS;
 use crate::resp::reply::ReplyWriter;
@@ -103,3 +104,7 @@ fn apply(hash: &mut Guard<'_, Hash>, name: &[u8], change: Change) -> bool {
         Change::At(at) => hash.set_expiry(name, Some(at), now),
     }
 }
+
+pub(super) const SYNTAX: Syntax = (&["hgetex"], |args, _| {
+    names(args, option(args, UnixMillis::default())?.1, NOT_POSITIVE).map(drop)
+});

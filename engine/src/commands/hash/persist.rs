@@ -6,6 +6,7 @@ use crate::command::error::CommandError;
 use crate::command::flags::{Acl, Flags};
 use crate::command::keys::{KeyFlags, KeySpec};
 use crate::command::spec::{Argument, Arity, Command, Docs, Run};
+use crate::command::syntax::Syntax;
 use crate::effect::event::Event;
 use crate::resp::reply::ReplyWriter;
 use crate::shard::context::ShardContext;
@@ -77,3 +78,7 @@ pub(super) fn persist(hash: &mut Guard<'_, Hash>, name: &[u8]) -> bool {
     }
     expires
 }
+
+pub(super) const SYNTAX: Syntax = (&["hpersist", "hgetdel"], |args, _| {
+    names(args, 2, NOT_POSITIVE).map(drop)
+});

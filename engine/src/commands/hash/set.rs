@@ -6,6 +6,7 @@ use crate::command::error::CommandError;
 use crate::command::flags::{Acl, Flags};
 use crate::command::keys::{KeyFlags, KeySpec};
 use crate::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Run};
+use crate::command::syntax::Syntax;
 use crate::effect::event::Event;
 use crate::resp::reply::ReplyWriter;
 use crate::shard::context::ShardContext;
@@ -111,3 +112,5 @@ fn hsetnx(
     reply.integer(is_new.into());
     Ok(())
 }
+
+pub(super) const SYNTAX: Syntax = (&["hset", "hmset"], crate::command::syntax::key_and_pairs);

@@ -9,6 +9,7 @@ use crate::command::error::CommandError;
 use crate::command::flags::{Acl, Flags};
 use crate::command::keys::{KeyFlags, KeySpec};
 use crate::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Run};
+use crate::command::syntax::Syntax;
 use crate::commands::generic::expiration::EXPIRES_OR_KEEPS;
 use crate::effect::event::Event;
 use crate::resp::reply::ReplyWriter;
@@ -215,3 +216,7 @@ fn log(hash: &mut Guard<'_, Hash>, key: &[u8], options: &Options<'_>) {
     words.extend(options.pairs.iter());
     hash.log().instead(&words);
 }
+
+pub(super) const SYNTAX: Syntax = (&["hsetex"], |args, _| {
+    Options::parse(args, UnixMillis::default()).map(drop)
+});

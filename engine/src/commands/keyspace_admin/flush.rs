@@ -4,6 +4,7 @@ use crate::command::args::Args;
 use crate::command::error::CommandError;
 use crate::command::flags::{Acl, Flags};
 use crate::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Handler, Join, Run};
+use crate::command::syntax::Syntax;
 use crate::limits::Limits;
 use crate::resp::reply::ReplyWriter;
 use crate::shard::DbIndex;
@@ -125,6 +126,10 @@ fn flush_all(
     reply.ok();
     Ok(())
 }
+
+pub(super) const SYNTAX: Syntax = (&["flushdb", "flushall"], |args, _| {
+    Mode::parse(args).map(drop)
+});
 
 #[cfg(test)]
 mod tests {

@@ -10,12 +10,14 @@ mod debug_listpack;
 mod debug_object;
 mod debug_populate;
 mod debug_switches;
+mod debug_trim_slots;
 mod digest;
 mod flush;
 mod memory_usage;
 mod swap_db;
 
 use crate::command::spec::Command;
+use crate::command::syntax::Syntax;
 
 pub(super) const FAMILY: &[&Command] = &[
     &database_size::DBSIZE,
@@ -36,4 +38,7 @@ pub const DEBUG_ROWS: &[&Command] = &[
     &debug_populate::POPULATE,
     &debug_switches::SET_ACTIVE_EXPIRE,
     &debug_switches::STRINGMATCH_LEN,
+    &debug_trim_slots::TRIM_SLOTS,
 ];
+
+pub(super) const SYNTAX: &[Syntax] = &[debug_trim_slots::SYNTAX, swap_db::SYNTAX, flush::SYNTAX];

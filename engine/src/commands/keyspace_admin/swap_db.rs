@@ -5,6 +5,8 @@ use crate::command::bounded_number::int32;
 use crate::command::error::CommandError;
 use crate::command::flags::{Acl, Flags};
 use crate::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Join, Run};
+use crate::command::syntax::Syntax;
+use crate::limits::Limits;
 use crate::resp::reply::ReplyWriter;
 use crate::shard::DbIndex;
 use crate::shard::context::ShardContext;
@@ -44,26 +46,33 @@ fn numbers(args: &Args<'_>) -> Result<[i32; 2], CommandError> {
     ])
 }
 
+fn databases(args: &Args<'_>, limits: &Limits) -> Result<[DbIndex; 2], CommandError> {
+    let existing = |number| {
+        u32::try_from(number)
+            .ok()
+            .filter(|db| *db < limits.databases)
+    };
+    match numbers(args)?.map(existing) {
+        [Some(one), Some(other)] => Ok([DbIndex(one), DbIndex(other)]),
+        _ => Err(CommandError::DB_OUT_OF_RANGE),
+    }
+}
+
 fn swap(
     context: &mut ShardContext<'_>,
     args: &Args<'_>,
     reply: &mut ReplyWriter<'_>,
 ) -> Result<(), CommandError> {
-    let databases = context.limits().databases;
-    let [one, other] = numbers(args)?.map(|number| {
-        u32::try_from(number)
-            .ok()
-            .filter(|db| *db < databases)
-            .map(DbIndex)
-    });
-    let (Some(one), Some(other)) = (one, other) else {
-        return Err(CommandError::DB_OUT_OF_RANGE);
-    };
+    let [one, other] = databases(args, context.limits())?;
     let now = context.now();
     context.shard().swap(one, other, now);
     reply.ok();
     Ok(())
 }
+
+pub(super) const SYNTAX: Syntax = (&["swapdb"], |args, limits| {
+    databases(args, limits).map(drop)
+});
 
 #[cfg(test)]
 mod tests {

@@ -5,6 +5,7 @@ use crate::command::error::CommandError;
 use crate::command::flags::{Acl, Flags};
 use crate::command::keys::{KeyFlags, KeySpec};
 use crate::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Run};
+use crate::command::syntax::Syntax;
 use crate::effect::event::Event;
 use crate::resp::reply::ReplyWriter;
 use crate::shard::context::ShardContext;
@@ -45,13 +46,7 @@ fn insert(
     args: &Args<'_>,
     reply: &mut ReplyWriter<'_>,
 ) -> Result<(), CommandError> {
-    let side = if args.is(2, "BEFORE") {
-        Side::Before
-    } else if args.is(2, "AFTER") {
-        Side::After
-    } else {
-        return Err(CommandError::SYNTAX);
-    };
+    let side = side(args)?;
     let (pivot, element) = (args.at(3), args.at(4));
     let Some(mut list) = context.edit::<List>(args.at(1))? else {
         reply.integer(0);
@@ -68,3 +63,15 @@ fn insert(
     }
     Ok(())
 }
+
+fn side(args: &Args<'_>) -> Result<Side, CommandError> {
+    if args.is(2, "BEFORE") {
+        Ok(Side::Before)
+    } else if args.is(2, "AFTER") {
+        Ok(Side::After)
+    } else {
+        Err(CommandError::SYNTAX)
+    }
+}
+
+pub(super) const SYNTAX: Syntax = (&["linsert"], |args, _| side(args).map(drop));

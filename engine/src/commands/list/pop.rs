@@ -7,6 +7,7 @@ use crate::command::error::CommandError;
 use crate::command::flags::{Acl, Flags};
 use crate::command::keys::{KeyFlags, KeySpec};
 use crate::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Handler, Run};
+use crate::command::syntax::Syntax;
 use crate::commands::element::reply_element;
 use crate::resp::reply::ReplyWriter;
 use crate::shard::context::ShardContext;
@@ -103,3 +104,5 @@ pub(crate) fn finish_pop(mut list: Guard<'_, List>, end: End, count: usize) -> S
     list.counts(count);
     list.commit(popped(end))
 }
+
+pub(super) const SYNTAX: Syntax = (&["lpop", "rpop"], crate::command::syntax::key_and_count);

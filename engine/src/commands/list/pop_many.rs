@@ -12,6 +12,7 @@ use crate::command::flags::{Acl, Flags};
 use crate::command::keys::{KeyFlags, KeySpec};
 use crate::command::payload::Payload;
 use crate::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Run, Steps};
+use crate::command::syntax::Syntax;
 use crate::resp::reply::{Protocol, ReplyWriter};
 use crate::shard::context::ShardContext;
 use crate::value::collection::{Collection, Variant};
@@ -168,3 +169,5 @@ pub(crate) fn apply(
         finish_pop(list, end, count);
     }
 }
+
+pub(super) const SYNTAX: Syntax = (&["lmpop"], |args, _| PopMany::parse(args, 1).map(drop));

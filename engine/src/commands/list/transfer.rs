@@ -13,6 +13,7 @@ use crate::command::flags::{Acl, Flags};
 use crate::command::keys::{KeyFlags, KeySpec};
 use crate::command::payload::Payload;
 use crate::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Run, Steps};
+use crate::command::syntax::Syntax;
 use crate::effect::log_form::ShardLog;
 use crate::resp::reply::ReplyWriter;
 use crate::shard::context::ShardContext;
@@ -261,3 +262,7 @@ fn rotate(context: &mut ShardContext<'_>, key: &[u8], element: &[u8], from: End,
     list.commit(pushed(to));
     context.also(key, popped(from));
 }
+
+pub(super) const SYNTAX: Syntax = (&["lmove", "blmove"], |args, _| {
+    Route::by_words(args).map(drop)
+});

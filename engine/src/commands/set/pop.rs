@@ -6,6 +6,7 @@ use crate::command::error::CommandError;
 use crate::command::flags::{Acl, Flags};
 use crate::command::keys::{KeyFlags, KeySpec};
 use crate::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Run};
+use crate::command::syntax::Syntax;
 use crate::effect::event::Event;
 use crate::effect::log_form::ShardLog;
 use crate::effect::log_form::deletion;
@@ -127,3 +128,5 @@ fn log_removal(log: &mut ShardLog, key: &[u8], members: &PackedMembers) {
         log.instead(&words);
     }
 }
+
+pub(super) const SYNTAX: Syntax = (&["spop"], crate::command::syntax::key_and_count);

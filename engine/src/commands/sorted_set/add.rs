@@ -6,6 +6,7 @@ use crate::command::flags::{Acl, Flags};
 use crate::command::keys::{KeyFlags, KeySpec};
 use crate::command::number::float;
 use crate::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Run};
+use crate::command::syntax::Syntax;
 use crate::effect::event::Event;
 use crate::resp::reply::ReplyWriter;
 use crate::shard::context::ShardContext;
@@ -253,3 +254,7 @@ impl<'a> Pairs<'a> {
             .map(|(pair, score)| (score, self.args.at(pair * 2 + 1)))
     }
 }
+
+pub(super) const SYNTAX: Syntax = (&["zadd", "zincrby"], |args, _| {
+    Pairs::parse(args, Options::parse(args, false)?.first).map(drop)
+});

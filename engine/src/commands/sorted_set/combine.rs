@@ -9,6 +9,7 @@ use crate::command::flags::{Acl, Flags};
 use crate::command::keys::{KeyFlags, KeySpec};
 use crate::command::payload::Payload;
 use crate::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Run, Steps};
+use crate::command::syntax::Syntax;
 use crate::commands::lending::give_back;
 use crate::effect::event::Event;
 use crate::packed::element::Element;
@@ -325,3 +326,29 @@ fn apply(
         payload => give_back(context, args, key, payload),
     }
 }
+
+fn check_store(
+    operation: Operation,
+    name: &'static str,
+    args: &Args<'_>,
+) -> Result<(), CommandError> {
+    let grammar = Grammar {
+        operation,
+        name,
+        count_at: 2,
+        only_counts: false,
+    };
+    grammar.parse(args, grammar.keys(args)?).map(drop)
+}
+
+pub(super) const UNION_SYNTAX: Syntax = (&["zunionstore"], |args, _| {
+    check_store(Operation::Union, "zunionstore", args)
+});
+
+pub(super) const INTERSECTION_SYNTAX: Syntax = (&["zinterstore"], |args, _| {
+    check_store(Operation::Intersection, "zinterstore", args)
+});
+
+pub(super) const DIFFERENCE_SYNTAX: Syntax = (&["zdiffstore"], |args, _| {
+    check_store(Operation::Difference, "zdiffstore", args)
+});

@@ -7,6 +7,7 @@ use crate::command::flags::{Acl, Flags};
 use crate::command::keys::{KeyFlags, KeySpec};
 use crate::command::payload::Payload;
 use crate::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Run, Steps};
+use crate::command::syntax::Syntax;
 use crate::resp::reply::ReplyWriter;
 use crate::shard::context::ShardContext;
 use crate::value::string::parse_int;
@@ -111,3 +112,7 @@ fn apply(context: &mut ShardContext<'_>, args: &Args<'_>, key: usize, payload: P
         take(context, args.at(key), pop.end, payload, PopLog::Counted);
     }
 }
+
+pub(super) const SYNTAX: Syntax = (&["zmpop"], |args, _| {
+    MultiPop::parse(args, COUNT_AT).map(drop)
+});

@@ -9,6 +9,7 @@ use crate::command::flags::{Acl, Flags};
 use crate::command::keys::{KeyFlags, KeySpec};
 use crate::command::payload::Payload;
 use crate::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Run};
+use crate::command::syntax::Syntax;
 use crate::commands::element::reply_element;
 use crate::effect::event::Event;
 use crate::resp::reply::{Protocol, ReplyWriter};
@@ -239,3 +240,8 @@ pub fn write_popped(reply: &mut ReplyWriter<'_>, key: &[u8], draft: &Draft) {
         reply.double(score);
     }
 }
+
+pub(super) const SYNTAX: Syntax = (
+    &["zpopmin", "zpopmax"],
+    crate::command::syntax::key_and_count,
+);

@@ -9,6 +9,7 @@ use crate::command::flags::{Acl, Flags};
 use crate::command::keys::{KeyFlags, KeySpec};
 use crate::command::payload::Payload;
 use crate::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Run, Steps};
+use crate::command::syntax::Syntax;
 use crate::effect::event::Event;
 use crate::resp::reply::ReplyWriter;
 use crate::shard::context::ShardContext;
@@ -108,3 +109,7 @@ fn apply(context: &mut ShardContext<'_>, args: &Args<'_>, key: usize, payload: P
         );
     }
 }
+
+pub(super) const SYNTAX: Syntax = (&["zrangestore"], |args, _| {
+    RangeQuery::parse(args, GRAMMAR).map(drop)
+});

@@ -6,6 +6,7 @@ use crate::command::error::CommandError;
 use crate::command::flags::{Acl, Flags};
 use crate::command::keys::{KeyFlags, KeySpec};
 use crate::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Run};
+use crate::command::syntax::Syntax;
 use crate::resp::reply::ReplyWriter;
 use crate::shard::context::ShardContext;
 use crate::value::stream::Stream;
@@ -63,3 +64,5 @@ fn xack(
     reply.count(acknowledged);
     Ok(())
 }
+
+pub(super) const SYNTAX: Syntax = (&["xack"], |args, _| check(args.skip(3).iter()));

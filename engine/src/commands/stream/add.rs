@@ -7,6 +7,7 @@ use crate::command::error::CommandError;
 use crate::command::flags::{Acl, Flags};
 use crate::command::keys::{KeyFlags, KeySpec};
 use crate::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Run};
+use crate::command::syntax::Syntax;
 use crate::effect::event::Event;
 use crate::resp::reply::ReplyWriter;
 use crate::shard::context::ShardContext;
@@ -70,11 +71,9 @@ pub(super) const XADD: Command = Command {
     subcommands: &[],
 };
 
-fn xadd(
-    context: &mut ShardContext<'_>,
-    args: &Args<'_>,
-    reply: &mut ReplyWriter<'_>,
-) -> Result<(), CommandError> {
+/// Returns the options, the id, and the fields with their values.
+#[inline]
+fn parse<'a>(args: &Args<'a>) -> Result<(Options, NewId, Args<'a>), CommandError> {
     let options = Options::parse(args, Purpose::Add)?;
     let (wanted, id_at) = options.id.ok_or_else(|| CommandError::arity("xadd"))?;
     let words = args.skip(id_at + 1);
@@ -84,6 +83,15 @@ fn xadd(
     if wanted == NewId::Given(StreamId::MIN) {
         return Err(ZERO);
     }
+    Ok((options, wanted, words))
+}
+
+fn xadd(
+    context: &mut ShardContext<'_>,
+    args: &Args<'_>,
+    reply: &mut ReplyWriter<'_>,
+) -> Result<(), CommandError> {
+    let (options, wanted, words) = parse(args)?;
     let (key, now) = (args.at(1), context.now());
     let mut guard = if options.needs_stream {
         let Some(guard) = context.edit::<Stream>(key)? else {
@@ -120,3 +128,5 @@ fn xadd(
     write_id(id, reply);
     Ok(())
 }
+
+pub(super) const SYNTAX: Syntax = (&["xadd"], |args, _| parse(args).map(drop));

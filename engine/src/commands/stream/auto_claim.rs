@@ -10,6 +10,7 @@ use crate::command::flags::{Acl, Flags};
 use crate::command::keys::{KeyFlags, KeySpec};
 use crate::command::number::integer;
 use crate::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Run};
+use crate::command::syntax::Syntax;
 use crate::effect::log_form::ShardLog;
 use crate::resp::reply::ReplyWriter;
 use crate::shard::context::ShardContext;
@@ -192,3 +193,7 @@ impl AutoClaim {
         deleted.iter().for_each(|id| write_id(*id, reply));
     }
 }
+
+pub(super) const SYNTAX: Syntax = (&["xautoclaim"], |args, _| {
+    AutoClaim::parse(args, UnixMillis::default()).map(drop)
+});

@@ -9,6 +9,7 @@ use crate::command::flags::{Acl, Flags};
 use crate::command::keys::{KeyFlags, KeySpec};
 use crate::command::number::integer;
 use crate::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Run};
+use crate::command::syntax::Syntax;
 use crate::effect::event::Event;
 use crate::effect::log_form::ShardLog;
 use crate::resp::reply::ReplyWriter;
@@ -271,3 +272,7 @@ impl Claim {
         }
     }
 }
+
+pub(super) const SYNTAX: Syntax = (&["xclaim"], |args, _| {
+    Claim::parse(args, UnixMillis::default()).map(drop)
+});

@@ -6,6 +6,7 @@ use crate::command::error::CommandError;
 use crate::command::flags::{Acl, Flags};
 use crate::command::keys::{KeyFlags, KeySpec};
 use crate::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Run};
+use crate::command::syntax::Syntax;
 use crate::effect::event::Event;
 use crate::resp::reply::ReplyWriter;
 use crate::shard::context::ShardContext;
@@ -56,3 +57,5 @@ fn xdel(
     reply.count(deleted);
     Ok(())
 }
+
+pub(super) const SYNTAX: Syntax = (&["xdel"], |args, _| check(args.skip(2).iter()));

@@ -8,6 +8,7 @@ use crate::command::help::{help, help_row};
 use crate::command::keys::{KeyFlags, KeySpec};
 use crate::command::number::integer;
 use crate::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Run};
+use crate::command::syntax::Syntax;
 use crate::effect::event::Event;
 use crate::resp::reply::ReplyWriter;
 use crate::shard::context::ShardContext;
@@ -339,3 +340,11 @@ fn delete_consumer(
     reply.count(pending.unwrap_or(0));
     Ok(())
 }
+
+pub(super) const CREATE_SYNTAX: Syntax = (&["xgroup|create"], |args, _| {
+    Options::parse(args, true).and(check_count(args, 8))
+});
+
+pub(super) const SETID_SYNTAX: Syntax = (&["xgroup|setid"], |args, _| {
+    Options::parse(args, false).and(check_count(args, 7))
+});

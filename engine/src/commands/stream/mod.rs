@@ -19,12 +19,25 @@ mod read;
 mod read_group;
 mod read_options;
 mod set_id;
+pub(super) const SYNTAX: &[Syntax] = &[
+    add::SYNTAX,
+    trim::SYNTAX,
+    group::CREATE_SYNTAX,
+    group::SETID_SYNTAX,
+    set_id::SYNTAX,
+    claim::SYNTAX,
+    auto_claim::SYNTAX,
+    delete::SYNTAX,
+    acknowledge::SYNTAX,
+];
+
 #[cfg(test)]
 mod tests;
 mod trim;
 mod trim_option;
 
 use crate::command::spec::Command;
+use crate::command::syntax::Syntax;
 
 pub(super) const FAMILY: &[&Command] = &[
     &add::XADD,

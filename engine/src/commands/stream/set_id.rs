@@ -7,6 +7,7 @@ use crate::command::flags::{Acl, Flags};
 use crate::command::keys::{KeyFlags, KeySpec};
 use crate::command::number::integer;
 use crate::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Run};
+use crate::command::syntax::Syntax;
 use crate::effect::event::Event;
 use crate::resp::reply::ReplyWriter;
 use crate::shard::context::ShardContext;
@@ -111,3 +112,7 @@ fn options(
     }
     Ok((added, max_deleted))
 }
+
+pub(super) const SYNTAX: Syntax = (&["xsetid"], |args, _| {
+    options(args, id(args.at(2))?).map(drop)
+});

@@ -6,6 +6,7 @@ use crate::command::error::CommandError;
 use crate::command::flags::{Acl, Flags};
 use crate::command::keys::{KeyFlags, KeySpec};
 use crate::command::spec::{Argument, Arity, Command, Docs, Run};
+use crate::command::syntax::Syntax;
 use crate::effect::event::Event;
 use crate::resp::reply::ReplyWriter;
 use crate::shard::context::ShardContext;
@@ -55,3 +56,7 @@ fn xtrim(
     reply.count(trimmed as usize);
     Ok(())
 }
+
+pub(super) const SYNTAX: Syntax = (&["xtrim"], |args, _| {
+    Options::parse(args, Purpose::Trim).map(drop)
+});

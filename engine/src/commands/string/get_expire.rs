@@ -7,6 +7,7 @@ use crate::command::error::CommandError;
 use crate::command::flags::{Acl, Flags};
 use crate::command::keys::{KeyFlags, KeySpec};
 use crate::command::spec::{Argument, Arity, Command, Docs, Run};
+use crate::command::syntax::Syntax;
 use crate::commands::generic::expiration::EXPIRES_OR_PERSISTS;
 use crate::effect::event::Event;
 use crate::effect::log_form::deletion;
@@ -103,3 +104,5 @@ fn persist(context: &mut ShardContext<'_>, key: &[u8]) {
         context.log().instead(&[b"PERSIST", key]);
     }
 }
+
+pub(super) const SYNTAX: Syntax = (&["getex"], |args, _| parse(args).map(drop));

@@ -9,6 +9,7 @@ use crate::command::payload::Payload;
 use crate::command::spec::{
     Argument, ArgumentKind, Arity, Command, Docs, Join, Run, Steps, anything,
 };
+use crate::command::syntax::Syntax;
 use crate::effect::event::Event;
 use crate::resp::reply::ReplyWriter;
 use crate::shard::context::{ShardContext, Ttl};
@@ -194,3 +195,5 @@ fn fill(context: &mut ShardContext<'_>, args: &Args<'_>, key: usize, payload: Pa
         context.install(args.at(key), parcel, Event::SET);
     }
 }
+
+pub(super) const SYNTAX: Syntax = (&["mset", "msetnx"], |args, _| mset_pairs(args));

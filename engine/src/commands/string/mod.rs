@@ -14,6 +14,7 @@ mod set_options;
 pub(super) mod stored;
 
 use crate::command::spec::Command;
+use crate::command::syntax::Syntax;
 
 pub(super) const FAMILY: &[&Command] = &[
     &get::GET,
@@ -39,6 +40,9 @@ pub(super) const FAMILY: &[&Command] = &[
     &float::INCRBYFLOAT,
     &lcs::LCS,
 ];
+
+pub(super) const SYNTAX: &[Syntax] =
+    &[set::SYNTAX, get_expire::SYNTAX, many::SYNTAX, range::SYNTAX];
 
 #[cfg(test)]
 mod tests;

@@ -7,6 +7,7 @@ use crate::command::flags::{Acl, Flags};
 use crate::command::keys::{KeyFlags, KeySpec};
 use crate::command::number::integer;
 use crate::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Run};
+use crate::command::syntax::Syntax;
 use crate::commands::string::stored::raw;
 use crate::effect::event::Event;
 use crate::resp::reply::ReplyWriter;
@@ -145,3 +146,8 @@ fn clip(start: i64, end: i64, len: usize) -> Range<usize> {
         start as usize..end as usize + 1
     }
 }
+
+pub(super) const SYNTAX: Syntax = (&["setrange"], |args, limits| match args.at(3).len() {
+    0 => Ok(()),
+    len => check_length(limits, integer(args.at(2))? as u64, len as u64),
+});

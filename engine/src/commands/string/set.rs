@@ -8,6 +8,7 @@ use crate::command::error::CommandError;
 use crate::command::flags::{Acl, Flags};
 use crate::command::keys::{KeyFlags, KeySpec};
 use crate::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Run};
+use crate::command::syntax::Syntax;
 use crate::commands::generic::expiration::SET_EXPIRES_OR_KEEPS;
 use crate::effect::event::Event;
 use crate::resp::reply::ReplyWriter;
@@ -266,3 +267,5 @@ fn getset(
     context.log().instead(&[b"SET", key, value]);
     Ok(())
 }
+
+pub(super) const SYNTAX: Syntax = (&["set"], |args, _| SetOptions::parse(args).map(drop));

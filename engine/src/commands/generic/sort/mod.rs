@@ -21,6 +21,7 @@ use crate::command::payload::Payload;
 use crate::command::spec::{
     Argument, ArgumentKind, Arity, Command, Docs, Following, Reach, Run, Steps,
 };
+use crate::command::syntax::Syntax;
 use crate::effect::event::Event;
 use crate::resp::reply::ReplyWriter;
 use crate::shard::context::{ShardContext, Ttl};
@@ -311,6 +312,10 @@ fn list_of(values: &Args<'_>, limit: NodeLimit) -> List {
     }
     list
 }
+
+pub(super) const SYNTAX: Syntax = (&["sort"], |args, _| {
+    Options::parse(args, Storing::Allowed).map(drop)
+});
 
 #[cfg(test)]
 mod tests;
