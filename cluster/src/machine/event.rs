@@ -24,7 +24,7 @@ pub struct Now {
 pub enum Sync {
     /// It was never synchronised with this primary.
     Waiting,
-    /// It loads a snapshot of this primary, which replaces its data.
+    /// It loads a snapshot of this primary, which replaces its data, or it has refused a command and needs one.
     Loading,
     /// It has applied this primary's stream up to the offset. The connection may be lost meanwhile.
     Synced {

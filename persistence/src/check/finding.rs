@@ -38,8 +38,8 @@ pub(super) enum Cause {
     NestedMulti,
     /// EXEC without MULTI.
     ExecWithoutMulti,
-    /// A command that servers do not know.
-    UnknownCommand(String),
+    /// A command that servers can't run, and the reason.
+    Refused(String),
     /// An invalid line of a manifest, with its number and text.
     Manifest(&'static str, Option<(usize, String)>),
     /// A damaged backup.
@@ -116,7 +116,7 @@ impl Finding {
             Cause::NestedMulti | Cause::ExecWithoutMulti => {
                 "Commands were lost, or added by hand. Everything before that position is valid."
             }
-            Cause::UnknownCommand(_) => {
+            Cause::Refused(_) => {
                 "A server refuses to load it: it was written by a later version, by one with modules, or one that renames \
                  commands."
             }
@@ -194,7 +194,7 @@ impl fmt::Display for Finding {
             }
             Cause::NestedMulti => write!(f, "MULTI within a transaction"),
             Cause::ExecWithoutMulti => write!(f, "EXEC without MULTI"),
-            Cause::UnknownCommand(name) => write!(f, "unknown command {}", name.escape_debug()),
+            Cause::Refused(text) => f.write_str(text),
             Cause::Manifest(what, None) => f.write_str(what),
             Cause::Manifest(what, Some((number, line))) => {
                 write!(f, "{what}, at line {number}: {line}")

@@ -77,8 +77,7 @@ impl Inspector<'_> {
         if args.is(0, "EXEC") && !in_transaction {
             return Some(Cause::ExecWithoutMulti);
         }
-        let name = || String::from_utf8_lossy(args.at(0)).into_owned();
-        (!(self.knows)(args)).then(|| Cause::UnknownCommand(name()))
+        (self.admits)(args).err().map(Cause::Refused)
     }
 }
 

@@ -79,8 +79,8 @@ pub type Progress<'p> = dyn FnMut(&Path, u64, u64) + 'p;
 pub struct Inspector<'i> {
     /// Disk that contains the files.
     pub disk: &'i dyn Disk,
-    /// Returns true for commands that servers know.
-    pub knows: fn(&Args<'_>) -> bool,
+    /// Checks that servers can run a command. Errors: the command and the reason, as a text.
+    pub admits: fn(&Args<'_>) -> Result<(), String>,
     /// Called regularly during a check.
     pub progress: &'i mut Progress<'i>,
 }

@@ -29,7 +29,10 @@ fn check(files: &[(&str, &[u8])], path: &str) -> Vec<String> {
     }
     let mut inspector = Inspector {
         disk: &disk,
-        knows: |args| !args.is(0, "FUTURE"),
+        admits: |args| match args.is(0, "FUTURE") {
+            true => Err("unknown command FUTURE".to_owned()),
+            false => Ok(()),
+        },
         progress: &mut |_, _, _| {},
     };
     let mut lines = Vec::new();
@@ -56,7 +59,7 @@ fn valid_files_are_described() {
     disk.put(Path::new("f"), &[&snapshot()[..], LOG.as_bytes()].concat());
     let mut inspector = Inspector {
         disk: &disk,
-        knows: |_| true,
+        admits: |_| Ok(()),
         progress: &mut |_, _, _| {},
     };
     let Verdict::Whole {
@@ -176,7 +179,7 @@ fn only_the_last_file_can_be_truncated() {
     let mut remedies = Vec::new();
     let mut inspector = Inspector {
         disk: &disk,
-        knows: |_| true,
+        admits: |_| Ok(()),
         progress: &mut |_, _, _| {},
     };
     inspector.path(Path::new("d"), &mut |checked| {

@@ -25,6 +25,10 @@ use crate::offset::ReplicationOffset;
 
 /// Pause after a failed attempt, in milliseconds.
 const REST: i64 = 1000;
+/// Pause before a full resync after a command that can't run here, in milliseconds. It doubles with each further one.
+const FIRST_HALT: i64 = 60_000;
+/// Longest such pause, in milliseconds.
+const LONGEST_HALT: i64 = 3_600_000;
 /// Period of the acknowledgements to the primary, in milliseconds.
 const ACK_PERIOD: i64 = 1000;
 /// Longest line accepted during the handshake, in bytes.
@@ -149,6 +153,10 @@ pub struct Link {
     heard: SteadyMillis,
     /// Time of the last acknowledgement.
     acknowledged: SteadyMillis,
+    /// Length of the next pause of [`Link::halt`], in milliseconds.
+    next_halt: i64,
+    /// True from [`Link::halt`] until a snapshot is loaded.
+    is_halted: bool,
 }
 
 impl Default for Link {
@@ -169,6 +177,8 @@ impl Link {
             line: Vec::new(),
             heard: SteadyMillis(0),
             acknowledged: SteadyMillis(0),
+            next_halt: FIRST_HALT,
+            is_halted: false,
         }
     }
 
@@ -265,6 +275,7 @@ impl Link {
 
     /// Handles the end of loading a snapshot.
     pub fn loaded(&mut self, now: SteadyMillis, is_good: bool, out: &mut Vec<Action>) {
+        self.is_halted &= !is_good;
         let behind = match &mut self.stage {
             Stage::Loading { behind } => std::mem::take(behind),
             // The next connection continues the stream.
@@ -298,6 +309,19 @@ impl Link {
         self.give_up(out);
         out.push(Action::Disconnect);
         self.pause(now);
+    }
+
+    /// Ends the connection because the stream has a command that can't run here. Only a snapshot can bring its effect. The
+    /// primary may well send such commands again, and each snapshot loads it, so the pauses before them are long and grow.
+    pub fn halt(&mut self, now: SteadyMillis, out: &mut Vec<Action>) {
+        self.is_halted = true;
+        let seconds = self.next_halt / 1000;
+        out.push(Action::Warn(format!(
+            "Replication has stopped at a command that this server can't run. This replica lacks writes and won't be promoted. \
+             It requests a full resync in {seconds} seconds"
+        )));
+        out.push(Action::Disconnect);
+        self.pause_long(now);
     }
 
     /// Handles timers. `timeout` is the longest silence of the primary, in milliseconds.
@@ -529,7 +553,17 @@ impl Link {
         }
     }
 
+    fn pause_long(&mut self, now: SteadyMillis) {
+        let until = SteadyMillis(now.0 + self.next_halt);
+        self.next_halt = LONGEST_HALT.min(self.next_halt * 2);
+        self.stage = Stage::Resting { until };
+    }
+
     fn pause(&mut self, now: SteadyMillis) {
+        // The snapshot may hold a value of the refused command that can't be loaded either.
+        if self.is_halted && self.state() == LinkState::Sync {
+            return self.pause_long(now);
+        }
         let until = SteadyMillis(now.0 + REST);
         self.stage = Stage::Resting { until };
     }

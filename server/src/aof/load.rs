@@ -5,7 +5,7 @@ use std::path::Path;
 use std::time::Instant;
 
 use engine::command::args::{Args, OwnedArgs};
-use engine::command::table::table;
+use engine::limits::Limits;
 use engine::order::ShardId;
 use engine::order::core::Queued;
 use engine::shard::DbIndex;
@@ -18,6 +18,7 @@ use persistence::snapshot::reader;
 use crate::config::Settings;
 use crate::config::topic::general::os_text;
 use crate::core::process::Process;
+use crate::log::recorded::{Admitted, Refusal, admit};
 use crate::log::replay::{Step, is_session, queued, step};
 use crate::snapshot::load::load_front;
 use crate::snapshot::loading::{Began, Place};
@@ -202,15 +203,26 @@ impl FileLoader<'_> {
         skipped.map_err(|error| self.cannot_open(&error))?;
         let mut run = Run {
             process: self.process,
+            limits: crate::core::limits(self.settings),
             commands: Commands::default(),
             steps: Vec::new(),
         };
-        let result = self.read(&mut *file, start, &mut run);
-        match result {
-            Ok(()) if !self.process.append_only.replay.drain() => {
-                Err("The server is asked to end while it loads".to_owned())
-            }
-            result => result,
+        self.read(&mut *file, start, &mut run)?;
+        self.await_replay()
+    }
+
+    /// Waits until all commands have run. Errors: one of them failed, and the data must not be used without it.
+    fn await_replay(&self) -> Result<(), String> {
+        let replay = &self.process.append_only.replay;
+        if !replay.drain() {
+            return Err("The server is asked to end while it loads".to_owned());
+        }
+        match replay.take_failure() {
+            Some(failure) => Err(format!(
+                "{failure} reading the append only file {}",
+                self.name
+            )),
+            None => Ok(()),
         }
     }
 
@@ -218,31 +230,36 @@ impl FileLoader<'_> {
         let mut scanner = LogScanner::new(file, start);
         loop {
             let fault = match scanner.next_unit() {
-                Ok(Unit::Command(args)) => match run.take(&args, self)? {
-                    Taken::Unknown(name) => return Err(self.unknown(&name, scanner.offset())),
+                Ok(Unit::Command(args)) => match run.take(&args)? {
+                    Taken::Refused(refusal) => return Err(self.refused(&refusal, scanner.offset())),
                     Taken::Yes => {
                         let loading = &self.process.loading;
                         run.is_flushed()
                             .then(|| loading.note_progress(scanner.end()));
                         continue;
                     }
-                    Taken::NoDatabase => LogFault::Malformed,
+                    Taken::Malformed => LogFault::Malformed,
                 },
                 Ok(Unit::Annotation(_)) => continue,
                 Ok(Unit::End) => return run.flush(),
                 Err(fault) => fault,
             };
             return match fault {
-                LogFault::CutShort => run.flush().and_then(|()| self.cut_short(scanner.whole())),
+                LogFault::CutShort => {
+                    run.flush()?;
+                    // A file that is refused stays as it is.
+                    self.await_replay()?;
+                    self.cut_short(scanner.whole())
+                }
                 LogFault::Malformed => Err(self.malformed(scanner.offset())),
                 LogFault::Disk(error) => Err(self.cannot_read(&error)),
             };
         }
     }
 
-    fn unknown(&self, name: &str, offset: u64) -> String {
+    fn refused(&self, refusal: &Refusal, offset: u64) -> String {
         let file = self.name;
-        format!("Unknown command '{name}' reading the append only file {file} at offset {offset}")
+        format!("{refusal} reading the append only file {file} at offset {offset}")
     }
 
     fn cannot_read(&self, error: &std::io::Error) -> String {
@@ -278,6 +295,7 @@ impl FileLoader<'_> {
 /// Commands that were read and are about to be sent to core 0.
 struct Run<'p> {
     process: &'p Process,
+    limits: Limits,
     commands: Commands,
     steps: Vec<Step>,
 }
@@ -293,25 +311,25 @@ struct Commands {
 /// Result of interpreting a command.
 enum Taken {
     Yes,
-    /// The command selects a database that does not exist.
-    NoDatabase,
-    /// There is no command of this name.
-    Unknown(String),
+    /// A SELECT without a number, or a MULTI within a transaction.
+    Malformed,
+    /// This server can't run the command.
+    Refused(Refusal),
 }
 
 impl Run<'_> {
-    fn take(&mut self, args: &Args<'_>, file: &FileLoader<'_>) -> Result<Taken, String> {
+    fn take(&mut self, args: &Args<'_>) -> Result<Taken, String> {
         match args.at(0).to_ascii_uppercase().as_slice() {
             b"SELECT" => {
                 let number = args
                     .get(1)
                     .and_then(|word| std::str::from_utf8(word).ok()?.parse().ok());
-                let known = number.filter(|db| *db < file.settings.general.databases);
-                match known {
+                match number {
                     Some(db) => self.commands.db = DbIndex(db),
-                    None => return Ok(Taken::NoDatabase),
+                    None => return Ok(Taken::Malformed),
                 }
             }
+            b"MULTI" if self.commands.queue.is_some() => return Ok(Taken::Malformed),
             b"MULTI" => self.commands.queue = Some(Vec::new()),
             b"EXEC" => {
                 let mut queue = self.commands.queue.take().unwrap_or_default();
@@ -332,11 +350,13 @@ impl Run<'_> {
     }
 
     fn command(&mut self, args: &Args<'_>) -> Result<Taken, String> {
-        let Ok(id) = table().resolve(args) else {
-            let name = String::from_utf8_lossy(args.at(0)).into_owned();
-            return Ok(Taken::Unknown(name));
+        let db = self.commands.db;
+        let (id, args) = match admit(args, db, &self.limits) {
+            Ok(Admitted::Verbatim(id)) => (id, OwnedArgs::copy(args)),
+            Ok(Admitted::Translated(id, args)) => (id, args),
+            Ok(Admitted::Nothing) => return Ok(Taken::Yes),
+            Err(refusal) => return Ok(Taken::Refused(refusal)),
         };
-        let (db, args) = (self.commands.db, OwnedArgs::copy(args));
         match &mut self.commands.queue {
             Some(queue) => queue.push(queued(id, db, args)),
             None => self.push(step(id, db, args))?,

@@ -72,7 +72,7 @@ use crate::aof::state::Phase;
 use crate::config::Settings;
 use crate::config::topic::memory::EvictionPolicy;
 use crate::info::statistics::Statistics;
-use crate::log::replay::REPLAY;
+use crate::log::replay::is_replay;
 use crate::log::shipping::Shipping;
 use crate::replication::replica::apply::is_stream;
 use crate::scripting::pool::{Pool, Shared};
@@ -285,12 +285,11 @@ impl ServerCore {
                     statistics,
                     ..
                 } = self;
-                let (mut replayed, mut applied) = (0, Vec::new());
+                let mut recorded = Vec::new();
                 engine.take_answers(block, &mut |client, reply| {
-                    replayed += u64::from(client == REPLAY);
-                    if is_stream(client) {
+                    if is_stream(client) || is_replay(client) {
                         let error = is_error(&reply).then(|| reply.to_vec());
-                        applied.push((client.place, error));
+                        recorded.push((client, error));
                     }
                     if let Some(connection) =
                         connections.get_mut(ConnId::from_bits(client.connection))
@@ -305,9 +304,8 @@ impl ServerCore {
                         }
                     }
                 });
-                (0..replayed).for_each(|_| self.replayed());
-                for (command, error) in applied {
-                    self.applied(command, error.as_deref().unwrap_or_default());
+                for (client, error) in recorded {
+                    self.answer(client, error.unwrap_or_default());
                 }
                 self.note_slow_on_shards();
                 while let Some((conn, hold)) = self.outgoing.resumable.pop() {
@@ -368,7 +366,7 @@ impl ServerCore {
 
     fn answer_with(&mut self, client: Client, reply: Cow<'_, [u8]>) {
         match client {
-            REPLAY => return self.replayed(),
+            _ if is_replay(client) => return self.replayed(client.place, &reply),
             _ if is_stream(client) => return self.applied(client.place, &reply),
             _ => {}
         }

@@ -130,7 +130,16 @@ fn write_link(report: &Report, following: &Following, text: &mut Text) {
         text.line("master_link_down_since_seconds", since.map_or(-1, seconds));
     }
     let wanted = &report.settings.replication;
-    text.line("slave_priority", wanted.priority);
+    if let Some(refusal) = &following.refusal {
+        text.line("master_refused_command", &refusal.command);
+        text.line("master_refused_reason", refusal.reason());
+    }
+    // No Sentinel promotes a replica with priority 0.
+    let is_complete = following.refusal.is_none();
+    text.line(
+        "slave_priority",
+        if is_complete { wanted.priority } else { 0 },
+    );
     text.switch("slave_read_only", wanted.read_only);
     text.switch("replica_announced", wanted.announced);
 }

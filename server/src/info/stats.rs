@@ -92,7 +92,8 @@ stats! {
     "tracking_total_keys" = report.sum.gauges.tracked_keys,
     "tracking_total_items" = report.sum.gauges.tracked_items,
     "tracking_total_prefixes" = report.sum.tracked_prefixes,
-    "unexpected_error_replies" = 0,
+    /// Commands of the primary or the append-only file that failed or were refused.
+    unexpected_errors: "unexpected_error_replies",
     /// Replies that were errors.
     error_replies: "total_error_replies",
     "dump_payload_sanitizations" = 0,

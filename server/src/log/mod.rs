@@ -13,5 +13,6 @@ pub(crate) mod gates;
 pub mod held_output;
 pub mod pressure;
 pub mod progress;
+pub mod recorded;
 pub mod replay;
 pub mod shipping;

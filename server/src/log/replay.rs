@@ -5,6 +5,7 @@
 
 mod on_core;
 
+use super::recorded::Refusal;
 use engine::command::args::OwnedArgs;
 use engine::command::flags::Flags;
 use engine::command::spec::Run;
@@ -18,11 +19,14 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-/// Client id of replayed commands. No connection has this number.
-pub const REPLAY: Client = Client {
-    connection: u64::MAX - 1,
-    place: 0,
-};
+/// Connection number of replayed commands; no connection has it. The place in the pipeline is the number of the command.
+const REPLAY: u64 = u64::MAX - 1;
+
+/// True if a reply belongs to a replayed command.
+#[inline]
+pub fn is_replay(client: Client) -> bool {
+    client.connection == REPLAY
+}
 
 /// Largest number of batches of steps that wait for core 0.
 const MOST_WAITING: usize = 8;
@@ -51,6 +55,8 @@ pub struct Replay {
     progress: Condvar,
     sent: AtomicU64,
     answered: AtomicU64,
+    /// The first failure of a command that must end the load.
+    failure: Mutex<Option<Refusal>>,
 }
 
 impl Replay {
@@ -63,6 +69,7 @@ impl Replay {
     /// Begins a replay, which [`Replay::end`] ends.
     pub(crate) fn begin(&self) {
         self.is_given_up.store(false, Ordering::Relaxed);
+        *self.failure() = None;
         self.is_under_way.store(true, Ordering::Release);
     }
 
@@ -85,6 +92,15 @@ impl Replay {
     pub(crate) fn drain(&self) -> bool {
         let is_done = |queue: &VecDeque<_>, left| queue.is_empty() && left == 0;
         self.wait_until(is_done).is_some()
+    }
+
+    fn failure(&self) -> MutexGuard<'_, Option<Refusal>> {
+        self.failure.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Returns the first command that has failed and must end the load, if there is one.
+    pub(crate) fn take_failure(&self) -> Option<Refusal> {
+        self.failure().take()
     }
 
     /// Ends the replay. Keys may expire again.

@@ -8,7 +8,6 @@ use std::path::Path;
 use std::process::ExitCode;
 
 use engine::command::args::Args;
-use engine::command::table::table;
 use persistence::check::{
     Checked, Contents, Found, Inspector, LogFacts, Progress, SnapshotFacts, Verdict,
 };
@@ -17,6 +16,7 @@ use persistence::disk::{Disk, FilesLock, RealDisk, folder_of};
 use super::progress::ProgressLine;
 use super::{complain, say};
 use crate::commands;
+use crate::log::recorded::{Refusal, admit_anywhere};
 
 pub(super) const USAGE: &str = "\
 Usage: darter check [--fix] FILE..
@@ -52,9 +52,12 @@ pub(super) fn run(arguments: &[OsString]) -> ExitCode {
     ExitCode::from(outcomes.max().unwrap_or(Outcome::Whole) as u8)
 }
 
-/// True if the server knows this command of a log.
-fn knows(args: &Args<'_>) -> bool {
-    table().resolve(args).is_ok()
+/// Checks that the server can run this command of a log.
+fn admits(args: &Args<'_>) -> Result<(), String> {
+    admit_anywhere(args).map_err(|Refusal { command, error }| match error {
+        None => format!("unknown command {command}"),
+        Some(error) => format!("unsupported command {command} ({error})"),
+    })
 }
 
 /// Checks a path and reports the results. With `fixes`, truncates append-only files that are cut short.
@@ -108,7 +111,7 @@ fn inspect<'i>(path: &Path, progress: &'i mut Progress<'i>, found: &mut Found<'_
     commands::register();
     let mut inspector = Inspector {
         disk: &RealDisk,
-        knows,
+        admits,
         progress,
     };
     inspector.path(path, found);

@@ -214,6 +214,25 @@ fn a_lost_stream_reconnects_at_once() {
 }
 
 #[test]
+fn the_pauses_after_a_refused_command_are_long_and_grow() {
+    let mut run = Run::introduced(Some(known(ID, 5)));
+    run.receive(b"+CONTINUE\r\n");
+    run.step(|link, now, out| link.halt(now, out));
+    assert_eq!(run.done.last(), Some(&Action::Disconnect));
+    for pause in [FIRST_HALT, 2 * FIRST_HALT, 4 * FIRST_HALT] {
+        run.tick_after(pause - 1);
+        assert_eq!(run.link.state(), LinkState::Connect);
+        run.tick_after(1);
+        assert_eq!(run.link.state(), LinkState::Connecting);
+        run.step(|link, now, out| link.connected(now, introduction(), None, out));
+        run.receive(b"+PONG\r\n+OK\r\n+OK\r\n+OK\r\n+OK\r\n");
+        run.receive(format!("+FULLRESYNC {ID} 9\r\n$1\r\nx").as_bytes());
+        assert_eq!(run.link.state(), LinkState::Sync);
+        run.step(|link, now, out| link.part(now, "the snapshot has an unknown type", out));
+    }
+}
+
+#[test]
 fn a_silent_primary_is_disconnected() {
     for (talk, line) in [
         ("", "Timeout connecting"),

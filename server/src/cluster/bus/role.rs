@@ -56,7 +56,7 @@ impl Role {
 /// State of a replica's data. `is_replacing` is true while a load replaces the data in place. Until then the old data is whole,
 /// and better than none if the primary dies during the transfer.
 fn sync_of(report: &Report, is_replacing: bool) -> Sync {
-    if report.is_unrelated && is_replacing {
+    if report.is_unrelated && is_replacing || report.refusal.is_some() {
         Sync::Loading
     } else if report.is_unrelated || !report.was_joined {
         Sync::Waiting

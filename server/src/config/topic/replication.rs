@@ -70,6 +70,8 @@ topic! {
         backlog_ttl: i64 = 3600, "repl-backlog-ttl", WIDE_NATURAL;
         /// Priority for promotion by Sentinel, lower values first; 0 excludes the replica.
         priority: u32 = 100, "replica-priority" / "slave-priority", NATURAL;
+        /// Lets REPLICAOF NO ONE promote a replica that has stopped at a command of its primary, and so lacks writes.
+        promote_incomplete: bool = false, "replica-promote-incomplete", Kind::Switch, [OWN];
         /// Makes Sentinel report this replica to clients.
         announced: bool = true, "replica-announced", Kind::Switch;
         /// Address announced to the primary and to Sentinel.

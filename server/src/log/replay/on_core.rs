@@ -2,11 +2,15 @@
 
 use super::{REPLAY, Step, queued};
 use crate::commands::listing::is_script;
+use crate::config::topic::replication::PropagationError;
 use crate::core::ServerCore;
+use crate::log::recorded::Refusal;
 use crate::scripting::library_change::{LibraryChange, Made};
 use engine::command::args::Args;
 use engine::command::table::{CommandId, table};
+use engine::order::ExecReply;
 use engine::order::ShardId;
+use engine::order::block::Client;
 use engine::order::core::{Request, Submitted};
 use engine::shard::DbIndex;
 use engine::shard::context::Caller;
@@ -42,8 +46,16 @@ impl ServerCore {
     }
 
     fn replay(&mut self, step: Step) {
+        let command = match &step {
+            Step::Command(id, ..) | Step::Session(id, _) => Some(*id),
+            Step::Exec(queue) => queue.first().and_then(|queued| queued.command),
+        };
+        let place = command.map_or(0, |id| id.index() as u32);
         let request = |db| Request {
-            client: REPLAY,
+            client: Client {
+                connection: REPLAY,
+                place,
+            },
             caller: Caller::default(),
             db,
             must_travel: true,
@@ -54,7 +66,7 @@ impl ServerCore {
                 let mut reply = Vec::new();
                 let request = request(db);
                 match self.engine.submit(request, id, &args.as_args(), &mut reply) {
-                    Submitted::Done => self.replayed(),
+                    Submitted::Done => self.replayed(place, &reply),
                     Submitted::NeedsAllLocks | Submitted::NeedsKeyLocks => {
                         self.run_under_all_locks(request, vec![queued(id, db, args)], false, None)
                     }
@@ -72,7 +84,7 @@ impl ServerCore {
             }
             Step::Session(id, args) => {
                 self.replay_session(id, &args.as_args());
-                self.replayed();
+                self.replayed(place, b"");
             }
         }
     }
@@ -93,13 +105,51 @@ impl ServerCore {
         let made = change
             .and_then(|change| change.map_or(Ok(Made::Done), |change| change.make(libraries)));
         if let Err(error) = made {
-            let (name, why) = (table().full_name(id), error.line());
-            tracing::warn!("'{name}' of the append only file failed: {why}");
+            self.replay_failed(table().full_name(id), error.line().as_bytes());
         }
     }
 
-    /// Counts a replayed step that has run.
-    pub(crate) fn replayed(&mut self) {
+    /// Logs and counts a command that has failed. It ends the load if the cause is a limit of this server, or if
+    /// `propagation-error-behavior` says so.
+    #[cold]
+    fn replay_failed(&mut self, name: &str, error: &[u8]) {
+        let text = String::from_utf8_lossy(error.trim_ascii_end());
+        tracing::warn!(
+            "== CRITICAL == This server is sending an error to its AOF-loading-client: '{text}' after processing the command \
+             '{name}'"
+        );
+        self.statistics.counts.unexpected_errors += 1;
+        if self.settings.replication.propagation_error_behavior == PropagationError::Panic {
+            tracing::warn!("The process ends, as propagation-error-behavior says");
+            std::process::exit(1);
+        }
+        if let Some(refusal) = Refusal::after(name, error) {
+            self.process
+                .append_only
+                .replay
+                .failure()
+                .get_or_insert(refusal);
+        }
+    }
+
+    /// Handles the replies to the commands of a replayed transaction.
+    pub(crate) fn replayed_pieces(&mut self, pieces: &[ExecReply]) {
+        for piece in pieces {
+            if let ExecReply::Reply(command, reply) = piece
+                && let Some(error) = reply.strip_prefix(b"-")
+            {
+                self.replay_failed(table().full_name(*command), error);
+            }
+        }
+        self.replayed(0, b"");
+    }
+
+    /// Counts a replayed step that has run. `command` is the number of its command.
+    pub(crate) fn replayed(&mut self, command: u32, reply: &[u8]) {
+        if let Some(error) = reply.strip_prefix(b"-") {
+            let id = table().ids().nth(command as usize);
+            self.replay_failed(id.map_or("", |id| table().full_name(id)), error);
+        }
         self.log.replaying.under_way -= 1;
         let replay = &self.process.append_only.replay;
         replay.answered();

@@ -7,11 +7,15 @@
 //!
 //! Invariants:
 //! - Bytes in `sent` are submitted, but the replication offset does not include them before the flush at the end of the tick.
+//! - A unit is submitted only if this server can run all of it. The first that it can't run is not in `sent`, and ends applying
+//!   until a snapshot has replaced the data.
 //! - For the commands applied, an expired key exists until the primary deletes it.
 
 mod on_core;
 
+use super::durable::Durable;
 use super::under_way::UnderWay;
+use crate::log::recorded::Refusal;
 use engine::command::args::OwnedArgs;
 use engine::command::table::CommandId;
 use engine::order::block::Client;
@@ -52,6 +56,10 @@ pub struct Applying {
     pub(super) is_member: bool,
     /// Last command received.
     pub(super) last: Option<CommandId>,
+    /// The command of the primary whose effect the data lacks, if there is one.
+    pub(super) refusal: Option<Refusal>,
+    /// Progress of the applied stream in the append-only file.
+    pub(super) durable: Durable,
 }
 
 impl Applying {
@@ -82,12 +90,18 @@ impl Applying {
 
     /// Drops an incomplete unit when the link is lost: the primary sends it again.
     pub fn forget_rest(&mut self) {
+        self.durable = Durable::default();
         self.units.forget_rest();
     }
 
     /// Requests that an acknowledgement be sent at the end of the tick.
     pub fn tell(&mut self) {
         self.tells = true;
+    }
+
+    /// True if every unit in the replication offset or in `sent` is with its shards.
+    pub(super) fn has_submitted_all(&self) -> bool {
+        self.waiting.is_empty()
     }
 
     /// True if no more units may be submitted at present.

@@ -7,6 +7,7 @@ use engine::time::SteadyMillis;
 use replication::replica::LinkState;
 
 use crate::config::topic::replication::Primary;
+use crate::log::recorded::Refusal;
 use crate::replication::position::Position;
 
 /// Role of this server, for the check of commands.
@@ -63,6 +64,8 @@ pub struct Report {
     pub was_joined: bool,
     /// True if the offset is not one of the primary's history: a full resync is required, and not complete.
     pub is_unrelated: bool,
+    /// The command of the primary whose effect the data lacks. Such a replica must not be promoted.
+    pub refusal: Option<Refusal>,
     /// Bytes of the stream that have arrived, but are not applied yet.
     pub unapplied: u64,
 }
@@ -78,6 +81,7 @@ impl Report {
             arriving: None,
             was_joined: false,
             is_unrelated: false,
+            refusal: None,
             unapplied: 0,
         }
     }

@@ -15,6 +15,7 @@ use persistence::snapshot::LoadFault;
 use persistence::snapshot::batch::Duplicates;
 use replication::replica::Known;
 
+use super::durable::Durable;
 use super::link::Followed;
 use super::store::{Incoming, Store, Stored};
 use crate::aof::state::Phase;
@@ -188,6 +189,8 @@ impl ServerCore {
         };
         followed.is_resumable = is_resumable;
         followed.is_unrelated &= !is_good;
+        followed.applying.refusal.take_if(|_| is_good);
+        followed.applying.durable = Durable::default();
         followed.applying.select(db);
         let mut actions = Vec::new();
         followed.link.loaded(self.steady, is_good, &mut actions);

@@ -14,6 +14,7 @@ pub mod apply;
 mod as_client;
 mod diskless_load;
 pub(crate) mod drain_old_primary;
+mod durable;
 pub mod following;
 pub(crate) mod gates;
 pub(crate) mod link;

@@ -12,7 +12,7 @@ use super::exec::is_administration;
 use crate::commands::context::Answered;
 use crate::core::ServerCore;
 use crate::core::waiting::Waiting;
-use crate::log::replay::REPLAY;
+use crate::log::replay::is_replay;
 use crate::sessions::{Connection, Hold};
 
 impl ServerCore {
@@ -32,8 +32,8 @@ impl ServerCore {
     /// Receives the replies of the shards' part of an EXEC. The client gets its reply when the commands of this core are
     /// answered, too.
     pub(crate) fn assemble(&mut self, client: Client, pieces: Vec<ExecReply>) {
-        if client == REPLAY {
-            return self.replayed();
+        if is_replay(client) {
+            return self.replayed_pieces(&pieces);
         }
         let conn = ConnId::from_bits(client.connection);
         for piece in &pieces {

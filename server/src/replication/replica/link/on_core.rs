@@ -1,13 +1,18 @@
 //! Methods of [`ServerCore`] for `link.rs`, which has the state and its invariants.
 
 use super::Followed;
+use crate::aof::state::Phase;
 use crate::core::ServerCore;
 use crate::core::output::Output;
 use crate::core::waiting::Waiting;
 use crate::peers::links::{Ends, Owner, PeerEvent, PeerId, Route};
 use crate::replication::position::Position;
+use crate::replication::replica::durable::{Durable, Need, SyncWait};
 use crate::replication::replica::following::{ReplicationRole, Report};
+use engine::command::args::OwnedArgs;
+use engine::effect::stream::encode;
 use engine::order::ShardId;
+use replication::ReplicationOffset;
 use replication::members::{Hello, Refusal};
 use replication::primary::LogStatus;
 use replication::replica::{Action, Introduction, Known, LinkState};
@@ -35,9 +40,16 @@ impl ServerCore {
         followed.is_held = self.outgoing.is_flush_blocked
             || self.awaits_any_mark()
             || followed.holds > 0
+            || self.sessions.pause.what(self.steady).is_some()
             || self.process.append_only.pressure.is_full();
         if !followed.is_held && followed.link.state() == LinkState::Connected {
             self.apply_what_came(&mut followed);
+        }
+        if followed.link.state() == LinkState::Connected {
+            match followed.applying.refusal.is_some() {
+                true => self.halt(&mut followed),
+                false => self.track_durable(&mut followed),
+            }
         }
         self.pace(&mut followed);
         self.report(&mut followed);
@@ -50,6 +62,53 @@ impl ServerCore {
             followed.link.part(self.steady, &why, &mut actions);
             self.carry_out(followed, actions);
         }
+    }
+
+    /// Ends the connection because of a command that can't run here.
+    fn halt(&mut self, followed: &mut Followed) {
+        let mut actions = Vec::new();
+        followed.link.halt(self.steady, &mut actions);
+        self.carry_out(followed, actions);
+        // Sentinels and the cluster must learn of it in this tick.
+        followed.reported = None;
+    }
+
+    /// Follows the progress of the stream in the append-only file, and sets the next mark if one is needed.
+    fn track_durable(&mut self, followed: &mut Followed) {
+        let (applying, state) = (&mut followed.applying, &self.process.append_only);
+        if applying.durable.is_idle() {
+            return;
+        }
+        if state.phase() != Phase::On {
+            applying.durable = Durable::default();
+            return;
+        }
+        if applying.durable.advance(state.progress.reach().safe) {
+            applying.tell();
+        }
+        let need = match applying.has_submitted_all() {
+            true => applying.durable.take_need(),
+            false => Need::None,
+        };
+        if need == Need::None {
+            return;
+        }
+        let wait = (need == Need::Requested).then(|| SyncWait::begin(&self.process));
+        let offset = self.process.replication.history().offset() + applying.sent_bytes();
+        let (attempt, core_zero) = (followed.attempt, std::iter::once(ShardId(0)));
+        let place = |core: &mut ServerCore| core.announce_log_end();
+        self.ask(
+            core_zero,
+            Waiting::NoReply,
+            place,
+            move |core, _, mut places| {
+                core.with_followed(attempt, |_, followed| {
+                    if let Some(below) = places.pop() {
+                        followed.applying.durable.mark(offset, below, wait);
+                    }
+                });
+            },
+        );
     }
 
     /// Takes over the position of the data loaded at the start, from which the link can request a partial resync.
@@ -113,10 +172,11 @@ impl ServerCore {
         // No acknowledgement during a sync: the primary would take the offset for one of its own history.
         let is_joined = followed.link.state() == LinkState::Connected;
         let conn = followed.conn.filter(|_| is_joined);
+        let durable = followed.applying.durable.offset();
         self.advance_history(&sent);
         if tells && let Some(conn) = conn {
             let offset = self.process.replication.history().offset();
-            self.act(Output::Send(conn, acknowledgement(offset.0)));
+            self.act(Output::Send(conn, acknowledgement(offset, durable)));
         }
     }
 
@@ -164,6 +224,7 @@ impl ServerCore {
             arriving: followed.link.arriving(),
             was_joined: followed.was_joined,
             is_unrelated: followed.is_unrelated,
+            refusal: followed.applying.refusal.clone(),
             unapplied: followed.applying.waiting_bytes() as u64,
         };
         let role = match is_joined {
@@ -216,7 +277,10 @@ impl ServerCore {
                 Action::GiveUp => followed.store = None,
                 Action::Resume(id) => self.resume(followed, id),
                 Action::Apply(bytes) => followed.applying.put(&bytes),
-                Action::Acknowledge => followed.applying.tell(),
+                Action::Acknowledge => {
+                    followed.applying.tell();
+                    followed.applying.durable.refresh();
+                }
                 Action::TookOver(takes) => self.end_failover(takes),
                 Action::Note(line) => tracing::info!("{line}"),
                 Action::Warn(line) => tracing::warn!("{line}"),
@@ -250,10 +314,7 @@ impl ServerCore {
     }
 
     /// Starts a backlog at `offset` for replicas of this replica.
-    pub(in crate::replication::replica) fn keep_stream_from(
-        &mut self,
-        offset: replication::ReplicationOffset,
-    ) {
+    pub(in crate::replication::replica) fn keep_stream_from(&mut self, offset: ReplicationOffset) {
         let state = &self.process.replication;
         let mut primary = state.primary();
         primary.open_backlog(offset, self.settings.replication.backlog_size);
@@ -374,6 +435,8 @@ impl ServerCore {
         followed.spare = member.as_ref().map(|hello| hello.spare).unwrap_or_default();
         (followed.welcome, followed.applying.is_member) = (None, false);
         let introduction = self.introduction(member);
+        // A partial resync would bring the refused command again.
+        let known = known.filter(|_| followed.applying.refusal.is_none());
         followed
             .link
             .connected(self.steady, introduction, known, actions);
@@ -428,11 +491,12 @@ impl ServerCore {
     }
 }
 
-fn acknowledgement(offset: u64) -> Vec<u8> {
-    let offset = offset.to_string();
-    format!(
-        "*3\r\n$8\r\nREPLCONF\r\n$3\r\nACK\r\n${}\r\n{offset}\r\n",
-        offset.len()
-    )
-    .into_bytes()
+/// `REPLCONF ACK offset [FACK durable]`.
+fn acknowledgement(offset: ReplicationOffset, durable: Option<ReplicationOffset>) -> Vec<u8> {
+    let (offset, durable) = (offset.to_string(), durable.map(|it| it.to_string()));
+    let durable = durable.iter().flat_map(|durable| ["FACK", durable]);
+    let words = ["REPLCONF", "ACK", &offset].into_iter().chain(durable);
+    let (words, mut bytes): (OwnedArgs, _) = (words.map(str::as_bytes).collect(), Vec::new());
+    encode(&words.as_args(), &mut bytes);
+    bytes
 }

@@ -26,6 +26,8 @@ type Then = Box<dyn FnOnce(&mut ServerCore, Waiting)>;
 enum Turn {
     /// Nothing to do: this server already follows that primary.
     Already,
+    /// This replica lacks a write of its primary, so it does not become a primary.
+    Refused(CommandError),
     /// The role is changing. All cores must adopt these parameters.
     Begun(Change),
 }
@@ -57,6 +59,7 @@ impl ServerCore {
             begin,
             |core, waiting, mut turns| match turns.pop() {
                 Some(Turn::Begun(change)) => core.spread_turn(change, waiting, Box::new(then)),
+                Some(Turn::Refused(error)) => core.reply_to(waiting, |_, _| Err(error)),
                 Some(Turn::Already) | None => core.reply_to(waiting, |_, reply| {
                     reply.simple("OK Already connected to specified master");
                     Ok(())
@@ -66,8 +69,16 @@ impl ServerCore {
     }
 
     fn begin_wanted_turn(&mut self, wanted: Option<Primary>, from: &str) -> Turn {
+        if wanted.is_none()
+            && let Err(error) = self.check_promotion()
+        {
+            tracing::warn!("{}", error.line());
+            return Turn::Refused(error);
+        }
+        let followed = self.replication.followed.as_ref();
+        let is_halted = followed.is_some_and(|followed| followed.applying.refusal.is_some());
         let present = &self.settings.replication.replicaof;
-        if wanted.is_some() && *present == wanted {
+        if wanted.is_some() && *present == wanted && !is_halted {
             tracing::info!(
                 "REPLICAOF would result into synchronization with the master we are already connected with. No operation \
                  performed."
@@ -88,6 +99,29 @@ impl ServerCore {
         Turn::Begun(self.begin_turn(wanted))
     }
 
+    /// Applies the commands that have arrived, and checks that none of them was refused. A node of a cluster has won its
+    /// election by now, for which it stands only with complete data.
+    fn check_promotion(&mut self) -> Result<(), CommandError> {
+        let Some(mut followed) = self.replication.followed.take() else {
+            return Ok(());
+        };
+        if let Err(why) = self.apply_rest(&mut followed.applying) {
+            tracing::warn!("{why}");
+        }
+        let is_allowed =
+            self.settings.replication.promote_incomplete || self.settings.cluster.enabled;
+        let refusal = followed.applying.refusal.as_ref().filter(|_| !is_allowed);
+        let error = refusal.map(|refusal| {
+            CommandError::with(format!(
+                "ERR This replica lacks writes of its master, as it could not run '{}'. Set replica-promote-incomplete to \
+                 yes to promote it anyway",
+                refusal.command
+            ))
+        });
+        self.replication.followed = Some(followed);
+        error.map_or(Ok(()), Err)
+    }
+
     /// On core 0: starts to follow `wanted`, or to become a primary if None. The caller passes the result to
     /// [`ServerCore::spread_turn`].
     pub(in crate::replication) fn begin_turn(&mut self, wanted: Option<Primary>) -> Change {
@@ -95,6 +129,7 @@ impl ServerCore {
             let mut report = Report::begun(primary.clone(), self.steady);
             let followed = self.replication.followed.as_ref();
             report.is_unrelated = followed.is_some_and(|followed| followed.is_unrelated);
+            report.refusal = followed.and_then(|followed| followed.applying.refusal.clone());
             let following = &self.process.replication.following;
             following.set(ReplicationRole::Disconnected, Some(report));
         }

@@ -1,0 +1,258 @@
+//! Recorded commands: those of a primary's stream and of append-only files. Decides how each runs here, before it runs.
+//!
+//! Another version may have recorded it. A command that this server can't run is refused, never skipped: the data would lack a
+//! write, and nothing would show it. A known command can still fail on the data that it meets, as on a writable replica. That is
+//! reported, and `propagation-error-behavior` decides.
+
+use std::fmt;
+use std::sync::LazyLock;
+
+use engine::command::args::{Args, OwnedArgs};
+use engine::command::error::CommandError;
+use engine::command::flags::Flags;
+use engine::command::number::integer;
+use engine::command::spec::Run;
+use engine::command::syntax::Check;
+use engine::command::table::{CommandId, table};
+use engine::limits::Limits;
+use engine::shard::DbIndex;
+
+use crate::scripting::library_change::LibraryChange;
+
+/// Commands outside shards that primaries and files contain. Any other needs a client.
+const WITHOUT_CLIENT: &[&str] = &[
+    "cluster|setslot",
+    "function|delete",
+    "function|flush",
+    "function|load",
+    "function|restore",
+    "publish",
+    "script|flush",
+    "script|load",
+    "spublish",
+];
+
+/// Longest name or error in a refusal, in bytes.
+const LONGEST: usize = 128;
+
+/// The check of each command's arguments, by the number of the command.
+static CHECKS: LazyLock<Vec<Option<Check>>> = LazyLock::new(|| {
+    let check = |id| {
+        let mut all =
+            engine::commands::syntax().chain(persistence::commands::SYNTAX.iter().copied());
+        let found = all.find(|(names, _)| names.contains(&table().full_name(id)));
+        found.map(|(_, check)| check)
+    };
+    table().ids().map(check).collect()
+});
+
+/// The way in which a recorded command runs.
+#[derive(Debug)]
+pub enum Admitted {
+    /// As it is.
+    Verbatim(CommandId),
+    /// As another command with the same effect.
+    Translated(CommandId, OwnedArgs),
+    /// Not at all, as it has no effect on data.
+    Nothing,
+}
+
+/// A recorded command that this server can't run. Both texts are printable and fit a line.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Refusal {
+    /// Name of the command, with that of its subcommand.
+    pub command: String,
+    /// The error; None if the command is unknown.
+    pub error: Option<String>,
+}
+
+impl Refusal {
+    fn new(args: &Args<'_>, error: Option<&CommandError>) -> Refusal {
+        let top = table().top(args.at(0));
+        let words = 1 + usize::from(top.is_some_and(|id| table().row(id).is_container()));
+        let words: Vec<String> = args.iter().take(words).map(printable).collect();
+        Refusal {
+            command: words.join(" "),
+            error: error.map(|error| printable(error.line().as_bytes())),
+        }
+    }
+
+    /// The refusal for a command that was admitted, if its `error` shows a limit of this server, and no conflict with its data.
+    pub fn after(command: &str, error: &[u8]) -> Option<Refusal> {
+        let limits = [
+            "ERR syntax error",
+            "ERR string exceeds",
+            "ERR Bad data format",
+            "ERR DUMP payload",
+            "NOSCRIPT",
+        ];
+        let is_limit = limits.iter().any(|it| error.starts_with(it.as_bytes()));
+        is_limit.then(|| Refusal {
+            command: command.to_owned(),
+            error: Some(printable(error.trim_ascii_end())),
+        })
+    }
+
+    /// The reason in words.
+    pub fn reason(&self) -> &str {
+        self.error.as_deref().unwrap_or("unknown command")
+    }
+}
+
+impl fmt::Display for Refusal {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match &self.error {
+            None => write!(f, "Unknown command '{}'", self.command),
+            Some(error) => write!(f, "Unsupported command '{}' ({error})", self.command),
+        }
+    }
+}
+
+fn printable(text: &[u8]) -> String {
+    let shown = |byte: &u8| match byte {
+        b' '..=b'~' => char::from(*byte),
+        _ => '?',
+    };
+    text.iter().take(LONGEST).map(shown).collect()
+}
+
+/// Decides how a recorded command runs in `db`. The caller handles SELECT, and MULTI with its EXEC.
+///
+/// # Errors
+/// The command or one of its options is unknown, or it needs a database or a size beyond `limits`.
+#[inline]
+pub fn admit(args: &Args<'_>, db: DbIndex, limits: &Limits) -> Result<Admitted, Refusal> {
+    let id = match table().resolve(args) {
+        Ok(id) => id,
+        Err(error) => return admit_unlisted(args, db, limits, &error),
+    };
+    admit_as(id, args, db, limits).map_err(|error| Refusal::new(args, Some(&error)))
+}
+
+#[inline]
+fn admit_as(
+    id: CommandId,
+    args: &Args<'_>,
+    db: DbIndex,
+    limits: &Limits,
+) -> Result<Admitted, CommandError> {
+    let row = table().row(id);
+    if matches!(row.run, Run::Session(_)) || row.flags.contains(Flags::PROTECTED) {
+        return admit_session(id, args);
+    }
+    if db.0 >= limits.databases {
+        let (db, databases) = (db.0, limits.databases);
+        return Err(CommandError::with(format!(
+            "ERR it is for database {db}, but `databases` is {databases}"
+        )));
+    }
+    match CHECKS[id.index()] {
+        Some(check) => check(args, limits)?,
+        None => {
+            if let Run::Blocking(waits) = row.run {
+                (waits.patience)(args)?;
+            }
+        }
+    }
+    Ok(Admitted::Verbatim(id))
+}
+
+fn admit_session(id: CommandId, args: &Args<'_>) -> Result<Admitted, CommandError> {
+    match table().full_name(id) {
+        "ping" | "replconf" | "exec" => Ok(Admitted::Nothing),
+        name if WITHOUT_CLIENT.contains(&name) => {
+            LibraryChange::of(id, args).map(|_| Admitted::Verbatim(id))
+        }
+        _ => Err(CommandError::new("ERR only clients can send this command")),
+    }
+}
+
+/// Admits a command that clients can't call here: one of a later version, or one that `rename-command` has taken from them.
+/// Servers record their own deletions and rewritten commands under the original names.
+#[cold]
+fn admit_unlisted(
+    args: &Args<'_>,
+    db: DbIndex,
+    limits: &Limits,
+    error: &CommandError,
+) -> Result<Admitted, Refusal> {
+    let admitted = if args.is(0, "trimslots") {
+        trim_slots(args, limits)
+    } else if args.is(0, "cluster") && args.is(1, "flushslot") {
+        flush_slot(args, limits)
+    } else if args.is(0, "cluster") && args.is(1, "syncslots") {
+        // The state of an atomic slot move. Its keys arrive and leave by other commands.
+        Ok(Admitted::Nothing)
+    } else {
+        match by_original_name(args) {
+            Some(id) if table().row(id).arity.admits(args.len()) => admit_as(id, args, db, limits),
+            Some(_) => Err(error.clone()),
+            None => return Err(Refusal::new(args, None)),
+        }
+    };
+    admitted.map_err(|error| Refusal::new(args, Some(&error)))
+}
+
+fn by_original_name(args: &Args<'_>) -> Option<CommandId> {
+    let is_named = |id: &CommandId| {
+        let mut words = table().full_name(*id).split('|').enumerate();
+        !table().row(*id).is_container() && words.all(|(at, word)| args.is(at, word))
+    };
+    table().ids().find(is_named)
+}
+
+/// `TRIMSLOTS RANGES count first last ..` of Redis 8.
+fn trim_slots(args: &Args<'_>, limits: &Limits) -> Result<Admitted, CommandError> {
+    let count = args.get(2).filter(|_| args.is(1, "ranges"));
+    let count = integer(count.ok_or(CommandError::SYNTAX)?)?;
+    match count > 0 && count.checked_mul(2) == Some(args.len() as i64 - 3) {
+        true => deletion_of_slots(args.iter().skip(3), limits),
+        false => Err(CommandError::SYNTAX),
+    }
+}
+
+/// `CLUSTER FLUSHSLOT slot [ASYNC | SYNC]` of Valkey 9.
+fn flush_slot(args: &Args<'_>, limits: &Limits) -> Result<Admitted, CommandError> {
+    let has_mode = args.is(3, "async") || args.is(3, "sync");
+    match args.len() == 3 + usize::from(has_mode) {
+        true => deletion_of_slots([args.at(2); 2].into_iter(), limits),
+        false => Err(CommandError::SYNTAX),
+    }
+}
+
+fn deletion_of_slots<'a>(
+    ranges: impl Iterator<Item = &'a [u8]>,
+    limits: &Limits,
+) -> Result<Admitted, CommandError> {
+    let name: [&[u8]; 2] = [b"DEBUG", b"TRIM-SLOTS"];
+    let words: OwnedArgs = name.into_iter().chain(ranges).collect();
+    let id = by_original_name(&words.as_args()).ok_or(CommandError::SYNTAX)?;
+    if let Some(check) = CHECKS[id.index()] {
+        check(&words.as_args(), limits)?;
+    }
+    Ok(Admitted::Translated(id, words))
+}
+
+/// Decides whether any server of this version can run a recorded command, whatever its limits.
+///
+/// # Errors
+/// As [`admit`].
+pub fn admit_anywhere(args: &Args<'_>) -> Result<(), Refusal> {
+    if args.is(0, "multi") || args.is(0, "select") {
+        let is_valid = match args.is(0, "select") {
+            true => args.len() == 2 && integer(args.at(1)).is_ok_and(|db| db >= 0),
+            false => true,
+        };
+        let refusal = || Refusal::new(args, Some(&CommandError::DB_OUT_OF_RANGE));
+        return is_valid.then_some(()).ok_or_else(refusal);
+    }
+    let limits = Limits {
+        databases: u32::MAX,
+        max_bulk: u64::MAX,
+        ..Limits::default()
+    };
+    admit(args, DbIndex(0), &limits).map(drop)
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,97 @@
+use super::*;
+
+fn verdict(line: &str, db: u32) -> String {
+    crate::commands::register();
+    let words: OwnedArgs = line.split(' ').map(str::as_bytes).collect();
+    match admit(&words.as_args(), DbIndex(db), &Limits::default()) {
+        Ok(Admitted::Verbatim(_)) => "runs".to_owned(),
+        Ok(Admitted::Nothing) => "nothing".to_owned(),
+        Ok(Admitted::Translated(_, words)) => {
+            let words: Vec<String> = words.as_args().iter().map(printable).collect();
+            words.join(" ")
+        }
+        Err(refusal) => refusal.to_string(),
+    }
+}
+
+#[test]
+fn every_check_names_a_command() {
+    crate::commands::register();
+    for (names, _) in engine::commands::syntax() {
+        for name in names {
+            assert!(table().by_full_name(name.as_bytes()).is_some(), "{name}");
+        }
+    }
+}
+
+#[test]
+fn writes_of_later_versions_are_refused() {
+    assert_eq!(
+        verdict("VADD v VALUES 2 1 0 e", 0),
+        "Unknown command 'VADD'"
+    );
+    assert_eq!(
+        verdict("XGROUP NEW k\r\n", 0),
+        "Unknown command 'XGROUP NEW'"
+    );
+    assert_eq!(verdict("A\r\nB", 0), "Unknown command 'A??B'");
+    for line in [
+        "SET k new IFEQ old",
+        "BITOP ONE bits k",
+        "ZUNIONSTORE d 2 a b AGGREGATE COUNT",
+        "XADD s IDMP producer 1 5-0 f v",
+        "XADD s KEEPREF MAXLEN = 5 5-0 f v",
+        "XTRIM s MAXLEN = 5 ACKED",
+        "HPEXPIREAT h 4102444800000 FIELDS 1 f NX",
+        "HPEXPIREAT h 140737488355328 FIELDS 1 f",
+        "HSETEX h NX FIELDS 1 f v",
+        "GEOSEARCHSTORE d s BYPOLYGON 3 0 0 0 1 1 1",
+        "RESTORE k 0 \x1c\0\x0e\012345678",
+        "RESTORE k 0 \0\0\x11\012345678",
+        "FUNCTION LOAD nonsense",
+        "GETDEL k NEW",
+        "TRIMSLOTS RANGES 2 1 2",
+        "TRIMSLOTS RANGES 1 1 16384",
+        "CLUSTER FLUSHSLOT",
+        "CLUSTER FLUSHSLOT 1 LATER",
+        "SHUTDOWN",
+        "DEBUG POPULATE 1",
+        "MOVE k 16",
+        "COPY k l DB 16",
+        "SWAPDB 0 16",
+        "SETRANGE k 536870912 x",
+    ] {
+        let verdict = verdict(line, 0);
+        assert!(
+            verdict.starts_with("Unsupported command"),
+            "{line}: {verdict}"
+        );
+    }
+}
+
+#[test]
+fn only_commands_on_data_need_their_database() {
+    assert_eq!(verdict("SET k v", 15), "runs");
+    assert_eq!(
+        verdict("SET k v", 16),
+        "Unsupported command 'SET' (ERR it is for database 16, but `databases` is 16)"
+    );
+    assert_eq!(verdict("PUBLISH channel text", 16), "runs");
+    assert_eq!(verdict("PING", 16), "nothing");
+}
+
+#[test]
+fn commands_of_slot_moves_are_translated() {
+    assert_eq!(
+        verdict("TRIMSLOTS RANGES 2 1 2 7 9", 0),
+        "DEBUG TRIM-SLOTS 1 2 7 9"
+    );
+    assert_eq!(
+        verdict("cluster flushslot 5 ASYNC", 0),
+        "DEBUG TRIM-SLOTS 5 5"
+    );
+    assert_eq!(
+        verdict("CLUSTER SYNCSLOTS FINISH STATE success", 0),
+        "nothing"
+    );
+}

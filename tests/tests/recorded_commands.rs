@@ -1,0 +1,409 @@
+//! Commands from a primary or an append-only file that this server can't run: none is skipped, acknowledged, or causes a panic.
+//! A scripted primary stands for later versions of Redis.
+
+use std::fs;
+use std::io::{BufRead, BufReader, Write};
+use std::net::{Ipv4Addr, TcpListener, TcpStream};
+use std::time::Duration;
+
+use darter_tests::fuzz::Lines;
+use darter_tests::hand_driven::HandDriven;
+use darter_tests::real::crowd::{ask, connect, number};
+use darter_tests::real::replicas::{count, follow, info, until, until_linked};
+use darter_tests::real::{Client, Reply, Scene, Server, run_to_end, tool};
+use engine::command::args::OwnedArgs;
+use engine::command::flags::Flags;
+use engine::command::table::table;
+use engine::effect::stream::encode;
+use engine::limits::Limits;
+use engine::random::Random;
+use engine::shard::DbIndex;
+use server::config::settings::Settings;
+use server::log::recorded::admit;
+
+/// A snapshot without keys and without a checksum.
+const EMPTY: &[u8] = b"REDIS0010\xff\0\0\0\0\0\0\0\0";
+/// `proto-max-bulk-len` for random commands, which keeps their values small.
+const MAX_BULK: u64 = 1 << 20;
+
+fn encoded(words: &OwnedArgs) -> Vec<u8> {
+    let mut bytes = Vec::new();
+    encode(&words.as_args(), &mut bytes);
+    bytes
+}
+
+/// Encodes commands that `;` separates.
+fn stream(lines: &str) -> Vec<u8> {
+    let words = |line: &str| line.split_whitespace().map(str::as_bytes).collect();
+    lines
+        .split(';')
+        .flat_map(|line| encoded(&words(line)))
+        .collect()
+}
+
+/// A primary that sends what the test says.
+struct Primary {
+    link: BufReader<TcpStream>,
+    offset: usize,
+}
+
+impl Primary {
+    /// Makes the server of `client` its replica, with no data.
+    fn of(client: &mut Client) -> Primary {
+        let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).expect("a port is free");
+        let port = listener.local_addr().expect("it listens").port();
+        assert!(ask(client, &format!("REPLICAOF 127.0.0.1 {port}")).is_ok());
+        let (link, _) = listener.accept().expect("the replica connects");
+        let timeout = Some(Duration::from_secs(30));
+        link.set_read_timeout(timeout).expect("it is a socket");
+        let mut primary = Primary {
+            link: BufReader::new(link),
+            offset: 0,
+        };
+        while primary.request().expect("the handshake goes on")[0] != "PSYNC" {
+            primary.write(b"+OK\r\n");
+        }
+        let head = format!("+FULLRESYNC {} 0\r\n${}\r\n", "a".repeat(40), EMPTY.len());
+        primary.write(&[head.as_bytes(), EMPTY].concat());
+        assert_eq!(primary.acknowledgement(), Some(0));
+        until_linked(client);
+        primary
+    }
+
+    fn write(&mut self, bytes: &[u8]) {
+        self.link
+            .get_mut()
+            .write_all(bytes)
+            .expect("the replica reads");
+    }
+
+    fn send(&mut self, bytes: &[u8]) {
+        self.offset += bytes.len();
+        self.write(bytes);
+    }
+
+    /// The next request; None if the replica has closed the connection.
+    fn request(&mut self) -> Option<Vec<String>> {
+        let mut lines = (&mut self.link).lines().map_while(|line| match line {
+            Err(error) if error.kind() == std::io::ErrorKind::ConnectionReset => None,
+            line => Some(line.expect("the replica sends in time")),
+        });
+        let head = lines.find(|line| !line.is_empty())?;
+        let words: usize = head[1..].parse().expect("a request is an array");
+        Some(lines.take(2 * words).skip(1).step_by(2).collect())
+    }
+
+    fn acknowledgement(&mut self) -> Option<usize> {
+        Some(self.request()?[2].parse().expect("it is an offset"))
+    }
+
+    /// Sends `bytes`, and waits until they are acknowledged.
+    fn confirm(&mut self, bytes: &[u8]) {
+        self.send(&[bytes, &stream("REPLCONF GETACK *")].concat());
+        while self.acknowledgement().expect("the link stays") < self.offset {}
+    }
+
+    /// Reads until the replica closes the connection. Returns its highest acknowledgement.
+    fn await_close(&mut self) -> usize {
+        std::iter::from_fn(|| self.acknowledgement())
+            .max()
+            .unwrap_or(0)
+    }
+}
+
+fn replication(client: &mut Client, name: &str) -> String {
+    info(client, "replication", name)
+}
+
+#[test]
+#[ignore = "starts processes"]
+fn a_replica_stops_before_a_command_that_it_cannot_run() {
+    let server = Server::start(3);
+    let mut client = connect(server.address());
+    let cases = [
+        ("VADD v VALUES 2 1 0 element", "VADD"),
+        ("SET k new IFEQ old", "SET"),
+        ("MULTI; SET k new; XADD s IDMP p 1 5-0 f v; EXEC", "XADD"),
+        ("MULTI; SET k new; DELEX k; EXEC", "DELEX"),
+        ("MULTI; SET k new; SELECT 20; INCR n; EXEC", "INCR"),
+        ("MOVE k 20", "MOVE"),
+    ];
+    for (errors, (lines, command)) in (1..).zip(cases) {
+        let mut primary = Primary::of(&mut client);
+        assert_eq!(replication(&mut client, "slave_priority"), "100");
+        primary.confirm(&stream(
+            "SELECT 20; PUBLISH channel text; SELECT 0; SET k old",
+        ));
+        let before = primary.offset;
+        primary.send(&stream(&format!("{lines}; SET k later; REPLCONF GETACK *")));
+        assert!(primary.await_close() <= before, "{lines}");
+        assert_eq!(replication(&mut client, "master_link_status"), "down");
+        assert_eq!(replication(&mut client, "master_refused_command"), command);
+        assert_eq!(replication(&mut client, "slave_priority"), "0");
+        assert_eq!(
+            replication(&mut client, "slave_repl_offset"),
+            before.to_string()
+        );
+        assert_eq!(
+            count(&mut client, "stats", "unexpected_error_replies"),
+            errors
+        );
+        assert_eq!(ask(&mut client, "GET k"), bulk("old"));
+    }
+    let takeover = format!("PSYNC {} 9999 FAILOVER", "a".repeat(40));
+    for line in ["REPLICAOF NO ONE", &takeover] {
+        let reply = ask(&mut client, line).to_string();
+        assert!(reply.contains("could not run 'MOVE'"), "{reply}");
+    }
+    assert_eq!(replication(&mut client, "role"), "slave");
+    assert!(ask(&mut client, "CONFIG SET replica-promote-incomplete yes").is_ok());
+    assert!(ask(&mut client, "REPLICAOF NO ONE").is_ok());
+    assert_eq!(replication(&mut client, "role"), "master");
+}
+
+fn bulk(text: &str) -> Reply {
+    Reply::Bulk(Some(text.into()))
+}
+
+#[test]
+#[ignore = "starts processes"]
+fn a_write_that_meets_a_limit_only_when_it_runs_stops_the_replica_too() {
+    let server = Server::with_options(2, &["--proto-max-bulk-len", "1mb"]);
+    let mut client = connect(server.address());
+    let mut primary = Primary::of(&mut client);
+    primary.send(&stream("SETRANGE k 1048575 x; APPEND k y"));
+    primary.await_close();
+    assert_eq!(replication(&mut client, "master_refused_command"), "append");
+    assert_ne!(replication(&mut client, "master_replid"), "a".repeat(40));
+}
+
+#[test]
+#[ignore = "starts processes"]
+fn a_known_command_that_fails_is_counted_and_follows_the_parameter() {
+    let options = [
+        "--replica-read-only",
+        "no",
+        "--propagation-error-behavior",
+        "panic",
+    ];
+    let mut server = Server::with_options(2, &options);
+    let mut client = connect(server.address());
+    let mut primary = Primary::of(&mut client);
+    ask(&mut client, "RPUSH n a");
+    primary.confirm(&stream("INCR n; MULTI; INCR n; SET k v; EXEC"));
+    until("both errors are counted", || {
+        count(&mut client, "stats", "unexpected_error_replies") == 2
+    });
+    assert_eq!(ask(&mut client, "GET k"), bulk("v"));
+    assert_eq!(replication(&mut client, "master_link_status"), "up");
+    assert!(ask(&mut client, "CONFIG SET replica-read-only yes").is_ok());
+    primary.send(&stream("INCR n"));
+    until("the process ends", || !server.is_alive());
+}
+
+/// The tags have the slots 3300, 7365 and 15495.
+const SLOT_MOVES: &str = "MSET {b}1 v {b}2 v {c} v {a}1 v; TRIMSLOTS RANGES 1 3000 4000; MULTI; CLUSTER FLUSHSLOT 15495; \
+                          SET {a}2 v; EXEC; CLUSTER SYNCSLOTS FINISH STATE success";
+
+fn assert_slots_are_trimmed(client: &mut Client) {
+    until("the server has loaded", || {
+        ask(client, "DBSIZE").number().is_some()
+    });
+    assert_eq!(ask(client, "DBSIZE").number(), Some(2));
+    assert_eq!(ask(client, "EXISTS {c} {a}2").number(), Some(2));
+}
+
+#[test]
+#[ignore = "starts processes"]
+fn slots_that_the_primary_has_moved_away_are_deleted() {
+    let mut server = Server::with_options(3, &["--appendonly", "yes", "--appendfsync", "always"]);
+    let mut client = connect(server.address());
+    let mut primary = Primary::of(&mut client);
+    until("the log has restarted", || {
+        let fields = ["aof_rewrite_in_progress", "aof_rewrite_scheduled"];
+        fields.map(|name| count(&mut client, "persistence", name)) == [0, 0]
+            && count(&mut client, "persistence", "aof_rewrites") > 0
+    });
+    primary.send(&stream(&format!("{SLOT_MOVES}; REPLCONF GETACK *")));
+    let durable = primary.offset.to_string();
+    while primary.request().expect("the link stays").get(4) != Some(&durable) {}
+    assert_slots_are_trimmed(&mut client);
+    // The replica has reported the writes as durable, so its own file has them.
+    server.kill();
+    server.restart();
+    assert_slots_are_trimmed(&mut connect(server.address()));
+}
+
+/// A folder with an append-only file of these bytes.
+fn folder_with(name: &str, log: &[u8]) -> Scene {
+    let scene = Scene::new(name);
+    fs::write(scene.path("appendonly.aof"), log).expect("the file can be written");
+    scene
+}
+
+#[test]
+#[ignore = "starts processes"]
+fn a_file_with_slot_moves_is_loaded() {
+    let scene = folder_with("trimmed-log", &stream(SLOT_MOVES));
+    assert_eq!(tool(&["check", &scene.path("appendonly.aof")]).0, 0);
+    let server = Server::with_options(3, &["--appendonly", "yes", "--dir", &scene.path("")]);
+    assert_slots_are_trimmed(&mut connect(server.address()));
+}
+
+#[test]
+#[ignore = "starts processes"]
+fn a_file_with_a_write_that_cannot_run_is_refused() {
+    // `darter check` runs nothing, and does not know the limits of a server.
+    for (lines, named, is_found_by_check) in [
+        (
+            "SET k new IFEQ old",
+            "command 'SET' (ERR syntax error)",
+            true,
+        ),
+        ("MULTI; BITOP ONE bits k; EXEC", "command 'BITOP'", true),
+        ("SELECT 16; DEL k", "`databases` is 16", false),
+        (
+            "SETRANGE k 1048575 x; APPEND k y",
+            "command 'append'",
+            false,
+        ),
+        ("MULTI; DEL k; MULTI; EXEC", "Bad file format", true),
+    ] {
+        let scene = folder_with("refused-log", &stream(&format!("SET k old; {lines}")));
+        let (status, said) = tool(&["check", &scene.path("appendonly.aof")]);
+        assert_eq!(status == 1, is_found_by_check, "{lines}: {said}");
+        let limit = ["--proto-max-bulk-len", "1mb", "--bind", "127.0.0.1"];
+        let (status, said) = run_to_end(
+            &[
+                &["--appendonly", "yes", "--dir", &scene.path("")],
+                &limit[..],
+            ]
+            .concat(),
+        );
+        assert!(status == 1 && said.contains(named), "{lines}: {said}");
+    }
+}
+
+#[test]
+#[ignore = "starts processes"]
+fn a_pause_holds_the_stream_of_the_primary() {
+    let server = Server::start(2);
+    let mut client = connect(server.address());
+    let mut primary = Primary::of(&mut client);
+    assert!(ask(&mut client, "CLIENT PAUSE 100000 WRITE").is_ok());
+    primary.send(&stream("SET k v"));
+    until("the write has arrived", || {
+        count(&mut client, "replication", "slave_read_repl_offset") > 0
+    });
+    assert_eq!(count(&mut client, "replication", "slave_repl_offset"), 0);
+    assert!(ask(&mut client, "GET k").is_null());
+    assert!(ask(&mut client, "CLIENT UNPAUSE").is_ok());
+    primary.confirm(b"");
+    assert_eq!(ask(&mut client, "GET k"), bulk("v"));
+}
+
+#[test]
+#[ignore = "starts processes"]
+fn waitaof_counts_a_replica_only_when_it_has_synced_its_file() {
+    let primary = Server::with_options(2, &["--repl-diskless-sync-delay", "0"]);
+    let replica = Server::start(2);
+    let [mut writer, mut at_replica] = [&primary, &replica].map(|it| connect(it.address()));
+    follow(&mut at_replica, primary.address());
+    let mut copies = |timeout: u32| {
+        ask(&mut writer, "INCR n");
+        assert_eq!(ask(&mut writer, "WAIT 1 0").number(), Some(1));
+        ask(&mut writer, &format!("WAITAOF 0 1 {timeout}")).numbers()[1]
+    };
+    assert_eq!(copies(100), Some(0), "it has no file");
+    for policy in ["always", "everysec"] {
+        ask(
+            &mut at_replica,
+            &format!("CONFIG SET appendonly yes appendfsync {policy}"),
+        );
+        assert_eq!(copies(20_000), Some(1), "{policy}");
+    }
+    ask(&mut at_replica, "CONFIG SET appendfsync no");
+    assert_eq!(copies(100), Some(0), "it never syncs");
+}
+
+fn limits() -> Limits {
+    Limits {
+        max_bulk: MAX_BULK,
+        ..Limits::default()
+    }
+}
+
+fn random_command(lines: &Lines, random: &mut Random) -> OwnedArgs {
+    lines.line(random).iter().map(Vec::as_slice).collect()
+}
+
+#[test]
+fn the_checks_of_writes_agree_with_their_handlers() {
+    let mut settings = Settings::default();
+    settings.memory.proto_max_bulk_len = MAX_BULK;
+    let mut server = HandDriven::new(1, settings);
+    let (client, lines) = (server.connect(), Lines::new());
+    let (mut random, mut refusals) = (Random::new(number("FUZZ_SEED", 1)), 0);
+    for _ in 0..number("FUZZ_ITERATIONS", 40_000) {
+        let words = random_command(&lines, &mut random);
+        let row = table()
+            .resolve(&words.as_args())
+            .map(|id| table().row(id).flags);
+        if !row.is_ok_and(|flags| flags.contains(Flags::WRITE) && !flags.contains(Flags::PROTECTED))
+        {
+            continue;
+        }
+        let is_refused = admit(&words.as_args(), DbIndex(0), &limits()).is_err();
+        // A transaction, so that no command blocks.
+        server.send(
+            client,
+            &[stream("MULTI"), encoded(&words), stream("EXEC")].concat(),
+        );
+        server.settle();
+        let reply = server.take_received(client);
+        let reply = String::from_utf8_lossy(&reply[b"+OK\r\n+QUEUED\r\n*1\r\n".len()..]);
+        let line = encoded(&words).escape_ascii().to_string();
+        // XACK and XDEL look at their ids only if the stream exists.
+        let has_no_effect = reply.starts_with('-') || reply == ":0\r\n";
+        assert!(
+            !is_refused || has_no_effect,
+            "{line} is refused, but gives {reply}"
+        );
+        assert!(
+            is_refused || !reply.starts_with("-ERR syntax"),
+            "{line} is admitted"
+        );
+        refusals += u64::from(is_refused);
+    }
+    assert!(refusals > 100, "{refusals}");
+}
+
+#[test]
+#[ignore = "starts processes"]
+fn no_stream_ends_a_replica() {
+    let server = Server::with_options(3, &["--proto-max-bulk-len", "1mb"]);
+    let mut client = connect(server.address());
+    server::commands::register();
+    let (lines, first) = (Lines::new(), number("FUZZ_SEED", 1));
+    for seed in first..first + number("FUZZ_ROUNDS", 10) {
+        let (mut random, mut primary) = (Random::new(seed), Primary::of(&mut client));
+        let mut bytes = Vec::new();
+        for _ in 0..1000 {
+            let words = random_command(&lines, &mut random);
+            if admit(&words.as_args(), DbIndex(0), &limits()).is_ok() {
+                bytes.extend(encoded(&words));
+            }
+            if random.below(50) == 0 {
+                bytes.extend(stream(&format!("SELECT {}", random.below(16))));
+            }
+        }
+        // A database that does not exist, any command, and one that ends the link if that has not.
+        bytes.extend(stream(&format!("SELECT {}", 16 << random.below(28))));
+        bytes.extend(encoded(&random_command(&lines, &mut random)));
+        bytes.extend(stream("EXEC; FUTURE"));
+        // The replica may stop early, and close the connection.
+        let _ = primary.link.get_mut().write_all(&bytes);
+        primary.await_close();
+        assert!(client.ask("DBSIZE").is_ok(), "seed {seed}");
+    }
+}
