@@ -234,6 +234,8 @@ fn show_help(_: &mut SessionContext<'_>, _: &Args<'_>, reply: &mut ReplyWriter<'
             "    Ends the process as a mistake in the program does.",
             "PAUSE-CRON <0|1>",
             "    Stops what the cores do without being asked, such as expiring keys, or lets them go on.",
+            "TRIM-SLOTS <first> <last> [<first> <last> ...]",
+            "    Deletes the keys of these ranges of hash slots.",
             "POPULATE <count> [<prefix>] [<size>]",
             "    Creates so many strings, named by the prefix (`key`) and a number, of this size.",
             "PROTOCOL <type>",
