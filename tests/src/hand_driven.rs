@@ -151,6 +151,12 @@ impl HandDriven {
         self.cores[client.core].broke(client.conn);
     }
 
+    /// Closes a client's sending side, which is also how a server sees an orderly close.
+    pub fn end_input(&mut self, client: ClientId) {
+        let client = &self.clients[client.0];
+        self.cores[client.core].ended(client.conn);
+    }
+
     /// True if the server has finished its shutdown.
     pub fn has_ended(&self) -> bool {
         self.cores[0].process.is_shutting_down()
@@ -240,7 +246,7 @@ impl HandDriven {
     fn is_quiet(&self) -> bool {
         self.cores
             .iter()
-            .all(|core| !core.has_mail_to_send() && !core.has_work())
+            .all(|core| !core.has_mail_to_send() && !core.has_work() && !core.has_news_of_disk())
             && (self.inboxes.iter().enumerate())
                 .all(|(core, inbox)| inbox.is_empty() || self.hanging == Some(core))
             && self.clients.iter().all(|client| client.sent.is_empty())
@@ -278,7 +284,7 @@ impl HandDriven {
         for (tag, request) in inbox.requests.drain(..) {
             core.take_request(tag, request, &mut |socket| adopt(clients, &socket, index));
         }
-        core.begin_tick(Stamp(self.time), self.now, self.steady);
+        core.continue_tick(Stamp(self.time), true);
         let is_here = |client: &&mut Client| client.core == index && client.detached.is_none();
         for client in clients.iter_mut().filter(is_here) {
             let bytes = std::mem::take(&mut client.sent);

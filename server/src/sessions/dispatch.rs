@@ -69,7 +69,7 @@ impl ServerCore {
                 }
                 return self.refuse_command(connection, Some(id), &error, muted);
             }
-            Err(Stop::Hold(reason)) => return hold_back(connection, args, reason),
+            Err(Stop::Hold(reason)) => return hold_back(connection, id, args, muted, reason),
             Err(Stop::Closing) => return,
         }
         if row.flags.intersects(WRITES) {
@@ -95,12 +95,8 @@ impl ServerCore {
             self.publish_script_traces(Some(connection));
         }
         self.notify_readers(Some(connection));
-        // CLIENT CACHING applies to the next command only, or to the whole next transaction.
-        if let Some(tracked) = &mut connection.tracked
-            && !connection.transaction.is_open()
-            && !args.is(0, "client")
-        {
-            tracked.end_caching();
+        if connection.tracked.is_some() && !args.is(0, "client") {
+            end_caching(connection);
         }
     }
 
@@ -126,6 +122,7 @@ impl ServerCore {
         muted: bool,
     ) {
         connection.transaction.note_refusal();
+        end_caching(connection);
         self.statistics.rejected(id, error);
         respond(connection, muted, |reply| reply.error(error.line()));
     }
@@ -315,11 +312,28 @@ impl ServerCore {
     }
 }
 
-/// Holds the connection for `reason`. This request runs afterwards.
-fn hold_back(connection: &mut Connection, args: &Args<'_>, reason: Hold) {
-    connection.input.hold_back(args);
+/// Holds the connection for `reason`. This request runs afterwards, with all modes that applied to it alone.
+fn hold_back(
+    connection: &mut Connection,
+    id: CommandId,
+    args: &Args<'_>,
+    muted: bool,
+    reason: Hold,
+) {
+    let may_block = matches!(table().row(id).run, Run::Blocking(_));
+    connection.input.hold_back(args, may_block);
+    connection.options.repeat_command(muted);
     connection.cluster.repeat_command();
     connection.hold = reason;
+}
+
+/// Ends CLIENT CACHING, which applies to the next command only, or to the whole next transaction.
+fn end_caching(connection: &mut Connection) {
+    if let Some(tracked) = &mut connection.tracked
+        && !connection.transaction.is_open()
+    {
+        tracked.end_caching();
+    }
 }
 
 fn respond(connection: &mut Connection, muted: bool, write: impl FnOnce(&mut ReplyWriter<'_>)) {

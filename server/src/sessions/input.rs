@@ -28,6 +28,8 @@ pub(crate) struct ClientInput {
     request_len: usize,
     /// A request that must not run yet, encoded again. It runs when the hold ends.
     held_back: Vec<u8>,
+    /// True if that request may block on keys.
+    may_block: bool,
     /// True while the runtime does not read from the socket.
     is_paused: bool,
     /// True if the client has closed its sending side.
@@ -44,6 +46,7 @@ impl Default for ClientInput {
             ahead: batch::MOST,
             request_len: 0,
             held_back: Vec::new(),
+            may_block: false,
             is_paused: false,
             has_ended: false,
         }
@@ -72,12 +75,18 @@ impl ClientInput {
     }
 
     /// Keeps a request, to run it when the client's hold ends. It is encoded again, as the original bytes may be gone by then.
-    pub(super) fn hold_back(&mut self, args: &Args<'_>) {
+    pub(super) fn hold_back(&mut self, args: &Args<'_>, may_block: bool) {
+        self.may_block = may_block;
         let mut bytes = Vec::new();
         let mut writer = ReplyWriter::new(&mut bytes, Protocol::Resp2);
         writer.array(args.len());
         args.iter().for_each(|arg| writer.bulk(arg));
         self.held_back = bytes;
+    }
+
+    /// True if a request is held back that may block on keys.
+    pub(super) fn holds_blocking_request(&self) -> bool {
+        self.may_block && !self.held_back.is_empty()
     }
 
     /// Size in bytes of the request that was parsed last.

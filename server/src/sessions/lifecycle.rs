@@ -4,7 +4,22 @@ use crate::core::ServerCore;
 use crate::core::output::Output;
 use crate::sessions::handover::Mobility;
 use crate::sessions::{Connection, Hold};
+use engine::time::SteadyMillis;
 use runtime::net::{ConnId, PeerAddr};
+use std::time::Duration;
+
+/// A paused client that closes its connection after this much silence has given up on its command. A client that only has no more
+/// to send closes its sending side at once.
+const GIVEN_UP_AFTER: Duration = Duration::from_millis(100);
+
+impl Connection {
+    /// True if the held command of a client that has closed its sending side must be dropped, as Redis does. It could take a job
+    /// that no worker receives, or run twice, as the client repeats it on a new connection.
+    fn has_given_up(&self, now: SteadyMillis) -> bool {
+        self.hold.is_for_others() && self.input.holds_blocking_request()
+            || self.hold == Hold::Pause && self.idle(now) >= GIVEN_UP_AFTER
+    }
+}
 
 impl ServerCore {
     /// Accepts a new client, or refuses it. `descriptor` is the file descriptor of its socket, if it has one.
@@ -90,8 +105,8 @@ impl ServerCore {
         self.act(Output::Close(conn));
     }
 
-    /// The client has closed its sending side. All commands received before still run and are answered, however long they are
-    /// held. Then the connection is closed.
+    /// The client has closed its sending side. The commands received before still run and are answered, unless the client has
+    /// given up waiting for them. Then the connection is closed.
     pub fn ended(&mut self, conn: ConnId) {
         let Some(connection) = self.connections.get_mut(conn) else {
             if !self.link_ended(conn) {
@@ -100,7 +115,10 @@ impl ServerCore {
             return;
         };
         connection.input.end();
-        self.make_ready(conn);
+        match connection.has_given_up(self.steady) {
+            true => self.close_after_reply(conn),
+            false => self.make_ready(conn),
+        }
     }
 
     /// Closes `conn` if no command is left to run. Its client has closed the sending side. A command that is blocked on keys or
@@ -112,6 +130,9 @@ impl ServerCore {
         };
         if connection.blocked.is_some() {
             return self.drop_wait(conn);
+        }
+        if connection.has_given_up(self.steady) {
+            return self.close_after_reply(conn);
         }
         let is_held = connection.hold != Hold::None;
         if !is_held && (connection.input.is_empty() || !self.outgoing.is_flush_blocked) {

@@ -37,14 +37,18 @@ impl Registry {
     }
 
     /// Adds a new connection, or puts back one that was taken out.
+    ///
+    /// # Panics
+    /// If an earlier connection with this index is still here. The runtime reuses an index only after it has reported the close.
+    /// Replacing the connection would leave its waits and subscriptions behind, which then take the data of other clients.
     #[inline]
     pub fn put(&mut self, connection: Box<Connection>) {
         let index = connection.conn.index();
         if self.places.len() <= index {
             self.places.resize_with(index + 1, || None);
         }
-        debug_assert!(self.places[index].is_none(), "a place holds one connection");
-        self.places[index] = Some(connection);
+        let earlier = self.places[index].replace(connection);
+        assert!(earlier.is_none(), "a place holds one connection");
         self.len += 1;
     }
 

@@ -50,7 +50,7 @@ pub enum NetEvent<'a> {
     },
     /// The connection is closed. Reported exactly once for each connection that is not detached, even if this side closed it.
     Closed {
-        /// Its ID, now stale.
+        /// Its ID. No other connection gets its index before the callback has returned.
         conn: ConnId,
         /// Reason for the end.
         reason: CloseReason,

@@ -89,6 +89,23 @@ fn received(heard: Vec<Heard>) -> Vec<u8> {
 }
 
 #[test]
+fn a_socket_that_is_adopted_while_a_close_is_reported_gets_another_index() {
+    let mut net = net();
+    let (closed, _peer) = adopted(&mut net);
+    net.ops().close(closed);
+    let (ours, _theirs) = UnixStream::pair().unwrap();
+    let (mut socket, mut adopted) = (Some(OwnedFd::from(ours)), None);
+    while adopted.is_none() {
+        let soon = Instant::now() + Duration::from_millis(30);
+        let mut on = |ops: &mut NetOps, _: NetEvent<'_>| {
+            adopted = socket.take().map(|socket| ops.adopt(socket));
+        };
+        net.turn(Wait::Until(Some(soon)), &mut on).unwrap();
+    }
+    assert_ne!(adopted.map(ConnId::index), Some(closed.index()));
+}
+
+#[test]
 fn bytes_go_both_ways() {
     let mut net = net();
     let (conn, mut peer) = adopted(&mut net);

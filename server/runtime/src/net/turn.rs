@@ -156,9 +156,10 @@ impl Net {
             {
                 socket::discard_input(&connection.fd);
             }
+            // The slot is freed last: the owner may adopt other sockets in this call, before it forgets the connection.
+            on(&mut self.ops, NetEvent::Closed { conn, reason });
             self.ops.kernel.release(conn.index() as u32);
             self.ops.conns.remove(conn);
-            on(&mut self.ops, NetEvent::Closed { conn, reason });
         }
         Ok(happened)
     }

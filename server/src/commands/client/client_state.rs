@@ -72,6 +72,14 @@ impl ClientOptions {
         }
     }
 
+    /// Restores the state before the last command, which is held back and will begin again. `was_muted` is the result of
+    /// [`ClientOptions::mutes_next`] for it.
+    pub(crate) fn repeat_command(&mut self, was_muted: bool) {
+        if was_muted && self.reply_mode == ReplyMode::On {
+            self.reply_mode = ReplyMode::SkipNext;
+        }
+    }
+
     /// Resets all but the library's name and version (RESET).
     pub(crate) fn reset(&mut self) {
         *self = ClientOptions {
