@@ -21,8 +21,8 @@ pub(super) struct Listener {
     pub(super) fd: OwnedFd,
     pub(super) kind: ListenerKind,
     pub(super) stage: Stage,
-    /// True once the current shortage has been logged.
-    warned: bool,
+    /// Number of accepts that have failed in the current shortage.
+    failures: u32,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -41,13 +41,13 @@ impl Listener {
             fd,
             kind,
             stage: Stage::Armed,
-            warned: false,
+            failures: 0,
         }
     }
 
     /// Records an accepted connection, which ends a shortage.
     pub(super) fn succeeded(&mut self) {
-        self.warned = false;
+        self.failures = 0;
     }
 
     /// Pauses after an accept that failed with `errno`. Returns true if the failure should be logged.
@@ -55,8 +55,13 @@ impl Listener {
         if self.stage != Stage::Armed || concerns_one_connection(errno) {
             return false;
         }
-        self.stage = Stage::Resting(Instant::now() + REST);
-        !std::mem::replace(&mut self.warned, true)
+        self.failures = self.failures.saturating_add(1);
+        // On io_uring an accept keeps the limit of open files that it was submitted with, which may have been raised since. So
+        // the first failure only causes a new attempt.
+        if self.failures > 1 {
+            self.stage = Stage::Resting(Instant::now() + REST);
+        }
+        self.failures == 2
     }
 }
 
@@ -84,12 +89,15 @@ mod tests {
         let mut listener = Listener::new(fd, ListenerKind::Tcp);
         assert!(!listener.failed(libc::ECONNABORTED));
         assert_eq!(listener.stage, Stage::Armed);
+        assert!(!listener.failed(libc::EMFILE), "the limit may be outdated");
+        assert_eq!(listener.stage, Stage::Armed);
         assert!(listener.failed(libc::EMFILE));
         assert!(matches!(listener.stage, Stage::Resting(_)));
         listener.stage = Stage::Armed;
         assert!(!listener.failed(libc::EMFILE));
         listener.stage = Stage::Armed;
         listener.succeeded();
+        assert!(!listener.failed(libc::ENFILE));
         assert!(listener.failed(libc::ENFILE));
     }
 }

@@ -10,11 +10,13 @@ use std::time::Duration;
 /// Port 0 selects one free port for all. An IPv6 address accepts IPv6 only.
 ///
 /// # Errors
-/// `EADDRINUSE`, even if another program uses the port with SO_REUSEPORT, because the port is first tried without that option.
+/// `EADDRINUSE`, even if another program uses the port with SO_REUSEPORT, because the first socket gets that option only when it
+/// listens. So of two servers that start at the same moment only one gets the port.
 /// `EADDRNOTAVAIL` for an address this machine does not have.
 pub fn open_tcp(addr: SocketAddr, shards: usize, backlog: u32) -> std::io::Result<Vec<OwnedFd>> {
-    bind_tcp(addr, false)?;
-    open_own_tcp(addr, shards, backlog)
+    let first = listen_tcp(addr, false, backlog)?;
+    sockopt::set_socket_reuseport(&first, true)?;
+    share(first, shards, backlog)
 }
 
 /// As [`open_tcp`], but for a port on which this process may listen already, as when it adds an address. Skips the check
@@ -27,17 +29,20 @@ pub fn open_own_tcp(
     shards: usize,
     backlog: u32,
 ) -> std::io::Result<Vec<OwnedFd>> {
-    let mut addr = addr;
-    let mut sockets = Vec::with_capacity(shards);
-    for _ in 0..shards {
-        let socket = bind_tcp(addr, true)?;
-        if addr.port() == 0 {
-            addr.set_port(SocketAddr::try_from(rustix::net::getsockname(&socket)?)?.port());
-        }
-        rustix::net::listen(&socket, backlog.min(i32::MAX as u32) as i32)?;
-        sockets.push(socket);
-    }
-    Ok(sockets)
+    share(listen_tcp(addr, true, backlog)?, shards, backlog)
+}
+
+/// Returns `count` sockets that listen on one address: `first`, and new ones.
+fn share(first: OwnedFd, count: usize, backlog: u32) -> std::io::Result<Vec<OwnedFd>> {
+    let addr = SocketAddr::try_from(rustix::net::getsockname(&first)?)?;
+    let others = (1..count).map(|_| listen_tcp(addr, true, backlog));
+    std::iter::once(Ok(first)).chain(others).collect()
+}
+
+fn listen_tcp(addr: SocketAddr, shared: bool, backlog: u32) -> std::io::Result<OwnedFd> {
+    let socket = bind_tcp(addr, shared)?;
+    rustix::net::listen(&socket, backlog.min(i32::MAX as u32) as i32)?;
+    Ok(socket)
 }
 
 fn bind_tcp(addr: SocketAddr, shared: bool) -> std::io::Result<OwnedFd> {
@@ -166,6 +171,39 @@ mod tests {
         assert_eq!(taken.kind(), std::io::ErrorKind::AddrInUse);
         drop(sockets);
         open_tcp(([127, 0, 0, 1], ports[0]).into(), 1, 16).unwrap();
+    }
+
+    fn address_of(socket: &OwnedFd) -> SocketAddr {
+        SocketAddr::try_from(rustix::net::getsockname(socket).unwrap()).unwrap()
+    }
+
+    #[test]
+    fn each_socket_of_a_port_gets_connections() {
+        let sockets = open_tcp(([127, 0, 0, 1], 0).into(), 3, 128).unwrap();
+        let connect = |_| std::net::TcpStream::connect(address_of(&sockets[0])).unwrap();
+        let _clients: Vec<_> = (0..100).map(connect).collect();
+        for socket in &sockets {
+            set_blocking(socket, false);
+            rustix::net::accept(socket).unwrap();
+        }
+    }
+
+    #[test]
+    fn of_servers_that_start_together_at_most_one_gets_the_port() {
+        let start = std::sync::Barrier::new(4);
+        for _ in 0..500 {
+            let addr = address_of(&bind_tcp(([127, 0, 0, 1], 0).into(), false).unwrap());
+            let open = || {
+                start.wait();
+                open_tcp(addr, 2, 16)
+            };
+            let opened = std::thread::scope(|scope| {
+                [(); 4]
+                    .map(|()| scope.spawn(open))
+                    .map(|it| it.join().unwrap())
+            });
+            assert!(opened.iter().flatten().count() <= 1);
+        }
     }
 
     #[test]

@@ -17,6 +17,8 @@ pub(super) struct Ring {
     overflow: VecDeque<squeue::Entry>,
     /// Number of operations queued since the start.
     pushed: u64,
+    /// Flags of each system call.
+    flags: u32,
 }
 
 impl Ring {
@@ -30,7 +32,11 @@ impl Ring {
             .setup_clamp()
             .setup_cqsize(entries.saturating_mul(4))
             .build(entries)?;
+        let mut flags = EnterFlags::GETEVENTS | EnterFlags::EXT_ARG;
+        // Otherwise a sleeping core counts as waiting for a disk. Linux before 6.15 has no such flag.
+        flags.set(EnterFlags::NO_IOWAIT, ring.params().is_feature_no_iowait());
         Ok(Ring {
+            flags: flags.bits(),
             ring,
             overflow: VecDeque::new(),
             pushed: 0,
@@ -118,7 +124,6 @@ impl Ring {
         let args = span
             .as_ref()
             .map_or(SubmitArgs::new(), |span| SubmitArgs::new().timespec(span));
-        let flags = EnterFlags::GETEVENTS | EnterFlags::EXT_ARG;
         let least = match patience {
             Patience::None => 0,
             Patience::Bounded(least, _) => least,
@@ -128,7 +133,7 @@ impl Ring {
         let entered = unsafe {
             self.ring
                 .submitter()
-                .enter(queued, least, flags.bits(), Some(&args))
+                .enter(queued, least, self.flags, Some(&args))
         };
         match entered {
             Ok(_) => Ok(()),
