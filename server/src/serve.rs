@@ -22,6 +22,7 @@ use crate::driver::{Driver, ServerPort};
 use crate::launch::banner;
 use crate::launch::logging::{self, Role};
 use crate::launch::open_files;
+use crate::launch::shard_count;
 use crate::launch::shutdown_signals::ShutdownSignals;
 use crate::launch::{Ended, Launched};
 use crate::listeners::sockets::{self, Opened};
@@ -30,7 +31,7 @@ use crate::replication::named_primary;
 use crate::sentinel::{self, ChildSentinel};
 use crate::snapshot::job::unfinished_name;
 use crate::snapshot::recovery::Recovery;
-use runtime::event_loop::{Backend, CoreSpec, available_cores, run_cores};
+use runtime::event_loop::{Backend, CoreSpec, run_cores};
 use runtime::mesh::{MonotonicClock, mesh};
 use runtime::net::NetDriver;
 use runtime::park::Waker;
@@ -63,7 +64,7 @@ fn run(launched: &mut Launched) -> Result<(), String> {
     };
     let users = start::users(&settings, &launched.loaded.deferred.users)?;
     let cores = match settings.threads.shards {
-        0 => available_cores().min(1024) as u16,
+        0 => shard_count::automatic(),
         shards => shards,
     };
     open_files::prepare(&mut settings, cores)?;

@@ -14,6 +14,7 @@ pub mod logging;
 pub mod oom_score;
 pub mod open_files;
 pub mod pidfile;
+pub mod shard_count;
 pub mod shutdown_signals;
 pub mod supervised;
 mod syslog;

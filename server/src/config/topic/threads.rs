@@ -20,7 +20,8 @@ choice! {
 topic! {
     /// Shards and threads.
     pub struct Threads in threads {
-        /// Number of shards, each with a thread of its own; 0 uses one for each available core. Specific to Darter.
+        /// Number of shards, each with a thread of its own; 0 uses one for each available core, or fewer in a container with
+        /// little memory. Specific to Darter.
         shards: u16 = 0, "shards", Kind::Integer(0, 1024), [IMMUTABLE | OWN];
         /// Number of shards whose threads serve the active clients on this machine; 0 uses as few as the load allows. With that
         /// of all shards, new clients stay where they were accepted. Specific to Darter.
