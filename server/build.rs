@@ -1,10 +1,11 @@
-//! Links release builds with `serving.ld`, if the linker accepts it.
+//! Links release builds with `serving.ld`, if the linker accepts it. Refuses to build an allocator that this machine can't run.
 
 use std::env;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
 fn main() {
+    check_page_size();
     println!("cargo::rerun-if-changed=serving.ld");
     let folder = PathBuf::from(env::var_os("CARGO_MANIFEST_DIR").unwrap_or_default());
     let argument = format!("-T{}", folder.join("serving.ld").display());
@@ -30,4 +31,20 @@ fn links_with(argument: &str) -> Option<bool> {
         .stderr(Stdio::null())
         .status();
     Some(status.ok()?.success())
+}
+
+/// Fails if jemalloc is built for smaller pages than this machine has: the server would abort at its start.
+fn check_page_size() -> Option<()> {
+    let target = env::var("TARGET").ok()?;
+    let name = format!("{target}_JEMALLOC_SYS_WITH_LG_PAGE");
+    let name = name.to_uppercase().replace('-', "_");
+    println!("cargo::rerun-if-env-changed={name}");
+    let built: u32 = env::var(&name).ok()?.parse().ok()?;
+    let output = Command::new("getconf").arg("PAGESIZE").output().ok()?;
+    let size: u32 = str::from_utf8(&output.stdout).ok()?.trim().parse().ok()?;
+    let needed = size.trailing_zeros();
+    if needed > built && env::var("HOST").ok()? == target {
+        println!("cargo::error=This kernel has pages of {size} bytes: build with {name}={needed}");
+    }
+    Some(())
 }

@@ -143,6 +143,11 @@ pub fn block_size(size: usize) -> usize {
     unsafe { jemalloc::nallocx(size.max(1), 0) }
 }
 
+/// False if jemalloc was built with its default size classes. Cargo does not read `.cargo/config.toml` for `install --git`.
+pub fn has_fine_size_classes() -> bool {
+    block_size(24) == 24
+}
+
 /// Memory statistics of the allocator, in bytes.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Figures {

@@ -61,6 +61,12 @@ fn logo(mode: &str, port: u16, shards: usize, pid: u32) -> String {
 
 /// Logs that the server is about to load its data.
 pub fn server_initialized() {
+    if !runtime::allocator::has_fine_size_classes() {
+        tracing::warn!(
+            "This binary was built without JEMALLOC_SYS_WITH_LG_QUANTUM=3, so small values take up to 8 bytes more. Build it in a \
+             clone of the repository, or set that variable for `cargo install --git`"
+        );
+    }
     tracing::info!("Server initialized");
 }
 

@@ -65,7 +65,11 @@ pub fn prefetch(memory: *const u8) {
         // SAFETY: a prefetch reads nothing that the program sees and cannot fault.
         unsafe { _mm_prefetch::<_MM_HINT_T0>(memory.cast()) };
     }
-    #[cfg(not(target_arch = "x86_64"))]
+    #[cfg(all(target_arch = "aarch64", not(miri)))]
+    // SAFETY: as above.
+    unsafe {
+        std::arch::asm!("prfm pldl1keep, [{}]", in(reg) memory, options(nostack, preserves_flags, readonly));
+    }
     let _ = memory;
 }
 
@@ -78,6 +82,10 @@ pub fn prefetch_to_write(memory: *const u8) {
     unsafe {
         std::arch::asm!("prefetchw [{}]", in(reg) memory, options(nostack, preserves_flags, readonly));
     }
-    #[cfg(not(all(target_arch = "x86_64", not(miri))))]
+    #[cfg(all(target_arch = "aarch64", not(miri)))]
+    // SAFETY: a prefetch has no visible effect and cannot fault.
+    unsafe {
+        std::arch::asm!("prfm pstl1keep, [{}]", in(reg) memory, options(nostack, preserves_flags, readonly));
+    }
     let _ = memory;
 }
