@@ -4,13 +4,16 @@
 //! Invariant: written data is durable after [`DiskFile::sync`]; a file's name is durable after [`Disk::sync_folder`].
 
 mod lock;
+mod mapping;
 mod memory;
 
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Read, Seek, SeekFrom, Write};
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 pub use lock::FilesLock;
+pub use mapping::Mapping;
 pub use memory::{MemoryDisk, PowerCut};
 
 /// A file system. All calls block; their errors are those of the operating system.
@@ -26,6 +29,12 @@ pub trait Disk: Send + Sync {
 
     /// Opens a file for reading from byte `at` on.
     fn open_at(&self, path: &Path, at: u64) -> io::Result<Box<dyn Read + Send>>;
+
+    /// Creates a file of `len` zeros whose space is reserved, and maps it into memory. Replaces any file of that name.
+    fn map(&self, path: &Path, len: usize) -> io::Result<Arc<Mapping>>;
+
+    /// Number of bytes that further files in `folder` can take.
+    fn free_space(&self, folder: &Path) -> io::Result<u64>;
 
     /// Size of a file in bytes.
     fn size(&self, path: &Path) -> io::Result<u64>;
@@ -93,6 +102,15 @@ impl Disk for RealDisk {
         let mut file = File::open(path)?;
         file.seek(SeekFrom::Start(at))?;
         Ok(Box::new(file))
+    }
+
+    fn map(&self, path: &Path, len: usize) -> io::Result<Arc<Mapping>> {
+        Mapping::of_new_file(path, len).map(Arc::new)
+    }
+
+    fn free_space(&self, folder: &Path) -> io::Result<u64> {
+        let system = rustix::fs::statvfs(folder)?;
+        Ok(system.f_bavail.saturating_mul(system.f_frsize))
     }
 
     fn size(&self, path: &Path) -> io::Result<u64> {

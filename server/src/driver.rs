@@ -171,6 +171,7 @@ impl Driver {
         if port.has_unsent() && port.publish().is_some() {
             core.engine.flushed();
         }
+        core.wake_waiting_cores();
         let blocked = port.has_unsent();
         core.set_flush_blocked(blocked);
         !blocked

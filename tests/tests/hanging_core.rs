@@ -1,6 +1,7 @@
-//! PING while a core hangs: monitors such as Sentinel must count the server as down, although the other cores run.
+//! PING while a core hangs: monitors such as Sentinel must count the server as down, although the other cores run. With an
+//! append-only file, replies wait for it only if a kill could otherwise lose what they report.
 
-use darter_tests::hand_driven::HandDriven;
+use darter_tests::hand_driven::{ClientId, HandDriven};
 use server::config::settings::Settings;
 
 /// Lets two seconds pass in steps, as idle cores run ten times a second.
@@ -42,5 +43,40 @@ fn ping_is_answered_after_a_pause_of_the_machine() {
         server.hang(None);
         assert_eq!(server.ask(client, "PING"), "+PONG\r\n");
         server.pass(100);
+    }
+}
+
+/// Three cores with an append-only file, which own the keys `b`, `c` and `a` in this order. Returns a client of each.
+fn with_append_only_file() -> (HandDriven, [ClientId; 3]) {
+    let mut server = HandDriven::new(3, Settings::default());
+    let clients = [(); 3].map(|()| server.connect());
+    server.ask(clients[0], "CONFIG SET appendonly yes");
+    while server
+        .ask(clients[0], "INFO persistence")
+        .contains("aof_base_size:0")
+    {
+        server.pass(100);
+    }
+    (server, clients)
+}
+
+#[test]
+fn a_core_without_pending_writes_delays_no_reply() {
+    let (mut server, [first, second, _]) = with_append_only_file();
+    server.hang(Some(2));
+    assert_eq!(server.ask(second, "GET a"), "");
+    assert_eq!(server.ask(first, "SET b 1"), "+OK\r\n");
+}
+
+#[test]
+fn no_reply_reports_a_write_that_depends_on_a_pending_one() {
+    for writes in ["MSET a 1 b 1", "SET a 1\r\nSET b 1"] {
+        let (mut server, [first, second, _]) = with_append_only_file();
+        server.hang(Some(2));
+        assert_eq!(server.ask(second, writes), "");
+        assert_eq!(server.ask(first, "GET b"), "", "{writes}");
+        server.hang(None);
+        server.settle();
+        assert_eq!(server.take_text(first), "$1\r\n1\r\n", "{writes}");
     }
 }

@@ -2,8 +2,8 @@
 //!
 //! The data must be a prefix of all writes: for each client all writes up to one, and none after it, also within a pipeline.
 //! MSET, MULTI and scripts are stored completely or not at all, also across shards, and for scripts with undeclared keys. With
-//! `appendfsync always` no acknowledged write may be missing, with `everysec` none that was acknowledged two seconds earlier or
-//! confirmed by WAITAOF. Base files are written at random times meanwhile.
+//! any `appendfsync`, no write may be missing that was acknowledged, or that another client has read. Base files are written at
+//! random times meanwhile.
 //!
 //! `CRASH_ROUNDS` sets the number of kills for each policy, `DARTER` names the binary (default: the one beside this test).
 
@@ -15,6 +15,9 @@
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
+use darter_tests::real::Scene;
+use darter_tests::real::crowd::connect;
+use darter_tests::real::replicas::{assert_same, count, follow, until, until_linked};
 use darter_tests::real::{Client, Reply, Server};
 use engine::random::Random;
 
@@ -42,10 +45,8 @@ const LUA: &str =
 struct Written {
     /// Number of the last write that the server had when it started.
     known: i64,
-    /// Times of acknowledgements, with the number of the write.
-    acknowledged: Vec<(Instant, i64)>,
-    /// Number of the last write that WAITAOF confirmed.
-    durable: i64,
+    /// Number of the last acknowledged write.
+    acknowledged: i64,
 }
 
 fn rounds() -> u64 {
@@ -55,17 +56,31 @@ fn rounds() -> u64 {
     })
 }
 
-fn start(shards: u16, policy: &str, folder: &std::path::Path) -> Server {
+/// Circumstances of a series of kills.
+#[derive(Clone, Copy, Debug)]
+enum Setup {
+    /// This value of `appendfsync`.
+    Sync(&'static str),
+    /// `everysec`, with timestamps in the file.
+    Timestamps,
+    /// `everysec`, with a limit of the file size that leaves no room for the journal.
+    NoJournal,
+}
+
+fn start(shards: u16, setup: Setup, folder: &std::path::Path) -> Server {
     let folder = folder.to_str().expect("the path is UTF-8");
-    let options = [
-        "--dir",
-        folder,
-        "--appendonly",
-        "yes",
-        "--appendfsync",
-        policy,
-    ];
-    let server = Server::with_options(shards, &options);
+    let options =
+        |more: [&'static str; 2]| [&["--dir", folder, "--appendonly", "yes"][..], &more].concat();
+    let server = match setup {
+        Setup::Sync(policy) => Server::with_options(shards, &options(["--appendfsync", policy])),
+        Setup::Timestamps => {
+            Server::with_options(shards, &options(["--aof-timestamp-enabled", "yes"]))
+        }
+        Setup::NoJournal => {
+            let options = options(["--auto-aof-rewrite-min-size", "4mb"]);
+            Server::with_file_limit(60 << 20, shards, &options)
+        }
+    };
     wait_until_loaded(&server);
     server
 }
@@ -136,7 +151,7 @@ fn write(server: &Server, writer: usize, written: &mut Written, stop: &AtomicBoo
                     .find(|reply| matches!(reply, Reply::Error(_)));
                 assert!(refused.is_none(), "{refused:?}");
                 number += WINDOW;
-                written.acknowledged.push((Instant::now(), number));
+                written.acknowledged = number;
             }
             _ => return,
         }
@@ -146,9 +161,24 @@ fn write(server: &Server, writer: usize, written: &mut Written, stop: &AtomicBoo
                 Ok(reply) => assert_eq!(reply.numbers(), [Some(1), Some(0)]),
                 Err(_) => return,
             }
-            written.durable = number;
         }
     }
+}
+
+/// Reads cells until the server has ended. Returns the number of the last write that it has seen of each client.
+fn read(server: &Server) -> [i64; WRITERS] {
+    let mut seen = [0; WRITERS];
+    let Ok(mut client) = Client::connect(server.address()) else {
+        return seen;
+    };
+    for writer in (0..WRITERS).cycle() {
+        let cell = (seen[writer] + WINDOW) % CELLS;
+        match client.ask(&format!("GET c{writer}:{cell}")) {
+            Ok(reply) => seen[writer] = seen[writer].max(reply.number().unwrap_or(0)),
+            Err(_) => break,
+        }
+    }
+    seen
 }
 
 /// Triggers rewrites at random times until `end`.
@@ -203,73 +233,77 @@ fn check(server: &Server) -> Vec<i64> {
     (0..WRITERS).map(last_of).collect()
 }
 
-/// Kills a server repeatedly. Writes older than `grace` must not be lost.
-fn kill_many_times(policy: &str, grace: Duration) {
-    let folder = std::env::temp_dir().join(format!("darter-crash-{policy}-{}", std::process::id()));
-    std::fs::create_dir_all(&folder).expect("the directory can be created");
+/// Kills a server this many times.
+fn kill_many_times(setup: Setup, rounds: u64) {
+    let scene = Scene::new(&format!("crash-{rounds}-{setup:?}").replace(['(', '"', ')'], ""));
     let mut dice = Random::new(u64::from(std::process::id()));
     let mut written = vec![Written::default(); WRITERS];
-    let (mut writes, mut lost) = (0, 0);
-    for round in 0..rounds() {
-        let server = start([2, 4][round as usize % 2], policy, &folder);
+    for round in 0..rounds {
+        let server = start([2, 4][round as usize % 2], setup, scene.folder());
         let stop = AtomicBool::new(false);
         let live = Duration::from_millis(50 + dice.below(500));
-        let killed = std::thread::scope(|scope| {
+        let seen = std::thread::scope(|scope| {
             for (writer, written) in written.iter_mut().enumerate() {
                 let (server, stop) = (&server, &stop);
                 scope.spawn(move || write(server, writer, written, stop));
             }
+            let reader = scope.spawn(|| read(&server));
             let end = Instant::now() + live;
             match dice.below(2) {
                 0 => std::thread::sleep(live),
                 _ => rewrite_until(&server, end, &mut dice),
             }
-            let killed = Instant::now();
             server.kill();
             stop.store(true, Ordering::Relaxed);
-            killed
+            reader.join().expect("the reader ends")
         });
         drop(server);
-        let server = start([4, 2, 3][round as usize % 3], policy, &folder);
+        let server = start([4, 2, 3][round as usize % 3], setup, scene.folder());
         for (writer, last) in check(&server).into_iter().enumerate() {
-            let Written {
-                known,
-                acknowledged,
-                durable,
-            } = &mut written[writer];
-            let is_old = |at: &Instant| *at + grace <= killed;
-            let old = acknowledged
-                .iter()
-                .rev()
-                .find(|(at, _)| grace.is_zero() || is_old(at));
-            let safe = old.map_or(*known, |(_, number)| *number).max(*durable);
+            let safe = written[writer].acknowledged.max(seen[writer]);
             assert!(
                 last >= safe,
                 "round {round}: client {writer} lost writes {last} to {safe}"
             );
-            let newest = acknowledged.last().map_or(*known, |(_, number)| *number);
-            writes += newest - *known;
-            lost += (newest - last).max(0);
-            (*known, *durable, *acknowledged) = (last, last, Vec::new());
+            written[writer] = Written {
+                known: last,
+                acknowledged: last,
+            };
         }
     }
-    println!(
-        "{policy}: {} kills, {writes} acknowledged writes, {lost} of them lost",
-        rounds()
-    );
-    std::fs::remove_dir_all(&folder).expect("the directory can be deleted");
+    let writes: i64 = written.iter().map(|written| written.known).sum();
+    assert!(writes > 0);
+    println!("{setup:?}: {rounds} kills, {writes} writes, none lost");
 }
 
 #[test]
 #[ignore = "starts the server"]
 fn nothing_acknowledged_is_lost_with_always() {
-    kill_many_times("always", Duration::ZERO);
+    kill_many_times(Setup::Sync("always"), rounds());
 }
 
 #[test]
 #[ignore = "starts the server"]
-fn a_prefix_is_left_with_everysec() {
-    kill_many_times("everysec", Duration::from_secs(2));
+fn nothing_acknowledged_is_lost_without_waiting_for_syncs() {
+    for setup in [
+        Setup::Sync("everysec"),
+        Setup::Sync("no"),
+        Setup::Timestamps,
+    ] {
+        kill_many_times(setup, rounds());
+    }
+}
+
+#[test]
+#[ignore = "starts the server"]
+fn nothing_acknowledged_is_lost_without_a_journal() {
+    kill_many_times(Setup::NoJournal, rounds());
+}
+
+#[test]
+#[ignore = "starts the server"]
+fn soak_nothing_acknowledged_is_lost_in_500_kills() {
+    kill_many_times(Setup::Sync("everysec"), 500);
 }
 
 /// Commands that write to two shards: preparation, the command, and the keys that exist afterwards.
@@ -292,19 +326,125 @@ fn ask(server: &Server, line: &str) -> Reply {
     reply
 }
 
+fn kill_and_restart(server: &mut Server) {
+    server.kill();
+    server.restart();
+    wait_until_loaded(server);
+}
+
 #[test]
 #[ignore = "starts the server"]
 fn acknowledged_writes_are_durable_on_every_shard() {
-    let mut server = Server::with_options(2, &["--appendonly", "yes", "--appendfsync", "always"]);
-    wait_until_loaded(&server);
-    for (need, write, keys) in SPREAD.iter().cycle().take(4 * SPREAD.len()) {
-        for line in ["FLUSHALL", need, write] {
-            ask(&server, line);
-        }
-        server.kill();
-        server.restart();
+    for policy in ["always", "everysec"] {
+        let mut server = Server::with_options(2, &["--appendonly", "yes", "--appendfsync", policy]);
         wait_until_loaded(&server);
-        let found = ask(&server, &format!("EXISTS {keys}")).number();
-        assert_eq!(found, Some(keys.split(' ').count() as i64), "{write}");
+        for (need, write, keys) in SPREAD.iter().cycle().take(4 * SPREAD.len()) {
+            for line in ["FLUSHALL", need, write] {
+                ask(&server, line);
+            }
+            kill_and_restart(&mut server);
+            let found = ask(&server, &format!("EXISTS {keys}")).number();
+            assert_eq!(found, Some(keys.split(' ').count() as i64), "{write}");
+        }
     }
+}
+
+#[test]
+#[ignore = "starts the server"]
+fn a_write_that_is_larger_than_the_journal_survives() {
+    let mut server = Server::with_options(2, &["--appendonly", "yes"]);
+    let mut client = connect(server.address());
+    let size = count(&mut client, "persistence", "aof_journal_size");
+    assert!(size > 0);
+    let value = vec![b'v'; size as usize + 1];
+    client.queue_words(&[b"SET".as_slice(), b"large", &value]);
+    let replies = client.queue("MSET a 1 b 2").flush();
+    assert!(
+        replies
+            .expect("the server answers")
+            .iter()
+            .all(Reply::is_ok)
+    );
+    kill_and_restart(&mut server);
+    assert_eq!(ask(&server, "STRLEN large").number(), Some(size as i64 + 1));
+    assert_eq!(ask(&server, "EXISTS a b").number(), Some(2));
+}
+
+#[test]
+#[ignore = "starts the server"]
+fn a_replica_keeps_the_confirmed_writes_of_a_killed_primary() {
+    let options = ["--appendonly", "yes", "--repl-diskless-sync-delay", "0"];
+    let (mut primary, replica) = (Server::with_options(2, &options), Server::start(2));
+    let mut of_replica = connect(replica.address());
+    follow(&mut of_replica, primary.address());
+    let mut client = connect(primary.address());
+    for _ in 0..30 {
+        let replies = client.queue("RPUSH list x").queue("WAIT 1 0").flush();
+        assert_eq!(replies.expect("the server answers")[1].number(), Some(1));
+    }
+    kill_and_restart(&mut primary);
+    assert_eq!(ask(&primary, "LLEN list").number(), Some(30));
+    let mut client = connect(primary.address());
+    until("the replica is back", || {
+        count(&mut client, "replication", "connected_slaves") == 1
+    });
+    until_linked(&mut of_replica);
+    assert_same(&mut client, &mut of_replica);
+}
+
+/// A server in `scene` that was killed while its last write, `SET last 1`, was only in the journal. `prepare` runs before.
+fn leave_a_journal(scene: &Scene, appendonly: &str, prepare: impl FnOnce(&Server)) {
+    let (dir, debug) = (scene.path(""), "--enable-debug-command");
+    let server = Server::with_options(
+        2,
+        &["--dir", &dir, "--appendonly", appendonly, debug, "yes"],
+    );
+    prepare(&server);
+    ask(&server, "DEBUG AOF-FLUSH-SLEEP 60000000");
+    ask(&server, "SET last 1");
+    server.kill();
+}
+
+fn journal_of(scene: &Scene) -> std::path::PathBuf {
+    scene.folder().join("appendonlydir/appendonly.aof.journal")
+}
+
+#[test]
+#[ignore = "starts the server"]
+fn a_start_leaves_a_folder_that_redis_reads() {
+    let scene = Scene::new("crash-for-redis");
+    leave_a_journal(&scene, "no", |server| {
+        ask(server, "CONFIG SET appendonly yes");
+        let mut client = connect(server.address());
+        until("the base is written", || {
+            count(&mut client, "persistence", "aof_base_size") > 0
+        });
+    });
+    let mut server = start(3, Setup::Sync("everysec"), scene.folder());
+    server.terminate();
+    until("the server has ended", || !server.is_alive());
+    assert!(!journal_of(&scene).exists());
+    let redis = Server::redis(&["--dir", &scene.path(""), "--appendonly", "yes"]);
+    wait_until_loaded(&redis);
+    assert_eq!(ask(&redis, "GET last").number(), Some(1));
+}
+
+#[test]
+#[ignore = "starts the server"]
+fn a_journal_does_not_overwrite_what_redis_has_written_since() {
+    let scene = Scene::new("crash-then-redis");
+    leave_a_journal(&scene, "yes", |_| ());
+    let redis = Server::redis(&["--dir", &scene.path(""), "--appendonly", "yes"]);
+    wait_until_loaded(&redis);
+    ask(&redis, "SET last 2");
+    drop(redis);
+    let (dir, log) = (scene.path(""), scene.path("log"));
+    let server = Server::with_options(
+        2,
+        &["--dir", &dir, "--appendonly", "yes", "--logfile", &log],
+    );
+    wait_until_loaded(&server);
+    assert_eq!(ask(&server, "GET last").number(), Some(2));
+    let log = std::fs::read_to_string(log).expect("there is a log");
+    assert!(log.contains("journal is not applied"), "{log}");
 }

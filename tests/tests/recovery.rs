@@ -102,7 +102,9 @@ fn an_append_only_folder_is_loaded_where_there_is_no_snapshot() {
         say(&mut client, &[b"SET", b"appended", b"1"]);
         say(&mut client, &[b"WAITAOF", b"1", b"0", b"0"]);
     }
-    let files = scene.names("appendonlydir");
+    let mut files = scene.names("appendonlydir");
+    // The start uses up the journal of the killed server.
+    files.retain(|name| name != "appendonly.aof.journal");
     let (_server, mut client) = open(&scene, "no");
     assert_eq!(get(&mut client, b"appended"), "1");
     say(&mut client, &[b"SET", b"appended", b"2"]);

@@ -144,3 +144,36 @@ fn a_script_that_needs_too_much_memory_fails() {
         std::thread::sleep(Duration::from_millis(100));
     }
 }
+
+/// The replies to later writes wait for the script, which precedes them in the log. BUSY must not wait behind them.
+#[test]
+#[ignore = "starts the server"]
+fn clients_get_busy_while_other_replies_wait_for_the_script() {
+    let server = Server::with_options(4, &["--busy-reply-threshold", "500", "--appendonly", "yes"]);
+    let mut runner = connect(&server);
+    let script = "while true do redis.call('get', KEYS[1]) end";
+    let mut writers: Vec<Client> = (0..32).map(|_| connect(&server)).collect();
+    let words = ["EVAL", script, "1", "a"];
+    runner.queue_words(&words).send().expect("the server reads");
+    std::thread::sleep(Duration::from_millis(100));
+    for (number, writer) in writers.iter_mut().enumerate() {
+        let write = format!("MSET a 1 k{number} 1");
+        writer.queue(&write).send().expect("the server reads");
+    }
+    let end = Instant::now() + Duration::from_secs(60);
+    let gets_busy = || {
+        let mut client = connect(&server);
+        client.queue("PING").send().expect("the server reads");
+        !client.is_silent_for(Duration::from_millis(300))
+            && client.flush().expect("the server answers")[0]
+                .to_string()
+                .starts_with("-BUSY")
+    };
+    while !(0..16).all(|_| gets_busy()) {
+        assert!(Instant::now() < end, "clients never get BUSY");
+    }
+    assert_eq!(ask(&mut connect(&server), "SCRIPT KILL"), "+OK");
+    for mut writer in writers {
+        writer.flush().expect("the server answers");
+    }
+}

@@ -1,5 +1,5 @@
 //! The real binary with a disk that is slower than its clients: a cache must keep its keys, no write may wait for long, and a
-//! kill may lose only the last seconds.
+//! kill must lose nothing.
 
 use std::time::{Duration, Instant};
 
@@ -174,7 +174,7 @@ fn long_values_are_evicted_while_a_snapshot_is_written() {
 
 #[test]
 #[ignore = "starts the server"]
-fn writes_are_delayed_briefly_and_a_kill_loses_only_the_last_seconds() {
+fn writes_are_delayed_briefly_and_a_kill_loses_nothing() {
     let options = [
         "--appendonly",
         "yes",
@@ -185,7 +185,7 @@ fn writes_are_delayed_briefly_and_a_kill_loses_only_the_last_seconds() {
     ];
     let mut slow = SlowServer::new("slow-kill", &options);
     let began = Instant::now();
-    let mut written = Vec::new();
+    let mut written = None;
     let value = [b'v'; 1000];
     let mut longest = Duration::ZERO;
     while began.elapsed() < Duration::from_secs(10) {
@@ -195,32 +195,20 @@ fn writes_are_delayed_briefly_and_a_kill_loses_only_the_last_seconds() {
                 .queue_words(&[b"RPUSH".as_slice(), b"list", &value]);
         }
         let replies = slow.client.flush().expect("the server answers");
-        let last = replies.last().and_then(Reply::number);
-        written.push((
-            Instant::now(),
-            last.expect("RPUSH returns the length of the list"),
-        ));
+        written = replies.last().and_then(Reply::number);
         longest = longest.max(sent.elapsed());
     }
     // Usually it takes a tenth of a second. If writes only stopped at 128 MiB of waiting data, they would stop for 13 seconds.
     assert!(longest < Duration::from_secs(2), "{longest:?}");
     let events = say(&mut slow.client, &[b"LATENCY", b"LATEST"]).to_string();
     assert!(events.contains("aof-write-alone"), "{events}");
-    let killed = Instant::now();
     slow.server.kill();
     slow.slow_down(false);
     slow.server.restart();
     slow.client = connected(&mut slow.server);
     let reply = say(&mut slow.client, &[b"LLEN", b"list"]);
-    let known = reply.number().expect("the length is a number");
-    let lost = written.iter().find(|(_, length)| *length > known);
-    if let Some((acknowledged, length)) = lost {
-        let age = killed - *acknowledged;
-        assert!(
-            age < Duration::from_secs(4),
-            "element {length} is lost, acknowledged {age:?} before the kill"
-        );
-    }
+    assert!(written.is_some());
+    assert_eq!(reply.number(), written);
 }
 
 #[test]

@@ -48,6 +48,8 @@ pub struct ShardLog {
     /// True if clients wait until their writes are durable. Then a reply may leave only after all shards have recorded
     /// the command's writes.
     pub is_awaited: bool,
+    /// Set when a reply may leave although other shards have yet to record the command's writes. The server clears it.
+    pub has_writes_under_way: bool,
     readers: Readers,
     /// The log position of the running command.
     pub(crate) position: EntryPosition,
@@ -237,6 +239,11 @@ impl ShardLog {
     /// Number of bytes to ship.
     pub fn waiting_bytes(&self) -> usize {
         self.stream.len()
+    }
+
+    /// The entries to ship.
+    pub fn stream(&self) -> &LogStream {
+        &self.stream
     }
 
     /// Takes the entries to ship.

@@ -12,6 +12,9 @@ use crate::time::Stamp;
 /// First lane of messages. Lower lanes are those of the commands that cores run for their own clients.
 const MESSAGES: u32 = 1 << 16;
 
+/// Width of a turn: twice a number of 32 bits, and the position behind the last.
+const TURN_BITS: u32 = 34;
+
 /// See the module comment. Positions are ordered by timestamp. At the same timestamp, commands that cores ran locally
 /// at that logical time come before messages that carry it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -67,9 +70,33 @@ impl LogPosition {
         }
     }
 
+    /// A position after this one and after all others with its timestamp.
+    pub fn past(self) -> LogPosition {
+        LogPosition::after_all_local(self.stamp.next())
+    }
+
     /// The timestamp.
     pub fn stamp(self) -> Stamp {
         self.stamp
+    }
+
+    /// The earliest time for which [`LogPosition::after_all_local`] comes after this position.
+    pub fn horizon(self) -> Stamp {
+        Stamp(self.stamp.0 + u64::from(self.lane >= MESSAGES))
+    }
+
+    /// The position as two numbers, for files. The second has at most 56 bits.
+    pub fn to_words(self) -> [u64; 2] {
+        [self.stamp.0, u64::from(self.lane) << TURN_BITS | self.turn]
+    }
+
+    /// The position that [`LogPosition::to_words`] encoded. The top 8 bits of the second number are ignored.
+    pub fn from_words([stamp, rest]: [u64; 2]) -> LogPosition {
+        LogPosition {
+            stamp: Stamp(stamp),
+            lane: (rest << 8 >> (8 + TURN_BITS)) as u32,
+            turn: rest & ((1 << TURN_BITS) - 1),
+        }
     }
 }
 
@@ -102,5 +129,18 @@ mod tests {
         assert!(sorted[6] < sorted[7] && sorted[7] < sorted[8] && sorted[1] < sorted[2]);
         assert_eq!(sorted[6].behind(), sorted[7]);
         assert_eq!(sorted[7].behind(), sorted[7]);
+    }
+
+    #[test]
+    fn a_position_is_below_its_horizon_and_no_earlier_one() {
+        let (time, last) = (Stamp(7), ShardId(u16::MAX));
+        let local = LogPosition::of_local(time, last, u32::MAX).behind();
+        let message = LogPosition::of_message(time, last, u32::MAX).behind();
+        for place in [local, message] {
+            let horizon = place.horizon();
+            assert!(place < LogPosition::after_all_local(horizon));
+            assert!(place > LogPosition::after_all_local(Stamp(horizon.0 - 1)));
+            assert_eq!(LogPosition::from_words(place.to_words()), place);
+        }
     }
 }

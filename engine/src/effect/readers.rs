@@ -17,6 +17,16 @@ impl Readers {
     /// Both readers.
     pub const ALL: Readers = Readers(0b11);
 
+    /// The set as two bits, for files.
+    pub fn bits(self) -> u8 {
+        self.0
+    }
+
+    /// The set that the two lowest bits of `bits` encode.
+    pub fn from_bits(bits: u8) -> Readers {
+        Readers(bits).among(Readers::ALL)
+    }
+
     /// The intersection of both sets.
     #[inline]
     pub fn among(self, others: Readers) -> Readers {

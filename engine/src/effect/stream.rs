@@ -112,6 +112,16 @@ impl LogStream {
         });
     }
 
+    /// Adds an entry whose command is encoded already.
+    ///
+    /// # Panics
+    /// If `bytes` does not have the length that the entry states.
+    pub fn push_encoded(&mut self, entry: Entry, bytes: &[u8]) {
+        assert_eq!(entry.len as usize, bytes.len(), "an entry has its length");
+        self.entries.push(entry);
+        self.bytes.extend_from_slice(bytes);
+    }
+
     /// Marks a position, after all its entries. The reader of the log learns the offset of the mark.
     pub fn mark(&mut self, place: LogPosition, number: u64) {
         self.entries.push(Entry {
@@ -134,6 +144,11 @@ impl LogStream {
     }
 
     /// The bytes of all commands.
+    pub fn bytes(&self) -> &[u8] {
+        &self.bytes
+    }
+
+    /// Takes the bytes of all commands.
     pub fn into_bytes(self) -> Vec<u8> {
         self.bytes
     }

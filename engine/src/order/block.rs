@@ -20,8 +20,9 @@ use std::num::NonZeroU32;
 
 use super::stamp::ShardId;
 use crate::command::args::{Args, Span};
+use crate::command::flags::Flags;
 use crate::command::payload::Payload;
-use crate::command::table::CommandId;
+use crate::command::table::{CommandId, table};
 use crate::key::slot::Slot;
 use crate::resp::outgoing::LARGE;
 use crate::shard::DbIndex;
@@ -289,6 +290,8 @@ pub struct Block {
     large: Vec<Vec<u8>>,
     /// End of the last operation, on the meter's clock.
     pub ended: u64,
+    /// True if the server counts this block among those that may write. The receiver clears it.
+    pub is_counted: bool,
     /// Submission number of operations pushed from now on, see [`Op::submission`].
     pub(super) submission: u32,
     /// Results of the operations. Shorter than `ops` while the last operations have not run.
@@ -649,6 +652,12 @@ impl Block {
         out.push(kind, op.db, op.caller, op.reply_to, words.iter());
         out.attach(payload);
         self.done_mut(index).answer = Answer::Deferred;
+    }
+
+    /// False if all operations are commands that only read.
+    pub fn may_write(&self) -> bool {
+        let is_read = |op: &Op| matches!(op.kind, OpKind::Run(id) if table().row(id).flags.contains(Flags::READONLY));
+        !self.ops.iter().all(is_read)
     }
 
     /// Empties the block for reuse. Large buffers are freed, as the next large word or reply may come much later.

@@ -222,6 +222,7 @@ impl Core {
         // The end of a script waits only for clients that it has unblocked, as with any transaction, and for the log.
         let awaits_log = self.participant.shard.log.is_awaited;
         let settles = !transaction.is_undoable || transaction.settles || awaits_log;
+        self.participant.shard.log.has_writes_under_way |= !settles;
         self.unlock(transaction, settles);
     }
 

@@ -338,6 +338,7 @@ impl Core {
                     false => ReplyTo::NobodyOf { id, unit: number },
                 };
                 transaction.remaining += usize::from(is_awaited);
+                self.participant.shard.log.has_writes_under_way |= !is_awaited;
                 let block = &mut self.requests[*shard];
                 block.push(kind, unit.db, caller, reply_to, args.iter());
                 block.attach(payload);

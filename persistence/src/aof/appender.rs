@@ -123,6 +123,12 @@ impl Appender {
         Some((&current.path, current.size))
     }
 
+    /// Name of the current increment and its size in bytes, if it is listed.
+    pub fn listed_position(&self) -> Option<(&str, u64)> {
+        let current = self.current.as_ref().filter(|_| !self.is_apart)?;
+        Some((&self.manifest.increments.last()?.name, current.size))
+    }
+
     /// Number of bytes that a power cut could lose.
     pub fn unsynced(&self) -> u64 {
         let Some(current) = &self.current else {

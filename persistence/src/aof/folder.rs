@@ -66,6 +66,11 @@ impl Folder {
         self.file(&format!("{}.manifest", self.name))
     }
 
+    /// Path of the [journal](super::journal), which no manifest lists.
+    pub fn journal_path(&self) -> PathBuf {
+        self.file(&format!("{}.journal", self.name))
+    }
+
     /// Reads the manifest. `None` if there is none. Errors: the file cannot be read, or is invalid.
     pub fn read_manifest(&self, disk: &dyn Disk) -> Result<Option<Manifest>, FolderFault> {
         let path = self.manifest_path();

@@ -3,6 +3,7 @@
 pub mod appender;
 pub mod commands;
 pub mod folder;
+pub mod journal;
 pub mod manifest;
 pub mod scanner;
 pub mod translation;

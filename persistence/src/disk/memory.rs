@@ -11,7 +11,10 @@ use std::io::{self, Cursor, Read};
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use super::{Disk, DiskFile, FilesLock};
+use super::{Disk, DiskFile, FilesLock, Mapping};
+
+/// Free space that the disk reports. It is small, so that files which are sized by it can be copied quickly.
+const FREE_SPACE: u64 = 64 << 20;
 
 /// Amount of unsynced changes that survive a power cut.
 #[derive(Clone, Copy, Debug)]
@@ -44,6 +47,8 @@ struct State {
 struct Contents {
     bytes: Vec<u8>,
     synced: usize,
+    /// Content of a mapped file, in place of `bytes`. A power cut loses all of it.
+    mapping: Option<Arc<Mapping>>,
 }
 
 struct OpenFile {
@@ -60,7 +65,8 @@ impl MemoryDisk {
     pub fn read(&self, path: &Path) -> Option<Vec<u8>> {
         let state = self.state();
         let number = state.names.get(path)?;
-        Some(state.files[*number].bytes.clone())
+        let file = &state.files[*number];
+        Some((file.mapping.as_ref()).map_or_else(|| file.bytes.clone(), |it| it.to_vec()))
     }
 
     /// Names of all files.
@@ -74,6 +80,7 @@ impl MemoryDisk {
         let number = state.add(Contents {
             bytes: bytes.to_vec(),
             synced: bytes.len(),
+            mapping: None,
         });
         state.names.insert(path.to_owned(), number);
         state.safe_names.insert(path.to_owned(), number);
@@ -102,6 +109,7 @@ impl MemoryDisk {
             let torn = file.bytes.iter_mut().rev().take(kept.min(cut.torn));
             torn.for_each(|byte| *byte = !*byte);
             file.synced = file.bytes.len();
+            file.mapping = None;
         }
         state.safe_names = names.clone();
         state.names = names;
@@ -192,10 +200,27 @@ impl Disk for MemoryDisk {
         Ok(Box::new(bytes))
     }
 
+    fn map(&self, path: &Path, len: usize) -> io::Result<Arc<Mapping>> {
+        let mut state = self.state();
+        state.step()?;
+        let mapping = Arc::new(Mapping::anonymous(len)?);
+        let number = state.add(Contents {
+            mapping: Some(mapping.clone()),
+            ..Contents::default()
+        });
+        state.rename(path, Some(number));
+        Ok(mapping)
+    }
+
+    fn free_space(&self, _: &Path) -> io::Result<u64> {
+        Ok(FREE_SPACE)
+    }
+
     fn size(&self, path: &Path) -> io::Result<u64> {
         let state = self.state();
-        let number = state.find(path)?;
-        Ok(state.files[number].bytes.len() as u64)
+        let file = &state.files[state.find(path)?];
+        let len = file.mapping.as_ref().map(|mapping| mapping.size());
+        Ok(len.unwrap_or(file.bytes.len()) as u64)
     }
 
     fn truncate(&self, path: &Path, size: u64) -> io::Result<()> {

@@ -60,6 +60,8 @@ pub struct Batch {
     pub told: usize,
     /// The log up to the end of this batch contains all writes below this position.
     pub below: LogPosition,
+    /// Value of [`Keeper::selected`] at the end of this batch.
+    pub selected: Option<DbIndex>,
 }
 
 impl Batch {
@@ -104,6 +106,14 @@ impl Keeper {
             shipped: Shipped::default(),
             writer: Writer::default(),
             offset: 0,
+        }
+    }
+
+    /// Creates a keeper that continues a log at whose end this database is selected.
+    pub fn continuing(shards: u16, selected: Option<DbIndex>) -> Self {
+        Keeper {
+            writer: Writer::continuing(selected),
+            ..Keeper::new(shards)
         }
     }
 
@@ -187,6 +197,7 @@ impl Keeper {
             self.waiting.drain(..count);
         }
         self.offset += batch.bytes.len() as u64;
+        batch.selected = self.selected();
         batch
     }
 

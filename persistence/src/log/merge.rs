@@ -59,6 +59,11 @@ pub(super) struct Writer {
 }
 
 impl Writer {
+    /// Creates a writer whose output follows commands that have left this database selected.
+    pub(super) fn continuing(selected: Option<DbIndex>) -> Self {
+        Writer { selected }
+    }
+
     /// Database that is selected at the end of the output. `None` if the next command is preceded by a SELECT in any case.
     pub(super) fn selected(&self) -> Option<DbIndex> {
         self.selected

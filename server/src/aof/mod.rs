@@ -8,6 +8,7 @@
 //! While the file is off, the shards record no writes for it.
 
 pub(crate) mod gates;
+pub(crate) mod journal;
 pub mod load;
 pub mod orders;
 mod reload;

@@ -10,9 +10,11 @@ use persistence::aof::folder::Folder;
 use persistence::disk::{Disk, FilesLock};
 use persistence::log::Batch;
 
+use crate::aof::journal::SharedJournal;
 use crate::aof::orders::Order;
 use crate::config::Settings;
 use crate::log::excerpt::Excerpt;
+use crate::log::horizon::Horizon;
 use crate::log::pressure::Pressure;
 use crate::log::progress::Progress;
 use crate::log::replay::Replay;
@@ -25,6 +27,10 @@ const LOOK_AGAIN: Duration = Duration::from_millis(1);
 pub struct AppendOnlyState {
     /// Log positions up to which writes are reported and durable.
     pub progress: Progress,
+    /// The journal, in which writes outlive the process until the file has them.
+    pub(crate) journal: SharedJournal,
+    /// Progress of the cores in the journal.
+    pub(crate) horizon: Horizon,
     /// Delay before each write to the file, set by DEBUG AOF-FLUSH-SLEEP, in microseconds.
     pub flush_sleep: AtomicU64,
     /// True while a finished rewrite waits until the log reaches its mark.
@@ -162,6 +168,7 @@ impl AppendOnlyState {
     pub fn new(cores: u16) -> Self {
         AppendOnlyState {
             progress: Progress::new(cores),
+            horizon: Horizon::new(cores),
             ..AppendOnlyState::default()
         }
     }
@@ -249,7 +256,7 @@ impl AppendOnlyState {
     }
 
     /// Releases the lock of the folder, so that other servers may use its files.
-    pub(super) fn release_folder(&self) {
+    pub(crate) fn release_folder(&self) {
         *self.lock.lock().unwrap_or_else(PoisonError::into_inner) = None;
     }
 
@@ -286,7 +293,8 @@ impl AppendOnlyState {
         }
         self.progress.note_safe(batch.below);
         let has_room = self.pressure.remove(batch.told);
-        has_room || self.progress.waiting(batch.below).next().is_some()
+        let had_gap = self.journal.note_written(batch.below);
+        has_room || had_gap || self.progress.waiting(batch.below).next().is_some()
     }
 
     /// Returns the parameters in force, for the writer thread.

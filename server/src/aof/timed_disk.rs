@@ -11,7 +11,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Instant;
 
-use persistence::disk::{Disk, DiskFile, FilesLock};
+use persistence::disk::{Disk, DiskFile, FilesLock, Mapping};
 
 use crate::core::process::Process;
 
@@ -55,6 +55,14 @@ impl Disk for TimedDisk {
 
     fn open_at(&self, path: &Path, at: u64) -> io::Result<Box<dyn Read + Send>> {
         self.disk().open_at(path, at)
+    }
+
+    fn map(&self, path: &Path, len: usize) -> io::Result<Arc<Mapping>> {
+        self.disk().map(path, len)
+    }
+
+    fn free_space(&self, folder: &Path) -> io::Result<u64> {
+        self.disk().free_space(folder)
     }
 
     fn size(&self, path: &Path) -> io::Result<u64> {

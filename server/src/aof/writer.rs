@@ -1,6 +1,7 @@
 //! Thread that writes the append-only file, so that no core waits for the disk.
 
 mod group_commit;
+mod journal;
 mod refusal;
 mod rewriting;
 mod syncing;
@@ -16,7 +17,9 @@ use std::sync::mpsc::{Receiver, RecvError, RecvTimeoutError, Sender, channel};
 use std::time::{Duration, Instant};
 
 use engine::order::LogPosition;
+use engine::shard::DbIndex;
 use persistence::aof::appender::Appender;
+use persistence::aof::journal::Journal;
 use persistence::log::Batch;
 
 use crate::aof::orders::{Increment, Order};
@@ -51,6 +54,8 @@ struct Pending {
     /// Mark that follows them in the log, and the increment that begins there.
     begins: Option<(u64, Increment)>,
     below: LogPosition,
+    /// Database that is selected after them.
+    selected: Option<DbIndex>,
 }
 
 struct Writer {
@@ -66,6 +71,10 @@ struct Writer {
     refused_mark: Option<u64>,
     /// All writes below this position are in the file, but not always synced.
     written_below: LogPosition,
+    /// Database that is selected at `written_below`.
+    selected: Option<DbIndex>,
+    /// None while the file is off, or if the journal can't be created.
+    journal: Option<Arc<Journal>>,
     synced_at: Instant,
     /// Sync that runs on another thread, with `everysec`.
     sync_under_way: Option<SyncUnderWay>,
@@ -87,7 +96,7 @@ struct Writer {
 /// The system cannot create a thread.
 pub(super) fn start(process: &Arc<Process>, appender: Appender) -> std::io::Result<Sender<Order>> {
     let (orders, inbox) = channel();
-    let writer = Writer {
+    let mut writer = Writer {
         process: process.clone(),
         is_open: appender.is_open(),
         appender,
@@ -96,6 +105,8 @@ pub(super) fn start(process: &Arc<Process>, appender: Appender) -> std::io::Resu
         ending: None,
         refused_mark: None,
         written_below: LogPosition::default(),
+        selected: None,
+        journal: None,
         synced_at: Instant::now(),
         sync_under_way: None,
         speed: Speed::default(),
@@ -105,6 +116,9 @@ pub(super) fn start(process: &Arc<Process>, appender: Appender) -> std::io::Resu
         failed_at: None,
         trail_file: None,
     };
+    if writer.is_open {
+        writer.open_journal();
+    }
     let thread = std::thread::Builder::new().name("darter-aof".into());
     thread.spawn(move || writer.run(&inbox))?;
     Ok(orders)
@@ -219,7 +233,7 @@ impl Writer {
 
     /// True if a client or a rewrite waits for the writes or their sync.
     fn is_awaited(&self) -> bool {
-        self.is_asked_for() || self.syncs_always()
+        self.is_asked_for() || self.syncs_always() || self.process.append_only.journal.has_gap()
     }
 
     fn syncs_always(&self) -> bool {
@@ -248,7 +262,13 @@ impl Writer {
                 self.open();
                 let _ = done.send(());
             }
-            Order::At { mark, increment } => self.marks.push((mark, increment)),
+            Order::At { mark, increment } => {
+                match increment {
+                    Increment::Listed => self.check_journal(),
+                    Increment::Apart => self.open_journal(),
+                }
+                self.marks.push((mark, increment));
+            }
             Order::EndRewrite { mark, base, done } => {
                 self.ending = Some(Ending { mark, base, done });
             }
@@ -286,6 +306,7 @@ impl Writer {
             below,
             told,
             units,
+            selected,
             ..
         } = batch;
         self.group_commit.come(units, Instant::now());
@@ -302,6 +323,7 @@ impl Writer {
                 told: 0,
                 begins: Some((mark, increment)),
                 below: LogPosition::default(),
+                selected: None,
             });
             from = at;
         }
@@ -316,6 +338,7 @@ impl Writer {
             excerpt,
             begins: None,
             below,
+            selected,
         });
     }
 
@@ -325,6 +348,7 @@ impl Writer {
                 let how = if is_new { "Creating" } else { "Opening" };
                 tracing::info!("{how} AOF incr file {name} on server start");
                 self.is_open = true;
+                self.open_journal();
                 self.process.append_only.report().base_size = self.appender.size();
             }
             Err(error) => {
@@ -341,6 +365,8 @@ impl Writer {
             tracing::warn!("Fail to fsync the AOF file: {error}");
         }
         self.is_open = false;
+        self.close_journal();
+        self.process.append_only.journal.forget_gap();
         self.process.append_only.release_folder();
         self.forget_trail();
         // Drops the channel, which tells core 0 that the rewrite was cancelled.
@@ -358,6 +384,10 @@ impl Writer {
     fn end(&mut self, done: Sender<()>) {
         self.write_pending();
         self.sync();
+        // After a failed write the next start completes the file.
+        if self.pending.is_empty() {
+            self.close_journal();
+        }
         let _ = done.send(());
     }
 

@@ -87,6 +87,7 @@ impl ServerCore {
     pub fn awaits_files(&self) -> bool {
         !self.tasks.background.is_empty()
             || self.snapshot.is_saving()
+            || self.process.append_only.journal.has_gap()
             || self.process.loading.is_under_way()
     }
 }

@@ -72,8 +72,8 @@ use crate::aof::state::Phase;
 use crate::config::Settings;
 use crate::config::topic::memory::EvictionPolicy;
 use crate::info::statistics::Statistics;
+use crate::log::journaling::{self, Journaling};
 use crate::log::replay::is_replay;
-use crate::log::shipping::Shipping;
 use crate::replication::replica::apply::is_stream;
 use crate::scripting::pool::{Pool, Shared};
 use crate::sessions::blocked::Refusal;
@@ -139,7 +139,7 @@ impl ServerCore {
         }));
         shard.meter = Meter::new(clock::clock(), settings.slow_log.latency_tracking);
         let users = process.users(&settings).newest();
-        let shipping = Shipping::new(me, process.cores);
+        let log = CoreLog::new(me, process.cores);
         process.append_only.set_settings(&settings);
         process.replication.set_settings(&settings.replication);
         let pool = Pool::new(process.clone(), me.0, settings.clone(), users.users.clone());
@@ -159,7 +159,7 @@ impl ServerCore {
             outgoing: Outgoing::default(),
             tasks: Tasks::default(),
             sessions: CoreSessions::default(),
-            log: CoreLog::new(shipping),
+            log,
             snapshot: CoreSnapshots::default(),
             replication: CoreReplication::default(),
             scripting: CoreScripts::new(scripting),
@@ -207,10 +207,18 @@ impl ServerCore {
     pub fn continue_tick(&mut self, logical: Stamp, had_messages: bool) {
         if had_messages {
             self.begin_tick(logical, self.now, self.steady);
+            self.learn_writes();
         } else {
             self.clock.logical = logical;
             self.engine.begin_tick(logical);
         }
+    }
+
+    /// Notes that output may report the writes of other cores from now on.
+    #[inline]
+    fn learn_writes(&mut self) {
+        let (log, state) = (&self.engine.shard_ref().log, &self.process.append_only);
+        self.log.journaling.learn(log, state);
     }
 
     /// Time at which commands run: the time of this tick, or 0 while a log is replayed (see [`Process::data_time`]).
@@ -259,8 +267,9 @@ impl ServerCore {
 
     /// Runs a block of operations on the shard.
     #[inline]
-    fn run_block(&mut self, tag: Tag, block: Block) {
+    fn run_block(&mut self, tag: Tag, mut block: Block) {
         self.statistics.blocks += 1;
+        self.log.journaling.note_received(&mut block);
         self.engine.run_block(tag, block, self.data_now());
     }
 
@@ -441,6 +450,10 @@ impl ServerCore {
         self.finish_takeovers();
         self.record_effects();
         self.supply_replicas();
+        if self.replication.has_replicas() {
+            // Their stream comes from the backlog, not by messages.
+            self.learn_writes();
+        }
         self.statistics.counts.ticks += 1;
         self.count_tick_time();
     }
@@ -460,6 +473,8 @@ impl ServerCore {
         for warning in self.engine.shard().take_warnings() {
             tracing::warn!("{warning}");
         }
+        let state = &self.process.append_only;
+        self.log.journaling.end_tick(&mut self.engine, state);
         self.ship_writes();
     }
 
@@ -485,13 +500,24 @@ impl ServerCore {
 
     /// Passes the pending messages for other cores to `send`.
     pub fn take_mail(&mut self, mut send: impl FnMut(ShardId, Mail)) {
-        self.engine
-            .take_requests(|to, block| send(to, Mail::Request(Request::Block(block))));
+        let is_journaled = journaling::is_on(&self.engine.shard_ref().log);
+        self.engine.take_requests(|to, mut block| {
+            if is_journaled {
+                Journaling::note_sent(&mut block, to, &self.process.append_only);
+            }
+            send(to, Mail::Request(Request::Block(block)));
+        });
         self.engine
             .take_returns(|to, block| send(to, Mail::Answer(Answer::Block(block))));
         for (to, mail) in self.outgoing.mail.drain(..) {
             send(to, mail);
         }
+    }
+
+    /// Wakes the cores whose output has waited for this tick. To be called after the flush.
+    #[inline]
+    pub fn wake_waiting_cores(&mut self) {
+        self.log.journaling.wake_waiting(&self.process);
     }
 
     /// True if there are pending messages for other cores.

@@ -104,6 +104,8 @@ fn write_log(report: &Report, text: &mut Text) {
         let pressure = &report.process.append_only.pressure;
         text.line("aof_buffer_length", pressure.waiting());
         text.switch("aof_writers_wait_for_disk", pressure.is_full());
+        let journal = report.process.append_only.journal.current();
+        text.line("aof_journal_size", journal.map_or(0, |it| it.capacity()));
         text.zeros(&["aof_pending_bio_fsync"]);
         text.line("aof_delayed_fsync", log.delayed_syncs);
     }

@@ -2,14 +2,18 @@
 
 use super::copy_waits::CopyWaits;
 use super::held_output::Held;
+use super::journaling::Journaling;
 use super::replay::Replaying;
 use super::shipping::Shipping;
+use engine::order::ShardId;
 
 /// State of the log on one core.
 pub(crate) struct CoreLog {
     /// Sends the writes of this core's shard to core 0. On core 0 it also merges those of all cores.
     pub(super) shipping: Shipping,
-    /// Replies that wait until the writes that they report are durable.
+    /// Copies the writes of this core's shard to the journal.
+    pub(crate) journaling: Journaling,
+    /// Replies that wait until the writes that they report are safe.
     pub(super) held: Held,
     /// Steps of an append-only file that core 0 replays. Empty on other cores.
     pub(super) replaying: Replaying,
@@ -20,10 +24,11 @@ pub(crate) struct CoreLog {
 }
 
 impl CoreLog {
-    /// Creates the state of a core. `shipping` depends on the core's number.
-    pub(crate) fn new(shipping: Shipping) -> Self {
+    /// Creates the state of core `me` in a server with `cores` cores.
+    pub(crate) fn new(me: ShardId, cores: u16) -> Self {
         CoreLog {
-            shipping,
+            shipping: Shipping::new(me, cores),
+            journaling: Journaling::new(me),
             held: Held::default(),
             replaying: Replaying::default(),
             copy_waits: CopyWaits::default(),

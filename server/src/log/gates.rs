@@ -1,4 +1,4 @@
-//! Gate that slows writes to the speed of the disk.
+//! Gates of the log.
 
 use crate::sessions::Hold;
 use crate::sessions::gates::flags::WRITES;
@@ -13,5 +13,18 @@ pub(crate) const SLOW_DISK: Gate = Gate {
         }
         candidate.core.log.await_disk();
         Err(Stop::Hold(Hold::Disk))
+    },
+};
+
+/// Lets the replies during a slow script leave at once. Other output may wait for the script's end, as its writes come before
+/// all later ones in the log. But BUSY and the commands that are allowed meanwhile report no data.
+pub(crate) const DURING_SLOW_SCRIPT: Gate = Gate {
+    when: When::Server(|process, _| process.busy.origin().is_some()),
+    check: |candidate| {
+        let connection = &candidate.connection;
+        if connection.pipeline.is_idle() && connection.out.is_empty() {
+            candidate.core.log.held.exempt(connection.conn);
+        }
+        Ok(())
     },
 };

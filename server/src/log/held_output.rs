@@ -1,24 +1,35 @@
-//! Holds replies with `appendfsync always`: the output of a tick leaves only when all writes that it may report are durable.
-//! Later ticks run meanwhile, so one sync serves many ticks.
+//! Holds the output of a tick until the writes that it may report are safe: in the [journal](super::journaling), and with
+//! `appendfsync always` durable. Later ticks run meanwhile, so one sync serves many ticks.
 //!
 //! If the next sync waits for the clients that the last one released (group commit), the core sleeps until all of them have
 //! sent their next command.
 //!
-//! Invariant: held output leaves in the order in which it was held, and before any later output.
+//! Invariant: the output of a connection leaves in the order in which it was held, and before its later output.
 
 mod on_core;
 
 use crate::core::output::Output;
-use engine::order::LogPosition;
+use engine::order::{LogPosition, Stamp};
+use runtime::net::ConnId;
 use std::collections::VecDeque;
 use std::time::Instant;
 
-/// Output that waits for a sync.
+/// Output that waits.
 #[derive(Default)]
 pub struct Held {
-    /// Output of each tick, with the highest log position of the writes that it may report.
-    ticks: VecDeque<(Option<LogPosition>, Vec<Output>)>,
+    ticks: VecDeque<Tick>,
+    /// Clients that are answered in this tick during a slow script. Their replies report no data, unless it ends meanwhile.
+    exempt: Vec<ConnId>,
     away: Away,
+}
+
+/// The output of one tick.
+struct Tick {
+    /// Highest log position among the writes that must be durable first.
+    told: Option<LogPosition>,
+    /// Horizon that the journal must have first.
+    horizon: Stamp,
+    outputs: Vec<Output>,
 }
 
 /// Clients that the last sync released, and that have not sent anything since.
@@ -30,12 +41,15 @@ struct Away {
 }
 
 impl Held {
-    fn take_ready(
-        &mut self,
-        is_ready: impl Fn(Option<LogPosition>) -> bool,
-    ) -> impl Iterator<Item = Output> {
-        let ready = self.ticks.iter().take_while(|held| is_ready(held.0));
-        let ready: Vec<_> = self.ticks.drain(..ready.count()).collect();
-        ready.into_iter().flat_map(|(_, outputs)| outputs)
+    /// Lets the output that `conn` gets in this tick leave at once, unless it has held output.
+    pub(super) fn exempt(&mut self, conn: ConnId) {
+        if !self.holds(conn) {
+            self.exempt.push(conn);
+        }
+    }
+
+    fn holds(&self, conn: ConnId) -> bool {
+        let mut held = self.ticks.iter().flat_map(|tick| &tick.outputs);
+        held.any(|output| output.conn() == conn)
     }
 }

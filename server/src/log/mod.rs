@@ -11,6 +11,8 @@ pub mod excerpt;
 pub mod feed;
 pub(crate) mod gates;
 pub mod held_output;
+pub(crate) mod horizon;
+pub(crate) mod journaling;
 pub mod pressure;
 pub mod progress;
 pub mod recorded;

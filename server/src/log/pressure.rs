@@ -25,8 +25,8 @@ const MOST: u64 = 128 << 20;
 /// Smallest limit of the log bytes that may wait, on the slowest disks.
 const LEAST: u64 = 512 << 10;
 
-/// Time that the disk may need for the waiting bytes. If the process is killed, about this much of the acknowledged writes is
-/// lost.
+/// Time that the disk may need for the waiting bytes. A power cut loses about this much of the acknowledged writes, besides
+/// those that are not synced.
 pub(crate) const TARGET: Duration = Duration::from_secs(1);
 
 /// Held clients continue when this fraction of the limit (1/16) is free again.
@@ -47,6 +47,8 @@ pub struct Pressure {
     waiting: AtomicU64,
     /// Current limit of `waiting`, in bytes.
     most: AtomicU64,
+    /// Largest value of `most`: the waiting bytes must fit into the journal.
+    ceiling: AtomicU64,
     is_full: AtomicBool,
     /// Deadline of the writer thread's current operation, on the steady clock. After it, clients that write are held. 0 while
     /// the thread is idle.
@@ -60,6 +62,7 @@ impl Default for Pressure {
         Pressure {
             waiting: AtomicU64::new(0),
             most: AtomicU64::new(MOST),
+            ceiling: AtomicU64::new(MOST),
             is_full: AtomicBool::new(false),
             busy_until: AtomicI64::new(0),
             told: AtomicI64::new(0),
@@ -117,10 +120,18 @@ impl Pressure {
 
     /// Sets the limit for a disk that writes `speed` bytes a second. None sets the largest limit.
     pub(crate) fn set_speed(&self, speed: Option<f64>) {
-        let most = speed.map_or(MOST, |speed| {
-            ((speed * TARGET.as_secs_f64()) as u64).clamp(LEAST, MOST)
+        let ceiling = self.ceiling.load(Ordering::Relaxed);
+        let most = speed.map_or(ceiling, |speed| {
+            ((speed * TARGET.as_secs_f64()) as u64).clamp(LEAST, ceiling)
         });
         self.most.store(most, Ordering::Relaxed);
+    }
+
+    /// Sets the largest limit, in bytes.
+    pub(crate) fn set_ceiling(&self, bytes: u64) {
+        let ceiling = bytes.clamp(LEAST, MOST);
+        self.ceiling.store(ceiling, Ordering::Relaxed);
+        self.most.fetch_min(ceiling, Ordering::Relaxed);
     }
 
     /// Memory of the waiting bytes, with spare capacity of their buffers, in bytes.

@@ -90,10 +90,9 @@ impl Progress {
     /// Treats all reported writes as durable. Called when the file is closed, as no reply may wait for it any longer.
     pub(crate) fn forget_unsafe(&self) {
         self.change(|reach| {
-            let behind = |told: LogPosition| LogPosition::after_all_local(told.stamp().next());
             reach.safe = reach
                 .told
-                .map_or(reach.safe, |told| reach.safe.max(behind(told)));
+                .map_or(reach.safe, |told| reach.safe.max(told.past()));
         });
     }
 

@@ -39,6 +39,11 @@ impl CoreReplication {
         self.followed.is_some()
     }
 
+    /// True if this core serves replicas.
+    pub(crate) fn has_replicas(&self) -> bool {
+        !self.supplied.is_empty()
+    }
+
     /// True if a replica may have room for more in the next tick, so the core must not sleep.
     pub(crate) fn has_more_to_send(&self) -> bool {
         self.has_full_replica

@@ -66,6 +66,7 @@ impl Recovery {
         leftovers::remove(process, folder.path());
         let manifest = aof::load::manifest(process, settings)?;
         if let Some(manifest) = manifest.filter(|manifest| manifest.files().next().is_some()) {
+            aof::journal::recover(&*process.disk, &folder, &manifest)?;
             return Ok(Recovery::Log(manifest));
         }
         if has_snapshot {
@@ -199,6 +200,9 @@ fn load_log_once(
 ) -> Result<(), String> {
     let folder = aof::load::folder(settings);
     let path = folder.path().display();
+    process.append_only.hold_folder(&*process.disk, &folder)?;
+    aof::journal::recover(&*process.disk, &folder, manifest)?;
+    process.append_only.release_folder();
     tracing::warn!(
         "There is no snapshot, but an append-only folder: loading {path}. With appendonly no it is not written to: save a \
          snapshot, or set appendonly to yes"

@@ -149,6 +149,16 @@ impl Client {
         })
     }
 
+    /// Ends the connection with a reset instead of an orderly close.
+    ///
+    /// # Panics
+    /// If the system refuses it.
+    pub fn reset(self) {
+        let at_once = Some(Duration::ZERO);
+        let set = rustix::net::sockopt::set_socket_linger(self.stream.get_ref(), at_once);
+        set.expect("the option can be set");
+    }
+
     /// Sets the time limit for each reply.
     ///
     /// # Panics

@@ -32,8 +32,9 @@ impl Writer {
             std::process::exit(1);
         }
         self.process.append_only.set_error(Some(error.to_string()));
-        // Clients that are held for the disk must get the error instead.
-        if self.process.append_only.pressure.release() {
+        // Clients that are held for the disk must get the error instead, or the reply that waited for this write.
+        let state = &self.process.append_only;
+        if state.pressure.release() || state.journal.has_gap() {
             self.process.wake_all();
         }
     }

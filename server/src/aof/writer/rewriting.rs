@@ -50,7 +50,10 @@ impl Writer {
             false => self.appender.adopt_base(&base.temp, base.is_snapshot),
         };
         match &result {
-            Ok(_) => self.shorten_trail(file.as_deref()),
+            Ok(_) => {
+                self.set_checkpoint();
+                self.shorten_trail(file.as_deref());
+            }
             Err(error) => {
                 tracing::warn!("Error trying to adopt the AOF base file: {error}");
                 // A file that cannot be deleted is overwritten by the next rewrite.
@@ -79,7 +82,7 @@ impl Writer {
     }
 
     /// Locks the folder again. Its lock may have been released with the file, or an operator may have deleted the folder.
-    fn hold_folder(&self) -> io::Result<()> {
+    pub(super) fn hold_folder(&self) -> io::Result<()> {
         let (disk, folder) = (&*self.process.disk, self.appender.folder());
         folder.create(disk)?;
         let held = self.process.append_only.hold_folder(disk, folder);

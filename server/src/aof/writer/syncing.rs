@@ -1,7 +1,6 @@
 //! Syncs the file, and handles failed syncs.
 //!
-//! With `everysec` another thread syncs while this one writes. Written bytes are with the kernel, so they survive a kill of the
-//! process.
+//! With `everysec` another thread syncs while this one writes.
 //!
 //! Invariant: data whose sync failed counts as lost until a new base contains it. The system may forget which pages it could
 //! not write, and then later syncs succeed without them.

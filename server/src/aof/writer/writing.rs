@@ -44,7 +44,11 @@ impl Writer {
                 self.note_progress();
             }
             if let Some(pending) = self.pending.pop_front() {
-                self.written_below = self.written_below.max(pending.below);
+                // Only the last piece of a batch has a position.
+                if pending.below > self.written_below {
+                    (self.written_below, self.selected) = (pending.below, pending.selected);
+                    self.set_checkpoint();
+                }
                 let told = pending.told;
                 drop(pending);
                 // Updates the memory budget first: clients that continue must find the memory of the written bytes released.

@@ -1,10 +1,11 @@
-//! Holds the output of a core until the writes that it may report are durable. `held_output.rs` has the state and its
+//! Holds the output of a core until the writes that it may report are safe. `held_output.rs` has the state and its
 //! invariants.
 
-use super::Away;
+use super::{Away, Tick};
 use crate::aof::orders::Order;
 use crate::core::ServerCore;
 use crate::core::output::Output;
+use crate::log::journaling;
 use runtime::net::ConnId;
 use std::time::Instant;
 
@@ -13,27 +14,55 @@ impl ServerCore {
     /// sent. See [`ServerCore::collect_output`].
     pub fn take_output(&mut self, mut act: impl FnMut(Output)) {
         self.note_applied();
-        let waits = self.waits_for_disk();
-        if self.log.held.ticks.is_empty() && !waits {
+        if self.log.held.ticks.is_empty() && !journaling::is_on(&self.engine.shard_ref().log) {
+            self.log.held.exempt.clear();
             return self.collect_confirmed(act);
         }
-        let reach = self.process.append_only.progress.reach();
-        if self.log.held.ticks.is_empty() && reach.is_safe() {
+        let (waits, state) = (self.waits_for_disk(), &self.process.append_only);
+        let reach = waits.then(|| state.progress.reach()).unwrap_or_default();
+        let horizon = self.log.journaling.needed();
+        let mut exempt = std::mem::take(&mut self.log.held.exempt);
+        exempt.retain(|_| self.process.busy.origin().is_some());
+        if self.log.held.ticks.is_empty()
+            && reach.is_safe()
+            && self.log.journaling.may_release(horizon, state)
+        {
             return self.collect_confirmed(act);
         }
         let mut outputs = Vec::new();
-        self.collect_confirmed(|output| outputs.push(output));
+        self.collect_confirmed(|output| match exempt.contains(&output.conn()) {
+            true => act(output),
+            false => outputs.push(output),
+        });
         if !outputs.is_empty() {
-            self.log.held.ticks.push_back((reach.told, outputs));
+            let told = reach.told;
+            self.log.held.ticks.push_back(Tick {
+                told,
+                horizon,
+                outputs,
+            });
         }
-        let ready = self.log.held.take_ready(|told| !waits || reach.holds(told));
+        let (log, state) = (&mut self.log, &self.process.append_only);
         let mut clients = 0;
-        ready.for_each(|output| {
+        let is_ready = |tick: &&Tick| {
+            (!waits || reach.holds(tick.told)) && log.journaling.may_release(tick.horizon, state)
+        };
+        let ready = log.held.ticks.iter().take_while(is_ready).count();
+        for output in log.held.ticks.drain(..ready).flat_map(|tick| tick.outputs) {
             clients += u32::from(matches!(output, Output::Send(..)));
             act(output);
-        });
-        let first = self.log.held.ticks.front();
-        let awaited = first.and_then(|(told, _)| *told);
+        }
+        if log.held.ticks.is_empty() {
+            log.journaling.stop_waiting(state);
+        }
+        if waits {
+            self.await_sync(clients);
+        }
+    }
+
+    /// Requests the sync for which the oldest held output waits. `clients` is the number of replies that have just left.
+    fn await_sync(&mut self, clients: u32) {
+        let awaited = self.log.held.ticks.front().and_then(|tick| tick.told);
         let progress = &self.process.append_only.progress;
         if clients > 0 {
             let until = progress
@@ -62,19 +91,20 @@ impl ServerCore {
 
     /// True if output waits for a sync.
     pub fn awaits_disk(&self) -> bool {
-        !self.log.held.ticks.is_empty()
+        !self.log.held.ticks.is_empty() && self.waits_for_disk()
     }
 
-    /// True if output of `conn` waits for a sync.
+    /// True if output of `conn` waits for the journal or for a sync.
     pub(crate) fn holds_for_disk(&self, conn: ConnId) -> bool {
-        let mut held = self.log.held.ticks.iter().flat_map(|(_, outputs)| outputs);
-        held.any(|output| output.conn() == conn)
+        self.log.held.holds(conn)
     }
 
-    /// True if output that waited for a sync can leave now.
+    /// True if held output can leave now. Otherwise the core is woken when it can.
     pub fn has_news_of_disk(&self) -> bool {
-        let first = self.log.held.ticks.front();
-        let reach = || self.process.append_only.progress.reach();
-        first.is_some_and(|(told, _)| reach().holds(*told))
+        let state = &self.process.append_only;
+        self.log.held.ticks.front().is_some_and(|tick| {
+            (!self.waits_for_disk() || state.progress.reach().holds(tick.told))
+                && self.log.journaling.is_due_or_wait(tick.horizon, state)
+        })
     }
 }

@@ -40,15 +40,22 @@ impl ServerCore {
         self.waits_for_disk() || self.waits_for_replicas()
     }
 
+    /// True if output waits until the log is merged.
+    fn is_log_awaited(&self) -> bool {
+        self.holds_replies() || self.process.append_only.journal.has_gap()
+    }
+
     /// Ends the log's part of a tick: sends the recorded writes to core 0 if enough bytes or a millisecond have passed, or if
     /// they are needed at once.
     pub(crate) fn ship_writes(&mut self) {
         let log = &self.engine.shard_ref().log;
-        let is_time = self.holds_replies()
-            || log.waiting_bytes() >= MANY
-            || self.log.shipping.told_at != self.steady;
+        let is_time = || {
+            self.is_log_awaited()
+                || log.waiting_bytes() >= MANY
+                || self.log.shipping.told_at != self.steady
+        };
         let has_news =
-            log.has_entries() && is_time || log.is_read && self.log.shipping.desk.is_some();
+            log.has_entries() && is_time() || log.is_read && self.log.shipping.desk.is_some();
         if has_news || std::mem::take(&mut self.log.shipping.is_asked) {
             self.ship_log();
         }
@@ -57,12 +64,13 @@ impl ServerCore {
 
     pub(crate) fn ship_log(&mut self) {
         self.log.shipping.told_at = self.steady;
+        let (log, state) = (&self.engine.shard_ref().log, &self.process.append_only);
+        self.log.journaling.end_stream(log, state);
         let shipment = Shipment {
             from: self.me(),
             below: self.engine.logged_below(),
             stream: self.engine.shard().log.take_stream(),
         };
-        let state = &self.process.append_only;
         let places = shipment.stream.entries().iter().map(|entry| entry.place);
         if let Some(last) = places.max() {
             state.progress.note_told(last);
@@ -106,7 +114,7 @@ impl ServerCore {
         let wants_all = state.awaits_mark.load(Ordering::Relaxed)
             || self.awaits_any_mark()
             || self.has_offset_wishes();
-        let (in_haste, is_confirmed) = (self.holds_replies(), self.waits_for_replicas());
+        let (in_haste, is_confirmed) = (self.is_log_awaited(), self.waits_for_replicas());
         let own = self.engine.logged_own();
         let Some(desk) = &mut self.log.shipping.desk else {
             return;

@@ -38,7 +38,7 @@ use crate::config::Settings;
 use crate::core::ServerCore;
 use crate::core::hanging::gates::HANGING_CORE;
 use crate::core::process::Process;
-use crate::log::gates::SLOW_DISK;
+use crate::log::gates::{DURING_SLOW_SCRIPT, SLOW_DISK};
 use crate::migration::gates::{MIGRATE_ALONE, WRITE_BLOCK};
 use crate::monitoring::gates::MONITOR;
 use crate::pubsub::gates::SUBSCRIBER;
@@ -52,7 +52,7 @@ use crate::snapshot::gates::{LOADING, SNAPSHOT_FAILED};
 
 /// All gates, in the order in which a command passes them. Clients see this order: the first gate that refuses a command
 /// decides the error.
-static GATES: [&Gate; 21] = [
+static GATES: [&Gate; 22] = [
     &FROM_REPLICA,
     &MIGRATE_ALONE,
     &transaction::NO_MULTI,
@@ -66,6 +66,7 @@ static GATES: [&Gate; 21] = [
     &SNAPSHOT_FAILED,
     &LOG_FAILED,
     &TOO_FEW_REPLICAS,
+    &DURING_SLOW_SCRIPT,
     &SLOW_SCRIPT,
     &HANGING_CORE,
     &MONITOR,

@@ -1,0 +1,331 @@
+//! Completes the append-only file from the journal that a killed server has left.
+//!
+//! The lanes' entries between the checkpoint and the horizon are merged again, which gives the very bytes that the writer thread
+//! was about to append. The file may have some of them already. If it continues in another way, another program has changed it
+//! since, and the journal is not applied.
+
+use std::collections::HashMap;
+use std::fmt;
+use std::io::{self, ErrorKind, Read};
+use std::path::PathBuf;
+
+use engine::effect::stream::LogStream;
+use engine::order::{LogPosition, ShardId, Stamp};
+
+use super::format::{
+    Checkpoint, ENTRY, Layout, MAGIC, RECORD_HEAD, SEGMENT, decode_entry, record_crc, segment_id,
+    words,
+};
+use crate::aof::folder::Folder;
+use crate::aof::manifest::Manifest;
+use crate::disk::Disk;
+use crate::log::{Keeper, Shipment};
+
+/// Beginning of the lines that `aof-timestamp-enabled` adds to the file. The journal does not have them.
+const TIMESTAMP: &[u8] = b"#TS:";
+
+/// Result of [`complete`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Completion {
+    /// There is no journal.
+    NoJournal,
+    /// The journal is deleted, after this number of bytes was appended to the last increment.
+    Appended(usize),
+}
+
+/// Reason why a journal is not applied.
+#[derive(Debug)]
+pub enum JournalFault {
+    /// A file can't be read or written.
+    Disk(io::Error),
+    /// A later release has written the journal.
+    UnknownFormat,
+    /// The journal is incomplete, as after a power cut, or in a copy of a running server's folder.
+    Damaged,
+    /// The listed files are not those that the journal continues. It holds this number of bytes of commands.
+    OtherFiles(usize),
+}
+
+impl From<io::Error> for JournalFault {
+    fn from(error: io::Error) -> Self {
+        JournalFault::Disk(error)
+    }
+}
+
+impl fmt::Display for JournalFault {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            JournalFault::Disk(error) => error.fmt(f),
+            JournalFault::UnknownFormat => f.write_str("its format is that of a later release"),
+            JournalFault::Damaged => f.write_str(
+                "it is incomplete, as after a power cut or in a copy of a running server's folder",
+            ),
+            JournalFault::OtherFiles(bytes) => write!(
+                f,
+                "the append-only file was changed or cut since, and may lack its {bytes} bytes of commands"
+            ),
+        }
+    }
+}
+
+/// Appends the journal's writes that the listed files lack, and deletes the journal. It may be interrupted and repeated.
+///
+/// # Errors
+/// The journal can't be applied. It is left in place then.
+pub fn complete(
+    disk: &dyn Disk,
+    folder: &Folder,
+    manifest: &Manifest,
+) -> Result<Completion, JournalFault> {
+    let Some(contents) = Contents::read(disk, folder)? else {
+        return Ok(Completion::NoJournal);
+    };
+    let mut appended = 0;
+    if let Some(repair) = contents.repair(disk, folder, manifest)? {
+        for (path, size) in &repair.cuts {
+            disk.truncate(path, *size)?;
+        }
+        let mut file = disk.append(&repair.last)?;
+        file.write(&repair.bytes)?;
+        file.sync()?;
+        appended = repair.bytes.len();
+    }
+    disk.remove(&folder.journal_path())?;
+    Ok(Completion::Appended(appended))
+}
+
+/// Number of bytes that [`complete`] would append. Changes no file.
+///
+/// # Errors
+/// As [`complete`].
+pub fn missing_bytes(
+    disk: &dyn Disk,
+    folder: &Folder,
+    manifest: &Manifest,
+) -> Result<usize, JournalFault> {
+    let Some(contents) = Contents::read(disk, folder)? else {
+        return Ok(0);
+    };
+    let repair = contents.repair(disk, folder, manifest)?;
+    Ok(repair.map_or(0, |repair| repair.bytes.len()))
+}
+
+/// The bytes of a journal.
+struct Contents(Vec<u8>);
+
+/// Changes that complete the listed files.
+struct Repair {
+    /// Files to shorten first, with their new sizes.
+    cuts: Vec<(PathBuf, u64)>,
+    /// The last increment.
+    last: PathBuf,
+    /// Bytes to append to it.
+    bytes: Vec<u8>,
+}
+
+/// The part of an increment that follows the checkpoint.
+struct Tail {
+    path: PathBuf,
+    start: u64,
+    size: u64,
+}
+
+impl Contents {
+    fn read(disk: &dyn Disk, folder: &Folder) -> io::Result<Option<Contents>> {
+        let mut bytes = Vec::new();
+        let opened = disk.open(&folder.journal_path());
+        match opened.and_then(|mut file| file.read_to_end(&mut bytes)) {
+            Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
+            result => result.map(|_| Some(Contents(bytes))),
+        }
+    }
+
+    fn word(&self, at: usize) -> u64 {
+        words(&self.0, at).map_or(0, |[word]| word)
+    }
+
+    /// Returns None if the journal was never in use.
+    fn header(&self) -> Result<Option<(Layout, Checkpoint)>, JournalFault> {
+        match self.word(Layout::MAGIC) {
+            0 => return Ok(None),
+            MAGIC => {}
+            other if other << 8 == MAGIC << 8 => return Err(JournalFault::UnknownFormat),
+            _ => return Err(JournalFault::Damaged),
+        }
+        let checkpoint = match self.word(Layout::SELECTOR) {
+            0 => return Ok(None),
+            slot @ 1..=2 => words(&self.0, Layout::checkpoint(slot)),
+            _ => None,
+        };
+        let layout = words(&self.0, Layout::COUNTS).and_then(Layout::from_words);
+        let layout = layout.filter(|layout| layout.size() == self.0.len());
+        let header = layout.zip(checkpoint.and_then(Checkpoint::from_words));
+        header.map(Some).ok_or(JournalFault::Damaged)
+    }
+
+    /// Returns None if the listed files lack nothing.
+    fn repair(
+        &self,
+        disk: &dyn Disk,
+        folder: &Folder,
+        manifest: &Manifest,
+    ) -> Result<Option<Repair>, JournalFault> {
+        let Some((layout, checkpoint)) = self.header()? else {
+            return Ok(None);
+        };
+        let log = self.merge(layout, &checkpoint);
+        let log = log.ok_or(JournalFault::Damaged)?;
+        if log.is_empty() {
+            return Ok(None);
+        }
+        let tails = tails(disk, folder, manifest, &checkpoint)?;
+        let last = tails.last().ok_or(JournalFault::OtherFiles(log.len()))?;
+        let (mut missing, mut cuts) = (log.as_slice(), Vec::new());
+        for tail in &tails {
+            match tail.compare(disk, &mut missing)? {
+                _ if missing.is_empty() => return Ok(None),
+                Some(size) if size < tail.size => cuts.push((tail.path.clone(), size)),
+                Some(_) => {}
+                // The tails have entries that no lane has. Their clients were still waiting for the next checkpoint.
+                None if (0..layout.lanes).any(|lane| self.word(Layout::gap(lane)) != 0) => {
+                    let from_last = tails.iter().rev();
+                    cuts = from_last.map(|it| (it.path.clone(), it.start)).collect();
+                    missing = &log;
+                    break;
+                }
+                None => return Err(JournalFault::OtherFiles(missing.len())),
+            }
+        }
+        Ok(Some(Repair {
+            cuts,
+            last: last.path.clone(),
+            bytes: missing.to_vec(),
+        }))
+    }
+
+    /// The merged log from the checkpoint to the horizon. None if a part of it is damaged.
+    fn merge(&self, layout: Layout, checkpoint: &Checkpoint) -> Option<Vec<u8>> {
+        let horizons = (0..layout.lanes).map(|lane| self.word(Layout::horizon(lane)));
+        let below = LogPosition::after_all_local(Stamp(horizons.max()?));
+        let labels = (0..layout.segments).map(|index| (self.word(layout.label(index)), index));
+        let segments: HashMap<u64, u32> = labels.collect();
+        let mut keeper = Keeper::continuing(layout.lanes, checkpoint.selected);
+        for lane in 0..layout.lanes {
+            let (offset, records) = self.records(layout, &segments, lane, checkpoint)?;
+            keeper.put(Shipment {
+                from: ShardId(lane),
+                below,
+                stream: decode(lane, offset, &records, checkpoint.below)?,
+            });
+        }
+        Some(keeper.take().for_files().bytes)
+    }
+
+    /// The last records of a lane, which include all its entries from the checkpoint on, and the offset of the first one.
+    fn records(
+        &self,
+        layout: Layout,
+        segments: &HashMap<u64, u32>,
+        lane: u16,
+        checkpoint: &Checkpoint,
+    ) -> Option<(u64, Vec<u8>)> {
+        let end = self.word(Layout::end(lane));
+        let mut needed = Vec::new();
+        let mut first = end;
+        // A lane whose last segment is full may have none left.
+        let is_aligned = end.is_multiple_of(SEGMENT as u64);
+        for number in (0..end.div_ceil(SEGMENT as u64)).rev() {
+            let segment = match segments.get(&segment_id(lane, number)) {
+                None if is_aligned && needed.is_empty() => return Some((end, Vec::new())),
+                found => *found?,
+            };
+            let [_, before, first_here] = words(&self.0, layout.label(segment))?;
+            needed.push((number, segment));
+            first = first_here;
+            if Stamp(before) < checkpoint.below.stamp() {
+                break;
+            }
+        }
+        let mut bytes = Vec::new();
+        for (_, segment) in needed.iter().rev() {
+            bytes.extend_from_slice(self.0.get(layout.segment(*segment)..)?.get(..SEGMENT)?);
+        }
+        let start = needed
+            .last()
+            .map_or(0, |(number, _)| number * SEGMENT as u64);
+        let range = first.checked_sub(start)? as usize..(end - start) as usize;
+        Some((first, bytes.get(range)?.to_vec()))
+    }
+}
+
+/// The entries at or above `from` in the records of a lane, which begin at `offset`. None if a record is damaged.
+fn decode(lane: u16, mut offset: u64, mut records: &[u8], from: LogPosition) -> Option<LogStream> {
+    let mut stream = LogStream::default();
+    while !records.is_empty() {
+        let [crc, entries, bytes] = words(records, 0)?;
+        let head = (entries as usize).checked_mul(ENTRY)?;
+        let (head, rest) = records.split_at_checked(head.checked_add(RECORD_HEAD)?)?;
+        let (mut commands, rest) = rest.split_at_checked(bytes as usize)?;
+        if crc != record_crc(lane, offset, [&head[8..], commands]) {
+            return None;
+        }
+        for at in (RECORD_HEAD..head.len()).step_by(ENTRY) {
+            let entry = decode_entry(words(head, at)?)?;
+            let command = commands.split_off(..entry.len as usize)?;
+            if entry.place >= from {
+                stream.push_encoded(entry, command);
+            }
+        }
+        offset += (records.len() - rest.len()) as u64;
+        records = rest;
+    }
+    Some(stream)
+}
+
+/// The parts of the listed increments that follow the checkpoint. Empty if the checkpoint is not in any of them.
+fn tails(
+    disk: &dyn Disk,
+    folder: &Folder,
+    manifest: &Manifest,
+    checkpoint: &Checkpoint,
+) -> io::Result<Vec<Tail>> {
+    let (mut tails, mut start) = (Vec::new(), checkpoint.size);
+    let increments = manifest.increments.iter();
+    for increment in increments.skip_while(|file| !checkpoint.is_in(&file.name)) {
+        let path = folder.file(&increment.name);
+        let size = disk.size(&path)?;
+        if size < start {
+            return Ok(Vec::new());
+        }
+        tails.push(Tail { path, start, size });
+        start = 0;
+    }
+    Ok(tails)
+}
+
+impl Tail {
+    /// Removes the bytes that this tail has from the front of `log`. Returns the size of the file without a torn timestamp, or
+    /// None if the tail has other bytes.
+    fn compare(&self, disk: &dyn Disk, log: &mut &[u8]) -> io::Result<Option<u64>> {
+        let mut bytes = Vec::new();
+        // A timestamp is shorter than the command after it. More bytes than these are never compared.
+        let most = 2 * log.len() as u64 + 64;
+        let file = disk.open_at(&self.path, self.start)?;
+        file.take(most).read_to_end(&mut bytes)?;
+        let mut rest = bytes.as_slice();
+        loop {
+            let equal = rest.iter().zip(*log).take_while(|(a, b)| a == b).count();
+            (rest, *log) = (&rest[equal..], &log[equal..]);
+            if rest.is_empty() || log.is_empty() {
+                return Ok(Some(self.size));
+            }
+            if !rest.starts_with(TIMESTAMP) && !TIMESTAMP.starts_with(rest) {
+                return Ok(None);
+            }
+            match rest.iter().position(|byte| *byte == b'\n') {
+                Some(end) => rest = &rest[end + 1..],
+                None => return Ok(Some(self.start + (bytes.len() - rest.len()) as u64)),
+            }
+        }
+    }
+}

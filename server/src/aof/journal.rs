@@ -1,0 +1,116 @@
+//! The [journal](persistence::aof::journal) as all threads share it, and its use at a start.
+//!
+//! Entries that don't get into the journal form a **gap**: there is no journal, or it has no room for them. Output then waits
+//! until the writer thread has passed them to the kernel, which is slower but as safe.
+
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use engine::order::{LogPosition, Stamp};
+use persistence::aof::folder::Folder;
+use persistence::aof::journal::{Completion, Journal, JournalFault, complete};
+use persistence::aof::manifest::Manifest;
+use persistence::disk::Disk;
+
+/// The current journal, and the entries that it lacks.
+#[derive(Debug, Default)]
+pub(crate) struct SharedJournal {
+    state: Mutex<State>,
+    /// True while `State::gap` is set.
+    has_gap: AtomicBool,
+}
+
+#[derive(Debug, Default)]
+struct State {
+    current: Option<Arc<Journal>>,
+    /// Highest position among the entries that are neither in the journal nor in the file.
+    gap: Option<LogPosition>,
+    /// All writes below this position are in the file, or no file is to get them.
+    written: LogPosition,
+}
+
+impl SharedJournal {
+    fn state(&self) -> MutexGuard<'_, State> {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// The journal in which cores may begin their lanes.
+    pub(crate) fn current(&self) -> Option<Arc<Journal>> {
+        self.state().current.clone()
+    }
+
+    /// Closes the current journal, and makes `next` the current one.
+    pub(super) fn replace(&self, next: Option<Arc<Journal>>) {
+        let former = std::mem::replace(&mut self.state().current, next);
+        former.iter().for_each(|journal| journal.close());
+    }
+
+    /// True while output waits for the writer thread.
+    #[inline]
+    pub(crate) fn has_gap(&self) -> bool {
+        self.has_gap.load(Ordering::Acquire)
+    }
+
+    /// Records that entries up to the position `last` are not in the journal. They must not be shipped yet.
+    pub(crate) fn note_gap(&self, last: Option<LogPosition>) {
+        let mut state = self.state();
+        state.gap = state.gap.max(last);
+        self.has_gap.store(state.gap.is_some(), Ordering::Release);
+    }
+
+    /// The position below which the file has all writes.
+    pub(crate) fn written(&self) -> LogPosition {
+        self.state().written
+    }
+
+    /// Advances [`SharedJournal::written`]. Returns true if cores may wait for that.
+    #[must_use]
+    pub(super) fn note_written(&self, below: LogPosition) -> bool {
+        let mut state = self.state();
+        state.written = state.written.max(below);
+        let had_gap = state.gap.is_some();
+        if state.gap.take_if(|last| *last < below).is_some() {
+            self.has_gap.store(false, Ordering::Release);
+        }
+        had_gap
+    }
+
+    /// Forgets the gap, as the file is closed and will not get its entries.
+    pub(super) fn forget_gap(&self) {
+        let last = self.state().gap;
+        let _ = self.note_written(last.map_or_else(LogPosition::default, LogPosition::past));
+    }
+
+    /// True if each recorded write before `horizon` is in the journal or in the file.
+    #[inline]
+    pub(crate) fn covers(&self, horizon: Stamp) -> bool {
+        !self.has_gap() || LogPosition::after_all_local(horizon) <= self.written()
+    }
+}
+
+/// Appends the writes that a killed server has left in its journal to the listed files. The caller holds the folder's lock.
+/// Errors: the message with which the process exits.
+pub(crate) fn recover(disk: &dyn Disk, folder: &Folder, manifest: &Manifest) -> Result<(), String> {
+    let path = folder.journal_path();
+    let shown = path.display();
+    match complete(disk, folder, manifest) {
+        Ok(Completion::NoJournal) => {}
+        Ok(Completion::Appended(bytes)) => tracing::info!(
+            "The last server did not shut down: {bytes} bytes of commands were appended to the AOF from its journal"
+        ),
+        Err(fault @ (JournalFault::Damaged | JournalFault::OtherFiles(_))) => {
+            tracing::warn!(
+                "The journal {shown} is not applied, so the last writes of the server that left it may be missing: {fault}"
+            );
+            let removed = disk.remove(&path);
+            removed.map_err(|error| format!("Can't delete the journal {shown}: {error}"))?;
+        }
+        Err(fault @ (JournalFault::Disk(_) | JournalFault::UnknownFormat)) => {
+            return Err(format!(
+                "Can't complete the AOF from the journal {shown}: {fault}. Delete the journal to start without the last \
+                 writes of the server that left it"
+            ));
+        }
+    }
+    Ok(())
+}
