@@ -29,6 +29,32 @@ pub struct CommandRules {
     first_arguments: BTreeMap<CommandId, Vec<Box<[u8]>>>,
 }
 
+/// Commands of Valkey 9.1 that this server lacks. Rules about them are kept without effect, so that its files can be read.
+const OF_VALKEY: [&str; 17] = [
+    "client|capa",
+    "client|import-source",
+    "clusterscan",
+    "cluster|cancelslotmigrations",
+    "cluster|flushslot",
+    "cluster|getslotmigrations",
+    "cluster|migrateslots",
+    "cluster|slot-stats",
+    "cluster|syncslots",
+    "commandlog",
+    "commandlog|get",
+    "commandlog|help",
+    "commandlog|len",
+    "commandlog|reset",
+    "delifeq",
+    "msetex",
+    "script|show",
+];
+
+fn is_only_in_valkey(name: &[u8]) -> bool {
+    let mut names = OF_VALKEY.iter();
+    names.any(|known| known.as_bytes().eq_ignore_ascii_case(name)) && command_named(name).is_none()
+}
+
 impl CommandRules {
     /// Rules that allow no command.
     pub fn nothing() -> Self {
@@ -92,6 +118,7 @@ impl CommandRules {
                 }
                 self.note(rule);
             }
+            [b'+' | b'-', name @ ..] if is_only_in_valkey(name) => self.note(rule),
             [b'+', name @ ..] => self.add(rule, name)?,
             [b'-', name @ ..] => {
                 let command = command_named(name).ok_or(RuleError::Unknown)?;

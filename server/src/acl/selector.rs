@@ -107,6 +107,9 @@ impl Selector {
             b"resetchannels" => self.channels = Channels::NONE,
             b"allcommands" => self.commands = CommandRules::everything(),
             b"nocommands" => self.commands = CommandRules::nothing(),
+            // Valkey writes one of these three for each selector. Here all have all databases.
+            b"alldbs" => {}
+            b"resetdbs" | [b'd', b'b', b'=', ..] => return Err(RuleError::Databases),
             [b'~' | b'%', ..] => self.keys.add(rule)?,
             [b'&', ..] => self.channels.add(&rule[1..])?,
             [b'+' | b'-', ..] => self.commands.apply(rule)?,
