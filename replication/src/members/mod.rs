@@ -39,6 +39,9 @@ use crate::offset::ReplicationOffset;
 /// Offset beyond all data.
 const ALL: ReplicationOffset = ReplicationOffset(u64::MAX);
 
+/// Time in milliseconds for which a promoted copy without a list waits for a member of its group. All may have restarted.
+const SEARCH: i64 = 60_000;
+
 /// What a server remembers as a member: everything that it loses when it restarts.
 #[derive(Clone, Debug)]
 pub struct Membership {
@@ -55,6 +58,10 @@ pub struct Membership {
     leading: Option<Leading>,
     /// True if this server has founded its group, and no other member has ever been in the list.
     is_alone: bool,
+    /// True if the data comes from a group whose list has not arrived yet. A replica sends none to its own replicas.
+    lacks_list: bool,
+    /// Time before which a primary that is alone lists no members, so that members of its former group can still follow it.
+    founds_from: SteadyMillis,
 }
 
 /// Reason why a replica does not follow a server.
@@ -89,6 +96,8 @@ impl Membership {
             source: None,
             leading: None,
             is_alone: false,
+            lacks_list: false,
+            founds_from: SteadyMillis(i64::MIN),
         }
     }
 
@@ -122,6 +131,12 @@ impl Membership {
     /// True if this server has founded its group, and has not met another member yet.
     pub fn is_alone(&self) -> bool {
         self.is_alone
+    }
+
+    /// True if this primary has the data of a group without its list, and waits for a member that has one. Members would refuse a
+    /// new group for good.
+    pub fn searches_group(&self, now: SteadyMillis) -> bool {
+        self.is_alone && now < self.founds_from
     }
 
     /// True if this server got its list with its data. Otherwise it has founded the group and has always been alone in it, or it
@@ -198,6 +213,7 @@ impl Membership {
         // The data that follows must not pass for data of a former group.
         let group = welcome.map(|welcome| welcome.group);
         self.roster.take_if(|own| Some(own.group) != group);
+        self.lacks_list = group.is_some() && self.roster.is_none();
         self.counted < before
     }
 
@@ -239,9 +255,9 @@ impl Membership {
                 if roster.term > source.data && roster.term >= source.term {
                     self.counted = ALL;
                 }
-                self.roster = Some(roster);
+                (self.roster, self.lacks_list) = (Some(roster), false);
             }
-            Notice::End => self.roster = None,
+            Notice::End => (self.roster, self.lacks_list) = (None, false),
         }
     }
 
@@ -256,6 +272,9 @@ impl Membership {
             None => {
                 let roster = Roster::founded(self.me, term, copies);
                 (self.is_alone, self.counted) = (true, ALL);
+                if self.lacks_list {
+                    self.founds_from = SteadyMillis(now.0 + SEARCH);
+                }
                 Leading::founder(self.me, self.roster.insert(roster), now)
             }
         });
@@ -351,6 +370,9 @@ impl Membership {
         now: SteadyMillis,
         put: impl FnMut(Notice) -> ReplicationOffset,
     ) -> bool {
+        if self.searches_group(now) {
+            return false;
+        }
         let Some((leading, roster)) = self.office() else {
             return false;
         };
@@ -366,5 +388,48 @@ impl Membership {
 
     fn office(&mut self) -> Option<(&mut Leading, &mut Roster)> {
         self.leading.as_mut().zip(self.roster.as_mut())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const END: ReplicationOffset = ReplicationOffset(10);
+
+    /// A promoted server that has copied a replica of a group of three, and the introduction of that replica.
+    fn promoted_copy() -> (Membership, Hello) {
+        let report: Report = "2 10 1 4-1 7 1 1 +1@a:1 +2@b:1 +3@c:1".parse().unwrap();
+        let mut source = Membership::new(report.member);
+        source.roster = report.roster;
+        let (mut copy, now) = (Membership::new(MemberId(3)), SteadyMillis(0));
+        let spare = copy.me().after_copy();
+        let welcome = source.greet(&copy.hello(spare, END, "b:1".into()), now);
+        let welcome = welcome.unwrap();
+        copy.exchange_data(END, welcome.as_ref(), END, spare)
+            .unwrap();
+        copy.lead(1, END, now);
+        let hello = source.hello(source.me().after_copy(), END, "c:1".into());
+        (copy, hello)
+    }
+
+    /// Lets a restarted server follow. Returns true if the primary lists it.
+    fn lists_newcomer(primary: &mut Membership, now: i64) -> bool {
+        let mut has_listed = false;
+        primary.arrive(MemberId(9), 1, Term::default(), "a:1");
+        primary.step(1, SteadyMillis(now), |_| {
+            has_listed = true;
+            END
+        });
+        has_listed
+    }
+
+    #[test]
+    fn a_promoted_copy_waits_for_its_group_before_it_founds_one() {
+        let (mut copy, member) = promoted_copy();
+        assert!(!lists_newcomer(&mut copy, SEARCH - 1));
+        let welcome = copy.greet(&member, SteadyMillis(SEARCH - 1)).unwrap();
+        assert_eq!(welcome.map(|it| it.group), member.roster.map(|it| it.group));
+        assert!(lists_newcomer(&mut promoted_copy().0, SEARCH));
     }
 }

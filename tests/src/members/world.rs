@@ -19,6 +19,9 @@ const MOST_SERVERS: usize = 6;
 /// Number of rounds after which writes must be acknowledged again once the disturbances have ended.
 const REST: usize = 60;
 
+/// In runs with a multiple of this seed, strangers get the addresses of servers that have ended.
+const STRANGER_SEEDS: u64 = 10;
+
 pub(super) struct World {
     pub(super) fault: Fault,
     pub(super) dice: Random,
@@ -34,6 +37,8 @@ pub(super) struct World {
     pub(super) figures: Figures,
     pub(super) trace: Option<Vec<String>>,
     last_number: u32,
+    /// Decides which restarts are those of strangers; None in runs without any.
+    strangers: Option<Random>,
     /// Chance of a crash, in eighths of the largest one.
     danger: u64,
 }
@@ -57,6 +62,9 @@ impl World {
             figures: Figures::default(),
             trace: None,
             last_number: 0,
+            strangers: seed
+                .is_multiple_of(STRANGER_SEEDS)
+                .then(|| Random::new(!seed)),
             danger,
         };
         for index in 0..=replicas {
@@ -157,7 +165,7 @@ impl World {
         Ok(())
     }
 
-    /// Stops or restarts a server. A restarted one has a part of its log at most.
+    /// Stops or restarts a server. A restarted one has a part of its log at most, or is a stranger.
     fn crash(&mut self) {
         let index = self.any_server();
         if !self.servers[index].is_up {
@@ -179,6 +187,18 @@ impl World {
         // Files have no notices.
         server.log.iter_mut().for_each(|entry| entry.notice = None);
         server.unanswered.clear();
+        if self
+            .strangers
+            .as_mut()
+            .is_some_and(|dice| dice.below(2) == 0)
+        {
+            // A primary of others, with a log as long as that of a restarted server.
+            for entry in &mut server.log {
+                self.last_number += 1;
+                entry.number = self.last_number;
+            }
+            server.follows = None;
+        }
         if server.follows.is_none() {
             server.membership.lead(self.copies, offset(kept), self.now);
         }
