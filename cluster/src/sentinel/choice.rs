@@ -1,4 +1,4 @@
-//! Choice of the replica that becomes the primary. Each rule that excludes a replica is an [`Obstacle`]; [`rank`] orders the others.
+//! Choice of the replica that becomes the primary. Each rule that excludes a replica is an [`Obstacle`]; [`Group::rank`] orders the others.
 
 use std::cmp::Reverse;
 use std::fmt;
@@ -6,6 +6,7 @@ use std::fmt;
 use replication::members::{Report, Unelectable};
 
 use super::context::Context;
+use super::failover::Purpose;
 use super::group::Group;
 use super::info::Role;
 use super::members::Electable;
@@ -27,6 +28,14 @@ pub(super) enum Obstacle {
     OldInfo(i64, i64),
     /// Time without a link to the primary, and the longest allowed one.
     LinkDown(i64, i64),
+    /// It is the primary under another address.
+    Alias,
+    /// A server outside of the group has its address, or has given it its data.
+    Stranger,
+    /// The primary has restarted without its data, and this replica has none either.
+    Empty,
+    /// It may lack many writes. The primary has this time left to return.
+    Stale(i64),
     /// With `replicas-before-reply`: no replica would be elected.
     Unelectable(Unelectable),
     /// With `replicas-before-reply`: it is no member, or another replica has newer data.
@@ -41,6 +50,14 @@ impl fmt::Display for Obstacle {
             Obstacle::Disconnected => write!(f, "not connected"),
             Obstacle::PriorityZero => write!(f, "priority 0"),
             Obstacle::Silent(for_) => write!(f, "no valid reply for {} s", seconds(for_)),
+            Obstacle::Alias => write!(f, "it is the primary under another address"),
+            Obstacle::Stranger => write!(f, "its data is not that of the group"),
+            Obstacle::Empty => write!(f, "it has no data, unlike another replica"),
+            Obstacle::Stale(left) => write!(
+                f,
+                "it may lack many writes, so the primary gets {} s to return. SENTINEL FAILOVER promotes it now",
+                seconds(left)
+            ),
             Obstacle::Unelectable(why) => write!(f, "{why}"),
             Obstacle::Behind => {
                 write!(f, "it may lack acknowledged writes that another server has")
@@ -66,12 +83,17 @@ impl Group {
     ///
     /// # Errors
     /// None is suitable; then there is a reason for each.
-    pub(super) fn best_replica(&self, cx: &Context) -> Result<ServerId, Vec<(ServerId, Obstacle)>> {
+    pub(super) fn best_replica(
+        &self,
+        purpose: Purpose,
+        cx: &Context,
+    ) -> Result<ServerId, Vec<(ServerId, Obstacle)>> {
         if let Some(successor) = self.successor(cx) {
             return Ok(successor);
         }
         let electable = self.electable(cx);
         let obstacle = |one: &Server| match (self.obstacle(one, cx), electable) {
+            (None, Electable::Any) if purpose == Purpose::Automatic => self.staleness(one, cx),
             (Some(obstacle), Electable::Any | Electable::Members) => Some(obstacle),
             // The age of its data is known exactly, so the time without a link does not matter.
             (None | Some(Obstacle::LinkDown(..)), _) => match electable {
@@ -82,7 +104,9 @@ impl Group {
         };
         let obstacles = self.replicas.iter().map(|one| (one, obstacle(one)));
         let suitable = obstacles.clone().filter(|(_, obstacle)| obstacle.is_none());
-        let best = suitable.map(|(one, _)| one).min_by_key(|one| rank(one));
+        let best = suitable
+            .map(|(one, _)| one)
+            .min_by_key(|one| self.rank(one));
         best.map(|best| best.id).ok_or_else(|| {
             obstacles
                 .filter_map(|(one, obstacle)| Some((one.id, obstacle?)))
@@ -115,12 +139,16 @@ impl Group {
     }
 
     /// The replica that has the role of the primary already, because that follows it now: another Sentinel has switched them, and
-    /// perhaps ended before it could announce this. Any other choice would lose the writes since.
+    /// perhaps ended before it could announce this. Or the primary has lost one of two addresses. Any other choice would lose
+    /// writes.
     fn successor(&self, cx: &Context) -> Option<ServerId> {
         let follows = self.primary.follows();
-        let follows = follows.filter(|_| self.primary.role == Role::Replica)?;
+        let follows = follows.filter(|_| self.primary.role == Role::Replica);
         let mut replicas = self.replicas.iter();
-        let successor = replicas.find(|one| cx.names.leads_to(&one.address, &follows))?;
+        let successor = replicas.find(|one| match &follows {
+            Some(follows) => cx.names.leads_to(&one.address, follows),
+            None => self.is_alias(one),
+        })?;
         let is_suitable = successor.role == Role::Primary && self.obstacle(successor, cx).is_none();
         is_suitable.then_some(successor.id)
     }
@@ -148,11 +176,18 @@ impl Group {
             None => cx.periods.info.saturating_mul(3),
         };
         let link_allowed = self.options.down_after.saturating_mul(10);
-        let link_allowed = link_allowed.saturating_add(self.time_without_primary(cx));
+        let link_allowed = match self.primary.is_outdated {
+            // Old data is better than none.
+            true => i64::MAX,
+            false => link_allowed.saturating_add(self.time_without_primary(cx)),
+        };
+        let is_empty = replica.has_keys == Some(false) && self.listed(replica.id, cx).is_none();
         let silent = cx.age(replica.link.valid());
         let info_age = replica.info.as_ref().map(|info| cx.age(info.at));
         Some(match info_age {
+            _ if self.has_foreign_data(replica) => Obstacle::Stranger,
             _ if replica.down.is_down => Obstacle::Down,
+            _ if self.is_alias(replica) && primary_down.is_none() => Obstacle::Alias,
             _ if !replica.link.is_connected() => Obstacle::Disconnected,
             _ if replica.priority == 0 => Obstacle::PriorityZero,
             _ if silent > cx.periods.ping.saturating_mul(REPLY_PERIODS) => Obstacle::Silent(silent),
@@ -161,18 +196,36 @@ impl Group {
             Some(_) if replica.link_down > link_allowed => {
                 Obstacle::LinkDown(replica.link_down, link_allowed)
             }
+            Some(_) if self.primary.is_outdated && is_empty => Obstacle::Empty,
             Some(_) => return None,
         })
     }
-}
 
-/// Order of suitable replicas, the best one first: lowest priority, most data, smallest run id.
-fn rank(replica: &Server) -> impl Ord + use<> {
-    let run_id = replica.run_id.as_ref().map(|id| id.to_ascii_lowercase());
-    (
-        replica.priority,
-        Reverse(replica.offset),
-        run_id.is_none(),
-        run_id,
-    )
+    /// True if the promotion of this replica could discard many writes that the primary has in its files.
+    fn is_stale(&self, replica: &Server) -> bool {
+        let primary = &self.primary;
+        let lacks_all = replica.is_blank() && primary.has_keys == Some(true);
+        !primary.is_outdated && (replica.is_stale || lacks_all)
+    }
+
+    /// Delays the promotion of a stale replica by the failover timeout. After a power cut, the primary often returns soon after it.
+    fn staleness(&self, replica: &Server, cx: &Context) -> Option<Obstacle> {
+        let since = self.primary.down.since?.max(replica.up_since);
+        let left = self.options.failover_timeout.saturating_sub(cx.age(since));
+        let may_return = self.primary.role == Role::Primary;
+        (self.is_stale(replica) && may_return && left > 0).then_some(Obstacle::Stale(left))
+    }
+
+    /// Order of suitable replicas, the best one first: not blank, not stale, lowest priority, most data, smallest run id.
+    fn rank(&self, replica: &Server) -> impl Ord + use<> {
+        let run_id = replica.run_id.as_ref().map(|id| id.to_ascii_lowercase());
+        (
+            replica.is_blank(),
+            self.is_stale(replica),
+            replica.priority,
+            Reverse(replica.offset),
+            run_id.is_none(),
+            run_id,
+        )
+    }
 }

@@ -27,13 +27,19 @@ impl Group {
     fn check_server(&mut self, at: usize, cx: &mut Context) {
         let is_misplaced = at == 0 && self.is_primary_misplaced(cx);
         let down_after = self.options.down_after;
+        let primary_replied = self.primary.link.valid();
         let server = match at.checked_sub(1) {
             None => &mut self.primary,
             Some(replica) => &mut self.replicas[replica],
         };
         server.link.close_silent(down_after, cx);
-        let is_down = is_misplaced || server.link.silence(cx) > down_after;
-        if !is_down {
+        let is_down =
+            is_misplaced || server.identity.is_foreign() || server.link.silence(cx) > down_after;
+        if is_down {
+            server.up_since = cx.now;
+            let since = server.down.since.filter(|_| server.down.is_down);
+            server.is_stale |= since.is_some_and(|since| primary_replied > since);
+        } else {
             server.is_script_killed = false;
         }
         if !server.down.set(is_down, cx.now) {
@@ -48,14 +54,18 @@ impl Group {
         self.tell(topic, notice::server(self, &address, cx), cx);
     }
 
-    /// True if the primary has reported the role of a replica for too long, or has not answered PONG since it was restarted.
+    /// True if the primary has reported the role of a replica for too long, or since its restart lacks data, is a stranger,
+    /// or has not answered PONG.
     fn is_primary_misplaced(&self, cx: &Context) -> bool {
         let allowed = cx.periods.info.saturating_mul(2);
         let allowed = allowed.saturating_add(self.options.down_after);
         let is_replica =
             self.primary.role == Role::Replica && cx.age(self.primary.role_since) > allowed;
         let reboot = self.primary.rebooted;
-        is_replica || reboot.is_some_and(|at| cx.age(at) > self.options.reboot_down_after)
+        let is_unfit = self.primary.is_outdated || self.primary.identity.is_stranger();
+        is_replica
+            || is_unfit
+            || reboot.is_some_and(|at| cx.age(at) > self.options.reboot_down_after)
     }
 
     fn check_voter(&self, id: &str, voter: &mut Voter, peers: &mut Peers, cx: &mut Context) {

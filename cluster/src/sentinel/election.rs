@@ -10,6 +10,7 @@ use data::time::SteadyMillis;
 use super::action::{Action, Level};
 use super::context::Context;
 use super::event::{ClientId, SaveId};
+use super::failover::Purpose;
 use super::group::Group;
 use super::link::Request;
 use super::notice;
@@ -369,7 +370,7 @@ impl Group {
             }
             Reason::NoReplica(since) => {
                 let is_early = cx.age(*since) < cx.periods.ping;
-                return is_early || self.best_replica(cx).is_err();
+                return is_early || self.best_replica(Purpose::Automatic, cx).is_err();
             }
         };
         let is_delayed = cx.now < until;

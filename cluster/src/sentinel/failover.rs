@@ -329,7 +329,8 @@ impl Group {
         if self.is_needless(cx) || epoch.is_some_and(|epoch| self.has_voted_after(epoch)) {
             return self.abort(notice::NOT_ELECTED, cx);
         }
-        let replica = match self.best_replica(cx) {
+        let purpose = self.failover.as_ref().map(|failover| failover.purpose);
+        let replica = match self.best_replica(purpose.unwrap_or(Purpose::Automatic), cx) {
             Ok(replica) => replica,
             Err(obstacles) => {
                 self.log_obstacles(&obstacles, cx);

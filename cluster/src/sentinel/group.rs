@@ -153,10 +153,18 @@ impl Group {
 
     fn keep_links(&mut self, peers: &mut Peers, cx: &mut Context) {
         let down_after = self.options.down_after;
-        let is_urgent = self.o_down.is_down || self.failover.is_some();
-        let primary = (&mut self.primary, Role::Primary);
-        let replicas = self.replicas.iter_mut().map(|one| (one, Role::Replica));
-        for (server, role) in std::iter::once(primary).chain(replicas) {
+        let is_urgent = self.primary.down.is_down || self.failover.is_some();
+        // A replica that has moved shows up in the list of the primary only.
+        let lacks_replica = self
+            .replicas
+            .iter()
+            .any(|one| !one.responds(cx) || !one.link.is_connected());
+        let primary = (&mut self.primary, Role::Primary, lacks_replica);
+        let replicas = self
+            .replicas
+            .iter_mut()
+            .map(|one| (one, Role::Replica, is_urgent));
+        for (server, role, is_urgent) in std::iter::once(primary).chain(replicas) {
             let period = info_period(server, role, is_urgent, cx);
             server.keep(&self.name, &self.access, down_after, period, cx);
         }
@@ -290,15 +298,23 @@ impl Group {
     /// Follows a primary at another address. The old one becomes a replica, and all replicas are created anew.
     pub(super) fn switch_to(&mut self, address: Address, cx: &mut Context) {
         self.forget_progress(cx);
-        let old = std::mem::take(&mut self.replicas);
-        let old = old.into_iter().map(|one| (one.address, one.was_primary));
-        let old: Vec<_> = old.chain([(self.primary.address.clone(), true)]).collect();
-        self.primary = Server::new(address, Role::Primary, cx);
-        for (address, was_primary) in old {
-            if self.add_replica(address, cx)
+        let mut former =
+            std::mem::replace(&mut self.primary, Server::new(address, Role::Primary, cx));
+        (former.was_primary, former.is_stale) = (true, true);
+        for old in std::mem::take(&mut self.replicas)
+            .into_iter()
+            .chain([former])
+        {
+            if cx.names.is_same(&old.address, &self.primary.address) {
+                // It may have been a stranger here, and a server of the group for the leader.
+                if !old.identity.is_stranger() {
+                    self.primary.identity = old.identity;
+                }
+            } else if self.add_replica(old.address, cx)
                 && let Some(replica) = self.replicas.last_mut()
             {
-                replica.was_primary = was_primary;
+                (replica.was_primary, replica.identity) = (old.was_primary, old.identity);
+                replica.is_stale = old.is_stale || old.down.is_down;
                 let address = replica.address.clone();
                 let message = notice::replica(self, &address, cx);
                 self.tell(notice::REPLICA_FOUND, message, cx);
@@ -352,11 +368,11 @@ impl Group {
     }
 }
 
-/// Period of INFO requests: short while a server has the wrong role, and for replicas while the group is in trouble or their
-/// link to the primary is down.
+/// Period of INFO requests: short while news is expected, while a server is not what it should be, and while the link of a replica
+/// to the primary is down.
 fn info_period(server: &Server, role: Role, is_urgent: bool, cx: &Context) -> i64 {
-    let is_replica_in_trouble = role == Role::Replica && (is_urgent || server.link_down != 0);
-    if server.role != role || is_replica_in_trouble {
+    let is_unlinked = role == Role::Replica && server.link_down != 0;
+    if is_urgent || is_unlinked || server.role != role || server.identity.is_stranger() {
         SHORT_INFO_PERIOD.min(cx.periods.info)
     } else {
         cx.periods.info

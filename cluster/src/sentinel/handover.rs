@@ -42,7 +42,7 @@ impl Group {
     }
 
     /// A replica's host and port in the list of the primary, which knows its replicas by these only.
-    fn listed(&self, replica: ServerId, cx: &Context) -> Option<&(String, u16)> {
+    pub(super) fn listed(&self, replica: ServerId, cx: &Context) -> Option<&(String, u16)> {
         let replica = self.replica(replica)?;
         let is_it = |(host, port): &&(String, u16)| {
             Address::new(host, *port).is_some_and(|one| cx.names.leads_to(&one, &replica.address))

@@ -41,6 +41,15 @@ pub(super) struct Info {
     pub(super) hands_over: Option<bool>,
     /// State of a server with `replicas-before-reply`.
     pub(super) member: Option<Report>,
+    /// Group of a server with `sentinels` or `with-sentinel`.
+    pub(super) group: Option<String>,
+    /// This primary has restarted, and lacks data that the listed replicas have.
+    pub(super) is_outdated: bool,
+    /// Current and former replication ID.
+    pub(super) history: Option<String>,
+    pub(super) former: Option<String>,
+    /// None if the text ends before the section about keys.
+    pub(super) has_keys: Option<bool>,
 }
 
 impl Info {
@@ -53,6 +62,8 @@ impl Info {
             };
             if let Some((name, value)) = line.split_once(':') {
                 info.take(name, value);
+            } else if line == "# Keyspace" {
+                info.has_keys = Some(false);
             }
         }
         info
@@ -78,6 +89,11 @@ impl Info {
             "replica_announced" => self.is_announced = Some(value != "0"),
             "master_failover_state" => self.hands_over = Some(value != "no-failover"),
             "member_report" => self.member = value.parse().ok(),
+            "sentinel_group" => self.group = Some(value.to_owned()),
+            "master_outdated" => self.is_outdated = value == "1",
+            "master_replid" => self.history = Some(value.to_owned()),
+            "master_replid2" => self.former = Some(value.to_owned()),
+            _ if name.starts_with("db") && value.starts_with("keys=") => self.has_keys = Some(true),
             _ => self.replicas.extend(replica(name, value)),
         }
     }

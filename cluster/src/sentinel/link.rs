@@ -47,7 +47,9 @@ pub(super) enum Request {
     },
     /// FAILOVER, which hands the role over to a replica.
     HandOver,
-    /// EXEC at the end of a change of role.
+    /// SLAVEOF within a transaction.
+    QueueRole,
+    /// EXEC at the end of a change of role, or SLAVEOF without a transaction.
     ChangeRole,
 }
 
@@ -63,7 +65,8 @@ impl Request {
             Request::Opinion { .. } => "SENTINEL IS-MASTER-DOWN-BY-ADDR",
             Request::Census { .. } => "SENTINEL SENTINELS",
             Request::HandOver => "FAILOVER",
-            Request::ChangeRole => "EXEC",
+            Request::QueueRole => "SLAVEOF",
+            Request::ChangeRole => "change of role",
         }
     }
 }
@@ -77,6 +80,8 @@ pub(super) enum Pong {
     Alive,
     /// A script blocks the server.
     Busy,
+    /// A replica has newer data than this primary. It counts as no reply.
+    Outdated,
     /// Any other reply counts as none.
     Invalid,
 }
@@ -373,6 +378,8 @@ impl Link {
             Pong::Alive
         } else if text.starts_with(b"BUSY") {
             Pong::Busy
+        } else if text.starts_with(b"OUTDATED") {
+            Pong::Outdated
         } else {
             Pong::Invalid
         };

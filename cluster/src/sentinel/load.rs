@@ -1,7 +1,6 @@
-//! Reads the lines of `sentinel.conf` and of the state file. [`state`](super::state) writes them.
+//! Reads the lines of `sentinel.conf`. [`state`](super::state) writes them.
 //!
 //! Lines may come in any order: options of the Sentinel are applied first, then `monitor`, then the rest. Repeated lines are merged.
-//! Those of the state file come last, so they take precedence.
 
 use std::str::FromStr;
 
@@ -53,38 +52,34 @@ impl Sentinel {
     /// Applies all lines.
     pub(super) fn load(&mut self, setup: &Setup) -> Result<(), ConfigFault> {
         for stage in [Stage::Options, Stage::Monitor, Stage::Groups] {
-            for (lines, is_state) in [(&setup.lines, false), (&setup.state, true)] {
-                for (number, words) in lines {
-                    let fault = |why: Fault| ConfigFault {
-                        line: *number,
-                        is_state,
-                        why: why.to_owned(),
-                    };
-                    let name = words.first().ok_or_else(|| fault(UNKNOWN))?;
-                    let name = String::from_utf8_lossy(name).to_ascii_lowercase();
-                    if Stage::of(&name) == stage {
-                        self.load_line(&name, &words[1..], is_state)
-                            .map_err(fault)?;
-                    }
+            for (number, words) in &setup.lines {
+                let fault = |why: Fault| ConfigFault {
+                    line: *number,
+                    why: why.to_owned(),
+                };
+                let name = words.first().ok_or_else(|| fault(UNKNOWN))?;
+                let name = String::from_utf8_lossy(name).to_ascii_lowercase();
+                if Stage::of(&name) == stage {
+                    self.load_line(&name, &words[1..]).map_err(fault)?;
                 }
             }
         }
         Ok(())
     }
 
-    fn load_line(&mut self, name: &str, words: &[Vec<u8>], is_state: bool) -> Result<(), Fault> {
+    fn load_line(&mut self, name: &str, words: &[Vec<u8>]) -> Result<(), Fault> {
         match Stage::of(name) {
             Stage::Options => {
                 let [value] = words else { return Err(UNKNOWN) };
                 self.cx.present.insert((name.to_owned(), String::new()));
                 self.load_option(name, value)
             }
-            Stage::Monitor => self.load_monitor(words, is_state),
+            Stage::Monitor => self.load_monitor(words),
             Stage::Groups => {
                 let (group, words) = words.split_first().ok_or(UNKNOWN)?;
                 let group = text(group)?;
                 self.cx.present.insert((name.to_owned(), group.to_owned()));
-                self.load_group_line(name, group, words, is_state)
+                self.load_group_line(name, group, words)
             }
         }
     }
@@ -124,7 +119,7 @@ impl Sentinel {
         Ok(())
     }
 
-    fn load_monitor(&mut self, words: &[Vec<u8>], is_state: bool) -> Result<(), Fault> {
+    fn load_monitor(&mut self, words: &[Vec<u8>]) -> Result<(), Fault> {
         let [name, host, port, quorum] = words else {
             return Err(UNKNOWN);
         };
@@ -132,13 +127,11 @@ impl Sentinel {
         let quorum = number(quorum).filter(|quorum: &i64| *quorum > 0);
         let quorum = quorum.ok_or("Quorum must be 1 or greater.")?;
         let address = self.load_address(host, port)?;
-        if let Some(known) = self.groups.get(name)
-            && !is_state
-        {
+        if let Some(known) = self.groups.get(name) {
             if known.primary.address != address || known.options.quorum != quorum {
                 return Err("Duplicate master name.");
             }
-            self.warn_repeated("monitor", name, is_state);
+            self.warn_repeated("monitor", name);
             return Ok(());
         }
         let group = Group::new(name.to_owned(), address, quorum, &mut self.cx);
@@ -153,19 +146,13 @@ impl Sentinel {
         address.ok_or("Can't resolve instance hostname.")
     }
 
-    fn load_group_line(
-        &mut self,
-        name: &str,
-        group: &str,
-        words: &[Vec<u8>],
-        is_state: bool,
-    ) -> Result<(), Fault> {
+    fn load_group_line(&mut self, name: &str, group: &str, words: &[Vec<u8>]) -> Result<(), Fault> {
         match (name, words) {
             ("known-replica" | "known-slave", [host, port]) => {
                 let address = self.load_address(host, port)?;
                 let known = self.groups.get_mut(group).ok_or(NO_GROUP)?;
                 if !known.add_replica(address, &mut self.cx) {
-                    self.warn_repeated(name, group, is_state);
+                    self.warn_repeated(name, group);
                 }
             }
             ("former-primary", [host, port]) => {
@@ -186,7 +173,7 @@ impl Sentinel {
                 let id = id.ok_or("Malformed Sentinel id in known-sentinel option.")?;
                 let known = self.groups.get_mut(group).ok_or(NO_GROUP)?;
                 if known.voters.contains_key(id) {
-                    self.warn_repeated(name, group, is_state);
+                    self.warn_repeated(name, group);
                 } else if id != self.cx.id {
                     known.voters.insert(id.to_owned(), Voter::new(self.cx.now));
                     self.peers.join(id, &address, &self.cx);
@@ -196,7 +183,7 @@ impl Sentinel {
                 let (old, new) = (text(old)?.to_ascii_uppercase(), text(new)?.to_owned());
                 let known = self.groups.get_mut(group).ok_or(NO_GROUP)?;
                 if known.access.renamed.insert(old, new).is_some() {
-                    self.warn_repeated(name, group, is_state);
+                    self.warn_repeated(name, group);
                 }
             }
             (_, [value]) => return self.load_group_option(name, group, value),
@@ -220,7 +207,7 @@ impl Sentinel {
             "parallel-syncs" => {
                 known.options.parallel_syncs = number(value).ok_or("Invalid number.")?;
             }
-            "master-reboot-down-after-period" => {
+            "master-reboot-down-after-period" | "primary-reboot-down-after-period" => {
                 let time = number(value).filter(|time: &i64| *time >= 0);
                 known.options.reboot_down_after = time.ok_or("negative time parameter.")?;
             }
@@ -253,11 +240,7 @@ impl Sentinel {
         Ok(())
     }
 
-    /// The state file repeats what the configuration file has.
-    fn warn_repeated(&mut self, name: &str, group: &str, is_state: bool) {
-        if is_state {
-            return;
-        }
+    fn warn_repeated(&mut self, name: &str, group: &str) {
         let line = format!("A repeated line `sentinel {name} {group}` is ignored");
         self.cx.log(Level::Warning, line);
     }

@@ -27,6 +27,7 @@ mod forget;
 mod group;
 mod handover;
 mod hello;
+mod identity;
 mod info;
 mod link;
 mod load;

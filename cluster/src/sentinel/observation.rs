@@ -25,8 +25,11 @@ impl Group {
             // Only known addresses are compared, so the name of the server's primary is looked up beforehand.
             cx.names.look_up(&name, cx.now, &mut cx.out);
         }
+        self.identify(id, &info, cx);
+        self.note_link(id, cx);
         self.report_changes(id, role, changes, cx);
-        if is_primary {
+        // The replicas of a stranger belong to others.
+        if is_primary && !self.primary.identity.is_stranger() {
             self.find_replicas(&info, cx);
         }
         if cx.tilt.is_active() || is_primary {
@@ -37,6 +40,21 @@ impl Group {
         }
         self.take_progress(id, cx);
         self.repair(id, cx);
+    }
+
+    /// A replica is no longer stale once it has had a link to the primary.
+    fn note_link(&mut self, id: ServerId, cx: &Context) {
+        let primary = self.current_address().clone();
+        let Some(server) = self.server_mut(id).filter(|it| it.role == Role::Replica) else {
+            return;
+        };
+        let is_right = server
+            .follows()
+            .is_some_and(|it| cx.names.leads_to(&it, &primary));
+        // A link that has never been up is reported as down for -1 seconds.
+        if is_right && (server.is_link_up || server.link_down >= 0) {
+            server.is_stale = false;
+        }
     }
 
     fn report_changes(&mut self, id: ServerId, role: Role, changes: Changes, cx: &mut Context) {
@@ -92,11 +110,15 @@ impl Group {
 
     /// Handles a reply to PING.
     pub(super) fn take_pong(&mut self, id: ServerId, pong: Pong, cx: &mut Context) {
-        let Some(server) = self.servers_mut().find(|server| server.id == id) else {
+        let mut servers = std::iter::once(&mut self.primary).chain(&mut self.replicas);
+        let Some(server) = servers.find(|server| server.id == id) else {
             return;
         };
         if pong == Pong::Ready {
-            server.rebooted = None;
+            (server.rebooted, server.is_outdated) = (None, false);
+        }
+        if pong == Pong::Outdated {
+            server.request_info(&self.access, cx);
         }
         if pong == Pong::Busy && server.down.is_down && !server.is_script_killed {
             server.is_script_killed = true;

@@ -18,21 +18,28 @@ impl Group {
             .as_ref()
             .map_or(0, |failover| cx.age(failover.since));
         let is_late = elapsed > self.options.failover_timeout;
-        let is_done = others().all(|one| one.reconf == Reconf::Done || one.down.is_down);
+        let is_done = others()
+            .all(|one| one.reconf == Reconf::Done || one.down.is_down || self.is_alias(one));
         // If the new primary is down already, its configuration takes effect at once, so that it can be replaced.
         if is_done || is_late || !is_new_primary_up {
             self.end_failover(promoted, is_late, cx);
             return false;
         }
         let is_busy = |reconf| matches!(reconf, Reconf::Sent(_) | Reconf::InProgress);
-        let busy = others().filter(|one| is_busy(one.reconf)).count();
+        // A replica that does not respond must not keep the others waiting.
+        let busy = others().filter(|one| is_busy(one.reconf) && one.responds(cx));
+        let busy = busy.count();
         let free = usize::try_from(self.options.parallel_syncs).unwrap_or(0);
         let free = free.saturating_sub(busy);
-        let is_ready = |one: &&Server| one.link.is_connected() && one.may_be_ordered(cx);
+        let is_ready = |one: &&Server| {
+            one.link.is_connected() && one.may_be_ordered(cx) && self.may_follow(one)
+        };
         let idle = others()
             .filter(|one| one.reconf == Reconf::None)
             .filter(is_ready);
-        let next: Vec<ServerId> = idle.map(|one| one.id).take(free).collect();
+        let (responding, silent): (Vec<_>, Vec<_>) = idle.partition(|one| one.responds(cx));
+        let next = responding.into_iter().take(free).chain(silent);
+        let next: Vec<ServerId> = next.map(|one| one.id).collect();
         for id in next {
             if self.send_new_primary(id, cx) {
                 if let Some(replica) = self.server_mut(id) {
@@ -60,6 +67,9 @@ impl Group {
 
     /// Sends SLAVEOF with the address of the current primary.
     pub(super) fn send_new_primary(&mut self, id: ServerId, cx: &mut Context) -> bool {
+        if !self.replica(id).is_some_and(|one| self.may_follow(one)) {
+            return false;
+        }
         let address = self.current_address();
         let (host, port) = (cx.shown(address), address.port().to_string());
         let mut replicas = self.replicas.iter_mut();

@@ -48,6 +48,8 @@ impl Group {
         let allowed = cx.periods.info.saturating_mul(2);
         self.primary.role == Role::Primary
             && !self.primary.down.is_down
+            && !self.primary.is_outdated
+            && !self.primary.identity.is_stranger()
             && info.is_some_and(|info| cx.age(info.at) < allowed)
     }
 }

@@ -135,6 +135,13 @@ impl Sentinel {
                 }
             }
             Request::HandOver => group.take_handover(reply, cx),
+            Request::QueueRole => {
+                if let Some(server) = group.server_mut(id).filter(|_| error_text(reply).is_some()) {
+                    server.order = None;
+                }
+                return;
+            }
+            Request::ChangeRole if group.repeat_without_transaction(id, reply, cx) => return,
             Request::ChangeRole => group.take_role_change(id, reply, cx),
             _ => return,
         }

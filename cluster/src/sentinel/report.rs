@@ -204,7 +204,7 @@ pub(super) fn sentinel(group: &Group, id: &str, peers: &Peers, cx: &Context) -> 
 }
 
 impl Sentinel {
-    /// Lines of INFO's section `Sentinel`, without its heading.
+    /// Lines of INFO's section `Sentinel`, without its heading. Scripts take the primary from the last one.
     pub fn info(&self) -> String {
         let cx = &self.cx;
         let tilt = cx.tilt.since().map_or(-1, |since| cx.age(since) / 1000);
@@ -234,9 +234,12 @@ impl Sentinel {
                 group.name
             );
         }
-        let status = if cx.saves.is_failing() { "err" } else { "ok" };
-        let _ = write!(text, "sentinel_last_save_status:{status}\r\n");
         text
+    }
+
+    /// True if the last attempt to save the state has failed.
+    pub fn is_save_failing(&self) -> bool {
+        self.cx.saves.is_failing()
     }
 
     /// Names of the groups, for ROLE.

@@ -2,10 +2,13 @@
 //!
 //! They end its clients' connections, too, so that clients ask a Sentinel for the primary again.
 
+use data::resp::value::Value;
+
 use super::access::Access;
 use super::context::Context;
+use super::group::Group;
 use super::link::Request;
-use super::server::Server;
+use super::server::{Server, ServerId};
 
 /// Clients that must connect again after a change of role.
 const CLIENTS: [&str; 2] = ["normal", "pubsub"];
@@ -18,7 +21,7 @@ pub(super) fn change_role(
     access: &Access,
     cx: &mut Context,
 ) -> bool {
-    let mut requests = vec![Request::Other("MULTI"), Request::Other("SLAVEOF")];
+    let mut requests = vec![Request::Other("MULTI"), Request::QueueRole];
     let mut bytes = access.encode(&["MULTI"]);
     bytes.extend(access.encode(&["SLAVEOF", primary[0], primary[1]]));
     let (more, rest) = consequences(access);
@@ -29,9 +32,38 @@ pub(super) fn change_role(
     let is_sent = server.link.send_all(requests, bytes, cx);
     if is_sent {
         server.ordered = Some(cx.now);
+        server.order = Some(primary.map(str::to_owned));
         server.request_info(access, cx);
     }
     is_sent
+}
+
+impl Group {
+    /// Handles a transaction that was discarded although its SLAVEOF was queued: hardened servers lack CONFIG or CLIENT. Sends the
+    /// commands one by one, so that the role changes without those. Returns false for any other reply.
+    pub(super) fn repeat_without_transaction(
+        &mut self,
+        id: ServerId,
+        reply: &Value,
+        cx: &mut Context,
+    ) -> bool {
+        let mut servers = std::iter::once(&mut self.primary).chain(&mut self.replicas);
+        let Some(server) = servers.find(|server| server.id == id) else {
+            return false;
+        };
+        // With several transactions on their way, the order is that of the last one.
+        if server.link.waits_for(&Request::ChangeRole) {
+            return false;
+        }
+        let is_discarded = matches!(reply, Value::Error(line) if line.starts_with(b"EXECABORT"));
+        let Some([host, port]) = server.order.take().filter(|_| is_discarded) else {
+            return false;
+        };
+        let bytes = self.access.encode(&["SLAVEOF", &host, &port]);
+        server.link.send(Request::ChangeRole, bytes, cx);
+        finish_change(server, &self.access, cx);
+        true
+    }
 }
 
 /// Lets a server save its new role, and ends its clients' connections.

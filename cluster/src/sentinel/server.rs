@@ -6,6 +6,7 @@ use replication::members::Report;
 use super::access::Access;
 use super::address::Address;
 use super::context::{Context, Owner};
+use super::identity::Identity;
 use super::info::{Info, Role};
 use super::link::{Link, Request};
 
@@ -114,6 +115,19 @@ pub(super) struct Server {
     pub(super) rebooted: Option<SteadyMillis>,
     /// It has had the role of a primary, and may return with it.
     pub(super) was_primary: bool,
+    /// It may lack many writes of the primary, because it has not been its replica since a failover or an absence.
+    pub(super) is_stale: bool,
+    /// Time since which it is known, up, and not restarted.
+    pub(super) up_since: SteadyMillis,
+    /// None if it has not reported this.
+    pub(super) has_keys: Option<bool>,
+    /// This primary has restarted, and lacks data that the replicas in `listed` have.
+    pub(super) is_outdated: bool,
+    pub(super) identity: Identity,
+    /// Replication ID of its data.
+    pub(super) history: Option<String>,
+    /// Arguments of the SLAVEOF in the last transaction, unless the server has refused that command.
+    pub(super) order: Option<[String; 2]>,
     /// SCRIPT KILL was sent since the server is down.
     pub(super) is_script_killed: bool,
 }
@@ -149,6 +163,13 @@ impl Server {
             ordered: None,
             rebooted: None,
             was_primary: role == Role::Primary,
+            is_stale: false,
+            up_since: cx.now,
+            has_keys: None,
+            is_outdated: false,
+            identity: Identity::default(),
+            history: None,
+            order: None,
             is_script_killed: false,
         }
     }
@@ -196,6 +217,7 @@ impl Server {
     /// Records what the server reports. Lines that are missing leave the old values.
     pub(super) fn record(&mut self, info: &Info, text: &[u8], cx: &Context) -> Changes {
         let now = cx.now;
+        let is_first = self.info.is_none();
         let text = text.to_vec();
         self.info = Some(InfoText { at: now, text });
         let is_rebooted =
@@ -209,10 +231,17 @@ impl Server {
         if role == Role::Primary {
             (self.was_primary, self.was_primary_at) = (true, now);
         }
+        if is_rebooted {
+            self.up_since = now;
+        }
+        // A replica that is promoted keeps its process, and has been seen in its old role.
+        self.is_stale |= role == Role::Primary && (is_first || is_rebooted);
+        (self.has_keys, self.is_outdated) = (info.has_keys, info.is_outdated);
         self.link_down = info.link_down_seconds.unwrap_or(0).saturating_mul(1000);
         self.hands_over = info.hands_over.unwrap_or(false);
         self.has_left_members =
             info.member.is_none() && (self.has_left_members || self.member.is_some());
+        self.history.clone_from(&info.history);
         self.member.clone_from(&info.member);
         self.listed.clone_from(&info.replicas);
         if role == Role::Replica {
@@ -237,6 +266,16 @@ impl Server {
         self.priority = info.priority.unwrap_or(self.priority);
         self.offset = info.offset.unwrap_or(self.offset);
         self.is_announced = info.is_announced.unwrap_or(self.is_announced);
+    }
+
+    /// True if this replica has neither keys nor a link since its start.
+    pub(super) fn is_blank(&self) -> bool {
+        self.has_keys == Some(false) && self.link_down < 0
+    }
+
+    /// True if the server is not down, and no reply to PING is overdue.
+    pub(super) fn responds(&self, cx: &Context) -> bool {
+        !self.down.is_down && self.link.silence(cx) <= cx.periods.ping
     }
 
     /// False right after SLAVEOF, which a server refuses while it loads data.

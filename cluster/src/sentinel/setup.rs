@@ -23,9 +23,6 @@ pub type NumberedLine = (usize, Vec<Vec<u8>>);
 pub struct Setup {
     /// `sentinel` lines of the configuration file.
     pub lines: Vec<NumberedLine>,
-    /// `sentinel` lines of the separate state file, which exists if the configuration file can't be replaced. They take
-    /// precedence over `lines`.
-    pub state: Vec<NumberedLine>,
     /// Parameter `port`; 0 if there is none.
     pub port: u16,
     /// Port for TLS that other Sentinels must use; 0 if they use `port`.
@@ -47,7 +44,6 @@ impl Default for Setup {
     fn default() -> Self {
         Setup {
             lines: Vec::new(),
-            state: Vec::new(),
             port: 26379,
             tls_port: 0,
             requirepass: None,
@@ -102,8 +98,6 @@ impl Setup {
 pub struct ConfigFault {
     /// Number of the line.
     pub line: usize,
-    /// True if the line is in the state file.
-    pub is_state: bool,
     /// Reason for the log.
     pub why: String,
 }

@@ -12,6 +12,7 @@ use super::address::Address;
 use super::choice::Obstacle;
 use super::event::ClientId;
 use super::failover::Purpose;
+use super::server::Server;
 
 /// Longest time for which a request waits for reports, in milliseconds. It covers two attempts to connect.
 const PATIENCE: i64 = 2500;
@@ -65,10 +66,14 @@ impl Sentinel {
         if group.failover.is_some() {
             return Some(Value::error("INPROG Failover already in progress"));
         }
-        if let Err(obstacles) = group.best_replica(cx) {
+        if let Err(obstacles) = group.best_replica(Purpose::Forced, cx) {
             let is_unreported =
                 |obstacle| matches!(obstacle, Obstacle::Disconnected | Obstacle::NoInfo);
+            // While the primary is down, replicas report each second. An operator may just have changed one.
+            let is_older = |one: &Server| one.info.as_ref().is_some_and(|it| it.at < request.since);
+            let mut replicas = group.replicas.iter().filter(|one| !one.down.is_down);
             let lacks_reports = obstacles.iter().any(|(_, one)| is_unreported(*one))
+                || group.primary.down.is_down && replicas.any(is_older)
                 || group.primary.info.is_none() && !group.primary.down.is_down;
             if lacks_reports && cx.age(request.since) < PATIENCE {
                 self.switch_requests.push(request);

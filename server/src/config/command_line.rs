@@ -3,7 +3,7 @@
 //! Flags are directives of `redis.conf` with `--` in front. They are converted to such lines, so that both use one parser:
 //! `--bind 127.0.0.1 ::1` becomes `bind "127.0.0.1" "::1"`. Only the first value after a name may start with `--`.
 //!
-//! `--sentinel` is no directive. It selects the mode at any position.
+//! `--sentinel` selects the mode at any position. With an option and its values after it, it is a directive, too.
 
 use super::words::{quote, split};
 use std::ffi::OsString;
@@ -36,10 +36,10 @@ pub struct Sources {
 
 /// Parses the arguments after the program's name.
 pub fn parse(arguments: impl IntoIterator<Item = OsString>) -> Request {
-    let mut arguments: Vec<Vec<u8>> = arguments.into_iter().map(OsString::into_vec).collect();
-    let count = arguments.len();
-    arguments.retain(|argument| argument != b"--sentinel");
-    let is_sentinel = arguments.len() < count;
+    let all: Vec<Vec<u8>> = arguments.into_iter().map(OsString::into_vec).collect();
+    let is_sentinel = all.iter().any(|argument| argument == b"--sentinel");
+    let kept = (0..all.len()).filter(|at| !only_selects_mode(&all[*at..]));
+    let arguments: Vec<Vec<u8>> = kept.map(|at| all[at].clone()).collect();
     match arguments.first().map(Vec::as_slice) {
         Some(b"-v" | b"--version") => return Request::Version,
         Some(b"-h" | b"--help") => return Request::Help,
@@ -60,6 +60,15 @@ pub fn parse(arguments: impl IntoIterator<Item = OsString>) -> Request {
     sources.stdin = stdin;
     sources.flags = lines(flags);
     Request::Run(sources)
+}
+
+/// True if the first argument is `--sentinel` without an option and a value. A single word after it is the configuration file.
+fn only_selects_mode(arguments: &[Vec<u8>]) -> bool {
+    let is_value = |word: &&Vec<u8>| !word.starts_with(b"--") && *word != b"-";
+    match arguments {
+        [flag, rest @ ..] if flag == b"--sentinel" => rest.iter().take_while(is_value).count() < 2,
+        _ => false,
+    }
 }
 
 /// Splits off `-`, which means standard input if it is the first or the last argument.
@@ -156,6 +165,18 @@ mod tests {
             assert_eq!(sources.flags, b"port \"1\" ");
         }
         assert!(!run(&["a.conf"]).is_sentinel);
+    }
+
+    #[test]
+    fn options_of_a_sentinel_are_flags_too() {
+        let line = "a.conf --sentinel --sentinel announce-ip b --sentinel monitor m c 1 2";
+        let arguments: Vec<&str> = line.split(' ').collect();
+        let expected = [
+            r#"sentinel "announce-ip" "b""#,
+            r#"sentinel "monitor" "m" "c" "1" "2""#,
+        ];
+        assert_eq!(flags(&arguments), expected);
+        assert!(run(&["a.conf", "--sentinel", "announce-port", "1"]).is_sentinel);
     }
 
     #[test]

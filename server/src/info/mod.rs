@@ -42,8 +42,8 @@ pub(crate) struct Report {
     /// Sum of all cores.
     sum: Metrics,
     usage: Usage,
-    /// Lines of the section `Sentinel`, in Sentinel mode.
-    sentinel: Option<String>,
+    /// Set in Sentinel mode.
+    sentinel: Option<crate::sentinel::core_state::SentinelInfo>,
 }
 
 impl Report {

@@ -100,10 +100,18 @@ pub(super) const SECTIONS: &[Section] = &[
 pub(super) const SENTINEL_SECTIONS: &[Section] = &[
     section("Server", &["server"], Shown::Default, server::write),
     section("Clients", &["clients"], Shown::Default, clients::write),
-    section("Stats", &["stats"], Shown::Default, stats::write),
+    section("Stats", &["stats"], Shown::Default, |report, text| {
+        stats::write(report, text);
+        // Scripts search the section `Sentinel` for the word `status` to find the primary.
+        let fails = report.sentinel.iter().any(|it| it.is_save_failing);
+        text.line(
+            "sentinel_last_save_status",
+            if fails { "err" } else { "ok" },
+        );
+    }),
     section("CPU", &["cpu"], Shown::Default, cpu::write),
     section("Sentinel", &["sentinel"], Shown::Default, |report, text| {
-        text.0.extend(report.sentinel.as_deref());
+        text.0.extend(report.sentinel.iter().map(|it| &*it.section));
     }),
 ];
 

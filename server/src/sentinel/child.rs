@@ -14,11 +14,12 @@ use std::time::{Duration, Instant};
 
 use rustix::process::{Pid, Signal, getppid, set_parent_process_death_signal};
 
-use super::start::{prepare, read_state};
+use super::orphans;
+use super::start::prepare;
 use crate::config::Settings;
 use crate::config::command_line::Sources;
 use crate::config::directive::Directive;
-use crate::config::load::{Loaded, load};
+use crate::config::load::load;
 use crate::config::topic::replication::SentinelGroup;
 use crate::config::value::Text;
 use crate::listeners;
@@ -60,7 +61,7 @@ impl ChildSentinel {
             return Err(about(format!("{port} is the server's port: set another")));
         }
         loaded.settings.general.dir.enter()?;
-        let state = read_state(prepare(&loaded)?.file.apart())?;
+        let lines = prepare(&loaded)?.lines;
         listeners::open(&loaded.settings, 1).map_err(|why| about(why.0))?;
         server.general.dir.enter()?;
         let program = std::env::current_exe();
@@ -68,7 +69,7 @@ impl ChildSentinel {
             program: program.map_err(|error| about(format!("can't find the program: {error}")))?,
             file: file.to_owned(),
             folder: server.general.dir.as_path().to_owned(),
-            sentinels: known_sentinels(&loaded, &state),
+            sentinels: known_sentinels(&loaded.settings, &lines),
         })
     }
 
@@ -94,7 +95,8 @@ impl ChildSentinel {
         let mut pause = FIRST_PAUSE;
         loop {
             let started = Instant::now();
-            let why = match command.status() {
+            let ended = orphans::spawn(&mut command).and_then(|(mut child, _awaited)| child.wait());
+            let why = match ended {
                 Ok(status) if status.success() => break,
                 Ok(status) => status.to_string(),
                 Err(error) => error.to_string(),
@@ -132,10 +134,9 @@ pub(crate) unsafe fn end_with_parent() -> Result<(), String> {
 }
 
 /// Reads the group, the addresses of its Sentinels and their password from a Sentinel's configuration and saved state.
-fn known_sentinels(loaded: &Loaded, state: &[Directive]) -> Option<Sentinels> {
+fn known_sentinels(settings: &Settings, all: &[Directive]) -> Option<Sentinels> {
     let lines = |option: &'static str| {
-        let lines = loaded.deferred.sentinel.iter().chain(state);
-        let lines = lines.filter_map(|line| line.words.split_first());
+        let lines = all.iter().filter_map(|line| line.words.split_first());
         lines
             .filter_map(|(name, rest)| name.eq_ignore_ascii_case(option.as_bytes()).then_some(rest))
     };
@@ -144,7 +145,6 @@ fn known_sentinels(loaded: &Loaded, state: &[Directive]) -> Option<Sentinels> {
     if lines("monitor").any(|words| words.first() != Some(&name)) {
         return None;
     }
-    let settings = &loaded.settings;
     let mut sentinels = vec![(own_host(settings)?, settings.network.port)];
     for words in lines("known-sentinel") {
         let [_, host, port, ..] = words else { continue };
@@ -187,7 +187,7 @@ mod tests {
             ..Sources::default()
         };
         let loaded = load(&sources, &mut io::empty()).expect("the lines are valid");
-        known_sentinels(&loaded, &[])
+        known_sentinels(&loaded.settings, &loaded.deferred.sentinel)
     }
 
     #[test]

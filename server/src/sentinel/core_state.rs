@@ -48,6 +48,13 @@ pub(crate) struct CoreSentinel {
     next_save: Option<(SaveId, Vec<String>)>,
 }
 
+/// Contribution of a Sentinel to INFO.
+pub(crate) struct SentinelInfo {
+    /// Lines of the section `Sentinel`.
+    pub(crate) section: String,
+    pub(crate) is_save_failing: bool,
+}
+
 /// A connection to a server or to another Sentinel.
 struct Link {
     peer: PeerId,
@@ -84,8 +91,11 @@ impl CoreSentinel {
     }
 
     /// Lines of INFO.
-    pub(crate) fn info(&self) -> String {
-        self.machine.info()
+    pub(crate) fn info(&self) -> SentinelInfo {
+        SentinelInfo {
+            section: self.machine.info(),
+            is_save_failing: self.machine.is_save_failing(),
+        }
     }
 
     /// Names of the monitored groups.

@@ -15,11 +15,15 @@
 mod child;
 pub(crate) mod core_state;
 mod mailbox;
+mod orphans;
+mod overlay;
 mod scripts;
 mod start;
 mod state_file;
+mod state_place;
 
 pub use child::ChildSentinel;
 pub(crate) use child::end_with_parent;
+pub(crate) use orphans::reap_orphans;
 pub use start::Prepared;
 pub(crate) use start::{core_settings, prepare};

@@ -15,6 +15,8 @@ use rustix::fs::{MemfdFlags, memfd_create};
 use rustix::io::Errno;
 use rustix::process::{Pid, Signal, WaitId, WaitIdOptions, kill_process, waitid};
 
+use super::orphans::{self, Awaited};
+
 /// Number of bytes of standard error that are kept.
 const KEPT_ERRORS: u64 = 64 << 10;
 /// Longest last line of standard error in the log, in characters.
@@ -68,7 +70,7 @@ pub(super) fn run(
     running: &Running,
     started: impl FnOnce(u32),
 ) -> ScriptEnd {
-    let (mut child, mut errors) = match start(path, arguments) {
+    let ((mut child, _awaited), mut errors) = match start(path, arguments) {
         Ok(script) => script,
         Err(error) => {
             let why = match error.raw_os_error() {
@@ -101,7 +103,7 @@ pub(super) fn run(
     }
 }
 
-fn start(path: &str, arguments: &[String]) -> io::Result<(Child, File)> {
+fn start(path: &str, arguments: &[String]) -> io::Result<((Child, Awaited), File)> {
     let errors = File::from(memfd_create("script-errors", MemfdFlags::CLOEXEC)?);
     // A name without a slash would be searched in PATH.
     let file = match path.contains('/') {
@@ -112,7 +114,7 @@ fn start(path: &str, arguments: &[String]) -> io::Result<(Child, File)> {
     command.arg0(path).args(arguments);
     command.stderr(errors.try_clone()?);
     keep_files_from_children();
-    Ok((command.spawn()?, errors))
+    Ok((orphans::spawn(&mut command)?, errors))
 }
 
 /// Closes all files but the first three in programs that this process starts. Its own files have that mark from the beginning,

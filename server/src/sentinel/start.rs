@@ -1,16 +1,16 @@
 //! Prepares a Sentinel before its core starts, so that errors in the configuration end the start with a clear message.
 
 use std::path::Path;
-use std::sync::Arc;
 
 use cluster::sentinel::{Sentinel, Setup};
 use rustix::fs::{Access, access};
 
+use super::overlay;
 use super::state_file::StateFile;
-use crate::config::directive::{Directive, Origin};
+use crate::config::Settings;
+use crate::config::directive::Directive;
 use crate::config::load::{Loaded, Source};
 use crate::config::value::Value;
-use crate::config::{Settings, redis_file};
 use crate::core::clock::steady_now;
 use crate::core::random::random_bytes;
 
@@ -19,6 +19,8 @@ use crate::core::random::random_bytes;
 pub struct Prepared {
     pub(super) machine: Sentinel,
     pub(super) file: StateFile,
+    /// The `sentinel` lines of all sources.
+    pub(super) lines: Vec<Directive>,
     /// Parameters as the configuration file has them.
     pub(super) written: Settings,
 }
@@ -50,13 +52,11 @@ pub(crate) fn prepare(loaded: &Loaded) -> Result<Prepared, String> {
             "with-sentinel is for servers: remove it from the Sentinel's configuration".into(),
         );
     }
-    let file = StateFile::new(path, settings.general.dir.as_path())?;
-    let lines = &loaded.deferred.sentinel;
-    let state = read_state(file.apart())?;
+    let written = overlay::join_flags(&loaded.deferred.sentinel);
+    let (file, lines) = StateFile::open(path, settings, &written)?;
     let source = settings.network.bind_source_addr.as_ref();
     let setup = Setup {
-        lines: numbered(lines),
-        state: numbered(&state),
+        lines: numbered(&lines),
         port: settings.network.port,
         tls_port: 0,
         requirepass: settings.password().map(<[u8]>::to_vec),
@@ -65,16 +65,15 @@ pub(crate) fn prepare(loaded: &Loaded) -> Result<Prepared, String> {
         log_level: String::from_utf8_lossy(&settings.general.loglevel.show()).into_owned(),
         is_executable,
     };
-    let machine = Sentinel::new(setup, steady_now()).map_err(|fault| {
-        let lines = if fault.is_state { &state } else { lines };
-        match lines.get(fault.line) {
+    let machine =
+        Sentinel::new(setup, steady_now()).map_err(|fault| match lines.get(fault.line) {
             Some(line) => line.refused(fault.why).to_string(),
             None => fault.why,
-        }
-    })?;
+        })?;
     Ok(Prepared {
         machine,
         file,
+        lines,
         written: settings.clone(),
     })
 }
@@ -90,17 +89,6 @@ pub(crate) fn core_settings(written: &Settings) -> Settings {
     settings.cluster.emulated = false;
     settings.memory.maxmemory = 0;
     settings
-}
-
-/// `sentinel` lines of the separate state file. There are none if it does not exist.
-pub(super) fn read_state(path: &Path) -> Result<Vec<Directive>, String> {
-    let text = match std::fs::read(path) {
-        Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Ok(Vec::new()),
-        read => read.map_err(|error| format!("{} can't be read: {error}", path.display()))?,
-    };
-    let lines = redis_file::directives(&text, Origin::File(Arc::from(path)));
-    let lines: Result<Vec<Directive>, _> = lines.collect();
-    lines.map_err(|fault| fault.to_string())
 }
 
 /// Numbers lines by their index, by which a fault is traced back to its line.

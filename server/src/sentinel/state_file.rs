@@ -1,36 +1,51 @@
 //! Saves the state of a Sentinel: in its configuration file, or beside its other files if that one can't be replaced.
 //!
-//! Containers often mount the configuration file alone, or read-only. Then the `sentinel` lines are saved in
-//! `DIR/NAME.state`, where DIR is the parameter `dir`. At the start this file is read after the configuration file.
+//! Containers often mount the configuration file alone, or read-only. Then what the Sentinel has learned is saved in a
+//! separate file ([`overlay`]) in the folder `dir` ([`Place`]).
 
 use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Mutex, PoisonError};
 
 use rustix::fs::{Access, access};
 
+use super::overlay;
+use super::state_place::Place;
 use crate::config::Settings;
-use crate::config::rewrite::{replace, sentinel_text};
+use crate::config::directive::Directive;
+use crate::config::rewrite::{replace, replace_private, sentinel_text};
 
-/// See the module comment.
+/// The files in which a Sentinel saves its state.
 #[derive(Debug)]
 pub(super) struct StateFile {
     /// The configuration file.
     file: PathBuf,
-    /// The separate file.
-    apart: PathBuf,
+    /// Its name in the folder `dir`, from which those of separate files are derived.
+    base: PathBuf,
+    saved: Mutex<Saved>,
+}
+
+#[derive(Debug)]
+struct Saved {
+    /// Words of the `sentinel` lines in the configuration.
+    written: Vec<Vec<Vec<u8>>>,
+    /// The separate file, once there is one.
+    place: Option<Place>,
     /// True if the configuration file can't be replaced.
-    is_apart: AtomicBool,
+    is_apart: bool,
 }
 
 impl StateFile {
-    /// Finds out where the state can be saved. `folder` is the parameter `dir`.
+    /// Finds out where the state can be saved. Returns also the `sentinel` lines `written` with the separate state, if there is one.
     ///
     /// # Errors
-    /// The reason why it can't be saved anywhere, for the operator.
-    pub(super) fn new(file: &Path, folder: &Path) -> Result<StateFile, String> {
-        let mut name = file.file_name().unwrap_or_default().to_owned();
-        name.push(".state");
+    /// The reason why the state can't be read, or can't be saved anywhere, for the operator.
+    pub(super) fn open(
+        file: &Path,
+        settings: &Settings,
+        written: &[Directive],
+    ) -> Result<(StateFile, Vec<Directive>), String> {
+        let folder = settings.general.dir.as_path();
         let beside = file.parent().unwrap_or(Path::new("/"));
         let is_writable = |path: &Path| access(path, Access::WRITE_OK);
         let is_apart = match is_writable(file).and_then(|()| is_writable(beside)) {
@@ -46,16 +61,19 @@ impl StateFile {
                 ));
             }
         };
-        Ok(StateFile {
-            file: file.to_owned(),
-            apart: folder.join(name),
-            is_apart: AtomicBool::new(is_apart),
-        })
-    }
-
-    /// Path of the separate file.
-    pub(super) fn apart(&self) -> &Path {
-        &self.apart
+        let base = folder.join(file.file_name().unwrap_or_default());
+        let (place, state) = Place::existing(&base, settings.network.port)?.unzip();
+        let lines = match state {
+            Some(state) => overlay::apply(written, &state),
+            None => written.to_vec(),
+        };
+        let saved = Mutex::new(Saved {
+            written: written.iter().map(|line| line.words.clone()).collect(),
+            place,
+            is_apart,
+        });
+        let file = file.to_owned();
+        Ok((StateFile { file, base, saved }, lines))
     }
 
     /// Replaces the saved state, and syncs it to disk. `users` are declarations without the word `user`, and `lines` those of
@@ -69,23 +87,32 @@ impl StateFile {
         users: Vec<Vec<u8>>,
         lines: &[String],
     ) -> io::Result<()> {
-        if !self.is_apart.load(Ordering::Relaxed) {
+        let mut saved = self.saved.lock().unwrap_or_else(PoisonError::into_inner);
+        if !saved.is_apart {
             match self.save_in_configuration(settings, users, lines) {
-                Err(error) if !can_be_replaced(&error) => {
-                    tracing::warn!(
-                        "{} can't be replaced ({error}): the state is saved in {}",
-                        self.file.display(),
-                        self.apart.display()
-                    );
-                    self.is_apart.store(true, Ordering::Relaxed);
+                Ok(()) => {
+                    saved.written = overlay::split(lines);
+                    // An older state would be applied at the next start.
+                    saved.place.as_ref().map_or(Ok(()), Place::remove)?;
+                    saved.place = None;
+                    return Ok(());
                 }
-                result => return result,
+                Err(error) if can_be_replaced(&error) => return Err(error),
+                Err(_) => saved.is_apart = true,
             }
         }
-        let header = "# State of the Sentinel. It takes precedence over the configuration file.\n";
-        let lines = lines.iter().map(|line| format!("sentinel {line}\n"));
-        let text: String = std::iter::once(header.to_owned()).chain(lines).collect();
-        replace(&self.apart, text.as_bytes())
+        let text = overlay::text(settings.network.port, &saved.written, lines);
+        let place = match &mut saved.place {
+            Some(place) => place,
+            none => {
+                let place = none.insert(Place::unused(&self.base)?);
+                let (file, apart) = (self.file.display(), place.path.display());
+                tracing::warn!("{file} can't be replaced: the state is saved in {apart}");
+                place
+            }
+        };
+        // Commands may have set passwords.
+        replace_private(&place.path, &text)
     }
 
     fn save_in_configuration(
@@ -98,12 +125,7 @@ impl StateFile {
             Err(error) if error.kind() == ErrorKind::NotFound => Vec::new(),
             read => read?,
         };
-        replace(&self.file, &sentinel_text(&old, settings, users, lines))?;
-        match std::fs::remove_file(&self.apart) {
-            // An older state would take precedence at the next start.
-            Err(error) if error.kind() != ErrorKind::NotFound => Err(error),
-            _ => Ok(()),
-        }
+        replace(&self.file, &sentinel_text(&old, settings, users, lines))
     }
 }
 
@@ -118,6 +140,7 @@ fn can_be_replaced(error: &io::Error) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use std::os::unix::fs::PermissionsExt;
 
     struct Folder(PathBuf);
 
@@ -140,9 +163,20 @@ mod tests {
         }
     }
 
-    fn save(file: &StateFile, lines: &[&str]) -> io::Result<()> {
+    fn save(file: &StateFile, port: u16, lines: &[&str]) -> io::Result<()> {
         let lines: Vec<String> = lines.iter().map(ToString::to_string).collect();
-        file.save(&Settings::default(), Vec::new(), &lines)
+        let mut settings = Settings::default();
+        settings.network.port = port;
+        file.save(&settings, Vec::new(), &lines)
+    }
+
+    fn open(file: &Path, folder: &Path, port: u16) -> Result<(StateFile, Vec<Directive>), String> {
+        let mut settings = Settings::default();
+        let dir = crate::config::catalogue::find(b"dir").expect("the parameter exists");
+        let folder = folder.as_os_str().as_encoded_bytes();
+        dir.assign(&mut settings, &[folder]).expect("it exists");
+        settings.network.port = port;
+        StateFile::open(file, &settings, &[])
     }
 
     #[test]
@@ -151,24 +185,43 @@ mod tests {
         let path = folder.0.join("s.conf");
         std::fs::write(&path, "# mine\nsentinel myid a\n").expect("the file can be written");
         std::fs::write(folder.0.join("data/s.conf.state"), "old").expect("as above");
-        let file = StateFile::new(&path, &folder.0.join("data")).expect("all is writable");
-        save(&file, &["myid b"]).expect("the file can be replaced");
+        let (file, _) = open(&path, &folder.0.join("data"), 1).expect("all is writable");
+        save(&file, 1, &["myid b"]).expect("the file can be replaced");
         let text = folder.read("s.conf").expect("it exists");
         assert!(text.starts_with("# mine\nsentinel myid b\n"), "{text}");
         assert_eq!(folder.read("data/s.conf.state"), None);
     }
 
     #[test]
-    fn a_file_that_cannot_be_replaced_gets_a_second_one() {
+    fn sentinels_with_a_mounted_file_get_a_private_state_each() {
         let folder = Folder::new("apart");
         let path = folder.0.join("s.conf");
-        std::fs::write(&path, "sentinel myid a\n").expect("the file can be written");
-        let file = StateFile::new(&path, &folder.0.join("data")).expect("all is writable");
-        file.is_apart.store(true, Ordering::Relaxed);
-        save(&file, &["myid b", "current-epoch 1"]).expect("the other file can be written");
-        assert_eq!(folder.read("s.conf").as_deref(), Some("sentinel myid a\n"));
-        let state = folder.read("data/s.conf.state").expect("it was created");
-        assert!(state.ends_with("\nsentinel myid b\nsentinel current-epoch 1\n"));
+        std::fs::write(&path, "# mine\n").expect("the file can be written");
+        let start = |port| {
+            let (file, lines) = open(&path, &folder.0.join("data"), port).expect("it is writable");
+            file.saved.lock().expect("no panic").is_apart = true;
+            (file, lines.first().map(|line| line.words[1].clone()))
+        };
+        let running = [(1, "myid a"), (1, "myid b"), (2, "myid c")].map(|(port, line)| {
+            let (file, id) = start(port);
+            assert_eq!(id, None, "{line}");
+            save(&file, port, &[line]).expect("the other file can be written");
+            file
+        });
+        assert_eq!(folder.read("s.conf").as_deref(), Some("# mine\n"));
+        let state = std::fs::metadata(folder.0.join("data/s.conf.state")).expect("it exists");
+        assert_eq!(state.permissions().mode() & 0o777, 0o600);
+        drop(running);
+        // A process that another test starts has copies of the locks for a moment.
+        for name in [
+            "s.conf.state.lock",
+            "s.conf.2.state.lock",
+            "s.conf.3.state.lock",
+        ] {
+            std::fs::remove_file(folder.0.join("data").join(name)).expect("it exists");
+        }
+        let ids = [2, 1, 1].map(start).map(|(_, id)| id.expect("a saved ID"));
+        assert_eq!(ids, [b"c", b"a", b"b"]);
         let busy = io::Error::from_raw_os_error(libc::EBUSY);
         let full = io::Error::from_raw_os_error(libc::ENOSPC);
         assert!(!can_be_replaced(&busy) && can_be_replaced(&full));
@@ -176,8 +229,15 @@ mod tests {
 
     #[test]
     fn without_a_place_for_the_state_the_start_fails() {
-        let lost = Path::new("/no/such/folder");
-        let why = StateFile::new(&lost.join("s.conf"), lost).expect_err("nothing is writable");
+        let folder = Folder::new("lost");
+        let mut settings = Settings::default();
+        let dir = crate::config::catalogue::find(b"dir").expect("the parameter exists");
+        let data = folder.0.join("data");
+        let assigned = dir.assign(&mut settings, &[data.as_os_str().as_encoded_bytes()]);
+        assigned.expect("it exists");
+        std::fs::remove_dir(data).expect("it is empty");
+        let opened = StateFile::open(Path::new("/no/such/folder/s.conf"), &settings, &[]);
+        let why = opened.expect_err("nothing is writable");
         assert!(why.contains("/no/such/folder/s.conf") && why.contains("dir"));
     }
 }

@@ -85,7 +85,9 @@ fn change(group: &mut Group, name: &str, values: &[&[u8]], cx: &mut Context) -> 
         "failover-timeout" => options.failover_timeout = at_least(1)?,
         "parallel-syncs" => options.parallel_syncs = at_least(1)?,
         "quorum" => options.quorum = at_least(1)?,
-        "master-reboot-down-after-period" => options.reboot_down_after = at_least(0)?,
+        "master-reboot-down-after-period" | "primary-reboot-down-after-period" => {
+            options.reboot_down_after = at_least(0)?;
+        }
         "forget-after" => {
             options.forget_after = at_least(0)?;
             if options.forget_after != 0 {

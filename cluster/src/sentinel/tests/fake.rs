@@ -16,6 +16,10 @@ pub(super) struct Fake {
     pub(super) priority: i64,
     pub(super) offset: u64,
     pub(super) run: u64,
+    /// Port of the fake whose process answers at this port, too.
+    pub(super) process: Option<u16>,
+    /// Last lines of INFO.
+    pub(super) lines: &'static str,
     /// Errors in place of other replies, by command.
     pub(super) errors: BTreeMap<&'static str, &'static str>,
     /// All commands, except PING and INFO.
@@ -38,6 +42,8 @@ impl Fake {
             priority: 100,
             offset: 0,
             run: 1,
+            process: None,
+            lines: "",
             errors: BTreeMap::new(),
             commands: Vec::new(),
             says_down: false,
@@ -54,6 +60,11 @@ impl Fake {
     /// True if a command that starts with this text has arrived.
     pub(super) fn got(&self, command: &str) -> bool {
         self.commands.iter().any(|one| one.starts_with(command))
+    }
+
+    /// True if the command is unknown, so that a transaction with it is discarded.
+    pub(super) fn lacks(&self, command: &str) -> bool {
+        self.errors.get(command) == Some(&"ERR unknown command")
     }
 
     fn vote(&mut self, words: &[String]) -> Value {
@@ -74,7 +85,8 @@ impl Fake {
 
 fn info(fakes: &BTreeMap<u16, Fake>, port: u16) -> String {
     let fake = &fakes[&port];
-    let mut text = format!("run_id:{port:020}{:020}\r\n", fake.run);
+    let process = fake.process.unwrap_or(port);
+    let mut text = format!("run_id:{process:020}{:020}\r\n", fake.run);
     match fake.follows {
         None => {
             text += "role:master\r\n";
@@ -104,7 +116,7 @@ fn info(fakes: &BTreeMap<u16, Fake>, port: u16) -> String {
             );
         }
     }
-    text
+    text + fake.lines
 }
 
 /// Reply of a server or Sentinel to a command outside of MULTI.

@@ -8,6 +8,7 @@ mod monitoring;
 mod random;
 mod saved;
 mod votes;
+mod wrong_servers;
 
 use std::collections::{BTreeMap, VecDeque};
 use std::net::{IpAddr, Ipv4Addr};
@@ -235,6 +236,12 @@ impl World {
         match (name.as_str(), &mut line.queued) {
             ("EXEC", queued) => {
                 let queued = queued.take().expect("EXEC follows MULTI");
+                if queued
+                    .iter()
+                    .any(|words| self.fakes[&port].lacks(&words[0]))
+                {
+                    return Value::error("EXECABORT Transaction discarded");
+                }
                 let fakes = &mut self.fakes;
                 let replies = queued.iter().map(|words| fake::answer(fakes, port, words));
                 return Value::Array(replies.collect());

@@ -77,24 +77,12 @@ fn repeated_lines_are_merged_with_a_warning() {
 }
 
 #[test]
-fn the_state_file_takes_precedence() {
-    let mut both = setup(&[
+fn the_spelling_of_valkey_is_read() {
+    let written = rewritten(&[
         "monitor m 10.0.0.1 1 2",
-        "parallel-syncs m 4",
-        "monitor n 10.0.0.5 1 2",
+        "primary-reboot-down-after-period m 7",
     ]);
-    both.state = setup(&[
-        "monitor m 10.0.0.2 1 3",
-        "config-epoch m 4",
-        "known-replica m 10.0.0.1 1",
-    ])
-    .lines;
-    let mut world = World::of(both);
-    assert_eq!(world.field("SENTINEL MASTER m", "ip"), "10.0.0.2");
-    assert_eq!(world.field("SENTINEL MASTER m", "quorum"), "3");
-    assert_eq!(world.field("SENTINEL MASTER m", "num-slaves"), "1");
-    assert_eq!(world.field("SENTINEL MASTER m", "parallel-syncs"), "4");
-    assert_eq!(world.sentinel.groups(), ["m", "n"]);
+    assert!(written.contains(&"master-reboot-down-after-period m 7".to_owned()));
 }
 
 #[test]
@@ -130,7 +118,6 @@ fn a_bad_line_is_reported_with_its_number() {
         let fault = read(&["monitor a 10.0.0.1 1 1", "parallel-syncs a 1", line]).err();
         let expected = ConfigFault {
             line: 2,
-            is_state: false,
             why: why.to_owned(),
         };
         assert_eq!(fault, Some(expected), "{line}");

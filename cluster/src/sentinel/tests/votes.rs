@@ -48,20 +48,10 @@ fn a_vote_that_cannot_be_saved_is_not_given() {
     let mut world = World::new(&[]);
     world.disk = Disk::Full;
     assert_eq!(world.text(&request(3, LOW)), "*3 :0 $1 * :3");
-    assert!(
-        world
-            .sentinel
-            .info()
-            .ends_with("sentinel_last_save_status:err\r\n")
-    );
+    assert!(world.sentinel.is_save_failing());
     world.disk = Disk::Works;
     world.run(2000);
-    assert!(
-        world
-            .sentinel
-            .info()
-            .ends_with("sentinel_last_save_status:ok\r\n")
-    );
+    assert!(!world.sentinel.is_save_failing());
     // The epoch counts as voted, because the file of the failed save may exist.
     assert_eq!(world.text(&request(3, HIGH)), "*3 :0 $1 * :3");
     assert_eq!(

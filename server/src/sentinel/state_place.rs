@@ -1,0 +1,97 @@
+//! The separate state file of one Sentinel among several that share their folder and the name of their configuration file.
+//!
+//! The files are `NAME.state`, `NAME.2.state` and so on. A Sentinel holds the lock of `FILE.lock` while it uses one. The ID and the
+//! votes are in the same file, so it is safe for a Sentinel to continue with the file of another one that has ended.
+
+use std::fs::{File, TryLockError};
+use std::io;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use super::overlay;
+use crate::config::directive::{Directive, Origin};
+use crate::config::redis_file;
+
+/// Most Sentinels that share a folder.
+const MOST: usize = 64;
+
+/// A state file that no other Sentinel uses.
+#[derive(Debug)]
+pub(super) struct Place {
+    pub(super) path: PathBuf,
+    /// None if the folder can't be written, or if its file system has no locks.
+    _lock: Option<File>,
+}
+
+/// Paths of all state files. `first` is that of the configuration file's name in the folder.
+fn paths(first: &Path) -> impl Iterator<Item = PathBuf> {
+    (1..=MOST).map(|number| match number {
+        1 => first.with_added_extension("state"),
+        _ => first.with_added_extension(format!("{number}.state")),
+    })
+}
+
+impl Place {
+    /// Takes the file at `path`. None if another Sentinel uses it. Without locks that is assumed unless `is_likely_free`.
+    fn take(path: PathBuf, is_likely_free: bool) -> Option<Place> {
+        let mut options = File::options();
+        let lock = options.append(true).create(true);
+        let lock = lock.open(path.with_added_extension("lock")).ok();
+        match lock.as_ref().map(File::try_lock) {
+            Some(Ok(())) => Some(Place { path, _lock: lock }),
+            Some(Err(TryLockError::WouldBlock)) => None,
+            _ => is_likely_free.then_some(Place { path, _lock: None }),
+        }
+    }
+
+    /// Takes an existing state that no running Sentinel uses, preferably one that was saved with this port.
+    ///
+    /// # Errors
+    /// A state can't be read.
+    pub(super) fn existing(
+        first: &Path,
+        port: u16,
+    ) -> Result<Option<(Place, Vec<Directive>)>, String> {
+        let mut found = Vec::new();
+        for path in paths(first).filter(|path| path.exists()) {
+            let is_others = overlay::port(&read(&path)?).is_some_and(|other| other != port);
+            found.push((is_others, path));
+        }
+        found.sort_by_key(|(is_others, _)| *is_others);
+        let mut free = found.into_iter();
+        let place = free.find_map(|(is_others, path)| Place::take(path, !is_others));
+        // Its last owner may have saved again before it ended.
+        let with_state = |place: Place| read(&place.path).map(|state| (place, state));
+        place.map(with_state).transpose()
+    }
+
+    /// Takes a name that has no file yet.
+    ///
+    /// # Errors
+    /// All names are in use.
+    pub(super) fn unused(first: &Path) -> io::Result<Place> {
+        let places = paths(first).filter(|path| !path.exists());
+        let mut places = places.filter_map(|path| Place::take(path, true));
+        let place = places.find(|place| !place.path.exists());
+        place.ok_or_else(|| io::Error::other("too many Sentinels share the folder `dir`"))
+    }
+
+    /// Removes the state, because the configuration file has it now.
+    ///
+    /// # Errors
+    /// It still exists.
+    pub(super) fn remove(&self) -> io::Result<()> {
+        match std::fs::remove_file(&self.path) {
+            Err(error) if error.kind() != io::ErrorKind::NotFound => Err(error),
+            _ => Ok(()),
+        }
+    }
+}
+
+fn read(path: &Path) -> Result<Vec<Directive>, String> {
+    let text = std::fs::read(path);
+    let text = text.map_err(|error| format!("{} can't be read: {error}", path.display()))?;
+    let lines = redis_file::directives(&text, Origin::File(Arc::from(path)));
+    let lines: Result<Vec<Directive>, _> = lines.collect();
+    lines.map_err(|fault| fault.to_string())
+}
