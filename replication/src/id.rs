@@ -7,10 +7,27 @@ use std::fmt;
 
 /// Digits of an ID.
 const DIGITS: usize = 40;
+/// Digits of a [`GroupMark`]. The others still hold 128 random bits.
+const MARK_DIGITS: usize = 8;
 
 /// Random name of a history of data.
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
 pub struct ReplicationId([u8; DIGITS]);
+
+/// First digits of the IDs that the servers of a Sentinel's group create. They tell its data from that of strangers.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct GroupMark([u8; MARK_DIGITS]);
+
+impl GroupMark {
+    /// The mark of the group with this name: its hash by FNV-1a. Servers of all versions must compute the same.
+    pub fn of(name: &[u8]) -> Self {
+        let step = |hash: u32, byte: &u8| (hash ^ u32::from(*byte)).wrapping_mul(0x0100_0193);
+        let mut digits = [0; MARK_DIGITS];
+        let text = format!("{:08x}", name.iter().fold(0x811c_9dc5, step));
+        digits.copy_from_slice(text.as_bytes());
+        GroupMark(digits)
+    }
+}
 
 impl ReplicationId {
     /// ID shown when there is no history: 40 zeros.
@@ -35,6 +52,17 @@ impl ReplicationId {
             .then_some(ReplicationId(digits))
     }
 
+    /// This ID with the mark as its first digits.
+    pub fn with_mark(mut self, mark: GroupMark) -> Self {
+        self.0[..MARK_DIGITS].copy_from_slice(&mark.0);
+        self
+    }
+
+    /// True if a server of this group has created the ID.
+    pub fn has_mark(&self, mark: GroupMark) -> bool {
+        self.0.starts_with(&mark.0)
+    }
+
     /// The digits as text.
     pub fn as_str(&self) -> &str {
         // Never empty: every constructor ensures ASCII.
@@ -57,6 +85,13 @@ impl fmt::Debug for ReplicationId {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_mark_of_a_group_is_the_same_in_all_versions() {
+        let id = ReplicationId::NONE.with_mark(GroupMark::of(b"a"));
+        assert!(id.as_str().starts_with("e40c292c0"), "{id}");
+        assert!(id.has_mark(GroupMark::of(b"a")) && !id.has_mark(GroupMark::of(b"b")));
+    }
 
     #[test]
     fn an_id_is_read_back() {

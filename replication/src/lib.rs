@@ -8,6 +8,7 @@ pub mod members;
 pub mod offset;
 pub mod primary;
 pub mod replica;
+pub mod restart;
 pub mod trail;
 
 pub use backlog::Backlog;

@@ -69,13 +69,13 @@ fn run(launched: &mut Launched) -> Result<(), String> {
     };
     open_files::prepare(&mut settings, cores)?;
     let lists = listeners::open(&settings, cores).map_err(|why| why.0)?;
-    if !is_sentinel {
-        let known = launched
-            .child
-            .take()
-            .map_or(Ok(None), ChildSentinel::start)?;
-        named_primary::choose_role(&mut settings, known);
-    }
+    sentinel::reap_orphans()?;
+    let child = launched.child.take();
+    let known = child.map_or(Ok(None), ChildSentinel::start)?;
+    let inquiry = match is_sentinel {
+        true => None,
+        false => named_primary::choose_role(&mut settings, known),
+    };
     let (node, exchange) = Node::prepare(&mut settings, random_u64()?)?.unzip();
     let settings = Arc::new(settings);
     banner::show_logo(&settings, cores as usize, is_sentinel);
@@ -83,6 +83,9 @@ fn run(launched: &mut Launched) -> Result<(), String> {
     let spec = core_spec(cores, &settings)?;
     let process = new_process(cores, exchange, launched)?;
     process.begin_with(users);
+    if let Some(inquiry) = inquiry {
+        process.replication.join_group(inquiry);
+    }
     process.replication.following.set_starting(true);
     let notify = leaked(&spec, Waker::notify);
     process.set_waker(notify);

@@ -240,6 +240,50 @@ fn a_failover_waits_for_missing_members_until_an_operator_gives_them_up() {
     until("a failover", || group.primary() == 2);
 }
 
+/// The recipe of the manual, for a group that has lost two of its three machines.
+#[test]
+#[ignore = "starts processes"]
+fn long_an_operator_can_go_on_without_a_quorum_of_sentinels() {
+    let group = Group::with_options("no-quorum", &[Watcher::Darter; 3], &MEMBER);
+    until_counted(&group.nodes[0].server, 2);
+    order(&group.nodes[0].server, "SET a 1");
+    let (server, sentinel) = (&group.nodes[2].server, &group.sentinels[0]);
+    until("the copy", || say(server, "GET a").number() == Some(1));
+    group.nodes[..2].iter().for_each(|node| node.server.kill());
+    group.sentinels[1..].iter().for_each(Server::kill);
+    until("the primary is down", || {
+        info(&mut connect(sentinel.address()), "sentinel", "master0").contains("status=sdown")
+    });
+    order(server, "CONFIG SET replicas-before-reply 0");
+    order(sentinel, "SENTINEL FAILOVER group");
+    until("a failover", || group.primary() == 2);
+    assert_eq!(say(server, "INCR a"), Reply::Integer(2));
+}
+
+/// A replica of a replica gets no list of members with its copy.
+#[test]
+#[ignore = "starts processes"]
+fn long_a_promoted_copy_of_a_replica_continues_its_group() {
+    let Members { primary, replicas } = Members::start(2, &[]);
+    order(&primary, "SET a 1");
+    let member = &replicas[0].0;
+    until("the write", || say(member, "GET a").number() == Some(1));
+    let [copy, newcomer] = [(); 2].map(|()| Server::with_options(2, &MEMBER));
+    follow(&copy, member);
+    until("the copy", || say(&copy, "GET a").number() == Some(1));
+    primary.kill();
+    order(&copy, "REPLICAOF NO ONE");
+    follow(&newcomer, &copy);
+    let mut writer = connect(copy.address());
+    order(&copy, "CONFIG SET replicas-before-reply-timeout 60000");
+    writer.queue("SET b 1").send().expect("the server reads");
+    assert!(writer.is_silent_for(Duration::from_secs(3)), "a new group");
+    replicas
+        .iter()
+        .for_each(|(member, _)| follow(member, &copy));
+    assert!(writer.flush().expect("a reply")[0].is_ok());
+}
+
 /// A fault of one server, or a planned switch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Fault {

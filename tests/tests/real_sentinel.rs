@@ -12,9 +12,9 @@ use std::time::{Duration, Instant};
 
 use darter_tests::real::crowd::{ask, connect};
 use darter_tests::real::harm::{Suspended, suspend};
-use darter_tests::real::replicas::{follow, info, until};
+use darter_tests::real::replicas::{follow, info, until, until_linked};
 use darter_tests::real::watched::{DOWN_AFTER, Group, Lost, NAME, Watcher, Writer};
-use darter_tests::real::{Cable, Scene, Server};
+use darter_tests::real::{Cable, Reply, Scene, Server};
 
 /// Longest time until writes continue: detection, votes, promotion, and the client's timeout.
 const MOST: Duration = Duration::from_secs(10);
@@ -227,6 +227,196 @@ fn a_primary_behind_address_translation_finds_itself() {
     cable.plug(server.address());
     until("it is the primary", || role(&server) == "master");
     assert!(ask(&mut connect(cable.address()), "SET a 1").is_ok());
+}
+
+/// A primary without files and a replica that know their only Sentinel. The primary's address is that of a cable.
+struct Pair {
+    primary: Server,
+    replica: Server,
+    sentinel: Server,
+    cable: Cable,
+    _scene: Scene,
+}
+
+impl Pair {
+    /// Starts the servers, which have one key afterwards.
+    fn start(name: &str, watcher: Watcher, replica_options: &[&str]) -> Pair {
+        let (scene, cable) = (Scene::new(name), Cable::new());
+        let port = cable.address().port().to_string();
+        let file = scene.path("sentinel.conf");
+        let sentinel = watcher.watch(&file, cable.address().port(), 1);
+        assert!(say(&sentinel, "SENTINEL DEBUG info-period 200").is_ok());
+        let address = sentinel.address().to_string();
+        let common = [
+            "--sentinels",
+            NAME,
+            &address,
+            "--repl-diskless-sync-delay",
+            "0",
+        ];
+        let announced = ["--replica-announce-port", &port];
+        let primary = Server::with_options(2, &[&common[..], &announced].concat());
+        cable.plug(primary.address());
+        assert!(say(&primary, "SET a 1").is_ok());
+        let replica = Server::with_options(2, &[&common, replica_options].concat());
+        until_linked(&mut connect(replica.address()));
+        until("the Sentinel sees the link", || {
+            let replicas = say(&sentinel, &format!("SENTINEL REPLICAS {NAME}"));
+            replicas
+                .to_string()
+                .contains(r#""master-link-status", "ok""#)
+        });
+        Pair {
+            primary,
+            replica,
+            sentinel,
+            cable,
+            _scene: scene,
+        }
+    }
+
+    /// Restarts the primary while the Sentinel can't notice that.
+    fn restart_primary(&mut self) {
+        let patient = format!("SENTINEL SET {NAME} down-after-milliseconds 5000");
+        assert!(say(&self.sentinel, &patient).is_ok());
+        self.primary.kill();
+        self.primary.restart();
+    }
+
+    fn until_replica_takes_over(&self) {
+        let port = self.replica.address().port().to_string();
+        until("a failover", || {
+            let named = format!("SENTINEL GET-MASTER-ADDR-BY-NAME {NAME}");
+            say(&self.sentinel, &named).to_string().contains(&port)
+        });
+        assert_eq!(say(&self.replica, "GET a").number(), Some(1));
+    }
+}
+
+fn say(server: &Server, command: &str) -> Reply {
+    ask(&mut connect(server.address()), command)
+}
+
+fn replica_takes_over_from_empty_primary(name: &str, watcher: Watcher) {
+    let mut pair = Pair::start(name, watcher, &[]);
+    pair.restart_primary();
+    let refused = say(&pair.primary, "SET a 2").to_string();
+    assert!(refused.starts_with("-OUTDATED"), "{refused}");
+    pair.until_replica_takes_over();
+    until("the former primary has the key", || {
+        let reply = connect(pair.primary.address()).ask("GET a");
+        reply.is_ok_and(|reply| reply.number() == Some(1))
+    });
+    assert!(say(&pair.replica, "FLUSHALL").is_ok());
+    until("FLUSHALL is replicated", || {
+        let reply = connect(pair.primary.address()).ask("DBSIZE");
+        reply.is_ok_and(|reply| reply == Reply::Integer(0))
+    });
+}
+
+#[test]
+#[ignore = "starts processes"]
+fn a_replica_takes_over_from_a_primary_that_restarts_empty() {
+    replica_takes_over_from_empty_primary("empty", Watcher::Darter);
+}
+
+#[test]
+#[ignore = "starts processes"]
+fn long_a_replica_takes_over_from_an_empty_primary_under_redis_sentinel() {
+    replica_takes_over_from_empty_primary("empty-redis", Watcher::Redis);
+}
+
+#[test]
+#[ignore = "starts processes"]
+fn long_a_replica_takes_over_from_a_primary_with_an_older_snapshot() {
+    let mut pair = Pair::start("older", Watcher::Darter, &[]);
+    let mut client = connect(pair.primary.address());
+    for command in ["SAVE", "SET b 2"] {
+        assert!(ask(&mut client, command).is_ok());
+    }
+    assert_eq!(ask(&mut client, "WAIT 1 0"), Reply::Integer(1));
+    pair.restart_primary();
+    pair.until_replica_takes_over();
+    assert_eq!(say(&pair.replica, "GET b").number(), Some(2));
+}
+
+#[test]
+#[ignore = "starts processes"]
+fn long_a_replica_that_loads_its_files_later_takes_over() {
+    let mut pair = Pair::start("later", Watcher::Darter, &["--appendonly", "yes"]);
+    until("the replica has its files", || {
+        let mut client = connect(pair.replica.address());
+        let is_idle = |name| info(&mut connect(pair.replica.address()), "persistence", name) == "0";
+        is_idle("aof_rewrite_in_progress")
+            && is_idle("aof_rewrite_scheduled")
+            && ask(&mut client, "GET a").number() == Some(1)
+    });
+    pair.replica.terminate();
+    pair.restart_primary();
+    let mut writer = connect(pair.primary.address());
+    writer.queue("SET a 2").send().expect("the server reads");
+    assert!(writer.is_silent_for(Duration::from_secs(3)));
+    pair.replica.restart();
+    pair.until_replica_takes_over();
+    assert!(!writer.flush().expect("a reply")[0].is_ok());
+}
+
+#[test]
+#[ignore = "starts processes"]
+fn long_an_empty_primary_serves_if_no_replica_has_data() {
+    let mut pair = Pair::start("no-data", Watcher::Darter, &[]);
+    let mut client = connect(pair.primary.address());
+    assert!(ask(&mut client, "FLUSHALL").is_ok());
+    assert_eq!(ask(&mut client, "WAIT 1 0"), Reply::Integer(1));
+    pair.restart_primary();
+    assert!(say(&pair.primary, "SET a 2").is_ok());
+    until("the replica follows", || {
+        say(&pair.replica, "GET a").number() == Some(2)
+    });
+    pair.replica.kill();
+    pair.restart_primary();
+    assert!(say(&pair.primary, "SET a 3").is_ok());
+}
+
+#[test]
+#[ignore = "starts processes"]
+fn long_an_operator_can_let_an_empty_primary_serve() {
+    let mut pair = Pair::start("overruled", Watcher::Darter, &["--replica-priority", "0"]);
+    pair.restart_primary();
+    until("PING fails", || {
+        say(&pair.primary, "PING")
+            .to_string()
+            .starts_with("-OUTDATED")
+    });
+    assert!(say(&pair.primary, "REPLICAOF NO ONE").is_ok());
+    until("the replica is empty", || {
+        say(&pair.replica, "DBSIZE") == Reply::Integer(0)
+    });
+}
+
+#[test]
+#[ignore = "starts processes"]
+fn a_replica_does_not_copy_a_stranger_at_the_address_of_its_primary() {
+    let pair = Pair::start("stranger", Watcher::Darter, &[]);
+    let stranger = Server::with_options(1, &["--repl-diskless-sync-delay", "0"]);
+    assert!(say(&stranger, "SET other 1").is_ok());
+    let set_priority = |priority| {
+        let command = format!("CONFIG SET replica-priority {priority}");
+        assert!(say(&pair.replica, &command).is_ok());
+    };
+    // Without a failover the replica has time for its attempts.
+    set_priority(0);
+    pair.cable.plug(stranger.address());
+    pair.primary.kill();
+    let mut client = connect(stranger.address());
+    until("the replica has asked twice", || {
+        info(&mut client, "stats", "sync_full")
+            .parse::<u64>()
+            .is_ok_and(|count| count >= 2)
+    });
+    set_priority(100);
+    pair.until_replica_takes_over();
+    assert_eq!(role(&stranger), "master");
 }
 
 /// Workers of Celery end at the error UNBLOCKED, but reconnect after a closed connection.

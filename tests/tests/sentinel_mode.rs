@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::fs;
 use std::net::{SocketAddr, TcpStream};
+use std::process::Command;
 use std::time::Duration;
 
 use rustix::process::{Pid, Signal, kill_process};
@@ -11,7 +12,7 @@ use darter_tests::real::crowd::{ask, connect};
 use darter_tests::real::replicas::{info, until};
 use darter_tests::real::watched::Watcher;
 use darter_tests::real::{
-    Client, Reply, Scene, Server, free_address, named, run_to_end, run_words,
+    Cable, Client, Reply, Scene, Server, free_address, named, run_to_end, run_words,
 };
 
 /// Writes a configuration that monitors `server` as `group`, and returns its path.
@@ -253,4 +254,155 @@ fn a_server_follows_restarts_and_ends_its_sentinel() {
         status == 1 && text.contains(">>> 'sentinel parallel-syncs other 1'"),
         "{text}"
     );
+}
+
+/// The server starts before its Sentinel, which first names a former primary, like one that was set up anew.
+#[test]
+#[ignore = "starts processes"]
+fn a_server_follows_late_and_newer_answers_of_its_sentinel() {
+    let (scene, first, second) = (
+        Scene::new("sentinel-late"),
+        Server::start(1),
+        Server::start(1),
+    );
+    let sentinel = Watcher::Darter.start(&configure(&scene, &first));
+    let cable = Cable::new();
+    let server = Server::with_options(1, &["--sentinels", "group", &cable.address().to_string()]);
+    let mut client = connect(server.address());
+    assert_eq!(info(&mut client, "replication", "role"), "master");
+    let mut until_follows = |primary: &Server| {
+        let port = primary.address().port().to_string();
+        until("the named primary", || {
+            ask(&mut client, "ROLE").to_string().contains(&port)
+        });
+    };
+    cable.plug(sentinel.address());
+    until_follows(&first);
+    // The Sentinel itself would correct the replica after `failover-timeout`, three minutes.
+    let (id, port) = ("a".repeat(40), second.address().port());
+    let hello = format!(
+        "127.0.0.1,{},{id},1,group,127.0.0.1,{port},1",
+        free_address().port()
+    );
+    let publish = format!("PUBLISH __sentinel__:hello {hello}");
+    assert_eq!(
+        ask(&mut connect(sentinel.address()), &publish),
+        Reply::Integer(1)
+    );
+    until_follows(&second);
+}
+
+#[test]
+#[ignore = "starts processes"]
+fn flags_configure_a_sentinel_whose_info_ends_with_its_groups() {
+    let (scene, server) = (Scene::new("sentinel-flags"), Server::start(1));
+    let (file, port) = (
+        scene.path("sentinel.conf"),
+        server.address().port().to_string(),
+    );
+    fs::write(&file, "user default on nopass ~* &* alldbs +@all\n").expect("it can be written");
+    let mut command = named("darter");
+    command.args([
+        &file,
+        "--sentinel",
+        "monitor",
+        "group",
+        "127.0.0.1",
+        &port,
+        "1",
+    ]);
+    let mut sentinel = Server::run(command, &[]);
+    for _ in 0..2 {
+        let mut client = connect(sentinel.address());
+        assert!(ask(&mut client, "SENTINEL FLUSHCONFIG").is_ok());
+        let Reply::Bulk(Some(text)) = ask(&mut client, "INFO sentinel") else {
+            panic!("INFO is a string");
+        };
+        let text = String::from_utf8_lossy(&text);
+        let with_status: Vec<&str> = text.lines().filter(|it| it.contains("status")).collect();
+        assert_eq!(with_status, Vec::from_iter(text.lines().next_back()));
+        assert!(with_status[0].starts_with("master0:name=group,"), "{text}");
+        assert_eq!(
+            info(&mut client, "stats", "sentinel_last_save_status"),
+            "ok"
+        );
+        sentinel.kill();
+        sentinel.restart();
+    }
+}
+
+/// A command that runs the rest of its arguments in new namespaces, as a container does.
+fn contained(options: &[&str]) -> Command {
+    let mut command = Command::new("unshare");
+    command.arg("--map-root-user").args(options);
+    command
+}
+
+#[test]
+#[ignore = "starts processes"]
+fn edits_of_a_mounted_file_count_and_the_rest_of_the_state_stays() {
+    let (scene, server) = (Scene::new("sentinel-mounted"), Server::start(1));
+    let file = configure(&scene, &server);
+    append(
+        &file,
+        "sentinel auth-pass group hidden\nsentinel parallel-syncs group 2\n",
+    );
+    let start = || {
+        let mount = r#"mount --bind "$1" "$1" && exec "$0" "$@""#;
+        let mut command = contained(&["--mount", "sh", "-c", mount]);
+        command
+            .arg(named("darter").get_program())
+            .args([&file, "--sentinel"]);
+        let sentinel = Server::run(command, &[]);
+        let saved = ask(
+            &mut connect(sentinel.address()),
+            "SENTINEL SET group quorum 7",
+        );
+        assert!(saved.is_ok(), "{saved}");
+        sentinel
+    };
+    let say =
+        |sentinel: &Server, command| ask(&mut connect(sentinel.address()), command).to_string();
+    let (mut one, other) = (start(), start());
+    let id = say(&one, "SENTINEL MYID");
+    assert_ne!(id, say(&other, "SENTINEL MYID"));
+    let state = fs::read_to_string(scene.path("sentinel.conf.state")).expect("it was saved");
+    assert!(!state.contains("hidden"), "{state}");
+    one.kill();
+    append(&file, "sentinel parallel-syncs group 3\n");
+    one.restart();
+    assert_eq!(say(&one, "SENTINEL MYID"), id);
+    let fields = say(&one, "SENTINEL MASTER group");
+    let has = |field| fields.contains(field);
+    assert!(
+        has(r#""parallel-syncs", "3""#) && has(r#""quorum", "7""#),
+        "{fields}"
+    );
+}
+
+#[test]
+#[ignore = "starts processes"]
+fn as_process_one_a_sentinel_reaps_the_orphans_of_its_scripts() {
+    let (scene, server) = (Scene::new("sentinel-orphans"), Server::start(1));
+    let file = configure(&scene, &server);
+    // The script ends before its child. The second call finds out whether the child of the first one is gone.
+    let script = "#!/bin/sh\nif [ ! -e orphan ]; then sleep 0.1 & echo $! >orphan\n\
+                  elif ! kill -0 $(cat orphan); then : >reaped; fi\n";
+    fs::write(scene.path("notify"), script).expect("the file can be written");
+    let mode = std::os::unix::fs::PermissionsExt::from_mode(0o700);
+    fs::set_permissions(scene.path("notify"), mode).expect("the test owns it");
+    append(&file, "sentinel notification-script group ./notify\n");
+    let mut command = contained(&["--pid", "--fork", "--kill-child"]);
+    command
+        .arg(named("darter").get_program())
+        .args([&file, "--sentinel"]);
+    let sentinel = Server::run(command, &[]);
+    let mut client = connect(sentinel.address());
+    assert_eq!(info(&mut client, "server", "process_id"), "1");
+    let has_line = || fs::read(scene.path("orphan")).is_ok_and(|text| text.ends_with(b"\n"));
+    until("the first call", has_line);
+    until("the orphan is reaped", || {
+        assert!(ask(&mut client, "SENTINEL SET group quorum 1").is_ok());
+        fs::exists(scene.path("reaped")).expect("the folder exists")
+    });
 }

@@ -12,7 +12,7 @@ use std::ops::Range;
 use std::time::{Duration, Instant};
 
 use darter_tests::seeds::{self, number};
-use darter_tests::sentinel::{Failure, Fault, Figures, log, run, shortest};
+use darter_tests::sentinel::{Failure, Fault, Figures, GUARDED_SEEDS, log, run, shortest};
 
 /// Time for seeds if no variable sets their number.
 const USUAL: Duration = Duration::from_secs(30);
@@ -85,6 +85,15 @@ fn rare_histories_stay_correct() {
         16_901, 17_224, 21_966, 28_973, 31_321, 41_883, 45_575, 61_156, 64_718, 67_293, 104_488,
         123_851, 181_335, 184_589, 300_187, 334_533, 635_297, 677_578, 729_541,
     ] {
+        if let Err(failure) = run(seed, Fault::None) {
+            panic!("SIM_SEED={seed}: {failure}");
+        }
+    }
+}
+
+#[test]
+fn no_empty_stale_or_foreign_server_replaces_the_data() {
+    for seed in (0..100).map(|number| number * GUARDED_SEEDS) {
         if let Err(failure) = run(seed, Fault::None) {
             panic!("SIM_SEED={seed}: {failure}");
         }

@@ -52,6 +52,8 @@ pub struct Introduction {
     pub content: Content,
     /// True if it used SYNC: it gets neither ID nor offset, and sends no acknowledgements.
     pub is_mute: bool,
+    /// Data that it has.
+    pub holding: crate::restart::Holding,
 }
 
 impl Introduction {

@@ -11,6 +11,7 @@ use std::collections::VecDeque;
 use engine::resp::reply::{Protocol, ReplyWriter};
 
 use crate::members::{Hello, Welcome};
+use crate::restart::Holding;
 
 /// Properties that this server reports to its primary.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -27,6 +28,8 @@ pub struct Introduction {
     pub hands_over: bool,
     /// Introduction as a member, if this server is one.
     pub member: Option<Hello>,
+    /// Data of this server, for a primary that may have lost its own.
+    pub holding: Holding,
 }
 
 /// Request that the next reply answers.
@@ -70,8 +73,9 @@ impl Introduction {
         if let Some(address) = &self.address {
             say(&[b"REPLCONF", b"ip-address", address], Request::Address);
         }
-        let abilities: &[&[u8]] = &[b"REPLCONF", b"capa", b"eof", b"capa", b"psync2"];
-        say(abilities, Request::Abilities);
+        let mut abilities: Vec<&[u8]> = vec![b"REPLCONF", b"capa", b"eof", b"capa", b"psync2"];
+        abilities.extend(self.holding.word().into_iter().flat_map(|it| [b"capa", it]));
+        say(&abilities, Request::Abilities);
         say(&[b"REPLCONF", b"version", VERSION], Request::Version);
         // A server that takes over is still a replica, so its answer would be outdated at once.
         if let Some(hello) = self.member.as_ref().filter(|_| !self.hands_over) {

@@ -55,9 +55,9 @@ pub enum Action {
     /// The primary has answered the introduction as a member. The caller may refuse it: it then calls [`Link::part`], and skips the
     /// remaining actions.
     Welcomed(Option<Welcome>),
-    /// The primary's history does not contain the local data, so a snapshot at this offset will replace it. The caller may refuse
+    /// The primary's history does not contain the local data, so a snapshot at this position will replace it. The caller may refuse
     /// this in the same way.
-    Replace(ReplicationOffset),
+    Replace(Known),
     /// Start of a snapshot.
     Begin {
         /// History and offset of the data once it is loaded.
@@ -515,7 +515,7 @@ impl Link {
                         note(out, &format!("Full resync from master: {id}:{offset}"));
                         let offset = ReplicationOffset(offset);
                         let known = Known { id, offset };
-                        out.push(Action::Replace(offset));
+                        out.push(Action::Replace(known));
                         self.enter(Stage::Announced { known }, now);
                     }
                     _ => self.part(now, "Master replied with wrong +FULLRESYNC syntax.", out),

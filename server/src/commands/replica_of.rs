@@ -87,6 +87,7 @@ fn replica_of(
         "id={} addr={}",
         context.connection.id, context.connection.socket.peer
     );
+    crate::replication::restart::role_ordered(context.core, wanted.is_none());
     context.core.turn(wanted, from, context.waiting);
     Ok(Answered::Later)
 }

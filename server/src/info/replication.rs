@@ -13,16 +13,26 @@ pub(super) fn write(report: &Report, text: &mut Text) {
     let state = &report.process.replication;
     let failover = state.failover().name();
     let member = member(report);
+    let claimants = match state.following.is_replica() {
+        true => Vec::new(),
+        false => state.guard.claimants(),
+    };
     let primary = state.primary();
     match state.following.report() {
         Some(following) => write_link(report, &following, text),
         None => text.line("role", "master"),
     }
-    text.line("connected_slaves", primary.replicas().len());
+    let listed = primary.replicas().len();
+    text.line("connected_slaves", listed + claimants.len());
     if report.settings.replication.min_replicas_to_write > 0 {
         text.line("min_slaves_good_slaves", state.good());
     }
     replicas(report, &primary, text);
+    // Sentinels promote only replicas that they know, and find them in this list.
+    for (number, (ip, port)) in (listed..).zip(&claimants) {
+        let fields = format_args!("ip={ip},port={port},state=wait_bgsave,offset=0,lag=0");
+        text.line(&format!("slave{number}"), fields);
+    }
     text.line("master_failover_state", failover);
     let history = state.history().clone();
     let former = history.former();
@@ -35,6 +45,10 @@ pub(super) fn write(report: &Report, text: &mut Text) {
         None => text.line("second_repl_offset", -1),
     }
     backlog(report, &primary, text);
+    if let Some(group) = state.guard.group() {
+        text.line("sentinel_group", group);
+        text.switch("master_outdated", !claimants.is_empty());
+    }
     if let Some((counted, member)) = member {
         text.switch("member_elected", counted.is_some());
         text.line("member_replicas", counted.unwrap_or(0));

@@ -15,4 +15,5 @@ pub mod position;
 pub mod primary;
 pub(crate) mod refusals;
 pub mod replica;
+pub mod restart;
 pub mod state;

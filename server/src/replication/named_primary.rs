@@ -5,14 +5,15 @@
 //!   before the cores run:  all Sentinels are asked ─┬─ the address is this server's ─> it starts as primary
 //!                                                   ├─ another address ──────────────> it starts as replica
 //!                                                   └─ no answer ────────────────────> it starts as configured
-//!   later, on core 0:      a replica whose primary has its own run ID becomes the primary
+//!   later, on core 0:      a first or newer answer corrects the role, see [`watch`]
+//!                          a replica whose primary has its own run ID becomes the primary
 //! ```
 //!
 //! A primary that the Sentinels consider down waits a moment: they may be promoting a replica, which would discard its writes.
 //!
-//! The second check is for addresses that lead to this server, but do not look like it, for example behind address translation.
+//! The check of the run ID is for addresses that lead to this server, but do not look like it, for example behind address translation.
 
-mod on_core;
+pub(super) mod watch;
 
 use std::io::{self, ErrorKind, Write};
 use std::net::{IpAddr, SocketAddr, UdpSocket};
@@ -44,6 +45,8 @@ struct Named {
     primary: Primary,
     /// True if a failover is running, or may begin at any moment.
     is_failing: bool,
+    /// Number of replicas that the Sentinel considers up.
+    replicas: usize,
 }
 
 /// Sentinels that a server can ask for its primary.
@@ -53,9 +56,50 @@ pub(crate) struct Sentinels {
     pub(crate) login: Login,
 }
 
+/// The question to the Sentinels, and its result so far.
+#[derive(Debug)]
+pub(crate) struct Inquiry {
+    sentinels: Sentinels,
+    /// The newest answer.
+    named: Option<Named>,
+    /// Time of the first answer, or of the end of loading if that is later.
+    answered: Instant,
+    /// The primary that this server follows as a result; None if it is the primary.
+    role: Option<Primary>,
+    /// True if a Sentinel is a child of this server, so that an answer will come.
+    has_child: bool,
+}
+
+impl Inquiry {
+    /// Name of the group.
+    pub(super) fn group(&self) -> &Text {
+        &self.sentinels.group.name
+    }
+
+    /// Number of replicas that a primary without data waits for.
+    pub(super) fn expected_replicas(&self) -> usize {
+        match &self.named {
+            Some(named) => named.replicas,
+            None if self.has_child => usize::MAX,
+            None => 0,
+        }
+    }
+
+    /// True if the Sentinels consider the primary down, or are replacing it.
+    pub(super) fn is_primary_failing(&self) -> bool {
+        self.named.as_ref().is_some_and(|named| named.is_failing)
+    }
+
+    /// True if this is the first answer, or a newer one with another primary.
+    fn is_news(&self, named: &Named) -> bool {
+        let known = self.named.as_ref();
+        known.is_none_or(|known| named.epoch > known.epoch && named.primary != known.primary)
+    }
+}
+
 /// Sets the role with which the server starts, as the Sentinels of the parameter `sentinels` name it, or else those `known` to
-/// the server's own Sentinel. Blocks for [`PATIENCE`] if no Sentinel answers.
-pub(crate) fn choose_role(settings: &mut Settings, known: Option<Sentinels>) {
+/// the server's own Sentinel. Blocks for [`PATIENCE`] if no Sentinel answers. Returns None for a server without Sentinels.
+pub(crate) fn choose_role(settings: &mut Settings, known: Option<Sentinels>) -> Option<Inquiry> {
     let configured = settings
         .replication
         .sentinels
@@ -70,38 +114,43 @@ pub(crate) fn choose_role(settings: &mut Settings, known: Option<Sentinels>) {
                 "The Sentinel does not monitor exactly one group, so the role is as configured: name the group with `sentinels`"
             );
         }
-        return;
+        return None;
     };
     let name = &sentinels.group.name;
-    match settled_primary(&sentinels, settings) {
-        Ok(primary) if is_here(&primary, settings) => {
+    let named = settled_primary(&sentinels, settings);
+    match named.as_ref().map(|named| &named.primary) {
+        Ok(primary) if is_here(primary, settings) => {
             tracing::info!("Sentinel names this server as the primary of {name}");
             settings.replication.replicaof = None;
         }
         Ok(primary) => {
-            tracing::info!(
-                "Sentinel names {} as the primary of {name}",
-                shown(&primary)
-            );
-            settings.replication.replicaof = Some(primary);
+            tracing::info!("Sentinel names {} as the primary of {name}", shown(primary));
+            settings.replication.replicaof = Some(primary.clone());
         }
         Err(why) => {
             tracing::warn!(
-                "No Sentinel names the primary of {name}, so the role is as configured: {why}"
+                "No Sentinel names the primary of {name}, so the role is as configured until one does: {why}"
             );
         }
     }
+    Some(Inquiry {
+        sentinels,
+        named: named.ok(),
+        answered: Instant::now(),
+        role: settings.replication.replicaof.clone(),
+        has_child: settings.replication.with_sentinel.is_some(),
+    })
 }
 
 /// Asks for the primary. If that is this server and it is being replaced, asks again for at most [`PATIENCE`].
-fn settled_primary(sentinels: &Sentinels, settings: &Settings) -> Result<Primary, String> {
+fn settled_primary(sentinels: &Sentinels, settings: &Settings) -> Result<Named, String> {
     let mut named = ask_all(sentinels)?;
     let end = Instant::now() + PATIENCE;
     while named.is_failing && is_here(&named.primary, settings) && Instant::now() < end {
         std::thread::sleep(PAUSE);
         named = ask_all(sentinels).unwrap_or(named);
     }
-    Ok(named.primary)
+    Ok(named)
 }
 
 fn shown(primary: &Primary) -> String {
@@ -141,7 +190,7 @@ fn ask_all(Sentinels { group, login }: &Sentinels) -> Result<Named, String> {
     }
     let newest = named
         .into_iter()
-        .max_by_key(|named: &Named| (named.epoch, named.is_failing));
+        .max_by_key(|named: &Named| (named.epoch, named.is_failing, named.replicas));
     newest.ok_or(why)
 }
 
@@ -171,6 +220,11 @@ fn ask(peer: &mut Peer, group: &[u8]) -> Result<Named, String> {
     let described = ask(&[b"SENTINEL", b"MASTER", group])?;
     // During a failover this is the new primary already, unlike the address in the description.
     let address = ask(&[b"SENTINEL", b"GET-MASTER-ADDR-BY-NAME", group])?;
+    // A user that may not list the replicas still gets its role.
+    let replicas = match ask(&[b"SENTINEL", b"REPLICAS", group]) {
+        Ok(Value::Array(all)) => all.iter().filter(|one| !has_flag(one, b"s_down")).count(),
+        _ => 0,
+    };
     let epoch = field(&described, b"config-epoch").and_then(number);
     let named = match &address {
         Value::Array(words) => match words.as_slice() {
@@ -184,13 +238,19 @@ fn ask(peer: &mut Peer, group: &[u8]) -> Result<Named, String> {
     };
     let port = port.try_into().map_err(|_| "unexpected reply".to_owned())?;
     let host = Text::from(host);
-    let flags = field(&described, b"flags").and_then(Value::text);
-    let mut flags = flags.unwrap_or_default().split(|byte| *byte == b',');
     Ok(Named {
         epoch,
-        is_failing: flags.any(|flag| matches!(flag, b"s_down" | b"failover_in_progress")),
+        is_failing: has_flag(&described, b"s_down")
+            || has_flag(&described, b"failover_in_progress"),
         primary: Primary { host, port },
+        replicas,
     })
+}
+
+fn has_flag(described: &Value, flag: &[u8]) -> bool {
+    let flags = field(described, b"flags").and_then(Value::text);
+    let mut flags = flags.unwrap_or_default().split(|byte| *byte == b',');
+    flags.any(|one| one == flag)
 }
 
 fn number(value: &Value) -> Option<u64> {

@@ -1,6 +1,6 @@
 //! Replication state of the process, which all cores share.
 //!
-//! Invariant: code that needs several of the locks takes them in this order: failover, members, primary, history.
+//! Invariant: code that needs several of the locks takes them in this order: failover, members, guard, primary, history.
 
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -12,8 +12,10 @@ use replication::members::MemberId;
 use replication::{Failover, History, Primary, ReplicationId};
 
 use super::members::shared::Members;
+use super::named_primary::Inquiry;
 use super::position::Position;
 use super::replica::following::Following;
+use super::restart::Guard;
 
 /// See the module comment.
 #[derive(Debug)]
@@ -43,6 +45,8 @@ pub struct ReplicationState {
     pub following: Following,
     /// State for `replicas-before-reply`.
     pub members: Members,
+    /// State for `sentinels` and `with-sentinel`.
+    pub guard: Guard,
 }
 
 impl ReplicationState {
@@ -67,6 +71,7 @@ impl ReplicationState {
             least: AtomicUsize::new(0),
             following: Following::default(),
             members: Members::default(),
+            guard: Guard::default(),
         };
         let id = state.new_id();
         state.history().begin_anew(id);
@@ -101,7 +106,15 @@ impl ReplicationState {
         for part in bits.chunks_mut(8) {
             part.copy_from_slice(&names.next_u64().to_le_bytes()[..part.len()]);
         }
-        ReplicationId::from_random(bits)
+        let id = ReplicationId::from_random(bits);
+        self.guard.mark().map_or(id, |mark| id.with_mark(mark))
+    }
+
+    /// Makes this server one of the group that `inquiry` is about. Must be called before the cores start.
+    pub(crate) fn join_group(&self, inquiry: Inquiry) {
+        self.guard.join(inquiry);
+        let id = self.new_id();
+        self.history().begin_anew(id);
     }
 
     /// Returns a new random number for this server as a member.

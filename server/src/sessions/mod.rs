@@ -70,7 +70,8 @@ pub enum Hold {
     Pause,
     /// A write waits because the disk does not keep up with the append-only file.
     Disk,
-    /// Data has been loading for less than 100 ms. Commands wait for its end instead of getting a LOADING error.
+    /// Data has been loading for less than 100 ms. Commands wait for its end instead of getting a LOADING error. They also wait
+    /// while a restarted primary finds out whether its replicas have more data.
     Load,
     /// A write waits because MIGRATE is moving its key to another server.
     WriteBlock,

@@ -3,7 +3,7 @@
 use std::io::{Read, Write};
 use std::net::{Ipv4Addr, Shutdown, SocketAddr, TcpListener, TcpStream};
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, OnceLock};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use super::server::free_address;
@@ -13,7 +13,7 @@ const A_MOMENT: Duration = Duration::from_millis(2);
 
 #[derive(Default)]
 struct State {
-    server: OnceLock<SocketAddr>,
+    server: Mutex<Option<SocketAddr>>,
     is_cut: AtomicBool,
     has_ended: AtomicBool,
     connections: Mutex<Vec<TcpStream>>,
@@ -39,7 +39,8 @@ impl State {
             if !self.pass() {
                 return;
             }
-            let server = self.server.get().map(TcpStream::connect);
+            let server = *self.server.lock().expect("no thread panicked");
+            let server = server.map(TcpStream::connect);
             // While the server does not run, clients are refused.
             let Some(Ok(server)) = server else { continue };
             for stream in [&client, &server] {
@@ -95,9 +96,9 @@ impl Cable {
         Cable { address, state }
     }
 
-    /// Connects it to a server. Only the first call has an effect.
+    /// Connects it to a server. Open connections keep theirs.
     pub fn plug(&self, server: SocketAddr) {
-        let _ = self.state.server.set(server);
+        *self.state.server.lock().expect("no thread panicked") = Some(server);
     }
 
     /// Address at which the server can be reached through the cable.

@@ -37,11 +37,17 @@ pub enum Fault {
     FileCut,
     /// Servers reply to writes before enough replicas have them.
     AcknowledgedEarly,
+    /// A primary that has restarted without its data serves its replicas at once.
+    RestartTrusted,
+    /// Replicas copy a stranger.
+    StrangerCopied,
+    /// A stranger reports the group as its own.
+    StrangerUntold,
 }
 
 impl Fault {
     /// Faults that the checks must detect.
-    pub const NOTICEABLE: [Fault; 15] = [
+    pub const NOTICEABLE: [Fault; 18] = [
         Fault::SavedEarly,
         Fault::OldFile,
         Fault::VotedTwice,
@@ -57,6 +63,9 @@ impl Fault {
         Fault::ToldTwice,
         Fault::FileCut,
         Fault::AcknowledgedEarly,
+        Fault::RestartTrusted,
+        Fault::StrangerCopied,
+        Fault::StrangerUntold,
     ];
 
     /// The rule that the fault violates. Violations of other rules don't count.
@@ -73,6 +82,9 @@ impl Fault {
             Fault::HellosLost | Fault::RepairLost | Fault::ToldTwice => Some(Rule::Rest),
             Fault::FileCut => Some(Rule::File),
             Fault::AcknowledgedEarly => Some(Rule::Acknowledged),
+            Fault::RestartTrusted | Fault::StrangerCopied | Fault::StrangerUntold => {
+                Some(Rule::Data)
+            }
         }
     }
 }

@@ -40,6 +40,9 @@ use settings::Settings;
 use trace::Trace;
 use world::World;
 
+/// Multiples of this seed have servers that return without their data, and strangers at their addresses.
+pub const GUARDED_SEEDS: u64 = 10;
+
 /// Statistics of a run without a failure.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Figures {
@@ -91,6 +94,10 @@ impl Figures {
 fn draw(seed: u64) -> (Settings, Vec<Disturbance>) {
     let mut dice = Random::new(seed ^ 0x5e47_14e1_0000);
     let settings = Settings::draw(&mut dice);
+    if seed.is_multiple_of(GUARDED_SEEDS) {
+        let plan = plan::draw_threats(&settings, &mut dice);
+        return (settings.guarded(), plan);
+    }
     let plan = plan::draw(&settings, &mut dice);
     (settings, plan)
 }

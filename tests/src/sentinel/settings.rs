@@ -45,6 +45,8 @@ pub(super) struct Settings {
     pub(super) writes_every: i64,
     /// All disturbances are planned switches.
     pub(super) is_peaceful: bool,
+    /// Servers know their Sentinels. All disturbances threaten the data of a group, and come one at a time.
+    pub(super) is_guarded: bool,
 }
 
 impl Settings {
@@ -88,6 +90,18 @@ impl Settings {
             before_reply: one_of(&[0, 0, 0, 1]) as usize,
             writes_every: one_of(&[100, 300, 1000]),
             is_peaceful,
+            is_guarded: false,
+        }
+    }
+
+    /// The same settings for a run with servers that know their Sentinels, and so start in their last role.
+    pub(super) fn guarded(self) -> Settings {
+        Settings {
+            sentinels: vec![Kind::Ours; self.sentinels.len()],
+            rewrites: true,
+            is_peaceful: false,
+            is_guarded: true,
+            ..self
         }
     }
 

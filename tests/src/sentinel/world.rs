@@ -7,6 +7,7 @@ use super::around::Around;
 use super::client::Client;
 use super::failure::{Failure, Rule};
 use super::fault::Fault;
+use super::histories::Place;
 use super::ids::Id;
 use super::message::Message;
 use super::ours::Ours;
@@ -47,6 +48,8 @@ pub(super) struct World {
     pub(super) active: Vec<Option<usize>>,
     /// Servers that have moved, which Sentinels know only if the primary lists them.
     pub(super) hidden: Vec<bool>,
+    /// Groups, and data that they must still have at the end.
+    pub(super) safe: Vec<(usize, Place)>,
     rests_at: i64,
     agreed: usize,
 }
@@ -94,6 +97,7 @@ impl World {
             sentinels,
             clients: clients.collect(),
             around,
+            safe: Vec::new(),
             agreed: 0,
         }
     }
@@ -359,6 +363,13 @@ impl World {
             let Some(place) = servers.find(is_primary).map(|server| server.place) else {
                 continue;
             };
+            for (_, safe) in self.safe.iter().filter(|(of, _)| *of == group) {
+                if !self.around.histories.has(place, *safe) {
+                    let what =
+                        format_args!("the primary has {place:?}, but the group had {safe:?}");
+                    self.around.fail(Rule::Data, what);
+                }
+            }
             let Some(lost) = self.around.lost_write(group, place) else {
                 continue;
             };

@@ -22,9 +22,7 @@ fn introduction() -> Introduction {
         user: Some(b"u".to_vec()),
         password: Some(b"p".to_vec()),
         port: 7000,
-        address: None,
-        hands_over: false,
-        member: None,
+        ..Introduction::default()
     }
 }
 
@@ -135,7 +133,7 @@ fn a_full_resync_loads_before_it_applies() {
     assert_eq!(
         run.done,
         [
-            Action::Replace(ReplicationOffset(99)),
+            Action::Replace(known(ID, 99)),
             Action::Begin {
                 known: known(ID, 99),
                 size: Some(5)

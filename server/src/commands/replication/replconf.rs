@@ -8,6 +8,7 @@ use engine::command::spec::{Arity, Command, Docs};
 use engine::resp::reply::ReplyWriter;
 use replication::ReplicationOffset;
 use replication::primary::{Content, Introduction};
+use replication::restart::Holding;
 
 use super::FLAGS;
 use crate::commands::context::{Answered, Handler, SessionContext};
@@ -93,7 +94,8 @@ fn introduce(
         b"capa" if value.eq_ignore_ascii_case(b"eof") => introduction.knows_eof = true,
         b"capa" if value.eq_ignore_ascii_case(b"psync2") => introduction.knows_psync2 = true,
         // Capabilities that this server does not use are ignored.
-        b"capa" | b"version" => {}
+        b"capa" => introduction.holding = Holding::parse(value).unwrap_or(introduction.holding),
+        b"version" => {}
         b"rdb-only" => {
             let wants = integer(value).map_err(|_| NOT_A_NUMBER)?;
             introduction.wants_snapshot_only = wants == 1;

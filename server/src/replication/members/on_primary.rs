@@ -11,6 +11,7 @@ use super::reign::Fate;
 use super::shared::State;
 use crate::core::ServerCore;
 use crate::replication::primary::link::{Greeted, Supply};
+use crate::replication::restart;
 use crate::sessions::Connection;
 
 /// Time in milliseconds for which a member with newer data makes a primary outdated. It tries again every second.
@@ -68,6 +69,12 @@ impl ServerCore {
         let replication = &self.process.replication;
         let end = replication.history().offset();
         (replication.members).lead(state, self.wanted_copies(), end, self.steady);
+        let mut membership = state.membership.iter();
+        if membership.any(|it| it.searches_group(self.steady)) {
+            tracing::warn!(
+                "This server lacks the list of members: writes wait until a member follows it, or for a minute"
+            );
+        }
     }
 
     /// On core 0, while all locks are held: this server becomes a primary, which has to be elected.
@@ -143,6 +150,7 @@ impl ServerCore {
             }
             self.request_member_tasks();
         }
+        restart::admit(self, connection.replication.introduction(), request)?;
         self.admit_replica(connection, request);
         if let Some(link) = &mut connection.replication.replica
             && let Some(greeted) = &mut link.greeted

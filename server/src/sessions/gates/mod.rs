@@ -45,6 +45,7 @@ use crate::pubsub::gates::SUBSCRIBER;
 use crate::replication::members::gates::REPLICAS_BEFORE_REPLY;
 use crate::replication::primary::gates::{FROM_REPLICA, TOO_FEW_REPLICAS};
 use crate::replication::replica::gates::{READ_ONLY, STALE_DATA};
+use crate::replication::restart::gates::RESTARTED_PRIMARY;
 use crate::scripting::gates::{self as scripts, SLOW_SCRIPT, ScriptCall};
 use crate::sessions::gate_set::GateSet;
 use crate::sessions::{Connection, Hold};
@@ -52,7 +53,7 @@ use crate::snapshot::gates::{LOADING, SNAPSHOT_FAILED};
 
 /// All gates, in the order in which a command passes them. Clients see this order: the first gate that refuses a command
 /// decides the error.
-static GATES: [&Gate; 22] = [
+static GATES: [&Gate; 23] = [
     &FROM_REPLICA,
     &MIGRATE_ALONE,
     &transaction::NO_MULTI,
@@ -74,6 +75,7 @@ static GATES: [&Gate; 22] = [
     &pause::PAUSE,
     &SLOW_DISK,
     &WRITE_BLOCK,
+    &RESTARTED_PRIMARY,
     &REPLICAS_BEFORE_REPLY,
 ];
 

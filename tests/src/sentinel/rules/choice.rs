@@ -6,6 +6,7 @@
 use std::cmp::Reverse;
 
 use super::View;
+use crate::sentinel::address::Address;
 use crate::sentinel::around::Around;
 use crate::sentinel::failure::Rule;
 use crate::sentinel::server::{Facts, ReportedRole};
@@ -22,10 +23,12 @@ fn rank(facts: &Facts) -> (u32, Reverse<u64>) {
 }
 
 impl View {
-    /// Contents of INFO, if the replica is certainly eligible.
-    fn eligible(&self, now: i64, down_after: i64) -> Option<Facts> {
+    /// Contents of INFO, if the replica is certainly eligible. One that has never had a link to the `primary` may be stale.
+    fn eligible(&self, now: i64, down_after: i64, primary: Address) -> Option<Facts> {
         let (read_at, facts) = self.info?;
         let is_eligible = facts.role == Some(ReportedRole::Replica)
+            && facts.primary == Some(primary)
+            && facts.link_down >= 0
             && facts.priority.is_some_and(|priority| priority != 0)
             && facts.offset.is_some()
             && facts.is_link_up.is_some()
@@ -99,8 +102,8 @@ impl Around {
         let (now, down_after) = (self.now, self.settings.down_after);
         let first = self.settings.server(group, 0);
         let servers = first..first + self.settings.servers;
-        let primary = self.record(sentinel).groups[group].primary;
-        let primary = self.owner(primary);
+        let address = self.record(sentinel).groups[group].primary;
+        let primary = self.owner(address);
         let views = &self.record(sentinel).views;
         let Some((_, facts)) = views[chosen].info else {
             let what = format_args!("Sentinel {sentinel} selects {chosen} without its INFO");
@@ -110,7 +113,7 @@ impl Around {
         let age = now - views[chosen].valid_at;
         let others = servers.filter(|other| *other != chosen && Some(*other) != primary);
         let better = others.filter(|other| {
-            let other = views[*other].eligible(now, down_after);
+            let other = views[*other].eligible(now, down_after, address);
             other.is_some_and(|other| rank(&other) < rank(&facts))
         });
         let mut better: Vec<usize> = better.collect();

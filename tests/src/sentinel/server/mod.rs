@@ -1,11 +1,14 @@
 //! Model of a server with data: its role, its place in a history, and its replies as far as Sentinels notice them.
 
 mod commands;
+mod guard;
 mod info;
 mod replication;
 
+use self::replication::{Attached, Following, Handover};
 pub(super) use info::{Facts, Role as ReportedRole};
-use replication::{Attached, Following, Handover};
+
+use ::replication::restart::Restart;
 
 use super::address::Address;
 use super::around::Around;
@@ -16,6 +19,9 @@ use super::network::SocketId;
 
 /// Period of heartbeats and checks in milliseconds.
 const PERIOD: i64 = 1000;
+
+/// Offset of data of another group, which no run reaches by writes.
+const FOREIGN_OFFSET: u64 = 1_000_000;
 
 /// Role of a server.
 #[derive(Debug)]
@@ -72,6 +78,10 @@ pub(super) struct Server {
     pub(super) configured: Option<Address>,
     pub(super) priority: u32,
     pub(super) mood: Mood,
+    /// Set while this server may lack data since its start.
+    restart: Option<Restart>,
+    /// Data in the files of this server while a stranger has its address.
+    own_place: Option<Place>,
     clients: Vec<SocketId>,
     subscribers: Vec<SocketId>,
     transactions: Vec<Transaction>,
@@ -99,6 +109,8 @@ impl Server {
             configured: primary,
             priority: around.settings.priority(node),
             mood: Mood::Normal,
+            restart: None,
+            own_place: None,
             clients: Vec::new(),
             subscribers: Vec::new(),
             transactions: Vec::new(),
@@ -118,7 +130,7 @@ impl Server {
                 ..self.place
             },
             Data::Empty => around.histories.begin(0),
-            Data::Foreign => around.histories.begin(1_000_000),
+            Data::Foreign => around.histories.begin(FOREIGN_OFFSET),
         };
         self.run_id = around.ids.draw(&mut around.dice);
         self.mood = Mood::Normal;
@@ -127,6 +139,7 @@ impl Server {
         process.is_up = true;
         process.is_host_up = true;
         self.loading_until = around.now + around.dice.below(around.settings.loading) as i64;
+        self.restart = guard::restart(data, place, self.loading_until, around);
         self.next_check = around.now + around.dice.below(PERIOD as u64) as i64;
         self.role = match self.configured {
             Some(primary) => Role::Replica(Following::new(primary, self.loading_until)),
@@ -214,6 +227,7 @@ impl Server {
             self.next_check = around.now + PERIOD;
             self.send_heartbeats(around);
         }
+        self.look_at_restart(around);
         let next = self.look_at_link(is_check, around);
         around.wake(self.node, next.min(self.next_check));
     }

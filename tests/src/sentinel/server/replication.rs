@@ -1,8 +1,9 @@
 //! Replication between simulated servers, and planned switches with FAILOVER.
 
-use super::{Role, Server};
+use super::{Role, Server, guard};
 use crate::sentinel::address::Address;
 use crate::sentinel::around::Around;
+use crate::sentinel::failure::Rule;
 use crate::sentinel::fault::Fault;
 use crate::sentinel::histories::Place;
 use crate::sentinel::message::{Answer, Message};
@@ -98,6 +99,11 @@ impl Server {
         if self.followed().map(|(primary, _)| primary) == primary {
             return;
         }
+        if self.own_place.is_some() {
+            let what = format_args!("the stranger at the address of {} gets a role", self.node);
+            around.fail(Rule::Data, what);
+        }
+        self.restart = None;
         self.leave_role(around);
         around.say(|| {
             let target = primary.map_or_else(|| "no one".into(), |it| it.to_string());
@@ -187,7 +193,7 @@ impl Server {
             Role::Replica(following) => takes_over || !following.is_up(),
             Role::Primary(_) => takes_over && !has_all,
         };
-        if is_refused || self.is_loading(around) {
+        if is_refused || self.is_loading(around) || !self.admits(place, listed, around) {
             around.say(|| format!("server {} refuses a replica", self.node));
             around.send(socket, Message::NoSync);
             around.close(socket);
@@ -223,10 +229,16 @@ impl Server {
         let heard_at = around.now;
         match (message, &mut following.link) {
             (Message::Continue, link) => {
+                self.restart = None;
                 *link = Link::Up { socket, heard_at };
                 following.hands_over = false;
             }
+            (Message::Full(place), _) if guard::is_foreign(place, around) => {
+                around.close(socket);
+                self.link_closed(socket, around);
+            }
             (Message::Full(place), link) => {
+                self.restart = None;
                 let until = around.now + around.dice.below(around.settings.loading) as i64;
                 *link = Link::Loading {
                     socket,

@@ -22,6 +22,7 @@ impl ServerCore {
         // Runs even without replicas: a failover or shutdown must not wait for one that has disconnected.
         self.check_replica_progress();
         self.run_member_tasks();
+        crate::replication::restart::run_tasks(self);
         if !self.process.replication.is_active() {
             return;
         }

@@ -256,7 +256,12 @@ impl ServerCore {
                     }
                     Err(refusal) => return self.refuse_primary(followed, refusal),
                 },
-                Action::Replace(offset) => {
+                Action::Replace(Known { id, .. }) if self.is_stranger(followed, id) => {
+                    let why =
+                        "The MASTER is not followed: a server outside of the group has its address";
+                    return self.part_from_primary(followed, why);
+                }
+                Action::Replace(Known { offset, .. }) => {
                     match self.accept_copy(followed.welcome.as_ref(), offset, followed.spare) {
                         Ok(()) => followed.is_unrelated = true,
                         Err(refusal) => return self.refuse_primary(followed, refusal),
@@ -286,6 +291,15 @@ impl ServerCore {
                 Action::Warn(line) => tracing::warn!("{line}"),
             }
         }
+    }
+
+    /// True if the history `id` comes from a stranger at the address of the primary.
+    fn is_stranger(&self, followed: &Followed, id: replication::ReplicationId) -> bool {
+        let state = &self.process.replication;
+        let own = state.history().id();
+        state
+            .guard
+            .is_foreign(followed.was_joined.then_some(own), id)
     }
 
     fn refuse_primary(&mut self, followed: &mut Followed, refusal: Refusal) {
@@ -465,6 +479,7 @@ impl ServerCore {
             address: wanted.announce_ip.as_ref().map(bytes),
             hands_over: self.process.replication.failover().is_under_way(),
             member,
+            holding: self.process.replication.guard.holding(),
         }
     }
 

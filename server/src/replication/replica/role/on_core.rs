@@ -292,7 +292,6 @@ impl ServerCore {
             let following = &self.process.replication.following;
             following.set(ReplicationRole::Disconnected, Some(report));
             following.set_read_only(self.settings.replication.read_only);
-            self.check_named_primary(primary.clone());
             let followed = Followed::new(primary, Applying::default(), false);
             self.replication.followed = Some(Box::new(followed));
         }

@@ -1,0 +1,257 @@
+//! A primary of a Sentinel's group that has restarted, and may lack data that its replicas have.
+//!
+//! A full copy would spread the loss. So the primary first meets its replicas, and gives way to one that has more:
+//!
+//! ```text
+//!   Waiting ── all replicas have asked, or are gone ──> Open ── first write ──> Trusted
+//!     │  ^                                               │
+//!     v  └─ that replica is gone ─┐                      │
+//!   Outdated ─────────────────────┘ <────────────────────┘  a replica with more data asks
+//! ```
+//!
+//! Sentinels take an outdated primary for a failed one, and promote the replica.
+//!
+//! Invariant: no replica with more data gets a copy before this primary is trusted.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use engine::time::SteadyMillis;
+
+use crate::history::Former;
+use crate::primary::ResyncRequest;
+
+/// Time in milliseconds within which each running replica connects. They try once a second.
+const REUNION: i64 = 2500;
+/// Longest wait for replicas that are up but don't connect, in milliseconds. They may be loading their own files.
+const LONGEST_WAIT: i64 = 60_000;
+/// Time in milliseconds after which a replica with more data counts as gone, unless it asks again.
+const CLAIM: i64 = 5000;
+/// The same for a replica of Redis, which stops asking when PING fails. It covers the default `down-after-milliseconds`.
+const SINGLE_CLAIM: i64 = 60_000;
+/// Most replicas that are remembered. Their addresses come from clients.
+const MOST_REPLICAS: usize = 64;
+
+/// Host and port at which a replica accepts connections.
+pub type ReplicaAddress = (String, u16);
+
+/// Data that a replica reports before PSYNC, as a word of `REPLCONF capa`. Other servers ignore unknown words there.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Holding {
+    /// No report: the replica is not Darter, or does not know its Sentinels.
+    #[default]
+    Unreported,
+    /// It has not counted its keys yet.
+    Uncounted,
+    /// It has no keys.
+    Nothing,
+    /// It has keys.
+    Keys,
+}
+
+impl Holding {
+    /// The word for `REPLCONF capa`.
+    pub fn word(self) -> Option<&'static [u8]> {
+        match self {
+            Holding::Unreported => None,
+            Holding::Uncounted => Some(b"uncounted-keys"),
+            Holding::Nothing => Some(b"no-keys"),
+            Holding::Keys => Some(b"has-keys"),
+        }
+    }
+
+    /// Parses a word of `REPLCONF capa`. None if it is another capability.
+    pub fn parse(word: &[u8]) -> Option<Holding> {
+        let all = [Holding::Uncounted, Holding::Nothing, Holding::Keys];
+        all.into_iter().find(|one| one.word() == Some(word))
+    }
+}
+
+/// Data that a restarted primary may lack.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Gap {
+    /// All: it has no keys.
+    Everything,
+    /// The writes after its snapshot, which ends here.
+    After(Former),
+}
+
+/// Consequence for the clients of a primary.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[repr(u8)]
+pub enum Standing {
+    /// It serves as any primary does.
+    Trusted,
+    /// Commands on data wait, because replicas may still report more data.
+    Waiting,
+    /// It serves, but gives way to a replica with more data until the first write.
+    Open,
+    /// A replica has more data. PING and commands on data fail.
+    Outdated,
+}
+
+/// State of a restarted primary that is not trusted yet.
+#[derive(Clone, Debug)]
+pub struct Restart {
+    gap: Gap,
+    since: SteadyMillis,
+    is_open: bool,
+    /// Replicas that have asked, and have no more data.
+    met: BTreeSet<ReplicaAddress>,
+    /// Replicas with more data, and the times at which they count as gone.
+    claims: BTreeMap<ReplicaAddress, SteadyMillis>,
+}
+
+impl Restart {
+    /// A primary that has just loaded its files.
+    pub fn new(gap: Gap, now: SteadyMillis) -> Self {
+        Restart {
+            gap,
+            since: now,
+            is_open: false,
+            met: BTreeSet::new(),
+            claims: BTreeMap::new(),
+        }
+    }
+
+    /// The current standing, which is never [`Standing::Trusted`]: the caller drops this state at the first write.
+    pub fn standing(&self) -> Standing {
+        match (self.claims.is_empty(), self.is_open) {
+            (false, _) => Standing::Outdated,
+            (true, true) => Standing::Open,
+            (true, false) => Standing::Waiting,
+        }
+    }
+
+    /// Replicas with more data.
+    pub fn claimants(&self) -> impl Iterator<Item = &ReplicaAddress> {
+        self.claims.keys()
+    }
+
+    /// Handles timers. `expected` is the number of replicas that the Sentinels consider up.
+    pub fn tick(&mut self, expected: usize, now: SteadyMillis) {
+        if !self.claims.is_empty() {
+            self.claims.retain(|_, until| now < *until);
+            self.since = now;
+            return;
+        }
+        let (elapsed, is_incomplete) = (now.0 - self.since.0, self.met.len() < expected);
+        let waits = match self.gap {
+            Gap::Everything if is_incomplete => elapsed < LONGEST_WAIT,
+            // A Sentinel that was set up anew with this server knows no replicas yet.
+            Gap::Everything => expected == 0 && elapsed < REUNION,
+            Gap::After(_) => is_incomplete && elapsed < REUNION,
+        };
+        self.is_open |= !waits;
+    }
+
+    /// Handles the request of a replica for data. Returns false if it has to ask again later.
+    pub fn admits(
+        &mut self,
+        replica: ReplicaAddress,
+        holding: Holding,
+        request: Option<ResyncRequest>,
+        now: SteadyMillis,
+    ) -> bool {
+        let has_more = match (self.gap, holding) {
+            (Gap::After(end), _) => {
+                request.is_some_and(|it| it.history == end.id && it.offset > end.end)
+            }
+            (Gap::Everything, Holding::Uncounted) => return false,
+            (Gap::Everything, Holding::Unreported) => request.is_some_and(|it| it.offset.0 > 0),
+            (Gap::Everything, holding) => holding == Holding::Keys,
+        };
+        if has_more {
+            self.claim(replica, holding, now);
+            return false;
+        }
+        self.claims.remove(&replica);
+        if self.met.len() < MOST_REPLICAS {
+            self.met.insert(replica);
+        }
+        // With the offset of an empty copy, a replica could be preferred to one that has loaded its own files.
+        self.claims.is_empty() && (self.is_open || self.gap != Gap::Everything)
+    }
+
+    fn claim(&mut self, replica: ReplicaAddress, holding: Holding, now: SteadyMillis) {
+        let lasts = match holding {
+            Holding::Unreported => SINGLE_CLAIM,
+            _ => CLAIM,
+        };
+        self.is_open = false;
+        self.met.remove(&replica);
+        if self.claims.len() < MOST_REPLICAS || self.claims.contains_key(&replica) {
+            self.claims.insert(replica, SteadyMillis(now.0 + lasts));
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::{ReplicationId, ReplicationOffset};
+
+    fn ask(restart: &mut Restart, port: u16, holding: Holding, offset: u64, now: i64) -> bool {
+        let request = ResyncRequest {
+            history: ReplicationId::NONE,
+            offset: ReplicationOffset(offset),
+        };
+        let replica = (String::new(), port);
+        restart.admits(replica, holding, Some(request), SteadyMillis(now))
+    }
+
+    fn standing(restart: &mut Restart, expected: usize, now: i64) -> Standing {
+        restart.tick(expected, SteadyMillis(now));
+        restart.standing()
+    }
+
+    fn empty() -> Restart {
+        Restart::new(Gap::Everything, SteadyMillis(0))
+    }
+
+    #[test]
+    fn an_empty_primary_gives_way_until_the_replica_with_data_is_gone() {
+        let mut restart = empty();
+        assert!(!ask(&mut restart, 1, Holding::Keys, 0, 100));
+        assert_eq!(standing(&mut restart, 1, 5000), Standing::Outdated);
+        assert!(!ask(&mut restart, 2, Holding::Nothing, 0, 5000));
+        assert_eq!(standing(&mut restart, 2, 5100), Standing::Waiting);
+        assert_eq!(standing(&mut restart, 2, 9000), Standing::Waiting);
+        assert_eq!(standing(&mut restart, 1, 9100), Standing::Open);
+        assert!(!ask(&mut restart, 1, Holding::Keys, 0, 90_000));
+        assert_eq!(restart.standing(), Standing::Outdated);
+    }
+
+    #[test]
+    fn a_group_without_data_or_without_replicas_comes_up() {
+        let mut restart = empty();
+        assert!(!ask(&mut restart, 1, Holding::Uncounted, 0, 100));
+        assert_eq!(standing(&mut restart, 1, 200), Standing::Waiting);
+        assert!(!ask(&mut restart, 1, Holding::Nothing, 77, 1100));
+        assert_eq!(standing(&mut restart, 1, 1200), Standing::Open);
+        assert!(ask(&mut restart, 1, Holding::Nothing, 77, 2100));
+        for (expected, end) in [(0, REUNION), (1, LONGEST_WAIT)] {
+            let mut restart = empty();
+            assert_eq!(standing(&mut restart, expected, end - 1), Standing::Waiting);
+            assert_eq!(standing(&mut restart, expected, end), Standing::Open);
+        }
+    }
+
+    #[test]
+    fn a_replica_without_a_report_is_judged_by_its_offset() {
+        let mut restart = empty();
+        ask(&mut restart, 1, Holding::Unreported, 0, 0);
+        assert_eq!(restart.standing(), Standing::Waiting);
+        ask(&mut restart, 2, Holding::Unreported, 1, 0);
+        assert_eq!(standing(&mut restart, 2, 40_000), Standing::Outdated);
+    }
+
+    #[test]
+    fn a_snapshot_is_outdated_only_by_later_writes_of_its_history() {
+        let (id, end) = (ReplicationId::NONE, ReplicationOffset(50));
+        let mut restart = Restart::new(Gap::After(Former { id, end }), SteadyMillis(0));
+        assert!(ask(&mut restart, 1, Holding::Keys, 50, 0));
+        assert_eq!(standing(&mut restart, 2, REUNION), Standing::Open);
+        assert!(!ask(&mut restart, 2, Holding::Keys, 51, REUNION));
+        assert_eq!(restart.standing(), Standing::Outdated);
+    }
+}

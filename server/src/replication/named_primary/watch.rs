@@ -1,0 +1,129 @@
+//! Corrections of the role after the start, on core 0.
+//!
+//! The first answer may be missing or old: a Sentinel may start slowly, and one that was set up anew names the first primary of the
+//! group until it hears of later ones. So the server keeps asking for a while, until a client or a Sentinel sets its role.
+
+use std::time::{Duration, Instant};
+
+use replication::restart::Standing;
+
+use super::{Inquiry, Login, Named, PAUSE, Peer, ask_all, is_here, shown};
+use crate::config::topic::replication::Primary;
+use crate::core::ServerCore;
+use crate::core::process::Process;
+use crate::core::waiting::Waiting;
+
+/// Pause between two questions to the Sentinels.
+const PERIOD: Duration = Duration::from_millis(500);
+/// Time after the first answer in which the Sentinels are asked again.
+const WATCH: Duration = Duration::from_secs(60);
+/// Longest wait for the primary's run ID. If the address leads here, this server answers at once.
+const RUN_ID_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// Begins the corrections, after the data is loaded.
+pub(in crate::replication) fn begin(core: &mut ServerCore, mut inquiry: Inquiry) {
+    inquiry.answered = Instant::now();
+    check_address(core, inquiry.role.clone());
+    ask_again(core, inquiry);
+}
+
+fn ask_again(core: &mut ServerCore, inquiry: Inquiry) {
+    let settings = core.settings.clone();
+    let work = move |_: &Process| {
+        std::thread::sleep(PERIOD);
+        let answer = ask_all(&inquiry.sentinels).ok();
+        let is_own = answer
+            .as_ref()
+            .is_some_and(|named| inquiry.is_news(named) && is_here(&named.primary, &settings));
+        (inquiry, answer, is_own)
+    };
+    let then = |core: &mut ServerCore,
+                (mut inquiry, answer, is_own): (Inquiry, Option<Named>, bool)| {
+        let replication = &core.process.replication;
+        let is_overruled = replication.guard.is_ordered()
+            || replication.failover().is_under_way()
+            || core.settings.replication.replicaof != inquiry.role;
+        if let Some(named) = answer.filter(|_| !is_overruled) {
+            take_answer(core, &mut inquiry, named, is_own);
+        }
+        let replication = &core.process.replication;
+        let is_undecided = match replication.following.is_replica() {
+            true => inquiry.is_primary_failing(),
+            false => matches!(
+                replication.guard.standing(),
+                Standing::Waiting | Standing::Outdated
+            ),
+        };
+        let is_early = inquiry.named.is_none() || inquiry.answered.elapsed() < WATCH;
+        match !is_overruled && (is_early || is_undecided) {
+            true => ask_again(core, inquiry),
+            false => replication.guard.record_answer(0, false),
+        }
+    };
+    if let Err(error) = core.on_thread(work, then) {
+        tracing::warn!("Can't ask the Sentinels again: {error}");
+    }
+}
+
+/// `is_own` is true if the answer is news, and names this server.
+fn take_answer(core: &mut ServerCore, inquiry: &mut Inquiry, named: Named, is_own: bool) {
+    let guard = &core.process.replication.guard;
+    guard.record_answer(named.replicas, named.is_failing);
+    let role = (!is_own).then(|| named.primary.clone());
+    // A replica that has had a link is promoted by the Sentinels, or not at all.
+    let may_take = role.is_some() || guard.standing() != Standing::Trusted;
+    if inquiry.is_news(&named) && role != inquiry.role && may_take {
+        let (primary, group) = (shown(&named.primary), inquiry.group());
+        tracing::info!("Sentinel names {primary} as the primary of {group}");
+        inquiry.role.clone_from(&role);
+        change_role(core, role.clone());
+        check_address(core, role);
+    }
+    match &inquiry.named {
+        Some(known) if known.epoch > named.epoch => return,
+        Some(_) => {}
+        None => inquiry.answered = Instant::now(),
+    }
+    inquiry.named = Some(named);
+}
+
+fn change_role(core: &mut ServerCore, primary: Option<Primary>) {
+    core.turn(primary, "sentinels".to_owned(), Waiting::NoReply);
+}
+
+/// Makes this server a primary if the address of its primary turns out to be its own.
+fn check_address(core: &mut ServerCore, primary: Option<Primary>) {
+    let Some(primary) = primary else { return };
+    let (login, asked) = (Login::of(&core.settings), primary.clone());
+    let work =
+        move |process: &Process| run_id_of(&asked, &login).is_some_and(|id| id == process.run_id);
+    let then = move |core: &mut ServerCore, is_own: bool| {
+        let follows = core.settings.replication.replicaof.as_ref() == Some(&primary);
+        if is_own && follows {
+            tracing::info!(
+                "{} is this server, so it becomes the primary",
+                shown(&primary)
+            );
+            change_role(core, None);
+        }
+    };
+    if let Err(error) = core.on_thread(work, then) {
+        tracing::warn!("Can't check the address of the primary: {error}");
+    }
+}
+
+/// Asks a server for its run ID, again after each error. None if it does not answer in time.
+fn run_id_of(primary: &Primary, login: &Login) -> Option<String> {
+    let end = Instant::now() + RUN_ID_TIMEOUT;
+    while Instant::now() < end {
+        let info =
+            Peer::connect(primary, login).and_then(|mut peer| peer.ask(&[b"INFO", b"server"]));
+        let text = info.ok().and_then(|info| Some(info.text()?.to_vec()));
+        let text = String::from_utf8_lossy(&text.unwrap_or_default()).into_owned();
+        if let Some(id) = text.lines().find_map(|line| line.strip_prefix("run_id:")) {
+            return Some(id.to_owned());
+        }
+        std::thread::sleep(PAUSE);
+    }
+    None
+}

@@ -1,0 +1,40 @@
+//! Gate of a primary that has restarted, and may lack data that its replicas have.
+
+use engine::command::error::CommandError;
+use engine::command::flags::Flags;
+use replication::restart::Standing;
+
+use super::accept_write;
+use crate::sessions::Hold;
+use crate::sessions::gates::flags::{KEYSPACE, WRITES};
+use crate::sessions::gates::{Candidate, Gate, Stop, When};
+
+/// Replicas of Darter accept this code as a reply to their PING, and so keep reporting their data.
+const OUTDATED: CommandError = CommandError::new(
+    "OUTDATED A replica has data that this primary lacks since its restart. Sentinel will promote it.",
+);
+
+/// Holds commands on data until the replicas have reported. If one has more data, refuses them and PING, which makes any Sentinel
+/// replace this primary.
+pub(crate) const RESTARTED_PRIMARY: Gate = Gate {
+    when: When::Server(|process, _| {
+        let state = &process.replication;
+        state.guard.standing() != Standing::Trusted && !state.following.is_replica()
+    }),
+    check,
+};
+
+fn check(candidate: &mut Candidate<'_>) -> Result<(), Stop> {
+    let row = candidate.row();
+    // Messages are no data, and Sentinels publish on the connection that carries their PINGs.
+    let uses_data = candidate.has_any(KEYSPACE) && !row.flags.contains(Flags::PUBSUB);
+    let standing = match uses_data && candidate.has_any(WRITES) {
+        true => accept_write(candidate.core),
+        false => candidate.core.process.replication.guard.standing(),
+    };
+    match standing {
+        Standing::Outdated if uses_data || row.name == "ping" => Err(OUTDATED.into()),
+        Standing::Waiting if uses_data => Err(Stop::Hold(Hold::Load)),
+        _ => Ok(()),
+    }
+}
