@@ -115,6 +115,15 @@ impl View {
             false => Route::Refused(Refusal::Moved(slot, owner)),
         }
     }
+
+    /// Redirection for keys of `slot` that have left this node. None if they can't be elsewhere.
+    pub fn other_place(&self, slot: Slot) -> Option<Refusal<'_>> {
+        if self.mine.contains(slot) {
+            return Some(Refusal::Ask(slot, self.migrating.get(&slot)?));
+        }
+        let is_here = self.importing.contains_key(&slot);
+        Some(Refusal::Moved(slot, self.owner(slot).filter(|_| !is_here)?))
+    }
 }
 
 fn by_presence(access: Access, if_absent: Refusal<'_>) -> Route<'_> {

@@ -22,6 +22,8 @@ pub struct Target {
 pub struct View {
     /// The cluster serves commands.
     pub is_ok: bool,
+    /// Replicas may copy this node. False while they may have data that it has lost in a restart.
+    pub may_be_copied: bool,
     /// Id of the primary whose data this node copies; None on a primary.
     pub replica_of: Option<NodeId>,
     /// Slots that this node serves as their owner.
@@ -47,6 +49,7 @@ impl View {
     pub fn unserved() -> Self {
         View {
             is_ok: false,
+            may_be_copied: false,
             replica_of: None,
             mine: SlotSet::default(),
             claiming: SlotSet::default(),

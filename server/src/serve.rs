@@ -136,9 +136,10 @@ fn run(launched: &mut Launched) -> Result<(), String> {
     }
     obey_signals(launched.signals, process.clone(), notify)?;
     node.map_or(Ok(()), |node| node.start(&process))?;
+    let is_from_log = matches!(recovery, Recovery::Log(_));
     recovery.run(&process, &settings)?;
     process.replication.following.set_starting(false);
-    node::check_loaded_keys(&process);
+    node::check_loaded_keys(&process, is_from_log);
     if !process.is_shutting_down() {
         announce(launched);
     }

@@ -1,12 +1,12 @@
-//! Darters as nodes of a cluster: redirections, slots that move under clients, channels, and the emulated cluster.
+//! Darters as nodes of a cluster: redirections, slots that move under clients, primaries that return without data, channels, and the emulated cluster.
 
 use std::collections::BTreeSet;
-use std::net::SocketAddr;
+use std::net::{SocketAddr, TcpStream};
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use darter_tests::real::crowd::{ask, connect, flush};
 use darter_tests::real::filling::bytes;
-use darter_tests::real::replicas::{count, info, until};
+use darter_tests::real::replicas::{count, info, until, until_linked};
 use darter_tests::real::{Client, Reply, Server, free_address};
 
 /// Slot of the hash tag `{b}`, which the first node of a [`Pair`] owns. `{c}` is there, too; `{a}` is on the second.
@@ -21,16 +21,26 @@ struct Node {
 
 impl Node {
     fn start(shards: u16) -> Node {
+        Node::by(|options| Server::with_options(shards, options))
+    }
+
+    fn redis() -> Node {
+        Node::by(Server::redis)
+    }
+
+    fn by(start: impl FnOnce(&[&str]) -> Server) -> Node {
         let bus_port = free_address().port();
         let options = [
             "--cluster-enabled",
             "yes",
             "--cluster-port",
             &bus_port.to_string(),
+            "--enable-debug-command",
+            "yes",
             "--repl-diskless-sync-delay",
             "0",
         ];
-        let server = Server::with_options(shards, &options);
+        let server = start(&options);
         let mut client = connect(server.address());
         let id = text(ask(&mut client, "CLUSTER MYID"));
         Node {
@@ -78,6 +88,25 @@ impl Node {
         until("the cluster is ok", || {
             self.say("CLUSTER INFO").contains("cluster_state:ok")
         });
+    }
+
+    /// Makes this node a replica, and waits until both sides know it.
+    fn replicate(&mut self, primary: &mut Node) {
+        self.meet(primary);
+        until("the nodes know each other", || {
+            self.say(&format!("CLUSTER REPLICATE {}", primary.id)) == "+OK"
+        });
+        until_linked(&mut self.client);
+        until("the primary knows its replica", || {
+            primary.say("CLUSTER NODES").contains(" slave ")
+        });
+    }
+
+    /// Kills the server, and starts it with the same files.
+    fn crash(&mut self) {
+        self.server.kill();
+        self.server.restart();
+        self.client = connect(self.address());
     }
 
     fn until_blocked(&mut self) {
@@ -326,16 +355,7 @@ fn move_keys(pair: &mut Pair) -> Result<(), String> {
 #[ignore = "starts processes"]
 fn a_manual_failover_loses_no_write() {
     let (mut primary, mut replica) = (single(3), Node::start(2));
-    replica.meet(&primary);
-    until("the nodes know each other", || {
-        replica.say(&format!("CLUSTER REPLICATE {}", primary.id)) == "+OK"
-    });
-    until("the replica is linked", || {
-        info(&mut replica.client, "replication", "master_link_status") == "up"
-    });
-    until("the primary knows its replica", || {
-        primary.say("CLUSTER NODES").contains(" slave ")
-    });
+    replica.replicate(&mut primary);
     replica.until_ok();
     let moved = format!("-MOVED {SLOT} {}", primary.address());
     assert_eq!(
@@ -359,6 +379,151 @@ fn a_manual_failover_loses_no_write() {
     });
     until("the former primary follows", || {
         primary.say_all("READONLY; GET b") == format!("+OK; \"{written}\"")
+    });
+}
+
+#[test]
+#[ignore = "starts processes"]
+fn a_blocked_consumer_follows_its_stream() {
+    let mut pair = Pair::start();
+    let mut consumers = ["b", "{b}2"].map(|key| {
+        pair.0.order(&format!("XGROUP CREATE {key} g $ MKSTREAM"));
+        let mut client = connect(pair.0.address());
+        let read = format!("XREADGROUP GROUP g one BLOCK 0 STREAMS {key} >");
+        client.queue(&read).send().expect("it is connected");
+        client
+    });
+    until("both are blocked", || {
+        count(&mut pair.0.client, "clients", "blocked_clients") == 2
+    });
+    assert_eq!(pair.0.say("DEL {b}2"), "1");
+    assert!(
+        flush(&mut consumers[1])[0]
+            .to_string()
+            .starts_with("-NOGROUP")
+    );
+    pair.open_slot();
+    assert_eq!(pair.migrate("b"), "+OK");
+    let redirection = format!("-ASK {SLOT} {}", pair.1.address());
+    assert_eq!(flush(&mut consumers[0])[0].to_string(), redirection);
+}
+
+/// A primary of all slots with the keys `b` and `c`, and its replica. Only `b` is in the primary's snapshot, if it has one.
+fn group(mut primary: Node, mut replica: Node, saves: bool) -> (Node, Node) {
+    primary.order("CLUSTER ADDSLOTSRANGE 0 16383");
+    replica.replicate(&mut primary);
+    primary.until_ok();
+    primary.order("SET b 1");
+    if saves {
+        primary.order("SAVE");
+    }
+    assert_eq!(
+        primary.say_all("SET c 2; WAIT 1 0; CLUSTER SAVECONFIG"),
+        "+OK; 1; +OK"
+    );
+    (primary, replica)
+}
+
+/// Restarts the primary of a [`group`]. Its replica must take over, and give it the keys back.
+fn assert_takeover((mut primary, mut replica): (Node, Node)) {
+    primary.crash();
+    until("the replica serves", || {
+        replica.say("SET {b}new 3") == "+OK"
+    });
+    assert_eq!(replica.say_all("GET b; GET c"), "\"1\"; \"2\"");
+    until("the former primary has the keys", || {
+        primary.say("DBSIZE") == "3"
+    });
+}
+
+#[test]
+#[ignore = "starts processes"]
+fn a_replica_replaces_a_primary_that_returns_empty_but_follows_flushall() {
+    let (mut primary, mut replica) = group(Node::start(2), Node::start(3), false);
+    // The replica misses FLUSHALL in the stream, and gets its result in a snapshot.
+    replica.server.freeze();
+    let replies = primary.say_all("CLIENT KILL TYPE replica; DEBUG CHANGE-REPL-ID; FLUSHALL");
+    assert_eq!(replies, "1; +OK; +OK");
+    replica.server.thaw();
+    until("the replica is empty", || replica.say("DBSIZE") == "0");
+    assert_eq!(primary.say_all("SET b 1; SET c 2; WAIT 1 0"), "+OK; +OK; 1");
+    assert_takeover((primary, replica));
+}
+
+#[test]
+#[ignore = "starts processes"]
+fn a_replica_replaces_a_redis_that_returns_with_an_older_snapshot() {
+    assert_takeover(group(Node::redis(), Node::start(2), true));
+}
+
+#[test]
+#[ignore = "starts processes"]
+fn a_redis_replaces_a_primary_that_returns_with_an_older_snapshot() {
+    assert_takeover(group(Node::start(2), Node::redis(), true));
+}
+
+#[test]
+#[ignore = "starts processes"]
+fn a_replica_does_not_copy_a_stranger_at_its_primarys_address() {
+    let (primary, mut replica) = group(Node::start(1), Node::start(2), false);
+    let (port, bus_port) = (
+        primary.address().port().to_string(),
+        primary.bus_port.to_string(),
+    );
+    let address = primary.address();
+    drop(primary);
+    let node = ["--cluster-enabled", "yes", "--cluster-port", &bus_port];
+    for options in [&[][..], &node] {
+        until("the port is free", || TcpStream::connect(address).is_err());
+        let stranger = Server::redis(options);
+        let mut client = connect(stranger.address());
+        // Its bus keeps the port of the options, and its clients' port becomes the former primary's.
+        ask(&mut client, &format!("CONFIG SET port {port}"));
+        until("the replica has tried twice", || {
+            let calls = info(&mut client, "commandstats", "cmdstat_replconf");
+            let calls = calls
+                .split([',', '='])
+                .nth(1)
+                .and_then(|it| it.parse().ok());
+            calls.is_some_and(|calls: u32| calls > 3)
+        });
+        assert_eq!(count(&mut client, "stats", "sync_full"), 0);
+    }
+    assert_eq!(replica.say("DBSIZE"), "2");
+}
+
+#[test]
+#[ignore = "starts processes"]
+fn a_replica_that_may_only_replicate_gets_its_data() {
+    let (mut primary, mut replica) = (Node::start(1), Node::start(1));
+    primary.order("ACL SETUSER copier on >secret +psync +replconf +ping");
+    replica.order("CONFIG SET masteruser copier masterauth secret");
+    replica.replicate(&mut primary);
+}
+
+#[test]
+#[ignore = "starts processes"]
+fn a_busy_core_does_not_make_a_node_look_failed() {
+    let Pair(mut node, mut other) = Pair::start();
+    for node in [&mut node, &mut other] {
+        node.order("CONFIG SET cluster-node-timeout 1000");
+    }
+    let mut busy = connect(node.address());
+    busy.queue("EVAL while(1)do(tostring)(1)end 1 b")
+        .send()
+        .expect("it is connected");
+    let pongs = |other: &mut Node| {
+        let info = text(ask(&mut other.client, "CLUSTER INFO"));
+        let mut fields = info.lines().filter_map(|line| line.split_once(':'));
+        let pongs = fields.find(|(name, _)| *name == "cluster_stats_messages_pong_received");
+        pongs
+            .and_then(|(_, count)| count.parse::<u32>().ok())
+            .expect("the field is a number")
+    };
+    let before = pongs(&mut other);
+    until("the node has answered for more than a timeout", || {
+        assert!(!other.say("CLUSTER NODES").contains("fail?"));
+        pongs(&mut other) > before + 5
     });
 }
 
@@ -413,9 +578,7 @@ fn a_restarted_node_keeps_its_id_and_takes_unowned_slots_with_keys() {
         "SET b 1; SAVE; CLUSTER DELSLOTS {SLOT}; CLUSTER SAVECONFIG"
     ));
     assert_eq!(replies, "+OK; +OK; +OK; +OK");
-    node.server.kill();
-    node.server.restart();
-    node.client = connect(node.address());
+    node.crash();
     node.until_ok();
     assert_eq!(
         node.say_all("CLUSTER MYID; GET b"),

@@ -3,7 +3,7 @@
 //! `SIM_SEED=7` runs one seed and prints the shortest failing run, if there is one. `SIM_SEEDS=100000` runs this number of
 //! seeds (from `SIM_FIRST`, default 0) and prints statistics. It also limits the search for injected faults.
 //!
-//! Two of the tests take minutes without optimisation, so they need `--profile quick` or `SIM_SEEDS`.
+//! Without optimisation the traffic is only measured in a small cluster.
 
 #![allow(
     clippy::print_stdout,
@@ -18,7 +18,7 @@ use darter_tests::cluster::{
 use darter_tests::seeds::{self, number};
 
 /// Default number of seeds for each test.
-const SEEDS: u64 = 12;
+const SEEDS: u64 = 24;
 /// Number of seeds within which an injected fault must be detected.
 const ENOUGH: u64 = 2000;
 
@@ -50,23 +50,18 @@ fn all_nodes_agree_and_no_confirmed_write_is_lost() {
         figures.promotions,
         figures.crashes,
         figures.confirmed,
+        figures.swaps,
+        figures.amnesias,
+        figures.moves,
     ];
     assert!(
-        is_short || counts.iter().all(|count| *count as u64 > SEEDS / 4),
+        is_short || counts.iter().all(|count| *count as u64 > SEEDS / 8),
         "some events are too rare: {figures:?}"
     );
 }
 
-/// True if the long tests run.
-fn has_time() -> bool {
-    !cfg!(debug_assertions) || number("SIM_SEEDS").is_some()
-}
-
 #[test]
 fn every_injected_fault_is_detected() {
-    if !has_time() {
-        return;
-    }
     let most = number("SIM_SEEDS").unwrap_or(ENOUGH);
     let mut missed = Vec::new();
     for fault in Fault::NOTICEABLE {
@@ -82,12 +77,13 @@ fn every_injected_fault_is_detected() {
 }
 
 #[test]
-fn a_large_cluster_sends_no_more_than_redis() {
-    if !has_time() {
-        return;
-    }
-    for (nodes, node_timeout) in [(200, 15_000), (20, 15_000)] {
-        let seconds = 40;
+fn a_cluster_sends_no_more_than_redis() {
+    let sizes: &[usize] = match cfg!(debug_assertions) {
+        true => &[20],
+        false => &[200, 20],
+    };
+    for &nodes in sizes {
+        let (node_timeout, seconds) = (15_000, 40);
         let (ours, theirs) = (
             of_darter(nodes, node_timeout, seconds),
             of_redis(nodes, node_timeout, seconds),

@@ -10,15 +10,20 @@
 //!        1  name for people, ends with a zero         since Redis 7.2
 //!        2  forgotten node: id 40, seconds 8          since Redis 7.2
 //!        3  id of the group 40                        since Redis 7.2, in every message
+//!   0x4454  open slots: version 8, then for each      Darter's own, only sent to Darters
+//!           move: imports 8, node 40, slots 2048
 //! ```
 //!
-//! Types from 4 on have different meanings in Redis 8 and in Valkey 8, and are skipped.
+//! Other types from 4 on have different meanings in Redis 8 and in Valkey 8, and are skipped.
 
 use super::bytes::{Reader, put_text, until_zero};
 use super::message::MessageFault;
 use crate::nodes::{GroupId, HostName, NodeId, NodeName};
+use crate::slots::{Direction, Move, Moves, SlotSet};
 
 const HEAD: usize = 8;
+/// Type of the open slots, far from the numbers that Redis and Valkey count up.
+const MOVES: u16 = 0x4454;
 
 /// Extensions of a message.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -31,6 +36,8 @@ pub struct Extensions {
     pub forgotten: Vec<(NodeId, u64)>,
     /// Group of the sender.
     pub group: Option<GroupId>,
+    /// Open slots of the sender.
+    pub moves: Option<Moves>,
 }
 
 impl Extensions {
@@ -51,8 +58,12 @@ impl Extensions {
             write_head(3, GroupId::LEN, out);
             out.extend_from_slice(group.as_bytes());
         }
+        if let Some(moves) = &self.moves {
+            write_moves(moves, out);
+        }
         let names = usize::from(self.host_name.is_some()) + usize::from(self.name.is_some());
-        let count = names + self.forgotten.len() + usize::from(self.group.is_some());
+        let others = usize::from(self.group.is_some()) + usize::from(self.moves.is_some());
+        let count = names + self.forgotten.len() + others;
         u16::try_from(count).expect("few nodes are forgotten at a time")
     }
 
@@ -80,6 +91,7 @@ impl Extensions {
                     let id = data.get(..GroupId::LEN).ok_or(short)?;
                     all.group = GroupId::parse(id);
                 }
+                MOVES => all.moves = read_moves(Reader(data)),
                 _ => {}
             }
         }
@@ -97,4 +109,32 @@ fn write_text(kind: u16, text: &str, out: &mut Vec<u8>) {
     let len = (text.len() + 1).next_multiple_of(8);
     write_head(kind, len, out);
     put_text(out, text, len);
+}
+
+fn write_moves(moves: &Moves, out: &mut Vec<u8>) {
+    let mut data = moves.version.to_be_bytes().to_vec();
+    for moved in &moves.all {
+        let imports = u64::from(moved.direction == Direction::Importing);
+        data.extend_from_slice(&imports.to_be_bytes());
+        data.extend_from_slice(moved.peer.as_bytes());
+        moved.slots.write(&mut data);
+    }
+    write_head(MOVES, data.len(), out);
+    out.append(&mut data);
+}
+
+/// Reads the open slots. None if they are malformed.
+fn read_moves(mut data: Reader<'_>) -> Option<Moves> {
+    let (version, mut all) = (data.u64()?, Vec::new());
+    while let Some(imports) = data.u64() {
+        all.push(Move {
+            direction: match imports {
+                0 => Direction::Migrating,
+                _ => Direction::Importing,
+            },
+            peer: NodeId::parse(data.array::<{ NodeId::LEN }>()?)?,
+            slots: SlotSet::from_bytes(data.array()?),
+        });
+    }
+    Some(Moves { version, all })
 }

@@ -52,6 +52,10 @@ bitflags::bitflags! {
         const ELECTS_AT_ONCE = 128;
         /// Darter's own: too few primaries have acknowledged the sender's election in time, so it counts in no majority.
         const UNACKNOWLEDGED = 64;
+        /// Darter's own: the sender is loading data, or is a restarted primary that still compares its data with its replicas'.
+        const STARTING = 32;
+        /// Darter's own: the sender has restarted with less data than a replica has, and waits to be replaced.
+        const YIELDING = 16;
 
         const _ = !0;
     }

@@ -6,6 +6,7 @@ use proptest::prelude::*;
 
 use super::*;
 use crate::nodes::{Address, HostName, NodeFlags, NodeId, NodeName};
+use crate::slots::{Direction, Move, Moves};
 use crate::slots::{Slot, SlotSet};
 
 fn id() -> impl Strategy<Value = NodeId> {
@@ -67,19 +68,29 @@ fn gossip() -> impl Strategy<Value = Gossip> {
     )
 }
 
+fn moves() -> impl Strategy<Value = Moves> {
+    let directions = prop_oneof![Just(Direction::Migrating), Just(Direction::Importing)];
+    let moved = (directions, id(), slots()).prop_map(|(direction, peer, slots)| Move {
+        direction,
+        peer,
+        slots,
+    });
+    (any::<u64>(), vec(moved, 0..3)).prop_map(|(version, all)| Moves { version, all })
+}
+
 fn extensions() -> impl Strategy<Value = Extensions> {
     let names = (
         proptest::option::of("[a-z0-9.-]{1,255}"),
         proptest::option::of("[a-zäß0-9_]{1,80}"),
     );
     let forgotten = vec((id(), any::<u64>()), 0..3);
-    (names, forgotten, proptest::option::of(id())).prop_map(|((host, name), forgotten, group)| {
-        Extensions {
-            host_name: host.and_then(|text| HostName::parse(text.as_bytes())),
-            name: name.and_then(|text| NodeName::parse(text.as_bytes())),
-            forgotten,
-            group,
-        }
+    let others = (proptest::option::of(id()), proptest::option::of(moves()));
+    (names, forgotten, others).prop_map(|((host, name), forgotten, (group, moves))| Extensions {
+        host_name: host.and_then(|text| HostName::parse(text.as_bytes())),
+        name: name.and_then(|text| NodeName::parse(text.as_bytes())),
+        forgotten,
+        group,
+        moves,
     })
 }
 

@@ -3,7 +3,7 @@
 use engine::resp::reply::ReplyWriter;
 
 use super::overview::{EndpointKind, Overview};
-use crate::nodes::NodeInfo;
+use crate::nodes::{NodeFlags, NodeInfo};
 use crate::slots::Slot;
 
 /// Writes the reply to CLUSTER SLOTS: ranges of slots, each with its primary and the replicas from which clients can read.
@@ -17,7 +17,8 @@ pub fn slots(overview: &Overview, kind: EndpointKind, with_tls: bool, reply: &mu
     reply.array(ranges.len());
     for ((first, last), owner) in ranges {
         let replicas = overview.replicas_of(owner.id);
-        let replicas = replicas.filter(|node| !node.is_failed() && node.offset > 0);
+        let is_lost = NodeFlags::FAILED | NodeFlags::NO_ADDRESS;
+        let replicas = replicas.filter(|node| !node.flags.intersects(is_lost) && node.offset > 0);
         let nodes: Vec<&NodeInfo> = std::iter::once(owner).chain(replicas).collect();
         reply.array(2 + nodes.len());
         reply.count(first.index());

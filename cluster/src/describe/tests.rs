@@ -4,7 +4,7 @@ use engine::time::UnixMillis;
 use super::*;
 use crate::bus::{Kind, LinkId};
 use crate::file::NodesFile;
-use crate::nodes::{GroupId, HostName};
+use crate::nodes::{GroupId, HostName, NodeFlags};
 
 const A: &str = "a000000000000000000000000000000000000001";
 const B: &str = "b000000000000000000000000000000000000002";
@@ -100,6 +100,9 @@ fn slots_are_sorted_and_have_readable_replicas() {
         with(&overview, EndpointKind::Address),
         format!("*4 *4 :0 :5 {a} {c} *3 :6 :6 {b} *4 :7 :7 {a} {c} *3 :8 :16383 {b}")
     );
+    let mut displaced = overview.clone();
+    displaced.nodes[2].flags |= NodeFlags::NO_ADDRESS;
+    assert!(!with(&displaced, EndpointKind::Address).contains(C));
     overview.nodes[2].offset = 0;
     let text = with(&overview, EndpointKind::HostName);
     assert!(text.starts_with(&format!("*4 *3 :0 :5 *4 ? :7001 {A} %1 ip 10.0.0.1 *3")));

@@ -56,7 +56,7 @@ fn older_files_are_read() {
 
 #[test]
 fn errors_name_their_line() {
-    let (good, vars) = (newer(), "vars currentEpoch 9 lastVoteEpoch 8\n");
+    let good = newer();
     for (from, to, error) in [
         (A, "a5e1", "line 1: a5e1 is no id of 40 characters"),
         (
@@ -65,16 +65,6 @@ fn errors_name_their_line() {
             "line 2: the flag odd is unknown",
         ),
         ("5461-6999", "5461-16384", "line 2: 16384 is no slot"),
-        (
-            "7002@17002",
-            "70020@17002",
-            "line 2: 70020 is not a number in the expected range",
-        ),
-        (
-            "127.0.0.1:7002",
-            "127;0:7002",
-            "line 2: the address 127;0 has wrong characters",
-        ),
         (
             " 0 0 3 disconnected",
             "",
@@ -87,11 +77,6 @@ fn errors_name_their_line() {
         ),
         ("Epoch 8", "Epoch", "line 4: \"lastVoteEpoch\" has no value"),
         (
-            vars,
-            "",
-            "the last line, \"vars currentEpoch ..\", is missing",
-        ),
-        (
             "myself,",
             "",
             "the node that is marked with \"myself\" is missing",
@@ -103,12 +88,70 @@ fn errors_name_their_line() {
 }
 
 #[test]
-fn a_truncated_file_is_never_taken_for_a_whole_one() {
+fn a_truncated_file_loses_no_node_and_allows_no_second_vote() {
     let good = newer();
+    let whole = parse(&good).unwrap();
     for end in 1..good.len() {
-        let found = choose(Some(&good.as_bytes()[..end]), None, false);
-        assert!(matches!(found, Found::Damaged(_)), "{end}: {found:?}");
+        match choose(Some(&good.as_bytes()[..end]), Some(good.as_bytes()), false) {
+            Found::Before { file, .. } => assert_eq!(file, whole),
+            Found::Current(file) => {
+                assert_eq!(file.nodes, whole.nodes, "{end}");
+                assert_eq!((file.current_epoch, file.last_vote_epoch), (9, 9), "{end}");
+            }
+            found => panic!("{end}: {found:?}"),
+        }
     }
+}
+
+#[test]
+fn generated_and_patched_files_that_redis_reads_are_used() {
+    let (good, vars) = (newer(), "vars currentEpoch 9 lastVoteEpoch 8\n");
+    let twice = format!("{B} 10.0.0.2:7002@17002 master - 0 0 2 connected 9000\nvars");
+    for (from, to, flaw) in [
+        ("Epoch 8\n", "Epoch 8", None),
+        ("\n", "\r\n", None),
+        ("myself,master", "\"myself,master\"", None),
+        (vars, "", Some("\"vars currentEpoch ..\", is missing")),
+        (
+            "127.0.0.1:7001",
+            "${POD_IP}:7001",
+            Some("line 1: the address"),
+        ),
+        ("127.0.0.1:7002", "{{ip}}:7002", Some("line 2: the address")),
+        ("7001@17001", "$PORT@17001", Some("$PORT is not a number")),
+        (" 0 0 3 connected", " - 0 3 connected", Some("- is not a")),
+        ("tls-port=0", "plain", Some("plain is not of the form")),
+        (" 7000 ", " 7000 9-8 ", Some("9-8 is neither")),
+        ("vars", &twice, Some("is there twice")),
+    ] {
+        let text = good.replacen(from, to, 1);
+        for before in [None, Some(good.as_bytes())] {
+            let Found::Current(file) = choose(Some(text.as_bytes()), before, false) else {
+                panic!("{to:?} is refused");
+            };
+            assert_eq!((file.nodes.len(), file.nodes[0].slots.len()), (3, 5462));
+            let flaws: Vec<String> = file.flaws.iter().map(ToString::to_string).collect();
+            assert_eq!(flaws.len(), usize::from(flaw.is_some()), "{flaws:?}");
+            assert!(flaw.is_none_or(|flaw| flaws[0].contains(flaw)), "{flaws:?}");
+        }
+    }
+}
+
+#[test]
+fn a_generated_file_is_never_replaced_by_the_copy_of_another_node() {
+    let (before, line) = (
+        newer(),
+        "127.0.0.1:7001@17001 myself,master - 0 0 0 connected",
+    );
+    let choose = |text: String| choose(Some(text.as_bytes()), Some(before.as_bytes()), false);
+    for id in [A, B] {
+        let found = choose(format!("{id} {line} 0-16383"));
+        assert!(matches!(found, Found::Current(file) if file.nodes.len() == 1));
+    }
+    assert!(matches!(
+        choose(format!("{B} {line} all")),
+        Found::Damaged(_)
+    ));
 }
 
 #[test]

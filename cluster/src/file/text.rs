@@ -20,6 +20,8 @@ pub struct NodesFile {
     pub current_epoch: u64,
     /// Epoch of the last vote.
     pub last_vote_epoch: u64,
+    /// What was missing or unusable in the text, but does not keep Redis from reading it.
+    pub flaws: Vec<FileFault>,
 }
 
 /// Error in nodes.conf.
@@ -49,7 +51,7 @@ impl NodesFile {
         lines.chain([vars]).collect()
     }
 
-    /// Parses a text that Darter, Redis or Valkey has written. `uses_tls` is the parameter `tls-cluster`: Redis 7.0 writes only
+    /// Parses a text that Darter, Redis, Valkey or a deployment tool has written. `uses_tls` is the parameter `tls-cluster`: Redis 7.0 writes only
     /// the port that the cluster itself uses.
     ///
     /// # Errors
@@ -59,6 +61,7 @@ impl NodesFile {
             nodes: Vec::new(),
             current_epoch: 0,
             last_vote_epoch: 0,
+            flaws: Vec::new(),
         };
         let mut has_vars = false;
         let lines = text.iter().filter(|byte| **byte == b'\n').count();
@@ -69,30 +72,26 @@ impl NodesFile {
             };
             // Crashes of some file systems leave zeros at the end.
             let zeros = bytes.iter().rev().take_while(|byte| **byte == 0).count();
-            let text = std::str::from_utf8(&bytes[..bytes.len() - zeros]);
-            let text = text.map_err(|_| fault("it is no text".to_owned()))?;
-            let words: Vec<&str> = text.split_ascii_whitespace().collect();
+            let text = String::from_utf8_lossy(&bytes[..bytes.len() - zeros]);
+            let words = text.split_ascii_whitespace();
+            let words: Vec<&str> = words.map(|word| word.trim_matches(['"', '\''])).collect();
             // Redis 7.0 fills the rest of a longer old file with empty lines.
             let Some(first) = words.first() else {
                 continue;
             };
+            let mut flaws = Flaws::default();
             if first.eq_ignore_ascii_case("vars") {
-                // Otherwise the last number may have lost digits.
-                if index == lines {
-                    return Err(fault("the end of the line is missing".to_owned()));
-                }
-                file.read_vars(&words[1..]).map_err(fault)?;
+                file.read_vars(&words[1..], &mut flaws).map_err(fault)?;
                 has_vars = true;
+                // Without the end of the line, the last number may have lost digits.
+                if index == lines {
+                    file.last_vote_epoch = file.last_vote_epoch.max(file.current_epoch);
+                }
             } else {
-                let node = read_node(&words, uses_tls).map_err(fault)?;
-                if node.is_me() && file.nodes.iter().any(NodeInfo::is_me) {
-                    return Err(fault("a second node is marked with \"myself\"".to_owned()));
-                }
-                if file.nodes.iter().any(|other| other.id == node.id) {
-                    return Err(fault(format!("the node {} is there twice", node.id)));
-                }
-                file.nodes.push(node);
+                let node = read_node(&words, uses_tls, &mut flaws).map_err(fault)?;
+                file.add(node, &mut flaws).map_err(fault)?;
             }
+            file.flaws.extend(flaws.0.into_iter().map(fault));
         }
         let missing = |what: &str| FileFault {
             line: None,
@@ -101,32 +100,64 @@ impl NodesFile {
         if !file.nodes.iter().any(NodeInfo::is_me) {
             return Err(missing("the node that is marked with \"myself\""));
         }
-        if !has_vars {
-            return Err(missing("the last line, \"vars currentEpoch ..\","));
-        }
         let greatest = file.nodes.iter().map(|node| node.config_epoch).max();
         file.current_epoch = file.current_epoch.max(greatest.unwrap_or(0));
+        if !has_vars {
+            file.last_vote_epoch = file.current_epoch;
+            file.flaws
+                .push(missing("the last line, \"vars currentEpoch ..\","));
+        }
         Ok(file)
     }
 
+    /// Adds a node. A second line about the same node adds its slots, and replaces the rest.
+    fn add(&mut self, mut node: NodeInfo, flaws: &mut Flaws) -> Result<(), String> {
+        if let Some(at) = self.nodes.iter().position(|other| other.id == node.id) {
+            flaws.0.push(format!("the node {} is there twice", node.id));
+            let earlier = self.nodes.remove(at);
+            node.slots = node.slots.union(&earlier.slots);
+            node.flags |= earlier.flags & NodeFlags::MYSELF;
+        }
+        if node.is_me() && self.nodes.iter().any(NodeInfo::is_me) {
+            return Err("a second node is marked with \"myself\"".to_owned());
+        }
+        self.nodes.push(node);
+        Ok(())
+    }
+
     /// Reads the pairs of the last line. Unknown ones are skipped, as in Redis.
-    fn read_vars(&mut self, words: &[&str]) -> Result<(), String> {
+    fn read_vars(&mut self, words: &[&str], flaws: &mut Flaws) -> Result<(), String> {
         let (pairs, rest) = words.as_chunks::<2>();
         if let [name] = rest {
             return Err(format!("\"{name}\" has no value"));
         }
         for [name, value] in pairs {
             if name.eq_ignore_ascii_case("currentEpoch") {
-                self.current_epoch = number(value)?;
+                self.current_epoch = flaws.number(value);
             } else if name.eq_ignore_ascii_case("lastVoteEpoch") {
-                self.last_vote_epoch = number(value)?;
+                self.last_vote_epoch = flaws.number(value);
             }
         }
         Ok(())
     }
 }
 
-fn read_node(words: &[&str], uses_tls: bool) -> Result<NodeInfo, String> {
+/// Unusable parts of a line that Redis reads nevertheless.
+#[derive(Default)]
+struct Flaws(Vec<String>);
+
+impl Flaws {
+    /// Reads a number. Any other word counts as 0.
+    fn number<N: std::str::FromStr + Default>(&mut self, word: &str) -> N {
+        word.parse().unwrap_or_else(|_| {
+            self.0
+                .push(format!("{word} is not a number in the expected range"));
+            N::default()
+        })
+    }
+}
+
+fn read_node(words: &[&str], uses_tls: bool, flaws: &mut Flaws) -> Result<NodeInfo, String> {
     let [
         id,
         place,
@@ -156,9 +187,9 @@ fn read_node(words: &[&str], uses_tls: bool) -> Result<NodeInfo, String> {
             "-" => None,
             id => Some(read_id(id)?),
         },
-        ping_sent: UnixMillis(number(ping)?),
-        pong_received: UnixMillis(number(pong)?),
-        config_epoch: number(epoch)?,
+        ping_sent: UnixMillis(flaws.number(ping)),
+        pong_received: UnixMillis(flaws.number(pong)),
+        config_epoch: flaws.number(epoch),
         is_connected: *link == "connected",
         slots: SlotSet::default(),
         migrating: Vec::new(),
@@ -170,33 +201,42 @@ fn read_node(words: &[&str], uses_tls: bool) -> Result<NodeInfo, String> {
     if node.is_replica() {
         node.config_epoch = 0;
     }
-    read_place(&mut node, place, uses_tls)?;
+    read_place(&mut node, place, uses_tls, flaws)?;
     for word in slots {
-        read_slots(&mut node, word)?;
+        read_slots(&mut node, word, flaws)?;
     }
     Ok(node)
 }
 
 /// Reads `address:port@bus port,host name,field=value..`. The bus port and everything after it may be missing.
-fn read_place(node: &mut NodeInfo, place: &str, uses_tls: bool) -> Result<(), String> {
+fn read_place(
+    node: &mut NodeInfo,
+    place: &str,
+    uses_tls: bool,
+    flaws: &mut Flaws,
+) -> Result<(), String> {
     let mut parts = place.split(',');
     let address = parts.next().unwrap_or_default();
     let host_name = parts.next().filter(|name| !name.is_empty());
     let malformed = || format!("{address} is not of the form address:port@bus-port");
     let (address, ports) = address.rsplit_once(':').ok_or_else(malformed)?;
     let (port, bus_port) = match ports.split_once('@') {
-        Some((port, bus_port)) => (number(port)?, Some(number(bus_port)?)),
-        None => (number(ports)?, None),
+        Some((port, bus_port)) => (flaws.number(port), Some(flaws.number(bus_port))),
+        None => (flaws.number(ports), None),
     };
     let mut ports: (Option<u16>, Option<u16>) = (None, None);
-    for part in parts {
-        let field = part.split_once('=');
-        let (name, value) = field.ok_or_else(|| format!("{part} is not of the form name=value"))?;
+    for part in parts.filter(|part| !part.is_empty()) {
+        let Some((name, value)) = part.split_once('=') else {
+            flaws
+                .0
+                .push(format!("{part} is not of the form name=value"));
+            continue;
+        };
         match name {
-            "shard-id" => node.group = Some(read_id(value)?),
+            "shard-id" => node.group = read_id(value).map_err(|why| flaws.0.push(why)).ok(),
             "nodename" => node.name = NodeName::parse(value.as_bytes()),
-            "tcp-port" => ports.0 = Some(number(value)?),
-            "tls-port" => ports.1 = Some(number(value)?),
+            "tcp-port" => ports.0 = Some(flaws.number(value)),
+            "tls-port" => ports.1 = Some(flaws.number(value)),
             // Valkey has more.
             _ => {}
         }
@@ -214,14 +254,16 @@ fn read_place(node: &mut NodeInfo, place: &str, uses_tls: bool) -> Result<(), St
     };
     endpoint.address = Address::parse(address.as_bytes());
     if endpoint.address.is_none() && !address.is_empty() {
-        return Err(format!("the address {address} has wrong characters"));
+        flaws
+            .0
+            .push(format!("the address {address} has wrong characters"));
     }
     node.host_name = host_name.and_then(|name| HostName::parse(name.as_bytes()));
     Ok(())
 }
 
 /// Reads `5`, `7-90`, `[93->-id]` or `[77-<-id]`.
-fn read_slots(node: &mut NodeInfo, word: &str) -> Result<(), String> {
+fn read_slots(node: &mut NodeInfo, word: &str, flaws: &mut Flaws) -> Result<(), String> {
     let malformed = || format!("{word} is neither a slot nor a range of slots");
     if let Some(open) = word
         .strip_prefix('[')
@@ -240,10 +282,10 @@ fn read_slots(node: &mut NodeInfo, word: &str) -> Result<(), String> {
     }
     let (first, last) = word.split_once('-').unwrap_or((word, word));
     let (first, last) = (read_slot(first)?, read_slot(last)?);
-    if first > last {
-        return Err(malformed());
+    match first <= last {
+        true => node.slots.extend(SlotSet::range(first, last).iter()),
+        false => flaws.0.push(malformed()),
     }
-    node.slots.extend(SlotSet::range(first, last).iter());
     Ok(())
 }
 
@@ -254,9 +296,4 @@ fn read_slot(word: &str) -> Result<Slot, String> {
 
 fn read_id(word: &str) -> Result<GroupId, String> {
     NodeId::parse(word.as_bytes()).ok_or_else(|| format!("{word} is no id of 40 characters"))
-}
-
-fn number<N: std::str::FromStr>(word: &str) -> Result<N, String> {
-    let number = word.parse();
-    number.map_err(|_| format!("{word} is not a number in the expected range"))
 }

@@ -72,6 +72,15 @@ pub enum Action {
         /// Its address, if it is known.
         endpoint: Endpoint,
     },
+    /// Answer to [`super::Event::Reached`]: request the server's data, or close the connection and try again later.
+    Verdict {
+        /// Number of the connection.
+        attempt: u64,
+        /// The reason for a refusal.
+        verdict: Result<(), String>,
+    },
+    /// Close the replica's connection, because the server at its other end is another node now.
+    Unlink,
     /// Stop replicating and become a primary, but serve nothing yet. Answered with [`super::Event::Promoted`].
     Promote {
         /// Epoch for the answer.

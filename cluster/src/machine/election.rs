@@ -8,6 +8,9 @@
 //! ```
 //!
 //! The wait lets replicas with more data go first. It is zero for one that knows that no other has more.
+//!
+//! A primary has one vote for each epoch, and none for an old one. So candidates of different groups can spoil each other's
+//! elections. Such a candidate repeats its attempt after a short random time, which doubles with each collision.
 
 use std::collections::BTreeSet;
 
@@ -31,6 +34,8 @@ const FOR_GROUP: i64 = 250;
 const LEAST_TIME: i64 = 2000;
 /// Largest random addition to the pause after an attempt without a majority.
 const JITTER: u64 = 500;
+/// Least time that votes get before the first repetition of an attempt that has collided with another group's.
+const FOR_VOTES: i64 = 100;
 
 /// Reason for an election.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -57,6 +62,8 @@ pub(super) enum Election {
         epoch: u64,
         cause: Cause,
         votes: BTreeSet<NodeKey>,
+        /// Time from which on the attempt is repeated if it has collided.
+        repeat: SteadyMillis,
         until: SteadyMillis,
     },
     /// Elected: the server becomes a primary.
@@ -89,7 +96,13 @@ impl Machine {
                     self.stand(Cause::Failure);
                 }
             }
-            Election::Asking { cause, until, .. } => {
+            Election::Asking {
+                epoch,
+                cause,
+                repeat,
+                until,
+                ..
+            } => {
                 let is_needless = cause == Cause::Failure && self.failed_primary().is_none();
                 if now > until || is_needless {
                     self.log(
@@ -97,17 +110,38 @@ impl Machine {
                         "The election has no majority in time".to_owned(),
                     );
                     self.pause_elections(now);
+                } else if now >= repeat && self.has_collided(epoch) {
+                    let line =
+                        format!("The election in epoch {epoch} has collided with another one");
+                    self.log(Level::Notice, line);
+                    self.collisions += 1;
+                    match cause {
+                        Cause::Failure => self.election = Election::default(),
+                        _ => self.stand(cause),
+                    }
                 }
             }
             _ => {}
         }
     }
 
-    /// This replica's primary and the time of its failure, if it has failed and owns slots.
+    /// True if a node of another group has used this epoch or a greater one. Against a replica of the same primary a new epoch
+    /// does not help, because the voters stay with their choice.
+    fn has_collided(&self, epoch: u64) -> bool {
+        let rivals = self
+            .table
+            .others()
+            .filter(|(_, node)| node.candidacy >= epoch);
+        let (siblings, others): (Vec<_>, Vec<_>) =
+            rivals.partition(|(_, node)| node.primary() == self.me().primary());
+        siblings.is_empty() && (self.epochs.current > epoch || !others.is_empty())
+    }
+
+    /// This replica's primary and the time of its failure, if it has failed and owns or imports slots.
     fn failed_primary(&self) -> Option<(NodeKey, SteadyMillis)> {
         let primary = self.me().primary()?;
         match self.table.get(primary)?.health {
-            Health::Failed { since } if self.owners.has_slots(primary) => Some((primary, since)),
+            Health::Failed { since } if self.holds_data(primary) => Some((primary, since)),
             _ => None,
         }
     }
@@ -178,7 +212,7 @@ impl Machine {
             return;
         }
         // Another candidate has used the epoch meanwhile.
-        if self.epochs.current > epoch {
+        if self.epochs.current > epoch || self.has_collided(epoch) {
             return self.stand(cause);
         }
         let now = self.now.steady;
@@ -186,6 +220,8 @@ impl Machine {
         let end = SteadyMillis(now.0 + time);
         let (until, flags) = match cause {
             Cause::Operator { until } => (until.min(end), MessageFlags::FORCED),
+            // The primary is alive, and its own vote may be needed.
+            Cause::Failure if self.data.is_ahead => (end, MessageFlags::FORCED),
             Cause::Failure | Cause::TakeOver | Cause::Reminder => (end, MessageFlags::empty()),
         };
         self.log(Level::Notice, format!("Requesting votes for epoch {epoch}"));
@@ -199,10 +235,13 @@ impl Machine {
         header.message_flags |= flags;
         let body = Body::AuthRequest;
         self.broadcast(Message { header, body }, |_, _| true);
+        let least = FOR_VOTES << self.collisions.min(10);
+        let repeat = SteadyMillis(now.0 + least + self.random.below(least as u64) as i64);
         self.election = Election::Asking {
             epoch,
             cause,
             votes: BTreeSet::new(),
+            repeat,
             until,
         };
     }
@@ -217,6 +256,7 @@ impl Machine {
     /// Ends an election. The next one because of a failure begins later, and not at the same time as those of others.
     fn pause_elections(&mut self, now: SteadyMillis) {
         let time = (2 * self.settings.node_timeout).max(LEAST_TIME);
+        self.collisions = 0;
         let jitter = self.random.below(JITTER) as i64;
         self.election = Election::Idle {
             not_before: SteadyMillis(now.0 + time + jitter),
@@ -249,7 +289,7 @@ impl Machine {
     /// Replaces the primary of this replica.
     pub(super) fn replace_primary(&mut self, epoch: u64, cause: Cause) {
         if let Some(primary) = self.me().primary() {
-            let slots = self.owners.slots_of(primary).clone();
+            let slots = self.owners.claimed_by(primary);
             self.promote(epoch, cause, slots);
         }
     }
@@ -283,7 +323,8 @@ impl Machine {
             return;
         };
         let is_late = matches!(cause, Cause::Operator { until } if self.now.steady > until);
-        if is_late || !self.assign_older(epoch, &slots) {
+        let only_imports = slots.is_empty() && self.holds_data(from);
+        if is_late || !(self.assign_older(epoch, &slots) || only_imports) {
             let line = "The slots can't be claimed any more: this node stays a replica";
             self.log(Level::Warning, line.to_owned());
             return self.follow(from);
@@ -291,6 +332,8 @@ impl Machine {
         self.table.set_role(NodeKey::ME, Role::Primary);
         self.table.me_mut().config_epoch = epoch;
         self.note_first_slots(NodeKey::ME);
+        self.inherit_moves(from);
+        self.data.is_ahead = false;
         self.election = Election::Claiming { from, cause };
     }
 

@@ -7,8 +7,10 @@ use engine::time::{SteadyMillis, UnixMillis};
 use super::action::{ClientId, SaveId};
 use super::order::{Facts, Order};
 use super::settings::Settings;
+use super::source::Source;
 use crate::bus::{LinkId, Publication};
 use crate::nodes::NodeId;
+use crate::slots::SlotSet;
 
 /// Current time. The wall clock is only used in gossip and in replies, so that its steps do no harm.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -26,6 +28,8 @@ pub enum Sync {
     Waiting,
     /// It loads a snapshot of this primary, which replaces its data, or it has refused a command and needs one.
     Loading,
+    /// It lacks a write that it could not apply, until a snapshot replaces its data.
+    Incomplete,
     /// It has applied this primary's stream up to the offset. The connection may be lost meanwhile.
     Synced {
         /// Time of the last bytes from the primary.
@@ -40,6 +44,15 @@ pub struct Replication {
     pub offset: u64,
     /// The primary that [`super::Action::Follow`] named last, and the state of the copy. None on a primary.
     pub source: Option<(NodeId, Sync)>,
+}
+
+/// Data that a node has loaded at its start.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Stored {
+    /// Slots that have keys.
+    pub slots: SlotSet,
+    /// It comes from the append-only file that the node kept while it ran.
+    pub is_from_log: bool,
 }
 
 /// Event for the state machine.
@@ -81,6 +94,10 @@ pub enum Event<'a> {
     NotSaved(SaveId, &'a str),
     /// State of the replication. Must come every [`super::TICK`] milliseconds, and when a manual failover waits for an offset.
     Replication(Replication),
+    /// The stored data is loaded, or there is none. Must come once, after an [`Event::Replication`] with its offset.
+    Loaded(&'a Stored),
+    /// This replica has connected to the address of its primary, and waits for [`super::Action::Verdict`].
+    Reached(Box<Source>),
     /// The server is a primary now, as [`super::Action::Promote`] requested.
     Promoted {
         /// Epoch from the action.

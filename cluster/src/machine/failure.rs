@@ -17,7 +17,29 @@ const INQUIRY_TIME: i64 = 800;
 /// Least wait of a replica of Redis before its election, in milliseconds.
 const REDIS_ELECTION_DELAY: i64 = 500;
 
+/// Time in milliseconds between the PINGs of a replica to its primary, and after which a reply is overdue.
+const WATCH: (i64, i64) = (600, 100);
+
 impl Machine {
+    /// Sends frequent PINGs to this replica's primary, and alerts the other primaries once if a reply is overdue. A primary that
+    /// hangs closes no link, so their timeouts would begin with their next regular PING, up to half a node timeout later.
+    pub(super) fn watch_primary(&mut self, primary: NodeKey) {
+        let (now, is_overdue) = (self.now.steady, self.is_overdue(primary));
+        let contact = &mut self.table[primary].contact;
+        if contact.asked.is_none() && contact.pinged.is_none_or(|at| now.0 - at.0 >= WATCH.0) {
+            self.ping(primary);
+        } else if is_overdue && contact.alerted != contact.asked {
+            contact.alerted = contact.asked;
+            self.announce_to(|node| node.is_primary() && !node.contact.delays_elections);
+        }
+    }
+
+    /// True if `key` is this replica's primary, and its reply to a PING is overdue.
+    pub(super) fn is_overdue(&self, key: NodeKey) -> bool {
+        let is_late = |asked: SteadyMillis| self.now.steady.0 - asked.0 >= WATCH.1;
+        self.me().primary() == Some(key) && self.table[key].contact.asked.is_some_and(is_late)
+    }
+
     /// Suspects a node if an answer has been missing for the node timeout, and nothing else came from it.
     pub(super) fn suspect_silent(&mut self, key: NodeKey) {
         let now = self.now.steady;
@@ -103,6 +125,33 @@ impl Machine {
         self.log(Level::Notice, line);
         self.mark_failed(key);
         self.send_fail(key);
+    }
+
+    /// Marks a suspected node as failed if its address has another owner, and nobody reaches it elsewhere. Redis stops reporting
+    /// such a node, so with Redis among the primaries a majority of reports may never come.
+    pub(super) fn consider_displaced(&mut self, key: NodeKey) {
+        let node = &self.table[key];
+        if node.health != Health::Suspected || node.contact.wrong_address_since.is_none() {
+            return;
+        }
+        let oldest = SteadyMillis(self.now.steady.0 - self.settings.node_timeout);
+        let (mut heard, mut has_redis) = (0, false);
+        for (owner, _) in self.owners.iter() {
+            let contact = &self.table[owner].contact;
+            if owner == NodeKey::ME || contact.heard > Some(oldest) {
+                heard += 1;
+                has_redis |= contact.delays_elections;
+            }
+        }
+        if has_redis && heard >= self.majority() && node.contact.vouched < Some(oldest) {
+            let line = format!(
+                "Another node has the address of {}: it has failed",
+                self.label(key)
+            );
+            self.log(Level::Notice, line);
+            self.mark_failed(key);
+            self.send_fail(key);
+        }
     }
 
     /// Informs all other nodes, and the node itself, that it has failed.

@@ -4,10 +4,12 @@ use engine::time::SteadyMillis;
 
 use super::{Level, Machine};
 use crate::bus::Gossip;
-use crate::nodes::{Endpoint, Forgotten, GroupId, Node, NodeFlags, NodeId, NodeKey, Report, Role};
+use crate::nodes::{Endpoint, Forgotten, Node, NodeFlags, NodeId, NodeKey, Report, Role};
 
 /// Largest number of milliseconds by which the clock of another node may be ahead. Later signs of life are not believed.
 const CLOCK_TOLERANCE: i64 = 500;
+/// Milliseconds by which the time of a removal may seem later: each node that passes it on rounds it up to a second.
+const ROUNDING: i64 = 2000;
 
 impl Machine {
     /// Handles the gossip of a known node. Returns true if the sender takes this node for failed.
@@ -39,6 +41,11 @@ impl Machine {
         }
         if is_failing {
             return;
+        }
+        self.table[key].contact.vouched = Some(self.now.steady);
+        let is_alert = entry.ping_sent != 0 && self.table[sender].primary() == Some(key);
+        if is_alert && self.is_voter() && self.table[key].contact.asked.is_none() {
+            self.ping(key);
         }
         if self.table[key].contact.asked.is_none() && self.count_reports(key) == 0 {
             let alive = self.steady_time(entry.pong_received);
@@ -99,8 +106,7 @@ impl Machine {
         if !is_usable || self.forgotten.contains(&entry.id, now) {
             return;
         }
-        let group = GroupId::draw(&mut self.random);
-        let mut node = Node::new(entry.id, group, self.endpoint_of(entry), now);
+        let mut node = Node::new(entry.id, entry.id, self.endpoint_of(entry), now);
         // Its first message says of which primary.
         if entry.flags.contains(NodeFlags::REPLICA) {
             node.role = Role::Replica { of: None };
@@ -108,6 +114,7 @@ impl Machine {
         let key = self.table.add(node);
         let line = format!("{} is known by gossip now", self.label(key));
         self.log(Level::Verbose, line);
+        self.connect(key);
         self.touch();
     }
 
@@ -121,8 +128,14 @@ impl Machine {
         }
         let millis = i64::try_from(seconds)
             .unwrap_or(i64::MAX)
-            .saturating_mul(1000);
-        self.forget(key, millis.min(Forgotten::TIME));
+            .saturating_mul(1000)
+            .min(Forgotten::TIME);
+        // The sender may still spread a removal that the operator has undone since.
+        let removed = self.now.steady.0 + millis - Forgotten::TIME;
+        let readmitted = self.table[key].readmitted;
+        if readmitted.is_none_or(|readmitted| removed > readmitted.0 + ROUNDING) {
+            self.forget(key, millis);
+        }
     }
 
     /// Removes a node, and does not add it again for some time.

@@ -13,7 +13,7 @@ use engine::time::SteadyMillis;
 use super::links::Peer;
 use super::{Level, Machine};
 use crate::bus::{Body, Header, LinkId};
-use crate::nodes::{Endpoint, GroupId, Node, NodeId, NodeKey};
+use crate::nodes::{Endpoint, Node, NodeId, NodeKey};
 
 /// Number of MEETs that are repeated if a new node does not connect back.
 const MEETS: u8 = 3;
@@ -168,13 +168,17 @@ impl Machine {
             return None;
         }
         self.handshakes.all.retain(|it| it.number != number);
-        let group = GroupId::draw(&mut self.random);
-        let mut node = Node::new(header.sender, group, endpoint, self.now.steady);
+        if self.table.len() == 1 {
+            self.begin_joining();
+        }
+        let mut node = Node::new(header.sender, header.sender, endpoint, self.now.steady);
         node.heard(self.now.steady);
         node.contact.link = Some(link);
         node.contact.asked = Some(self.now.steady);
         node.contact.meets_left = if handshake.is_ours { MEETS } else { 0 };
-        self.forgotten.remove(&header.sender);
+        if self.forgotten.remove(&header.sender) {
+            node.readmitted = Some(self.now.steady);
+        }
         let key = self.table.add(node);
         if let Some(link) = self.links.all.get_mut(&link) {
             link.peer = Peer::Node(key);

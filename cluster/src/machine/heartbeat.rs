@@ -1,9 +1,9 @@
 //! PING, PONG and MEET: what they say about their sender.
 
 use super::links::Peer;
-use super::{Level, Machine};
+use super::{Action, Level, Machine};
 use crate::bus::{Body, Extensions, Header, Heartbeat, Kind, LinkId, MessageFlags};
-use crate::nodes::{Address, Endpoint, GroupId, Health, NodeFlags, NodeId, NodeKey, Role};
+use crate::nodes::{Address, Endpoint, Health, NodeFlags, NodeId, NodeKey, Role};
 
 impl Machine {
     /// Handles a PING, PONG or MEET.
@@ -17,7 +17,7 @@ impl Machine {
     ) {
         let Some(sender) = self.check_peer(link, sender, kind, &header) else {
             if kind != Kind::Pong && self.is_open(link) {
-                let reply = self.heartbeat(None);
+                let reply = self.reply_to_heartbeat(kind, None);
                 self.send(link, Body::Pong(reply));
             }
             return;
@@ -35,13 +35,14 @@ impl Machine {
         self.remind(sender, &header);
         self.take_role(sender, &header);
         self.take_claims(sender, &header);
+        self.note_importing_successor(sender);
         let doubts_me = self.take_gossip(sender, &beat.gossip);
         if kind == Kind::Pong && matches!(link, LinkId::Opened(_)) {
             self.take_reply(sender, &header, doubts_me);
         }
         // The reply comes last, so that it contains what the message has changed.
         if kind != Kind::Pong && self.is_open(link) && !self.is_taking_over(sender) {
-            let reply = self.heartbeat(Some(sender));
+            let reply = self.reply_to_heartbeat(kind, Some(sender));
             self.send(link, Body::Pong(reply));
         }
     }
@@ -94,7 +95,7 @@ impl Machine {
     }
 
     /// Records that another node answers at the address of `expected`. The address stays, because the node may return there, but
-    /// others are not told about it.
+    /// others are told not to use it.
     fn note_wrong_address(&mut self, expected: NodeKey, found: &NodeId) {
         let now = self.now.steady;
         if self.table[expected].contact.wrong_address_since.is_none() {
@@ -105,6 +106,10 @@ impl Machine {
             );
             self.log(Level::Notice, line);
             self.touch();
+            // CLUSTER RESET HARD changes the id of a server, but keeps its replicas connected.
+            if self.me().primary() == Some(expected) {
+                self.out.push(Action::Unlink);
+            }
         }
         self.table[expected].contact.wrong_address_since = Some(now);
     }
@@ -161,21 +166,15 @@ impl Machine {
         if let Some(link) = contact.link {
             self.close_link(link);
         }
-        if self.me().primary() == Some(key) {
+        // The request would undo a promotion that is under way.
+        if self.me().primary() == Some(key) && !self.is_taking_over(key) {
             self.request_replication(key);
         }
         self.touch();
     }
 
     fn take_extensions(&mut self, sender: NodeKey, header: &Header, extensions: &Extensions) {
-        let of_primary = header.primary.and_then(|id| self.table.find(&id));
         let node = &self.table[sender];
-        // Redis 7.0 knows no groups: there a replica is in the group of its primary.
-        let group = match (extensions.group, of_primary) {
-            (Some(group), _) => group,
-            (None, Some(primary)) => self.table[primary].group,
-            (None, None) => node.group,
-        };
         let Extensions {
             host_name, name, ..
         } = extensions;
@@ -187,25 +186,30 @@ impl Machine {
                 .message_flags
                 .contains(MessageFlags::READS_EXTENSIONS)
                 && is_newer;
+        let group = match (header.primary, extensions.group) {
+            (None, Some(group)) => group,
+            // Redis 7.0 knows no groups. With the primary's id all Darters name its group alike.
+            (None, None) if !reads_extensions => node.id,
+            _ => node.group,
+        };
         let is_changed = node.host_name != *host_name || node.name != *name || node.group != group;
         let node = &mut self.table[sender];
         node.is_passive = is_passive;
         node.contact.reads_extensions = reads_extensions;
         if is_changed {
             (node.host_name, node.name) = (host_name.clone(), name.clone());
-            self.set_group(sender, group);
+            self.table.set_group(sender, group);
             self.touch();
         }
-        for (id, seconds) in &extensions.forgotten {
-            self.forget_by_gossip(id, *seconds);
+        if let Some(moves) = &extensions.moves {
+            self.take_moves(sender, moves);
         }
-    }
-
-    /// Changes the group of a node. A replica is in the group of its primary.
-    fn set_group(&mut self, key: NodeKey, group: GroupId) {
-        self.table[key].group = group;
-        if self.me().primary() == Some(key) {
-            self.table.me_mut().group = group;
+        for (id, seconds) in extensions
+            .forgotten
+            .iter()
+            .filter(|it| it.0 != header.sender)
+        {
+            self.forget_by_gossip(id, *seconds);
         }
     }
 
@@ -226,6 +230,10 @@ impl Machine {
         }
         self.table.set_role(sender, role);
         self.touch();
+        // After a crash this node has to know which nodes have its data.
+        if self.table[sender].primary() == Some(NodeKey::ME) {
+            self.saves.want_now(self.now.steady);
+        }
     }
 
     /// Handles the answer to a PING: the node is reachable.
@@ -235,8 +243,13 @@ impl Machine {
         let is_current = contact.outdated == 0;
         contact.outdated = contact.outdated.saturating_sub(1);
         contact.unanswered = contact.unanswered.saturating_sub(1);
+        contact.replied_offset = Some(header.offset).filter(|_| !contact.is_starting);
+        self.introduce_myself(sender);
         if is_current {
             self.take_acknowledgement(sender);
+            if self.me().primary() == Some(sender) {
+                self.confirm_source(sender);
+            }
             if self.me().primary() == Some(sender) && header.primary.is_none() {
                 self.take_primary_offset(header.offset);
             }

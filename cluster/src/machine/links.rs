@@ -126,6 +126,8 @@ impl Machine {
                 let Some(node) = self.table.get_mut(key) else {
                     return;
                 };
+                // The node may restart, and count from 0 again.
+                node.moves.version = 0;
                 let contact = &mut node.contact;
                 if contact.link == Some(id) {
                     contact.link = None;

@@ -158,5 +158,6 @@ impl Machine {
         }
         self.manual_failover = ManualFailover::None;
         self.election = Election::default();
+        self.collisions = 0;
     }
 }

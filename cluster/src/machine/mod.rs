@@ -14,6 +14,7 @@
 //! | `Save` | writes the text to a new file, syncs it, renames it to nodes.conf, and syncs the folder; then `Saved` or `NotSaved`. A thread of its own does it, because the other events must not wait |
 //! | `SetView`, `ServeUntil` | passes them to the cores |
 //! | `Follow`, `Promote` | changes the role of the server; after `Promote` also `Promoted`, once the last step is done |
+//! | `Verdict`, `Unlink` | lets the replica's connection continue with PSYNC, or closes it |
 //! | `PauseWrites` | holds back writes on all cores; then `WritesPaused`, once all earlier writes are in the replication stream |
 //! | `DeleteSlots`, `DeleteAll`, `Deliver`, `Reply`, `Log` | what they say |
 //!
@@ -32,19 +33,23 @@ mod failure;
 mod gossip;
 mod handshake;
 mod heartbeat;
+mod joining;
 mod links;
 mod manual_failover;
+mod moves;
 mod order;
 mod overview;
 mod ownership;
 mod packet;
 mod probation;
 mod replica_migration;
+mod restart;
 mod role;
 mod save;
 mod send;
 mod service;
 mod settings;
+mod source;
 mod start;
 mod tick;
 mod vote;
@@ -53,21 +58,24 @@ use engine::random::Random;
 use engine::time::SteadyMillis;
 
 pub use action::{Action, ClientId, Level, SaveId};
-pub use event::{Event, Now, Replication, Sync};
+pub use event::{Event, Now, Replication, Stored, Sync};
 pub use order::{Facts, FailoverMode, Needs, Order, SlotChange};
 pub use settings::Settings;
+pub use source::{Content, Identity, Source};
 pub use start::Start;
 
 use crate::bus::Kind;
 use crate::describe::Counters;
 use crate::nodes::{Forgotten, Node, NodeId, NodeKey, Table};
-use crate::slots::{OpenSlots, Owners};
+use crate::slots::{Moves, OpenSlots, Owners};
 use claim::Claim;
 use election::Election;
 use handshake::Handshakes;
+use joining::Joining;
 use links::Links;
 use manual_failover::ManualFailover;
 use probation::Probation;
+use restart::Restart;
 use role::Data;
 use save::Saves;
 use service::Service;
@@ -93,16 +101,24 @@ pub struct Machine {
     table: Table,
     owners: Owners,
     open: OpenSlots,
+    /// The open slots as other nodes learn them.
+    moves: Moves,
     forgotten: Forgotten,
     epochs: Epochs,
     handshakes: Handshakes,
+    joining: Option<Joining>,
     links: Links,
     /// The part of this node's claim to slots that is durable, and that others may know.
     durable: Claim,
     saves: Saves,
     service: Service,
     data: Data,
+    restart: Restart,
+    /// Server that has not named its id, and waits for the primary's reply on the bus.
+    unconfirmed: Option<Source>,
     election: Election,
+    /// Number of attempts in a row that this replica has repeated because of other groups' elections.
+    collisions: u32,
     probation: Option<Probation>,
     manual_failover: ManualFailover,
     sent: Counters,
@@ -138,6 +154,8 @@ impl Machine {
             Event::Saved(save) => self.saved(save),
             Event::NotSaved(save, why) => self.not_saved(save, why),
             Event::Replication(replication) => self.take_replication(replication),
+            Event::Loaded(stored) => self.loaded(stored),
+            Event::Reached(source) => self.check_source(*source),
             Event::Promoted { epoch } => self.promoted(epoch),
             Event::WritesPaused { offset } => self.writes_paused(offset),
             Event::Configured(settings) => self.configure(settings),
@@ -163,11 +181,16 @@ impl Machine {
     /// Does what follows from the changes of an event.
     fn settle(&mut self, is_tick: bool) {
         self.avoid_chains();
+        if self.view_is_old {
+            self.update_moves();
+        }
+        self.step_restart();
         self.step_manual_failover();
         self.step_election();
         if is_tick || self.view_is_old {
             self.update_service();
         }
+        self.step_joining();
         self.start_save();
         self.update_view();
     }

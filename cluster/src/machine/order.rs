@@ -118,7 +118,11 @@ impl Machine {
     /// Carries out a command. If it extends this node's claim to slots, the reply waits until that is durable.
     pub(super) fn obey(&mut self, client: ClientId, order: Order, facts: Facts) {
         let must_save = order == Order::SaveConfig;
+        let is_meet = matches!(order, Order::Meet(_));
         let reply = self.apply(order, facts);
+        if is_meet && self.delay_reply(client) {
+            return;
+        }
         let is_ok = reply.as_deref() == Ok("OK");
         if is_ok && (must_save || !self.is_claim_durable()) {
             self.saves.then(Commitment::Reply(client), self.now.steady);
@@ -139,7 +143,10 @@ impl Machine {
 
     fn apply(&mut self, order: Order, facts: Facts) -> Reply {
         match order {
-            Order::Meet(endpoint) => self.meet(endpoint, true),
+            Order::Meet(endpoint) => {
+                self.begin_joining();
+                self.meet(endpoint, true);
+            }
             Order::AddSlots(slots) => self.add_slots(&slots)?,
             Order::DeleteSlots(slots) => self.delete_slots(&slots)?,
             Order::FlushSlots if facts.has_keys => {
@@ -225,6 +232,10 @@ impl Machine {
                 let node = self.table.find(&id);
                 let node = node.ok_or_else(|| format!("ERR I don't know about node {id}"))?;
                 self.check_target(node)?;
+                // The operator takes it for a primary of its own, whatever it was before.
+                if self.table[node].is_reachable() {
+                    self.table[node].successor = None;
+                }
                 if is_mine {
                     self.open.migrating.insert(slot, node);
                 } else {
@@ -297,7 +308,6 @@ impl Machine {
             return refuse("To set a master the node must be empty and without assigned slots.");
         }
         self.follow(node);
-        self.announce_change();
         Ok(())
     }
 
@@ -338,6 +348,8 @@ impl Machine {
             self.table.set_role(NodeKey::ME, Role::Primary);
             self.out.push(Action::Promote { epoch: 0 });
             self.out.push(Action::DeleteAll);
+            self.table.me_mut().group = GroupId::draw(&mut self.random);
+            self.data = Default::default();
         }
         self.open.close_all();
         self.end_handshakes();

@@ -123,6 +123,7 @@ impl Machine {
         }
         let mut view = View::unserved();
         view.is_ok = self.service.is_ok();
+        view.may_be_copied = !self.is_starting();
         if let Some(primary) = self.me().primary() {
             view.replica_of = Some(self.table[primary].id);
             view.copied = self.owners.slots_of(primary).clone();

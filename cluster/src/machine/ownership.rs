@@ -1,12 +1,12 @@
 //! Owners of the slots: claims of primaries, and corrections of outdated ones.
 //!
 //! A claim wins a slot if it has no owner, if its owner no longer claims it, or if the claim's config epoch is greater than the
-//! owner's. A slot that is being imported by hand is only changed by the operator.
+//! owner's.
 
 use super::election::Cause;
 use super::{Action, Level, Machine};
-use crate::bus::{Body, Header};
-use crate::nodes::{Health, NodeFlags, NodeId, NodeKey, Role};
+use crate::bus::{Body, Header, MessageFlags};
+use crate::nodes::{Health, NodeId, NodeKey, Role};
 use crate::slots::SlotSet;
 
 impl Machine {
@@ -42,10 +42,12 @@ impl Machine {
         };
         let given_up = slots.intersection(self.owners.unclaimed());
         let given_up = given_up.difference(self.owners.slots_of(claimant));
-        let mut won = self.owners.apart_from(slots, holds).union(&given_up);
-        for slot in self.open.importing.keys() {
-            won.remove(*slot);
-        }
+        let won = self.owners.apart_from(slots, holds).union(&given_up);
+        let losers = self
+            .owners
+            .iter()
+            .filter(|(_, owned)| !owned.is_disjoint(&won));
+        let losers: Vec<NodeKey> = losers.map(|(key, _)| key).collect();
         let lost = won.intersection(self.owners.slots_of(mine));
         // A failed node that wins its first slots was elected after that failure. If it stayed failed, its new replicas would
         // start an election at once.
@@ -57,6 +59,7 @@ impl Machine {
         if !won.is_empty() {
             self.touch();
             self.note_first_slots(claimant);
+            self.note_successor(claimant, &losers);
         }
         if !lost.is_empty() {
             self.lose(mine, claimant, slots, lost);
@@ -71,6 +74,13 @@ impl Machine {
         let moving = self.open.migrating.iter();
         let moving = moving.filter_map(|(slot, target)| (*target == claimant).then_some(*slot));
         let lost = lost.difference(&moving.collect());
+        // The keys of a finished move are here, so it is opened again if the source's replica takes the slot back.
+        let reopened = lost.intersection(&self.still_moved_to(claimant, mine));
+        if mine == NodeKey::ME {
+            let slots = reopened.iter().map(|slot| (slot, claimant));
+            self.open.importing.extend(slots);
+        }
+        let lost = lost.difference(&reopened);
         if lost.is_empty() {
             return;
         }
@@ -119,12 +129,16 @@ impl Machine {
     }
 
     /// Reminds a node of its own claim if it has started from a file that is older than that. Otherwise the others would take the
-    /// slots for unowned. Redis ignores such messages.
+    /// slots for unowned. Only Darters are reminded: Valkey would take the role from such a message, but not the slots.
     pub(super) fn remind(&mut self, sender: NodeKey, header: &Header) {
         let config_epoch = self.table[sender].config_epoch;
-        let listens = header.flags.contains(NodeFlags::READS_EXTENSIONS);
+        let listens = header.message_flags.contains(MessageFlags::ELECTS_AT_ONCE);
         let matters = header.primary.is_none() || self.owners.has_slots(sender);
-        if config_epoch > header.config_epoch && listens && matters {
+        // The end of an import adds a slot without a new epoch, if the node has the greatest one already.
+        let lacks_slots = config_epoch == header.config_epoch
+            && header.primary.is_none()
+            && !self.owners.claimed_by(sender).is_subset(&header.slots);
+        if (config_epoch > header.config_epoch || lacks_slots) && listens && matters {
             let update = Body::Update {
                 config_epoch,
                 owner: header.sender,
@@ -139,7 +153,9 @@ impl Machine {
     fn take_reminder(&mut self, config_epoch: u64, slots: &SlotSet) {
         // Nodes that have already taken this one for a replica no longer know the slots.
         let is_late = !self.me().is_primary() && slots.is_empty();
-        if self.me().config_epoch >= config_epoch || is_late {
+        let may_lack_slots =
+            self.me().config_epoch == config_epoch && self.me().is_primary() && self.is_forgetful();
+        if self.me().config_epoch >= config_epoch && !may_lack_slots || is_late {
             return;
         }
         let line = format!("This node had forgotten its claim under epoch {config_epoch}");
@@ -157,6 +173,7 @@ impl Machine {
         let is_newer = |owner| self.table[owner].config_epoch >= config_epoch;
         let slots = self.owners.apart_from(slots, is_newer);
         self.owners.assign(&slots, NodeKey::ME);
+        self.open.importing.retain(|slot, _| !slots.contains(*slot));
         self.touch();
         !slots.is_empty()
     }

@@ -102,9 +102,14 @@ impl Machine {
             !header.message_flags.contains(MessageFlags::ELECTS_AT_ONCE);
         node.contact.is_unacknowledged =
             header.message_flags.contains(MessageFlags::UNACKNOWLEDGED);
+        node.contact.is_starting = header.message_flags.contains(MessageFlags::STARTING);
+        node.contact.is_yielding = header.message_flags.contains(MessageFlags::YIELDING);
         if header.primary.is_none() && header.config_epoch > node.config_epoch {
             node.config_epoch = header.config_epoch;
             self.touch();
+        }
+        if self.me().primary() == Some(sender) && !self.table[sender].contact.is_starting {
+            self.data.is_group_empty = false;
         }
         let is_paused = header.message_flags.contains(MessageFlags::PAUSED);
         if is_paused && self.me().primary() == Some(sender) && header.primary.is_none() {

@@ -5,15 +5,18 @@ use engine::time::SteadyMillis;
 use super::election::{Cause, Election};
 use super::{Action, Machine, Replication, Sync};
 use crate::nodes::{NodeKey, Role};
+use crate::slots::SlotSet;
 
 /// State of this node's data.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Data {
-    offset: u64,
+    pub(super) offset: u64,
     /// The offset counts the stream of the current primary.
     is_synced: bool,
     /// A snapshot is being loaded.
-    is_loading: bool,
+    pub(super) is_loading: bool,
+    /// A write of the primary could not be applied.
+    is_incomplete: bool,
     /// The data is a copy of this group's data, of any age. False for a node that has started, was a primary or has joined the
     /// group, until it has all writes from before that: WAIT did not count this node for them.
     pub(super) is_of_group: bool,
@@ -22,6 +25,14 @@ pub(super) struct Data {
     goal: Option<u64>,
     /// Time of the last bytes from a primary of this group.
     heard: Option<SteadyMillis>,
+    /// The primary whose stream was applied last.
+    pub(super) synced_with: Option<NodeKey>,
+    /// There were keys in the primary's slots at the last count.
+    pub(super) has_keys: bool,
+    /// Neither this replica nor its restarted primary has keys, so a failover would save nothing.
+    pub(super) is_group_empty: bool,
+    /// The last connection to the primary has shown that it has lost data.
+    pub(super) is_ahead: bool,
 }
 
 impl Machine {
@@ -29,7 +40,7 @@ impl Machine {
     pub(super) fn take_replication(&mut self, replication: Replication) {
         let data = &mut self.data;
         data.offset = replication.offset;
-        (data.is_synced, data.is_loading) = (false, false);
+        (data.is_synced, data.is_loading, data.is_incomplete) = (false, false, false);
         let Some((source, sync)) = replication.source else {
             return;
         };
@@ -46,14 +57,32 @@ impl Machine {
             Sync::Waiting => {}
             // A snapshot contains all earlier writes.
             Sync::Loading => {
-                (data.is_loading, data.is_of_group, data.goal) = (true, false, Some(0))
+                (data.is_loading, data.is_of_group, data.goal) = (true, false, Some(0));
+                (data.synced_with, data.has_keys) = (None, false);
+            }
+            Sync::Incomplete => {
+                (data.is_incomplete, data.is_of_group, data.goal) = (true, false, Some(0));
+                (data.synced_with, data.has_keys) = (None, true);
             }
             Sync::Synced { heard } => {
                 data.is_synced = true;
                 data.is_of_group |= data.goal.is_some_and(|goal| data.offset >= goal);
                 data.heard = Some(heard);
+                data.synced_with = primary;
             }
         }
+    }
+
+    /// Records the slots in which this replica has keys.
+    pub(super) fn note_own_keys(&mut self, slots: &SlotSet) {
+        let primary = self.me().primary();
+        self.data.has_keys = primary.is_some_and(|key| !self.held_by(key).is_disjoint(slots));
+    }
+
+    /// True if this replica's primary has restarted with less data than a replica has.
+    pub(super) fn is_primary_behind(&self) -> bool {
+        let primary = self.me().primary();
+        primary.is_some_and(|key| self.data.is_ahead || self.table[key].contact.is_yielding)
     }
 
     /// True if `key` is this replica's primary, and its offset is still needed.
@@ -67,11 +96,21 @@ impl Machine {
     }
 
     /// Replication offset for other nodes. It is 0 until the first synchronisation with the current primary, so that old data
-    /// of another one wins no election.
+    /// of another one wins no election. Against a restarted primary stored keys count, too, if need be with the offset 1.
     pub(super) fn data_offset(&self) -> u64 {
+        let (data, primary) = (&self.data, self.me().primary());
+        let is_compared =
+            data.is_ahead || primary.is_some_and(|key| self.table[key].contact.is_starting);
         match self.me().role {
-            Role::Primary => self.data.offset,
-            Role::Replica { .. } if self.data.is_synced => self.data.offset,
+            Role::Primary => data.offset,
+            Role::Replica { .. } if is_compared && data.is_group_empty => 0,
+            Role::Replica { .. } if data.is_incomplete => (is_compared && data.has_keys).into(),
+            Role::Replica { .. }
+                if is_compared && (data.has_keys || data.synced_with == primary) =>
+            {
+                data.offset.max(1)
+            }
+            Role::Replica { .. } if data.is_synced => data.offset,
             Role::Replica { .. } => 0,
         }
     }
@@ -79,6 +118,10 @@ impl Machine {
     /// True if the data is good enough for a failover.
     pub(super) fn is_data_recent(&self) -> bool {
         let settings = &self.settings;
+        // Data of any age is better than what the primary has left.
+        if self.is_primary_behind() && self.data_offset() > 0 && !self.data.is_incomplete {
+            return true;
+        }
         if !self.data.is_of_group || self.data.is_loading {
             return false;
         }
@@ -109,14 +152,18 @@ impl Machine {
         self.open.close_all();
         self.probation = None;
         let group = self.table[primary].group;
-        self.data.is_of_group &= group == self.me().group && !self.me().is_primary();
-        (self.data.is_synced, self.data.goal) = (false, None);
-        self.table.me_mut().group = group;
+        let stays = group == self.me().group && !self.me().is_primary();
+        let data = &mut self.data;
+        data.is_of_group &= stays;
+        data.has_keys &= stays;
+        (data.is_synced, data.goal, data.synced_with) = (false, None, None);
+        (data.is_ahead, data.is_group_empty) = (false, false);
         self.table
             .set_role(NodeKey::ME, Role::Replica { of: Some(primary) });
         self.request_replication(primary);
         // The PONG contains the primary's offset, which this replica must reach before it may be elected.
         self.ping_in_new_role(primary);
+        self.announce_change();
         self.touch();
     }
 
@@ -124,6 +171,7 @@ impl Machine {
     pub(super) fn request_replication(&mut self, primary: NodeKey) {
         let node = &self.table[primary];
         let (primary, endpoint) = (node.id, node.endpoint.clone());
+        self.unconfirmed = None;
         self.out.push(Action::Follow { primary, endpoint });
     }
 

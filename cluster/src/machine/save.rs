@@ -100,6 +100,7 @@ impl Machine {
             nodes: self.describe_nodes(),
             current_epoch: self.epochs.current,
             last_vote_epoch: self.epochs.last_vote,
+            flaws: Vec::new(),
         };
         let text = file.write();
         self.out.push(Action::Save { save, text });

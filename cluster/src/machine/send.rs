@@ -7,7 +7,7 @@ use engine::time::{SteadyMillis, UnixMillis};
 use super::claim::Announced;
 use super::{Action, Machine};
 use crate::bus::{
-    Body, Extensions, Gossip, Header, Heartbeat, LinkId, Message, MessageFlags, Publication,
+    Body, Extensions, Gossip, Header, Heartbeat, Kind, LinkId, Message, MessageFlags, Publication,
 };
 use crate::nodes::{Health, Node, NodeFlags, NodeKey};
 
@@ -34,6 +34,9 @@ impl Machine {
             MessageFlags::UNACKNOWLEDGED,
             self.now.steady > self.probation_end(),
         );
+        let is_starting = self.is_starting() || self.data.is_loading;
+        message_flags.set(MessageFlags::STARTING, is_starting);
+        message_flags.set(MessageFlags::YIELDING, self.is_yielding());
         Header {
             sender: me.id,
             primary,
@@ -120,7 +123,7 @@ impl Machine {
         self.send(link, body);
     }
 
-    /// Sends a PING after a change of this node's role. Replies to earlier ones are outdated from now on.
+    /// Sends a PING after a change of this node's role or of its replication link. Replies to earlier ones are outdated from now on.
     pub(super) fn ping_in_new_role(&mut self, key: NodeKey) {
         let contact = &mut self.table[key].contact;
         contact.outdated = contact.unanswered;
@@ -129,8 +132,13 @@ impl Machine {
 
     /// Sends a PONG to all nodes, because something has changed that they should know at once.
     pub(super) fn announce_change(&mut self) {
+        self.announce_to(|_| true);
+    }
+
+    /// Sends a PONG to the nodes that `is_receiver` selects.
+    pub(super) fn announce_to(&mut self, is_receiver: impl Fn(&Node) -> bool) {
         for key in self.table.other_keys() {
-            if self.link_to(key).is_some() {
+            if self.link_to(key).is_some() && is_receiver(&self.table[key]) {
                 let beat = self.heartbeat(Some(key));
                 self.send_to(key, Body::Pong(beat));
             }
@@ -155,6 +163,18 @@ impl Machine {
 
     /// Gossip and extensions for a node; None if it is not known.
     pub(super) fn heartbeat(&mut self, to: Option<NodeKey>) -> Heartbeat {
+        self.heartbeat_with(to, (self.table.len() / 10).max(LEAST_GOSSIP))
+    }
+
+    /// Content of the PONG that answers a message. The sender of a MEET learns all nodes at once.
+    pub(super) fn reply_to_heartbeat(&mut self, kind: Kind, to: Option<NodeKey>) -> Heartbeat {
+        match kind {
+            Kind::Meet => self.heartbeat_with(to, self.table.len()),
+            _ => self.heartbeat(to),
+        }
+    }
+
+    fn heartbeat_with(&mut self, to: Option<NodeKey>, gossip: usize) -> Heartbeat {
         let reads_extensions = to.is_some_and(|to| self.table[to].contact.reads_extensions);
         // Redis 7.0 knows only the host name, and older versions refuse messages with extensions.
         let mut extensions = Extensions {
@@ -165,29 +185,34 @@ impl Machine {
             extensions.name = self.me().name.clone();
             extensions.forgotten = self.forgotten.seconds_left(self.now.steady);
             extensions.group = Some(self.me().group);
+            let is_darter = to.is_some_and(|to| !self.table[to].contact.delays_elections);
+            extensions.moves = is_darter.then(|| self.moves.clone());
         }
         Heartbeat {
-            gossip: self.gossip(to),
+            gossip: self.gossip(to, gossip),
             extensions,
         }
     }
 
-    /// Some random nodes, and all suspected ones, so that a majority agrees fast. A node that has failed here learns it from its
+    /// Up to `wanted` random nodes, and all suspected ones, so that a majority agrees fast. A node that has failed here learns it from its
     /// own entry.
-    fn gossip(&mut self, to: Option<NodeKey>) -> Vec<Gossip> {
+    fn gossip(&mut self, to: Option<NodeKey>, wanted: usize) -> Vec<Gossip> {
         let (mut some, mut suspected) = (Vec::new(), Vec::new());
         for (key, node) in self.table.others() {
             let is_receiver = Some(key) == to;
-            if node.flags().contains(NodeFlags::NO_ADDRESS) {
-                continue;
-            }
-            if node.health == Health::Suspected || is_receiver && node.is_failed() {
+            let is_lost = node.flags().contains(NodeFlags::NO_ADDRESS);
+            // Otherwise the entry of a node whose address has another owner would pass for a sign of life.
+            let is_listed = !is_receiver && (!is_lost || node.is_failed());
+            let is_urgent = node.health == Health::Suspected
+                || is_receiver && node.is_failed()
+                || is_listed && self.is_overdue(key);
+            if is_urgent {
                 suspected.push(key);
-            } else if !is_receiver && (node.contact.link.is_some() || self.owners.has_slots(key)) {
+            } else if is_listed && (node.contact.link.is_some() || self.owners.has_slots(key)) {
                 some.push(key);
             }
         }
-        let wanted = (self.table.len() / 10).max(LEAST_GOSSIP).min(some.len());
+        let wanted = wanted.min(some.len());
         for index in 0..wanted {
             let other = index + self.random.below((some.len() - index) as u64) as usize;
             some.swap(index, other);

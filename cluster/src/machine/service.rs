@@ -24,6 +24,8 @@ const LEAST_EXTENSION: i64 = 4 * TICK;
 #[derive(Debug)]
 pub(super) struct Service {
     is_ok: bool,
+    /// The cluster has been ok at some time since the start.
+    has_served: bool,
     started: SteadyMillis,
     /// This node has started from an older generation of nodes.conf.
     pub(super) is_from_older_file: bool,
@@ -45,6 +47,7 @@ impl Service {
     pub(super) fn new(now: SteadyMillis, abstains_until: SteadyMillis) -> Self {
         Service {
             is_ok: false,
+            has_served: false,
             started: now,
             is_from_older_file: abstains_until > now,
             abstains_until,
@@ -94,6 +97,7 @@ impl Machine {
             self.log(level, format!("Cluster state changed: {state}"));
         }
         if self.service.is_ok {
+            self.service.has_served = true;
             self.take_fence();
         }
         // Each message extends the time a little. The cores need not know it that exactly.
@@ -153,12 +157,24 @@ impl Machine {
     fn must_wait(&self) -> bool {
         let now = self.now.steady.0;
         let (least, most) = REJOIN_DELAY;
-        let delay = self.settings.node_timeout.clamp(least, most);
+        // Every start begins without a majority. That is no partition, whose links would heal one by one.
+        let delay = match self.service.has_served {
+            true => self.settings.node_timeout.clamp(least, most),
+            false => least,
+        };
         let is_back = self
             .service
             .cut_off
             .is_some_and(|cut_off| now - cut_off.0 < delay);
-        self.me().is_primary() && (now - self.service.started.0 < START_DELAY || is_back)
+        // A node without slots has none that others could have taken.
+        let may_be_replaced = self.is_voter() || self.service.is_from_older_file;
+        let awaits_news = may_be_replaced && (self.is_in_start_delay() || is_back);
+        self.me().is_primary() && (awaits_news || self.is_starting())
+    }
+
+    /// True in the first moments after the start, in which a primary serves nothing.
+    pub(super) fn is_in_start_delay(&self) -> bool {
+        self.now.steady.0 - self.service.started.0 < START_DELAY
     }
 
     /// Time until which this node may serve without further messages. It has no limit for replicas and for a single primary.

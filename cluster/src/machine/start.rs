@@ -6,6 +6,7 @@ use engine::random::Random;
 use engine::time::SteadyMillis;
 
 use super::election::Election;
+use super::restart::Restart;
 use super::role::Data;
 use super::service::Service;
 use super::{Action, Epochs, Level, Machine, Now, Settings};
@@ -49,7 +50,7 @@ impl Machine {
             .as_ref()
             .and_then(|file| file.nodes.iter().find(|node| node.is_me()));
         let me = match me {
-            Some(info) => node_of(info, &mut random, now.steady),
+            Some(info) => node_of(info, now.steady),
             None => {
                 let (id, group) = (NodeId::draw(&mut random), GroupId::draw(&mut random));
                 Node::new(id, group, Endpoint::default(), now.steady)
@@ -66,15 +67,23 @@ impl Machine {
             table: Table::new(me),
             owners: Owners::default(),
             open: OpenSlots::default(),
+            moves: Default::default(),
             forgotten: Forgotten::default(),
             epochs: Epochs::default(),
             handshakes: Default::default(),
+            joining: None,
             links: Default::default(),
             durable: Default::default(),
             saves: Default::default(),
             service: Service::new(now.steady, SteadyMillis(silent_until)),
             data: Data::default(),
+            restart: match file {
+                Some(_) => Restart::Loading,
+                None => Restart::Done,
+            },
+            unconfirmed: None,
             election: Election::default(),
+            collisions: 0,
             probation: None,
             manual_failover: Default::default(),
             sent: Default::default(),
@@ -101,12 +110,21 @@ impl Machine {
     }
 
     fn load(&mut self, file: NodesFile) {
+        for flaw in &file.flaws {
+            let line = format!("The cluster configuration file is read in spite of this: {flaw}");
+            self.log(Level::Warning, line);
+        }
         self.epochs = Epochs {
             current: file.current_epoch,
             last_vote: file.last_vote_epoch,
         };
         for info in file.nodes.iter().filter(|info| !info.is_me()) {
-            let node = node_of(info, &mut self.random, self.now.steady);
+            let node = node_of(info, self.now.steady);
+            self.table.add(node);
+        }
+        // As in Redis, a primary without a line of its own is a node whose address is not known yet.
+        for id in file.nodes.iter().filter_map(|info| info.primary) {
+            let node = Node::new(id, id, Endpoint::default(), self.now.steady);
             self.table.add(node);
         }
         let keys: BTreeMap<NodeId, NodeKey> = self
@@ -117,12 +135,8 @@ impl Machine {
         for info in &file.nodes {
             let key = keys[&info.id];
             if info.is_replica() {
-                let of = info.primary.and_then(|id| keys.get(&id).copied());
+                let of = info.primary.map(|id| keys[&id]).filter(|of| *of != key);
                 self.table.set_role(key, Role::Replica { of });
-                // Redis 7.0 does not store groups.
-                if let (None, Some(of)) = (info.group, of) {
-                    self.table[key].group = self.table[of].group;
-                }
                 continue;
             }
             // As in Redis, the first of several owners counts.
@@ -144,8 +158,8 @@ impl Machine {
 }
 
 /// A node as it is described in the file. Its role, its slots and its primary are set later, because they refer to others.
-fn node_of(info: &NodeInfo, random: &mut Random, now: SteadyMillis) -> Node {
-    let group = info.group.unwrap_or_else(|| GroupId::draw(random));
+fn node_of(info: &NodeInfo, now: SteadyMillis) -> Node {
+    let group = info.group.unwrap_or(info.id);
     let mut node = Node::new(info.id, group, info.endpoint.clone(), now);
     node.host_name = info.host_name.clone();
     node.name = info.name.clone();

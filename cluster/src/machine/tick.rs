@@ -26,8 +26,10 @@ impl Machine {
         for key in self.table.other_keys() {
             self.tend_node(key);
         }
-        if self.ticks.is_multiple_of(1000 / TICK as u64) {
-            self.ping_random();
+        match self.me().primary() {
+            Some(primary) => self.watch_primary(primary),
+            None if self.ticks.is_multiple_of(1000 / TICK as u64) => self.ping_random(),
+            None => {}
         }
         self.spread_suspicion();
         self.review_probation();
@@ -82,6 +84,7 @@ impl Machine {
             }
         }
         self.suspect_silent(key);
+        self.consider_displaced(key);
     }
 
     /// True if the last sign of life of a node is old, or if the node may not know this one yet.
@@ -97,11 +100,14 @@ impl Machine {
             Health::Suspected => true,
             Health::Failed { since } => self.may_recover(key, since),
         };
-        let has_question = self.awaits_offset_of(key) || self.awaits_acknowledgement_of(key);
+        let has_question = self.awaits_offset_of(key)
+            || self.awaits_acknowledgement_of(key)
+            || self.compares_with(key);
         is_unknown_there || awaits_answer || has_question || node.contact.alive.is_none_or(is_old)
     }
 
-    fn connect(&mut self, key: NodeKey) {
+    /// Opens the link to a node.
+    pub(super) fn connect(&mut self, key: NodeKey) {
         let now = self.now.steady;
         let node = &self.table[key];
         let contact = &node.contact;

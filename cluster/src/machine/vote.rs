@@ -3,14 +3,15 @@
 use super::save::Commitment;
 use super::{Level, Machine};
 use crate::bus::{Body, Header, Message, MessageFlags};
-use crate::nodes::NodeKey;
+use crate::nodes::{NodeKey, Vote};
 
-/// Time between votes for replicas of the same primary, in node timeouts.
+/// Time between votes for different replicas of the same primary, in node timeouts.
 const BETWEEN_VOTES: i64 = 2;
 
 impl Machine {
     /// Votes for a replica if nothing speaks against it. The vote is sent once it is durable.
     pub(super) fn consider_vote(&mut self, candidate: NodeKey, request: &Header) {
+        self.table[candidate].candidacy = request.current_epoch;
         // Only primaries with slots have a vote.
         if !self.is_voter() {
             return;
@@ -26,7 +27,11 @@ impl Machine {
                 let now = self.now.steady;
                 self.epochs.last_vote = epoch;
                 if let Some(primary) = request.primary.and_then(|id| self.table.find(&id)) {
-                    self.table[primary].voted_at = Some(now);
+                    self.table[primary].vote = Some(Vote {
+                        candidate,
+                        epoch,
+                        at: now,
+                    });
                 }
                 let to = candidate;
                 self.saves.then(Commitment::Vote { to, epoch }, now);
@@ -56,11 +61,14 @@ impl Machine {
         }
         let node = &self.table[primary];
         let is_forced = request.message_flags.contains(MessageFlags::FORCED);
-        if !is_forced && !node.is_failed() {
+        let yields = primary == NodeKey::ME && self.yields_to(request.offset);
+        if !is_forced && !yields && !node.is_failed() {
             return Some("its primary is alive".to_owned());
         }
         let least = BETWEEN_VOTES * self.settings.node_timeout;
-        if node.voted_at.is_some_and(|voted| now.0 - voted.0 < least) {
+        // A primary that has been elected since the vote has ended that election.
+        let vote = node.vote.filter(|vote| vote.epoch >= node.config_epoch);
+        if vote.is_some_and(|vote| vote.candidate != candidate && now.0 - vote.at.0 < least) {
             return Some("there was a vote for another replica of its primary".to_owned());
         }
         let claimed = request.slots.difference(self.owners.unclaimed());

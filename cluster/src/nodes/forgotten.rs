@@ -30,9 +30,9 @@ impl Forgotten {
         self.0.retain(|_, until| now < *until);
     }
 
-    /// Removes a node, because an operator adds it again.
-    pub fn remove(&mut self, id: &NodeId) {
-        self.0.remove(id);
+    /// Removes a node, because an operator adds it again. Returns false if it was not there.
+    pub fn remove(&mut self, id: &NodeId) -> bool {
+        self.0.remove(id).is_some()
     }
 
     /// Removes all nodes.

@@ -14,6 +14,6 @@ pub use flags::NodeFlags;
 pub use forgotten::Forgotten;
 pub use id::{GroupId, NodeId};
 pub use info::NodeInfo;
-pub use node::{Contact, Health, Node, Report, Role};
+pub use node::{Contact, Health, Node, Report, Role, Vote};
 pub use table::{NodeKey, Table};
 pub use text::{Address, HostName, NodeName};

@@ -4,6 +4,7 @@ use engine::time::SteadyMillis;
 
 use super::{Endpoint, GroupId, HostName, NodeFlags, NodeId, NodeKey, NodeName};
 use crate::bus::LinkId;
+use crate::slots::Moves;
 
 /// Role of a node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -40,6 +41,17 @@ pub struct Report {
     pub at: SteadyMillis,
 }
 
+/// Vote of this node for a replica.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Vote {
+    /// The replica.
+    pub candidate: NodeKey,
+    /// Epoch of the election.
+    pub epoch: u64,
+    /// Time of the vote.
+    pub at: SteadyMillis,
+}
+
 /// Links to a node, and signs of life.
 #[derive(Clone, Debug, Default)]
 pub struct Contact {
@@ -49,6 +61,8 @@ pub struct Contact {
     pub accepted: Option<LinkId>,
     /// Time since which an answer is missing: that of the first unanswered PING, or of the first attempt to connect.
     pub asked: Option<SteadyMillis>,
+    /// Value of `asked` at the last time that this node, its replica, alerted the primaries.
+    pub alerted: Option<SteadyMillis>,
     /// Time of the last PING to it.
     pub pinged: Option<SteadyMillis>,
     /// Number of PINGs on `link` that have no reply yet.
@@ -73,6 +87,14 @@ pub struct Contact {
     pub is_unacknowledged: bool,
     /// An attempt to connect has failed since its last message.
     pub is_refusing: bool,
+    /// Time at which another node last reported that it reaches it.
+    pub vouched: Option<SteadyMillis>,
+    /// Replication offset in its last reply to a PING. None while it loads data.
+    pub replied_offset: Option<u64>,
+    /// It is a restarted primary that needs the offsets of its replicas.
+    pub is_starting: bool,
+    /// It is a restarted primary that waits for a replica with more data to replace it.
+    pub is_yielding: bool,
 }
 
 /// A node.
@@ -102,8 +124,18 @@ pub struct Node {
     pub attracts_replicas: bool,
     /// Replication offset that it sent last, with the time of the message.
     pub offset: (u64, SteadyMillis),
-    /// Time of this node's last vote for one of its replicas.
-    pub voted_at: Option<SteadyMillis>,
+    /// This node's last vote for one of its replicas.
+    pub vote: Option<Vote>,
+    /// Epoch of its last request for votes.
+    pub candidacy: u64,
+    /// Open slots that it has announced.
+    pub moves: Moves,
+    /// Its primary before it became a primary itself.
+    pub predecessor: Option<NodeKey>,
+    /// The replica that has replaced it, until its own role changes.
+    pub successor: Option<NodeKey>,
+    /// Time at which an operator added it again, shortly after CLUSTER FORGET.
+    pub readmitted: Option<SteadyMillis>,
     /// Time since which it has no reachable replica.
     pub orphaned_since: Option<SteadyMillis>,
     /// Time at which it was added.
@@ -128,7 +160,12 @@ impl Node {
             is_passive: false,
             attracts_replicas: false,
             offset: (0, now),
-            voted_at: None,
+            vote: None,
+            candidacy: 0,
+            moves: Moves::default(),
+            predecessor: None,
+            successor: None,
+            readmitted: None,
             orphaned_since: None,
             added: now,
             contact: Contact::default(),

@@ -3,13 +3,14 @@
 //! Invariants:
 //! - [`NodeKey::ME`] is this node, and always there.
 //! - Ids are unique, and keys are never used again.
+//! - A replica is in the group of its primary, whatever it announces: Redis 7.2 refuses a file that says otherwise.
 
 use std::collections::BTreeMap;
 use std::ops::{Index, IndexMut};
 
 use engine::time::SteadyMillis;
 
-use super::{Node, NodeId, Role};
+use super::{GroupId, Node, NodeId, Role};
 
 /// Short name of a node in this process.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -134,6 +135,12 @@ impl Table {
         if before == role {
             return;
         }
+        let node = &mut self[key];
+        node.successor = None;
+        node.predecessor = match before {
+            Role::Replica { of } if role == Role::Primary => of,
+            _ => None,
+        };
         if let Role::Replica { of: Some(old) } = before {
             if role == Role::Primary && key != NodeKey::ME {
                 self[key].attracts_replicas = true;
@@ -147,6 +154,18 @@ impl Table {
             self[key].attracts_replicas = false;
             if let Some(primary) = of.and_then(|of| self.nodes.get_mut(&of)) {
                 primary.attracts_replicas = true;
+                let group = primary.group;
+                self.set_group(key, group);
+            }
+        }
+    }
+
+    /// Changes the group of a node, and of all that copy it directly or through others.
+    pub fn set_group(&mut self, key: NodeKey, group: GroupId) {
+        let mut pending = vec![key];
+        while let Some(key) = pending.pop() {
+            if std::mem::replace(&mut self[key].group, group) != group {
+                pending.extend(self.replicas_of(key).map(|(key, _)| key));
             }
         }
     }

@@ -5,6 +5,6 @@ mod owners;
 mod set;
 
 pub use engine::key::slot::Slot;
-pub use open::OpenSlots;
+pub use open::{Direction, Move, Moves, OpenSlots};
 pub use owners::Owners;
 pub use set::SlotSet;

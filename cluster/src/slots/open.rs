@@ -2,8 +2,47 @@
 
 use std::collections::BTreeMap;
 
-use super::Slot;
-use crate::nodes::NodeKey;
+use super::{Slot, SlotSet};
+use crate::nodes::{NodeId, NodeKey};
+
+/// Direction in which a node moves slots.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Direction {
+    /// To another node.
+    Migrating,
+    /// From another node.
+    Importing,
+}
+
+impl Direction {
+    /// Direction of the same move at its other end.
+    pub fn reversed(self) -> Direction {
+        match self {
+            Direction::Migrating => Direction::Importing,
+            Direction::Importing => Direction::Migrating,
+        }
+    }
+}
+
+/// Slots that are being moved between two nodes, as one of them sees it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Move {
+    /// Direction.
+    pub direction: Direction,
+    /// The other node.
+    pub peer: NodeId,
+    /// The slots.
+    pub slots: SlotSet,
+}
+
+/// Open slots of a node, as it announces them.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Moves {
+    /// Number of changes since the node's start.
+    pub version: u64,
+    /// The moves.
+    pub all: Vec<Move>,
+}
 
 /// Open slots of this node.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

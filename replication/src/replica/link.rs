@@ -6,6 +6,8 @@
 //!      └───────────────────── error, timeout or closed connection, in any state ────────────────────────┘
 //! ```
 //!
+//! In a cluster, Inquiring and Checking come before Asking: the caller decides whether the server is the right one.
+//!
 //! A state machine without I/O: it receives events with the current time, and the caller carries out its actions in order.
 //!
 //! Invariants:
@@ -18,6 +20,7 @@ use std::collections::VecDeque;
 use engine::time::SteadyMillis;
 
 use super::greeting::{Introduction, Refused, Request, check_pong, request, welcome};
+use super::inquiry::{self, Answers, Malformed};
 use super::snapshot::{Framing, Snapshot};
 use crate::id::ReplicationId;
 use crate::members::Welcome;
@@ -55,6 +58,8 @@ pub enum Action {
     /// The primary has answered the introduction as a member. The caller may refuse it: it then calls [`Link::part`], and skips the
     /// remaining actions.
     Welcomed(Option<Welcome>),
+    /// The server has said who it is. The caller continues with [`Link::approve`] or [`Link::part`], also later.
+    Check(Answers),
     /// The primary's history does not contain the local data, so a snapshot at this position will replace it. The caller may refuse
     /// this in the same way.
     Replace(Known),
@@ -124,6 +129,8 @@ enum Stage {
     Introducing {
         missing: VecDeque<Request>,
     },
+    Inquiring,
+    Checking,
     Asking,
     Announced {
         known: Known,
@@ -147,7 +154,7 @@ pub struct Link {
     introduction: Introduction,
     /// History and offset to request; None requests a full resync.
     known: Option<Known>,
-    /// Incomplete line of the handshake.
+    /// Incomplete reply of the handshake.
     line: Vec<u8>,
     /// Time of the last bytes received, or of the last change of state.
     heard: SteadyMillis,
@@ -157,6 +164,8 @@ pub struct Link {
     next_halt: i64,
     /// True from [`Link::halt`] until a snapshot is loaded.
     is_halted: bool,
+    /// True if each server needs the caller's approval before PSYNC.
+    needs_approval: bool,
 }
 
 impl Default for Link {
@@ -179,6 +188,19 @@ impl Link {
             acknowledged: SteadyMillis(0),
             next_halt: FIRST_HALT,
             is_halted: false,
+            needs_approval: false,
+        }
+    }
+
+    /// Makes the link ask each server for its id and its data, and wait for [`Link::approve`].
+    pub fn require_approval(&mut self) {
+        self.needs_approval = true;
+    }
+
+    /// Continues after [`Action::Check`].
+    pub fn approve(&mut self, now: SteadyMillis, out: &mut Vec<Action>) {
+        if matches!(self.stage, Stage::Checking) {
+            self.ask(now, out);
         }
     }
 
@@ -187,7 +209,11 @@ impl Link {
         match self.stage {
             Stage::Resting { .. } => LinkState::Connect,
             Stage::Connecting => LinkState::Connecting,
-            Stage::Greeting | Stage::Introducing { .. } | Stage::Asking => LinkState::Handshake,
+            Stage::Greeting
+            | Stage::Introducing { .. }
+            | Stage::Inquiring
+            | Stage::Checking
+            | Stage::Asking => LinkState::Handshake,
             Stage::Announced { .. }
             | Stage::Arriving { .. }
             | Stage::Loading { .. }
@@ -333,7 +359,7 @@ impl Link {
                 out.push(Action::Connect);
             }
             Stage::Resting { .. } => {}
-            Stage::Connecting | Stage::Greeting | Stage::Introducing { .. } | Stage::Asking
+            Stage::Connecting | Stage::Greeting | Stage::Introducing { .. } | Stage::Inquiring | Stage::Checking | Stage::Asking
                 if is_silent =>
             {
                 self.part(now, "Timeout connecting to the MASTER...", out)
@@ -375,6 +401,7 @@ impl Link {
                     return out.push(Action::Apply(bytes.to_vec()));
                 }
                 Stage::Loading { behind } => return behind.extend_from_slice(bytes),
+                Stage::Inquiring => return self.take_answers(now, bytes, out),
                 Stage::Arriving { .. } => bytes = self.store(now, bytes, out),
                 _ => {
                     let Some(end) = bytes.iter().position(|byte| *byte == b'\n') else {
@@ -391,6 +418,19 @@ impl Link {
                     self.take_line(now, &line, out);
                 }
             }
+        }
+    }
+
+    fn take_answers(&mut self, now: SteadyMillis, bytes: &[u8], out: &mut Vec<Action>) {
+        self.line.extend_from_slice(bytes);
+        match inquiry::answers(&self.line) {
+            Ok(None) => {}
+            Ok(Some(answers)) => {
+                self.line = Vec::new();
+                self.enter(Stage::Checking, now);
+                out.push(Action::Check(answers));
+            }
+            Err(Malformed) => self.part(now, "Bad reply to CLUSTER MYID or INFO from MASTER", out),
         }
     }
 
@@ -431,7 +471,10 @@ impl Link {
                 if said == Some(Request::Member) {
                     out.push(Action::Welcomed(welcome(line)));
                 }
-                if is_last {
+                if is_last && self.needs_approval {
+                    self.enter(Stage::Inquiring, now);
+                    out.push(Action::Send(inquiry::questions()));
+                } else if is_last {
                     self.ask(now, out);
                 }
             }

@@ -7,11 +7,13 @@
 //! ```
 
 mod greeting;
+mod inquiry;
 mod link;
 mod snapshot;
 mod units;
 
 pub use greeting::Introduction;
+pub use inquiry::{Answer, Answers};
 pub use link::{Action, Known, Link, LinkState};
 pub use snapshot::{Framing, Snapshot};
 pub use units::{Queued, Unit, Units};

@@ -1,10 +1,11 @@
 //! Duties of core 0: changes of role, pauses and replies, one after the other.
 
-use cluster::slots::{Slot, SlotSet};
+use cluster::machine::Stored;
 use engine::command::error::CommandError;
 use engine::shard::DbIndex;
 
 use super::exchange::{Asker, Duty, ToBus};
+use super::slot_keys::find_used_slots;
 use crate::config::topic::replication::Primary;
 use crate::core::ServerCore;
 use crate::core::own_units::own_command;
@@ -65,7 +66,10 @@ impl ServerCore {
                 let flush = own_command("flushall", DbIndex(0), &[b"ASYNC"]);
                 self.run_as_one(vec![flush], None, |core, _| core.end_duty(None));
             }
-            Duty::CheckKeys => self.report_used_slots(),
+            Duty::CheckKeys { is_from_log } => find_used_slots(self, move |core, slots| {
+                let stored = Box::new(Stored { slots, is_from_log });
+                core.end_duty(Some(ToBus::Loaded(stored)));
+            }),
             Duty::Reply(asker, result) => {
                 self.reply_to_order(asker, result);
                 self.end_duty(None);
@@ -87,22 +91,5 @@ impl ServerCore {
         self.turn_and(wanted, "cluster".to_owned(), Waiting::NoReply, |core, _| {
             core.end_duty(Some(result));
         });
-    }
-
-    fn report_used_slots(&mut self) {
-        let used = |core: &mut ServerCore| -> SlotSet {
-            let database = core.engine.shard_ref().database(DbIndex(0));
-            let slots = (0..Slot::COUNT).filter_map(Slot::new);
-            slots.filter(|slot| database.slot_len(*slot) > 0).collect()
-        };
-        self.ask(
-            self.process.all_cores(),
-            Waiting::NoReply,
-            used,
-            |core, _, sets| {
-                let slots = sets.iter().flat_map(SlotSet::iter).collect();
-                core.end_duty(Some(ToBus::Loaded(slots)));
-            },
-        );
     }
 }

@@ -8,7 +8,7 @@ use std::sync::mpsc::Sender;
 use std::sync::{Arc, Mutex, PoisonError};
 
 use cluster::bus::{LinkId, Publication};
-use cluster::machine::{Facts, Order, SaveId};
+use cluster::machine::{Facts, Order, SaveId, Source, Stored};
 use cluster::slots::SlotSet;
 use cluster::view::View;
 use engine::order::ShardId;
@@ -51,8 +51,10 @@ pub(crate) enum ToBus {
     Promoted { epoch: u64 },
     /// [`Duty::PauseWrites`] is done, and the replication stream ends at this offset.
     WritesPaused { offset: u64 },
-    /// [`Duty::CheckKeys`] has found keys in these slots.
-    Loaded(SlotSet),
+    /// [`Duty::CheckKeys`] has found this data.
+    Loaded(Box<Stored>),
+    /// The replica has connected to the address of its primary.
+    Reached(Box<Source>),
     /// A save of nodes.conf has ended.
     Saved(SaveId, io::Result<()>),
     /// The name to which a link leads has this address, or none.
@@ -72,6 +74,10 @@ pub(crate) enum ToCore {
     Describe(Asker, Question, Box<Description>),
     /// The keys of these slots are to be deleted.
     Lost(SlotSet),
+    /// The answer to [`ToBus::Reached`] for the connection with this number.
+    Verdict(u64, Result<(), String>),
+    /// The replica's connection leads to another node than its primary.
+    Unlink,
     /// Work that begins after earlier duties are done.
     Duty(Duty),
 }
@@ -90,7 +96,7 @@ pub(crate) enum Duty {
     /// Delete all keys.
     DeleteAll,
     /// Report the slots in which the data loaded at the start has keys.
-    CheckKeys,
+    CheckKeys { is_from_log: bool },
     /// Reply to [`ToBus::Order`] with a status or an error.
     Reply(Asker, Result<String, String>),
 }

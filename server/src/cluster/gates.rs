@@ -20,6 +20,11 @@ pub(crate) static CLUSTER: Gate = Gate {
     check,
 };
 
+/// Replicas try again after an error with this code.
+const NOT_COMPARED: CommandError = CommandError::new(
+    "LOADING This node has restarted, and its replicas may have more data than it has loaded",
+);
+
 impl ServerCore {
     /// The usual case of [`CLUSTER`], which it would admit: one key in a settled slot of a cluster that is ok, and no ASKING. `slot`
     /// is that of the key, if it is known.
@@ -61,6 +66,9 @@ fn check(candidate: &mut Candidate<'_>) -> Result<(), Stop> {
     if matches!(kind, Kind::Publish | Kind::ShardPublish) && bus.holds_publishers() {
         cluster.has_held_publishers = true;
         return Err(Stop::Hold(Hold::Cluster));
+    }
+    if kind == Kind::Sync && !cluster.view.may_be_copied {
+        return Err(NOT_COMPARED.into());
     }
     if let Some(slot) = spread.first {
         let view = &cluster.view;

@@ -12,6 +12,7 @@
 //! - All cores take a new view at the same position of the global order, before the duties and replies that come with it.
 //! - Duties run one after the other, in the order of the state machine's actions.
 
+mod blocked_readers;
 mod bus;
 pub(crate) mod client_state;
 pub(crate) mod core_state;
@@ -27,4 +28,5 @@ pub(crate) mod routing;
 pub(crate) mod script_slots;
 mod settings;
 mod slot_keys;
+pub(crate) mod source;
 pub(crate) mod start;

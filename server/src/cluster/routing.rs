@@ -38,6 +38,8 @@ pub(super) enum Kind {
     Move,
     SwapDb,
     Sort,
+    /// SYNC and PSYNC.
+    Sync,
 }
 
 static KINDS: LazyLock<Vec<Kind>> = LazyLock::new(|| {
@@ -52,6 +54,7 @@ static KINDS: LazyLock<Vec<Kind>> = LazyLock::new(|| {
         "move" => Kind::Move,
         "swapdb" => Kind::SwapDb,
         "sort" | "sort_ro" => Kind::Sort,
+        "sync" | "psync" => Kind::Sync,
         name if name.starts_with("debug|") => Kind::Debug,
         _ => only_key(table().row(id)).map_or(Kind::Ordinary, Kind::OneKey),
     };

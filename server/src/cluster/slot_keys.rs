@@ -1,6 +1,6 @@
 //! Counts and lists the keys of a slot, on the core that has them.
 
-use cluster::slots::Slot;
+use cluster::slots::{Slot, SlotSet};
 use engine::keyspace::database::Database;
 use engine::shard::DbIndex;
 
@@ -21,6 +21,22 @@ pub(super) fn keys_in(database: &Database, slot: Slot, most: usize) -> Vec<Box<[
     }
     keys.truncate(most);
     keys
+}
+
+/// Calls `then` with the slots that have keys on any core.
+pub(super) fn find_used_slots(
+    core: &mut ServerCore,
+    then: impl FnOnce(&mut ServerCore, SlotSet) + 'static,
+) {
+    let used = |core: &mut ServerCore| -> SlotSet {
+        let database = core.engine.shard_ref().database(DbIndex(0));
+        let slots = (0..Slot::COUNT).filter_map(Slot::new);
+        slots.filter(|slot| database.slot_len(*slot) > 0).collect()
+    };
+    let cores = core.process.all_cores();
+    core.ask(cores, Waiting::NoReply, used, |core, _, sets| {
+        then(core, sets.iter().flat_map(SlotSet::iter).collect());
+    });
 }
 
 impl ServerCore {

@@ -115,10 +115,11 @@ fn save_identity(parts: &mut Parts) -> Result<(), String> {
     Ok(())
 }
 
-/// Has the node compare the loaded keys with its slots.
-pub(crate) fn check_loaded_keys(process: &Process) {
+/// Has the node compare the loaded keys with its slots, and with the data of its replicas. `is_from_log` is true if they come from
+/// the append-only file that the node keeps.
+pub(crate) fn check_loaded_keys(process: &Process, is_from_log: bool) {
     if let Some(exchange) = &process.cluster {
-        exchange.tell_core(vec![ToCore::Duty(Duty::CheckKeys)]);
+        exchange.tell_core(vec![ToCore::Duty(Duty::CheckKeys { is_from_log })]);
         process.wake(ShardId(0));
     }
 }

@@ -387,8 +387,15 @@ impl ServerCore {
         };
         let blocked = connection.blocked.as_ref();
         let refusal = blocked
-            .and_then(|blocked| blocked.refused(client.place, &reply))
-            .cloned();
+            .filter(|blocked| blocked.place() == client.place)
+            .and_then(|blocked| {
+                let moved = || {
+                    let cluster = self.tasks.cluster.as_ref()?;
+                    cluster.redirect_reader(connection, &reply, &self.settings)
+                };
+                let refusal = blocked.refused(client.place, &reply).cloned();
+                refusal.or_else(|| moved().map(Refusal::Redirect))
+            });
         // A blocked command ends with an empty reply only if its client has closed the sending side.
         let is_dropped =
             reply.is_empty() && blocked.is_some_and(|blocked| blocked.place() == client.place);

@@ -22,7 +22,7 @@ impl PendingCommand {
     }
 
     /// Arguments of the command.
-    pub(super) fn args(&self) -> Args<'_> {
+    pub(crate) fn args(&self) -> Args<'_> {
         self.args.as_args()
     }
 

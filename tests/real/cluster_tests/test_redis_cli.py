@@ -35,6 +35,17 @@ class RedisCli(ClusterTest):
     def test_mixed(self) -> None:
         self.run_steps([PEER, DARTER])
 
+    def test_rebalance_may_follow_add_node_at_once(self) -> None:
+        cluster = self.new_cluster("--cluster-node-timeout", "5000")
+        cluster.form([DARTER] * 3, [])
+        entry, key = cluster.owner(0), tag_of(0)
+        entry.ask("SET", key, "moves")
+        added = cluster.add(DARTER)
+        weight = f"{added.id}=0.002"
+        manage("add-node", added.address, entry.address)
+        manage("rebalance", entry.address, "--cluster-use-empty-masters", "--cluster-weight", weight)
+        self.assertEqual(added.ask("GET", key), "moves")
+
     def test_an_early_claim_of_the_target_loses_no_key(self) -> None:
         cluster = self.new_cluster("--cluster-node-timeout", "5000")
         cluster.form([DARTER] * 3, [])

@@ -52,7 +52,8 @@ impl World {
                 self.checks
                     .serve(now, slot.index(), server, accepts_writes, most);
             }
-            if serves {
+            // New keys of an open slot would be written to its target.
+            if serves && !self.servers[server].view.migrating.contains_key(&slot) {
                 served.push(slot);
             }
         }
@@ -60,6 +61,7 @@ impl World {
             let slot = served[self.dice.below(served.len() as u64) as usize];
             let number = self.clients.writes.len() as u32;
             self.servers[server].data.write(number, slot);
+            self.servers[server].is_written = true;
             self.checks.figures.writes += 1;
             self.clients.writes.push(Write {
                 number,
@@ -124,13 +126,30 @@ impl World {
         reachable > self.mix.primaries / 2
     }
 
+    /// Records that a write's key is on another server now, so that its safety depends on that one's replicas.
+    pub(super) fn note_moved(&mut self, number: u32, server: usize) {
+        let write = self.clients.writes[number as usize];
+        let id = self.servers[server].id();
+        let follows = |other: &usize| matches!(self.servers[*other].role, Role::Replica { of, .. } if Some(of) == id);
+        let replicas = (0..self.servers.len()).filter(follows);
+        let replicas = replicas.fold(0, |bits, other| bits | 1 << other);
+        self.clients.writes[number as usize] = Write {
+            server,
+            replicas,
+            ..write
+        };
+    }
+
     /// Checks that no write is lost that must survive.
     pub(super) fn check_writes(&self) -> Result<(), Failure> {
-        for write in &self.clients.writes {
-            let owner = self.servers.iter().position(|server| {
-                server.role == Role::Primary && server.view.mine.contains(write.slot)
-            });
-            let is_there = owner.is_some_and(|owner| self.servers[owner].data.has(write.number));
+        slots().try_for_each(|slot| self.check_slot(slot, self.owner(slot).as_slice()))
+    }
+
+    /// Checks that each write to a slot that must survive is on one of these servers.
+    pub(super) fn check_slot(&self, slot: Slot, owner: &[usize]) -> Result<(), Failure> {
+        for write in self.clients.writes.iter().filter(|it| it.slot == slot) {
+            let has = |server: &usize| self.servers[*server].data.has(write.number);
+            let is_there = owner.iter().any(has);
             let has_candidate = (0..self.servers.len()).any(|other| {
                 write.replicas >> other & 1 != 0 && !self.servers[other].disk.has_failed
             });

@@ -6,6 +6,7 @@ use cluster::slots::{Slot, SlotSet};
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum Entry {
     Write { number: u32, slot: Slot },
+    Remove { number: u32 },
     Delete(Box<SlotSet>),
 }
 
@@ -44,6 +45,38 @@ impl Data {
         self.unlogged.push(Entry::Write { number, slot });
     }
 
+    /// Deletes the key of one write.
+    pub(super) fn remove(&mut self, number: u32) {
+        self.unlogged.push(Entry::Remove { number });
+    }
+
+    /// Numbers and slots of the logged writes that are not deleted.
+    fn writes(&self) -> impl Iterator<Item = (u32, Slot)> {
+        self.log.iter().filter_map(|entry| match entry {
+            Entry::Write { number, slot } if self.has(*number) => Some((*number, *slot)),
+            _ => None,
+        })
+    }
+
+    /// Numbers of the writes to a slot.
+    pub(super) fn writes_in(&self, slot: Slot) -> Vec<u32> {
+        let writes = self.writes().filter(|write| write.1 == slot);
+        writes.map(|(number, _)| number).collect()
+    }
+
+    /// Slots that have keys.
+    pub(super) fn slots(&self) -> SlotSet {
+        self.writes().map(|(_, slot)| slot).collect()
+    }
+
+    /// Keeps the beginning of the log, as an older snapshot does, and begins a new history there.
+    pub(super) fn keep_share(&mut self, percent: usize, history: u64) {
+        let mut older = Data::new(self.history);
+        older.append(&self.log[..self.log.len() * percent / 100]);
+        older.begin(history);
+        *self = older;
+    }
+
     pub(super) fn delete(&mut self, slots: SlotSet) {
         self.unlogged.push(Entry::Delete(Box::new(slots)));
     }
@@ -58,6 +91,7 @@ impl Data {
         for entry in entries {
             match entry {
                 Entry::Write { number, .. } => self.set(*number, true),
+                Entry::Remove { number } => self.set(*number, false),
                 Entry::Delete(slots) => {
                     for index in 0..self.log.len() {
                         if let Entry::Write { number, slot } = self.log[index]

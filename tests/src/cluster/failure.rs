@@ -13,6 +13,10 @@ pub enum Failure {
     ServedTwice(String),
     /// An acknowledged write is gone although all replicas had it, or although nothing but planned failovers happened.
     LostWrite(String),
+    /// A replica copies another server than its primary.
+    WrongSource(String),
+    /// Clients can't reach the target of a move.
+    BrokenMove(String),
     /// The nodes do not agree although the troubles are over.
     Disagreement(String),
     /// An assertion failed.
@@ -26,6 +30,8 @@ impl fmt::Display for Failure {
             Failure::SecondVote(what) => ("second vote", what),
             Failure::ServedTwice(what) => ("served by two nodes", what),
             Failure::LostWrite(what) => ("lost write", what),
+            Failure::WrongSource(what) => ("wrong source", what),
+            Failure::BrokenMove(what) => ("broken move", what),
             Failure::Disagreement(what) => ("no agreement", what),
             Failure::Panic(what) => ("panic", what),
         };

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use cluster::bus::Kind;
+use cluster::bus::{Body, Kind, Message};
 
 /// Rule that is broken.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -27,21 +27,51 @@ pub enum Fault {
     VotesLost,
     /// A node that lost its slots keeps serving them.
     ViewKept,
+    /// A replica copies whichever server has its primary's address.
+    AddressTrusted,
+    /// A restarted primary takes its data for complete, as Redis does. Its replicas make up for that.
+    PrimaryUnaware,
+    /// Replicas accept any data of their primary, as those of Redis do. The primary makes up for that.
+    ReplicasUnaware,
+    /// Neither a restarted primary nor its replicas compare their data.
+    RestartTrusted,
+    /// Nodes do not learn each other's open slots.
+    MovesUnknown,
 }
 
 impl Fault {
     /// Faults that the checks must detect in random runs. The others have scripted scenarios.
-    pub const NOTICEABLE: [Fault; 6] = [
+    pub const NOTICEABLE: [Fault; 9] = [
         Fault::SavedEarly,
         Fault::ViewLate,
         Fault::OffsetEarly,
         Fault::PauseIgnored,
         Fault::DataMixedUp,
         Fault::ViewKept,
+        Fault::AddressTrusted,
+        Fault::RestartTrusted,
+        Fault::MovesUnknown,
     ];
+
+    /// True if replicas learn nothing about the data of their primary.
+    pub(super) fn hides_content(self) -> bool {
+        matches!(self, Fault::ReplicasUnaware | Fault::RestartTrusted)
+    }
+
+    /// True if a starting node takes its data for complete.
+    pub(super) fn trusts_stored(self) -> bool {
+        matches!(self, Fault::PrimaryUnaware | Fault::RestartTrusted)
+    }
 
     /// The message, unless it is lost on its way.
     pub(super) fn pass(self, message: Arc<[u8]>) -> Option<Arc<[u8]>> {
+        if self == Fault::MovesUnknown {
+            let mut decoded = Message::decode(&message).ok()?;
+            if let Body::Ping(beat) | Body::Pong(beat) | Body::Meet(beat) = &mut decoded.body {
+                beat.extensions.moves = None;
+            }
+            return Some(decoded.encode().into());
+        }
         let kind = Kind::of(u16::from_be_bytes([message[12], message[13]]));
         let is_lost = self == Fault::VotesLost && kind == Some(Kind::AuthAck);
         (!is_lost).then_some(message)

@@ -96,7 +96,8 @@ impl LiveNode {
             order,
             facts,
         });
-        self.reply.take().expect("saves are done at once")
+        self.run_until(Duration::from_secs(10), |node| node.reply.is_some());
+        self.reply.take().expect("each command gets a reply")
     }
 
     /// Handles messages and timers until `is_done` holds. Returns false if it does not within `limit`.

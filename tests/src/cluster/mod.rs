@@ -1,5 +1,5 @@
 //! Simulation of a cluster with the state machine of the crate `cluster`: 3 to 12 nodes that vote, fail over and are managed by
-//! operators, while the network delays and cuts, and servers freeze, crash and restart.
+//! operators, while the network delays and cuts, and servers freeze, crash and restart, also at other addresses or with less data.
 //!
 //! ```text
 //!   troubles, operators ──> World ──events──> Server { Machine, disk, data, cores' view }
@@ -13,9 +13,11 @@
 
 mod checks;
 mod clients;
+mod copies;
 mod data;
 mod failure;
 mod fault;
+mod incidents;
 mod live;
 mod network;
 mod operators;
@@ -48,6 +50,12 @@ pub struct Figures {
     pub promotions: usize,
     /// Number of crashed servers.
     pub crashes: usize,
+    /// Number of times that two servers exchanged their addresses.
+    pub swaps: usize,
+    /// Number of primaries that returned with less data.
+    pub amnesias: usize,
+    /// Number of slots that were moved during a failover.
+    pub moves: usize,
     /// Number of acknowledged writes.
     pub writes: usize,
     /// Number of writes that all replicas had.
@@ -63,6 +71,9 @@ impl Figures {
         self.votes += other.votes;
         self.promotions += other.promotions;
         self.crashes += other.crashes;
+        self.swaps += other.swaps;
+        self.amnesias += other.amnesias;
+        self.moves += other.moves;
         self.writes += other.writes;
         self.confirmed += other.confirmed;
         self.slowest = self.slowest.max(other.slowest);

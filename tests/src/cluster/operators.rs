@@ -52,7 +52,7 @@ impl World {
     }
 
     /// Introduces a server to another one.
-    fn meet(&mut self, server: usize, other: usize) {
+    pub(super) fn meet(&mut self, server: usize, other: usize) {
         let other = &self.servers[other];
         let endpoint = Endpoint {
             address: Some(Address::from(other.ip)),

@@ -1,9 +1,15 @@
 //! Orders of troubles that random runs find too rarely. Server `n` is a replica of server `n % primaries`.
 
-use cluster::machine::{Event, FailoverMode, Order};
+mod operations;
+mod sources;
+
+use cluster::bus::Kind;
+use cluster::machine::{Event, FailoverMode, Order, Settings};
+use cluster::nodes::NodeId;
 use cluster::slots::Slot;
 use engine::random::Random;
 
+use super::copies::Link;
 use super::failure::Failure;
 use super::fault::Fault;
 use super::server::{Copying, Role};
@@ -205,6 +211,7 @@ fn a_restarted_voter_does_not_vote_again_in_an_epoch() {
     let script: Script = |world| {
         // Both take the same epoch, and the second asks for votes only after the restart.
         world.servers[4].disk.slowness = 3000;
+        world.network.cut(3, 4);
         world.order(3, Order::Failover(FailoverMode::Force));
         world.order(4, Order::Failover(FailoverMode::Force));
         world.run_until("the first is elected", |world| world.is_primary(3))?;

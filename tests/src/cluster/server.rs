@@ -5,11 +5,12 @@ use std::sync::Arc;
 
 use cluster::file::{Found, choose};
 use cluster::machine::{Machine, Replication, SaveId, Settings, Start, Sync};
-use cluster::nodes::NodeId;
+use cluster::nodes::{Endpoint, NodeId};
 use cluster::slots::Slot;
 use cluster::view::View;
 use engine::time::SteadyMillis;
 
+use super::copies::Link;
 use super::data::Data;
 
 /// State of the server's replication.
@@ -57,7 +58,12 @@ pub(super) struct Server {
     pub(super) role: Role,
     /// Epoch of the promotion that is under way.
     pub(super) promotion: Option<u64>,
+    /// Address of a replica's primary, and the connection to it.
+    pub(super) source: Endpoint,
+    pub(super) link: Link,
     pub(super) data: Data,
+    /// A client has written since the start.
+    pub(super) is_written: bool,
     pub(super) view: Arc<View>,
     pub(super) serves_until: SteadyMillis,
     pub(super) is_paused: bool,
@@ -79,6 +85,9 @@ impl Server {
             disk: Disk::default(),
             role: Role::Primary,
             promotion: None,
+            source: Endpoint::default(),
+            link: Link::Resting { until: 0 },
+            is_written: false,
             data: Data::new(number as u64 + 1),
             view: Arc::new(View::unserved()),
             serves_until: SteadyMillis(0),

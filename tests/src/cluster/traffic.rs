@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use cluster::bus::LinkId;
 use cluster::file::NodesFile;
-use cluster::machine::{Action, Event, Machine, Now, SaveId, Settings, Start, TICK};
+use cluster::machine::{Action, Event, Machine, Now, SaveId, Settings, Start, Stored, TICK};
 use engine::random::Random;
 use engine::time::{SteadyMillis, UnixMillis};
 
@@ -153,7 +153,12 @@ pub fn of_darter(count: usize, node_timeout: i64, seconds: i64) -> Traffic {
         settings.node_timeout = node_timeout;
         let (start, seed) = (Start::File(file(node, count)), node as u64);
         let mut actions = Vec::new();
-        let machine = Machine::new(start, settings, seed, cluster.time(), &mut actions);
+        let mut machine = Machine::new(start, settings, seed, cluster.time(), &mut actions);
+        machine.on(
+            Event::Loaded(&Stored::default()),
+            cluster.time(),
+            &mut actions,
+        );
         cluster.machines.push(machine);
         all.push(actions);
     }

@@ -26,6 +26,9 @@ enum Trouble {
     Disk,
     Clock,
     Operator,
+    Swap,
+    Amnesia,
+    Move,
 }
 
 /// Properties of a run.
@@ -42,6 +45,8 @@ pub(super) struct Mix {
     pub(super) is_calm: bool,
     /// Operators force decisions: epochs are not unique, and data may be lost.
     pub(super) is_managed: bool,
+    /// Primaries refuse CLUSTER MYID to their replicas.
+    pub(super) withholds_ids: bool,
     weights: Vec<(Trouble, u64)>,
     /// Largest time between troubles, in node timeouts.
     pace: u64,
@@ -70,6 +75,9 @@ impl Mix {
                 Trouble::Operator,
                 if is_calm { 10 } else { one_of([0, 0, 5, 20]) },
             ),
+            (Trouble::Swap, trouble(one_of([0, 0, 6, 12]))),
+            (Trouble::Amnesia, trouble(one_of([0, 0, 3, 6]))),
+            (Trouble::Move, trouble(one_of([0, 0, 4, 8]))),
         ];
         Mix {
             primaries,
@@ -81,6 +89,7 @@ impl Mix {
             sets_epochs: one_of([0, 1, 1, 1]) == 1,
             is_calm,
             is_managed: !is_calm && one_of([0, 0, 0, 1]) == 1,
+            withholds_ids: one_of([0, 0, 0, 1]) == 1,
             weights,
             pace: one_of([1, 2, 4, 4]),
         }
@@ -98,6 +107,7 @@ impl Mix {
             sets_epochs: true,
             is_calm: false,
             is_managed: false,
+            withholds_ids: false,
             weights: Vec::new(),
             pace: 1,
         }
@@ -183,6 +193,16 @@ impl World {
                 self.say(|_| format!("{server}: wall clock is wrong by {error}"));
                 self.servers[server].clock_error = error;
             }
+            Trouble::Swap => {
+                let other = self.dice.below(count as u64) as usize;
+                // Servers that are down have old addresses in their files. If all those are wrong, nobody finds the others.
+                if (0..count).all(|server| self.is_awake(server)) && self.disagreement().is_none() {
+                    self.swap_addresses(server, other)?;
+                }
+            }
+            Trouble::Amnesia | Trouble::Move if self.mix.is_managed => {}
+            Trouble::Amnesia => self.recover().and_then(|()| self.lose_data())?,
+            Trouble::Move => self.recover().and_then(|()| self.move_with_failover())?,
             Trouble::Operator => {
                 if self.is_awake(server) {
                     self.be_managed(server);
@@ -220,7 +240,7 @@ impl World {
     }
 
     /// Ends all troubles. All nodes must agree within a limited time.
-    pub(super) fn come_to_rest(&mut self) -> Result<Figures, Failure> {
+    pub(super) fn recover(&mut self) -> Result<(), Failure> {
         self.say(|_| "the troubles are over".to_owned());
         self.heal();
         for server in 0..self.servers.len() {
@@ -240,7 +260,13 @@ impl World {
         self.wait_until("all nodes agree", limit - unnoticed, |world| {
             world.disagreement().is_none()
         })?;
-        self.checks.figures.slowest = self.now - start;
+        self.checks.figures.slowest = self.checks.figures.slowest.max(self.now - start);
+        Ok(())
+    }
+
+    /// Ends a run: all nodes must agree and stay so, and no write that must survive may be lost.
+    pub(super) fn come_to_rest(&mut self) -> Result<Figures, Failure> {
+        self.recover()?;
         self.run(2 * self.mix.node_timeout)?;
         // A replica may migrate meanwhile.
         self.wait_until("all nodes still agree", 2000, |world| {

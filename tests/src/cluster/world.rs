@@ -3,9 +3,10 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use cluster::bus::LinkId;
+use cluster::bus::{LinkId, Message};
 use cluster::machine::{
-    Action, ClientId, Event, Facts, Machine, Now, Order, SaveId, Settings, Start, TICK,
+    Action, ClientId, Event, Facts, Machine, Needs, Now, Order, SaveId, Settings, Start, Stored,
+    TICK,
 };
 use cluster::nodes::{Address, NodeId};
 use cluster::slots::SlotSet;
@@ -15,10 +16,12 @@ use engine::time::{SteadyMillis, UnixMillis};
 
 use super::checks::Checks;
 use super::clients::Clients;
+use super::copies::Link;
+use super::data::Data;
 use super::failure::Failure;
 use super::fault::Fault;
 use super::network::{ConnId, Network, Packet};
-use super::server::{Copying, Role, Server};
+use super::server::{Role, Server};
 use super::troubles::Mix;
 
 /// Wall clock at the beginning, in milliseconds since 1970.
@@ -32,6 +35,7 @@ const EARLY: u64 = 2;
 #[derive(Debug)]
 enum Item {
     Tick,
+    Loaded,
     Dial {
         link: LinkId,
         target: Option<usize>,
@@ -78,6 +82,8 @@ pub(super) struct World {
     /// Last answer to an operator, for each server.
     pub(super) answers: Vec<Option<Result<String, String>>>,
     pub(super) trace: Option<Vec<String>>,
+    /// Changes each message, by the number of its sender, for example to what Redis would send.
+    pub(super) rewrite: Option<fn(usize, &mut Message)>,
 }
 
 impl World {
@@ -117,6 +123,7 @@ impl World {
             servers,
             dice,
             trace,
+            rewrite: None,
         }
     }
 
@@ -220,6 +227,7 @@ impl World {
     fn handle(&mut self, server: usize, item: Item) {
         match item {
             Item::Tick => self.tick(server),
+            Item::Loaded => self.loaded(server),
             Item::Dial { link, target } => self.dial(server, link, target),
             Item::Connected { link } => {
                 let local = self.servers[server].ip;
@@ -261,6 +269,20 @@ impl World {
         }
     }
 
+    /// Reports the data that a server has found at its start.
+    fn loaded(&mut self, server: usize) {
+        let it = &self.servers[server];
+        let mut stored = Stored {
+            slots: it.data.slots(),
+            is_from_log: self.fault.trusts_stored(),
+        };
+        if self.fault.trusts_stored() && it.role == Role::Primary {
+            stored.slots = SlotSet::all();
+        }
+        self.feed(server, Event::Replication(it.replication(false)));
+        self.feed(server, Event::Loaded(&stored));
+    }
+
     fn tick(&mut self, server: usize) {
         self.schedule(TICK, server, Item::Tick);
         // The cores of a server that was frozen run before its bus thread notices it.
@@ -293,9 +315,12 @@ impl World {
     /// Passes the command of an operator on, and returns the answer if it comes at once.
     pub(super) fn order(&mut self, server: usize, order: Order) -> Option<Result<String, String>> {
         self.answers[server] = None;
-        let facts = Facts {
-            has_keys: !self.servers[server].data.is_empty(),
+        let data = &self.servers[server].data;
+        let has_keys = match order.needs() {
+            Needs::KeysIn(slot) => data.slots().contains(slot),
+            _ => !data.is_empty(),
         };
+        let facts = Facts { has_keys };
         let client = ClientId(self.now as u64);
         self.say(|_| format!("{server}: {order:?}"));
         self.feed(
@@ -326,7 +351,9 @@ impl World {
                 Action::Save { save, text } => self.save(server, save, text),
                 Action::SetView(view) => self.set_view(server, view),
                 Action::ServeUntil(until) => self.servers[server].serves_until = until,
-                Action::Follow { primary, .. } => self.follow(server, primary),
+                Action::Follow { primary, endpoint } => self.follow(server, primary, endpoint),
+                Action::Verdict { verdict, .. } => self.take_verdict(server, verdict),
+                Action::Unlink => self.servers[server].link = Link::Resting { until: 0 },
                 Action::Promote { epoch } => {
                     self.servers[server].promotion = Some(epoch);
                     let delay = self.dice.below(50) as i64;
@@ -339,9 +366,7 @@ impl World {
                 }
                 Action::ResumeWrites => self.servers[server].is_paused = false,
                 Action::DeleteSlots(slots) => self.servers[server].data.delete(slots),
-                Action::DeleteAll => {
-                    self.servers[server].data.delete(SlotSet::all());
-                }
+                Action::DeleteAll => self.servers[server].data = Data::new(self.dice.next_u64()),
                 Action::Deliver { .. } => {}
                 Action::Reply { reply, .. } => self.answers[server] = Some(reply),
                 Action::Log { line, .. } => self.say(|_| format!("{server}: {line}")),
@@ -349,7 +374,7 @@ impl World {
         }
     }
 
-    fn at_address(&self, address: &Address, port: u16) -> Option<usize> {
+    pub(super) fn at_address(&self, address: &Address, port: u16) -> Option<usize> {
         let ip = address.ip()?;
         let is_there = |server: &Server| server.ip == ip && server.settings.bus_port == port;
         self.servers.iter().position(is_there)
@@ -377,7 +402,12 @@ impl World {
         self.schedule(delay, server, Item::Connected { link });
     }
 
-    fn send(&mut self, server: usize, link: LinkId, message: Arc<[u8]>) {
+    fn send(&mut self, server: usize, link: LinkId, mut message: Arc<[u8]>) {
+        if let Some(rewrite) = self.rewrite {
+            let mut decoded = Message::decode(&message).expect("a node sends good messages");
+            rewrite(server, &mut decoded);
+            message = decoded.encode().into();
+        }
         let Some((conn, end)) = self.network.of_link(server, link) else {
             return;
         };
@@ -493,19 +523,6 @@ impl World {
         }
     }
 
-    fn follow(&mut self, server: usize, primary: NodeId) {
-        let it = &mut self.servers[server];
-        it.promotion = None;
-        let is_same = matches!(it.role, Role::Replica { of, .. } if of == primary);
-        if !is_same {
-            it.data.flush();
-            it.role = Role::Replica {
-                of: primary,
-                state: Copying::Waiting,
-            };
-        }
-    }
-
     /// Starts a server.
     pub(super) fn start(&mut self, server: usize) {
         self.say(|_| format!("{server} starts"));
@@ -522,6 +539,7 @@ impl World {
         let (seed, now) = (self.dice.next_u64(), self.time_of(server));
         let it = &mut self.servers[server];
         it.role = Role::Primary;
+        it.is_written = false;
         it.serves_until = SteadyMillis(0);
         it.view = Arc::new(View::unserved());
         let mut actions = Vec::new();
@@ -533,7 +551,9 @@ impl World {
             &mut actions,
         ));
         self.carry_out(server, actions);
-        let phase = self.dice.below(TICK as u64) as i64;
+        let load = self.dice.below(TICK as u64) as i64;
+        self.schedule(load, server, Item::Loaded);
+        let phase = load + self.dice.below(TICK as u64) as i64;
         self.schedule(phase, server, Item::Tick);
     }
 
@@ -552,36 +572,5 @@ impl World {
             }
         }
         self.checks.figures.crashes += 1;
-    }
-
-    /// Lets a replica copy what its primary has.
-    fn copy_data(&mut self, server: usize) {
-        let Role::Replica { of, state } = self.servers[server].role else {
-            return;
-        };
-        let primary = self.find(&of).filter(|primary| {
-            let is_there = self.is_awake(*primary) && self.network.is_whole(server, *primary);
-            is_there && self.servers[*primary].role == Role::Primary
-        });
-        let (now, most) = (self.now, 1 + self.dice.below(20) as usize);
-        let load = self.dice.below(1500) as i64;
-        let mut data = std::mem::take(&mut self.servers[server].data);
-        let source = primary.map(|primary| &self.servers[primary].data);
-        let next = match (state, source) {
-            (Copying::Synced { heard }, None) => Copying::Synced { heard },
-            (_, None) => Copying::Waiting,
-            (Copying::Loading { until }, Some(_)) if now < until => state,
-            (Copying::Loading { .. }, Some(source)) => {
-                data.load(source);
-                Copying::Synced { heard: now }
-            }
-            (_, Some(source)) if data.continues_in(source) => {
-                data.follow(source, most);
-                Copying::Synced { heard: now }
-            }
-            (_, Some(_)) => Copying::Loading { until: now + load },
-        };
-        self.servers[server].data = data;
-        self.servers[server].role = Role::Replica { of, state: next };
     }
 }

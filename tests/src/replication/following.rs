@@ -244,7 +244,7 @@ impl Server {
             }
             Action::Apply(bytes) => self.submit(&bytes, around),
             Action::Acknowledge => self.acknowledge(around),
-            Action::Note(_) | Action::Welcomed(_) | Action::Replace(_) => {}
+            Action::Note(_) | Action::Check(_) | Action::Welcomed(_) | Action::Replace(_) => {}
             Action::Warn(line) => around.trace.say(|| format!("{number}: {line}")),
             Action::TookOver(takes) => self.end_failover(takes, around),
         }

@@ -350,3 +350,38 @@ proptest! {
         }
     }
 }
+
+/// A link that has sent the questions of a cluster.
+fn inquiring() -> Run {
+    let mut run = Run::connected(None);
+    run.link.require_approval();
+    run.receive(b"+PONG\r\n+OK\r\n+OK\r\n+OK\r\n+OK\r\n");
+    assert!(run.sent().ends_with("MYID\r\n*1\r\n$4\r\nINFO\r\n"));
+    run.done.clear();
+    run
+}
+
+#[test]
+fn a_server_of_a_cluster_gets_psync_only_after_its_approval() {
+    let mut run = inquiring();
+    for byte in b"-NOPERM no\r\n$8\r\na:1\r\nb:2\r\n" {
+        run.receive(&[*byte]);
+    }
+    let answers = Answers {
+        id: Err("NOPERM no".to_owned()),
+        info: Ok("a:1\r\nb:2".to_owned()),
+    };
+    assert_eq!(run.done, [Action::Check(answers)]);
+    run.step(|link, now, out| link.approve(now, out));
+    assert!(run.sent().contains("PSYNC"));
+}
+
+#[test]
+fn bad_answers_end_the_connection() {
+    for bad in [&b"+OK\r\n"[..], b"$-1\r\n", b"$18446744073709551615\r\n"] {
+        let mut run = inquiring();
+        run.receive(bad);
+        run.step(|link, now, out| link.approve(now, out));
+        assert_eq!(run.done, [Action::Disconnect]);
+    }
+}

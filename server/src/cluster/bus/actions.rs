@@ -55,6 +55,10 @@ impl Bus<'_> {
                 self.role.begin_change(Some(primary));
                 self.assign(Duty::Follow(primary_at(&endpoint)));
             }
+            Action::Verdict { attempt, verdict } => {
+                self.for_core.push(ToCore::Verdict(attempt, verdict))
+            }
+            Action::Unlink => self.for_core.push(ToCore::Unlink),
             Action::Promote { epoch } => {
                 self.role.begin_change(None);
                 self.assign(Duty::Promote { epoch });

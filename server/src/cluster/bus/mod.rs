@@ -130,7 +130,7 @@ impl Bus<'_> {
         if self.is_silent() {
             return std::thread::sleep(NAP);
         }
-        self.on(Event::Replication(self.role.replication(self.process)));
+        self.report_replication();
         // The tick comes first: after a freeze the node has to notice that its time is over before old messages renew it.
         if steady_now() >= self.next_tick {
             self.tick();
@@ -160,6 +160,10 @@ impl Bus<'_> {
         let mut actions = Vec::new();
         self.machine.on(event, now(), &mut actions);
         self.carry_out(actions);
+    }
+
+    fn report_replication(&mut self) {
+        self.on(Event::Replication(self.role.replication(self.process)));
     }
 
     fn tick(&mut self) {
@@ -236,7 +240,12 @@ impl Bus<'_> {
                     self.on(Event::WritesPaused { offset });
                 }
             }
-            ToBus::Loaded(slots) => self.account_for_keys(&slots),
+            ToBus::Loaded(stored) => {
+                self.account_for_keys(&stored.slots);
+                self.report_replication();
+                self.on(Event::Loaded(&stored));
+            }
+            ToBus::Reached(source) => self.on(Event::Reached(source)),
             ToBus::Saved(save, Ok(())) => self.on(Event::Saved(save)),
             ToBus::Saved(save, Err(error)) => self.on(Event::NotSaved(save, &error.to_string())),
             ToBus::Resolved(link, address) => {

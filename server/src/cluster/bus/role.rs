@@ -56,8 +56,10 @@ impl Role {
 /// State of a replica's data. `is_replacing` is true while a load replaces the data in place. Until then the old data is whole,
 /// and better than none if the primary dies during the transfer.
 fn sync_of(report: &Report, is_replacing: bool) -> Sync {
-    if report.is_unrelated && is_replacing || report.refusal.is_some() {
+    if report.is_unrelated && is_replacing {
         Sync::Loading
+    } else if report.refusal.is_some() {
+        Sync::Incomplete
     } else if report.is_unrelated || !report.was_joined {
         Sync::Waiting
     } else if report.state == LinkState::Connected {

@@ -160,6 +160,8 @@ impl ServerCore {
                     .lost
                     .get_or_insert_default()
                     .extend(slots.iter()),
+                ToCore::Verdict(attempt, verdict) => self.take_verdict(attempt, verdict),
+                ToCore::Unlink => _ = self.kill_link(),
                 ToCore::Duty(duty) => self.take_duty(duty),
             }
         }

@@ -2,6 +2,7 @@
 
 use super::Followed;
 use crate::aof::state::Phase;
+use crate::cluster::source::check_source;
 use crate::core::ServerCore;
 use crate::core::output::Output;
 use crate::core::waiting::Waiting;
@@ -267,6 +268,12 @@ impl ServerCore {
                         Err(refusal) => return self.refuse_primary(followed, refusal),
                     }
                 }
+                Action::Check(answers) => {
+                    if let Err(why) = check_source(self, followed.attempt, answers) {
+                        let why = format!("The MASTER is not followed: {why}");
+                        return self.part_from_primary(followed, &why);
+                    }
+                }
                 Action::Begin { known, size } => self.begin_store(followed, known, size),
                 Action::Store(bytes) => {
                     if let Some(store) = &followed.store {
@@ -432,6 +439,21 @@ impl ServerCore {
         }
     }
 
+    /// Continues or ends the connection with the number `attempt`, which the cluster has checked.
+    pub(crate) fn take_verdict(&mut self, attempt: u64, verdict: Result<(), String>) {
+        self.with_followed(attempt, |core, followed| {
+            let (link, mut actions) = (&mut followed.link, Vec::new());
+            match verdict {
+                Ok(()) => link.approve(core.steady, &mut actions),
+                Err(why) => {
+                    let why = format!("The MASTER is not followed: {why}");
+                    link.part(core.steady, &why, &mut actions);
+                }
+            }
+            core.carry_out(followed, actions);
+        });
+    }
+
     /// Starts the handshake with the primary.
     fn greet_primary(&mut self, followed: &mut Followed, ends: Ends, actions: &mut Vec<Action>) {
         followed.conn = Some(ends.conn);
@@ -449,6 +471,9 @@ impl ServerCore {
         followed.spare = member.as_ref().map(|hello| hello.spare).unwrap_or_default();
         (followed.welcome, followed.applying.is_member) = (None, false);
         let introduction = self.introduction(member);
+        if self.process.cluster.is_some() {
+            followed.link.require_approval();
+        }
         // A partial resync would bring the refused command again.
         let known = known.filter(|_| followed.applying.refusal.is_none());
         followed

@@ -1,0 +1,175 @@
+//! Check of the server at the address of a replica's primary, on each connection and before PSYNC.
+//!
+//! Invariants:
+//! - A replica copies only the node with its primary's id. Addresses are reused, ids are not.
+//! - It keeps its data, and stands for election, if that node has lost data in a restart and has accepted no write since.
+
+use super::election::{Cause, Election};
+use super::{Action, Level, Machine};
+use crate::nodes::{NodeId, NodeKey};
+use crate::slots::SlotSet;
+
+/// Reply of a server to CLUSTER MYID.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Identity {
+    /// It is the node with this id.
+    Node(NodeId),
+    /// It is no node of any cluster.
+    Standalone,
+    /// It refuses the command, for example because of the ACL of `masteruser`.
+    Withheld,
+}
+
+/// Data of a server, according to its INFO.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Content {
+    /// Replication offset.
+    pub offset: u64,
+    /// It has keys.
+    pub has_keys: bool,
+    /// It has an append-only file, which keeps the data through a restart, but not the offset.
+    pub has_log: bool,
+    /// It may have accepted a write since its start.
+    pub is_written: bool,
+}
+
+impl Content {
+    /// Reads the reply to INFO. None if it has no offset.
+    pub fn parse(info: &str) -> Option<Content> {
+        let field = |name: &str| {
+            let mut fields = info.lines().filter_map(|line| line.split_once(':'));
+            fields.find_map(|(found, value)| (found == name).then_some(value))
+        };
+        let is_zero = |name| field(name).is_none_or(|value| value == "0");
+        Some(Content {
+            offset: field("master_repl_offset")?.parse().ok()?,
+            has_keys: info
+                .lines()
+                .any(|line| line.starts_with("db") && line.contains(":keys=")),
+            has_log: !is_zero("aof_enabled"),
+            is_written: !is_zero("rdb_changes_since_last_save") || !is_zero("rdb_saves"),
+        })
+    }
+}
+
+/// A server to which this replica has connected.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Source {
+    /// Number of the connection, for [`Action::Verdict`].
+    pub attempt: u64,
+    /// Its id.
+    pub identity: Identity,
+    /// Its data; None if it refuses INFO.
+    pub content: Option<Content>,
+    /// Slots in which this replica has keys.
+    pub own_slots: SlotSet,
+}
+
+impl Machine {
+    /// Decides whether this replica may copy a server.
+    pub(super) fn check_source(&mut self, source: Source) {
+        self.unconfirmed = None;
+        let Some(primary) = self.me().primary() else {
+            return self.give_verdict(&source, Err("this node has no primary".to_owned()));
+        };
+        let expected = self.table[primary].id;
+        let verdict = match source.identity {
+            Identity::Node(id) if id == expected => self.compare_content(primary, &source),
+            Identity::Node(id) => Err(format!("it is the node {id}, and not {expected}")),
+            Identity::Standalone => Err(format!(
+                "it belongs to no cluster, so it is not the node {expected}"
+            )),
+            // A reply on the bus shows that the primary has the address, as long as the replica's connection lasts.
+            Identity::Withheld => {
+                self.unconfirmed = Some(source);
+                return self.ping_in_new_role(primary);
+            }
+        };
+        self.give_verdict(&source, verdict);
+    }
+
+    /// Handles the primary's reply to a PING that is younger than the replica's connection.
+    pub(super) fn confirm_source(&mut self, primary: NodeKey) {
+        if let Some(source) = self.unconfirmed.take() {
+            let verdict = self.compare_content(primary, &source);
+            self.give_verdict(&source, verdict);
+        }
+    }
+
+    fn give_verdict(&mut self, source: &Source, verdict: Result<(), String>) {
+        let attempt = source.attempt;
+        self.out.push(Action::Verdict { attempt, verdict });
+    }
+
+    /// Refuses a primary that has lost data, and reports it as failed.
+    fn compare_content(&mut self, primary: NodeKey, source: &Source) -> Result<(), String> {
+        self.note_own_keys(&source.own_slots);
+        let content = source.content;
+        self.data.is_group_empty =
+            source.own_slots.is_empty() && content.is_some_and(|it| !it.has_keys);
+        if !content.is_some_and(|content| self.is_ahead_of(primary, content)) {
+            self.data.is_ahead = false;
+            return Ok(());
+        }
+        if !std::mem::replace(&mut self.data.is_ahead, true) {
+            let line = format!(
+                "{} has restarted with less data than this replica has. If no replica takes over, send CLUSTER FAILOVER FORCE \
+                 here, or CLUSTER RESET to give the data up",
+                self.label(primary)
+            );
+            self.log(Level::Warning, line);
+            // An earlier request for votes has lacked the flag without which a live primary refuses its own.
+            if let Election::Asking {
+                cause: Cause::Failure,
+                ..
+            } = self.election
+            {
+                self.reset_failover();
+            }
+        }
+        if !self.table[primary].is_failed() {
+            self.mark_failed(primary);
+        }
+        self.send_fail(primary);
+        Err("it has lost data that this replica has".to_owned())
+    }
+
+    /// True if the primary has lost data. FLUSHALL raises its offset, and so is never taken for that.
+    fn is_ahead_of(&self, primary: NodeKey, content: Content) -> bool {
+        let data = &self.data;
+        if content.is_written || content.offset >= data.offset.max(1) || !self.holds_data(primary) {
+            return false;
+        }
+        if !content.has_keys {
+            return data.has_keys;
+        }
+        // The offset of a promoted replica may be lower without any restart.
+        data.synced_with == Some(primary) && !content.has_log && !self.settings.replica_no_failover
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_content_is_read_from_info() {
+        let info = "# Persistence\r\nrdb_changes_since_last_save:0\r\nrdb_saves:0\r\naof_enabled:1\r\n\
+                    master_repl_offset:47\r\n# Keyspace\r\ndb0:keys=1,expires=0\r\n";
+        let content = Content {
+            offset: 47,
+            has_keys: true,
+            has_log: true,
+            is_written: false,
+        };
+        assert_eq!(Content::parse(info), Some(content));
+        for (from, to) in [("save:0", "save:3"), ("saves:0", "saves:1")] {
+            assert!(Content::parse(&info.replace(from, to)).unwrap().is_written);
+        }
+        assert_eq!(
+            Content::parse("master_repl_offset:0"),
+            Some(Content::default())
+        );
+        assert_eq!(Content::parse("master_repl_offset:x"), None);
+    }
+}

@@ -1,0 +1,30 @@
+//! Redirection of a blocked XREADGROUP whose stream has been moved.
+//!
+//! MIGRATE deletes the stream, which ends the wait with NOGROUP. At that error consumers stop, or create the group anew.
+
+use cluster::slots::Slot;
+use engine::command::error::CommandError;
+
+use super::core_state::CoreCluster;
+use super::routing::Spread;
+use super::settings::endpoint_kind;
+use crate::config::Settings;
+use crate::sessions::Connection;
+
+impl<C> CoreCluster<C> {
+    /// The redirection that replaces the reply to a blocked command, if its keys may be on another node now. If they were deleted
+    /// instead, that node replies with the same error.
+    pub(crate) fn redirect_reader(
+        &self,
+        client: &Connection,
+        reply: &[u8],
+        settings: &Settings,
+    ) -> Option<CommandError> {
+        if !reply.starts_with(b"-NOGROUP ") {
+            return None;
+        }
+        let slot: Slot = Spread::of(client.last_command?, &client.pending.args()).first?;
+        let refusal = self.view.other_place(slot)?;
+        Some(CommandError::with(refusal.line(endpoint_kind(settings))))
+    }
+}
