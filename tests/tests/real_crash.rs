@@ -15,10 +15,9 @@
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
-use darter_tests::real::Scene;
 use darter_tests::real::crowd::connect;
 use darter_tests::real::replicas::{assert_same, count, follow, until, until_linked};
-use darter_tests::real::{Client, Reply, Server};
+use darter_tests::real::{Client, Reply, Scene, Server, tool};
 use engine::random::Random;
 
 const WRITERS: usize = 6;
@@ -420,6 +419,11 @@ fn a_start_leaves_a_folder_that_redis_reads() {
             count(&mut client, "persistence", "aof_base_size") > 0
         });
     });
+    let (status, report) = tool(&["check", &scene.path("")]);
+    assert!(
+        status == 0 && report.contains("of a killed server"),
+        "{report}"
+    );
     let mut server = start(3, Setup::Sync("everysec"), scene.folder());
     server.terminate();
     until("the server has ended", || !server.is_alive());

@@ -131,3 +131,38 @@ fn everything_works_on_epoll() {
     });
     assert_eq!(digest(&mut client), before);
 }
+
+/// Number of the machine's threads that wait for a disk: the median of a second.
+fn threads_in_iowait() -> i64 {
+    let sample = |_| {
+        std::thread::sleep(std::time::Duration::from_millis(100));
+        let stat = std::fs::read_to_string("/proc/stat").expect("procfs is mounted");
+        let count = stat
+            .lines()
+            .find_map(|it| it.strip_prefix("procs_blocked "));
+        count.and_then(|it| it.parse().ok()).expect("it is counted")
+    };
+    let mut samples: Vec<i64> = (0..11).map(sample).collect();
+    samples.sort_unstable();
+    samples[5]
+}
+
+#[test]
+#[ignore = "starts the server"]
+fn an_idle_server_does_not_count_as_waiting_for_a_disk() {
+    let release = std::fs::read_to_string("/proc/sys/kernel/osrelease").expect("procfs is mounted");
+    let version: Vec<u32> = release
+        .split(['.', '-'])
+        .map_while(|it| it.parse().ok())
+        .collect();
+    let backend = if version < vec![6, 15] {
+        "epoll"
+    } else {
+        "auto"
+    };
+    let before = threads_in_iowait();
+    let server = Server::with_options(48, &["--io-backend", backend]);
+    ask(&mut connect(server.address()), "DBSIZE");
+    let more = threads_in_iowait() - before;
+    assert!(more < 24, "{more} more threads wait for a disk");
+}

@@ -8,6 +8,8 @@ use std::path::Path;
 use std::process::ExitCode;
 
 use engine::command::args::Args;
+use persistence::aof::folder::Folder;
+use persistence::aof::journal::missing_bytes;
 use persistence::check::{
     Checked, Contents, Found, Inspector, LogFacts, Progress, SnapshotFacts, Verdict,
 };
@@ -71,6 +73,7 @@ fn check(path: &Path, fixes: bool) -> Outcome {
             (outcome, _) => outcome,
         };
         worst = worst.max(Some(outcome));
+        tell_journal(&checked.path);
     });
     worst.unwrap_or_else(|| {
         complain(format_args!(
@@ -139,6 +142,25 @@ fn tell(Checked { path, verdict }: &Checked) -> Outcome {
             Outcome::Unreadable
         }
     }
+}
+
+/// If `path` is a manifest, reports the writes that a killed server has left in the journal beside it.
+fn tell_journal(path: &Path) -> Option<()> {
+    let name = path.file_name()?.to_str()?.strip_suffix(".manifest")?;
+    let folder = Folder::new(folder_of(path), name);
+    // The journal of a running server changes while it is read.
+    let _lock = folder.lock(&RealDisk).ok()??;
+    let manifest = folder.read_manifest(&RealDisk).ok()??;
+    let path = folder.journal_path();
+    let path = path.display();
+    match missing_bytes(&RealDisk, &folder, &manifest) {
+        Ok(0) => {}
+        Ok(bytes) => say(format_args!(
+            "{path}: has the last {bytes} bytes of commands of a killed server. Darter appends them at its next start; Redis does not"
+        )),
+        Err(fault) => say(format_args!("{path}: can't be applied: {fault}")),
+    }
+    Some(())
 }
 
 /// Length of the intact part of a damaged append-only file.
