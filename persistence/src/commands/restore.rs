@@ -169,7 +169,7 @@ fn restore(
     }
     let expiry = options.expiry(args.at(2), now)?;
     let value = read(context, args.at(3))?;
-    if expiry.is_some_and(|at| at <= now) {
+    if expiry.is_some_and(|at| at <= context.due_by()) {
         // The key would be expired, so it is not created. An old value is deleted nevertheless.
         let deletion = deletion(context.limits().lazy_server_del);
         if context.delete(key, Event::DEL) {

@@ -207,3 +207,21 @@ fn usage_is_restored_if_the_memory_policy_tracks_it() {
     let counter = engine::shard::access::frequency(bits(&mut shard), &limits, NOW);
     assert_eq!(counter, 100);
 }
+
+#[test]
+fn a_restore_that_only_deletes_is_logged_as_lazyfree_lazy_server_del_says() {
+    for (is_lazy, logged) in [(false, "DEL"), (true, "UNLINK")] {
+        let mut shard = shard();
+        (shard.limits.lazy_server_del, shard.limits.lazy_expire) = (is_lazy, !is_lazy);
+        shard.log.is_read = true;
+        set(&mut shard, "k", "old");
+        assert_eq!(
+            restore(&mut shard, "k", "1", &payload("v"), "REPLACE ABSTTL"),
+            "+OK"
+        );
+        let (_, LogForm::Instead(commands)) = shard.log.take() else {
+            panic!("RESTORE itself is logged")
+        };
+        assert_eq!(commands[0].as_args().at(0), logged.as_bytes());
+    }
+}

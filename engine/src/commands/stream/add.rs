@@ -73,8 +73,11 @@ pub(super) const XADD: Command = Command {
 
 /// Returns the options, the id, and the fields with their values.
 #[inline]
-fn parse<'a>(args: &Args<'a>) -> Result<(Options, NewId, Args<'a>), CommandError> {
-    let options = Options::parse(args, Purpose::Add)?;
+fn parse<'a>(
+    args: &Args<'a>,
+    is_recorded: bool,
+) -> Result<(Options, NewId, Args<'a>), CommandError> {
+    let options = Options::parse(args, Purpose::Add, is_recorded)?;
     let (wanted, id_at) = options.id.ok_or_else(|| CommandError::arity("xadd"))?;
     let words = args.skip(id_at + 1);
     if words.len() < 2 || words.len() % 2 == 1 {
@@ -91,7 +94,7 @@ fn xadd(
     args: &Args<'_>,
     reply: &mut ReplyWriter<'_>,
 ) -> Result<(), CommandError> {
-    let (options, wanted, words) = parse(args)?;
+    let (options, wanted, words) = parse(args, context.caller().origin().is_none())?;
     let (key, now) = (args.at(1), context.now());
     let mut guard = if options.needs_stream {
         let Some(guard) = context.edit::<Stream>(key)? else {
@@ -129,4 +132,4 @@ fn xadd(
     Ok(())
 }
 
-pub(super) const SYNTAX: Syntax = (&["xadd"], |args, _| parse(args).map(drop));
+pub(super) const SYNTAX: Syntax = (&["xadd"], |args, _| parse(args, true).map(drop));

@@ -36,7 +36,7 @@ fn xtrim(
     args: &Args<'_>,
     reply: &mut ReplyWriter<'_>,
 ) -> Result<(), CommandError> {
-    let options = Options::parse(args, Purpose::Trim)?;
+    let options = Options::parse(args, Purpose::Trim, context.caller().origin().is_none())?;
     let Some(mut guard) = context.edit::<Stream>(args.at(1))? else {
         reply.integer(0);
         return Ok(());
@@ -58,5 +58,5 @@ fn xtrim(
 }
 
 pub(super) const SYNTAX: Syntax = (&["xtrim"], |args, _| {
-    Options::parse(args, Purpose::Trim).map(drop)
+    Options::parse(args, Purpose::Trim, true).map(drop)
 });

@@ -81,8 +81,13 @@ pub(super) struct Options {
 }
 
 impl Options {
-    /// Parses the arguments after the key.
-    pub(super) fn parse(args: &Args<'_>, purpose: Purpose) -> Result<Options, CommandError> {
+    /// Parses the arguments after the key. `is_recorded` is true for a command of a primary or a log: Redis records `~` as `=`
+    /// with the threshold that it has reached, and leaves the LIMIT, which then has no meaning.
+    pub(super) fn parse(
+        args: &Args<'_>,
+        purpose: Purpose,
+        is_recorded: bool,
+    ) -> Result<Options, CommandError> {
         let mut options = Options {
             trim: None,
             needs_stream: false,
@@ -118,7 +123,8 @@ impl Options {
             }
             at += 1;
         }
-        options.set_limit(limit)?;
+        let is_exact = options.trim.is_some_and(|trim| !trim.is_approximate);
+        options.set_limit(limit.filter(|_| !(is_recorded && is_exact)))?;
         if purpose == Purpose::Trim && options.trim.is_none() {
             return Err(NO_STRATEGY);
         }
