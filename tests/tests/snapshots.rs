@@ -6,7 +6,9 @@
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
+use darter_tests::real::crowd::ask;
 use darter_tests::real::filling::{add, bytes, queue, say, settle};
+use darter_tests::real::replicas::{count, until};
 use darter_tests::real::{Client, Reply, Server};
 use engine::random::Random;
 
@@ -350,4 +352,73 @@ fn a_snapshot_has_the_version_that_its_contents_need() {
     assert_eq!(version(&asked), "REDIS0012");
     assert_eq!(version(&["DEL h"]), "REDIS0011");
     let _ = std::fs::remove_dir_all(&folder);
+}
+
+/// The seen and active times of the consumers of `key`.
+fn consumer_times(client: &mut Client, key: &str) -> Vec<i64> {
+    let info = ask(client, &format!("XINFO STREAM {key} FULL COUNT 1"));
+    let leaves = info.leaves();
+    let times = leaves
+        .windows(2)
+        .filter(|pair| pair[0].to_string().contains("-time"));
+    times.filter_map(|pair| pair[1].number()).collect()
+}
+
+#[test]
+#[ignore = "starts the server and redis-server"]
+fn consumers_keep_their_active_time_in_a_form_that_redis_7_0_reads() {
+    let folder = folder("active");
+    let (server, mut client) = ours(2, &folder);
+    // The long stream is written in pieces.
+    for (key, entries) in [("short", 1), ("long", 5000)] {
+        (0..entries).for_each(|_| _ = client.queue(&format!("XADD {key} * f v")));
+        client.queue(&format!("XGROUP CREATE {key} g 0"));
+        client.queue(&format!("XGROUP CREATECONSUMER {key} g never"));
+        client.queue(&format!("XREADGROUP GROUP g once NOACK STREAMS {key} >"));
+        client.queue(&format!("XCLAIM {key} g once 0 0-1 FORCE"));
+        client.flush().expect("the server answers");
+        ask(&mut client, "DEBUG SLEEP 0.005");
+        ask(
+            &mut client,
+            &format!("XREADGROUP GROUP g once STREAMS {key} >"),
+        );
+    }
+    let before = ["short", "long"].map(|key| consumer_times(&mut client, key));
+    assert!(
+        before
+            .iter()
+            .all(|times| times.len() == 4 && times[1] == -1),
+        "{before:?}"
+    );
+    let payload = bytes(ask(&mut client, "DUMP short"));
+    ok(&mut client, &[b"RESTORE", b"copy", b"0", &payload]);
+    assert_eq!(consumer_times(&mut client, "copy"), before[0]);
+    ok(&mut client, &[b"DEBUG", b"RELOAD"]);
+    assert_eq!(
+        ["short", "long"].map(|key| consumer_times(&mut client, key)),
+        before
+    );
+    drop(server);
+    let (_redis, mut client) = ready(Server::redis(&options(&folder)));
+    assert_eq!(ask(&mut client, "XLEN long").number(), Some(5000));
+    ok(&mut client, &[b"RESTORE", b"other", b"0", &payload]);
+    std::fs::remove_dir_all(folder).expect("the folder can be removed");
+}
+
+#[test]
+#[ignore = "starts the server"]
+fn snapshots_in_the_background_count_as_forks() {
+    let (_server, mut client) = ready(Server::start(2));
+    for (line, forks) in [("SAVE", 0), ("BGSAVE", 1), ("BGREWRITEAOF", 2)] {
+        ask(&mut client, line);
+        until("the snapshot has ended", || {
+            let fields = [
+                "rdb_bgsave_in_progress",
+                "aof_rewrite_in_progress",
+                "aof_rewrite_scheduled",
+            ];
+            fields.map(|name| count(&mut client, "persistence", name)) == [0; 3]
+        });
+        assert_eq!(count(&mut client, "stats", "total_forks"), forks, "{line}");
+    }
 }

@@ -65,6 +65,17 @@ impl<'a> Reader<'a> {
         Ok(taken)
     }
 
+    /// Skips `prefix` if it comes next. Errors: the bytes end before that can be told.
+    pub fn skip_prefix(&mut self, prefix: &[u8]) -> Result<bool, Fault> {
+        let rest = &self.bytes[self.at..];
+        let is_next = rest.iter().zip(prefix).all(|(one, other)| one == other);
+        if is_next {
+            // Only one further byte is certain to exist if they differ there.
+            self.bytes(prefix.len().min(rest.len() + 1))?;
+        }
+        Ok(is_next)
+    }
+
     /// Reads `N` bytes as an array.
     pub fn array<const N: usize>(&mut self) -> Result<[u8; N], Fault> {
         let mut array = [0; N];

@@ -14,6 +14,7 @@ use crate::rdb::crc64::crc64;
 use crate::rdb::format::{ValueType, Version, opcode};
 use crate::rdb::reader::Reader;
 use crate::rdb::skip::{skip, skip_module};
+use crate::rdb::values::active_times;
 use crate::rdb::{Fault, FaultKind};
 
 /// Number of bytes to read at once.
@@ -380,6 +381,9 @@ impl RecordContext {
         };
         let start = self.start + reader.offset();
         skip(layout, reader)?;
+        if layout == ValueType::StreamListpacks2 {
+            active_times::skip(reader)?;
+        }
         Ok(Parsed::Key(
             name,
             layout,

@@ -76,7 +76,8 @@ stats! {
     "pubsub_patterns" = report.process.directory.len(Kind::Pattern),
     "pubsubshard_channels" = report.process.directory.len(Kind::ShardChannel),
     "latest_fork_usec" = 0,
-    "total_forks" = 0,
+    /// Snapshots for which Redis would have forked.
+    forks: "total_forks",
     "migrate_cached_sockets" = report.process.links.len(),
     "slave_expires_tracked_keys" = 0,
     /// Allocations that defragmentation has moved.

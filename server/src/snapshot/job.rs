@@ -35,6 +35,14 @@ impl Purpose {
         !matches!(self, Purpose::Rewrite | Purpose::Replicas)
     }
 
+    /// True if no client waits for the snapshot.
+    pub(super) fn is_in_background(self) -> bool {
+        matches!(
+            self,
+            Purpose::Background | Purpose::Rewrite | Purpose::Replicas
+        )
+    }
+
     /// True if the locks of all keys are held until the snapshot is written.
     pub(super) fn keeps_locks(self) -> bool {
         matches!(self, Purpose::Final | Purpose::Reload)

@@ -1,5 +1,6 @@
 //! Values in the RDB format. There is a file for each type, with its layouts, their encoder and decoder.
 
+pub(crate) mod active_times;
 mod hash;
 mod list;
 pub mod pieces;

@@ -3,6 +3,7 @@
 //!
 //! Invariant: from the first call on, the value keeps a copy of everything that changes, so that its old state is written.
 
+use super::active_times::ActiveTimes;
 use super::{ValueType, Version, Writer, hash, layout, list, sorted_set, stream};
 use engine::keyspace::entry::{Entry, EntryMut};
 use engine::value::{ValueMut, ValueRef};
@@ -31,6 +32,8 @@ pub fn is_long(entry: Entry<'_>) -> bool {
 pub struct Pieces {
     /// Earliest expiry of a hash's fields, if any expires. All others are stored relative to it.
     least: Option<i64>,
+    /// The appendix of a stream.
+    times: ActiveTimes,
 }
 
 impl Pieces {
@@ -49,7 +52,10 @@ impl Pieces {
             _ => None,
         };
         writer.number(entry.past_read_left().unwrap_or(0) as u64);
-        Pieces { least }
+        Pieces {
+            least,
+            times: ActiveTimes::default(),
+        }
     }
 
     /// Writes the next piece. Returns true if more follow.
@@ -60,14 +66,18 @@ impl Pieces {
         };
         let mut has_more = true;
         while has_more && writer.len() < end {
-            has_more = write_some(&mut value, self.least, writer);
+            has_more = write_some(&mut value, self, writer);
+        }
+        if !has_more {
+            self.times.write(writer);
         }
         has_more
     }
 }
 
 /// Writes some elements in their old state. Returns true if more follow.
-fn write_some(value: &mut ValueMut<'_>, least: Option<i64>, writer: &mut Writer<'_>) -> bool {
+fn write_some(value: &mut ValueMut<'_>, pieces: &mut Pieces, writer: &mut Writer<'_>) -> bool {
+    let (least, times) = (pieces.least, &mut pieces.times);
     match value {
         ValueMut::String(string) => string.tell_past(&mut |bytes| writer.raw(bytes)),
         ValueMut::List(list) => list.tell_past(&mut |node| list::write_node(node, writer)),
@@ -76,6 +86,8 @@ fn write_some(value: &mut ValueMut<'_>, least: Option<i64>, writer: &mut Writer<
         ValueMut::SortedSet(members) => {
             members.tell_past(&mut |member, score| sorted_set::write_member(member, score, writer))
         }
-        ValueMut::Stream(stream) => stream.tell_past(&mut |part| stream::write_part(part, writer)),
+        ValueMut::Stream(stream) => {
+            stream.tell_past(&mut |part| stream::write_part(part, times, writer))
+        }
     }
 }

@@ -16,9 +16,12 @@
 //!            are skipped.
 //! ****       since StreamListpacks5: pending entries without a consumer. Groups here cannot have any, so they are an error.
 //! ```
+//!
+//! StreamListpacks2, which Redis 7.0 reads, has no place for the active times. They follow the value, see [`ActiveTimes`].
 
 use std::iter::once;
 
+use super::active_times::{self, ActiveTimes};
 use super::{Fault, FaultKind, Reader, ValueType, Version, Writer, listpack};
 use crate::rdb::skip::{has_active_times, producers};
 use engine::time::UnixMillis;
@@ -49,10 +52,12 @@ pub(super) fn write(stream: &Stream, writer: &mut Writer<'_>) {
     let nodes = nodes.map(|(first, node)| Part::Node(first, node));
     let summary = once(Part::Summary(stream.summary()));
     let parts = nodes.chain(summary).chain(stream.groups().map(Part::Group));
-    parts.for_each(|part| write_part(part, writer));
+    let mut times = ActiveTimes::default();
+    parts.for_each(|part| write_part(part, &mut times, writer));
+    times.write(writer);
 }
 
-pub(super) fn write_part(part: Part<'_>, writer: &mut Writer<'_>) {
+pub(super) fn write_part(part: Part<'_>, times: &mut ActiveTimes, writer: &mut Writer<'_>) {
     match part {
         Part::Node(first, node) => {
             writer.number(RAW_ID as u64);
@@ -67,7 +72,12 @@ pub(super) fn write_part(part: Part<'_>, writer: &mut Writer<'_>) {
             writer.number(summary.counters.entries_added);
             writer.number(summary.groups as u64);
         }
-        Part::Group(group) => write_group(group, writer),
+        Part::Group(group) => {
+            if layout(writer.version()) == ValueType::StreamListpacks2 {
+                times.add(group);
+            }
+            write_group(group, writer);
+        }
     }
 }
 
@@ -138,6 +148,9 @@ pub(super) fn read(layout: ValueType, reader: &mut Reader<'_>) -> Result<Stream,
     }
     if let ValueType::StreamListpacks4 | ValueType::StreamListpacks5 = layout {
         producers(reader)?;
+    }
+    if layout == ValueType::StreamListpacks2 {
+        active_times::read(reader, &mut stream)?;
     }
     Ok(stream)
 }

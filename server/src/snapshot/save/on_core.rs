@@ -152,6 +152,7 @@ impl ServerCore {
             began,
             then,
         } = beginning;
+        self.statistics.counts.forks += u64::from(job.purpose.is_in_background());
         self.process.saves.was_cut(transfer.cut().keys());
         if self.process.replication.following.is_replica() && position.is_some() {
             self.resume_stream();
