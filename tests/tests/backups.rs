@@ -119,8 +119,14 @@ fn a_backup_is_restored() {
             checked.contains("backup.toml: OK, backup of 127.0.0.1:"),
             "{what}: {checked}"
         );
-        for (turn, is_redis) in [true, false].into_iter().enumerate() {
+        let servers = [(true, "yes"), (true, "no"), (false, appendonly)];
+        for (turn, (is_redis, appendonly)) in servers.into_iter().enumerate() {
             let target = format!("restored-{turn}");
+            // A new volume, an empty folder, and none.
+            if let Some(existing) = ["lost+found", ""].get(turn) {
+                let made = std::fs::create_dir_all(scene.path(&format!("{target}/{existing}")));
+                made.expect("the directory can be created");
+            }
             scene.tool(&[
                 "restore",
                 &scene.path("backups"),
@@ -131,8 +137,9 @@ fn a_backup_is_restored() {
             assert_eq!(
                 digest(&mut client),
                 before,
-                "{what}, loaded by redis-server: {is_redis}"
+                "{what}, loaded by redis-server: {is_redis}, with appendonly {appendonly}"
             );
+            assert!(!Path::new(&scene.path(&format!("{target}/.unfinished"))).exists());
         }
     }
 }

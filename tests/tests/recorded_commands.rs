@@ -407,3 +407,83 @@ fn no_stream_ends_a_replica() {
         assert!(client.ask("DBSIZE").is_ok(), "seed {seed}");
     }
 }
+
+#[test]
+#[ignore = "starts processes"]
+fn forms_that_only_primaries_send_are_applied() {
+    let server = Server::start(2);
+    let mut client = connect(server.address());
+    let mut primary = Primary::of(&mut client);
+    // Redis turns `~` into `=`, and leaves the LIMIT.
+    let trims = "XADD s 1-1 f v; XADD s 2-1 f v; XADD s MAXLEN = 2 LIMIT 1 3-1 f v; XTRIM s MINID = 3-1 LIMIT 1";
+    primary.confirm(&stream(&format!("{trims}; SET k v")));
+    assert_eq!(ask(&mut client, "XLEN s").number(), Some(1));
+    // The key had not expired when the primary made it persistent.
+    let Reply::Bulk(Some(payload)) = ask(&mut client, "DUMP k") else {
+        panic!("the key exists")
+    };
+    let restore: [&[u8]; 5] = [b"RESTORE", b"late", b"1", &payload, b"ABSTTL"];
+    primary.confirm(
+        &[
+            encoded(&restore.into_iter().collect()),
+            stream("PERSIST late"),
+        ]
+        .concat(),
+    );
+    assert_eq!(ask(&mut client, "GET late"), bulk("v"));
+}
+
+#[test]
+#[ignore = "starts processes"]
+fn a_backup_ends_before_a_command_that_cannot_be_restored() {
+    let options = ["--repl-diskless-sync-delay", "0"];
+    let (primary, replica) = (
+        Server::redis(&[&options[..], &["--enable-debug-command", "yes"]].concat()),
+        Server::redis(&options),
+    );
+    let [mut writer, mut at_replica] = [&primary, &replica].map(|it| connect(it.address()));
+    follow(&mut at_replica, primary.address());
+    // The replica is the source, so its stream does not select the database again.
+    for line in ["SELECT 3", "SET k old", "WAIT 1 0"] {
+        ask(&mut writer, line);
+    }
+    let (scene, from) = (Scene::new("refused-backup"), replica.address().to_string());
+    let (status, said) = std::thread::scope(|scope| {
+        let backup = scope.spawn(|| {
+            tool(&[
+                "backup",
+                &scene.path("backups"),
+                "--from",
+                &from,
+                "--for",
+                "100",
+            ])
+        });
+        until("the snapshot is sent", || {
+            replication(&mut at_replica, "slave0").contains("online")
+        });
+        for line in [
+            "SET k new",
+            "DEBUG REPLICATE SET k newer IFEQ new",
+            "SET k last",
+        ] {
+            ask(&mut writer, line);
+        }
+        backup.join().expect("the tool runs")
+    });
+    assert!(status == 1 && said.contains("command 'SET'"), "{said}");
+    let (status, said) = tool(&[
+        "restore",
+        &scene.path("backups"),
+        "--into",
+        &scene.path("data"),
+    ]);
+    assert_eq!(status, 0, "{said}");
+    let restored = Server::redis(&["--dir", &scene.path("data")]);
+    let mut client = connect(restored.address());
+    assert!(ask(&mut client, "SELECT 3").is_ok());
+    until("the server has loaded", || {
+        ask(&mut client, "DBSIZE").number().is_some()
+    });
+    assert_eq!(ask(&mut client, "GET k"), bulk("new"));
+}

@@ -4,7 +4,10 @@
 //!   .unfinished-NAME/  files ─> each synced ─> folders synced ─> renamed to NAME/ ─> parent folder synced
 //! ```
 //!
-//! Invariant: a folder with its final name is complete. Dropping an unfinished draft deletes it.
+//! An empty folder that exists already may be a mount point, and has its owner and mode. It stays: the draft is made in it, and
+//! its entries are moved up at the end.
+//!
+//! Invariant: a folder or file with its final name is complete. Dropping an unfinished draft deletes it.
 
 use std::io::{self, ErrorKind, Read};
 use std::path::{Path, PathBuf};
@@ -39,17 +42,21 @@ pub struct DraftFile {
 }
 
 impl<'d> Draft<'d> {
-    /// Creates the temporary folder for `target`, and the parent folder if necessary. Errors: `target` exists already.
+    /// Creates the temporary folder for `target`, and the parent folder if necessary. Errors: `target` exists, and is no empty
+    /// folder.
     pub fn begin(disk: &'d dyn Disk, target: &Path) -> io::Result<Draft<'d>> {
-        let is_free =
-            matches!(disk.list(target), Err(error) if error.kind() == ErrorKind::NotFound);
-        if !is_free {
-            return Err(ErrorKind::AlreadyExists.into());
-        }
-        let name = target.file_name().ok_or(ErrorKind::InvalidFilename)?;
-        let temp = format!(".unfinished-{}", name.to_string_lossy());
-        let temp = folder_of(target).join(temp);
-        disk.create_folder(folder_of(target))?;
+        // A new file system has this folder at its root.
+        let is_of_volume = |entry: &PathBuf| entry.ends_with("lost+found");
+        let temp = match disk.list(target) {
+            Ok(entries) if entries.iter().all(is_of_volume) => target.join(".unfinished"),
+            Err(error) if error.kind() == ErrorKind::NotFound => {
+                let name = target.file_name().ok_or(ErrorKind::InvalidFilename)?;
+                disk.create_folder(folder_of(target))?;
+                folder_of(target).join(format!(".unfinished-{}", name.to_string_lossy()))
+            }
+            Err(error) if error.kind() != ErrorKind::NotADirectory => return Err(error),
+            _ => return Err(ErrorKind::AlreadyExists.into()),
+        };
         disk.create_folder(&temp)?;
         Ok(Draft {
             disk,
@@ -153,10 +160,21 @@ impl<'d> Draft<'d> {
             self.disk.sync_folder(folder)?;
         }
         self.disk.sync_folder(&self.temp)?;
-        self.disk.rename(&self.temp, &self.target)?;
+        match self.temp.parent() == Some(&self.target) {
+            true => self.move_up()?,
+            false => self.disk.rename(&self.temp, &self.target)?,
+        }
         self.is_done = true;
-        self.disk.sync_folder(folder_of(&self.target))?;
+        self.disk.sync_folder(folder_of(&self.temp))?;
         Ok(self.target.clone())
+    }
+
+    fn move_up(&self) -> io::Result<()> {
+        for entry in self.disk.list(&self.temp)? {
+            let name = entry.file_name().ok_or(ErrorKind::InvalidFilename)?;
+            self.disk.rename(&entry, &self.target.join(name))?;
+        }
+        self.disk.remove_folder(&self.temp)
     }
 }
 

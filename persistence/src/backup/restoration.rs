@@ -26,8 +26,8 @@ pub struct Restoration<'r> {
     pub folder: &'r Path,
     /// Inventory of the backup.
     pub inventory: &'r Inventory,
-    /// True if the data is meant for a server with an append-only file.
-    pub appendonly: bool,
+    /// Whether the data is meant for a server with an append-only file. None if it is for both kinds.
+    pub appendonly: Option<bool>,
     /// Point in time: later writes are left out.
     pub until: Option<Moment>,
     /// Called with the file that is being copied, and the number of bytes copied so far.
@@ -45,8 +45,6 @@ pub enum RestoreFault {
     TooEarly(Moment),
     /// The log contains no timestamps, so a point in time cannot be found.
     NoTimes,
-    /// The backup contains a log, which a server without an append-only file does not read.
-    NeedsLog,
 }
 
 impl fmt::Display for RestoreFault {
@@ -61,10 +59,6 @@ impl fmt::Display for RestoreFault {
                 f,
                 "the log of this backup has no timestamps: its server had aof-timestamp-enabled no"
             ),
-            RestoreFault::NeedsLog => write!(
-                f,
-                "this backup holds a log and no snapshot: restore it for a server with appendonly yes, and CONFIG SET appendonly no when it runs"
-            ),
         }
     }
 }
@@ -78,25 +72,36 @@ enum Layout {
 }
 
 impl Restoration<'_> {
-    /// Copies the selected data into `draft`.
-    pub fn fill(&mut self, draft: &mut Draft<'_>) -> Result<(), RestoreFault> {
-        let made = self.inventory.made;
+    /// Copies the selected data into `draft`. Returns the path of the manifest in it if the backup has only a log: a server
+    /// without an append-only file then needs a snapshot, which only a replay can give.
+    pub fn fill(&mut self, draft: &mut Draft<'_>) -> Result<Option<PathBuf>, RestoreFault> {
         match self.layout()? {
-            Layout::Snapshot(_) if self.until.is_some_and(|until| until < made) => {
-                Err(RestoreFault::TooEarly(made))
+            Layout::Snapshot(name) => self.fill_from_snapshot(&name, draft).map(|()| None),
+            Layout::Log(name, manifest) => {
+                self.fill_log(Path::new(&name), manifest, draft)?;
+                Ok(Some(name.into()))
             }
-            Layout::Snapshot(name) if self.appendonly => {
-                let folder = Folder::new(LOG_FOLDER, LOG_NAME);
-                let (base, mut manifest) = (folder.base_name(1, true), Manifest::default());
-                let path = folder.file(&base).display().to_string();
-                manifest.replace_base(base, 1, 0);
-                self.copy(&name, &path, None, draft)?;
-                write(&folder.manifest_path(), &manifest, draft)
-            }
-            Layout::Snapshot(name) => self.copy(&name, &name, None, draft),
-            Layout::Log(..) if !self.appendonly => Err(RestoreFault::NeedsLog),
-            Layout::Log(name, manifest) => self.fill_log(Path::new(&name), manifest, draft),
         }
+    }
+
+    fn fill_from_snapshot(
+        &mut self,
+        name: &str,
+        draft: &mut Draft<'_>,
+    ) -> Result<(), RestoreFault> {
+        self.check_start(self.inventory.made)?;
+        if self.appendonly != Some(true) {
+            self.copy(name, name, None, draft)?;
+        }
+        if self.appendonly == Some(false) {
+            return Ok(());
+        }
+        let folder = Folder::new(LOG_FOLDER, LOG_NAME);
+        let (base, mut manifest) = (folder.base_name(1, true), Manifest::default());
+        let path = folder.file(&base).display().to_string();
+        manifest.replace_base(base, 1, 0);
+        self.copy(name, &path, None, draft)?;
+        write(&folder.manifest_path(), &manifest, draft)
     }
 
     fn layout(&self) -> Result<Layout, RestoreFault> {

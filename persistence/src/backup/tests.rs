@@ -51,7 +51,7 @@ fn restore(
         disk,
         folder: Path::new("b/one"),
         inventory,
-        appendonly,
+        appendonly: Some(appendonly),
         until: until.map(Moment),
         progress: &mut |_, _| {},
     };
@@ -138,8 +138,6 @@ fn states_outside_the_backup_are_refused() {
     let inventory = logged(&disk);
     let early = restore(&disk, &inventory, true, Some(49));
     assert!(matches!(early, Err(RestoreFault::TooEarly(Moment(50)))));
-    let without = restore(&disk, &inventory, false, None);
-    assert!(matches!(without, Err(RestoreFault::NeedsLog)));
     assert!(disk.list(Path::new("data")).is_err());
     let disk = MemoryDisk::default();
     let files: [(&str, &[u8]); 3] = [

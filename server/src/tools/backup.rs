@@ -124,7 +124,8 @@ fn write(
     let target = folder.join(now().as_name());
     let cannot = |error| format!("can't write {}: {error}", target.display());
     let mut draft = Draft::begin(&RealDisk, &target).map_err(cannot)?;
-    let brought = source(wanted).pour(&mut client, &mut draft, progress)?;
+    let mut brought = source(wanted).pour(&mut client, &mut draft, progress)?;
+    let refusal = brought.refusal.take();
     drop(client);
     let inventory = inventory(brought, &wanted.address, &draft);
     let all = inventory.bytes();
@@ -136,7 +137,14 @@ fn write(
     draft
         .write(INVENTORY, inventory.text().as_bytes())
         .map_err(cannot)?;
-    draft.finish().map_err(cannot)
+    let path = draft.finish().map_err(cannot)?;
+    match refusal {
+        None => Ok(path),
+        Some(refusal) => Err(format!(
+            "{} has only the writes before a command that no Darter could restore: {refusal}",
+            path.display()
+        )),
+    }
 }
 
 fn inventory(brought: Brought, address: &Address, draft: &Draft<'_>) -> Inventory {

@@ -7,6 +7,7 @@ mod check;
 mod client;
 mod options;
 mod progress;
+mod replay;
 mod restore;
 mod source;
 

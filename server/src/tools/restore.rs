@@ -13,17 +13,19 @@ use persistence::moment::Moment;
 
 use super::options::{Flag, Options};
 use super::progress::ProgressLine;
+use super::replay::add_snapshot;
 use super::{ended, look_at, say};
 
 pub(super) const USAGE: &str = "\
 Usage: darter restore BACKUP [--to TIME] [--into FOLDER] [--appendonly yes|no]
 
 Creates a data folder from a backup. BACKUP is a backup, or a folder of backups, of which the latest that covers TIME is used.
-Checksums are verified first. Nothing is overwritten: FOLDER must not exist; its default is ./restored-DATE-TIME.
+Checksums are verified first. Nothing is overwritten: FOLDER must be new or empty; its default is ./restored-DATE-TIME.
 
   --to TIME        restores the state at the end of this second, from a backup whose log has timestamps (backup --for, or
                    backup --files of a server with aof-timestamp-enabled yes): 2026-11-21T21:06:43Z, or seconds since 1970
-  --appendonly     whether to prepare the data for a server with an append-only file; by default as on the original server
+  --appendonly     prepares the data only for a server with or without an append-only file; by default it is for both. To make
+                   the snapshot from a log, the data is loaded into memory
 
 Exit status: 0 the data was restored, 1 it was not.";
 
@@ -57,8 +59,8 @@ fn restore(arguments: &[OsString]) -> Result<(), String> {
             None => default_target(&backup),
         };
         match rebuild(&backup, &target, until, appendonly) {
-            Ok(appendonly) => {
-                tell(&target, appendonly);
+            Ok(options) => {
+                tell(&target, &options);
                 return Ok(());
             }
             Err(Failed::Without(why)) => last = Err(why),
@@ -73,11 +75,11 @@ fn default_target(backup: &Path) -> PathBuf {
     PathBuf::from(format!("restored-{name}"))
 }
 
-fn tell(target: &Path, appendonly: bool) {
+fn tell(target: &Path, options: &str) {
     let path = std::path::absolute(target).unwrap_or_else(|_| target.to_owned());
-    let (path, appendonly) = (path.display(), if appendonly { "yes" } else { "no" });
+    let path = path.display();
     say(format_args!(
-        "{path}: the data is there. Start a server on it: darter --dir {path} --appendonly {appendonly}"
+        "{path}: the data is there. Start a server on it: darter --dir {path} {options}"
     ));
 }
 
@@ -89,18 +91,17 @@ enum Failed {
     For(String),
 }
 
-/// Creates the data folder. Returns true if it is for a server with an append-only file.
+/// Creates the data folder. Returns the options for a server on it.
 fn rebuild(
     backup: &Path,
     target: &Path,
     until: Option<Moment>,
     appendonly: Option<bool>,
-) -> Result<bool, Failed> {
+) -> Result<String, Failed> {
     let place = backup.display();
     let (mut progress, disk) = (ProgressLine::new(), &RealDisk);
     let inventory =
         Inventory::read(disk, backup).map_err(|fault| Failed::For(format!("{place}: {fault}")))?;
-    let appendonly = appendonly.unwrap_or(inventory.origin.appendonly);
     let all = inventory.bytes();
     let verified = inventory.verify(disk, backup, &mut |name, done| {
         progress.show(format_args!("verifying {name}"), done, all);
@@ -116,13 +117,44 @@ fn rebuild(
         until,
         progress: &mut |name, done| progress.show(format_args!("copying {name}"), done, all),
     };
-    restoration
+    let only_log = restoration
         .fill(&mut draft)
         .map_err(|fault| Failed::Without(format!("{place}: {fault}")))?;
     look_at(draft.folder(), &mut progress).map_err(Failed::For)?;
+    if let Some(manifest) = only_log.filter(|_| appendonly != Some(true)) {
+        progress.show("making a snapshot from the log", 0, 1);
+        add_snapshot(&mut draft, &manifest).map_err(|why| {
+            Failed::For(format!(
+                "can't make a snapshot from the log: {why}. --appendonly yes restores only the log"
+            ))
+        })?;
+    }
+    let options = options_for(&draft, appendonly.unwrap_or(inventory.origin.appendonly));
     let finished = draft.finish();
     finished.map_err(|error| Failed::For(format!("can't write {}: {error}", target.display())))?;
-    Ok(appendonly)
+    Ok(options)
+}
+
+/// Options with which a server finds the files of `draft`.
+fn options_for(draft: &Draft<'_>, appendonly: bool) -> String {
+    let mut options = format!("--appendonly {}", if appendonly { "yes" } else { "no" });
+    let mut add = |option: &str, name: &str, default: &str| {
+        if name != default {
+            options += &format!(" --{option} {name}");
+        }
+    };
+    for file in draft.files() {
+        let log = file.name.strip_suffix(".manifest");
+        match log.and_then(|log| log.split_once('/')) {
+            Some((folder, name)) => {
+                add("appenddirname", folder, "appendonlydir");
+                add("appendfilename", name, "appendonly.aof");
+            }
+            None if !file.name.contains('/') => add("dbfilename", &file.name, "dump.rdb"),
+            None => {}
+        }
+    }
+    options
 }
 
 fn cannot_begin(target: &Path, error: &std::io::Error) -> String {
@@ -130,7 +162,7 @@ fn cannot_begin(target: &Path, error: &std::io::Error) -> String {
     match error.kind() {
         ErrorKind::AlreadyExists => {
             format!(
-                "{path} is there already, and nothing is overwritten: give another folder with --into"
+                "{path} is there already and not empty, and nothing is overwritten: give another folder with --into"
             )
         }
         _ => format!("can't write {path}: {error}"),

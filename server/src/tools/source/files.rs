@@ -85,7 +85,11 @@ impl Source for Files {
             true => copy_log(client, &folder, draft, progress)?,
             false => copy_snapshot(client, &folder, draft, progress)?,
         };
-        Ok(Brought { origin, made })
+        Ok(Brought {
+            origin,
+            made,
+            refusal: None,
+        })
     }
 }
 

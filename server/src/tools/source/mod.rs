@@ -11,6 +11,7 @@ use persistence::moment::Moment;
 
 use super::client::{Address, Client};
 use super::progress::ProgressLine;
+use crate::log::recorded::Refusal;
 
 /// Result of copying a server's data.
 pub(super) struct Brought {
@@ -18,6 +19,8 @@ pub(super) struct Brought {
     pub(super) origin: Origin,
     /// Time of the data.
     pub(super) made: Moment,
+    /// The command before which the log ends early, if there is one.
+    pub(super) refusal: Option<Refusal>,
 }
 
 /// Source of a backup.

@@ -7,21 +7,26 @@
 //! ```
 
 use std::io::{self, BufRead, ErrorKind};
+use std::path::Path;
 use std::time::{Duration, Instant};
 
-use engine::command::args::Args;
+use engine::command::args::{Args, OwnedArgs};
+use engine::effect::stream::encode;
 use engine::resp::request::Span;
 use persistence::aof::commands::{CommandReader, Malformed, Next};
 use persistence::aof::folder::Folder;
 use persistence::aof::manifest::Manifest;
 use persistence::backup::draft::{Draft, DraftFile};
+use persistence::disk::{Disk, RealDisk};
 use persistence::moment::Moment;
+use persistence::snapshot::reader::{Record, SnapshotReader};
 
 use super::super::client::{Client, lost};
 use super::super::progress::ProgressLine;
 use super::super::{UNKNOWN_COMMAND, now};
 use super::{Brought, Source, origin};
 use crate::launch::shutdown_signals::{self, ShutdownSignals};
+use crate::log::recorded::{Refusal, admit_anywhere};
 
 /// Interval of the acknowledgements.
 const ACKNOWLEDGE: Duration = Duration::from_secs(1);
@@ -66,14 +71,31 @@ impl Source for Stream {
         origin.history = Some((id, offset));
         if self.follow.is_zero() {
             receive(client, draft, &names.snapshot, progress)?;
-            return Ok(Brought { origin, made });
+            return Ok(Brought {
+                origin,
+                made,
+                refusal: None,
+            });
         }
         let (base, increment) = (names.log.base_name(1, true), names.log.increment_name(1));
         let inside = |name: &str| names.log.file(name).display().to_string();
         receive(client, draft, &inside(&base), progress)?;
-        let file = draft.create(&inside(&increment)).map_err(unwritten)?;
+        let mut file = draft.create(&inside(&increment)).map_err(unwritten)?;
+        if let Some(db) = selected_after(&draft.folder().join(inside(&base))) {
+            let mut select = Vec::new();
+            let words: OwnedArgs = [&b"SELECT"[..], &db].into_iter().collect();
+            encode(&words.as_args(), &mut select);
+            file.write(&select).map_err(unwritten)?;
+        }
         draft.reserve().map_err(unwritten)?;
-        let (file, end) = Recorder::new(file, offset).follow(client, self.follow, progress)?;
+        let mut recorder = Recorder::new(file, offset);
+        recorder.follow(client, self.follow, progress)?;
+        let Recorder {
+            file,
+            offset: end,
+            refusal,
+            ..
+        } = recorder;
         draft.release_reserve().map_err(unwritten)?;
         draft.keep_whole_writes(file).map_err(unwritten)?;
         let mut manifest = Manifest::default();
@@ -89,8 +111,22 @@ impl Source for Stream {
         Ok(Brought {
             origin,
             made: now(),
+            refusal,
         })
     }
+}
+
+/// The database in which the stream continues after a snapshot, as its number in text. A source that is a replica passes on the
+/// stream of its primary, which does not select it again. None if the snapshot does not say.
+fn selected_after(snapshot: &Path) -> Option<Vec<u8>> {
+    let (source, size) = (RealDisk.open(snapshot).ok()?, RealDisk.size(snapshot).ok()?);
+    let mut reader = SnapshotReader::new(source, size, u32::MAX, false).ok()?;
+    while let Ok(Record::Aux(name, text)) = reader.next_record() {
+        if name == b"repl-stream-db" {
+            return Some(text).filter(|number| number != b"0" && !number.starts_with(b"-"));
+        }
+    }
+    None
 }
 
 fn unwritten(error: io::Error) -> String {
@@ -217,6 +253,8 @@ struct Recorder {
     /// Commands since MULTI.
     transaction: Option<Vec<u8>>,
     second: Moment,
+    /// The command before which the recording has ended, as no server could restore it.
+    refusal: Option<Refusal>,
 }
 
 impl Recorder {
@@ -229,17 +267,18 @@ impl Recorder {
             offset,
             transaction: None,
             second: Moment(0),
+            refusal: None,
         }
     }
 
     /// Records for this time, or until the server, the disk or the user ends it. The commands recorded until then are kept.
-    /// Returns the file and the final offset.
     fn follow(
-        mut self,
+        &mut self,
         client: &mut Client,
         time: Duration,
         progress: &mut ProgressLine,
-    ) -> Result<(DraftFile, u64), String> {
+    ) -> Result<(), String> {
+        crate::commands::register();
         ShutdownSignals::install().map_err(|error| format!("can't handle signals: {error}"))?;
         client.set_patience(LOOK_UP).map_err(lost)?;
         let began = Instant::now();
@@ -255,7 +294,7 @@ impl Recorder {
                 time.as_millis() as u64,
             );
         }
-        Ok((self.file, self.offset))
+        Ok(())
     }
 
     /// Records the received data, and acknowledges it once a second.
@@ -329,6 +368,9 @@ impl Recorder {
         let args = Args::new(bytes, &self.spans);
         if args.is(0, "PING") || args.is(0, "REPLCONF") {
             return Ok(());
+        }
+        if let Err(refusal) = admit_anywhere(&args) {
+            return Err(self.refusal.insert(refusal).to_string());
         }
         let (begins, ends) = (args.is(0, "MULTI"), args.is(0, "EXEC"));
         if begins {

@@ -1,0 +1,111 @@
+//! Makes a snapshot from a restored append-only folder. A child process, this binary as a server without a port, loads the folder
+//! and saves. It works on links to the files and appends to an increment of its own, so the restored files stay as they are.
+
+use std::fs::{self, File};
+use std::io;
+use std::os::unix::fs::symlink;
+use std::path::{Path, PathBuf};
+use std::process::{Child, Command, Stdio};
+use std::time::Duration;
+
+use data::resp::value::Value;
+use persistence::aof::folder::Folder;
+use persistence::aof::manifest::Manifest;
+use persistence::backup::draft::Draft;
+use persistence::disk::{RealDisk, folder_of};
+
+use super::client::{Address, Client, Credentials};
+
+/// Pause between two checks whether the server has loaded the data.
+const LOOK_AGAIN: Duration = Duration::from_millis(10);
+
+/// Options of the server. Its limits are wide, as those of the original server are not known.
+const OPTIONS: &str = "--port 0 --unixsocketperm 600 --appendonly yes --auto-aof-rewrite-percentage 0 --logfile log --shards 1 \
+                       --databases 4096 --proto-max-bulk-len 4gb";
+
+/// The working folder of the server, its socket and its process. All are removed when this is dropped.
+struct Replayer {
+    folder: PathBuf,
+    socket: PathBuf,
+    child: Option<Child>,
+}
+
+/// Adds `dump.rdb` to `draft`, with the data of the log whose manifest has this path in it.
+///
+/// # Errors
+/// The reason, for the user.
+pub(super) fn add_snapshot(draft: &mut Draft<'_>, manifest: &Path) -> Result<(), String> {
+    let mut replayer = Replayer {
+        folder: draft.folder().join(".replay"),
+        // The path of a socket must be short.
+        socket: std::env::temp_dir().join(format!("darter-restore-{}.socket", std::process::id())),
+        child: None,
+    };
+    let made = replayer
+        .link_files(&draft.folder().join(manifest))
+        .and_then(|()| {
+            replayer.load_and_save()?;
+            let mut snapshot = replayer.snapshot()?;
+            draft.copy("dump.rdb", &mut snapshot, &mut |_| ())
+        });
+    made.map_err(|error| error.to_string())
+}
+
+impl Replayer {
+    fn link_files(&self, path: &Path) -> io::Result<()> {
+        let parsed = Manifest::parse(&fs::read(path)?);
+        let mut manifest = parsed.map_err(|fault| io::Error::other(fault.what))?;
+        manifest.history.clear();
+        let log = Folder::new(self.folder.join("appendonlydir"), "appendonly.aof");
+        fs::create_dir_all(log.path())?;
+        let originals = std::path::absolute(folder_of(path))?;
+        for file in manifest.files() {
+            symlink(originals.join(&file.name), log.file(&file.name))?;
+        }
+        let number = manifest.next_increment();
+        File::create_new(log.file(&log.increment_name(number)))?;
+        manifest.push_increment(log.increment_name(number), number);
+        log.write_manifest(&RealDisk, &manifest)
+    }
+
+    fn load_and_save(&mut self) -> io::Result<()> {
+        let mut command = Command::new(std::env::current_exe()?);
+        command.args(OPTIONS.split_whitespace());
+        command.arg("--unixsocket").arg(&self.socket);
+        command.current_dir(&self.folder).stdin(Stdio::null());
+        let child = self.child.insert(command.spawn()?);
+        let address = Address::Unix(self.socket.clone());
+        while child.try_wait()?.is_none() {
+            if let Ok(mut client) = Client::connect(&address, &Credentials::default())
+                && let Ok(Value::Integer(_)) = client.ask(&["DBSIZE"])
+            {
+                let sent = client.send(&["SHUTDOWN", "SAVE", "FORCE"]);
+                sent.map_err(io::Error::other)?;
+                child.wait()?;
+            }
+            std::thread::sleep(LOOK_AGAIN);
+        }
+        Ok(())
+    }
+
+    /// Opens the snapshot. Errors: the last lines of the server's log, if it has saved none.
+    fn snapshot(&self) -> io::Result<File> {
+        File::open(self.folder.join("dump.rdb")).map_err(|_| {
+            let log = fs::read_to_string(self.folder.join("log")).unwrap_or_default();
+            let lines: Vec<&str> = log.lines().collect();
+            let last = &lines[lines.len().saturating_sub(3)..];
+            io::Error::other(format!("the server has ended after: {}", last.join("; ")))
+        })
+    }
+}
+
+impl Drop for Replayer {
+    fn drop(&mut self) {
+        // After a success the process has ended, and has removed its socket.
+        if let Some(child) = &mut self.child {
+            let _ = child.kill().and_then(|()| child.wait());
+        }
+        let _ = fs::remove_file(&self.socket);
+        let _ = fs::remove_dir_all(&self.folder);
+    }
+}
