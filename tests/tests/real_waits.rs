@@ -153,3 +153,29 @@ fn later_elements_are_not_given_to_clients_that_left() {
         }
     }
 }
+
+#[test]
+#[ignore = "starts the server"]
+fn a_key_that_expires_within_a_transaction_serves_no_blocked_client() {
+    let server = Server::with_options(3, &["--enable-debug-command", "yes"]);
+    let connect = || Client::connect(server.address()).expect("the server accepts connections");
+    let (mut worker, mut pusher) = (connect(), connect());
+    // Keys on one shard and on several.
+    for wait in ["BLPOP a 0", "BLPOP a b 0", "BLMOVE a b LEFT LEFT 0"] {
+        begin(&mut worker, wait);
+        until_blocked(&mut pusher, 1);
+        for line in [
+            "MULTI",
+            "RPUSH a expired",
+            "PEXPIRE a 2",
+            "DEBUG SLEEP 0.02",
+            "EXEC",
+            "RPUSH a fresh",
+        ] {
+            pusher.queue(line);
+        }
+        pusher.flush().expect("the server answers");
+        let served = worker.flush().expect("the server answers")[0].to_string();
+        assert!(served.contains("fresh"), "{wait}: {served}");
+    }
+}

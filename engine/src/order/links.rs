@@ -323,7 +323,7 @@ impl Participant {
         holder: Holder,
         now: UnixMillis,
     ) -> Option<WaiterId> {
-        let mut from = 0;
+        let (now, mut from) = (self.time_of_service(name, now), 0);
         while let Some((arrival, id, _)) = self.next_ready(name, from, now) {
             from = arrival + 1;
             let waiter = self.shard.waiting.get_mut(id)?;

@@ -258,6 +258,10 @@ impl Participant {
         if self.locks.is_held(self.lock_key(&name.key)) {
             return Look::Later;
         }
+        let now = self.time_of_service(name, now);
+        if self.value_at(name, now).is_none() {
+            self.delete_if_expired(name, now);
+        }
         let mut from = 0;
         while let Some((arrival, id, key)) = self.next_ready(name, from, now) {
             from = arrival + 1;
@@ -276,6 +280,28 @@ impl Participant {
             }
         }
         Look::Done
+    }
+
+    /// The time at which the clients at a key are served. `now` is that at which the unit of work began, and the key may have
+    /// expired while it ran. The time 0 of a replay stays.
+    pub(super) fn time_of_service(&self, name: &KeyName, now: UnixMillis) -> UnixMillis {
+        let key = Key::new(&name.key, self.shard.seed());
+        let entry = self.shard.database(name.db).get(key);
+        match entry.is_some_and(|entry| entry.expiry().is_some()) && now != UnixMillis::default() {
+            true => now.max((self.shard.wall_clock)()),
+            false => now,
+        }
+    }
+
+    /// Deletes an expired key, so that later commands of this tick, whose time is older, don't add elements to it.
+    fn delete_if_expired(&mut self, name: &KeyName, now: UnixMillis) {
+        let changes = self.shard.changes;
+        ShardContext::new(&mut self.shard, name.db, now, Caller::default()).exists(&name.key);
+        if self.shard.changes != changes {
+            self.set_position_after(self.service_position(self.lock_key(&name.key)));
+            self.shard.log.nothing();
+            self.record(changes, name.db, &OwnedArgs::default().as_args());
+        }
     }
 
     /// The first client in a key's queue that arrived at `from` or later and can be served by the key's current value.

@@ -72,6 +72,8 @@ pub struct Shard {
     pub own_expiries: OwnExpiries,
     /// True while active expiry runs (DEBUG SET-ACTIVE-EXPIRE).
     pub active_expire: bool,
+    /// Reads the wall clock, for the few places at which the time of the tick may be too old. Returns 0 if there is no clock.
+    pub wall_clock: fn() -> UnixMillis,
     random: Random,
     notices: Vec<Notice>,
     /// Messages for the server's log, with details that clients don't get.
@@ -115,6 +117,7 @@ impl Shard {
             keep_expired_until: UnixMillis::default(),
             own_expiries: OwnExpiries::default(),
             active_expire: true,
+            wall_clock: UnixMillis::default,
             random: Random::new(random_seed),
             notices: Vec::new(),
             warnings: Vec::new(),

@@ -9,7 +9,7 @@ mod crashes;
 mod protocol;
 mod reload;
 mod replies;
-mod sleep;
+pub(crate) mod sleep;
 mod switches;
 mod tables;
 
@@ -191,6 +191,7 @@ const OWN: &[&Command] = &[
         3,
         "Blocks the whole server for some seconds",
     ),
+    &sleep::ON_SHARDS,
 ];
 const SUBCOMMANDS: [&Command; OWN.len() + DEBUG_ROWS.len()] = joined(OWN, DEBUG_ROWS);
 
@@ -234,8 +235,6 @@ fn show_help(_: &mut SessionContext<'_>, _: &Args<'_>, reply: &mut ReplyWriter<'
             "    Ends the process as a mistake in the program does.",
             "PAUSE-CRON <0|1>",
             "    Stops what the cores do without being asked, such as expiring keys, or lets them go on.",
-            "TRIM-SLOTS <first> <last> [<first> <last> ...]",
-            "    Deletes the keys of these ranges of hash slots.",
             "POPULATE <count> [<prefix>] [<size>]",
             "    Creates so many strings, named by the prefix (`key`) and a number, of this size.",
             "PROTOCOL <type>",
@@ -263,6 +262,8 @@ fn show_help(_: &mut SessionContext<'_>, _: &Args<'_>, reply: &mut ReplyWriter<'
             "    Stops all cores for some seconds, which may be a fraction.",
             "STRINGMATCH-LEN <pattern> <string>",
             "    Says whether a pattern describes a text.",
+            "TRIM-SLOTS <first> <last> [<first> <last> ...]",
+            "    Deletes the keys of these ranges of hash slots.",
         ],
         reply,
     );

@@ -3,10 +3,13 @@
 use std::time::Duration;
 
 use engine::command::args::Args;
+use engine::command::flags::Flags;
+use engine::command::spec::{Command, Join, Run, anything};
+use engine::command::table::{CommandId, table};
 use engine::resp::reply::ReplyWriter;
 
 use super::Done;
-use crate::commands::context::SessionContext;
+use crate::commands::context::{Handler, SessionContext};
 
 /// DEBUG SLEEP seconds. Every core sleeps at the same position in the global order.
 pub(super) fn sleep(
@@ -25,6 +28,37 @@ pub(super) fn sleep(
             Ok(())
         },
     ))
+}
+
+/// DEBUG SLEEP-ON-SHARDS seconds: sleeps as a command on data.
+pub(super) const ON_SHARDS: Command = Command {
+    run: Run::EveryShard {
+        validate: anything,
+        part: |_, args, reply| {
+            std::thread::sleep(time(args.at(2)));
+            reply.ok();
+            Ok(())
+        },
+        join: Join::First,
+    },
+    ..super::row(
+        "sleep-on-shards",
+        &Handler(sleep),
+        3,
+        "Blocks all shards for some seconds",
+    )
+};
+
+/// Returns the command that runs for `command` in a transaction whose earlier commands have the flags `before`. Commands outside
+/// shards run after all others, but a sleep after a write stands for a slow command, so it must be a part of the transaction.
+#[inline]
+pub(crate) fn in_transaction(command: CommandId, before: Flags) -> CommandId {
+    if !before.contains(Flags::WRITE) || table().full_name(command) != "debug|sleep" {
+        return command;
+    }
+    let debug = table().parent(command);
+    let on_shards = debug.and_then(|debug| table().sub(debug, ON_SHARDS.name.as_bytes()));
+    on_shards.unwrap_or(command)
 }
 
 /// Parses the seconds. Like Redis, treats invalid numbers as 0.

@@ -1,5 +1,6 @@
 //! The commands between MULTI and EXEC.
 
+use crate::commands::debug::sleep::in_transaction;
 use engine::command::args::{Args, OwnedArgs};
 use engine::command::error::CommandError;
 use engine::command::flags::Flags;
@@ -47,6 +48,7 @@ impl Default for Queue {
 impl Queue {
     /// Adds a command. `flags` are those that gates check.
     pub(crate) fn push(&mut self, command: CommandId, flags: Flags, args: &Args<'_>) {
+        let command = in_transaction(command, self.any_flags);
         self.any_flags |= flags;
         self.common_flags &= flags;
         let args = OwnedArgs::copy(args);
