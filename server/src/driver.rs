@@ -85,7 +85,8 @@ unsafe impl Send for Driver {}
 
 impl Driver {
     /// A driver for `core`, which will listen on the sockets `opened`.
-    pub fn new(core: ServerCore, port: ServerPort, opened: Vec<Opened>) -> Self {
+    pub fn new(mut core: ServerCore, port: ServerPort, opened: Vec<Opened>) -> Self {
+        core.engine.shard().wall_clock = unix_now;
         Driver {
             core,
             port,
@@ -246,6 +247,15 @@ impl Driver {
         self.core.open_links(|socket| ops.adopt_connecting(socket));
     }
 
+    /// Keeps the connections that have sent SHUTDOWN open until the process exits. Their clients take the close for the end of
+    /// the server, so the listeners and files must be closed by then.
+    #[cold]
+    fn keep_callers_until_exit(&self, ops: &NetOps) {
+        let callers = self.core.connections.iter().filter(|it| it.waits_for_end());
+        let sockets = callers.filter_map(|caller| ops.fd(caller.conn)?.try_clone_to_owned().ok());
+        sockets.for_each(std::mem::forget);
+    }
+
     /// Handles a sent buffer. Usually nothing waits for it, so no tick is needed.
     fn sent(&mut self, ops: &mut NetOps, conn: ConnId, buffer: Vec<u8>) {
         let unsent = ops.unsent(conn);
@@ -362,7 +372,11 @@ impl CoreTask for Driver {
         self.wake();
         self.begun = false;
         self.busy = false;
-        self.next(now)
+        let next = self.next(now);
+        if next == Next::Stop {
+            self.keep_callers_until_exit(ops);
+        }
+        next
     }
 
     fn visit(&mut self) -> Visit {

@@ -2,9 +2,12 @@
 //! high after a restart. Memory of deleted data is returned to the system.
 
 use std::path::Path;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
+use darter_tests::real::crowd::{ask, connect};
 use darter_tests::real::filling::{bytes, say};
+use darter_tests::real::replicas::{count, until};
 use darter_tests::real::{Client, Reply, Server};
 
 fn open(folder: &Path) -> (Server, Client) {
@@ -142,4 +145,82 @@ fn memory_of_deleted_keys_is_returned_by_an_idle_server() {
         assert!(Instant::now() < end, "{most}, then {}", server.resident());
         std::thread::sleep(Duration::from_millis(100));
     }
+}
+
+/// Runs `work` while other clients make every core check the memory limit.
+fn while_cores_are_busy(server: &Server, work: impl FnOnce()) {
+    let is_done = AtomicBool::new(false);
+    std::thread::scope(|scope| {
+        let watcher = scope.spawn(|| {
+            let mut client = connect(server.address());
+            while !is_done.load(Ordering::Relaxed) && client.ask("DBSIZE").is_ok() {}
+        });
+        let result = std::panic::catch_unwind(std::panic::AssertUnwindSafe(work));
+        is_done.store(true, Ordering::Relaxed);
+        watcher.join().expect("the client does not panic");
+        result.unwrap_or_else(|panic| std::panic::resume_unwind(panic));
+    });
+}
+
+#[test]
+#[ignore = "starts the server"]
+fn the_buffers_of_commands_evict_no_keys_but_their_results_do() {
+    let options = [
+        "--enable-debug-command",
+        "yes",
+        "--rdbcompression",
+        "no",
+        "--maxmemory-policy",
+        "allkeys-lru",
+    ];
+    let (server, target) = (Server::with_options(4, &options), Server::start(1));
+    let mut client = connect(server.address());
+    // The keys `a` and `b` are on two shards.
+    for line in [
+        "DEBUG POPULATE 3000 small 1000",
+        "SETRANGE b 8000000 x",
+        "SET a x",
+    ] {
+        ask(&mut client, line);
+    }
+    let limit = used(&mut client) + 2 * MEGABYTE;
+    ok(
+        &mut client,
+        &[
+            b"CONFIG",
+            b"SET",
+            b"maxmemory",
+            limit.to_string().as_bytes(),
+        ],
+    );
+    let migrate = format!(
+        "MIGRATE 127.0.0.1 {} b 0 60000 COPY",
+        target.address().port()
+    );
+    let table = "local t = {} for i = 1, 50000 do t[i] = string.rep('x', 100) .. i end";
+    let copy = "return #redis.call('get', KEYS[2])";
+    let commands: [&[&str]; 4] = [
+        &migrate.split(' ').collect::<Vec<_>>(),
+        &["BITOP", "OR", "b", "a", "b"],
+        &["EVAL", table, "0"],
+        &["EVAL", copy, "2", "a", "b"],
+    ];
+    for words in commands {
+        while_cores_are_busy(&server, || {
+            let reply = client
+                .queue_words(words)
+                .flush()
+                .expect("the server answers");
+            assert!(
+                !matches!(reply[0], Reply::Error(_)),
+                "{words:?}: {}",
+                reply[0]
+            );
+            assert_eq!(count(&mut client, "stats", "evicted_keys"), 0, "{words:?}");
+        });
+    }
+    ask(&mut client, "COPY b a REPLACE");
+    until("the copy counts as data", || {
+        count(&mut client, "stats", "evicted_keys") > 0
+    });
 }

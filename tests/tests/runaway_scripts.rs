@@ -3,9 +3,10 @@
 //! `DARTER` names the binary (default: the one beside this test). A command that was sent to the script's core before clients
 //! are told that it is busy waits for the script's end. So these tests use commands that every core answers by itself.
 
-use std::net::SocketAddr;
+use std::net::{SocketAddr, TcpStream};
 use std::time::{Duration, Instant};
 
+use darter_tests::real::replicas::{info, until};
 use darter_tests::real::{Client, Server};
 
 /// Time in milliseconds for which a script may block its core.
@@ -175,5 +176,90 @@ fn clients_get_busy_while_other_replies_wait_for_the_script() {
     assert_eq!(ask(&mut connect(&server), "SCRIPT KILL"), "+OK");
     for mut writer in writers {
         writer.flush().expect("the server answers");
+    }
+}
+
+/// Numbers of keys and keys for a script that uses `a` and `b`, which are on two shards: under the locks of both, and under all.
+const DECLARED: [&[&str]; 2] = [&["2", "a", "b"], &["0"]];
+
+#[test]
+#[ignore = "starts the server"]
+fn shutdown_ends_an_endless_script_and_logs_none_of_its_writes() {
+    let one = (
+        "redis.call('set', 'a', 'script') while true do end",
+        &["1", "a"][..],
+    );
+    let two = "redis.call('set', 'a', 'script') redis.call('set', 'b', 'script') while true do end";
+    for (script, keys) in [one, (two, DECLARED[0]), (two, DECLARED[1])] {
+        let mut server =
+            Server::with_options(4, &["--busy-reply-threshold", "50", "--appendonly", "yes"]);
+        let (mut runner, mut other) = (connect(&server), connect(&server));
+        until("the server has started", || {
+            ask(&mut runner, "MSET a old b old") == "+OK"
+        });
+        let words = [&["EVAL", script], keys].concat();
+        runner.queue_words(&words).send().expect("the server reads");
+        until_busy(&mut other);
+        let closed = other.ask("SHUTDOWN NOSAVE").expect_err("there is no reply");
+        assert_ne!(closed.kind(), std::io::ErrorKind::WouldBlock, "{keys:?}");
+        server.restart();
+        let mut client = connect(&server);
+        until("the server has loaded", || {
+            ask(&mut client, "PING") == "+PONG"
+        });
+        assert_eq!(
+            ask(&mut client, "MGET a b").matches("old").count(),
+            2,
+            "{keys:?}"
+        );
+    }
+}
+
+#[test]
+#[ignore = "starts the server"]
+fn the_caller_of_shutdown_is_closed_after_the_listeners() {
+    for _ in 0..5 {
+        let server = Server::start(16);
+        let mut client = connect(&server);
+        until("the server has started", || {
+            ask(&mut client, "PING") == "+PONG"
+        });
+        client.ask("SHUTDOWN").expect_err("there is no reply");
+        assert!(TcpStream::connect(server.address()).is_err());
+    }
+}
+
+#[test]
+#[ignore = "starts the server"]
+fn time_advances_in_a_slow_script_and_its_whole_duration_is_reported() {
+    let server = Server::with_options(4, &["--busy-reply-threshold", "20"]);
+    let mut client = connect(&server);
+    let wait = "local function now() local t = redis.call('time') return t[1] * 1000 + t[2] / 1000 end \
+                local began = now() while now() < began + 100 do end";
+    let far = format!("redis.call('get', 'a') redis.call('get', 'b') {wait}");
+    let near = [&["1", "a"][..], &["1", "b"]].map(|keys| (wait, keys));
+    for (script, keys) in near
+        .into_iter()
+        .chain(DECLARED.map(|keys| (far.as_str(), keys)))
+    {
+        ask(&mut client, "CONFIG RESETSTAT");
+        ask(&mut client, "SLOWLOG RESET");
+        client.queue_words(&[&["EVAL", script], keys].concat());
+        assert!(client.flush().expect("the script ends")[0].is_null());
+        let log = client.ask("SLOWLOG GET").expect("the server answers");
+        let evals = log
+            .elements()
+            .iter()
+            .filter(|entry| entry.to_string().contains("EVAL"));
+        let micros: Vec<_> = evals.map(|entry| entry.elements()[2].number()).collect();
+        assert!(
+            micros.len() == 1 && micros[0] >= Some(90_000),
+            "{keys:?}: {log}"
+        );
+        let stats = info(&mut client, "commandstats", "cmdstat_eval");
+        let micros = stats
+            .strip_prefix("calls=1,usec=")
+            .and_then(|rest| rest.split(',').next()?.parse().ok());
+        assert!(micros >= Some(90_000), "{keys:?}: {stats}");
     }
 }

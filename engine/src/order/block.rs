@@ -676,6 +676,9 @@ impl Block {
                 *room = Vec::new();
             }
         }
+        if self.spans.capacity() * size_of::<Span>() > kept {
+            self.spans = Vec::new();
+        }
     }
 }
 

@@ -130,7 +130,7 @@ pub struct Core {
     spare: Spares<Block>,
     pub(super) transactions: HashMap<TransactionId, Box<Transaction>, foldhash::fast::RandomState>,
     pub(super) scattered: ScatteredTable,
-    next_transaction: u64,
+    pub(super) next_transaction: u64,
     pub(super) finished: Vec<(Client, Outcome)>,
     pub(super) slow: Vec<Slow>,
     /// Blocking commands of this core's clients.

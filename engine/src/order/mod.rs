@@ -33,6 +33,7 @@ pub mod stamp;
 mod submit;
 mod transaction;
 mod undo;
+pub mod unfinished;
 mod waits;
 mod walk;
 

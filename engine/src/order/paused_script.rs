@@ -26,6 +26,8 @@ pub(super) struct Paused {
     place: EntryPosition,
     /// Time of its start.
     now: UnixMillis,
+    /// Time of its start on the clock of the meter.
+    began: u64,
     /// Its operation, and the core that sent it.
     block: Block,
     from: ShardId,
@@ -69,6 +71,7 @@ impl Participant {
                     uncommitted,
                     place: self.shard.log.position,
                     now,
+                    began: self.shard.meter.started(),
                     block: block(),
                     from,
                 }));
@@ -100,6 +103,7 @@ impl Participant {
             mut block,
             from,
             uncommitted,
+            began,
             ..
         } = *paused;
         match ran {
@@ -108,6 +112,10 @@ impl Participant {
         }
         block.replies = reply;
         block.set_answer(0, 0);
+        if let (OpKind::Script(command), ScriptResult::Ended) = (block.ops[0].kind, ran) {
+            let took = self.shard.meter.record_since(command, began);
+            (block.done_mut(0).took, block.ended) = (took, self.shard.meter.ended());
+        }
         // The reply is sent before those of the clients that waited, or is held back until the clients that the script
         // unblocked are served.
         let at = self.late.len();
@@ -137,7 +145,11 @@ impl Participant {
             true => block.replies = reply,
             false => block.replies.extend_from_slice(&reply),
         }
-        block.done_mut(index).took = self.shard.meter.lap(command);
+        match ran {
+            ScriptResult::Ended => block.done_mut(index).took = self.shard.meter.lap(command),
+            // The script is timed when it ends.
+            _ => self.shard.meter.start(),
+        }
         ran == ScriptResult::Pauses
     }
 }

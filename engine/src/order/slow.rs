@@ -72,6 +72,12 @@ impl Core {
         }
     }
 
+    /// Records a script that the caller has run under locks from `began` on, on the meter's clock.
+    pub fn note_script(&mut self, client: Client, command: CommandId, began: u64, args: &Args<'_>) {
+        let took = self.shard().meter.record_since(command, began);
+        self.note_time(client, command, took, self.shard_ref().meter.ended(), args);
+    }
+
     /// Records an answered operation of `block` that is a whole command of `client`.
     #[inline]
     pub(super) fn note_op(&mut self, client: Client, block: &Block, index: usize) {

@@ -177,6 +177,23 @@ impl Meter {
         }
     }
 
+    /// The clock's reading at the start of the current command.
+    pub fn started(&self) -> u64 {
+        self.last
+    }
+
+    /// Records a run of `command` that ends now, and during which other commands have run. Returns its duration, or 0 if the
+    /// meter is off.
+    pub fn record_since(&mut self, command: CommandId, began: u64) -> u64 {
+        let took = if self.is_on {
+            self.now().wrapping_sub(began)
+        } else {
+            0
+        };
+        self.record(command, took);
+        took
+    }
+
     /// Records a run of `command` that was measured elsewhere, in the same unit.
     pub fn record(&mut self, command: CommandId, took: u64) {
         self.ended = self.now();

@@ -9,7 +9,7 @@
 
 use std::cell::RefCell;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicI64, AtomicUsize, Ordering};
 
 use engine::command::error::CommandError;
 use engine::order::ShardId;
@@ -34,6 +34,10 @@ pub struct Budget {
     shares: Box<[Share]>,
     /// Bytes held by threads that are not cores, including threads that have ended.
     rest: Arc<AtomicI64>,
+    /// Bytes of [`super::working_memory`] of all cores.
+    working: AtomicUsize,
+    /// Number of MIGRATEs whose payloads are being made, or are on their way to the core of their client.
+    packing: AtomicUsize,
 }
 
 /// Published memory use of a thread that is not a core. It is dropped when the thread ends, which publishes the last changes.
@@ -71,6 +75,8 @@ impl Budget {
         Budget {
             shares: (0..cores).map(|_| Share::default()).collect(),
             rest: Arc::default(),
+            working: AtomicUsize::new(0),
+            packing: AtomicUsize::new(0),
         }
     }
 
@@ -103,6 +109,33 @@ impl Budget {
             };
             teller.get_or_insert_with(new).tell();
         });
+    }
+
+    /// Bytes in use for commands that are under way, see [`super::working_memory`].
+    pub fn working(&self) -> u64 {
+        self.working.load(Ordering::Acquire) as u64
+    }
+
+    /// Replaces the working memory of core `me`, and publishes its memory use. The caller is the thread of that core.
+    pub(super) fn change_working(&self, me: ShardId, before: usize, now: usize) {
+        self.working.fetch_add(now, Ordering::AcqRel);
+        self.note(me);
+        self.working.fetch_sub(before, Ordering::AcqRel);
+    }
+
+    /// Counts a MIGRATE that begins to dump its keys.
+    pub(crate) fn begin_packing(&self) {
+        self.packing.fetch_add(1, Ordering::AcqRel);
+    }
+
+    /// Counts a MIGRATE that has received its payloads.
+    pub(crate) fn end_packing(&self) {
+        self.packing.fetch_sub(1, Ordering::AcqRel);
+    }
+
+    /// True if any shard may be making a payload for MIGRATE.
+    pub(super) fn is_packing(&self) -> bool {
+        self.packing.load(Ordering::Acquire) > 0
     }
 
     /// Records whether core `me` has nothing to evict.

@@ -33,6 +33,7 @@ pub(crate) mod tick_time;
 mod visit;
 pub mod waiting;
 pub mod workers;
+pub(crate) mod working_memory;
 
 use crate::log::core_state::CoreLog;
 use crate::migration::core_state::CoreMigration;
@@ -168,6 +169,8 @@ impl ServerCore {
             monitoring: CoreMonitoring::default(),
             migration: CoreMigration::default(),
         };
+        let lua = core.scripting.pool.borrow().lua_bytes();
+        core.tasks.working.count_lua(lua);
         core.set_slow_threshold();
         let records = core.process.append_only.phase() == Phase::On;
         let log = &mut core.engine.shard().log;
@@ -270,6 +273,7 @@ impl ServerCore {
     fn run_block(&mut self, tag: Tag, mut block: Block) {
         self.statistics.blocks += 1;
         self.log.journaling.note_received(&mut block);
+        working_memory::publish(self);
         self.engine.run_block(tag, block, self.data_now());
     }
 
@@ -461,6 +465,7 @@ impl ServerCore {
             // Their stream comes from the backlog, not by messages.
             self.learn_writes();
         }
+        working_memory::end_tick(self);
         self.statistics.counts.ticks += 1;
         self.count_tick_time();
     }

@@ -295,10 +295,11 @@ impl Process {
         }
     }
 
-    /// Bytes in use that don't count towards `maxmemory`. Eviction would not free the buffers for disks and replicas, but add
-    /// to them. Many cores also use more than a small `maxmemory` before any key exists.
+    /// Bytes in use that don't count towards `maxmemory`. Eviction would not free the buffers for disks, replicas and
+    /// running commands. Many cores also use more than a small `maxmemory` before any key exists.
     pub fn not_counted_for_eviction(&self) -> u64 {
         self.replication.excess()
+            + self.budget.working()
             + self.append_only.pressure.memory()
             + self.saves.memory().total()
             + self.memory.of_many_cores(self.cores)

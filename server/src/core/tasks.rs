@@ -9,6 +9,7 @@ use super::exclusive::Exclusives;
 use super::hanging::Checks;
 use super::own_units::OwnUnits;
 use super::reconfigure::Reconfigured;
+use super::working_memory::WorkingMemory;
 use crate::cluster::core_state::CoreCluster;
 use crate::sentinel::core_state::CoreSentinel;
 
@@ -25,6 +26,8 @@ pub(crate) struct Tasks {
     pub(super) background: Awaited,
     /// Periodic work.
     pub(crate) cron: Cron,
+    /// Buffers of commands that are under way.
+    pub(crate) working: WorkingMemory,
     /// Active defragmentation.
     pub(super) defrag: CoreDefrag,
     /// Checks whether other cores hang.

@@ -1,5 +1,6 @@
 //! Collection of a core's figures for INFO, and the report about all cores.
 
+use crate::core::working_memory;
 use engine::command::table::table;
 use engine::random::Random;
 use engine::shard::DbIndex;
@@ -35,6 +36,7 @@ impl ServerCore {
 
     /// Collects the current figures of this core. Those of single commands are copied only if `with_commands` is true.
     pub(crate) fn metrics(&mut self, with_commands: bool) -> Metrics {
+        working_memory::publish(self);
         self.process.budget.note(self.me());
         let databases = 0..self.settings.general.databases;
         let databases = databases.map(|db| self.database_metrics(DbIndex(db)));

@@ -4,7 +4,7 @@
 //! termination.
 
 use std::sync::Mutex;
-use std::sync::atomic::{AtomicU8, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU8, AtomicUsize, Ordering};
 use std::time::Instant;
 
 use engine::command::args::OwnedArgs;
@@ -72,6 +72,8 @@ pub struct Busy {
     running: Mutex<Option<RunningFunction>>,
     count: AtomicUsize,
     cores: Box<[AtomicU8]>,
+    /// True if the process ends, and waits for the locks of all keys.
+    is_ending: AtomicBool,
 }
 
 impl Busy {
@@ -80,6 +82,7 @@ impl Busy {
         Busy {
             running: Mutex::new(None),
             count: AtomicUsize::new(0),
+            is_ending: AtomicBool::new(false),
             cores: (0..cores).map(|_| AtomicU8::new(shown::NOTHING)).collect(),
         }
     }
@@ -96,6 +99,16 @@ impl Busy {
                 0 => Origin::Script,
                 _ => Origin::Function,
             })
+    }
+
+    /// Records that the process ends. It does not wait for slow scripts.
+    pub fn begin_end(&self) {
+        self.is_ending.store(true, Ordering::Release);
+    }
+
+    /// True if suspended scripts must not continue, as the process ends while one is slow. None of their writes is logged.
+    pub fn is_abandoned(&self) -> bool {
+        self.origin().is_some() && self.is_ending.load(Ordering::Acquire)
     }
 
     /// Publishes that a script of `core` is slow. Returns true the first time for each script.

@@ -18,6 +18,7 @@ use engine::shard::context::Caller;
 use super::busy::RunningFunction;
 use super::learned_keys::KeyRecorder;
 use super::library::Function;
+use super::lua_memory::LuaMemory;
 use super::permissions::Permissions;
 use super::random::ScriptRandom;
 use super::restrictions::Restrictions;
@@ -90,7 +91,7 @@ pub struct CallContext {
     pub has_written: bool,
     /// Readers of the script's writes (`redis.set_repl`).
     pub readers: Readers,
-    /// Time since 1970 that the script read first. TIME returns the same value until the script ends.
+    /// Time since 1970 that the script read first. TIME returns the same value until the script ends or is slow.
     pub time: Option<Duration>,
     /// Generator behind `math.random`.
     pub random: Arc<ScriptRandom>,
@@ -110,6 +111,8 @@ pub struct CallContext {
     pub turn_began: Instant,
     /// Statistics, ACL denials and MONITOR lines of the script, published when it has ended.
     pub traces: Traces,
+    /// The machine's part in the memory of its pool.
+    pub(super) memory: LuaMemory,
     /// True if at least one client runs MONITOR.
     pub is_monitored: bool,
 }

@@ -17,7 +17,7 @@ use crate::scripting::call_context::Pause;
 use crate::scripting::pool::{Step, SuspendedScript};
 use engine::command::table::CommandId;
 use engine::order::block::Client;
-use engine::order::core::{Queued, Request};
+use engine::order::core::{Core, Queued, Request};
 use engine::order::{Exclusive, ExecReply};
 use engine::shard::context::{Caller, UserTicket};
 use engine::time::UnixMillis;
@@ -37,8 +37,8 @@ pub(super) struct CrossShardRun {
     now: UnixMillis,
     /// True if the script holds only the locks of its keys, so that it may be rolled back.
     is_undoable: bool,
-    /// The script that has begun, if it may be rolled back and run again.
-    begun: Option<Queued>,
+    /// The script that has begun, and its start on the clock of the meter.
+    begun: Option<(Queued, u64)>,
     /// Users with whose permissions the remaining scripts of a transaction run. If it is empty, the caller's permissions apply.
     users: VecDeque<Option<UserTicket>>,
 }
@@ -66,9 +66,14 @@ impl CrossShardRun {
         })
     }
 
-    fn take(&mut self, command: CommandId, step: Step) {
+    fn take(&mut self, command: CommandId, step: Step, engine: &mut Core) {
         match step {
-            Step::Ended(reply) => self.pieces.push(ExecReply::Reply(command, reply)),
+            Step::Ended(reply) => {
+                if let Some((unit, began)) = self.begun.take() {
+                    engine.note_script(self.client, command, began, &unit.args.as_args());
+                }
+                self.pieces.push(ExecReply::Reply(command, reply));
+            }
             Step::Suspended(waits) => self.state = State::Script(command, waits),
         }
     }

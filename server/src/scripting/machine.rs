@@ -2,10 +2,13 @@
 //!
 //! Invariant: every operation that can run out of memory happens in protected mode, inside [`Machine::protected`].
 
+use super::lua_memory::LuaMemory;
 use super::lua_ref::LuaRef;
+use std::cell::Cell;
 use std::collections::HashMap;
 use std::ffi::{CStr, c_int, c_void};
 use std::ptr::NonNull;
+use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Instant;
 
@@ -111,6 +114,11 @@ impl Machine {
     /// Memory allocated by Lua, in bytes.
     pub(super) fn used_memory(&self) -> usize {
         self.lua.used_memory()
+    }
+
+    /// Counts the machine's memory in `total` from now on.
+    pub(super) fn count_memory_in(&mut self, total: &Rc<Cell<usize>>) {
+        self.context().memory = LuaMemory::new(&self.lua, total);
     }
 
     /// Runs `work` in protected mode. Returns false, with the error at the top of the stack, if Lua raised one.
@@ -363,6 +371,7 @@ impl CallContext {
             patience: None,
             turn_began: Instant::now(),
             traces: Default::default(),
+            memory: Default::default(),
             is_monitored: false,
         }
     }

@@ -4,7 +4,7 @@
 //! shards, see `crate::scripting::cross_shard`. Both take machines from the same pool; a machine is missing there while a script runs or
 //! is suspended on it.
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::collections::HashMap;
 use std::rc::Rc;
 use std::sync::Arc;
@@ -69,6 +69,8 @@ pub struct Pool {
     is_monitored: bool,
     /// This core's view of the cluster, on a node of one.
     view: Option<LocalView>,
+    /// Memory of all machines in bytes, as of their last use.
+    lua_bytes: Rc<Cell<usize>>,
 }
 
 /// The script or function that a command runs.
@@ -113,6 +115,7 @@ impl Pool {
             least_idle: 0,
             paused: None,
             view: None,
+            lua_bytes: Rc::default(),
             learned: HashMap::default(),
             generation: 0,
             settings,
@@ -178,6 +181,11 @@ impl Pool {
             .sum()
     }
 
+    /// Memory of all Lua machines in bytes, including those of suspended scripts.
+    pub(crate) fn lua_bytes(&self) -> Rc<Cell<usize>> {
+        self.lua_bytes.clone()
+    }
+
     /// Replaces the users whose ACL rules apply to scripts that start afterwards.
     pub fn set_users(&mut self, users: Arc<Users>) {
         self.users = users;
@@ -241,7 +249,9 @@ impl Pool {
                 let is_long = |context: &CallContext| {
                     patience.is_some_and(|patience| context.began.elapsed() >= patience)
                 };
+                running.context().memory.count();
                 if pause == Pause::Long || is_long(&running.context()) {
+                    running.context().time = None;
                     let (origin, has_written) =
                         (running.context().origin, running.context().has_written);
                     if self.process.busy.show(self.core, origin, has_written) {
@@ -268,7 +278,8 @@ impl Pool {
         Step::Ended(reply)
     }
 
-    fn keep(&mut self, machine: Machine, stack: DefaultStack) {
+    fn keep(&mut self, mut machine: Machine, stack: DefaultStack) {
+        machine.context().memory.count();
         let is_fit = machine.generation() == self.process.scripts.generation()
             && machine.used_memory() <= KEPT_BYTES;
         if is_fit {
@@ -374,6 +385,7 @@ impl Pool {
             return Ok(idle);
         }
         let (mut machine, stack) = Machine::new(generation).zip(new_stack()).ok_or(NO_MEMORY)?;
+        machine.count_memory_in(&self.lua_bytes);
         machine.context().random = self.process.script_random.clone();
         Ok((machine, stack))
     }
@@ -589,6 +601,11 @@ impl ScriptRunner for Shared {
             sha,
             pause: Pause::Long,
         };
+        if pool.process.busy.is_abandoned() {
+            // The second run never begins: the end of the process has requested all locks before it.
+            pool.undo(waits);
+            return ScriptResult::NeedsAllLocks;
+        }
         let step = pool.go_on(waits, None, script_shard);
         pool.settle(step, out)
     }

@@ -5,6 +5,7 @@
 
 mod on_core;
 
+use super::Connection;
 use crate::acl;
 use engine::command::error::CommandError;
 use engine::order::REFUSED;
@@ -102,5 +103,13 @@ impl Blocked {
             Refusal::Role(_) | Refusal::Redirect(_) => reply.starts_with(b"-UNBLOCKED "),
             Refusal::Barred(_) => reply == REFUSED,
         })
+    }
+}
+
+impl Connection {
+    /// True if the client has sent SHUTDOWN, and waits for the end of the process.
+    pub(crate) fn waits_for_end(&self) -> bool {
+        let blocked = self.blocked.as_ref();
+        blocked.is_some_and(|it| matches!(it.awaited, Awaited::End))
     }
 }

@@ -2,6 +2,7 @@
 
 use crate::core::ServerCore;
 use crate::core::output::Output;
+use crate::core::working_memory;
 use engine::order::ShardId;
 use engine::order::participant::EvictionResult;
 use engine::time::SteadyMillis;
@@ -54,6 +55,7 @@ impl ServerCore {
             self.close_slow_readers();
             self.statistics.sample(self.steady);
             self.set_slow_threshold();
+            working_memory::publish(self);
             let used = self.process.budget.used(self.me());
             self.process.memory.saw(used as usize);
             self.return_memory();
@@ -103,6 +105,7 @@ impl ServerCore {
 
     /// Evicts keys while memory use exceeds `maxmemory`. Returns true if a command that needs memory may run.
     pub(crate) fn make_room(&mut self) -> bool {
+        working_memory::publish(self);
         let room = self.watch_latency("eviction-cycle", |core| core.engine.make_room(core.now));
         let longest = std::mem::take(&mut self.engine.shard().longest_eviction);
         if longest > 0 {

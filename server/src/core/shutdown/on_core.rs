@@ -116,10 +116,17 @@ impl ServerCore {
             return self.stop_cores();
         }
         if locks.is_some() {
-            return self.complete_log(Self::stop_cores);
+            return self.end_under_all_locks();
         }
-        let then = |core: &mut ServerCore, _, _| core.complete_log(Self::stop_cores);
+        let then = |core: &mut ServerCore, _, _| core.end_under_all_locks();
         self.lock_everything(NO_CLIENT, Caller::default(), then);
+        // A message, so that the locks are requested before any script is rolled back and requests its own again.
+        self.tell_one(self.me(), |core| core.process.busy.begin_end());
+    }
+
+    /// Stops every core after the log has all writes from before the locks, which the caller holds.
+    pub(crate) fn end_under_all_locks(&mut self) {
+        self.complete_log(Self::stop_cores);
     }
 
     /// Stops every core at the end of the tick in which it notices the request.

@@ -5,6 +5,7 @@ use crate::core::ServerCore;
 use crate::core::own_units::own_command;
 use crate::core::process::Process;
 use crate::core::waiting::Waiting;
+use crate::core::working_memory;
 use crate::migration::options::MigrateOptions;
 use crate::migration::target::{Delivery, deliver};
 use crate::migration::write_blocks::WriteBlock;
@@ -83,8 +84,11 @@ impl ServerCore {
             .iter()
             .flat_map(|key| asked(key))
             .collect();
+        self.process.budget.begin_packing();
         self.run_as_one(units, None, |core, replies| {
             core.send_off(moving, watching, replies.unwrap_or_default());
+            working_memory::publish(core);
+            core.process.budget.end_packing();
         });
     }
 
@@ -99,10 +103,20 @@ impl ServerCore {
             );
         }
         let (options, sender) = (moving.options.clone(), (moving.clone(), watching.clone()));
-        let work = move |process: &Process| deliver(&process.links, &options, &parcels);
-        let then =
-            move |core: &mut ServerCore, delivery| core.handed_over(moving, watching, delivery);
+        let bytes: usize = parcels.iter().map(|parcel| parcel.dumped.capacity()).sum();
+        self.tasks.working.migrating += bytes;
+        let work = move |process: &Process| {
+            let delivery = deliver(&process.links, &options, &parcels);
+            drop(parcels);
+            process.budget.note_thread();
+            delivery
+        };
+        let then = move |core: &mut ServerCore, delivery| {
+            core.tasks.working.migrating -= bytes;
+            core.handed_over(moving, watching, delivery);
+        };
         if let Err(error) = self.on_thread(work, then) {
+            self.tasks.working.migrating -= bytes;
             let error = CommandError::with(format!("IOERR there is no thread for it: {error}"));
             self.end_moving(&sender.0, sender.1, Err(error));
         }

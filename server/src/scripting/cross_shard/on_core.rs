@@ -79,7 +79,11 @@ impl ServerCore {
         if let State::Script(_, waits) = state {
             self.scripting.pool.borrow_mut().undo(waits);
         }
-        if let Some(unit) = run.begun.or_else(|| units.pop_front()) {
+        if let Some(unit) = run
+            .begun
+            .map(|(unit, _)| unit)
+            .or_else(|| units.pop_front())
+        {
             self.run_again_under_all_locks(run.client, run.caller, unit);
         }
     }
@@ -151,6 +155,15 @@ impl ServerCore {
         let Some(mut run) = self.scripting.cross_shard.open.remove(&exclusive) else {
             return;
         };
+        if run.command().is_some() && self.process.busy.is_abandoned() {
+            let is_undoable = run.is_undoable;
+            self.scripting.cross_shard.open.insert(exclusive, run);
+            return match is_undoable {
+                true => self.engine.give_up(exclusive),
+                // The script keeps all locks, so the log ends before its first write.
+                false => self.end_under_all_locks(),
+            };
+        }
         match std::mem::replace(&mut run.state, State::Between) {
             State::Between => {
                 let ran = run.pieces.len();
@@ -166,7 +179,7 @@ impl ServerCore {
                     ExecReply::Session(_) => None,
                 });
                 let step = self.resume_script(exclusive, &run, waits, reply.as_deref());
-                run.take(command, step);
+                run.take(command, step, &mut self.engine);
             }
         }
         self.run_units(exclusive, run);
@@ -223,7 +236,7 @@ impl ServerCore {
                 return self.wait(exclusive, run, command, waits);
             };
             let step = self.resume_script(exclusive, &run, waits, Some(&reply));
-            run.take(command, step);
+            run.take(command, step, &mut self.engine);
         }
     }
 
@@ -251,13 +264,16 @@ impl ServerCore {
             db: unit.db,
             caller,
         };
-        let scripting = self.scripting.pool.clone();
+        let (scripting, began) = (
+            self.scripting.pool.clone(),
+            self.engine.shard_ref().meter.now(),
+        );
         let Some(mut script_shard) = self.engine.shard_for_script(exclusive, run.now) else {
             return;
         };
         let step = scripting.borrow_mut().begin(start, &mut script_shard);
-        run.take(command, step);
-        run.begun = run.is_undoable.then_some(unit);
+        run.begun = Some((unit, began));
+        run.take(command, step, &mut self.engine);
     }
 
     fn resume_script(
