@@ -487,3 +487,43 @@ fn a_backup_ends_before_a_command_that_cannot_be_restored() {
     });
     assert_eq!(ask(&mut client, "GET k"), bulk("new"));
 }
+
+#[test]
+#[ignore = "starts processes"]
+fn moving_from_redis_loses_no_acknowledged_write() {
+    for is_by_hand in [true, false] {
+        let (old, new) = (
+            Server::redis(&["--repl-diskless-sync-delay", "0"]),
+            Server::start(2),
+        );
+        let [mut at_old, mut at_new, mut writer] =
+            [&old, &new, &old].map(|it| connect(it.address()));
+        follow(&mut at_new, old.address());
+        let port = new.address().port();
+        let acknowledged = std::thread::scope(|scope| {
+            // Writes until the old server refuses.
+            let writes =
+                scope.spawn(|| std::iter::from_fn(|| writer.ask("INCR n").ok()?.number()).last());
+            until("writes arrive", || !ask(&mut at_new, "GET n").is_null());
+            if is_by_hand {
+                assert!(ask(&mut at_old, "CLIENT PAUSE 600000 WRITE").is_ok());
+                until("the offsets are equal", || {
+                    replication(&mut at_new, "slave_repl_offset")
+                        == replication(&mut at_old, "master_repl_offset")
+                });
+                assert!(ask(&mut at_new, "REPLICAOF NO ONE").is_ok());
+                assert!(ask(&mut at_old, &format!("REPLICAOF 127.0.0.1 {port}")).is_ok());
+                assert!(ask(&mut at_old, "CLIENT UNPAUSE").is_ok());
+            } else {
+                assert!(ask(&mut at_old, &format!("FAILOVER TO 127.0.0.1 {port}")).is_ok());
+            }
+            writes.join().expect("the writer does not panic")
+        });
+        assert_eq!(
+            ask(&mut at_new, "INCRBY n 0").number(),
+            acknowledged,
+            "{is_by_hand}"
+        );
+        until_linked(&mut at_old);
+    }
+}

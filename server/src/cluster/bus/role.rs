@@ -73,3 +73,21 @@ fn sync_of(report: &Report, is_replacing: bool) -> Sync {
         Sync::Synced { heard }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::config::topic::replication::Primary;
+    use crate::log::recorded::Refusal;
+    use engine::time::SteadyMillis;
+
+    #[test]
+    fn a_replica_that_has_refused_a_command_has_no_data_for_an_election() {
+        let (host, port) = ("a".into(), 1);
+        let mut report = Report::begun(Primary { host, port }, SteadyMillis(0));
+        report.was_joined = true;
+        assert!(matches!(sync_of(&report, false), Sync::Synced { .. }));
+        report.refusal = Refusal::after("set", b"ERR syntax error");
+        assert_eq!(sync_of(&report, false), Sync::Loading);
+    }
+}

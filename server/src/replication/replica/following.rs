@@ -72,7 +72,7 @@ pub struct Report {
 
 impl Report {
     /// A report for a primary that is followed from `now` on.
-    pub(super) fn begun(primary: Primary, now: SteadyMillis) -> Report {
+    pub(crate) fn begun(primary: Primary, now: SteadyMillis) -> Report {
         Report {
             primary,
             state: LinkState::Connect,
