@@ -1,6 +1,7 @@
 //! Faults that can be injected around the state machines, to show that the checks detect them.
 
 use super::failure::Rule;
+use super::settings::Settings;
 
 /// Rule that is broken.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -67,6 +68,15 @@ impl Fault {
         Fault::StrangerCopied,
         Fault::StrangerUntold,
     ];
+
+    /// False if runs with these settings don't check the rule of this fault, so that a search can skip them.
+    pub(super) fn can_show(self, settings: &Settings) -> bool {
+        match self.rule() {
+            Some(Rule::PlannedSwitch) => settings.is_peaceful && settings.is_ours_only(),
+            Some(Rule::Data) => settings.is_guarded,
+            _ => true,
+        }
+    }
 
     /// The rule that the fault violates. Violations of other rules don't count.
     pub fn rule(self) -> Option<Rule> {

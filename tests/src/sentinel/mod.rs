@@ -108,6 +108,9 @@ fn draw(seed: u64) -> (Settings, Vec<Disturbance>) {
 /// The failure.
 pub fn run(seed: u64, fault: Fault) -> Result<Figures, Failure> {
     let (settings, plan) = draw(seed);
+    if !fault.can_show(&settings) {
+        return Ok(Figures::default());
+    }
     play(seed, settings, plan, fault, Trace::default()).0
 }
 
