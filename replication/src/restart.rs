@@ -46,6 +46,8 @@ pub enum Holding {
     Nothing,
     /// It has keys.
     Keys,
+    /// It has keys, and had a link to this address a short time ago.
+    Recent,
 }
 
 impl Holding {
@@ -56,12 +58,18 @@ impl Holding {
             Holding::Uncounted => Some(b"uncounted-keys"),
             Holding::Nothing => Some(b"no-keys"),
             Holding::Keys => Some(b"has-keys"),
+            Holding::Recent => Some(b"recent-keys"),
         }
     }
 
     /// Parses a word of `REPLCONF capa`. None if it is another capability.
     pub fn parse(word: &[u8]) -> Option<Holding> {
-        let all = [Holding::Uncounted, Holding::Nothing, Holding::Keys];
+        let all = [
+            Holding::Uncounted,
+            Holding::Nothing,
+            Holding::Keys,
+            Holding::Recent,
+        ];
         all.into_iter().find(|one| one.word() == Some(word))
     }
 }
@@ -152,13 +160,14 @@ impl Restart {
         request: Option<ResyncRequest>,
         now: SteadyMillis,
     ) -> bool {
-        let has_more = match (self.gap, holding) {
-            (Gap::After(end), _) => {
-                request.is_some_and(|it| it.history == end.id && it.offset > end.end)
-            }
-            (Gap::Everything, Holding::Uncounted) => return false,
-            (Gap::Everything, Holding::Unreported) => request.is_some_and(|it| it.offset.0 > 0),
-            (Gap::Everything, holding) => holding == Holding::Keys,
+        let has_more = match (self.gap, request, holding) {
+            (Gap::After(end), Some(it), _) if it.history == end.id => it.offset > end.end,
+            (_, _, Holding::Uncounted) => return false,
+            // The snapshot may be from before a failover, which keeps the offsets. Other replicas may be stale former primaries.
+            (Gap::After(end), Some(it), Holding::Recent) => it.offset > end.end,
+            (Gap::After(_), ..) => false,
+            (Gap::Everything, _, Holding::Unreported) => request.is_some_and(|it| it.offset.0 > 0),
+            (Gap::Everything, _, holding) => holding != Holding::Nothing,
         };
         if has_more {
             self.claim(replica, holding, now);
@@ -246,7 +255,18 @@ mod tests {
     }
 
     #[test]
-    fn a_snapshot_is_outdated_only_by_later_writes_of_its_history() {
+    fn a_snapshot_of_another_history_is_outdated_only_by_a_recent_replica() {
+        let (id, end) = (ReplicationId::from_random([1; 20]), ReplicationOffset(50));
+        let mut restart = Restart::new(Gap::After(Former { id, end }), SteadyMillis(0));
+        assert!(!ask(&mut restart, 1, Holding::Uncounted, 99, 0));
+        assert!(ask(&mut restart, 1, Holding::Keys, 99, 0));
+        assert!(ask(&mut restart, 1, Holding::Recent, 50, 0));
+        assert!(!ask(&mut restart, 2, Holding::Recent, 51, 0));
+        assert_eq!(restart.standing(), Standing::Outdated);
+    }
+
+    #[test]
+    fn a_snapshot_is_outdated_by_later_writes_of_its_history() {
         let (id, end) = (ReplicationId::NONE, ReplicationOffset(50));
         let mut restart = Restart::new(Gap::After(Former { id, end }), SteadyMillis(0));
         assert!(ask(&mut restart, 1, Holding::Keys, 50, 0));

@@ -340,6 +340,29 @@ fn long_a_replica_takes_over_from_a_primary_with_an_older_snapshot() {
     assert_eq!(say(&pair.replica, "GET b").number(), Some(2));
 }
 
+/// Even without persistence, a replica keeps the snapshot of its full copy.
+#[test]
+#[ignore = "starts processes"]
+fn long_a_promoted_replica_that_restarts_from_its_first_copy_is_replaced() {
+    let mut pair = Pair::start("first-copy", Watcher::Darter, &[]);
+    assert!(say(&pair.sentinel, &format!("SENTINEL FAILOVER {NAME}")).is_ok());
+    pair.until_replica_takes_over();
+    until("the write is replicated", || {
+        let mut client = connect(pair.replica.address());
+        let replies = client.queue("SET b 2").queue("WAIT 1 1000").flush();
+        replies.is_ok_and(|replies| replies[1] == Reply::Integer(1))
+    });
+    let patient = format!("SENTINEL SET {NAME} down-after-milliseconds 60000");
+    assert!(say(&pair.sentinel, &patient).is_ok());
+    pair.replica.kill();
+    pair.replica.restart();
+    until("the former primary takes over", || {
+        let reply = connect(pair.primary.address()).ask("SET c 3");
+        reply.is_ok_and(|reply| reply.is_ok())
+    });
+    assert_eq!(say(&pair.primary, "GET b").number(), Some(2));
+}
+
 #[test]
 #[ignore = "starts processes"]
 fn long_a_replica_that_loads_its_files_later_takes_over() {

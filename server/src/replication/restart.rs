@@ -14,17 +14,22 @@ use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
 
 use engine::command::error::CommandError;
 use engine::order::ShardId;
-use replication::ReplicationId;
+use replication::history::Former;
 use replication::id::GroupMark;
 use replication::primary::{Introduction, ResyncRequest};
 use replication::replica::LinkState;
 use replication::restart::{Gap, Holding, ReplicaAddress, Restart, Standing};
+use replication::{ReplicationId, ReplicationOffset};
 
 use super::named_primary::{Inquiry, watch};
 use crate::config::value::Text;
 use crate::core::ServerCore;
 use crate::core::waiting::Waiting;
 use crate::sessions::Hold;
+
+/// Time in milliseconds after the loss of its link in which a replica is taken to be newer than a snapshot of another history.
+/// Later, the primary may have dropped its backlog, and its offset with it.
+const RECENT: i64 = 600_000;
 
 /// Replicas repeat their request after an error with this code.
 const NOT_YET: CommandError = CommandError::new(
@@ -263,7 +268,11 @@ fn run_without_link(core: &mut ServerCore) {
         release_clients(core);
     }
     count_keys(core, |core, has_keys| {
-        core.process.replication.guard.lock().holding = match has_keys {
+        let replication = &core.process.replication;
+        let report = replication.following.report().filter(|it| it.was_joined);
+        let lost = report.and_then(|report| report.lost);
+        replication.guard.lock().holding = match has_keys {
+            true if lost.is_some_and(|at| core.steady.0 - at.0 < RECENT) => Holding::Recent,
             true => Holding::Keys,
             false => Holding::Nothing,
         };
@@ -288,8 +297,16 @@ fn run_on_primary(core: &mut ServerCore) {
 }
 
 fn begin_as_primary(core: &mut ServerCore, has_keys: bool) {
+    let start = Former {
+        id: ReplicationId::NONE,
+        end: ReplicationOffset::default(),
+    };
     let gap = match has_keys {
-        true => core.process.replication.history().former().map(Gap::After),
+        // The append-only file has the writes up to the end of the last process.
+        true if core.settings.append_only.appendonly => None,
+        true => Some(Gap::After(
+            core.process.replication.history().former().unwrap_or(start),
+        )),
         false => Some(Gap::Everything),
     };
     let now = core.steady;
