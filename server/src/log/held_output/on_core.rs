@@ -6,6 +6,7 @@ use crate::aof::orders::Order;
 use crate::core::ServerCore;
 use crate::core::output::Output;
 use crate::log::journaling;
+use crate::log::progress::Reach;
 use runtime::net::ConnId;
 use std::time::Instant;
 
@@ -19,7 +20,10 @@ impl ServerCore {
             return self.collect_confirmed(act);
         }
         let (waits, state) = (self.waits_for_disk(), &self.process.append_only);
-        let reach = waits.then(|| state.progress.reach()).unwrap_or_default();
+        let reach = match waits {
+            true => state.progress.reach(),
+            false => Reach::default(),
+        };
         let horizon = self.log.journaling.needed();
         let mut exempt = std::mem::take(&mut self.log.held.exempt);
         exempt.retain(|_| self.process.busy.origin().is_some());
