@@ -378,6 +378,53 @@ fn the_checks_of_writes_agree_with_their_handlers() {
     assert!(refusals > 100, "{refusals}");
 }
 
+/// Commands that a server admits, in all databases. Then a database that does not exist, any command, and an unknown one.
+fn random_stream(lines: &Lines, random: &mut Random) -> Vec<u8> {
+    let mut bytes = Vec::new();
+    for _ in 0..1000 {
+        let words = random_command(lines, random);
+        if admit(&words.as_args(), DbIndex(0), &limits()).is_ok() {
+            bytes.extend(encoded(&words));
+        }
+        if random.below(50) == 0 {
+            let db = random.below(16);
+            let waits =
+                "BLPOP a b 0; BLMOVE a b LEFT LEFT 0; BZPOPMIN c 0; XREAD BLOCK 0 STREAMS c $";
+            bytes.extend(stream(&format!(
+                "MULTI; SELECT {db}; {waits}; EXEC; {waits}"
+            )));
+        }
+    }
+    bytes.extend(stream(&format!("SELECT {}", 16_u32 << random.below(28))));
+    bytes.extend(encoded(&random_command(lines, random)));
+    bytes.extend(stream("EXEC; FUTURE"));
+    bytes
+}
+
+#[test]
+#[ignore = "starts processes"]
+fn no_file_causes_a_crash() {
+    server::commands::register();
+    let (lines, first) = (Lines::new(), number("FUZZ_SEED", 1));
+    for seed in first..first + number("FUZZ_ROUNDS", 10) {
+        let scene = folder_with("random-log", &random_stream(&lines, &mut Random::new(seed)));
+        let folder = scene.path("");
+        let options = [
+            "--dir",
+            &folder,
+            "--appendonly",
+            "yes",
+            "--proto-max-bulk-len",
+            "1mb",
+            "--shards",
+            "3",
+        ];
+        let (status, said) = run_to_end(&options);
+        let is_refused = said.contains("reading the append only file");
+        assert!(status == 1 && is_refused, "seed {seed}: {said}");
+    }
+}
+
 #[test]
 #[ignore = "starts processes"]
 fn no_stream_ends_a_replica() {
@@ -387,20 +434,7 @@ fn no_stream_ends_a_replica() {
     let (lines, first) = (Lines::new(), number("FUZZ_SEED", 1));
     for seed in first..first + number("FUZZ_ROUNDS", 10) {
         let (mut random, mut primary) = (Random::new(seed), Primary::of(&mut client));
-        let mut bytes = Vec::new();
-        for _ in 0..1000 {
-            let words = random_command(&lines, &mut random);
-            if admit(&words.as_args(), DbIndex(0), &limits()).is_ok() {
-                bytes.extend(encoded(&words));
-            }
-            if random.below(50) == 0 {
-                bytes.extend(stream(&format!("SELECT {}", random.below(16))));
-            }
-        }
-        // A database that does not exist, any command, and one that ends the link if that has not.
-        bytes.extend(stream(&format!("SELECT {}", 16 << random.below(28))));
-        bytes.extend(encoded(&random_command(&lines, &mut random)));
-        bytes.extend(stream("EXEC; FUTURE"));
+        let bytes = random_stream(&lines, &mut random);
         // The replica may stop early, and close the connection.
         let _ = primary.link.get_mut().write_all(&bytes);
         primary.await_close();
