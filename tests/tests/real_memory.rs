@@ -153,7 +153,9 @@ fn while_cores_are_busy(server: &Server, work: impl FnOnce()) {
     std::thread::scope(|scope| {
         let watcher = scope.spawn(|| {
             let mut client = connect(server.address());
-            while !is_done.load(Ordering::Relaxed) && client.ask("DBSIZE").is_ok() {}
+            while !is_done.load(Ordering::Relaxed) {
+                ask(&mut client, "DBSIZE");
+            }
         });
         let result = std::panic::catch_unwind(std::panic::AssertUnwindSafe(work));
         is_done.store(true, Ordering::Relaxed);

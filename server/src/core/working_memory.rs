@@ -112,9 +112,11 @@ pub(super) fn end_tick(core: &mut ServerCore) {
 #[cold]
 fn end_jumps(core: &mut ServerCore) {
     let (engine, jumps) = (&core.engine, &mut core.tasks.working.jumps);
-    let has_ended = |(_, begun): &mut (usize, Begun)| !engine.is_unfinished(*begun);
-    let ended = std::iter::from_fn(|| jumps.pop_front_if(has_ended));
-    let bytes: usize = ended.map(|(bytes, _)| bytes).sum();
+    let ended = jumps
+        .iter()
+        .take_while(|(_, begun)| !engine.is_unfinished(*begun))
+        .count();
+    let bytes: usize = jumps.drain(..ended).map(|(bytes, _)| bytes).sum();
     if bytes > 0 {
         withdraw(core, bytes, SteadyMillis(core.steady.0 + LONGEST_FREEING));
     }

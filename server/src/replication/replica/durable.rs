@@ -108,7 +108,8 @@ impl Durable {
     /// Passes the marks up to `safe`, below which the log is durable. Returns true if the primary waits for one of them.
     pub(super) fn advance(&mut self, safe: LogPosition) -> bool {
         let mut is_awaited = false;
-        while let Some(mark) = self.marks.pop_front_if(|mark| mark.below <= safe) {
+        let reached = self.marks.partition_point(|mark| mark.below <= safe);
+        for mark in self.marks.drain(..reached) {
             self.offset = Some(mark.offset);
             is_awaited |= mark.wait.is_some();
         }
