@@ -88,6 +88,6 @@ mod tests {
         report.was_joined = true;
         assert!(matches!(sync_of(&report, false), Sync::Synced { .. }));
         report.refusal = Refusal::after("set", b"ERR syntax error");
-        assert_eq!(sync_of(&report, false), Sync::Loading);
+        assert_eq!(sync_of(&report, false), Sync::Incomplete);
     }
 }
