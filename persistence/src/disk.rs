@@ -45,6 +45,9 @@ pub trait Disk: Send + Sync {
     /// Renames a file and replaces any file of the new name.
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()>;
 
+    /// Gives a file a second name, which must not exist. Errors: also if the file system has no hard links.
+    fn link(&self, from: &Path, to: &Path) -> io::Result<()>;
+
     /// Deletes a file.
     fn remove(&self, path: &Path) -> io::Result<()>;
 
@@ -123,6 +126,10 @@ impl Disk for RealDisk {
 
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
         fs::rename(from, to)
+    }
+
+    fn link(&self, from: &Path, to: &Path) -> io::Result<()> {
+        fs::hard_link(from, to)
     }
 
     fn remove(&self, path: &Path) -> io::Result<()> {

@@ -391,6 +391,40 @@ fn a_replica_keeps_the_confirmed_writes_of_a_killed_primary() {
     assert_same(&mut client, &mut of_replica);
 }
 
+#[test]
+#[ignore = "starts the server"]
+fn a_replica_that_is_promoted_and_killed_right_after_a_full_copy_keeps_all() {
+    let primary = Server::with_options(2, &["--repl-diskless-sync-delay", "0"]);
+    let mut replica = Server::with_options(2, &["--appendonly", "yes"]);
+    ask(&primary, "MSET a 1 b 2 c 3");
+    let mut client = connect(replica.address());
+    // The rewrite that follows the copy does not end.
+    for line in ["SET former 1", "CONFIG SET rdb-key-save-delay 30000000"] {
+        ask(&replica, line);
+    }
+    follow(&mut client, primary.address());
+    let mut writer = connect(primary.address());
+    let replies = writer
+        .queue("SELECT 1")
+        .queue("SET d 4")
+        .queue("WAIT 1 0")
+        .flush();
+    assert_eq!(replies.expect("the server answers")[2].number(), Some(1));
+    for line in ["REPLICAOF NO ONE", "SET e 5"] {
+        ask(&replica, line);
+    }
+    assert_eq!(
+        count(&mut client, "persistence", "aof_rewrite_in_progress"),
+        1
+    );
+    kill_and_restart(&mut replica);
+    let found = ask(&replica, "MGET former a b c d e").numbers();
+    assert_eq!(found, [None, Some(1), Some(2), Some(3), None, Some(5)]);
+    let mut client = connect(replica.address());
+    let replies = client.queue("SELECT 1").queue("GET d").flush();
+    assert_eq!(replies.expect("the server answers")[1].number(), Some(4));
+}
+
 /// A server in `scene` that was killed while its last write, `SET last 1`, was only in the journal. `prepare` runs before.
 fn leave_a_journal(scene: &Scene, appendonly: &str, prepare: impl FnOnce(&Server)) {
     let (dir, debug) = (scene.path(""), "--enable-debug-command");

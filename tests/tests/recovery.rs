@@ -121,6 +121,25 @@ fn an_append_only_folder_is_loaded_where_there_is_no_snapshot() {
 
 #[test]
 #[ignore = "starts the server"]
+fn a_newer_append_only_folder_that_is_not_loaded_causes_a_warning() {
+    let scene = Scene::new("newer-log");
+    {
+        let (_server, mut client) = open(&scene, "yes");
+        say(&mut client, &[b"SAVE"]);
+        say(&mut client, &[b"SET", b"appended", b"1"]);
+        say(&mut client, &[b"WAITAOF", b"1", b"0", b"0"]);
+    }
+    let snapshot = fs::File::open(scene.path("dump.rdb")).expect("it was saved");
+    let earlier = snapshot.set_modified(std::time::SystemTime::UNIX_EPOCH);
+    earlier.expect("the time can be set");
+    let log = scene.path("log");
+    let _started = open_with(&scene, &["--appendonly", "no", "--logfile", &log]);
+    let log = fs::read_to_string(log).expect("there is a log");
+    assert!(log.contains("is newer than dump.rdb"), "{log}");
+}
+
+#[test]
+#[ignore = "starts the server"]
 fn an_append_only_folder_belongs_to_one_server() {
     let scene = Scene::new("two-servers");
     let (server, mut client) = open(&scene, "yes");

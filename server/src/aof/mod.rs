@@ -11,6 +11,7 @@ pub(crate) mod gates;
 pub(crate) mod journal;
 pub mod load;
 pub mod orders;
+pub(crate) mod rebase;
 mod reload;
 pub mod rewrite;
 pub mod start;

@@ -33,6 +33,13 @@ pub enum Order {
         /// Receives true if the base is listed, as soon as the increment is.
         done: Sender<bool>,
     },
+    /// Replace the listed files of a closed folder by a snapshot and a new increment.
+    Rebase {
+        /// Temporary path of the snapshot in the folder.
+        temp: PathBuf,
+        /// Receives the result.
+        done: Sender<std::io::Result<()>>,
+    },
     /// Delete the increment that was to continue a first base, as that base was not completed.
     Abandon,
     /// Close the file and append no more.

@@ -123,7 +123,7 @@ pub fn adopt_snapshot(process: &Process, settings: &Settings) -> Result<Manifest
     adopt().map_err(|fault| cannot_begin(settings, format!("{}: {fault}", snapshot.display())))
 }
 
-fn copy(disk: &dyn Disk, from: &Path, to: &Path) -> io::Result<()> {
+pub(super) fn copy(disk: &dyn Disk, from: &Path, to: &Path) -> io::Result<()> {
     let (mut from, mut to) = (disk.open(from)?, disk.create(to)?);
     let mut block = vec![0; COPIED_AT_ONCE];
     loop {

@@ -77,6 +77,10 @@ impl Disk for TimedDisk {
         self.time("aof-rename", |disk| disk.rename(from, to))
     }
 
+    fn link(&self, from: &Path, to: &Path) -> io::Result<()> {
+        self.disk().link(from, to)
+    }
+
     fn remove(&self, path: &Path) -> io::Result<()> {
         self.disk().remove(path)
     }

@@ -272,6 +272,7 @@ impl Writer {
             Order::EndRewrite { mark, base, done } => {
                 self.ending = Some(Ending { mark, base, done });
             }
+            Order::Rebase { temp, done } => _ = done.send(self.rebase(&temp)),
             Order::Abandon => self.abandon_increment(),
             Order::Close => self.close(),
             Order::Adapt => self.adapt(),

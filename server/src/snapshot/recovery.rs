@@ -13,6 +13,7 @@
 //! Redis starts without data in the second and in the last case, and its next save overwrites the old data.
 
 use std::io::ErrorKind;
+use std::path::Path;
 use std::sync::Arc;
 use std::time::Instant;
 
@@ -57,7 +58,10 @@ impl Recovery {
             .is_ok();
         if !settings.append_only.appendonly {
             return Ok(match has_snapshot {
-                true => Recovery::Snapshot,
+                true => {
+                    warn_of_newer_log(process, settings);
+                    Recovery::Snapshot
+                }
                 false => unread_log(process, settings).map_or(Recovery::Nothing, Recovery::LogOnce),
             });
         }
@@ -118,6 +122,21 @@ impl Recovery {
             failed => failed,
         }
     }
+}
+
+/// Warns if the append-only folder, which is not loaded, was written after the snapshot.
+fn warn_of_newer_log(process: &Process, settings: &Settings) -> Option<()> {
+    let (folder, snapshot) = (aof::load::folder(settings), &settings.snapshot.dbfilename);
+    let manifest = folder.read_manifest(&*process.disk).ok()??;
+    let last = folder.file(&manifest.increments.last()?.name);
+    let modified = |path: &Path| path.metadata().and_then(|it| it.modified()).ok();
+    if modified(&last)? > modified(snapshot.as_path())? {
+        tracing::warn!(
+            "The append-only folder {} is newer than {snapshot}, but appendonly is no: its later writes are not loaded",
+            folder.path().display()
+        );
+    }
+    Some(())
 }
 
 /// Returns the manifest of an append-only folder that a server with `appendonly yes` has left, if no running server uses it.
@@ -204,8 +223,8 @@ fn load_log_once(
     aof::journal::recover(&*process.disk, &folder, manifest)?;
     process.append_only.release_folder();
     tracing::warn!(
-        "There is no snapshot, but an append-only folder: loading {path}. With appendonly no it is not written to: save a \
-         snapshot, or set appendonly to yes"
+        "There is no snapshot, but an append-only folder: loading {path}. With appendonly no it is not written to, and \
+         a later start with appendonly yes would load it without the writes since. `CONFIG SET appendonly yes` brings it up to date"
     );
     aof::load::load_files(process, settings, manifest).map_err(|why| {
         format!("{why}. The folder {path} is only read because there is no snapshot: move it away to start without data")

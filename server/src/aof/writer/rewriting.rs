@@ -4,6 +4,7 @@
 //! snapshot was cut. If the increment cannot be created, the rewrite fails, and the log continues in the old file.
 
 use std::io;
+use std::path::Path;
 use std::sync::atomic::Ordering;
 use std::sync::mpsc::Sender;
 
@@ -61,6 +62,17 @@ impl Writer {
             }
         }
         result.is_ok()
+    }
+
+    /// See [`crate::aof::writer::Order::Rebase`].
+    pub(super) fn rebase(&mut self, temp: &Path) -> io::Result<()> {
+        self.hold_folder()?;
+        self.appender.begin_apart()?;
+        self.appender.adopt_base(temp, true)?;
+        (self.is_open, self.noted_at, self.selected) = (true, 0, None);
+        self.open_journal();
+        self.process.append_only.report().base_size = self.appender.size();
+        Ok(())
     }
 
     /// Deletes an increment whose base will never exist, or cancels it if it has not begun.

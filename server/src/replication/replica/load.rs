@@ -18,6 +18,7 @@ use replication::replica::Known;
 use super::durable::Durable;
 use super::link::Followed;
 use super::store::{Incoming, Store, Stored};
+use crate::aof::rebase::{self, NextBase};
 use crate::aof::state::Phase;
 use crate::config::Settings;
 use crate::config::topic::replication::DisklessLoad;
@@ -25,7 +26,8 @@ use crate::core::ServerCore;
 use crate::core::exclusive::NO_CLIENT;
 use crate::core::process::Process;
 use crate::core::waiting::Waiting;
-use crate::snapshot::load::{Brought, load};
+use crate::snapshot::load::{Brought, load_front};
+use crate::snapshot::loading::{Began, Place};
 
 impl Settings {
     /// True if snapshots made for replication are deleted after use: `rdb-del-sync-files` is on, and nothing else is stored on
@@ -136,17 +138,29 @@ impl ServerCore {
         tracing::info!("MASTER <-> REPLICA sync: Loading DB in memory");
         let settings = Arc::clone(&self.settings);
         let work = move |process: &Process| {
-            let loaded = load(process, &settings, &path, Duplicates::Replace);
+            let size = process.disk.size(&path).unwrap_or(0);
+            process.loading.begin(Began::now(size), Place::Data);
+            let base = NextBase::of(process, &settings, &path);
+            let loaded = load_front(process, &settings, &path, Duplicates::Replace);
             if loaded.is_ok() && settings.deletes_sync_files() {
                 // If the deletion fails, the remaining file does no harm.
                 let _ = process.disk.remove(&path);
             }
-            loaded
+            let is_base = base.is_some_and(|base| match loaded {
+                Ok(_) => base.adopt(process),
+                Err(_) => {
+                    base.discard(process);
+                    false
+                }
+            });
+            (loaded, is_base)
         };
-        let then = move |core: &mut ServerCore, result| core.loaded_of_primary(attempt, result);
+        let then = move |core: &mut ServerCore, (result, is_base)| match is_base {
+            true => rebase::resume(core, move |core| core.loaded_of_primary(attempt, result)),
+            false => core.end_load_of_primary(attempt, result),
+        };
         if let Err(error) = self.on_thread(work, then) {
-            self.process.loading.end();
-            self.loaded_of_primary(attempt, Err(LoadFault::Disk(error)));
+            self.end_load_of_primary(attempt, Err(LoadFault::Disk(error)));
         }
     }
 
@@ -156,12 +170,18 @@ impl ServerCore {
         }
     }
 
-    fn loaded_of_primary(&mut self, attempt: u64, result: Result<Brought, LoadFault>) {
+    /// Ends a load whose snapshot has not become the base of an append-only file.
+    fn end_load_of_primary(&mut self, attempt: u64, result: Result<Brought, LoadFault>) {
+        self.process.loading.end();
         let resume = |core: &mut ServerCore| core.engine.shard().log.resume();
         let cores = self.process.all_cores();
         self.ask(cores, Waiting::NoReply, resume, |core, _, _: Vec<()>| {
             core.restart_log();
         });
+        self.loaded_of_primary(attempt, result);
+    }
+
+    fn loaded_of_primary(&mut self, attempt: u64, result: Result<Brought, LoadFault>) {
         let is_good = result.is_ok();
         let db = match result {
             Ok(brought) => brought.position.db(),
