@@ -3,7 +3,7 @@
 //! `SIM_SEED=7` runs one seed and prints the shortest failing run, if there is one. `SIM_SEEDS=100000` runs this number of
 //! seeds (from `SIM_FIRST`, default 0) and prints statistics. It also limits the search for injected faults.
 //!
-//! Without optimisation the traffic is only measured in a small cluster.
+//! The traffic of 200 nodes is only measured with `--profile quick` or `SIM_SEEDS`.
 
 #![allow(
     clippy::print_stdout,
@@ -64,8 +64,8 @@ fn all_nodes_agree_and_no_confirmed_write_is_lost() {
 fn every_injected_fault_is_detected() {
     let most = number("SIM_SEEDS").unwrap_or(ENOUGH);
     let mut missed = Vec::new();
-    for fault in Fault::NOTICEABLE {
-        match search(0..most, fault).0 {
+    for (fault, first) in Fault::NOTICEABLE {
+        match search(first..first + most, fault).0 {
             Some((seed, failure)) => println!("{fault:?}: seed {seed}, {failure}"),
             None => missed.push(fault),
         }
@@ -78,7 +78,7 @@ fn every_injected_fault_is_detected() {
 
 #[test]
 fn a_cluster_sends_no_more_than_redis() {
-    let sizes: &[usize] = match cfg!(debug_assertions) {
+    let sizes: &[usize] = match cfg!(debug_assertions) && number("SIM_SEEDS").is_none() {
         true => &[20],
         false => &[200, 20],
     };

@@ -20,6 +20,8 @@ pub struct NodesFile {
     pub current_epoch: u64,
     /// Epoch of the last vote.
     pub last_vote_epoch: u64,
+    /// A server has written the text, and its last line is missing. So further nodes may be missing, too.
+    pub may_lack_nodes: bool,
     /// What was missing or unusable in the text, but does not keep Redis from reading it.
     pub flaws: Vec<FileFault>,
 }
@@ -61,6 +63,7 @@ impl NodesFile {
             nodes: Vec::new(),
             current_epoch: 0,
             last_vote_epoch: 0,
+            may_lack_nodes: false,
             flaws: Vec::new(),
         };
         let mut has_vars = false;
@@ -103,6 +106,7 @@ impl NodesFile {
         let greatest = file.nodes.iter().map(|node| node.config_epoch).max();
         file.current_epoch = file.current_epoch.max(greatest.unwrap_or(0));
         if !has_vars {
+            file.may_lack_nodes = file.nodes.iter().all(|node| node.group.is_some());
             file.last_vote_epoch = file.current_epoch;
             file.flaws
                 .push(missing("the last line, \"vars currentEpoch ..\","));

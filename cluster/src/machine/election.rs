@@ -289,7 +289,11 @@ impl Machine {
     /// Replaces the primary of this replica.
     pub(super) fn replace_primary(&mut self, epoch: u64, cause: Cause) {
         if let Some(primary) = self.me().primary() {
-            let slots = self.owners.claimed_by(primary);
+            // Slots that the primary has given away stay with their new owner, also if its claim has not arrived yet.
+            let slots = match self.owners.claimed_by(primary) {
+                claimed if claimed.is_empty() => self.owners.slots_of(primary).clone(),
+                claimed => claimed,
+            };
             self.promote(epoch, cause, slots);
         }
     }

@@ -18,7 +18,7 @@ const INQUIRY_TIME: i64 = 800;
 const REDIS_ELECTION_DELAY: i64 = 500;
 
 /// Time in milliseconds between the PINGs of a replica to its primary, and after which a reply is overdue.
-const WATCH: (i64, i64) = (600, 100);
+const WATCH: (i64, i64) = (700, 100);
 
 impl Machine {
     /// Sends frequent PINGs to this replica's primary, and alerts the other primaries once if a reply is overdue. A primary that

@@ -100,6 +100,7 @@ impl Machine {
             nodes: self.describe_nodes(),
             current_epoch: self.epochs.current,
             last_vote_epoch: self.epochs.last_vote,
+            may_lack_nodes: false,
             flaws: Vec::new(),
         };
         let text = file.write();

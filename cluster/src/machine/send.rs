@@ -214,7 +214,16 @@ impl Machine {
         }
         let wanted = wanted.min(some.len());
         for index in 0..wanted {
-            let other = index + self.random.below((some.len() - index) as u64) as usize;
+            let mut draw = || index + self.random.below((some.len() - index) as u64) as usize;
+            let mut other = draw();
+            // In a large cluster most PINGs only renew signs of life, so the later of two saves the receiver more of them.
+            if wanted > LEAST_GOSSIP {
+                let news = |at: &usize| {
+                    let node = &self.table[some[*at]];
+                    (node.is_failed(), node.contact.alive)
+                };
+                other = std::cmp::max_by_key(other, draw(), news);
+            }
             some.swap(index, other);
         }
         some.truncate(wanted);

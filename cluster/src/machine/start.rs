@@ -43,6 +43,7 @@ impl Machine {
         let mut random = Random::new(seed);
         let (file, is_older) = match start {
             Start::New => (None, false),
+            Start::File(file) if file.may_lack_nodes => (Some(file), true),
             Start::File(file) => (Some(file), false),
             Start::Before(file) => (Some(file), true),
         };

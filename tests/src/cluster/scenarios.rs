@@ -236,3 +236,72 @@ fn a_replica_needs_votes_to_replace_its_primary() {
     play(3, 1, script);
     assert!(first_failure(3, 1, Fault::VotesLost, script).is_some());
 }
+
+#[test]
+fn a_vote_is_durable_before_it_is_sent() {
+    let script: Script = |world| {
+        world.crash(4, true);
+        world.order(3, Order::Failover(FailoverMode::Force));
+        world.run_until("the first is elected", |world| world.is_primary(3))?;
+        // Only the voter's file can tell the second candidate that the epoch is used.
+        world.crash(2, true);
+        world.split(|server| [2, 4].contains(&server));
+        world.start(2);
+        world.start(4);
+        world.run(TIMEOUT / 2)?;
+        world.order(4, Order::Failover(FailoverMode::Force));
+        world.run(TIMEOUT)
+    };
+    play(3, 2, script);
+    let found = first_failure(3, 2, Fault::SavedEarly, script);
+    assert!(
+        matches!(found, Some((Failure::SecondVote(_), _))),
+        "{found:?}"
+    );
+}
+
+#[test]
+fn a_primary_that_moves_during_the_promotion_does_not_undo_it() {
+    play(3, 3, |world| {
+        world.order(3, Order::Failover(FailoverMode::TakeOver));
+        let mut settings = world.servers[0].settings.clone();
+        settings.tls_port = 9999;
+        world.feed(0, Event::Configured(settings));
+        world.mix.is_managed = true;
+        world.run_until("the replica serves", |world| world.serves_first(3))
+    });
+}
+
+#[test]
+fn a_replica_is_not_elected_with_the_data_of_its_former_group() {
+    let script: Script = |world| {
+        // The offset of the new group falls behind that of the former one.
+        world.servers[1].is_paused = true;
+        world.run(5 * TIMEOUT)?;
+        world.crash(4, true);
+        world.order(3, Order::Replicate(world.id(1)));
+        let until = world.now + 5 * TIMEOUT;
+        world.servers[3].link = Link::Resting { until };
+        world.run(TIMEOUT / 2)?;
+        world.crash(1, true);
+        world.run(4 * TIMEOUT)
+    };
+    play(3, 2, script);
+    let found = first_failure(3, 2, Fault::DataMixedUp, script);
+    assert!(
+        matches!(found, Some((Failure::LostWrite(_), _))),
+        "{found:?}"
+    );
+}
+
+#[test]
+fn a_node_whose_file_ends_after_its_own_line_learns_the_others_again() {
+    play(3, 1, |world| {
+        world.crash(1, true);
+        let disk = &mut world.servers[1].disk;
+        let own = disk.file.as_deref().and_then(|text| text.lines().next());
+        (disk.file, disk.before) = (own.map(|line| format!("{line}\n")), None);
+        world.start(1);
+        Ok(())
+    });
+}

@@ -59,6 +59,8 @@ impl Mix {
         let primaries = one_of([3, 3, 4, 5]) as usize;
         let is_calm = one_of([1, 0, 0, 0]) == 1;
         let trouble = |often: u64| if is_calm { 0 } else { often };
+        // Incidents end all other troubles first, so half of the runs have none.
+        let incidents = trouble(one_of([0, 0, 4, 8]));
         let weights = vec![
             (Trouble::Cut, trouble(one_of([0, 0, 5, 10]))),
             (Trouble::Isolate, trouble(one_of([0, 5, 10, 20]))),
@@ -75,9 +77,9 @@ impl Mix {
                 Trouble::Operator,
                 if is_calm { 10 } else { one_of([0, 0, 5, 20]) },
             ),
-            (Trouble::Swap, trouble(one_of([0, 0, 6, 12]))),
-            (Trouble::Amnesia, trouble(one_of([0, 0, 3, 6]))),
-            (Trouble::Move, trouble(one_of([0, 0, 4, 8]))),
+            (Trouble::Swap, 2 * incidents),
+            (Trouble::Amnesia, incidents),
+            (Trouble::Move, incidents),
         ];
         Mix {
             primaries,
