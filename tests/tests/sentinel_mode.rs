@@ -378,6 +378,22 @@ fn edits_of_a_mounted_file_count_and_the_rest_of_the_state_stays() {
         has(r#""parallel-syncs", "3""#) && has(r#""quorum", "7""#),
         "{fields}"
     );
+    // Its discovery would cause a save.
+    other.kill();
+    // An edit ends a change by a command for good, also if the edit is undone.
+    assert!(say(&one, "SENTINEL SET group parallel-syncs 4").contains("OK"));
+    for value in [5, 3] {
+        one.kill();
+        append(&file, &format!("sentinel parallel-syncs group {value}\n"));
+        one.restart();
+        let fields = say(&one, "SENTINEL MASTER group");
+        let expected = format!(r#""parallel-syncs", "{value}""#);
+        assert!(fields.contains(&expected), "{fields}");
+        until("the state lacks the overridden change", || {
+            let state = fs::read_to_string(scene.path("sentinel.conf.state"));
+            !state.expect("it was saved").contains("parallel-syncs")
+        });
+    }
 }
 
 #[test]

@@ -213,6 +213,11 @@ impl Sentinel {
         }
     }
 
+    /// Makes the next event save the state, also if nothing has changed.
+    pub fn schedule_save(&mut self) {
+        self.cx.saves.need();
+    }
+
     /// Requests a save if one is due.
     fn start_save(&mut self) {
         let cx = &mut self.cx;

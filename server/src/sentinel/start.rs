@@ -65,11 +65,15 @@ pub(crate) fn prepare(loaded: &Loaded) -> Result<Prepared, String> {
         log_level: String::from_utf8_lossy(&settings.general.loglevel.show()).into_owned(),
         is_executable,
     };
-    let machine =
+    let mut machine =
         Sentinel::new(setup, steady_now()).map_err(|fault| match lines.get(fault.line) {
             Some(line) => line.refused(fault.why).to_string(),
             None => fault.why,
         })?;
+    if file.has_separate_state() {
+        // A change that an edit has overridden must leave the state, or it would count again when the edit is undone.
+        machine.schedule_save();
+    }
     Ok(Prepared {
         machine,
         file,

@@ -76,6 +76,12 @@ impl StateFile {
         Ok((StateFile { file, base, saved }, lines))
     }
 
+    /// True if a part of the state is in a separate file.
+    pub(super) fn has_separate_state(&self) -> bool {
+        let saved = self.saved.lock().unwrap_or_else(PoisonError::into_inner);
+        saved.place.is_some()
+    }
+
     /// Replaces the saved state, and syncs it to disk. `users` are declarations without the word `user`, and `lines` those of
     /// the state without the word `sentinel`.
     ///
