@@ -297,3 +297,24 @@ fn existing_files_are_kept_and_changed_backups_refused() {
 fn backup_path(backups: &str) -> String {
     only_backup(backups).display().to_string()
 }
+
+#[test]
+#[ignore = "starts processes"]
+fn restore_names_a_version_that_redis_7_0_refuses() {
+    let server = Server::with_options(2, &["--repl-diskless-sync-delay", "0"]);
+    let mut client = Client::connect(server.address()).expect("the server accepts connections");
+    let from = server.address().to_string();
+    for (line, is_named) in [("HSET h f v", false), ("HEXPIRE h 9999 FIELDS 1 f", true)] {
+        client.ask(line).expect("the server replies");
+        let scene = Scene::new("restored-version");
+        let backups = scene.path("backups");
+        assert_eq!(tool(&["backup", &backups, "--from", &from]).0, 0);
+        for log in ["yes", "no"] {
+            let into = scene.path(log);
+            let (status, said) = tool(&["restore", &backups, "--into", &into, "--appendonly", log]);
+            assert_eq!(status, 0, "{said}");
+            assert_eq!(said.contains("Redis 7.0"), is_named, "{said}");
+            assert_eq!(said.contains("has version 12"), is_named, "{said}");
+        }
+    }
+}

@@ -8,8 +8,10 @@ use std::process::ExitCode;
 use persistence::backup::draft::Draft;
 use persistence::backup::inventory::Inventory;
 use persistence::backup::restoration::{Restoration, backups};
-use persistence::disk::RealDisk;
+use persistence::disk::{Disk, RealDisk};
 use persistence::moment::Moment;
+use persistence::snapshot::LoadFault;
+use persistence::snapshot::reader::SnapshotReader;
 
 use super::options::{Flag, Options};
 use super::progress::ProgressLine;
@@ -35,6 +37,9 @@ const FLAGS: [Flag; 3] = [
     Flag::Value("appendonly"),
 ];
 
+/// Newest version of snapshots that Redis 7.0 loads.
+const NEWEST_OF_REDIS_7_0: u32 = 10;
+
 pub(super) fn run(arguments: &[OsString]) -> ExitCode {
     ended(restore(arguments))
 }
@@ -59,8 +64,8 @@ fn restore(arguments: &[OsString]) -> Result<(), String> {
             None => default_target(&backup),
         };
         match rebuild(&backup, &target, until, appendonly) {
-            Ok(options) => {
-                tell(&target, &options);
+            Ok(restored) => {
+                tell(&target, &restored);
                 return Ok(());
             }
             Err(Failed::Without(why)) => last = Err(why),
@@ -75,12 +80,25 @@ fn default_target(backup: &Path) -> PathBuf {
     PathBuf::from(format!("restored-{name}"))
 }
 
-fn tell(target: &Path, options: &str) {
+fn tell(target: &Path, Restored { options, version }: &Restored) {
+    if let Some(version) = version.filter(|version| *version > NEWEST_OF_REDIS_7_0) {
+        say(format_args!(
+            "The snapshot has version {version}: Darter loads it, but Redis 7.0 reads only versions up to {NEWEST_OF_REDIS_7_0}"
+        ));
+    }
     let path = std::path::absolute(target).unwrap_or_else(|_| target.to_owned());
     let path = path.display();
     say(format_args!(
         "{path}: the data is there. Start a server on it: darter --dir {path} {options}"
     ));
+}
+
+/// A data folder that was created.
+struct Restored {
+    /// Options for a server on it.
+    options: String,
+    /// Highest version of its snapshots; None if it has only a log of commands.
+    version: Option<u32>,
 }
 
 /// Reason why a backup was not restored.
@@ -91,13 +109,13 @@ enum Failed {
     For(String),
 }
 
-/// Creates the data folder. Returns the options for a server on it.
+/// Creates the data folder.
 fn rebuild(
     backup: &Path,
     target: &Path,
     until: Option<Moment>,
     appendonly: Option<bool>,
-) -> Result<String, Failed> {
+) -> Result<Restored, Failed> {
     let place = backup.display();
     let (mut progress, disk) = (ProgressLine::new(), &RealDisk);
     let inventory =
@@ -130,9 +148,26 @@ fn rebuild(
         })?;
     }
     let options = options_for(&draft, appendonly.unwrap_or(inventory.origin.appendonly));
+    let version = snapshot_version(&draft)
+        .map_err(|fault| Failed::For(format!("can't read {}: {fault}", target.display())))?;
     let finished = draft.finish();
     finished.map_err(|error| Failed::For(format!("can't write {}: {error}", target.display())))?;
-    Ok(options)
+    Ok(Restored { options, version })
+}
+
+/// Highest version of the snapshots in `draft`, including one at the start of a log.
+fn snapshot_version(draft: &Draft<'_>) -> Result<Option<u32>, LoadFault> {
+    let mut highest = None;
+    for file in draft.files() {
+        let source = RealDisk.open(&draft.folder().join(&file.name))?;
+        match SnapshotReader::new(source, file.bytes, u32::MAX, false) {
+            Ok(reader) => highest = highest.max(Some(u32::from(reader.version().0))),
+            Err(fault @ LoadFault::Disk(_)) => return Err(fault),
+            // The files are checked, so this one is a manifest or a log.
+            Err(_) => {}
+        }
+    }
+    Ok(highest)
 }
 
 /// Options with which a server finds the files of `draft`.
