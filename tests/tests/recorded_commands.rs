@@ -50,6 +50,14 @@ struct Primary {
 impl Primary {
     /// Makes the server of `client` its replica, with no data.
     fn of(client: &mut Client) -> Primary {
+        let mut primary = Primary::with_snapshot(client, EMPTY);
+        assert_eq!(primary.acknowledgement(), Some(0));
+        until_linked(client);
+        primary
+    }
+
+    /// Makes the server of `client` its replica, and sends `snapshot`.
+    fn with_snapshot(client: &mut Client, snapshot: &[u8]) -> Primary {
         let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).expect("a port is free");
         let port = listener.local_addr().expect("it listens").port();
         assert!(ask(client, &format!("REPLICAOF 127.0.0.1 {port}")).is_ok());
@@ -63,10 +71,12 @@ impl Primary {
         while primary.request().expect("the handshake goes on")[0] != "PSYNC" {
             primary.write(b"+OK\r\n");
         }
-        let head = format!("+FULLRESYNC {} 0\r\n${}\r\n", "a".repeat(40), EMPTY.len());
-        primary.write(&[head.as_bytes(), EMPTY].concat());
-        assert_eq!(primary.acknowledgement(), Some(0));
-        until_linked(client);
+        let head = format!(
+            "+FULLRESYNC {} 0\r\n${}\r\n",
+            "a".repeat(40),
+            snapshot.len()
+        );
+        primary.write(&[head.as_bytes(), snapshot].concat());
         primary
     }
 
@@ -159,6 +169,40 @@ fn a_replica_stops_before_a_command_that_it_cannot_run() {
     assert!(ask(&mut client, "CONFIG SET replica-promote-incomplete yes").is_ok());
     assert!(ask(&mut client, "REPLICAOF NO ONE").is_ok());
     assert_eq!(replication(&mut client, "role"), "master");
+}
+
+#[test]
+#[ignore = "starts processes"]
+fn a_snapshot_with_unknown_content_stops_the_replica_and_a_broken_one_does_not() {
+    let cases: [(&[u8], &str); 3] = [
+        (b"REDIS0010\x64\x01k\x01v", "unknown value type 100"),
+        (b"REDIS0099", "version 0099"),
+        (b"REDIS0010\xfe\x14\0\x01k\x01v", "more than 16 databases"),
+    ];
+    for mode in ["disabled", "swapdb"] {
+        let server = Server::with_options(2, &["--repl-diskless-load", mode]);
+        let mut client = connect(server.address());
+        for (start, reason) in cases {
+            for data in ["SET k old", "DEL k"] {
+                Primary::of(&mut client).confirm(&stream(data));
+                assert_eq!(replication(&mut client, "slave_priority"), "100");
+                let snapshot = [start, &EMPTY[9..]].concat();
+                Primary::with_snapshot(&mut client, &snapshot).await_close();
+                until("the replica is unfit", || {
+                    replication(&mut client, "slave_priority") == "0"
+                });
+                let mut field = |name| replication(&mut client, name);
+                assert_eq!(field("master_link_status"), "down");
+                assert_eq!(field("master_refused_command"), "(snapshot)");
+                assert!(field("master_refused_reason").contains(reason), "{reason}");
+                let reply = ask(&mut client, "REPLICAOF NO ONE").to_string();
+                assert!(reply.contains("could not load its snapshot"), "{reply}");
+            }
+        }
+        Primary::of(&mut client);
+        Primary::with_snapshot(&mut client, b"REDIS0010\0\x01k").await_close();
+        assert!(ask(&mut client, "REPLICAOF NO ONE").is_ok(), "{mode}");
+    }
 }
 
 fn bulk(text: &str) -> Reply {

@@ -28,7 +28,7 @@ use crate::offset::ReplicationOffset;
 
 /// Pause after a failed attempt, in milliseconds.
 const REST: i64 = 1000;
-/// Pause before a full resync after a command that can't run here, in milliseconds. It doubles with each further one.
+/// Pause before a full resync after a refused command or snapshot, in milliseconds. It doubles with each further one.
 const FIRST_HALT: i64 = 60_000;
 /// Longest such pause, in milliseconds.
 const LONGEST_HALT: i64 = 3_600_000;
@@ -162,7 +162,7 @@ pub struct Link {
     acknowledged: SteadyMillis,
     /// Length of the next pause of [`Link::halt`], in milliseconds.
     next_halt: i64,
-    /// True from [`Link::halt`] until a snapshot is loaded.
+    /// True from [`Link::halt`] or [`Link::refuse_snapshot`] until a snapshot is loaded.
     is_halted: bool,
     /// True if each server needs the caller's approval before PSYNC.
     needs_approval: bool,
@@ -304,6 +304,7 @@ impl Link {
         self.is_halted &= !is_good;
         let behind = match &mut self.stage {
             Stage::Loading { behind } => std::mem::take(behind),
+            Stage::LoadingAlone if self.is_halted => return self.pause_long(now),
             // The next connection continues the stream.
             Stage::LoadingAlone => {
                 self.stage = Stage::Resting { until: now };
@@ -348,6 +349,13 @@ impl Link {
         )));
         out.push(Action::Disconnect);
         self.pause_long(now);
+    }
+
+    /// Notes that the snapshot has content that can't be loaded here. The next one probably has it too, so the pause after this
+    /// sync is that of [`Link::halt`]. Returns it in seconds. The caller ends the sync with [`Link::part`] or [`Link::loaded`].
+    pub fn refuse_snapshot(&mut self) -> i64 {
+        self.is_halted = true;
+        self.next_halt / 1000
     }
 
     /// Handles timers. `timeout` is the longest silence of the primary, in milliseconds.

@@ -16,6 +16,8 @@ use engine::command::syntax::Check;
 use engine::command::table::{CommandId, table};
 use engine::limits::Limits;
 use engine::shard::DbIndex;
+use persistence::rdb::FaultKind;
+use persistence::snapshot::LoadFault;
 
 use crate::scripting::library_change::LibraryChange;
 
@@ -31,6 +33,9 @@ const WITHOUT_CLIENT: &[&str] = &[
     "script|load",
     "spublish",
 ];
+
+/// Stands for the command in the refusal of a snapshot.
+const SNAPSHOT: &str = "(snapshot)";
 
 /// Longest name or error in a refusal, in bytes.
 const LONGEST: usize = 128;
@@ -57,7 +62,7 @@ pub enum Admitted {
     Nothing,
 }
 
-/// A recorded command that this server can't run. Both texts are printable and fit a line.
+/// A recorded command that this server can't run, or a primary's snapshot that it can't load. Both texts are printable and fit a line.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Refusal {
     /// Name of the command, with that of its subcommand.
@@ -91,6 +96,34 @@ impl Refusal {
             command: command.to_owned(),
             error: Some(printable(error.trim_ascii_end())),
         })
+    }
+
+    /// The refusal for a snapshot, if `fault` shows content that this server lacks, and no damage or error of the disk.
+    pub fn of_snapshot(fault: &LoadFault) -> Option<Refusal> {
+        let reason = match fault {
+            LoadFault::Version(_) | LoadFault::Module(_) => fault.to_string(),
+            LoadFault::Databases(count) => format!("it needs more than {count} databases"),
+            LoadFault::Broken(fault) => match fault.kind {
+                FaultKind::ValueType(_) | FaultKind::HandedBack => fault.kind.to_string(),
+                _ => return None,
+            },
+            LoadFault::Disk(_)
+            | LoadFault::Signature
+            | LoadFault::Checksum(..)
+            | LoadFault::DuplicateKey(..) => return None,
+        };
+        Some(Refusal {
+            command: SNAPSHOT.to_owned(),
+            error: Some(printable(reason.as_bytes())),
+        })
+    }
+
+    /// The step that failed, as words that follow "could not".
+    pub fn failed_step(&self) -> String {
+        match self.command == SNAPSHOT {
+            true => "load its snapshot".to_owned(),
+            false => format!("run '{}'", self.command),
+        }
     }
 
     /// The reason in words.

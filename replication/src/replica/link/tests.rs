@@ -231,6 +231,25 @@ fn the_pauses_after_a_refused_command_are_long_and_grow() {
 }
 
 #[test]
+fn the_pauses_after_a_refused_snapshot_are_long_and_grow() {
+    let mut run = Run::introduced(None);
+    for (pause, is_closed) in [(FIRST_HALT, false), (2 * FIRST_HALT, true)] {
+        run.receive(format!("+FULLRESYNC {ID} 9\r\n$1\r\nx").as_bytes());
+        if is_closed {
+            run.step(|link, now, out| link.closed(now, out));
+        }
+        assert_eq!(run.link.refuse_snapshot(), pause / 1000);
+        run.step(|link, now, out| link.loaded(now, false, out));
+        run.tick_after(pause - 1);
+        assert_eq!(run.link.state(), LinkState::Connect);
+        run.tick_after(1);
+        assert_eq!(run.link.state(), LinkState::Connecting);
+        run.step(|link, now, out| link.connected(now, introduction(), None, out));
+        run.receive(b"+PONG\r\n+OK\r\n+OK\r\n+OK\r\n+OK\r\n");
+    }
+}
+
+#[test]
 fn a_silent_primary_is_disconnected() {
     for (talk, line) in [
         ("", "Timeout connecting"),

@@ -56,7 +56,7 @@ pub struct Applying {
     pub(super) is_member: bool,
     /// Last command received.
     pub(super) last: Option<CommandId>,
-    /// The command of the primary whose effect the data lacks, if there is one.
+    /// The command or snapshot of the primary whose effect the data lacks, if there is one.
     pub(super) refusal: Option<Refusal>,
     /// Progress of the applied stream in the append-only file.
     pub(super) durable: Durable,

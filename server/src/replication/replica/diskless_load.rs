@@ -66,6 +66,7 @@ impl ServerCore {
             Ok(loaded) => self.take_stages(attempt, loaded),
             Err(fault) => {
                 tracing::warn!("Internal error in RDB reading from the MASTER: {fault}");
+                self.with_followed(attempt, |_, followed| followed.note_load_fault(&fault));
                 self.clear_stages(attempt);
             }
         }

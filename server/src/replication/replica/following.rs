@@ -64,7 +64,7 @@ pub struct Report {
     pub was_joined: bool,
     /// True if the offset is not one of the primary's history: a full resync is required, and not complete.
     pub is_unrelated: bool,
-    /// The command of the primary whose effect the data lacks. Such a replica must not be promoted.
+    /// The command or snapshot of the primary whose effect the data lacks. Such a replica must not be promoted.
     pub refusal: Option<Refusal>,
     /// Bytes of the stream that have arrived, but are not applied yet.
     pub unapplied: u64,

@@ -5,9 +5,11 @@ mod on_core;
 use super::apply::Applying;
 use super::store::Store;
 use crate::config::topic::replication::Primary;
+use crate::log::recorded::Refusal;
 use crate::peers::links::PeerId;
 use crate::sessions::Connection;
 use engine::time::SteadyMillis;
+use persistence::snapshot::LoadFault;
 use replication::members::{MemberId, Welcome};
 use replication::replica::{Known, Link, LinkState};
 use runtime::net::ConnId;
@@ -74,6 +76,19 @@ impl Followed {
             lost: None,
             reported: None,
         }
+    }
+
+    /// Makes this replica unfit for promotion, and delays the next full resync, if `fault` is one of the snapshot's content.
+    pub(super) fn note_load_fault(&mut self, fault: &LoadFault) {
+        let Some(refusal) = Refusal::of_snapshot(fault) else {
+            return;
+        };
+        let (reason, seconds) = (refusal.reason(), self.link.refuse_snapshot());
+        tracing::warn!(
+            "Replication has stopped at a snapshot that this server can't load ({reason}). This replica lacks writes and won't \
+             be promoted. It requests a full resync in {seconds} seconds"
+        );
+        self.applying.refusal = Some(refusal);
     }
 
     /// True if core 0 must not read from the primary at present.

@@ -91,6 +91,7 @@ impl ServerCore {
             Stored::Whole(path) => core.empty_and_follow(attempt, path),
             Stored::GivenUp => {}
             Stored::Foreign(fault) => {
+                followed.note_load_fault(&fault);
                 let why = format!(
                     "The MASTER's snapshot can't be loaded, so the data here stays: {fault}"
                 );
@@ -187,6 +188,7 @@ impl ServerCore {
             Ok(brought) => brought.position.db(),
             Err(fault) => {
                 tracing::warn!("{fault}");
+                self.with_followed(attempt, |_, followed| followed.note_load_fault(&fault));
                 DbIndex(0)
             }
         };

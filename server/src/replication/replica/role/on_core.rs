@@ -113,9 +113,9 @@ impl ServerCore {
         let refusal = followed.applying.refusal.as_ref().filter(|_| !is_allowed);
         let error = refusal.map(|refusal| {
             CommandError::with(format!(
-                "ERR This replica lacks writes of its master, as it could not run '{}'. Set replica-promote-incomplete to \
+                "ERR This replica lacks writes of its master, as it could not {}. Set replica-promote-incomplete to \
                  yes to promote it anyway",
-                refusal.command
+                refusal.failed_step()
             ))
         });
         self.replication.followed = Some(followed);
