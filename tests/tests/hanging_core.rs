@@ -61,11 +61,26 @@ fn with_append_only_file() -> (HandDriven, [ClientId; 3]) {
 }
 
 #[test]
-fn a_core_without_pending_writes_delays_no_reply() {
+fn pending_reads_and_single_writes_delay_no_reply() {
+    for pending in ["GET a\r\nGET a", "SET a 1"] {
+        let (mut server, [first, second, _]) = with_append_only_file();
+        server.hang(Some(2));
+        assert_eq!(server.ask(second, pending), "");
+        assert_eq!(server.ask(first, "SET b 1"), "+OK\r\n", "{pending}");
+    }
+}
+
+#[test]
+fn a_write_waits_for_a_single_one_that_its_client_has_sent_before() {
     let (mut server, [first, second, _]) = with_append_only_file();
     server.hang(Some(2));
-    assert_eq!(server.ask(second, "GET a"), "");
-    assert_eq!(server.ask(first, "SET b 1"), "+OK\r\n");
+    for write in ["SET a 1", "SET c 1"] {
+        assert_eq!(server.ask(second, write), "");
+    }
+    assert_eq!(server.ask(first, "GET c"), "$-1\r\n");
+    server.hang(None);
+    server.settle();
+    assert_eq!(server.take_text(second), "+OK\r\n+OK\r\n");
 }
 
 #[test]

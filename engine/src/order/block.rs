@@ -290,7 +290,7 @@ pub struct Block {
     large: Vec<Vec<u8>>,
     /// End of the last operation, on the meter's clock.
     pub ended: u64,
-    /// True if the server counts this block among those that may write. The receiver clears it.
+    /// True if the server counts this block among those that other writes may depend on. The receiver clears it.
     pub is_counted: bool,
     /// Submission number of operations pushed from now on, see [`Op::submission`].
     pub(super) submission: u32,
@@ -658,6 +658,12 @@ impl Block {
     pub fn may_write(&self) -> bool {
         let is_read = |op: &Op| matches!(op.kind, OpKind::Run(id) if table().row(id).flags.contains(Flags::READONLY));
         !self.ops.iter().all(is_read)
+    }
+
+    /// True if each operation is a whole command of a client, not a part of work on several shards.
+    pub fn has_only_whole_commands(&self) -> bool {
+        let is_whole = |op: &Op| matches!(op.reply_to, ReplyTo::Client(_));
+        self.ops.iter().all(is_whole)
     }
 
     /// Empties the block for reuse. Large buffers are freed, as the next large word or reply may come much later.

@@ -79,7 +79,12 @@ impl Pipeline {
 
     /// As [`Pipeline::must_travel`], without changing any state.
     pub fn travels(&self, now: Stamp) -> bool {
-        self.is_served || self.travelled_at == Some(now)
+        self.is_served || self.has_travelled_at(now)
+    }
+
+    /// True if a command went through the mesh in the tick of logical time `now`.
+    pub fn has_travelled_at(&self, now: Stamp) -> bool {
+        self.travelled_at == Some(now)
     }
 
     /// Records that a blocked command was served, perhaps at a later logical time than that of this tick. Later

@@ -73,7 +73,6 @@ use crate::aof::state::Phase;
 use crate::config::Settings;
 use crate::config::topic::memory::EvictionPolicy;
 use crate::info::statistics::Statistics;
-use crate::log::journaling::{self, Journaling};
 use crate::log::replay::is_replay;
 use crate::replication::replica::apply::is_stream;
 use crate::scripting::pool::{Pool, Shared};
@@ -512,11 +511,11 @@ impl ServerCore {
 
     /// Passes the pending messages for other cores to `send`.
     pub fn take_mail(&mut self, mut send: impl FnMut(ShardId, Mail)) {
-        let is_journaled = journaling::is_on(&self.engine.shard_ref().log);
+        let (log, state) = (&self.engine.shard_ref().log, &self.process.append_only);
+        let is_replica = self.replication.is_following();
+        let count = self.log.journaling.begin_flush(log, is_replica, state);
         self.engine.take_requests(|to, mut block| {
-            if is_journaled {
-                Journaling::note_sent(&mut block, to, &self.process.append_only);
-            }
+            count(&mut block, to);
             send(to, Mail::Request(Request::Block(block)));
         });
         self.engine

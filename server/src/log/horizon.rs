@@ -1,11 +1,11 @@
-//! The horizon: a time before which all cores have run and journaled all messages that may write.
+//! The horizon: a time before which all cores have run and journaled all blocks that other writes may depend on.
 //!
 //! After a kill, a start restores the journal's writes up to the latest horizon. That is a state in which the server could have
 //! been: it has all parts of a command on several shards or none, and no write of a pipeline without the earlier ones. Only
-//! writes that a core ran for its own clients may be missing, if it had not ended its tick, and no client knows of those.
+//! single commands may be missing, which no client knows to have run and on which no other write depends.
 //!
 //! A core finds out whether a time has become a horizon by reading two cache lines of each core, without a message. A core has
-//! passed the time if its log is complete up to there, or if it has finished every block that was sent to it. So a sleeping core
+//! passed the time if its log is complete up to there, or if it has finished every counted block that was sent to it. So a sleeping core
 //! holds nothing back.
 //!
 //! Invariants:

@@ -4,12 +4,16 @@
 //! Invariant: output leaves only when a start would restore every write that it may report. These are the writes of this core,
 //! and those that other cores had reported when their last messages arrived. So the [horizon](super::horizon) that covers them
 //! is stored in the journal first. If the journal lacks entries, the append-only file must have those.
+//!
+//! Invariant: a block is counted for the horizon unless a start may leave out its writes without any others. That is so for whole
+//! commands whose clients wait for them before they send more. A client that does send more is held until the answer.
 
 use engine::effect::log_form::ShardLog;
 use engine::effect::readers::Reader;
 use engine::effect::stream::Entry;
 use engine::order::block::Block;
 use engine::order::core::Core;
+use engine::order::pipeline::Pipeline;
 use engine::order::{LogPosition, ShardId, Stamp};
 use persistence::aof::journal::Lane;
 
@@ -32,6 +36,8 @@ pub(crate) struct Journaling {
     reached: Stamp,
     /// Number of counted blocks that this core has received, and their number at the last report that had finished all.
     blocks: (u64, u64),
+    /// True if a command has followed an unanswered one of its client since the last flush.
+    has_pipeline: bool,
     /// True between a report and the wake-up of cores that wait for it.
     has_reported: bool,
 }
@@ -53,16 +59,39 @@ impl Journaling {
             needed: Stamp(0),
             reached: Stamp(0),
             blocks: (0, 0),
+            has_pipeline: false,
             has_reported: false,
         }
     }
 
-    /// Counts a block for `receiver` if it may write. To be called before the flush, while the file is on.
+    /// Notes the next command of the client that has this pipeline.
     #[inline]
-    pub(crate) fn note_sent(block: &mut Block, receiver: ShardId, state: &AppendOnlyState) {
-        block.is_counted = block.may_write();
-        if block.is_counted {
-            state.horizon.count_block(receiver);
+    pub(crate) fn note_command(&mut self, pipeline: &Pipeline) {
+        self.has_pipeline |= !pipeline.is_idle();
+    }
+
+    /// True if a client's next command must wait, as its unanswered one may have left in a block that was not counted.
+    #[inline]
+    pub(crate) fn must_wait(log: &ShardLog, pipeline: &Pipeline, now: Stamp) -> bool {
+        is_on(log) && pipeline.depth() == 1 && !pipeline.has_travelled_at(now)
+    }
+
+    /// Begins a flush. Returns a function that counts its blocks, each for its receiver. `is_replica` is true if the core submits
+    /// the stream of a primary, which is one long pipeline.
+    #[inline]
+    pub(crate) fn begin_flush<'s>(
+        &mut self,
+        log: &ShardLog,
+        is_replica: bool,
+        state: &'s AppendOnlyState,
+    ) -> impl Fn(&mut Block, ShardId) + use<'s> {
+        let has_pipeline = std::mem::take(&mut self.has_pipeline) || is_replica;
+        let is_on = is_on(log);
+        move |block, receiver| {
+            if is_on && (has_pipeline || !block.has_only_whole_commands()) && block.may_write() {
+                block.is_counted = true;
+                state.horizon.count_block(receiver);
+            }
         }
     }
 

@@ -31,6 +31,7 @@ impl ServerCore {
         if args.is_empty() {
             return;
         }
+        self.log.journaling.note_command(&connection.pipeline);
         let muted = connection.options.mutes_next();
         let resolve = || table().resolve_after(connection.last_command, args);
         match known.command.map_or_else(resolve, Ok) {

@@ -87,7 +87,8 @@ pub enum Hold {
     Output,
     /// Too many commands of the connection are running on other cores.
     UnderWay,
-    /// A script is running that may have to be rolled back and run again.
+    /// Earlier commands must be answered first: a script that may have to be rolled back and run again, or a command that the
+    /// journal's horizon does not wait for.
     Script,
     /// The client moves to another core, once its earlier commands are answered.
     Handover,

@@ -9,6 +9,7 @@ use engine::resp::request::{Parsed, ProtocolError, RequestLimits, Sender};
 
 use crate::core::ServerCore;
 use crate::core::output::Output;
+use crate::log::journaling::Journaling;
 use crate::sessions::batch;
 use crate::sessions::batch::{Batch, Known};
 use crate::sessions::{Connection, Hold};
@@ -134,6 +135,11 @@ impl ServerCore {
 
     /// Runs requests from the start of `input` until one has to wait or is incomplete.
     fn serve(&mut self, connection: &mut Connection, input: &[u8]) -> Served {
+        let (log, now) = (&self.engine.shard_ref().log, self.clock.logical);
+        if Journaling::must_wait(log, &connection.pipeline, now) {
+            connection.hold = Hold::Script;
+            return Served { used: 0, need: 0 };
+        }
         let mut batch = std::mem::take(&mut self.sessions.batch);
         std::mem::swap(&mut batch.parsing, &mut connection.input.partial);
         let (mut at, mut needed) = (0, 0);
