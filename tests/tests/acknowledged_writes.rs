@@ -243,7 +243,7 @@ fn a_failover_waits_for_missing_members_until_an_operator_gives_them_up() {
 /// The recipe of the manual, for a group that has lost two of its three machines.
 #[test]
 #[ignore = "starts processes"]
-fn long_an_operator_can_go_on_without_a_quorum_of_sentinels() {
+fn soak_an_operator_can_go_on_without_a_quorum_of_sentinels() {
     let group = Group::with_options("no-quorum", &[Watcher::Darter; 3], &MEMBER);
     until_counted(&group.nodes[0].server, 2);
     order(&group.nodes[0].server, "SET a 1");
@@ -263,7 +263,7 @@ fn long_an_operator_can_go_on_without_a_quorum_of_sentinels() {
 /// A replica of a replica gets no list of members with its copy.
 #[test]
 #[ignore = "starts processes"]
-fn long_a_promoted_copy_of_a_replica_continues_its_group() {
+fn soak_a_promoted_copy_of_a_replica_continues_its_group() {
     let Members { primary, replicas } = Members::start(2, &[]);
     order(&primary, "SET a 1");
     let member = &replicas[0].0;

@@ -322,13 +322,13 @@ fn a_replica_takes_over_from_a_primary_that_restarts_empty() {
 
 #[test]
 #[ignore = "starts processes"]
-fn long_a_replica_takes_over_from_an_empty_primary_under_redis_sentinel() {
+fn soak_a_replica_takes_over_from_an_empty_primary_under_redis_sentinel() {
     replica_takes_over_from_empty_primary("empty-redis", Watcher::Redis);
 }
 
 #[test]
 #[ignore = "starts processes"]
-fn long_a_replica_takes_over_from_a_primary_with_an_older_snapshot() {
+fn soak_a_replica_takes_over_from_a_primary_with_an_older_snapshot() {
     let mut pair = Pair::start("older", Watcher::Darter, &[]);
     let mut client = connect(pair.primary.address());
     for command in ["SAVE", "SET b 2"] {
@@ -343,7 +343,7 @@ fn long_a_replica_takes_over_from_a_primary_with_an_older_snapshot() {
 /// Even without persistence, a replica keeps the snapshot of its full copy.
 #[test]
 #[ignore = "starts processes"]
-fn long_a_promoted_replica_that_restarts_from_its_first_copy_is_replaced() {
+fn soak_a_promoted_replica_that_restarts_from_its_first_copy_is_replaced() {
     let mut pair = Pair::start("first-copy", Watcher::Darter, &[]);
     assert!(say(&pair.sentinel, &format!("SENTINEL FAILOVER {NAME}")).is_ok());
     pair.until_replica_takes_over();
@@ -365,7 +365,7 @@ fn long_a_promoted_replica_that_restarts_from_its_first_copy_is_replaced() {
 
 #[test]
 #[ignore = "starts processes"]
-fn long_a_replica_that_loads_its_files_later_takes_over() {
+fn soak_a_replica_that_loads_its_files_later_takes_over() {
     let mut pair = Pair::start("later", Watcher::Darter, &["--appendonly", "yes"]);
     until("the replica has its files", || {
         let mut client = connect(pair.replica.address());
@@ -386,7 +386,7 @@ fn long_a_replica_that_loads_its_files_later_takes_over() {
 
 #[test]
 #[ignore = "starts processes"]
-fn long_an_empty_primary_serves_if_no_replica_has_data() {
+fn soak_an_empty_primary_serves_if_no_replica_has_data() {
     let mut pair = Pair::start("no-data", Watcher::Darter, &[]);
     let mut client = connect(pair.primary.address());
     assert!(ask(&mut client, "FLUSHALL").is_ok());
@@ -403,7 +403,7 @@ fn long_an_empty_primary_serves_if_no_replica_has_data() {
 
 #[test]
 #[ignore = "starts processes"]
-fn long_an_operator_can_let_an_empty_primary_serve() {
+fn soak_an_operator_can_let_an_empty_primary_serve() {
     let mut pair = Pair::start("overruled", Watcher::Darter, &["--replica-priority", "0"]);
     pair.restart_primary();
     until("PING fails", || {
