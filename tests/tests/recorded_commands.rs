@@ -174,7 +174,8 @@ fn a_replica_stops_before_a_command_that_it_cannot_run() {
 #[test]
 #[ignore = "starts processes"]
 fn a_snapshot_with_unknown_content_stops_the_replica_and_a_broken_one_does_not() {
-    let cases: [(&[u8], &str); 3] = [
+    let cases: [(&[u8], &str); 4] = [
+        (b"REDIS0010\xf5\x0c#!js name=a\n", "functions library"),
         (b"REDIS0010\x64\x01k\x01v", "unknown value type 100"),
         (b"REDIS0099", "version 0099"),
         (b"REDIS0010\xfe\x14\0\x01k\x01v", "more than 16 databases"),
@@ -197,6 +198,10 @@ fn a_snapshot_with_unknown_content_stops_the_replica_and_a_broken_one_does_not()
                 assert!(field("master_refused_reason").contains(reason), "{reason}");
                 let reply = ask(&mut client, "REPLICAOF NO ONE").to_string();
                 assert!(reply.contains("could not load its snapshot"), "{reply}");
+                // A library is compiled only during the load.
+                if data == "SET k old" && reason != "functions library" {
+                    assert_eq!(ask(&mut client, "GET k"), bulk("old"), "{reason}");
+                }
             }
         }
         Primary::of(&mut client);

@@ -171,6 +171,9 @@ fn of_snapshot(fault: &LoadFault) -> &'static str {
              server with rdbchecksum no loads it as it is."
         }
         LoadFault::Databases(_) => "Load it with a higher `databases` setting.",
+        LoadFault::Library(_) => {
+            "Delete the library on the server that wrote it, and save a new snapshot."
+        }
         LoadFault::Module(_) => "Only a server with that module can load it.",
         LoadFault::DuplicateKey(..) => {
             "The program that wrote it has an error. Use an earlier one."

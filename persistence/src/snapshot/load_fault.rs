@@ -22,6 +22,8 @@ pub enum LoadFault {
     Databases(u32),
     /// The file contains a value of this module.
     Module(String),
+    /// A function library can't be created, for this reason.
+    Library(String),
     /// A key occurs twice in this database.
     DuplicateKey(String, u32),
 }
@@ -56,6 +58,7 @@ impl fmt::Display for LoadFault {
                 f,
                 "The RDB file contains module data I can't load: no matching module type '{name}'"
             ),
+            LoadFault::Library(why) => write!(f, "Failed creating the functions library: {why}"),
             LoadFault::DuplicateKey(key, db) => {
                 write!(f, "RDB has duplicated key '{key}' in DB {db}")
             }

@@ -101,7 +101,9 @@ impl Refusal {
     /// The refusal for a snapshot, if `fault` shows content that this server lacks, and no damage or error of the disk.
     pub fn of_snapshot(fault: &LoadFault) -> Option<Refusal> {
         let reason = match fault {
-            LoadFault::Version(_) | LoadFault::Module(_) => fault.to_string(),
+            LoadFault::Version(_) | LoadFault::Module(_) | LoadFault::Library(_) => {
+                fault.to_string()
+            }
             LoadFault::Databases(count) => format!("it needs more than {count} databases"),
             LoadFault::Broken(fault) => match fault.kind {
                 FaultKind::ValueType(_) | FaultKind::HandedBack => fault.kind.to_string(),

@@ -121,8 +121,7 @@ impl Brought {
 }
 
 fn library_fault(why: CommandError) -> LoadFault {
-    let why = format!("Failed creating the functions library: {}", why.line());
-    LoadFault::Disk(std::io::Error::other(why))
+    LoadFault::Library(why.line().to_owned())
 }
 
 /// Adds the file's function libraries to those of the server.

@@ -73,7 +73,8 @@ impl ServerCore {
     ) {
         log_transfer(size, "disk");
         let path = PathBuf::from(self.settings.snapshot.dbfilename.as_path());
-        let work = move |process: &Process| incoming.write_to(process, &path, has_data);
+        let databases = self.settings.general.databases;
+        let work = move |process: &Process| incoming.write_to(process, &path, databases, has_data);
         let then = move |core: &mut ServerCore, stored| core.snapshot_stored(attempt, stored);
         if let Err(error) = self.on_thread(work, then) {
             self.snapshot_stored(attempt, Stored::Failed(error));

@@ -106,7 +106,13 @@ impl Incoming {
 
     /// Writes the snapshot to a temporary file, and renames that to `path` once it is complete. With `has_data` it checks all
     /// records before: this server's data may only be deleted for a snapshot that can be loaded.
-    pub(super) fn write_to(self, process: &Process, path: &Path, has_data: bool) -> Stored {
+    pub(super) fn write_to(
+        self,
+        process: &Process,
+        path: &Path,
+        databases: u32,
+        has_data: bool,
+    ) -> Stored {
         let seconds = since_epoch().as_secs();
         let temp = PathBuf::from(format!("temp-{seconds}.{}.rdb", std::process::id()));
         let disk = &*process.disk;
@@ -116,7 +122,7 @@ impl Incoming {
             }
             file.sync()?;
             let size = disk.size(&temp)?;
-            let begun = SnapshotReader::new(disk.open(&temp)?, size, u32::MAX, false);
+            let begun = SnapshotReader::new(disk.open(&temp)?, size, databases, false);
             let looked = begun.and_then(|reader| {
                 if has_data {
                     check_records(reader)
