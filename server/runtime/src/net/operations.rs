@@ -204,9 +204,10 @@ impl NetOps {
         self.change_receive_of_any_stage(conn, Receive::pause);
     }
 
-    /// The socket, for setting its options. None if the ID is stale.
+    /// The socket, for setting its options. None if the connection is closed.
     pub fn fd(&self, conn: ConnId) -> Option<BorrowedFd<'_>> {
-        self.conns.get(conn).map(|connection| connection.fd.as_fd())
+        let connection = self.conns.get(conn).filter(|it| it.stage != Stage::Gone)?;
+        Some(connection.fd.as_fd())
     }
 
     /// True if the sockets use epoll instead of io_uring.
