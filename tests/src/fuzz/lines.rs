@@ -186,7 +186,13 @@ fn is_wanted(id: CommandId) -> bool {
     // Excludes DEBUG POPULATE, which creates any number of keys, and switches for tests: without active expiry the numbers of
     // keys differ between servers.
     let name = table().full_name(id);
-    let unwanted = ["debug|populate", "debug|set-active-expire"].contains(&name);
+    // A sleep may last for any time.
+    let unwanted = [
+        "debug|populate",
+        "debug|set-active-expire",
+        "debug|sleep-on-shards",
+    ]
+    .contains(&name);
     // Also excludes blocking commands, as their clients may get no reply. The simulation and the differential test cover these.
     let has_reply = !matches!(row.run, Run::Session(_) | Run::Blocking(_));
     !row.is_container() && has_reply && !unwanted
