@@ -56,7 +56,7 @@ pub fn choose(current: Option<&[u8]>, before: Option<&[u8]>, uses_tls: bool) -> 
     }
 }
 
-/// True if the text names an own id, and the copy has another one. Then somebody has put a new file into a used folder.
+/// True if the text names an own id, and the copy has another one. Then a new file was put into a used folder.
 fn is_of_another_node(text: &[u8], before: &NodesFile) -> bool {
     let mut lines = text.split(|byte| *byte == b'\n');
     let own = lines.find(|line| has_word(line, "myself"));

@@ -22,7 +22,7 @@ pub struct NodesFile {
     pub last_vote_epoch: u64,
     /// A server has written the text, and its last line is missing. So further nodes may be missing, too.
     pub may_lack_nodes: bool,
-    /// What was missing or unusable in the text, but does not keep Redis from reading it.
+    /// Missing or unusable parts of the text that do not keep Redis from reading it.
     pub flaws: Vec<FileFault>,
 }
 

@@ -127,7 +127,7 @@ impl Machine {
         self.send_fail(key);
     }
 
-    /// Marks a suspected node as failed if its address has another owner, and nobody reaches it elsewhere. Redis stops reporting
+    /// Marks a suspected node as failed if its address has another owner, and no node reaches it elsewhere. Redis stops reporting
     /// such a node, so with Redis among the primaries a majority of reports may never come.
     pub(super) fn consider_displaced(&mut self, key: NodeKey) {
         let node = &self.table[key];

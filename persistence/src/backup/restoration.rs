@@ -26,7 +26,7 @@ pub struct Restoration<'r> {
     pub folder: &'r Path,
     /// Inventory of the backup.
     pub inventory: &'r Inventory,
-    /// Whether the data is meant for a server with an append-only file. None if it is for both kinds.
+    /// True if the data is meant for a server with an append-only file. None if it is for both kinds.
     pub appendonly: Option<bool>,
     /// Point in time: later writes are left out.
     pub until: Option<Moment>,

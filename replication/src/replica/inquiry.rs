@@ -12,7 +12,7 @@ const LONGEST: usize = 1 << 20;
 /// Reply to a question: its text, or an error without the leading `-`.
 pub type Answer = Result<String, String>;
 
-/// What a server says about itself.
+/// A server's description of itself.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Answers {
     /// Reply to CLUSTER MYID.

@@ -9,7 +9,7 @@
 //! holds nothing back.
 //!
 //! Invariants:
-//! - A block is counted before it is published. So whoever knows of a write also sees the count of all earlier blocks.
+//! - A block is counted before it is published. So a core that knows of a write also sees the count of all earlier blocks.
 //! - A core reports after it has journaled, and before its flush.
 //! - No wake-up is lost: a waiting core registers and then checks again; a reporting core reports and then looks for registrations.
 

@@ -197,7 +197,7 @@ impl World {
             }
             Trouble::Swap => {
                 let other = self.dice.below(count as u64) as usize;
-                // Servers that are down have old addresses in their files. If all those are wrong, nobody finds the others.
+                // Servers that are down have old addresses in their files. If all those are wrong, no node finds the others.
                 if (0..count).all(|server| self.is_awake(server)) && self.disagreement().is_none() {
                     self.swap_addresses(server, other)?;
                 }
