@@ -1,5 +1,6 @@
 //! Waits for input on many connections with a single thread.
 
+use std::mem::MaybeUninit;
 use std::net::TcpStream;
 use std::time::Duration;
 
@@ -13,7 +14,6 @@ const TOGETHER: usize = 256;
 /// An epoll instance that waits for input on many connections.
 pub struct Arrivals {
     epoll: rustix::fd::OwnedFd,
-    events: Vec<epoll::Event>,
 }
 
 impl Arrivals {
@@ -24,7 +24,6 @@ impl Arrivals {
     pub fn new() -> Result<Self, Failure> {
         Ok(Arrivals {
             epoll: epoll::create(epoll::CreateFlags::CLOEXEC)?,
-            events: Vec::with_capacity(TOGETHER),
         })
     }
 
@@ -49,10 +48,10 @@ impl Arrivals {
     /// A signal interrupted the wait.
     pub fn wait(&mut self, most: Option<Duration>, ready: &mut Vec<usize>) -> Result<(), Failure> {
         let most = most.map(Timespec::try_from).transpose()?;
-        let room = rustix::buffer::spare_capacity(&mut self.events);
-        epoll::wait(&self.epoll, room, most.as_ref())?;
+        let mut room = [MaybeUninit::uninit(); TOGETHER];
+        let (events, _) = epoll::wait(&self.epoll, &mut room, most.as_ref())?;
         ready.clear();
-        ready.extend(self.events.drain(..).map(|event| event.data.u64() as usize));
+        ready.extend(events.iter().map(|event| event.data.u64() as usize));
         Ok(())
     }
 }

@@ -39,28 +39,6 @@ impl Client {
         self.reply()
     }
 
-    /// Sends encoded `requests`, and returns the total length of their replies in bytes. No reply may be `PONG`.
-    ///
-    /// # Errors
-    /// The connection breaks, or a reply is an error or a null.
-    pub fn length_of_replies(&mut self, requests: &[u8]) -> Result<usize, Failure> {
-        let mut requests = requests.to_vec();
-        append_request(&mut requests, &["PING"]);
-        self.stream.get_mut().write_all(&requests)?;
-        let mut length = 0;
-        loop {
-            let mut line = Vec::new();
-            self.stream.read_until(b'\n', &mut line)?;
-            match &line[..] {
-                b"+PONG\r\n" => return Ok(length),
-                b"" => return Err("the server closed the connection".into()),
-                b"$-1\r\n" => return Err("the server replied null".into()),
-                [b'-', ..] => return Err(String::from_utf8_lossy(&line).trim().into()),
-                _ => length += line.len(),
-            }
-        }
-    }
-
     /// The socket. All replies must have been read.
     pub fn into_stream(self) -> TcpStream {
         self.stream.into_inner()
@@ -98,17 +76,18 @@ impl Client {
         Ok(())
     }
 
-    /// Value of a field of INFO, if the server has it.
+    /// Numeric value of a field of INFO, if the server has it.
     pub fn info(&mut self, section: &str, field: &str) -> Option<u64> {
+        self.info_text(section, field)?.parse().ok()
+    }
+
+    /// Value of a field of INFO, if the server has it.
+    pub fn info_text(&mut self, section: &str, field: &str) -> Option<String> {
         let text = self.ask(&[b"INFO", section.as_bytes()]).ok()?;
         let text = String::from_utf8_lossy(&text);
-        text.lines().find_map(|line| {
-            line.strip_prefix(field)?
-                .strip_prefix(':')?
-                .trim()
-                .parse()
-                .ok()
-        })
+        let mut lines = text.lines();
+        let value = lines.find_map(|line| line.strip_prefix(field)?.strip_prefix(':'))?;
+        Some(value.trim().to_owned())
     }
 
     /// Reads the keys with these numbers. Returns for each of them if it exists.

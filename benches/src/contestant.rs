@@ -1,5 +1,6 @@
 //! A server program to measure, and its command line.
 
+use std::net::SocketAddrV4;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::str::FromStr;
@@ -72,8 +73,8 @@ impl Contestant {
         self.dialect == Dialect::Darter
     }
 
-    /// Command that serves on `port` of 127.0.0.1, without persistence.
-    pub fn command(&self, port: u16, shards: u16) -> Command {
+    /// Command that serves at `address`, without persistence.
+    pub fn command(&self, address: SocketAddrV4, shards: u16) -> Command {
         let mut command = Command::new(&self.path);
         if let Some((launcher, arguments)) = self.launcher.split_first() {
             command = Command::new(launcher);
@@ -81,9 +82,9 @@ impl Contestant {
         }
         command.args([
             "--bind",
-            "127.0.0.1",
+            &address.ip().to_string(),
             "--port",
-            &port.to_string(),
+            &address.port().to_string(),
             "--save",
             "",
             "--appendonly",
@@ -130,11 +131,12 @@ mod tests {
 
     #[test]
     fn only_darter_gets_the_number_of_shards() {
+        let address = "127.0.0.1:7001".parse().unwrap();
         let redis: Contestant = "old=/usr/bin/redis-server --io-threads 2".parse().unwrap();
         let darter: Contestant = "new=/somewhere/darter".parse().unwrap();
         assert_eq!((redis.has_shards(), darter.has_shards()), (false, true));
-        assert!(words(&redis.command(7001, 2)).ends_with(&["--io-threads".into(), "2".into()]));
-        assert!(words(&darter.command(7001, 2)).ends_with(&["--shards".into(), "2".into()]));
+        assert!(words(&redis.command(address, 2)).ends_with(&["--io-threads".into(), "2".into()]));
+        assert!(words(&darter.command(address, 2)).ends_with(&["--shards".into(), "2".into()]));
         assert!("no path".parse::<Contestant>().is_err());
         assert!("empty=".parse::<Contestant>().is_err());
     }

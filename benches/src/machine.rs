@@ -101,6 +101,19 @@ pub fn processors() -> Result<usize, Failure> {
     Ok(lines.saturating_sub(1).max(1))
 }
 
+/// Model of the processors and version of the kernel.
+///
+/// # Errors
+/// There is no `/proc`.
+pub fn description() -> Result<String, Failure> {
+    let processors = fs::read_to_string("/proc/cpuinfo")?;
+    let mut lines = processors.lines();
+    let model = lines.find_map(|line| line.strip_prefix("model name")?.split_once(": "));
+    let model = model.map_or(std::env::consts::ARCH, |(_, model)| model);
+    let kernel = fs::read_to_string("/proc/sys/kernel/osrelease")?;
+    Ok(format!("{model}, Linux {}", kernel.trim()))
+}
+
 /// Times of all processors since the system start, in ticks.
 fn processor_times() -> Result<[u64; 8], Failure> {
     let stat = fs::read_to_string("/proc/stat")?;

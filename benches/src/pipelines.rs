@@ -4,7 +4,7 @@
 //! A measurement needs no new connections or processes, so it can be short. Servers can take turns several times a second, and
 //! other processes disturb all of them equally.
 
-use std::io::{ErrorKind, Read, Write};
+use std::io::{Read, Write};
 use std::net::TcpStream;
 use std::time::{Duration, Instant};
 
@@ -14,6 +14,7 @@ use crate::Failure;
 use crate::arrivals::Arrivals;
 use crate::placement;
 use crate::redis_benchmark::{Load, Seen};
+use crate::replies::Replies;
 use crate::running::Running;
 use crate::sample::{Meter, Sample};
 use crate::template::Template;
@@ -24,12 +25,9 @@ const PATIENCE: Duration = Duration::from_secs(60);
 /// See the top of the file.
 pub struct Pipelines<'a> {
     server: &'a Running,
-    load: Load,
     arrivals: Arrivals,
     conns: Vec<Conn>,
     template: Template,
-    /// Length of the replies to a pipeline in bytes.
-    replies: usize,
     /// Number of requests of the last run.
     requests: f64,
     /// Buffer for replies.
@@ -39,18 +37,29 @@ pub struct Pipelines<'a> {
 struct Conn {
     stream: TcpStream,
     sent_at: Instant,
-    /// Bytes of replies that have not arrived.
-    missing: usize,
+    replies: Replies,
 }
 
 impl<'a> Pipelines<'a> {
-    /// Connects to `server`, whose replies to the commands of `load` must all have the same length.
+    /// Connects to `server`. No reply to the commands of `load` may be a null.
     ///
     /// # Errors
-    /// The server does not accept, or refuses the command.
+    /// The server does not accept.
     pub fn new(server: &'a Running, load: Load) -> Result<Self, Failure> {
-        let streams = (0..load.connections).map(|_| Ok(server.connect()?.into_stream()));
-        Pipelines::over(streams.collect::<Result<_, Failure>>()?, server, load)
+        Pipelines::of(Template::new(&load), load.connections as usize, server)
+    }
+
+    /// As [`Pipelines::new`], for any commands.
+    ///
+    /// # Errors
+    /// The server does not accept.
+    pub fn of(
+        template: Template,
+        connections: usize,
+        server: &'a Running,
+    ) -> Result<Self, Failure> {
+        let streams = (0..connections).map(|_| Ok(server.connect()?.into_stream()));
+        Pipelines::over(streams.collect::<Result<_, Failure>>()?, server, template)
     }
 
     /// As [`Pipelines::new`], with connections that are distributed evenly over the cores of Darter.
@@ -59,31 +68,34 @@ impl<'a> Pipelines<'a> {
     /// As [`Pipelines::new`] and [`placement::even`].
     pub fn on_all_cores(server: &'a Running, load: Load) -> Result<Self, Failure> {
         let streams = placement::even(server, load.connections as usize)?;
-        Pipelines::over(streams, server, load)
+        Pipelines::over(streams, server, Template::new(&load))
     }
 
-    fn over(streams: Vec<TcpStream>, server: &'a Running, load: Load) -> Result<Self, Failure> {
-        let mut template = Template::new(&load);
-        let replies = server.connect()?.length_of_replies(template.fill())?;
+    fn over(
+        streams: Vec<TcpStream>,
+        server: &'a Running,
+        template: Template,
+    ) -> Result<Self, Failure> {
         let arrivals = Arrivals::new()?;
         let mut conns = Vec::new();
         for (number, stream) in streams.into_iter().enumerate() {
             arrivals.watch(&stream, number)?;
+            // A write waits if the pipeline is longer than the socket's buffer. Reads follow readiness, so they never wait.
+            stream.set_nonblocking(false)?;
+            stream.set_write_timeout(Some(PATIENCE))?;
             conns.push(Conn {
                 stream,
                 sent_at: Instant::now(),
-                missing: 0,
+                replies: Replies::default(),
             });
         }
         Ok(Pipelines {
             server,
-            load,
             arrivals,
             conns,
             template,
-            replies,
             requests: 0.0,
-            room: vec![0; 64 << 10],
+            room: vec![0; 128 << 10],
         })
     }
 
@@ -97,32 +109,10 @@ impl<'a> Pipelines<'a> {
     /// # Errors
     /// A connection breaks, or nothing was answered.
     pub fn run(&mut self, length: Duration) -> Result<Sample, Failure> {
-        let mut latencies = Histogram::<u64>::new_with_bounds(1, 60_000_000_000, 3)?;
         let (meter, begun) = (Meter::start(self.server)?, Instant::now());
-        let mut under_way = self.conns.len();
-        let mut ready = Vec::new();
-        for number in 0..self.conns.len() {
-            self.send(number)?;
-        }
-        while under_way > 0 {
-            self.arrivals.wait(Some(PATIENCE), &mut ready)?;
-            if ready.is_empty() {
-                return Err("replies are missing, or shorter than the first one".into());
-            }
-            let is_over = begun.elapsed() >= length;
-            for &number in &ready {
-                if let Some(latency) = self.receive(number)? {
-                    latencies.saturating_record(latency.as_nanos() as u64);
-                    match is_over {
-                        true => under_way -= 1,
-                        false => self.send(number)?,
-                    }
-                }
-            }
-        }
+        let latencies = self.exchange(length)?;
         let elapsed = begun.elapsed();
         let (spent, others) = meter.stop()?;
-        self.requests = latencies.len() as f64 * f64::from(self.load.pipeline);
         let millis = |share| latencies.value_at_quantile(share) as f64 / 1e6;
         Ok(Sample {
             seen: Seen {
@@ -136,28 +126,54 @@ impl<'a> Pipelines<'a> {
         })
     }
 
+    /// As [`Pipelines::run`], but returns only the latencies of the pipelines, in nanoseconds.
+    ///
+    /// # Errors
+    /// A connection breaks, or a reply is missing, an error or a null.
+    pub fn exchange(&mut self, length: Duration) -> Result<Histogram<u64>, Failure> {
+        let mut latencies = Histogram::<u64>::new_with_bounds(1, 60_000_000_000, 3)?;
+        let begun = Instant::now();
+        let mut under_way = self.conns.len();
+        let mut ready = Vec::new();
+        for number in 0..self.conns.len() {
+            self.send(number)?;
+        }
+        while under_way > 0 {
+            self.arrivals.wait(Some(PATIENCE), &mut ready)?;
+            if ready.is_empty() {
+                return Err("replies are missing".into());
+            }
+            let is_over = begun.elapsed() >= length;
+            for &number in &ready {
+                if let Some(latency) = self.receive(number)? {
+                    latencies.saturating_record(latency.as_nanos() as u64);
+                    match is_over {
+                        true => under_way -= 1,
+                        false => self.send(number)?,
+                    }
+                }
+            }
+        }
+        self.requests = latencies.len() as f64 * self.template.length() as f64;
+        Ok(latencies)
+    }
+
     fn send(&mut self, number: usize) -> Result<(), Failure> {
-        let request = self.template.fill();
         let conn = &mut self.conns[number];
-        (conn.sent_at, conn.missing) = (Instant::now(), self.replies);
-        // An empty socket buffer has room for a pipeline.
+        conn.replies.expect(self.template.length());
+        let request = self.template.fill();
+        conn.sent_at = Instant::now();
         Ok(conn.stream.write_all(request)?)
     }
 
     /// Returns the latency of the pipeline after its last reply.
     fn receive(&mut self, number: usize) -> Result<Option<Duration>, Failure> {
         let conn = &mut self.conns[number];
-        match conn.stream.read(&mut self.room) {
-            Ok(0) => Err("the server hung up".into()),
-            Ok(count) if count > conn.missing || self.room[0] == b'-' => {
-                Err("a reply is an error, or longer than the first one".into())
-            }
-            Ok(count) => {
-                conn.missing -= count;
-                Ok((conn.missing == 0).then(|| conn.sent_at.elapsed()))
-            }
-            Err(error) if error.kind() == ErrorKind::WouldBlock => Ok(None),
-            Err(error) => Err(error.into()),
+        let count = conn.stream.read(&mut self.room)?;
+        if count == 0 {
+            return Err("the server hung up".into());
         }
+        let is_complete = conn.replies.consume(&self.room[..count])?;
+        Ok(is_complete.then(|| conn.sent_at.elapsed()))
     }
 }

@@ -3,7 +3,7 @@
 use std::io;
 use std::process::{Child, Command};
 
-use rustix::thread::{CpuSet, sched_setaffinity};
+use rustix::thread::{CpuSet, sched_getaffinity, sched_setaffinity};
 
 /// Set of processor numbers.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -18,6 +18,27 @@ impl Processors {
     /// The first `count` processors.
     pub fn first(count: usize) -> Self {
         Processors((0..count).collect())
+    }
+
+    /// The processors that the calling thread may use.
+    ///
+    /// # Errors
+    /// The kernel does not report them.
+    pub fn allowed() -> io::Result<Self> {
+        let set = sched_getaffinity(None)?;
+        let all = (0..CpuSet::MAX_CPU).filter(|processor| set.is_set(*processor));
+        Ok(Processors(all.collect()))
+    }
+
+    /// Number of processors.
+    pub fn count(&self) -> usize {
+        self.0.len()
+    }
+
+    /// The first `count` processors and the others; None if there are no others.
+    pub fn split(&self, count: usize) -> Option<(Self, Self)> {
+        let (first, others) = self.0.split_at_checked(count)?;
+        (!others.is_empty()).then(|| (Processors(first.into()), Processors(others.into())))
     }
 
     /// A separate set for each processor.
@@ -51,14 +72,9 @@ impl Processors {
         &self,
         work: impl FnOnce() -> Result<T, E> + Send,
     ) -> Result<T, E> {
-        std::thread::scope(|scope| {
-            let worker = scope.spawn(|| {
-                self.stay()?;
-                work()
-            });
-            worker
-                .join()
-                .unwrap_or_else(|panic| std::panic::resume_unwind(panic))
+        on_own_thread(|| {
+            self.stay()?;
+            work()
         })
     }
 
@@ -71,4 +87,16 @@ impl Processors {
         self.0.iter().for_each(|processor| set.set(*processor));
         Ok(sched_setaffinity(None, &set)?)
     }
+}
+
+/// Runs `work` on a new thread, whose processors and namespace it may change, and waits for its result.
+pub(crate) fn on_own_thread<T: Send>(work: impl FnOnce() -> T + Send) -> T {
+    std::thread::scope(|scope| joined(scope.spawn(work)))
+}
+
+/// Result of a thread. Its panic continues in the caller.
+pub(crate) fn joined<T>(thread: std::thread::ScopedJoinHandle<'_, T>) -> T {
+    thread
+        .join()
+        .unwrap_or_else(|panic| std::panic::resume_unwind(panic))
 }

@@ -1,9 +1,9 @@
 //! A running server.
 //!
-//! Invariant: it listens on 127.0.0.1 only, and is stopped by its process ID when its [`Running`] is dropped, or earlier.
+//! Invariant: it listens on 127.0.0.1 or in a private network namespace only, and is stopped by its process ID when its [`Running`] is dropped, or earlier.
 
 use std::fs::File;
-use std::net::{Ipv4Addr, SocketAddr, TcpListener};
+use std::net::{Ipv4Addr, SocketAddr, SocketAddrV4, TcpListener};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Stdio};
 use std::time::{Duration, Instant};
@@ -43,13 +43,25 @@ impl Running {
         shards: u16,
         processors: &Processors,
     ) -> Result<Self, Failure> {
+        Running::start_at(Ipv4Addr::LOCALHOST, contestant, shards, processors)
+    }
+
+    /// As [`Running::start`], at an address of the calling thread's network namespace.
+    pub(crate) fn start_at(
+        host: Ipv4Addr,
+        contestant: &Contestant,
+        shards: u16,
+        processors: &Processors,
+    ) -> Result<Self, Failure> {
         let port = free_port()?;
-        let log = std::env::temp_dir().join(format!("load-{}-{port}.log", std::process::id()));
+        let address = SocketAddrV4::new(host, port);
+        let name = format!("load-{}-{host}-{port}.log", std::process::id());
+        let log = std::env::temp_dir().join(name);
         let folder = log.with_extension("d");
         std::fs::create_dir_all(&folder)?;
         let errors = File::create(&log)?;
         let out = errors.try_clone()?;
-        let mut command = contestant.command(port, shards);
+        let mut command = contestant.command(address, shards);
         command
             .stdin(Stdio::null())
             .stdout(out)
@@ -58,10 +70,9 @@ impl Running {
         let child = processors
             .spawn(&mut command)
             .map_err(|why| format!("{}: {why}", contestant.name))?;
-        let address = (Ipv4Addr::LOCALHOST, port).into();
         let mut running = Running {
             name: contestant.name.clone(),
-            address,
+            address: address.into(),
             clients: processors.of_clients().each(),
             child,
             log,

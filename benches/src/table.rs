@@ -2,12 +2,16 @@
 
 use std::fmt;
 
+use crate::Failure;
+
 /// A table that is printed as text.
 pub struct Table {
     title: String,
     rows: Vec<Vec<String>>,
     /// Lines printed below the rows.
     notes: Vec<String>,
+    /// Number of notes on things that could not be measured.
+    skipped: usize,
     /// Table printed after this one.
     next: Option<Box<Table>>,
 }
@@ -19,6 +23,7 @@ impl Table {
             title: title.to_owned(),
             rows: vec![columns.iter().map(|name| (*name).to_owned()).collect()],
             notes: Vec::new(),
+            skipped: 0,
             next: None,
         }
     }
@@ -32,6 +37,39 @@ impl Table {
     /// Adds a line below the rows.
     pub fn note(&mut self, line: String) {
         self.notes.push(line);
+    }
+
+    /// Adds a note on something that could not be measured, and counts it.
+    pub fn skip(&mut self, what: &str, why: &Failure) {
+        self.note(format!("skipped {what}: {why}"));
+        self.skipped += 1;
+    }
+
+    /// Number of things that this table and the following ones lack.
+    pub fn skipped(&self) -> usize {
+        self.skipped + self.next.as_ref().map_or(0, |next| next.skipped())
+    }
+
+    /// This table and the following ones as Markdown.
+    pub fn markdown(&self) -> String {
+        let mut lines: Vec<String> = self
+            .rows
+            .iter()
+            .map(|row| format!("| {} |", row.join(" | ")))
+            .collect();
+        lines.insert(1, "|---".repeat(self.rows[0].len()) + "|");
+        let notes: String = self
+            .notes
+            .iter()
+            .map(|note| format!("\n{note}\n"))
+            .collect();
+        let next = self.next.as_ref().map(|next| next.markdown());
+        format!(
+            "\n{}\n\n{}\n{notes}{}",
+            self.title,
+            lines.join("\n"),
+            next.unwrap_or_default()
+        )
     }
 
     /// Adds a row, with one cell for each column.
@@ -103,6 +141,19 @@ mod tests {
         let second = Table::new("second", &["b"]);
         let both = Table::new("first", &["a"]).followed_by(second);
         assert_eq!(both.to_string(), "\nfirst\na\n\nsecond\nb\n");
+    }
+
+    #[test]
+    fn markdown_has_all_tables_and_what_they_skip() {
+        let mut second = Table::new("second", &["b", "c"]);
+        second.row(vec!["1".into(), "2".into()]);
+        second.skip("d", &"no tool".into());
+        let both = Table::new("first", &["a"]).followed_by(second);
+        assert_eq!(both.skipped(), 1);
+        assert_eq!(
+            both.markdown(),
+            "\nfirst\n\n| a |\n|---|\n\nsecond\n\n| b | c |\n|---|---|\n| 1 | 2 |\n\nskipped d: no tool\n"
+        );
     }
 
     #[test]

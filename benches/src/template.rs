@@ -1,6 +1,6 @@
-//! The bytes of a pipeline of equal commands, in which only the numbers of the keys change.
+//! The bytes of pipelines, in which only the numbers of the keys change.
 //!
-//! A client that shares the processors with a server must be cheap, so the pipeline is encoded once.
+//! A client that shares the processors with a server must be cheap, so each pipeline is encoded once.
 
 use crate::client::{append_request, spread};
 use crate::redis_benchmark::{Load, Test};
@@ -8,14 +8,26 @@ use crate::redis_benchmark::{Load, Test};
 /// Placeholder for the number of a key, as in redis-benchmark. It is as long as the number.
 const NUMBER: &[u8] = b"__rand_int__";
 
-/// An encoded pipeline.
+/// Encoded pipelines, which are sent in turn.
+#[derive(Clone)]
 pub struct Template {
-    bytes: Vec<u8>,
-    /// Offsets of the placeholders.
-    places: Vec<usize>,
+    pipelines: Vec<Encoded>,
+    /// Index of the next pipeline.
+    next: usize,
+    /// Number of commands in a pipeline.
+    length: usize,
     keys: u64,
+    /// Number of digits that differ between keys.
+    digits: usize,
     /// Number of keys chosen so far.
     chosen: u64,
+}
+
+#[derive(Clone)]
+struct Encoded {
+    bytes: Vec<u8>,
+    /// Offsets of the ends of the numbers.
+    ends: Vec<usize>,
 }
 
 impl Template {
@@ -29,28 +41,67 @@ impl Template {
             Test::Named(name) => unreachable!("only redis-benchmark knows the test {name}"),
             Test::Command(_, words) => words.split(' ').collect(),
         };
-        let mut bytes = Vec::new();
-        (0..load.pipeline).for_each(|_| append_request(&mut bytes, &words));
-        let places = (0..bytes.len()).filter(|at| bytes[*at..].starts_with(NUMBER));
+        Template::repeating(&[words], load.pipeline as usize, load.keys)
+    }
+
+    /// The endless repetition of `commands`, cut into pipelines of `length`. Each placeholder gets a number below `keys`.
+    pub fn repeating(commands: &[Vec<&str>], length: usize, keys: u64) -> Self {
+        let mut endless = commands.iter().cycle();
+        let mut pipelines = Vec::new();
+        while pipelines.is_empty() || !(pipelines.len() * length).is_multiple_of(commands.len()) {
+            pipelines.push(Encoded::new(endless.by_ref().take(length)));
+        }
         Template {
-            places: places.collect(),
-            bytes,
-            keys: load.keys,
+            pipelines,
+            next: 0,
+            length,
+            keys,
+            digits: (keys - 1).to_string().len().min(NUMBER.len()),
             chosen: 0,
         }
     }
 
-    /// The pipeline with the next keys.
+    /// The same pipelines with another sequence of keys for each `client`.
+    pub fn for_client(&self, client: usize) -> Self {
+        Template {
+            chosen: (client as u64) << 40,
+            ..self.clone()
+        }
+    }
+
+    /// Number of commands in a pipeline.
+    pub fn length(&self) -> usize {
+        self.length
+    }
+
+    /// The next pipeline, with the next keys.
     pub fn fill(&mut self) -> &[u8] {
-        for &at in &self.places {
+        let current = self.next;
+        self.next = (current + 1) % self.pipelines.len();
+        let Encoded { bytes, ends } = &mut self.pipelines[current];
+        for &end in &*ends {
             let mut number = spread(self.chosen, self.keys);
             self.chosen += 1;
-            for digit in self.bytes[at..at + NUMBER.len()].iter_mut().rev() {
+            for digit in bytes[end - self.digits..end].iter_mut().rev() {
                 *digit = b'0' + (number % 10) as u8;
                 number /= 10;
             }
         }
-        &self.bytes
+        bytes
+    }
+}
+
+impl Encoded {
+    fn new<'a>(commands: impl Iterator<Item = &'a Vec<&'a str>>) -> Self {
+        let (mut bytes, mut ends) = (Vec::new(), Vec::new());
+        commands.for_each(|words| append_request(&mut bytes, words));
+        for at in 0..bytes.len() {
+            if bytes[at..].starts_with(NUMBER) {
+                bytes[at..at + NUMBER.len()].fill(b'0');
+                ends.push(at + NUMBER.len());
+            }
+        }
+        Encoded { bytes, ends }
     }
 }
 
@@ -58,6 +109,15 @@ impl Template {
 mod tests {
     use super::*;
     use crate::client::append_set;
+
+    #[test]
+    fn commands_continue_in_the_next_pipeline() {
+        let mut template = Template::repeating(&[vec!["A"], vec!["B"]], 3, 1);
+        for expected in ["ABA", "BAB", "ABA"] {
+            let names = template.fill().iter().filter(|it| it.is_ascii_uppercase());
+            assert!(names.eq(expected.as_bytes()));
+        }
+    }
 
     #[test]
     fn each_command_gets_a_new_key() {

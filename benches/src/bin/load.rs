@@ -8,10 +8,19 @@ use std::time::Duration;
 
 use darter_benches::Failure;
 use darter_benches::contestant::Contestant;
-use darter_benches::scenario::{Plan, Scenario};
+use darter_benches::scenario::{CONNECTIONS, Plan, Scenario};
+use darter_benches::table::Table;
 
-const USAGE: &str = "usage: load [--server NAME=PATH[ ARGS]].. [--scenario throughput|beside|shards|mset|memory|growth|types|elements|release|snapshot|pubsub|scripts|eviction|hits|replication|members|stall|durable|drivers|cores|messages|instructions|model|cluster|defrag].. \
-                     [--seconds N] [--rounds N] [--keys N] [--growth-keys N] [--pipeline N].. [--shards N].. [--command NAME]..";
+const USAGE: &str = "usage: load [--server NAME=PATH[ ARGS]].. [--scenario NAME].. [--row NAME].. [--command NAME].. [--seconds N] \
+                     [--rounds N] [--keys N] [--growth-keys N] [--pipeline N].. [--shards N].. [--connections N] [--io-threads N] \
+                     [--processors N] [--format text|markdown]";
+
+/// The command line.
+struct Options {
+    plan: Plan,
+    scenarios: Vec<Scenario>,
+    format: fn(&Table) -> String,
+}
 
 fn main() -> ExitCode {
     match run(std::env::args().skip(1)) {
@@ -25,17 +34,27 @@ fn main() -> ExitCode {
 }
 
 fn run(words: impl Iterator<Item = String>) -> Result<(), Failure> {
-    let (plan, scenarios) = read(words)?;
-    for scenario in scenarios {
-        let table = scenario.run(&plan)?;
-        let mut out = std::io::stdout().lock();
-        write!(out, "{table}")?;
+    let options = read(words)?;
+    let (mut out, mut skipped) = (std::io::stdout(), 0);
+    for scenario in &options.scenarios {
+        let table = scenario.run(&options.plan)?;
+        skipped += table.skipped();
+        write!(out, "{}", (options.format)(&table))?;
         out.flush()?;
     }
-    Ok(())
+    let count = options.scenarios.len();
+    Ok(writeln!(
+        out,
+        "\nscenarios: {count}, skipped parts: {skipped}"
+    )?)
 }
 
-fn read(mut words: impl Iterator<Item = String>) -> Result<(Plan, Vec<Scenario>), Failure> {
+fn usage() -> Failure {
+    let names = Scenario::ALL.map(Scenario::name).join(" ");
+    format!("{USAGE}\nscenarios: {names}").into()
+}
+
+fn read(mut words: impl Iterator<Item = String>) -> Result<Options, Failure> {
     let mut plan = Plan {
         contestants: Vec::new(),
         length: Duration::from_secs(5),
@@ -45,10 +64,14 @@ fn read(mut words: impl Iterator<Item = String>) -> Result<(Plan, Vec<Scenario>)
         pipelines: None,
         shards: Vec::new(),
         commands: Vec::new(),
+        connections: CONNECTIONS as usize,
+        io_threads: None,
+        processors: None,
     };
     let mut scenarios = Vec::new();
+    let mut format: fn(&Table) -> String = Table::to_string;
     while let Some(option) = words.next() {
-        let value = words.next().ok_or(USAGE)?;
+        let value = words.next().ok_or_else(usage)?;
         match option.as_str() {
             "--server" => plan.contestants.push(value.parse()?),
             "--scenario" => scenarios.push(value.parse()?),
@@ -56,10 +79,15 @@ fn read(mut words: impl Iterator<Item = String>) -> Result<(Plan, Vec<Scenario>)
             "--rounds" => plan.rounds = number(&value)?,
             "--keys" => plan.keys = number(&value)?,
             "--shards" => plan.shards.push(number(&value)?),
-            "--command" => plan.commands.push(value),
+            "--command" | "--row" => plan.commands.push(value),
             "--growth-keys" => plan.growth_keys = number(&value)?,
             "--pipeline" => plan.pipelines.get_or_insert_default().push(number(&value)?),
-            _ => return Err(USAGE.into()),
+            "--connections" => plan.connections = number(&value)?,
+            "--io-threads" => plan.io_threads = Some(number(&value)?),
+            "--processors" => plan.processors = Some(number(&value)?),
+            "--format" if value == "text" => format = Table::to_string,
+            "--format" if value == "markdown" => format = Table::markdown,
+            _ => return Err(usage()),
         }
     }
     if plan.contestants.is_empty() {
@@ -77,7 +105,11 @@ fn read(mut words: impl Iterator<Item = String>) -> Result<(Plan, Vec<Scenario>)
     if scenarios.is_empty() {
         scenarios = Scenario::ALL.to_vec();
     }
-    Ok((plan, scenarios))
+    Ok(Options {
+        plan,
+        scenarios,
+        format,
+    })
 }
 
 /// The darter binary that was built with the same profile.

@@ -51,7 +51,7 @@ pub(super) fn run(plan: &Plan) -> Result<Table, Failure> {
     }
     let mut table = table("messages", &["calls", "sleeps", "wakes", "visits"], rows);
     if let Err(why) = perf {
-        table.note(why.to_string());
+        table.skip("system calls", &why);
     }
     Ok(table)
 }
@@ -62,7 +62,7 @@ pub(super) fn run_under_callgrind(plan: &Plan) -> Result<Table, Failure> {
     let table = |rows| table("instructions", &["instructions"], rows);
     if let Err(why) = Callgrind::check() {
         let mut empty = table(Vec::new());
-        empty.note(why.to_string());
+        empty.skip("instructions", &why);
         return Ok(empty);
     }
     let mut rows = Vec::new();

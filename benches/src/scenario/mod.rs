@@ -1,7 +1,7 @@
 //! Scenarios of load tests. Each one starts its own servers, measures them, and returns a table.
 
+mod applications;
 mod beside;
-mod calibration;
 mod cluster;
 mod cores;
 mod defaults;
@@ -16,7 +16,6 @@ mod hits;
 mod members;
 mod memory;
 mod messages;
-mod model;
 mod mset;
 mod pubsub;
 mod release;
@@ -55,9 +54,15 @@ pub struct Plan {
     pub pipelines: Option<Vec<u32>>,
     /// Numbers of shards to compare with one shard. If empty, those of the scenario.
     pub shards: Vec<u16>,
-    /// Names of commands for `types` and the scenarios on many shards, and of policies for `eviction` and `hits`. If empty,
+    /// Names of rows with remote clients, of commands for `types` and the scenarios on many shards, and of policies for `eviction` and `hits`. If empty,
     /// all are measured.
     pub commands: Vec<String>,
+    /// Number of connections of a synthetic remote load.
+    pub connections: usize,
+    /// Number of I/O threads with which peers are also measured; None for a number that suits the processors.
+    pub io_threads: Option<usize>,
+    /// Number of processors that are reserved for a server with remote clients; None if both share all processors.
+    pub processors: Option<usize>,
 }
 
 /// Size of a value in bytes.
@@ -65,11 +70,19 @@ const VALUE: usize = 32;
 /// Duration of a turn with permanent connections. Short turns find the moments in which other programs are idle.
 const TURN: Duration = Duration::from_millis(100);
 /// Number of client connections.
-const CONNECTIONS: u32 = 50;
+pub const CONNECTIONS: u32 = 50;
 
 /// A scenario.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Scenario {
+    /// Processor time for the requests of applications, with remote clients.
+    Applications,
+    /// The same with an append-only file and a replica.
+    Logged,
+    /// Gain of more shards where the server is the limit, with remote clients.
+    Scaling,
+    /// Latency of GET beside a saturated job queue, with remote clients.
+    Neighbour,
     /// One shard on processor 0, with the client on processor 1.
     Throughput,
     /// One client and one server that share two processors.
@@ -116,8 +129,6 @@ pub enum Scenario {
     Messages,
     /// Instructions per request and per message between cores.
     Instructions,
-    /// Modelled throughput and latency of 16 to 64 cores.
-    Model,
     /// Cost of cluster mode.
     Cluster,
     /// Memory and latency with `activedefrag`.
@@ -126,7 +137,11 @@ pub enum Scenario {
 
 impl Scenario {
     /// All scenarios in the order in which they run.
-    pub const ALL: [Scenario; 26] = [
+    pub const ALL: [Scenario; 29] = [
+        Scenario::Applications,
+        Scenario::Logged,
+        Scenario::Scaling,
+        Scenario::Neighbour,
         Scenario::Throughput,
         Scenario::Beside,
         Scenario::Defaults,
@@ -150,7 +165,6 @@ impl Scenario {
         Scenario::Cores,
         Scenario::Messages,
         Scenario::Instructions,
-        Scenario::Model,
         Scenario::Cluster,
         Scenario::Defrag,
     ];
@@ -158,6 +172,10 @@ impl Scenario {
     /// Name on the command line.
     pub fn name(self) -> &'static str {
         match self {
+            Scenario::Applications => "applications",
+            Scenario::Logged => "logged",
+            Scenario::Scaling => "scaling",
+            Scenario::Neighbour => "neighbour",
             Scenario::Throughput => "throughput",
             Scenario::Beside => "beside",
             Scenario::Defaults => "defaults",
@@ -181,7 +199,6 @@ impl Scenario {
             Scenario::Cores => "cores",
             Scenario::Messages => "messages",
             Scenario::Instructions => "instructions",
-            Scenario::Model => "model",
             Scenario::Cluster => "cluster",
             Scenario::Defrag => "defrag",
         }
@@ -193,6 +210,10 @@ impl Scenario {
     /// A server does not start, or fails under load. Slowness is no error.
     pub fn run(self, plan: &Plan) -> Result<Table, Failure> {
         match self {
+            Scenario::Applications => applications::run(plan),
+            Scenario::Logged => applications::run_logged(plan),
+            Scenario::Scaling => applications::run_scaling(plan),
+            Scenario::Neighbour => applications::run_neighbour(plan),
             Scenario::Throughput => throughput::run(plan),
             Scenario::Beside => beside::run(plan),
             Scenario::Defaults => defaults::run(plan),
@@ -216,7 +237,6 @@ impl Scenario {
             Scenario::Cores => cores::run(plan),
             Scenario::Messages => messages::run(plan),
             Scenario::Instructions => messages::run_under_callgrind(plan),
-            Scenario::Model => model::run(plan),
             Scenario::Cluster => cluster::run(plan),
             Scenario::Defrag => defrag::run(plan),
         }

@@ -64,10 +64,13 @@ fn measure(plan: &Plan, contestant: &Contestant) -> Result<Vec<String>, Failure>
 
 /// Makes `replica` replicate `primary`, and waits until it has all data.
 pub(super) fn follow(replica: &Running, primary: &Running) -> Result<Duration, Failure> {
-    let port = primary.address.port().to_string();
+    let (host, port) = (
+        primary.address.ip().to_string(),
+        primary.address.port().to_string(),
+    );
     let mut client = replica.connect()?;
     let began = Instant::now();
-    client.ask(&[b"REPLICAOF", b"127.0.0.1", port.as_bytes()])?;
+    client.ask(&[b"REPLICAOF", host.as_bytes(), port.as_bytes()])?;
     wait(replica, began, || {
         let info = client.ask(&[b"INFO", b"replication"]);
         // Other commands fail while the replica loads the data.
@@ -79,7 +82,7 @@ pub(super) fn follow(replica: &Running, primary: &Running) -> Result<Duration, F
 }
 
 /// Waits until `replica` has reached the offset of `primary`.
-fn catch_up(replica: &Running, primary: &Running) -> Result<Duration, Failure> {
+pub(super) fn catch_up(replica: &Running, primary: &Running) -> Result<Duration, Failure> {
     let (mut ours, mut theirs) = (replica.connect()?, primary.connect()?);
     let goal = theirs.info("replication", "master_repl_offset");
     wait(replica, Instant::now(), || {

@@ -1,0 +1,267 @@
+//! The loads of remote clients.
+
+use crate::Failure;
+use crate::job_queue::Program;
+use crate::running::Running;
+use crate::template::Template;
+
+/// A load, which is a row of a table.
+pub(super) struct Row {
+    /// Name on the command line.
+    pub(super) name: &'static str,
+    /// Description in tables.
+    pub(super) title: &'static str,
+    pub(super) work: Work,
+}
+
+pub(super) enum Work {
+    /// Commands from the client of this crate. Each command is a request.
+    Commands(Commands),
+    /// A real job queue. Each job is a request.
+    Jobs(Program),
+}
+
+/// Commands that all connections repeat.
+pub(super) struct Commands {
+    /// `VALUE` stands for a value, `SHA` for the digest of the script, and `__rand_int__` for the number of a key.
+    lines: &'static [&'static str],
+    pipeline: usize,
+    /// Largest number of keys of each name.
+    keys: u64,
+    needs: Needs,
+}
+
+/// What a server must hold for a load.
+enum Needs {
+    Nothing,
+    /// A string of this length for each key.
+    Values(usize),
+    Script(&'static str),
+}
+
+impl Commands {
+    /// Gives `server` what the commands need, and encodes them for at most `keys` keys.
+    pub(super) fn prepare(&self, server: &Running, keys: u64) -> Result<Template, Failure> {
+        let (mut client, keys) = (server.connect()?, keys.min(self.keys));
+        let (mut value, mut digest) = (String::new(), String::new());
+        match self.needs {
+            Needs::Nothing => {}
+            Needs::Values(length) => {
+                value = "x".repeat(length);
+                client.load(keys, value.as_bytes())?;
+            }
+            Needs::Script(text) => {
+                digest = String::from_utf8(client.ask(&[b"SCRIPT", b"LOAD", text.as_bytes()])?)?;
+            }
+        }
+        let word = |word| match word {
+            "VALUE" => value.as_str(),
+            "SHA" => digest.as_str(),
+            _ => word,
+        };
+        let lines = self.lines.iter();
+        let commands: Vec<Vec<&str>> = lines
+            .map(|line| line.split(' ').map(word).collect())
+            .collect();
+        Ok(Template::repeating(&commands, self.pipeline, keys))
+    }
+}
+
+const GET: &str = "GET key:__rand_int__";
+
+const fn get_and_set(pipeline: usize, keys: u64, value: usize) -> Work {
+    Work::Commands(Commands {
+        lines: &[GET, "SET key:__rand_int__ VALUE"],
+        pipeline,
+        keys,
+        needs: Needs::Values(value),
+    })
+}
+
+const LIMITER: &str = "
+    local count = redis.call('INCR', KEYS[1])
+    redis.call('PEXPIRE', KEYS[1], ARGV[1], 'NX')
+    return {count, redis.call('PTTL', KEYS[1])}";
+
+const ORDER: &str = "
+    local order, customer = 'order:' .. ARGV[1], 'customer:' .. ARGV[2]
+    local sold = redis.call('INCR', KEYS[1])
+    redis.call('HSET', KEYS[2], 'order', ARGV[1])
+    redis.call('ZADD', KEYS[3], sold, 'sold')
+    redis.call('HSET', order, 'customer', ARGV[2], 'number', sold)
+    redis.call('EXPIRE', order, 3600)
+    return redis.call('HINCRBY', customer, 'orders', 1)";
+
+/// The loop takes about 250 us on a processor of 2024.
+const COMPUTATION: &str = "
+    local sum = 0
+    for step = 1, 24000 do sum = sum + step % 7 end
+    return redis.call('INCRBY', KEYS[1], sum)";
+
+const POP: &str = "BRPOP queue:critical queue:default queue:low 2";
+
+const BULLMQ_VERSION: &[&str] = &[
+    "node",
+    "--print",
+    "'BullMQ ' + require('bullmq/package.json').version",
+];
+
+pub(super) const BULLMQ: Program = Program {
+    command: &["node", "bullmq.mjs", "jobs"],
+    version: BULLMQ_VERSION,
+};
+
+pub(super) const GET_LOOP: Commands = Commands {
+    lines: &[GET],
+    pipeline: 1,
+    keys: 10_000,
+    needs: Needs::Values(32),
+};
+
+pub(super) const APPLICATIONS: &[Row] = &[
+    Row {
+        name: "getset",
+        title: "GET and SET, no pipelines",
+        work: get_and_set(1, 100_000, 32),
+    },
+    Row {
+        name: "getset16",
+        title: "GET and SET, pipelines of 16",
+        work: get_and_set(16, 100_000, 32),
+    },
+    Row {
+        name: "large",
+        title: "GET and SET of 100 KB",
+        work: get_and_set(1, 500, 100_000),
+    },
+    Row {
+        name: "limiter",
+        title: "rate limiter, pipelines of 16",
+        work: Work::Commands(Commands {
+            lines: &["EVALSHA SHA 1 limit:__rand_int__ 60000"],
+            pipeline: 16,
+            keys: 10_000,
+            needs: Needs::Script(LIMITER),
+        }),
+    },
+    Row {
+        name: "script",
+        title: "script on five keys",
+        work: Work::Commands(Commands {
+            lines: &[
+                "EVALSHA SHA 3 sold:__rand_int__ cart:__rand_int__ rank:__rand_int__ __rand_int__ __rand_int__",
+            ],
+            pipeline: 1,
+            keys: 10_000,
+            needs: Needs::Script(ORDER),
+        }),
+    },
+    Row {
+        name: "queue",
+        title: "MULTI, SADD, LPUSH, EXEC, BRPOP",
+        // Each pop follows a push, so it finds a job.
+        work: Work::Commands(Commands {
+            lines: &[
+                "MULTI",
+                "SADD queues critical",
+                "LPUSH queue:critical job:__rand_int__",
+                "EXEC",
+                POP,
+                "MULTI",
+                "SADD queues default",
+                "LPUSH queue:default job:__rand_int__",
+                "EXEC",
+                POP,
+                "MULTI",
+                "SADD queues low",
+                "LPUSH queue:low job:__rand_int__",
+                "EXEC",
+                POP,
+            ],
+            pipeline: 5,
+            keys: 100_000,
+            needs: Needs::Nothing,
+        }),
+    },
+    Row {
+        name: "bullmq",
+        title: "BullMQ, a job",
+        work: Work::Jobs(BULLMQ),
+    },
+    Row {
+        name: "bullmq-tag",
+        title: "BullMQ with a hash tag, a job",
+        work: Work::Jobs(Program {
+            command: &["node", "bullmq.mjs", "{jobs}"],
+            version: BULLMQ_VERSION,
+        }),
+    },
+    Row {
+        name: "sidekiq",
+        title: "Sidekiq, a job",
+        work: Work::Jobs(Program {
+            command: &[
+                "sidekiq",
+                "--require",
+                "./sidekiq_jobs.rb",
+                "--concurrency",
+                "10",
+                "-q",
+                "critical",
+                "-q",
+                "default",
+                "-q",
+                "low",
+            ],
+            version: &["sidekiq", "--version"],
+        }),
+    },
+    Row {
+        name: "celery",
+        title: "Celery, a job",
+        work: Work::Jobs(Program {
+            command: &["venv/bin/python", "-B", "celery_jobs.py"],
+            version: &[
+                "venv/bin/python",
+                "-c",
+                "import celery; print('Celery', celery.__version__)",
+            ],
+        }),
+    },
+    Row {
+        name: "rq",
+        title: "RQ, a job",
+        work: Work::Jobs(Program {
+            command: &["venv/bin/python", "-B", "rq_jobs.py"],
+            version: &[
+                "venv/bin/python",
+                "-c",
+                "import rq; print('RQ', rq.VERSION)",
+            ],
+        }),
+    },
+];
+
+/// Loads that cost the server much more than the client.
+pub(super) const SCALING: &[Row] = &[
+    Row {
+        name: "compute",
+        title: "script that computes on a random key",
+        work: Work::Commands(Commands {
+            lines: &["EVALSHA SHA 1 sum:__rand_int__"],
+            pipeline: 1,
+            keys: 10_000,
+            needs: Needs::Script(COMPUTATION),
+        }),
+    },
+    Row {
+        name: "get128",
+        title: "GET, pipelines of 128",
+        work: Work::Commands(Commands {
+            lines: &[GET],
+            pipeline: 128,
+            keys: 100_000,
+            needs: Needs::Values(32),
+        }),
+    },
+];
