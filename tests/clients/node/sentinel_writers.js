@@ -17,7 +17,11 @@ async function repeat(write) {
 const ioredis = new Redis(connection).on("error", report);
 repeat(() => ioredis.incr("ioredis"));
 
-const nodeRedis = createSentinel({ name: "group", sentinelRootNodes: sentinels }).on("error", report);
+// If node-redis asks a Sentinel that has not noticed the primary's death yet, it tries that address for ever, and ignores the
+// failover: its search for the primary waits for the connection. It does the same with Redis. Without attempts of its own the
+// connection fails, and the search asks the Sentinels again.
+const nodeClientOptions = { socket: { reconnectStrategy: false } };
+const nodeRedis = createSentinel({ name: "group", sentinelRootNodes: sentinels, nodeClientOptions }).on("error", report);
 await nodeRedis.connect();
 repeat(() => nodeRedis.incr("node-redis"));
 
