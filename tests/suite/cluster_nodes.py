@@ -1,4 +1,4 @@
-"""Clusters of real processes on 127.0.0.1, for the programs in tests/real and tests/clients."""
+"""Clusters of real processes on 127.0.0.1, for the programs in tests/real, tests/long and tests/clients."""
 
 import contextlib
 import os

@@ -27,7 +27,7 @@ class Link:
 
     def ask(self, *words: object) -> Any:
         """Sends a command, and returns its reply."""
-        encoded = [str(word).encode() for word in words]
+        encoded = [word if isinstance(word, bytes) else str(word).encode() for word in words]
         self.socket.sendall(b"*%d\r\n" % len(words) + b"".join(b"$%d\r\n%s\r\n" % (len(word), word) for word in encoded))
         return self.read()
 
