@@ -59,6 +59,8 @@ def options():
 
 # Units that run only if --units names them: they take four minutes each, and need an idle machine.
 BY_HAND = ("integration/replication", "integration/replication-psync")
+# Slow units that by default run only in the mode `own`. `--mode mix` repeats them with redis-server.
+SLOW_REPEATS = [("mix", f"integration/{name}") for name in ("psync2", "psync2-reg", "block-repl", "replication-4", "replication-buffer")]
 
 
 def selected(chosen, listed):
@@ -66,6 +68,7 @@ def selected(chosen, listed):
     pairs = [(mode, unit) for mode, unit in listed if mode == chosen.mode or not (chosen.mode or mode == "one-node")]
     if not chosen.units:
         by_default = [chosen.mode] if chosen.mode else lists.DEFAULT_MODES
+        pairs = [pair for pair in pairs if chosen.mode or pair not in SLOW_REPEATS]
         return [(mode, unit) for mode, unit in pairs if mode in by_default and unit not in BY_HAND]
     wanted = chosen.units.replace(",", " ").split()
     result = []

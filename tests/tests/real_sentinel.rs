@@ -464,7 +464,7 @@ fn a_handover_closes_blocked_clients_without_an_error() {
 
 #[test]
 #[ignore = "starts processes"]
-fn writes_continue_under_redis_sentinels() {
+fn soak_writes_continue_under_redis_sentinels() {
     suffer_all("redis-sentinels", &[Watcher::Redis; 3]);
 }
 
