@@ -57,11 +57,6 @@ impl Contestant {
         other
     }
 
-    /// The same Darter, which leaves the clients of a benchmark on all cores, as it does with remote ones.
-    pub fn as_if_remote(&self) -> Self {
-        self.with(&["--local-client-shards", "1024"])
-    }
-
     /// The same program, run by another one such as valgrind.
     pub fn under(mut self, launcher: &[&str]) -> Self {
         self.launcher = launcher.iter().map(|word| (*word).to_owned()).collect();

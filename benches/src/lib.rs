@@ -2,17 +2,16 @@
 
 pub mod activity;
 pub mod arrivals;
-pub mod callgrind;
 pub mod client;
 pub mod closed_loop;
 pub mod contestant;
 pub mod fan_out;
 pub mod job_queue;
 pub mod machine;
+pub mod memtier;
 pub mod network;
 pub mod paced;
 pub mod pipelines;
-pub mod placement;
 pub mod processors;
 pub mod redis_benchmark;
 pub mod replies;
@@ -22,6 +21,7 @@ pub mod scenario;
 pub mod system_calls;
 pub mod table;
 pub mod template;
+pub mod valgrind;
 pub mod zipf;
 
 /// Failure of a load test: a server does not start, a reply is unexpected, or a file can't be read.

@@ -4,9 +4,10 @@
 //! stays behind, even after a kill.
 
 use std::fs::File;
-use std::net::Ipv4Addr;
+use std::net::{Ipv4Addr, SocketAddrV4};
 use std::os::fd::{AsFd, AsRawFd};
 use std::process::{Command, Stdio};
+use std::sync::atomic::{AtomicU16, Ordering};
 
 use rustix::thread::{LinkNameSpaceType, UnshareFlags, move_into_link_name_space, unshare_unsafe};
 
@@ -27,6 +28,8 @@ pub struct Network {
 pub struct Host {
     namespace: File,
     address: Ipv4Addr,
+    /// Port of the next server. Ports that the kernel calls free could be given twice, as servers start at the same time.
+    next_port: AtomicU16,
 }
 
 impl Network {
@@ -67,7 +70,11 @@ impl Host {
             unsafe { unshare_unsafe(UnshareFlags::NEWNET) }?;
             Ok(File::open("/proc/thread-self/ns/net")?)
         })?;
-        Ok(Host { namespace, address })
+        Ok(Host {
+            namespace,
+            address,
+            next_port: AtomicU16::new(7000),
+        })
     }
 
     /// Runs `work` on this host. So do the threads and processes that it starts, and its sockets stay there.
@@ -95,7 +102,9 @@ impl Host {
         processors: &Processors,
     ) -> Result<Running, Failure> {
         let open = contestant.with(&["--protected-mode", "no"]);
-        self.run(|| Running::start_at(self.address, &open, shards, processors))
+        let address =
+            SocketAddrV4::new(self.address, self.next_port.fetch_add(1, Ordering::Relaxed));
+        self.run(|| Running::start_at(address, &open, shards, processors))
     }
 
     fn ip(&self, arguments: &str) -> Result<(), Failure> {

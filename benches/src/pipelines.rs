@@ -12,7 +12,6 @@ use hdrhistogram::Histogram;
 
 use crate::Failure;
 use crate::arrivals::Arrivals;
-use crate::placement;
 use crate::redis_benchmark::{Load, Seen};
 use crate::replies::Replies;
 use crate::running::Running;
@@ -58,27 +57,10 @@ impl<'a> Pipelines<'a> {
         connections: usize,
         server: &'a Running,
     ) -> Result<Self, Failure> {
-        let streams = (0..connections).map(|_| Ok(server.connect()?.into_stream()));
-        Pipelines::over(streams.collect::<Result<_, Failure>>()?, server, template)
-    }
-
-    /// As [`Pipelines::new`], with connections that are distributed evenly over the cores of Darter.
-    ///
-    /// # Errors
-    /// As [`Pipelines::new`] and [`placement::even`].
-    pub fn on_all_cores(server: &'a Running, load: Load) -> Result<Self, Failure> {
-        let streams = placement::even(server, load.connections as usize)?;
-        Pipelines::over(streams, server, Template::new(&load))
-    }
-
-    fn over(
-        streams: Vec<TcpStream>,
-        server: &'a Running,
-        template: Template,
-    ) -> Result<Self, Failure> {
         let arrivals = Arrivals::new()?;
         let mut conns = Vec::new();
-        for (number, stream) in streams.into_iter().enumerate() {
+        for number in 0..connections {
+            let stream = server.connect()?.into_stream();
             arrivals.watch(&stream, number)?;
             // A write waits if the pipeline is longer than the socket's buffer. Reads follow readiness, so they never wait.
             stream.set_nonblocking(false)?;

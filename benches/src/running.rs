@@ -43,18 +43,18 @@ impl Running {
         shards: u16,
         processors: &Processors,
     ) -> Result<Self, Failure> {
-        Running::start_at(Ipv4Addr::LOCALHOST, contestant, shards, processors)
+        let address = SocketAddrV4::new(Ipv4Addr::LOCALHOST, free_port()?);
+        Running::start_at(address, contestant, shards, processors)
     }
 
     /// As [`Running::start`], at an address of the calling thread's network namespace.
     pub(crate) fn start_at(
-        host: Ipv4Addr,
+        address: SocketAddrV4,
         contestant: &Contestant,
         shards: u16,
         processors: &Processors,
     ) -> Result<Self, Failure> {
-        let port = free_port()?;
-        let address = SocketAddrV4::new(host, port);
+        let (host, port) = (address.ip(), address.port());
         let name = format!("load-{}-{host}-{port}.log", std::process::id());
         let log = std::env::temp_dir().join(name);
         let folder = log.with_extension("d");

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use darter_benches::Failure;
 use darter_benches::contestant::Contestant;
-use darter_benches::scenario::{CONNECTIONS, Plan, Scenario};
+use darter_benches::scenario::{CONNECTIONS, Plan, Scenario, check_row};
 use darter_benches::table::Table;
 
 const USAGE: &str = "usage: load [--server NAME=PATH[ ARGS]].. [--scenario NAME].. [--row NAME].. [--command NAME].. [--seconds N] \
@@ -79,7 +79,11 @@ fn read(mut words: impl Iterator<Item = String>) -> Result<Options, Failure> {
             "--rounds" => plan.rounds = number(&value)?,
             "--keys" => plan.keys = number(&value)?,
             "--shards" => plan.shards.push(number(&value)?),
-            "--command" | "--row" => plan.commands.push(value),
+            "--command" => plan.commands.push(value),
+            "--row" => {
+                check_row(&value)?;
+                plan.commands.push(value);
+            }
             "--growth-keys" => plan.growth_keys = number(&value)?,
             "--pipeline" => plan.pipelines.get_or_insert_default().push(number(&value)?),
             "--connections" => plan.connections = number(&value)?,

@@ -9,9 +9,9 @@ use crate::running::Running;
 use crate::sample::{Sample, median, paired};
 use crate::table::{Table, figure};
 
-pub(super) const SHARDS: [u16; 6] = [1, 2, 4, 8, 16, 32];
+const SHARDS: [u16; 6] = [1, 2, 4, 8, 16, 32];
 
-pub(super) const TESTS: [Test; 5] = [
+const TESTS: [Test; 5] = [
     Test::Get,
     Test::Set,
     Test::Mset,

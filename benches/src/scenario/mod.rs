@@ -15,7 +15,6 @@ mod growth;
 mod hits;
 mod members;
 mod memory;
-mod messages;
 mod mset;
 mod pubsub;
 mod release;
@@ -29,6 +28,8 @@ mod types;
 
 use std::str::FromStr;
 use std::time::Duration;
+
+pub use applications::check_row;
 
 use crate::Failure;
 use crate::contestant::Contestant;
@@ -83,6 +84,10 @@ pub enum Scenario {
     Scaling,
     /// Latency of GET beside a saturated job queue, with remote clients.
     Neighbour,
+    /// Processor time for the requests of memtier_benchmark as a remote client.
+    Memtier,
+    /// Messages, wake-ups, instructions and shared cache lines per request on 1 to 64 shards, with remote clients.
+    Counts,
     /// One shard on processor 0, with the client on processor 1.
     Throughput,
     /// One client and one server that share two processors.
@@ -125,10 +130,6 @@ pub enum Scenario {
     Drivers,
     /// Processor time, sleeps and ticks per request on 1 to 32 shards.
     Cores,
-    /// System calls, sleeps and ticks per request and per message between cores.
-    Messages,
-    /// Instructions per request and per message between cores.
-    Instructions,
     /// Cost of cluster mode.
     Cluster,
     /// Memory and latency with `activedefrag`.
@@ -142,6 +143,8 @@ impl Scenario {
         Scenario::Logged,
         Scenario::Scaling,
         Scenario::Neighbour,
+        Scenario::Memtier,
+        Scenario::Counts,
         Scenario::Throughput,
         Scenario::Beside,
         Scenario::Defaults,
@@ -163,8 +166,6 @@ impl Scenario {
         Scenario::Durable,
         Scenario::Drivers,
         Scenario::Cores,
-        Scenario::Messages,
-        Scenario::Instructions,
         Scenario::Cluster,
         Scenario::Defrag,
     ];
@@ -176,6 +177,8 @@ impl Scenario {
             Scenario::Logged => "logged",
             Scenario::Scaling => "scaling",
             Scenario::Neighbour => "neighbour",
+            Scenario::Memtier => "memtier",
+            Scenario::Counts => "counts",
             Scenario::Throughput => "throughput",
             Scenario::Beside => "beside",
             Scenario::Defaults => "defaults",
@@ -197,8 +200,6 @@ impl Scenario {
             Scenario::Durable => "durable",
             Scenario::Drivers => "drivers",
             Scenario::Cores => "cores",
-            Scenario::Messages => "messages",
-            Scenario::Instructions => "instructions",
             Scenario::Cluster => "cluster",
             Scenario::Defrag => "defrag",
         }
@@ -214,6 +215,8 @@ impl Scenario {
             Scenario::Logged => applications::run_logged(plan),
             Scenario::Scaling => applications::run_scaling(plan),
             Scenario::Neighbour => applications::run_neighbour(plan),
+            Scenario::Memtier => applications::run_memtier(plan),
+            Scenario::Counts => applications::run_counts(plan),
             Scenario::Throughput => throughput::run(plan),
             Scenario::Beside => beside::run(plan),
             Scenario::Defaults => defaults::run(plan),
@@ -235,8 +238,6 @@ impl Scenario {
             Scenario::Durable => durable::run(plan),
             Scenario::Drivers => drivers::run(plan),
             Scenario::Cores => cores::run(plan),
-            Scenario::Messages => messages::run(plan),
-            Scenario::Instructions => messages::run_under_callgrind(plan),
             Scenario::Cluster => cluster::run(plan),
             Scenario::Defrag => defrag::run(plan),
         }

@@ -91,13 +91,13 @@ pub(super) fn catch_up(replica: &Running, primary: &Running) -> Result<Duration,
 }
 
 pub(super) fn wait(
-    replica: &Running,
+    server: &Running,
     began: Instant,
     mut is_done: impl FnMut() -> Result<bool, Failure>,
 ) -> Result<Duration, Failure> {
     while !is_done()? {
         if began.elapsed() > PATIENCE {
-            return Err(format!("{}: the replica does not catch up", replica.name).into());
+            return Err(format!("{}: a copy of the data takes too long", server.name).into());
         }
         std::thread::sleep(LOOK_EVERY);
     }

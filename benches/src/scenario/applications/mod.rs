@@ -1,5 +1,6 @@
 //! Scenarios with remote clients: the loads of applications, synthetic and real, on Darter and its peers.
 
+mod counts;
 mod neighbour;
 mod rows;
 mod testbed;
@@ -8,7 +9,7 @@ use std::collections::BTreeSet;
 use std::io::Write;
 use std::time::{Duration, Instant};
 
-use rows::{Row, Work};
+use rows::{APPLICATIONS, MEMTIER, Row, SCALING, SEVERAL_KEYS};
 use testbed::{Column, Group, Testbed, Turn, Writes};
 
 use super::Plan;
@@ -23,7 +24,7 @@ const SHARDS: [u16; 3] = [1, 2, 8];
 /// The scenario `applications`.
 pub(super) fn run(plan: &Plan) -> Result<Table, Failure> {
     remotely(plan, "applications", |testbed| {
-        costs(testbed, "applications", Writes::InMemory)
+        costs(testbed, "applications", APPLICATIONS, Writes::InMemory)
     })
 }
 
@@ -31,7 +32,14 @@ pub(super) fn run(plan: &Plan) -> Result<Table, Failure> {
 pub(super) fn run_logged(plan: &Plan) -> Result<Table, Failure> {
     let title = "logged (appendonly yes and a replica)";
     remotely(plan, "logged", |testbed| {
-        costs(testbed, title, Writes::Logged)
+        costs(testbed, title, APPLICATIONS, Writes::Logged)
+    })
+}
+
+/// The scenario `memtier`.
+pub(super) fn run_memtier(plan: &Plan) -> Result<Table, Failure> {
+    remotely(plan, "memtier", |testbed| {
+        costs(testbed, "memtier", MEMTIER, Writes::InMemory)
     })
 }
 
@@ -45,20 +53,32 @@ pub(super) fn run_neighbour(plan: &Plan) -> Result<Table, Failure> {
     remotely(plan, "neighbour", neighbour::run)
 }
 
+/// The scenario `counts`.
+pub(super) fn run_counts(plan: &Plan) -> Result<Table, Failure> {
+    remotely(plan, "counts", counts::run)
+}
+
+/// Checks that `name` selects a row with remote clients.
+///
+/// # Errors
+/// There is no such row.
+pub fn check_row(name: &str) -> Result<(), Failure> {
+    let rows = [APPLICATIONS, SCALING, MEMTIER, SEVERAL_KEYS]
+        .into_iter()
+        .flatten();
+    let names: Vec<&str> = rows.map(|row| row.name).collect();
+    match names.contains(&name) {
+        true => Ok(()),
+        false => Err(format!("no row {name:?}; there are {}", names.join(" ")).into()),
+    }
+}
+
 /// Runs `scenario` on two new hosts, or skips it if this machine can't make them.
 fn remotely(
     plan: &Plan,
     name: &str,
     scenario: impl FnOnce(&Testbed<'_>) -> Result<Table, Failure> + Send,
 ) -> Result<Table, Failure> {
-    let known = rows::APPLICATIONS.iter().chain(rows::SCALING);
-    let known: Vec<&str> = known.map(|row| row.name).collect();
-    if !known.iter().any(|row| plan.wants(row)) {
-        return Ok(skipped(
-            name,
-            &format!("its rows are {}", known.join(" ")).into(),
-        ));
-    }
     let network = match Network::new() {
         Ok(network) => network,
         Err(why) => return Ok(skipped(name, &why)),
@@ -91,13 +111,18 @@ fn table_of(columns: &[Column], title: &str) -> Table {
 }
 
 /// Processor time per request with its ratio to the best peer, and then requests per second.
-fn costs(testbed: &Testbed<'_>, name: &str, writes: Writes) -> Result<Table, Failure> {
+fn costs(
+    testbed: &Testbed<'_>,
+    name: &str,
+    rows: &[Row],
+    writes: Writes,
+) -> Result<Table, Failure> {
     let columns = testbed.columns(shards(testbed.plan));
     let title = format!("{name}: server CPU per request in us (against the best peer)");
     let mut cpu = table_of(&columns, &title);
     let mut rates = table_of(&columns, &format!("{name}: requests per second"));
     let mut conditions = Conditions::begin()?;
-    for row in conditions.runnable(testbed.plan, rows::APPLICATIONS, &mut cpu) {
+    for row in conditions.runnable(testbed.plan, rows, &mut cpu) {
         let turns = conditions.measure(testbed, row, &columns, writes)?;
         let cells = [vec![row.title.to_owned()], cost_cells(&columns, &turns)].concat();
         // A whole table takes minutes.
@@ -135,7 +160,7 @@ fn scaling(testbed: &Testbed<'_>) -> Result<Table, Failure> {
     let mut rates = table_of(&columns, "scaling: requests per second (against one shard)");
     let mut cpu = table_of(&columns, "scaling: CPU per request in us, server / client");
     let mut conditions = Conditions::begin()?;
-    for row in conditions.runnable(testbed.plan, rows::SCALING, &mut rates) {
+    for row in conditions.runnable(testbed.plan, SCALING, &mut rates) {
         let turns = conditions.measure(testbed, row, &columns, Writes::InMemory)?;
         let (mut rate_cells, mut cpu_cells) =
             (vec![row.title.to_owned()], vec![row.title.to_owned()]);
@@ -196,16 +221,13 @@ impl Conditions {
     fn runnable<'r>(&mut self, plan: &Plan, rows: &'r [Row], table: &mut Table) -> Vec<&'r Row> {
         let mut runnable = Vec::new();
         for row in rows.iter().filter(|row| plan.wants(row.name)) {
-            if let Work::Jobs(program) = &row.work {
-                match program.installed() {
-                    Ok(version) => self.versions.insert(version),
-                    Err(why) => {
-                        table.skip(row.name, &why);
-                        continue;
-                    }
-                };
+            match row.work.installed() {
+                Ok(version) => {
+                    self.versions.extend(version);
+                    runnable.push(row);
+                }
+                Err(why) => table.skip(row.name, &why),
             }
-            runnable.push(row);
         }
         runnable
     }
@@ -242,9 +264,9 @@ impl Conditions {
         let others = Conditions::time_of_others()?.saturating_sub(self.others);
         let share = others.div_duration_f64(self.begun.elapsed()) / machine::processors()? as f64;
         let plan = testbed.plan;
+        let versions: String = self.versions.iter().map(|it| format!("{it}, ")).collect();
         Ok(format!(
-            "{}. {}; {} processors {}. Medians of {} turns of {} s. Other programs used {:.0} % of the machine.",
-            Vec::from_iter(self.versions).join(", "),
+            "{versions}{}; {} processors {}. Rounds: {} of {} s. Other programs used {:.0} % of the machine.",
             machine::description()?,
             testbed.server_processors.count(),
             plan.processors

@@ -2,6 +2,7 @@
 
 use crate::Failure;
 use crate::job_queue::Program;
+use crate::memtier::Memtier;
 use crate::running::Running;
 use crate::template::Template;
 
@@ -19,11 +20,25 @@ pub(super) enum Work {
     Commands(Commands),
     /// A real job queue. Each job is a request.
     Jobs(Program),
+    /// memtier_benchmark with pipelines of this length.
+    Memtier(usize),
+}
+
+impl Work {
+    /// Name and version of the program that does the work, unless it is this one. Fails if that is not installed.
+    pub(super) fn installed(&self) -> Result<Option<String>, Failure> {
+        match self {
+            Work::Commands(_) => Ok(None),
+            Work::Jobs(program) => program.installed().map(Some),
+            Work::Memtier(_) => Memtier::installed().map(Some),
+        }
+    }
 }
 
 /// Commands that all connections repeat.
 pub(super) struct Commands {
-    /// `VALUE` stands for a value, `SHA` for the digest of the script, and `__rand_int__` for the number of a key.
+    /// `__rand_int__` stands for the number of a key, `KEY` and `VALUE` for those of [`Needs::Values`], and `SHA` for the
+    /// digest of the script.
     lines: &'static [&'static str],
     pipeline: usize,
     /// Largest number of keys of each name.
@@ -55,6 +70,7 @@ impl Commands {
             }
         }
         let word = |word| match word {
+            "KEY" => "key:__rand_int__",
             "VALUE" => value.as_str(),
             "SHA" => digest.as_str(),
             _ => word,
@@ -67,11 +83,9 @@ impl Commands {
     }
 }
 
-const GET: &str = "GET key:__rand_int__";
-
 const fn get_and_set(pipeline: usize, keys: u64, value: usize) -> Work {
     Work::Commands(Commands {
-        lines: &[GET, "SET key:__rand_int__ VALUE"],
+        lines: &["GET KEY", "SET KEY VALUE"],
         pipeline,
         keys,
         needs: Needs::Values(value),
@@ -92,7 +106,16 @@ const ORDER: &str = "
     redis.call('EXPIRE', order, 3600)
     return redis.call('HINCRBY', customer, 'orders', 1)";
 
-/// The loop takes about 250 us on a processor of 2024.
+const JOBS: &str = "
+    local id = redis.call('INCR', KEYS[1])
+    redis.call('HSET', 'job:' .. id, 'data', ARGV[1])
+    redis.call('LPUSH', KEYS[2], id)
+    local next = redis.call('RPOP', KEYS[2])
+    redis.call('ZADD', KEYS[3], id, next % 1000)
+    redis.call('DEL', 'job:' .. (id - 1000))
+    return next";
+
+/// The loop takes about 250 us on an AMD EPYC of 2022.
 const COMPUTATION: &str = "
     local sum = 0
     for step = 1, 24000 do sum = sum + step % 7 end
@@ -112,7 +135,7 @@ pub(super) const BULLMQ: Program = Program {
 };
 
 pub(super) const GET_LOOP: Commands = Commands {
-    lines: &[GET],
+    lines: &["GET KEY"],
     pipeline: 1,
     keys: 10_000,
     needs: Needs::Values(32),
@@ -146,7 +169,7 @@ pub(super) const APPLICATIONS: &[Row] = &[
     },
     Row {
         name: "script",
-        title: "script on five keys",
+        title: "script on five random keys",
         work: Work::Commands(Commands {
             lines: &[
                 "EVALSHA SHA 3 sold:__rand_int__ cart:__rand_int__ rank:__rand_int__ __rand_int__ __rand_int__",
@@ -154,6 +177,16 @@ pub(super) const APPLICATIONS: &[Row] = &[
             pipeline: 1,
             keys: 10_000,
             needs: Needs::Script(ORDER),
+        }),
+    },
+    Row {
+        name: "script-hot",
+        title: "script on the five keys of one queue",
+        work: Work::Commands(Commands {
+            lines: &["EVALSHA SHA 3 jobs:id jobs:waiting jobs:done __rand_int__"],
+            pipeline: 1,
+            keys: 10_000,
+            needs: Needs::Script(JOBS),
         }),
     },
     Row {
@@ -258,8 +291,47 @@ pub(super) const SCALING: &[Row] = &[
         name: "get128",
         title: "GET, pipelines of 128",
         work: Work::Commands(Commands {
-            lines: &[GET],
+            lines: &["GET KEY"],
             pipeline: 128,
+            keys: 100_000,
+            needs: Needs::Values(32),
+        }),
+    },
+];
+
+pub(super) const MEMTIER: &[Row] = &[
+    Row {
+        name: "memtier",
+        title: "memtier_benchmark, no pipelines",
+        work: Work::Memtier(1),
+    },
+    Row {
+        name: "memtier16",
+        title: "memtier_benchmark, pipelines of 16",
+        work: Work::Memtier(16),
+    },
+];
+
+/// Commands whose parts run on several shards at once.
+pub(super) const SEVERAL_KEYS: &[Row] = &[
+    Row {
+        name: "mget",
+        title: "MGET of ten keys, pipelines of 16",
+        work: Work::Commands(Commands {
+            lines: &["MGET KEY KEY KEY KEY KEY KEY KEY KEY KEY KEY"],
+            pipeline: 16,
+            keys: 100_000,
+            needs: Needs::Values(32),
+        }),
+    },
+    Row {
+        name: "mset",
+        title: "MSET of ten keys, pipelines of 16",
+        work: Work::Commands(Commands {
+            lines: &[
+                "MSET KEY VALUE KEY VALUE KEY VALUE KEY VALUE KEY VALUE KEY VALUE KEY VALUE KEY VALUE KEY VALUE KEY VALUE",
+            ],
+            pipeline: 16,
             keys: 100_000,
             needs: Needs::Values(32),
         }),

@@ -7,12 +7,13 @@ use crate::Failure;
 use crate::contestant::Contestant;
 use crate::job_queue::JobQueue;
 use crate::machine;
+use crate::memtier::Memtier;
 use crate::network::Network;
 use crate::pipelines::Pipelines;
 use crate::processors::{Processors, joined};
 use crate::running::Running;
 use crate::scenario::Plan;
-use crate::scenario::replication::{AT_ONCE, catch_up, follow};
+use crate::scenario::replication::{AT_ONCE, catch_up, follow, wait};
 
 /// Options of a primary with an append-only file and a replica. Rewrites and repeated full copies would fall into the turns of
 /// some servers only, and the time of Redis's child processes would not count.
@@ -24,6 +25,9 @@ const LOGGED: [&str; 6] = [
     "--client-output-buffer-limit",
     "replica 0 0 0",
 ];
+
+/// Size above which an append-only file is rewritten between two turns. Large values would otherwise fill a disk.
+const LARGEST_FILE: u64 = 512 << 20;
 
 /// What servers do with writes.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -58,6 +62,14 @@ pub(super) enum Clients<'a> {
     /// One for each thread.
     Commands(Vec<Pipelines<'a>>),
     Jobs(JobQueue),
+    Memtier(Memtier<'a>),
+}
+
+/// What clients have completed in a run.
+pub(super) struct Completed {
+    pub(super) requests: f64,
+    /// Requests per second.
+    rate: f64,
 }
 
 /// Measurement of one turn.
@@ -154,34 +166,47 @@ impl<'a> Testbed<'a> {
         })
     }
 
-    /// Prepares `server` for `work`, and connects its clients.
+    /// Prepares `server` for `work` on at most `keys` keys, and connects its clients.
     pub(super) fn clients<'s>(
         &self,
         work: &Work,
         server: &'s Running,
+        keys: u64,
     ) -> Result<Clients<'s>, Failure> {
-        let commands = match work {
-            Work::Jobs(program) => return Ok(Clients::Jobs(JobQueue::start(program, server)?)),
-            Work::Commands(commands) => commands,
-        };
-        let template = commands.prepare(server, self.plan.keys)?;
         let connections = self.plan.connections;
         let threads = match self.plan.processors {
             Some(_) => self.client_processors.count().min(connections),
             None => 1,
         };
-        let each = (0..threads).map(|thread| {
-            let share = (connections + thread) / threads;
-            Pipelines::of(template.for_client(thread), share, server)
-        });
-        Ok(Clients::Commands(each.collect::<Result<_, _>>()?))
+        match work {
+            Work::Commands(commands) => {
+                let template = commands.prepare(server, keys)?;
+                let each = (0..threads).map(|thread| {
+                    let share = (connections + thread) / threads;
+                    Pipelines::of(template.for_client(thread), share, server)
+                });
+                Ok(Clients::Commands(each.collect::<Result<_, _>>()?))
+            }
+            Work::Jobs(program) => Ok(Clients::Jobs(JobQueue::start(program, server)?)),
+            &Work::Memtier(pipeline) => {
+                let memtier = Memtier {
+                    server,
+                    pipeline,
+                    threads,
+                    connections,
+                    keys,
+                };
+                memtier.fill()?;
+                Ok(Clients::Memtier(memtier))
+            }
+        }
     }
 
     /// Warms all servers up with `work`, and lets them take turns. Returns the turns of each.
     pub(super) fn compare(&self, work: &Work, groups: &[Group]) -> Result<Vec<Vec<Turn>>, Failure> {
         let clients = groups
             .iter()
-            .map(|group| self.clients(work, &group.primary));
+            .map(|group| self.clients(work, &group.primary, self.plan.keys));
         let mut clients = clients.collect::<Result<Vec<_>, _>>()?;
         // Job queues start in the background. An empty run waits for that.
         in_parallel(&mut clients, |clients| clients.run(Duration::ZERO))?;
@@ -200,18 +225,31 @@ impl<'a> Testbed<'a> {
 impl Group {
     fn measure(&self, clients: &mut Clients<'_>, length: Duration) -> Result<Turn, Failure> {
         let (server, own) = (self.primary.pid(), std::process::id());
+        self.shrink_file()?;
         self.await_replica()?;
         let (server_before, own_before) =
             (machine::process_time(server)?, machine::process_time(own)?);
-        let begun = Instant::now();
-        let requests = clients.run(length)?;
-        let rate = requests / begun.elapsed().as_secs_f64();
+        let Completed { requests, rate } = clients.run(length)?;
         let each = |time: Duration| time.as_secs_f64() * 1e6 / requests;
         let own_cpu = each(machine::process_time(own)? - own_before);
         // What the primary still has to send belongs to these requests.
         self.await_replica()?;
         let cpu = each(machine::process_time(server)? - server_before);
         Ok(Turn { cpu, rate, own_cpu })
+    }
+
+    fn shrink_file(&self) -> Result<(), Failure> {
+        let mut client = self.primary.connect()?;
+        if client.info("persistence", "aof_current_size") > Some(LARGEST_FILE) {
+            client.ask(&[b"BGREWRITEAOF"])?;
+            let fields = ["aof_rewrite_scheduled", "aof_rewrite_in_progress"];
+            wait(&self.primary, Instant::now(), || {
+                Ok(fields
+                    .iter()
+                    .all(|field| client.info("persistence", field) == Some(0)))
+            })?;
+        }
+        Ok(())
     }
 
     fn await_replica(&self) -> Result<(), Failure> {
@@ -223,21 +261,28 @@ impl Group {
 }
 
 impl Clients<'_> {
-    /// Sends requests for `length`, waits for the last ones, and returns their number.
-    pub(super) fn run(&mut self, length: Duration) -> Result<f64, Failure> {
-        match self {
+    /// Sends requests for `length`, and waits for the last ones.
+    pub(super) fn run(&mut self, length: Duration) -> Result<Completed, Failure> {
+        let begun = Instant::now();
+        let requests = match self {
             Clients::Commands(threads) => {
                 let counts = in_parallel(threads, |pipelines| {
                     pipelines.exchange(length)?;
                     Ok(pipelines.requests())
                 })?;
-                Ok(counts.iter().sum())
+                counts.iter().sum()
             }
             Clients::Jobs(queue) => {
                 queue.begin(length)?;
-                queue.finish()
+                queue.finish()?
             }
-        }
+            Clients::Memtier(memtier) => {
+                let (requests, rate) = memtier.run(length)?;
+                return Ok(Completed { requests, rate });
+            }
+        };
+        let rate = requests / begun.elapsed().as_secs_f64();
+        Ok(Completed { requests, rate })
     }
 }
 
