@@ -27,6 +27,7 @@ use crate::core::mail::{Answer, Mail, Request};
 use crate::core::output::Output;
 use crate::listeners::sockets::Opened;
 use crate::listeners::{Accept, LISTENERS};
+use crate::sessions::input::Awaited;
 use bursts::Bursts;
 use runtime::event_loop::{CoreId, CoreTask, Demand, Next};
 use runtime::lending::{Peers, Visit};
@@ -206,6 +207,7 @@ impl Driver {
     fn hand_out(&mut self, ops: &mut NetOps) {
         self.core.take_output(|output| match output {
             Output::Send(conn, bytes) => ops.send(conn, bytes),
+            Output::SendSpliced(conn, replies) => ops.send_spliced(conn, *replies),
             Output::CloseAfterSend(conn) => ops.close_after_send(conn),
             Output::Close(conn) => ops.close(conn),
             Output::PauseReceive(conn) => ops.pause_receive(conn),
@@ -343,7 +345,10 @@ impl CoreTask for Driver {
                 self.busy = true;
                 self.since_wake += 1;
                 self.core.note_heard();
-                self.core.receive(conn, bytes);
+                if self.core.receive(conn, bytes) == Awaited::LargeArgument {
+                    let read = |into: &mut _, most| ops.receive_into(conn, into, most);
+                    self.core.receive_directly(conn, read);
+                }
             }
             NetEvent::Ended { conn } => self.core.ended(conn),
             NetEvent::Progressed { conn } => self.core.progressed(conn),

@@ -365,6 +365,11 @@ impl HandDriven {
                     .extend_from_slice(&bytes);
                 sent.push(conn);
             }
+            Output::SendSpliced(conn, replies) => {
+                let client = &mut clients[conn.bits() as usize];
+                client.received.extend(replies.to_vec());
+                sent.push(conn);
+            }
             Output::CloseAfterSend(conn) | Output::Close(conn) => closed.push(conn),
             // Pausing is ignored, because clients send no more than their transcript.
             Output::PauseReceive(_) | Output::ResumeReceive(_) => {}

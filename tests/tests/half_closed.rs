@@ -97,6 +97,82 @@ fn all_commands_before_the_end_of_input_run() {
     }
 }
 
+fn bulk(word: &[u8]) -> Vec<u8> {
+    [format!("${}\r\n", word.len()).as_bytes(), word, b"\r\n"].concat()
+}
+
+/// Requests with two values of `len` bytes, and their replies. The keys change while earlier replies are still unsent.
+fn large_values(key: &[u8], len: usize) -> (Vec<u8>, Vec<u8>) {
+    let value = |step: usize| {
+        (0..len)
+            .map(|at| (at * step % 251) as u8)
+            .collect::<Vec<u8>>()
+    };
+    let (one, two, other) = (value(1), value(2), [key, b"2"].concat());
+    let changed = [b"!", &one[1..]].concat();
+    let (ok, queued) = (|| b"+OK\r\n".to_vec(), || b"+QUEUED\r\n".to_vec());
+    let steps: [(&[&[u8]], Vec<u8>); 19] = [
+        (&[b"SET", key, &one, b"EX", b"100"], ok()),
+        (&[b"GET", key], bulk(&one)),
+        (
+            &[b"SETRANGE", key, b"0", b"!"],
+            format!(":{len}\r\n").into(),
+        ),
+        (&[b"GETSET", key, &two], bulk(&changed)),
+        (
+            &[b"GETEX", key, b"EX", b"0"],
+            b"-ERR invalid expire time in 'getex' command\r\n".into(),
+        ),
+        (&[b"CLIENT", b"REPLY", b"SKIP"], Vec::new()),
+        (&[b"GET", key], Vec::new()),
+        (
+            &[b"EVAL", b"return redis.call('get', KEYS[1])", b"1", key],
+            bulk(&two),
+        ),
+        (&[b"MSET", key, &one, &other, &two], ok()),
+        (
+            &[b"MGET", key, &other],
+            [b"*2\r\n".into(), bulk(&one), bulk(&two)].concat(),
+        ),
+        (&[b"MULTI"], ok()),
+        (&[b"SET", key, &two, b"GET"], queued()),
+        (&[b"EXEC"], [b"*1\r\n".into(), bulk(&one)].concat()),
+        (&[b"GET", key], bulk(&two)),
+        (&[b"RENAME", key, &other], ok()),
+        (&[b"CLIENT", b"PAUSE", b"5", b"WRITE"], ok()),
+        (&[b"SET", &one, &two], ok()),
+        (&[b"GETDEL", &one], bulk(&two)),
+        (&[b"GETDEL", &other], bulk(&two)),
+    ];
+    let (mut requests, mut replies) = (Vec::new(), Vec::new());
+    for (words, reply) in steps {
+        requests.extend(format!("*{}\r\n", words.len()).bytes());
+        words.iter().for_each(|word| requests.extend(bulk(word)));
+        replies.extend(reply);
+    }
+    (requests, replies)
+}
+
+#[test]
+#[ignore = "starts the server"]
+fn large_values_arrive_whole_in_both_directions() {
+    let keys: [&[u8]; 3] = [b"a", b"b", b"c"];
+    for shards in [1, 3] {
+        let server = Server::start(shards);
+        for len in [8191, 8192, 16_384, 100_000, 1_100_000] {
+            let (input, expected): (Vec<_>, Vec<_>) =
+                keys.iter().map(|key| large_values(key, len)).unzip();
+            let answers = answers(server.address(), &input.concat());
+            expect(
+                &format!("{len} bytes"),
+                shards,
+                &answers,
+                &expected.concat(),
+            );
+        }
+    }
+}
+
 #[test]
 #[ignore = "starts the server"]
 fn only_a_blocked_command_is_dropped() {

@@ -220,7 +220,7 @@ fn announced_lengths_allocate_no_memory() {
             let text = until_closed(&mut stream);
             assert_eq!(text, format!("-ERR Protocol error: {error}\r\n"));
         }
-        let before = server.resident();
+        let (before, used) = (server.resident(), info(other, "memory", "used_memory"));
         let mut streams: Vec<_> = (0..40).map(|_| raw(server.address())).collect();
         for (index, stream) in streams.iter_mut().enumerate() {
             let request: &[u8] = if index % 2 == 0 {
@@ -243,6 +243,8 @@ fn announced_lengths_allocate_no_memory() {
             grown < 64 * MIB,
             "{grown} bytes more memory for announced data that never came"
         );
+        let reserved = info(other, "memory", "used_memory").saturating_sub(used);
+        assert!(reserved < 4 * MIB, "{reserved} bytes are reserved for it");
     });
 }
 

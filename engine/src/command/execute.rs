@@ -90,6 +90,9 @@ pub(crate) fn execute_in(
     };
     remember_reads(context, command, args);
     if let Err(error) = result {
+        if context.may_share_reply() {
+            context.shard().shared_reply = None;
+        }
         reply.truncate(start);
         reply.error(error.line());
     }

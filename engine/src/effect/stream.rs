@@ -157,7 +157,11 @@ impl LogStream {
 /// Appends a command in the format of client requests. If the words still lie as a client has sent them, they are
 /// copied together with the bytes between them, which is much faster than a copy of each word.
 pub fn encode(words: &Args<'_>, out: &mut Vec<u8>) {
-    let (stretch, mut spans) = words.stretch();
+    let Some((stretch, mut spans)) = words.stretch() else {
+        let mut writer = ReplyWriter::new(out, Protocol::Resp2);
+        writer.array(words.len());
+        return words.iter().for_each(|word| writer.bulk(word));
+    };
     let first = spans.next().map_or(0, |span| span.len as usize);
     let mut end = first;
     let is_as_sent = spans.all(|span| {

@@ -9,6 +9,8 @@
 //!   replies [ reply ][ reply ] ..        appended by that shard
 //! ```
 //!
+//! Large arguments and large strings that are replies are not copied: the block holds references to them.
+//!
 //! The sender and the shard write to different vectors. So the sender's own part is still in its cache when the block
 //! comes back, and only the replies move between caches.
 //!
@@ -19,18 +21,20 @@ use std::borrow::Cow;
 use std::num::NonZeroU32;
 
 use super::stamp::ShardId;
-use crate::command::args::{Args, Span};
+use crate::command::args::{Args, SharedWords, Span};
 use crate::command::flags::Flags;
 use crate::command::payload::Payload;
 use crate::command::table::{CommandId, table};
 use crate::key::slot::Slot;
 use crate::resp::outgoing::LARGE;
+use crate::resp::reply::{Protocol, ReplyWriter};
 use crate::shard::DbIndex;
 use crate::shard::context::Caller;
 use crate::shard::waiting::WaiterId;
 use crate::shard::watch::WatcherId;
 use crate::spares::Reusable;
 use crate::table::cell::{prefetch, prefetch_to_write};
+use crate::value::string::shared::SharedBytes;
 
 /// Capacity in bytes that an emptied block keeps for words, and again for replies. A larger buffer is freed as a whole.
 const ROOM_KEPT: usize = 64 << 10;
@@ -233,6 +237,8 @@ pub enum Answer {
     },
     /// A large reply in a buffer of its own; the number is its index in `large`.
     Large(u32),
+    /// A bulk string among the shared words. Only for a client's connection.
+    Shared(Span),
     /// The answer follows in another block.
     Deferred,
 }
@@ -298,6 +304,8 @@ pub struct Block {
     done: Vec<Done>,
     spans: Vec<Span>,
     bytes: Vec<u8>,
+    /// Large arguments, and large strings that are replies.
+    shared: SharedWords,
     payloads: Vec<Payload>,
 }
 
@@ -321,15 +329,15 @@ impl Block {
         reply_to: ReplyTo,
         words: impl Iterator<Item = &'w [u8]>,
     ) {
-        for word in words {
-            let start = self.bytes.len() as u32;
-            self.bytes.extend_from_slice(word);
-            self.spans.push(Span {
-                start,
-                len: word.len() as u32,
-            });
-        }
+        words.for_each(|word| self.add_word(word));
         self.push_words(kind, db, caller, reply_to);
+    }
+
+    #[inline]
+    fn add_word(&mut self, word: &[u8]) {
+        let (start, len) = (self.bytes.len() as u32, word.len() as u32);
+        self.bytes.extend_from_slice(word);
+        self.spans.push(Span { start, len });
     }
 
     /// Adds an operation with all of `args`. Inlined, so that values in the caller's registers are written only once.
@@ -359,7 +367,9 @@ impl Block {
     #[inline(always)]
     pub(super) fn add_words(&mut self, words: &Args<'_>) {
         let base = self.bytes.len() as u32;
-        let (stretch, spans) = words.stretch();
+        let Some((stretch, spans)) = words.stretch() else {
+            return self.add_shared_words(words);
+        };
         self.bytes.extend_from_slice(stretch);
         // Most commands have too few words to repay the preparations of `extend`.
         for Span { start, len } in spans {
@@ -367,6 +377,17 @@ impl Block {
             self.spans.push(Span { start, len });
         }
         self.prefetch_next_words();
+    }
+
+    /// As [`Block::add_words`], if some of the words may have allocations of their own.
+    #[cold]
+    fn add_shared_words(&mut self, words: &Args<'_>) {
+        for index in 0..words.len() {
+            match words.shared(index).filter(|_| !self.shared.is_full()) {
+                Some(word) => self.spans.push(self.shared.push(word.clone())),
+                None => self.add_word(words.at(index)),
+            }
+        }
     }
 
     /// True if words were added that belong to no operation yet.
@@ -515,9 +536,10 @@ impl Block {
     /// The arguments of an operation.
     #[inline]
     pub fn args(&self, op: &Op) -> Args<'_> {
-        Args::new(
+        Args::with_shared(
             &self.bytes,
             &self.spans[op.first_word as usize..][..op.words as usize],
+            &self.shared,
         )
     }
 
@@ -526,7 +548,8 @@ impl Block {
     pub(super) fn args_and_replies(&mut self, op: usize) -> (Args<'_>, &mut Vec<u8>) {
         let op = &self.ops[op];
         let spans = &self.spans[op.first_word as usize..][..op.words as usize];
-        (Args::new(&self.bytes, spans), &mut self.replies)
+        let args = Args::with_shared(&self.bytes, spans, &self.shared);
+        (args, &mut self.replies)
     }
 
     /// The result of an operation.
@@ -544,13 +567,38 @@ impl Block {
         &mut self.done[op]
     }
 
-    /// The reply of an operation; empty until there is one.
+    /// The reply of an operation; empty until there is one, and if it is a [`Block::shared_reply`].
     #[inline]
     pub fn reply(&self, op: usize) -> &[u8] {
         match self.done(op).answer {
             Answer::Reply { start, len } => &self.replies[start as usize..][..len as usize],
             Answer::Large(index) => &self.large[index as usize],
-            Answer::None | Answer::Deferred => &[],
+            Answer::None | Answer::Deferred | Answer::Shared(_) => &[],
+        }
+    }
+
+    /// The reply of an operation, if it is a bulk string that was not copied.
+    #[inline]
+    pub(super) fn shared_reply(&self, op: usize) -> Option<SharedBytes> {
+        match self.done(op).answer {
+            Answer::Shared(span) => self.shared.get(span).cloned(),
+            _ => None,
+        }
+    }
+
+    /// Records a bulk string as the answer of an operation. It is copied unless it goes straight to a connection.
+    #[cold]
+    pub(super) fn set_shared_answer(&mut self, op: usize, string: SharedBytes) {
+        let Op {
+            reply_to, caller, ..
+        } = &self.ops[op];
+        let is_for_connection = matches!(reply_to, ReplyTo::Client(_)) && caller.origin().is_some();
+        if is_for_connection && !self.shared.is_full() {
+            self.done_mut(op).answer = Answer::Shared(self.shared.push(string));
+        } else {
+            let start = self.replies.len();
+            ReplyWriter::new(&mut self.replies, Protocol::Resp2).bulk(&string);
+            self.set_answer(op, start);
         }
     }
 
@@ -612,18 +660,22 @@ impl Block {
                 self.ops[index].reply_to,
                 ReplyTo::Nobody | ReplyTo::NobodyOf { .. }
             );
-            let is_here = matches!(answer, Answer::Reply { .. } | Answer::Large(_));
+            let is_here = !matches!(answer, Answer::None | Answer::Deferred);
             if !is_awaited || !is_here {
                 continue;
             }
             let (start, at) = (out.replies.len(), out.ops.len());
+            let shared = self.shared_reply(index);
             match self.take_reply(index) {
                 Cow::Owned(reply) if start == 0 => out.replies = reply,
                 reply => out.replies.extend_from_slice(&reply),
             }
             // The slow log needs the words of the command.
             self.move_op(index, &mut out);
-            out.set_answer(at, start);
+            match shared {
+                Some(string) => out.set_shared_answer(at, string),
+                None => out.set_answer(at, start),
+            }
             out.done[at].took = took;
             out.ended = self.ended;
         }
@@ -675,6 +727,7 @@ impl Block {
         self.large.clear();
         self.spans.clear();
         self.bytes.clear();
+        self.shared.clear();
         self.payloads.clear();
         let kept = ROOM_KEPT + ROOM_PER_OP * self.ops.capacity();
         for room in [&mut self.replies, &mut self.bytes] {

@@ -300,7 +300,7 @@ impl Core {
     }
 
     /// Processes a block of answers. Calls `reply` for each answer that is a client's complete reply; finished
-    /// transactions are returned by [`Core::take_finished`].
+    /// transactions and shared strings are returned by [`Core::take_finished`].
     pub fn take_answers(
         &mut self,
         mut block: Block,
@@ -321,7 +321,10 @@ impl Core {
                 }
                 ReplyTo::Client(client) => {
                     self.note_op(client, &block, index);
-                    reply(client, block.take_reply(index));
+                    match block.shared_reply(index) {
+                        Some(string) => self.finished.push((client, Outcome::Shared(string))),
+                        None => reply(client, block.take_reply(index)),
+                    }
                 }
                 ReplyTo::Waiter(waiter) => {
                     let time = (done.took, block.ended);
@@ -597,6 +600,7 @@ impl Core {
         let took = self.shard().meter.lap(command);
         let ended = self.shard_ref().meter.ended();
         self.note_time(client, command, took, ended, args);
+        self.copy_shared_reply(out);
         let reply = out.split_off(start);
         let reply_to = ReplyTo::Client(client);
         let mut block = Block::of_answer(OpKind::Run(command), reply_to, reply, 0);

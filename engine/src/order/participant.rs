@@ -263,11 +263,14 @@ impl Participant {
             self.set_position(&block.ops[index]);
         }
         block.prefetch_room();
-        self.run_command(command, block, index, known, now);
+        self.run_command(command, block, index, known, now, true);
         if self.shard.log.is_read {
             self.record_op(changes, block, index);
         }
-        block.set_answer(index, start);
+        match self.shard.shared_reply.take() {
+            Some(string) => block.set_shared_answer(index, string),
+            None => block.set_answer(index, start),
+        }
         block.ended = self.shard.meter.ended();
     }
 
@@ -279,9 +282,11 @@ impl Participant {
         index: usize,
         known: &[KnownKey],
         now: UnixMillis,
+        may_share_reply: bool,
     ) {
         let op = &block.ops[index];
-        let mut context = ShardContext::new(&mut self.shard, op.db, now, op.caller).knowing(known);
+        let context = ShardContext::new(&mut self.shard, op.db, now, op.caller);
+        let mut context = context.knowing(known).sharing_reply(may_share_reply);
         let (args, replies) = block.args_and_replies(index);
         execute_in(&mut context, table().row(command), &args, replies);
         block.done_mut(index).took = self.shard.meter.lap(command);
@@ -600,7 +605,7 @@ impl Participant {
         };
         match kind {
             OpKind::Run(command) | OpKind::RunHeld(command) => {
-                self.run_command(command, block, index, &[], now)
+                self.run_command(command, block, index, &[], now, false)
             }
             OpKind::Group(group) => {
                 let watcher = block.group(group).watcher;

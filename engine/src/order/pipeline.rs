@@ -12,6 +12,8 @@ use std::collections::VecDeque;
 use super::stamp::Stamp;
 use crate::command::table::CommandId;
 use crate::resp::outgoing::{LARGE, Outgoing};
+use crate::resp::spliced::bulk_len;
+use crate::value::string::shared::SharedBytes;
 
 /// See the module comment.
 #[derive(Debug, Default)]
@@ -47,6 +49,8 @@ enum Place {
     Here { start: usize, len: usize },
     /// A large reply in its own buffer.
     Large(Vec<u8>),
+    /// A bulk string that is not copied.
+    Shared(SharedBytes),
 }
 
 impl Pipeline {
@@ -134,6 +138,30 @@ impl Pipeline {
         }
     }
 
+    /// As [`Pipeline::answer_now`], for a bulk string that is not copied.
+    pub fn answer_shared_now(&mut self, string: SharedBytes, out: &mut Outgoing) {
+        if self.places.is_empty() {
+            out.push_shared(string);
+        } else {
+            self.held += bulk_len(&string);
+            self.places.push_back(Place::Shared(string));
+        }
+    }
+
+    /// As [`Pipeline::answer`], for a bulk string that is not copied.
+    pub fn answer_shared(&mut self, place: u32, string: SharedBytes, out: &mut Outgoing) {
+        let index = place.wrapping_sub(self.first) as usize;
+        if let Some(Place::Waiting { muted: false, .. }) = self.places.get(index) {
+            if index > 0 {
+                self.held += bulk_len(&string);
+                self.places[index] = Place::Shared(string);
+                return;
+            }
+            out.push_shared(string);
+        }
+        self.answer(place, Cow::Borrowed(&[]), out);
+    }
+
     /// Sends a push message as soon as all commands before the slot `place` are answered, which may be now.
     pub fn send_before(&mut self, place: u32, message: &[u8], out: &mut Outgoing) {
         if place == self.first {
@@ -183,6 +211,10 @@ impl Pipeline {
                 Some(Place::Large(reply)) => {
                     self.held -= reply.len();
                     out.push(Cow::Owned(std::mem::take(reply)));
+                }
+                Some(Place::Shared(string)) => {
+                    self.held -= bulk_len(string);
+                    out.push_shared(string.clone());
                 }
                 _ => return,
             }
@@ -301,7 +333,7 @@ mod tests {
         assert_eq!(pipeline.held(), LARGE + 1);
         pipeline.answer(places[0], b"0".into(), &mut out);
         assert_eq!((pipeline.held(), out.tail.as_slice()), (0, b"2".as_slice()));
-        assert_eq!(out.take_full()[1].as_ptr(), at);
+        assert_eq!(out.take_full().remove(1).into_buffer().as_ptr(), at);
     }
 
     /// A client may always have unanswered commands, so the buffer must shrink meanwhile.

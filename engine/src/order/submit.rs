@@ -7,16 +7,47 @@ use super::script::is_script;
 use super::stamp::ShardId;
 use super::transaction::Unit;
 use crate::command::args::{Args, OwnedArgs};
-use crate::command::execute::execute;
+use crate::command::execute::execute_in;
 use crate::command::spec::{Command, Run};
 use crate::command::table::{CommandId, table};
 use crate::command::timeout::Patience;
 use crate::key::slot::Slot;
+use crate::resp::reply::{Protocol, ReplyWriter};
+use crate::shard::context::ShardContext;
+use crate::value::string::shared::SharedBytes;
 
 impl Core {
     /// Runs a command, or sends it to its shards. If the reply is available at once, it is appended to `out`.
-    #[inline(always)]
     pub fn submit(
+        &mut self,
+        request: Request,
+        command: CommandId,
+        args: &Args<'_>,
+        out: &mut Vec<u8>,
+    ) -> Submitted {
+        let submitted = self.submit_sharing(request, command, args, out);
+        self.copy_shared_reply(out);
+        submitted
+    }
+
+    /// Takes the bulk string that is the reply of the command that [`Core::submit_sharing`] has just run, if it was not
+    /// appended to the buffer.
+    #[inline]
+    pub fn take_shared_reply(&mut self) -> Option<SharedBytes> {
+        self.participant.shard.shared_reply.take()
+    }
+
+    /// Appends the reply of [`Core::take_shared_reply`] to `out`, if there is one.
+    pub(super) fn copy_shared_reply(&mut self, out: &mut Vec<u8>) {
+        if let Some(string) = self.take_shared_reply() {
+            ReplyWriter::new(out, Protocol::Resp2).bulk(&string);
+        }
+    }
+
+    /// As [`Core::submit`], but a large string is not copied to `out`. After [`Submitted::Done`] the caller has to call
+    /// [`Core::take_shared_reply`].
+    #[inline(always)]
+    pub fn submit_sharing(
         &mut self,
         request: Request,
         command: CommandId,
@@ -112,7 +143,8 @@ impl Core {
         }
         let (start, changes) = (out.len(), self.shard_ref().changes);
         self.begin_own();
-        execute(&mut self.participant.shard, row, db, caller, now, args, out);
+        let context = ShardContext::new(&mut self.participant.shard, db, now, caller);
+        execute_in(&mut context.sharing_reply(true), row, args, out);
         self.participant.record(changes, db, args);
         self.serve_after(now);
         self.answer_now_or_later(client, command, args, start, out)

@@ -28,6 +28,7 @@ use crate::resp::reply::ReplyWriter;
 use crate::shard::DbIndex;
 use crate::shard::context::Caller;
 use crate::shard::waiting::WaiterId;
+use crate::value::string::shared::SharedBytes;
 
 /// One element of EXEC's reply.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -43,6 +44,8 @@ pub enum ExecReply {
 pub enum Outcome {
     /// The reply of a single command.
     Reply(Vec<u8>),
+    /// The reply of a single command, which is this bulk string. Only for a caller with a connection.
+    Shared(SharedBytes),
     /// EXEC has run its commands; these are their replies.
     Executed(Vec<ExecReply>),
     /// EXEC has run nothing, as a watched key had changed.

@@ -50,6 +50,8 @@ pub struct ShardContext<'a> {
     caller: Caller,
     /// Keys of the command that are hashed and prefetched already.
     known: &'a [KnownKey],
+    /// True if the handler may leave its reply in [`Shard::shared_reply`].
+    may_share_reply: bool,
 }
 
 impl<'a> ShardContext<'a> {
@@ -71,6 +73,7 @@ impl<'a> ShardContext<'a> {
             due_by,
             caller,
             known: &[],
+            may_share_reply: false,
         }
     }
 
@@ -78,6 +81,21 @@ impl<'a> ShardContext<'a> {
     #[inline]
     pub(crate) fn knowing(self, known: &'a [KnownKey]) -> Self {
         ShardContext { known, ..self }
+    }
+
+    /// Allows the handler to leave its reply in [`Shard::shared_reply`], from where the caller then has to take it.
+    #[inline]
+    pub(crate) fn sharing_reply(self, may_share_reply: bool) -> Self {
+        ShardContext {
+            may_share_reply,
+            ..self
+        }
+    }
+
+    /// See [`ShardContext::sharing_reply`].
+    #[inline]
+    pub(crate) fn may_share_reply(&self) -> bool {
+        self.may_share_reply
     }
 
     /// The time at which the command runs. It does not change while the command runs.

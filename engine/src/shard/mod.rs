@@ -32,6 +32,7 @@ use crate::keyspace::retired::Retired;
 use crate::limits::Limits;
 use crate::random::Random;
 use crate::time::UnixMillis;
+use crate::value::string::shared::SharedBytes;
 use eviction::{Gauge, Pool};
 use meter::Meter;
 use own_expiries::OwnExpiries;
@@ -54,6 +55,9 @@ pub struct Shard {
     pub stats: ShardStats,
     /// Durations of commands. Off until the server provides a clock.
     pub meter: Meter,
+    /// A large string that is the whole reply of the running command, and was not copied to the reply buffer. The code
+    /// that has allowed this takes it when the command has run.
+    pub(crate) shared_reply: Option<SharedBytes>,
     /// WATCH: watched keys and their connections.
     pub watch: WatchTable,
     /// Blocked clients, by key.
@@ -108,6 +112,7 @@ impl Shard {
             limits,
             stats: ShardStats::default(),
             meter: Meter::default(),
+            shared_reply: None,
             watch: WatchTable::default(),
             waiting: WaitTable::default(),
             tracking: TrackTable::default(),

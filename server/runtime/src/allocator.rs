@@ -28,12 +28,13 @@ const KEPT: isize = 250;
 /// Options that jemalloc reads before main; `_RJEM_MALLOC_CONF` in the environment overrides them. One automatic arena, no
 /// background threads, and unused pages returned after 250 ms. A shorter time would not be slower, but a second kept a tenth of
 /// `maxmemory` more in memory while values of all sizes come and go. `cache_oblivious` is off: its extra page for each large
-/// block would leave a gap after each slab of the keyspace.
+/// block would leave a gap after each slab of the keyspace. Only free runs of 64 MiB are returned at once: with
+/// the default of 8 MiB, the pages of replaced large values would be returned and faulted in again all the time.
 // SAFETY: the name and type jemalloc declares for its options: a pointer to a C string.
 #[unsafe(export_name = "_rjem_malloc_conf")]
 static OPTIONS: &c_char = {
     const TEXT: &CStr =
-        c"narenas:1,background_thread:false,dirty_decay_ms:250,muzzy_decay_ms:0,cache_oblivious:false,abort_conf:false";
+        c"narenas:1,background_thread:false,dirty_decay_ms:250,muzzy_decay_ms:0,cache_oblivious:false,oversize_threshold:67108864,abort_conf:false";
     // SAFETY: points to the first byte of a static string.
     unsafe { &*TEXT.as_ptr() }
 };
@@ -202,7 +203,7 @@ pub fn purge() {
     run_command(c"arena.4096.purge");
 }
 
-/// Returns pages that this thread's arena has not used for [`KEPT`] milliseconds. jemalloc itself does this only when the arena
+/// Returns pages that this thread's arena has not used for its [`Retention`]. jemalloc itself does this only when the arena
 /// is used, so an idle core would keep its freed memory.
 pub fn return_unused() {
     OWN_DECAY.with(|decay| decay.map(ArenaCommand::run));
@@ -228,9 +229,26 @@ fn own_arena() -> Option<u32> {
     unsafe { raw::read::<u32>(b"thread.arena\0") }.ok()
 }
 
-/// Makes this thread's arena return pages as soon as they are unused, or restores the usual delay.
-pub fn return_at_once(at_once: bool) {
-    let kept = if at_once { 0 } else { KEPT };
+/// Time for which an arena keeps unused pages for reuse.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Retention {
+    /// Pages are returned as soon as they are unused.
+    None,
+    /// A quarter of a second.
+    #[default]
+    Usual,
+    /// Several seconds. The number of large blocks in use varies so much that the usual time returns pages which are needed
+    /// again soon.
+    Long,
+}
+
+/// Sets the retention of this thread's arena. This returns the pages that are unused now.
+pub fn set_retention(retention: Retention) {
+    let kept = match retention {
+        Retention::None => 0,
+        Retention::Usual => KEPT,
+        Retention::Long => 20 * KEPT,
+    };
     if let Some(arena) = own_arena() {
         let name = format!("arena.{arena}.dirty_decay_ms\0");
         // SAFETY: the option is an `ssize_t`. A failure only means that the delay stays as it was.

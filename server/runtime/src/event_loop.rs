@@ -626,10 +626,15 @@ impl<T: CoreTask> Driver<'_, T> {
         let mut asleep = asleep;
         net.turn(wait, &mut |ops, event| {
             asleep = None;
-            if let NetEvent::Received { conn, .. } = &event {
-                gathering.count_reception(*conn, *now);
-            }
+            let sender = match event {
+                NetEvent::Received { conn, .. } => Some(conn),
+                _ => None,
+            };
             owner.task().on_event(ops, event);
+            // The pieces of one large request would look like the requests of a single client.
+            if let Some(conn) = sender.filter(|_| !ops.is_within_run()) {
+                gathering.count_reception(conn, *now);
+            }
         })
     }
 }

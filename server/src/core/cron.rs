@@ -3,6 +3,7 @@
 mod on_core;
 
 use engine::time::SteadyMillis;
+use runtime::allocator::Retention;
 
 /// Schedule and state of the periodic work.
 #[derive(Default)]
@@ -10,8 +11,8 @@ pub struct Cron {
     next_expiry: SteadyMillis,
     next_clients: SteadyMillis,
     next_eviction: SteadyMillis,
-    /// True while freed memory returns to the kernel at once.
-    pub(super) returns_at_once: bool,
+    /// Time for which the core keeps freed memory.
+    pub(super) retention: Retention,
     /// Time at which this core last woke the others to evict keys, as its own shard had none left.
     asked_others: SteadyMillis,
     more: bool,

@@ -77,6 +77,7 @@ use crate::log::replay::is_replay;
 use crate::replication::replica::apply::is_stream;
 use crate::scripting::pool::{Pool, Shared};
 use crate::sessions::blocked::Refusal;
+use crate::sessions::output::answer_shared;
 use crate::sessions::registry::Registry;
 use mail::{Answer, Mail, Request};
 use own_units::is_own;
@@ -348,6 +349,7 @@ impl ServerCore {
                 }
                 Outcome::Reply(reply) if is_stream(client) => self.applied(client.place, &reply),
                 Outcome::Reply(reply) => self.answer(client, reply),
+                Outcome::Shared(string) => answer_shared(self, client, string),
                 Outcome::Executed(pieces) => self.assemble(client, pieces),
                 Outcome::Aborted => {
                     self.forget_cross_shard_run(client);
@@ -606,7 +608,7 @@ impl ServerCore {
                     continue;
                 }
                 for large in full {
-                    act(Output::Send(conn, large));
+                    act(Output::SendSpliced(conn, Box::new(large)));
                 }
                 act(Output::Send(conn, bytes));
             }

@@ -1,5 +1,6 @@
 //! Actions on sockets.
 
+use engine::resp::spliced::Spliced;
 use runtime::net::ConnId;
 
 /// Action that the runtime performs on a connection.
@@ -7,6 +8,8 @@ use runtime::net::ConnId;
 pub enum Output {
     /// Send these bytes.
     Send(ConnId, Vec<u8>),
+    /// Send these large replies.
+    SendSpliced(ConnId, Box<Spliced>),
     /// Close the connection after all its output is sent.
     CloseAfterSend(ConnId),
     /// Close the connection now.
@@ -21,6 +24,7 @@ impl Output {
     /// The connection that the action concerns.
     pub fn conn(&self) -> ConnId {
         let (Output::Send(conn, _)
+        | Output::SendSpliced(conn, _)
         | Output::CloseAfterSend(conn)
         | Output::Close(conn)
         | Output::PauseReceive(conn)

@@ -5,9 +5,10 @@
 
 use std::cell::Cell;
 
-use engine::command::args::{Args, Span};
+use engine::command::args::{Args, SharedWords, Span};
 use engine::command::table::CommandId;
 use engine::key::slot::Slot;
+use engine::value::string::shared::SharedBytes;
 
 /// Maximum number of requests parsed in advance. With more of them, prefetched keys would evict each other from the CPU cache.
 pub(super) const MOST: usize = 16;
@@ -33,6 +34,8 @@ struct Parsed {
 pub(crate) struct Batch {
     requests: Vec<Parsed>,
     spans: Vec<Span>,
+    /// Large arguments of the first request.
+    shared: SharedWords,
     /// Arguments of the request that is being parsed.
     pub(super) parsing: Vec<Span>,
 }
@@ -58,6 +61,17 @@ impl Batch {
         self.spans.extend_from_slice(&self.parsing);
     }
 
+    /// Makes `word` the argument at `index` of the first request.
+    pub(super) fn replace_word(&mut self, index: usize, word: SharedBytes) {
+        self.spans[index] = self.shared.push(word);
+    }
+
+    /// Releases the arguments of [`Batch::replace_word`] after their request has run.
+    #[inline]
+    pub(super) fn release_words(&mut self) {
+        self.shared.clear();
+    }
+
     /// Facts that are known about a request.
     pub(super) fn known(&self, index: usize) -> &Cell<Known> {
         &self.requests[index].known
@@ -71,9 +85,10 @@ impl Batch {
             .get(index + 1)
             .map_or(self.spans.len(), |next| next.first_span);
         (
-            Args::new(
-                &input[request.start..],
+            Args::with_shared(
+                &input[request.start..request.end],
                 &self.spans[request.first_span..behind],
+                &self.shared,
             ),
             request.end,
         )

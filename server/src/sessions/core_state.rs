@@ -1,5 +1,7 @@
 //! Session state of a core that does not belong to a single connection.
 
+use engine::time::SteadyMillis;
+
 use super::balance::LoadMeter;
 use super::batch::Batch;
 use super::blocked::Deadlines;
@@ -28,6 +30,8 @@ pub(crate) struct CoreSessions {
     pub(super) load: LoadMeter,
     /// Clients that are about to move to other cores.
     pub(crate) departures: Departures,
+    /// Time at which a request with a large argument was last complete.
+    pub(crate) last_large_argument: Option<SteadyMillis>,
     /// Reused buffer for a reply.
     pub(super) scratch: Vec<u8>,
 }

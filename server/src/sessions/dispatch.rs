@@ -156,12 +156,15 @@ impl ServerCore {
         if connection.pipeline.is_idle() && !muted {
             let out = &mut connection.out.tail;
             let start = out.len();
-            match self.engine.submit(request, id, args, out) {
+            match self.engine.submit_sharing(request, id, args, out) {
                 Submitted::Done => {
                     let took = self.engine.shard().meter.lap(id);
                     self.note_time(connection, id, took, args);
                     self.statistics
                         .check_reply(id, &connection.out.tail[start..]);
+                    if let Some(string) = self.engine.take_shared_reply() {
+                        connection.out.push_shared(string);
+                    }
                 }
                 Submitted::Waiting(waiter) => {
                     self.travel_and_wait(connection, id, args, muted, waiter)
@@ -176,17 +179,19 @@ impl ServerCore {
         }
         let mut scratch = std::mem::take(&mut self.sessions.scratch);
         scratch.clear();
-        match self.engine.submit(request, id, args, &mut scratch) {
+        match self.engine.submit_sharing(request, id, args, &mut scratch) {
             Submitted::Done => {
                 let took = self.engine.shard().meter.lap(id);
                 self.note_time(connection, id, took, args);
                 self.statistics.check_reply(id, &scratch);
-                if !muted {
-                    let reply = match scratch.len() < LARGE {
-                        true => Cow::Borrowed(scratch.as_slice()),
-                        false => Cow::Owned(std::mem::take(&mut scratch)),
-                    };
-                    connection.pipeline.answer_now(reply, &mut connection.out);
+                let Connection { pipeline, out, .. } = connection;
+                match self.engine.take_shared_reply() {
+                    _ if muted => {}
+                    Some(string) => pipeline.answer_shared_now(string, out),
+                    None if scratch.len() < LARGE => {
+                        pipeline.answer_now(Cow::Borrowed(&scratch), out)
+                    }
+                    None => pipeline.answer_now(Cow::Owned(std::mem::take(&mut scratch)), out),
                 }
             }
             Submitted::Pending => _ = connection.pipeline.travel(self.clock.logical, id, muted),

@@ -311,6 +311,12 @@ impl Connection {
     pub(crate) fn take_reply(&mut self, place: u32, reply: Cow<'_, [u8]>) -> Option<Hold> {
         self.output.expectation.learn(reply.len());
         self.pipeline.answer(place, reply, &mut self.out);
+        self.ended_hold()
+    }
+
+    /// Reason of the hold, if the replies that have arrived allow the connection to continue.
+    #[inline(always)]
+    fn ended_hold(&self) -> Option<Hold> {
         let goes_on = match self.hold {
             Hold::UnderWay => self.pipeline.depth() <= self.output.expectation.most_under_way() / 2,
             Hold::Script => self.pipeline.is_idle(),

@@ -1,11 +1,15 @@
 //! Output of one client after its replies are written: bytes on their way to the socket, delays, and limits.
 
+use engine::order::block::Client;
 use engine::resp::reply_bound::ReplyBound;
 use engine::time::SteadyMillis;
+use engine::value::string::shared::SharedBytes;
+use runtime::net::ConnId;
 
 use super::Connection;
 use super::expectation::Expectation;
 use crate::config::topic::memory::{OutputBufferLimit, OutputBufferLimits};
+use crate::core::ServerCore;
 use crate::sessions::Hold;
 
 /// Maximum size in bytes of the unread replies of a client that has not authenticated: a 16 KiB buffer and a little more.
@@ -65,6 +69,20 @@ impl ClientOutput {
     /// True if replies are delayed since this time.
     pub(crate) fn is_delayed_since(&self, since: SteadyMillis) -> bool {
         self.delayed_since == Some(since)
+    }
+}
+
+/// Delivers a bulk string as the reply of a pending command, without copying it. Does nothing if the client has disconnected.
+pub(crate) fn answer_shared(core: &mut ServerCore, client: Client, string: SharedBytes) {
+    let conn = ConnId::from_bits(client.connection);
+    let goes_on = core.visit(conn, None, |connection| {
+        connection.output.expectation.learn(string.len());
+        let out = &mut connection.out;
+        connection.pipeline.answer_shared(client.place, string, out);
+        connection.ended_hold()
+    });
+    if let Some(hold) = goes_on.flatten() {
+        core.release(conn, hold);
     }
 }
 

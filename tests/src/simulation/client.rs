@@ -311,6 +311,7 @@ impl Client {
     pub(super) fn finish(&mut self, core: &mut Core, place: u32, outcome: Outcome) {
         let reply = match outcome {
             Outcome::Reply(reply) => reply,
+            Outcome::Shared(_) => unreachable!("the simulation has no large strings"),
             Outcome::Aborted => {
                 self.cross_shard_run
                     .retain(|cross_shard_run| !cross_shard_run.is_at(place));
@@ -375,7 +376,7 @@ impl Client {
     /// Delivers the available replies to the client.
     pub(super) fn take_replies(&mut self, now: Moment) {
         let mut out = std::mem::take(&mut self.out);
-        let mut rest = out.take_full().concat();
+        let mut rest: Vec<u8> = out.take_full().iter().flat_map(|it| it.to_vec()).collect();
         rest.append(&mut out.tail);
         while !rest.is_empty() {
             let len = element_len(&rest).expect("replies are complete");

@@ -30,8 +30,9 @@ use crate::table::item::Item;
 use crate::table::past::PastReads;
 use crate::table::size_class::size_class;
 use crate::time::UnixMillis;
+use crate::value::string::StringRef;
 use crate::value::string::long::LongString;
-use crate::value::string::{StringRef, StringValue};
+use crate::value::string::shared::SharedBytes;
 use crate::value::{NewValue, Value, ValueRef};
 use body::{Body, LONG, Writer, length_len};
 use header::{Header, Kind};
@@ -290,10 +291,15 @@ impl<'a> Entry<'a> {
     /// Memory in bytes of the key, its value and its share of the table.
     pub fn allocated(&self) -> usize {
         let heap = match self.long_string() {
-            Some(string) => size_of::<LongString>() + size_class(string.capacity()),
+            Some(string) => size_of::<LongString>() + string.allocated(),
             None => self.value().collection_bytes(),
         };
         block_size(self.header(), self.len()) + heap + TABLE_SHARE
+    }
+
+    /// Returns the value if it is a string whose bytes can be shared.
+    pub fn shared_string(&self) -> Option<&'a SharedBytes> {
+        self.long_string()?.shared()
     }
 
     fn long_string(&self) -> Option<&'a LongString> {
@@ -426,7 +432,7 @@ impl<'a> Entry<'a> {
             match self.header().kind() {
                 Kind::HeapRaw => {
                     let string: Box<LongString> = reboxed(address);
-                    Value::String(StringValue::Raw(string.into_bytes()))
+                    Value::String(string.into_value())
                 }
                 Kind::List => Value::List(reboxed(address)),
                 Kind::Hash => Value::Hash(reboxed(address)),

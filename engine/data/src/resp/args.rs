@@ -1,21 +1,83 @@
 //! Arguments of a command: spans of a shared buffer. The buffer may belong to a socket, to a message from another core, or to a
 //! queued transaction.
+//!
+//! A large argument may have an allocation of its own instead, which can become a value without a copy. Its span begins at
+//! `u32::MAX` minus its index among these [`SharedWords`]. So it ends beyond any buffer, and the bounds check tells the two
+//! kinds apart at no further cost.
 
 use std::ops::Index;
 
 pub use super::request::Span;
+use crate::value::string::shared::{SHARED_FROM, SharedBytes};
+
+/// Arguments with allocations of their own; see the module comment.
+#[derive(Debug, Default)]
+pub struct SharedWords(Vec<SharedBytes>);
+
+static NO_SHARED_WORDS: SharedWords = SharedWords(Vec::new());
+
+impl SharedWords {
+    /// Maximum number of words. Being below their length, it keeps the end of each span above 4 GiB.
+    pub const MOST: usize = SHARED_FROM / 2;
+
+    /// True if no further word can be added.
+    pub fn is_full(&self) -> bool {
+        self.0.len() >= Self::MOST
+    }
+
+    /// Adds a word and returns its span.
+    ///
+    /// # Panics
+    /// If the list is full, or the word has fewer than [`SHARED_FROM`] bytes.
+    pub fn push(&mut self, word: SharedBytes) -> Span {
+        assert!(!self.is_full() && word.len() >= SHARED_FROM);
+        let (start, len) = (!(self.0.len() as u32), word.len() as u32);
+        self.0.push(word);
+        Span { start, len }
+    }
+
+    /// The word with this span, if it is one of these.
+    #[inline]
+    pub fn get(&self, span: Span) -> Option<&SharedBytes> {
+        self.0.get(!span.start as usize)
+    }
+
+    /// Removes all words.
+    #[inline]
+    pub fn clear(&mut self) {
+        if !self.0.is_empty() {
+            self.0.clear();
+        }
+    }
+}
+
+/// Marks a branch as rare.
+#[cold]
+#[inline]
+fn rarely() {}
 
 /// Borrowed arguments; index 0 is the command's name. Cheap to copy.
 #[derive(Clone, Copy)]
 pub struct Args<'a> {
     bytes: &'a [u8],
     spans: &'a [Span],
+    shared: &'a SharedWords,
 }
 
 impl<'a> Args<'a> {
     /// The arguments at `spans` of `bytes`. Invariant: the spans lie within `bytes`, in ascending order.
     pub fn new(bytes: &'a [u8], spans: &'a [Span]) -> Self {
-        Args { bytes, spans }
+        Args::with_shared(bytes, spans, &NO_SHARED_WORDS)
+    }
+
+    /// As [`Args::new`], but spans may also be those of `shared`. Invariant: `bytes` are shorter than 4 GiB.
+    #[inline]
+    pub fn with_shared(bytes: &'a [u8], spans: &'a [Span], shared: &'a SharedWords) -> Self {
+        Args {
+            bytes,
+            spans,
+            shared,
+        }
     }
 
     /// Number of arguments, the name included.
@@ -30,16 +92,34 @@ impl<'a> Args<'a> {
 
     /// The argument at `index`, `None` if there are fewer.
     pub fn get(&self, index: usize) -> Option<&'a [u8]> {
-        let span = self.spans.get(index)?;
-        Some(&self.bytes[span.start as usize..][..span.len as usize])
+        Some(self.word(*self.spans.get(index)?))
     }
 
     /// The argument at `index`, borrowed from the buffer. Panics if there are fewer; the check of the command's arity rules
     /// that out.
     #[inline]
     pub fn at(&self, index: usize) -> &'a [u8] {
+        self.word(self.spans[index])
+    }
+
+    #[inline]
+    fn word(&self, span: Span) -> &'a [u8] {
+        match self.bytes.get(span.range()) {
+            Some(word) => word,
+            None => {
+                rarely();
+                &self.shared.0[!span.start as usize]
+            }
+        }
+    }
+
+    /// The argument at `index`, if it has an allocation of its own. Panics as [`Args::at`] does.
+    #[inline]
+    pub fn shared(&self, index: usize) -> Option<&'a SharedBytes> {
         let span = self.spans[index];
-        &self.bytes[span.start as usize..][..span.len as usize]
+        self.shared
+            .get(span)
+            .filter(|_| span.range().end > self.bytes.len())
     }
 
     /// True if the argument at `index` exists and equals `word`, ignoring case.
@@ -54,9 +134,13 @@ impl<'a> Args<'a> {
         (0..this.len()).map(move |index| this.at(index))
     }
 
-    /// The part of the buffer from the first to the last argument, and the spans relative to it.
+    /// The part of the buffer from the first to the last argument, and the spans relative to it. `None` if arguments
+    /// may lie outside the buffer.
     #[inline]
-    pub fn stretch(&self) -> (&'a [u8], impl Iterator<Item = Span> + use<'a>) {
+    pub fn stretch(&self) -> Option<(&'a [u8], impl Iterator<Item = Span> + use<'a>)> {
+        if !self.shared.0.is_empty() {
+            return None;
+        }
         debug_assert!(self.spans.is_sorted_by_key(|span| span.start));
         let ends = self.spans.first().zip(self.spans.last());
         let (start, end) =
@@ -65,14 +149,14 @@ impl<'a> Args<'a> {
             start: span.start - start,
             len: span.len,
         });
-        (&self.bytes[start as usize..end as usize], spans)
+        Some((&self.bytes[start as usize..end as usize], spans))
     }
 
     /// The arguments from index `first` on.
     pub fn skip(&self, first: usize) -> Args<'a> {
         Args {
-            bytes: self.bytes,
             spans: &self.spans[first.min(self.spans.len())..],
+            ..*self
         }
     }
 
@@ -80,8 +164,8 @@ impl<'a> Args<'a> {
     #[inline]
     pub fn few(&self, first: usize, count: usize) -> Args<'a> {
         Args {
-            bytes: self.bytes,
             spans: &self.spans[first..first + count],
+            ..*self
         }
     }
 }
@@ -127,8 +211,11 @@ impl OwnedArgs {
     /// Replaces the arguments by those of `args` and reuses the memory. Also copies the few bytes between the arguments, so
     /// that a single copy is enough.
     pub fn assign(&mut self, args: &Args<'_>) {
-        let (stretch, spans) = args.stretch();
         self.clear();
+        let Some((stretch, spans)) = args.stretch() else {
+            self.bytes.reserve(args.iter().map(<[u8]>::len).sum());
+            return args.iter().for_each(|word| self.push(word));
+        };
         self.bytes.extend_from_slice(stretch);
         self.spans.extend(spans);
     }
@@ -151,10 +238,7 @@ impl OwnedArgs {
 
     /// Borrows the arguments.
     pub fn as_args(&self) -> Args<'_> {
-        Args {
-            bytes: &self.bytes,
-            spans: &self.spans,
-        }
+        Args::new(&self.bytes, &self.spans)
     }
 
     /// Allocated memory in bytes.

@@ -9,5 +9,6 @@ pub mod outgoing;
 pub mod reply;
 pub mod reply_bound;
 pub mod request;
+pub mod spliced;
 pub mod value;
 pub mod value_reader;

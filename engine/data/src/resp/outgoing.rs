@@ -1,11 +1,18 @@
 //! Output buffer of a client. Small replies are collected in one buffer. A large reply keeps the buffer it was written
-//! to, so it is not copied again.
+//! to, so it is not copied again. A large string is not copied at all, see [`Spliced`].
 
 use std::borrow::Cow;
+
+use super::spliced::{Spliced, bulk_len};
+use crate::value::string::shared::SharedBytes;
 
 /// Minimum size in bytes of a reply that keeps its own buffer. Copying it would cost more than sending an additional
 /// buffer.
 pub const LARGE: usize = 64 << 10;
+
+/// Size in bytes from which a buffer with shared strings takes no further ones. They are released only when all of it is
+/// sent, and one system call takes a limited number of them.
+const SPLICED_MOST: usize = 1 << 20;
 
 /// Output buffer of a client; see the module comment.
 #[derive(Debug, Default)]
@@ -13,7 +20,7 @@ pub struct Outgoing {
     /// Last buffer, to which commands append their replies.
     pub tail: Vec<u8>,
     /// Buffers before `tail`, which are complete.
-    full: Vec<Vec<u8>>,
+    full: Vec<Spliced>,
     /// Total size in bytes of the buffers in `full`.
     full_bytes: usize,
 }
@@ -57,7 +64,34 @@ impl Outgoing {
 
     fn add_full(&mut self, buffer: Vec<u8>) {
         self.full_bytes += buffer.len();
-        self.full.push(buffer);
+        self.full.push(buffer.into());
+    }
+
+    /// Appends a bulk string without copying it.
+    pub fn push_shared(&mut self, string: SharedBytes) {
+        if !self.join_tail() {
+            let tail = std::mem::take(&mut self.tail);
+            self.add_full(tail);
+        }
+        self.full_bytes += bulk_len(&string);
+        if let Some(last) = self.full.last_mut() {
+            last.push_bulk(string);
+        }
+    }
+
+    /// Moves a small `tail` to the buffer before it, if that has shared strings and room for more, so that both are
+    /// sent together. Returns true if it has.
+    fn join_tail(&mut self) -> bool {
+        let has_room = |last: &&mut Spliced| last.strings() > 0 && last.len() < SPLICED_MOST;
+        match self.full.last_mut().filter(has_room) {
+            Some(last) if self.tail.len() < LARGE => {
+                last.extend_from_slice(&self.tail);
+                self.full_bytes += self.tail.len();
+                self.tail.clear();
+                true
+            }
+            _ => false,
+        }
     }
 
     /// Completes the last buffer if it is large, so that later replies do not reallocate it.
@@ -68,9 +102,12 @@ impl Outgoing {
         }
     }
 
-    /// Removes and returns the buffers before `tail`.
+    /// Removes and returns the buffers before `tail`. The last one may take the bytes of `tail` along.
     #[inline]
-    pub fn take_full(&mut self) -> Vec<Vec<u8>> {
+    pub fn take_full(&mut self) -> Vec<Spliced> {
+        if !self.full.is_empty() {
+            self.join_tail();
+        }
         self.full_bytes = 0;
         std::mem::take(&mut self.full)
     }
@@ -92,12 +129,29 @@ mod tests {
         assert_eq!(out.len(), LARGE + 3);
         out.seal();
         assert_eq!(out.tail, b"c", "a small buffer is not completed");
-        let full = out.take_full();
+        let full = out.take_full().into_iter().map(Spliced::into_buffer);
+        let full: Vec<_> = full.collect();
         assert_eq!((full.len(), full[0].as_slice()), (2, b"ab".as_slice()));
         assert_eq!(full[1].as_ptr(), at, "the large reply was not copied");
         assert_eq!(out.len(), 1);
         out.extend_from_slice(&full[1]);
         out.seal();
         assert!(out.tail.is_empty() && out.len() == LARGE + 1 && !out.is_empty());
+    }
+
+    #[test]
+    fn shared_strings_are_sent_in_their_places_in_few_buffers() {
+        let (mut out, mut expected) = (Outgoing::default(), Vec::new());
+        let string = SharedBytes::from(vec![b'x'; 100_000]);
+        for number in 0..15 {
+            out.push_shared(string.clone());
+            out.extend_from_slice(&[number]);
+            expected.extend([&b"$100000\r\n"[..], &string, b"\r\n", &[number]].concat());
+        }
+        assert_eq!(out.len(), expected.len());
+        let full = out.take_full();
+        assert!(out.is_empty() && full.len() == 2);
+        assert_eq!([full[0].to_vec(), full[1].to_vec()].concat(), expected);
+        assert_eq!(full[0].pieces().nth(1).unwrap().as_ptr(), string.as_ptr());
     }
 }

@@ -116,7 +116,7 @@ pub enum Parsed {
     /// The input ends before the request does.
     Incomplete {
         /// Minimum number of bytes, counted from the start of the request, that the next call needs; 0 if it is not
-        /// known. The caller can reserve memory for a large argument at once.
+        /// known. It is known while the content of an argument is incomplete.
         need: usize,
     },
 }
@@ -246,6 +246,19 @@ impl RequestParser {
             Place::Bulk { body, .. } => body,
             Place::Start | Place::Line { .. } | Place::Count { .. } => 0,
         }
+    }
+
+    /// Forgets the length of the incomplete argument, so that the caller can replace it. Returns the offset of its `$`,
+    /// or `None` if the parser waits for no argument.
+    pub fn rewind_argument(&mut self) -> Option<usize> {
+        let Place::Bulk {
+            at, body, scanned, ..
+        } = &mut self.place
+        else {
+            return None;
+        };
+        (*body, *scanned) = (*at, *at);
+        Some(*at)
     }
 
     /// Discards the state of an incomplete request. The next call parses it again from its first byte, with any `args`.

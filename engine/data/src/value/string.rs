@@ -2,6 +2,9 @@
 
 pub mod float;
 pub mod long;
+pub mod shared;
+
+use shared::SharedBytes;
 
 /// String that is owned by the caller.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -12,6 +15,8 @@ pub enum StringValue {
     Embedded(Box<[u8]>),
     /// String with the encoding "raw".
     Raw(Vec<u8>),
+    /// Large string with the encoding "raw", whose bytes may have other owners.
+    Shared(SharedBytes),
 }
 
 /// String borrowed from the keyspace.
@@ -121,6 +126,7 @@ impl StringValue {
             StringValue::Int(number) => StringRef::Int(*number),
             StringValue::Embedded(bytes) => StringRef::Embedded(bytes),
             StringValue::Raw(bytes) => StringRef::Raw(bytes),
+            StringValue::Shared(bytes) => StringRef::Raw(bytes),
         }
     }
 }

@@ -1,6 +1,6 @@
 //! GET, STRLEN and GETDEL.
 
-use super::stored::reply_string;
+use super::stored::reply_with_key;
 use crate::command::args::Args;
 use crate::command::error::CommandError;
 use crate::command::flags::{Acl, Flags};
@@ -29,7 +29,7 @@ fn get(
     args: &Args<'_>,
     reply: &mut ReplyWriter<'_>,
 ) -> Result<(), CommandError> {
-    reply_string(reply, context.read_string(args.at(1))?);
+    reply_with_key(context, args.at(1), reply)?;
     Ok(())
 }
 
@@ -91,7 +91,7 @@ fn getdel(
     reply: &mut ReplyWriter<'_>,
 ) -> Result<(), CommandError> {
     let key = args.at(1);
-    reply_string(reply, context.read_string(key)?);
+    reply_with_key(context, key, reply)?;
     if context.delete(key, Event::DEL) {
         context.log().instead(&[b"DEL", key]);
     }

@@ -1,7 +1,7 @@
 //! GETEX: returns a string and sets or removes the expiry of its key.
 
 use super::expiry_option::{ExpiryOption, ExpiryUnit, Purpose};
-use super::stored::reply_string;
+use super::stored::reply_with_key;
 use crate::command::args::Args;
 use crate::command::error::CommandError;
 use crate::command::flags::{Acl, Flags};
@@ -44,10 +44,7 @@ fn getex(
 ) -> Result<(), CommandError> {
     let option = parse(args)?;
     let key = args.at(1);
-    let string = context.read_string(key)?;
-    let is_there = string.is_some();
-    reply_string(reply, string);
-    if is_there {
+    if reply_with_key(context, key, reply)? {
         match option {
             ExpiryOption::At(unit, number) => expire(context, key, unit, number)?,
             ExpiryOption::Persist => persist(context, key),

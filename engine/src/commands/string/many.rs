@@ -1,6 +1,6 @@
 //! MGET, MSET and MSETNX: several strings in one command.
 
-use super::stored::reply_string;
+use super::stored::{from_argument, reply_string};
 use crate::command::args::Args;
 use crate::command::error::CommandError;
 use crate::command::flags::{Acl, Flags};
@@ -116,7 +116,7 @@ fn mset(
     for at in (1..args.len()).step_by(2) {
         context.put(
             args.at(at),
-            NewValue::from_bytes(args.at(at + 1)),
+            from_argument(args, at + 1),
             Ttl::Clear,
             Event::SET,
         );

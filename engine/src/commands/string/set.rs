@@ -2,7 +2,7 @@
 
 use super::expiry_option::{ExpiryOption, ExpiryUnit};
 use super::set_options::{Condition, SetOptions};
-use super::stored::reply_string;
+use super::stored::{from_argument, reply_with_key};
 use crate::command::args::Args;
 use crate::command::error::CommandError;
 use crate::command::flags::{Acl, Flags};
@@ -66,11 +66,10 @@ fn set(
     args: &Args<'_>,
     reply: &mut ReplyWriter<'_>,
 ) -> Result<(), CommandError> {
-    let (key, value) = (args.at(1), args.at(2));
     if args.len() > 3 {
         return set_with_options(context, args, reply);
     }
-    store(context, key, value, Ttl::Clear);
+    store(context, args.at(1), from_argument(args, 2), Ttl::Clear);
     reply.ok();
     Ok(())
 }
@@ -80,7 +79,7 @@ fn set_with_options(
     args: &Args<'_>,
     reply: &mut ReplyWriter<'_>,
 ) -> Result<(), CommandError> {
-    let (key, value) = (args.at(1), args.at(2));
+    let key = args.at(1);
     let options = SetOptions::parse(args)?;
     let ttl = match options.expiry {
         ExpiryOption::At(unit, number) => Ttl::At(unit.moment(number, context.now(), "set")?),
@@ -88,9 +87,7 @@ fn set_with_options(
         ExpiryOption::Unsaid | ExpiryOption::Persist => Ttl::Clear,
     };
     let present = if options.returns_old {
-        let old = context.read_string(key)?;
-        reply_string(reply, old);
-        old.is_some()
+        reply_with_key(context, key, reply)?
     } else {
         options.condition != Condition::Always && context.exists(key)
     };
@@ -99,15 +96,15 @@ fn set_with_options(
         if allowed { reply.ok() } else { reply.null() }
     }
     if allowed {
-        store(context, key, value, ttl);
+        store(context, key, from_argument(args, 2), ttl);
         log_effect(context, args, &options, ttl);
     }
     Ok(())
 }
 
 #[inline]
-fn store(context: &mut ShardContext<'_>, key: &[u8], value: &[u8], ttl: Ttl) {
-    context.put(key, NewValue::from_bytes(value), ttl, Event::SET);
+fn store(context: &mut ShardContext<'_>, key: &[u8], value: NewValue<'_>, ttl: Ttl) {
+    context.put(key, value, ttl, Event::SET);
     if matches!(ttl, Ttl::At(_)) {
         context.also(key, Event::EXPIRE);
     }
@@ -168,7 +165,7 @@ fn setnx(
 ) -> Result<(), CommandError> {
     let absent = !context.exists(args.at(1));
     if absent {
-        store(context, args.at(1), args.at(2), Ttl::Clear);
+        store(context, args.at(1), from_argument(args, 2), Ttl::Clear);
     }
     reply.integer(absent.into());
     Ok(())
@@ -228,7 +225,7 @@ fn store_for(
 ) -> Result<(), CommandError> {
     let (key, value) = (args.at(1), args.at(3));
     let at = unit.moment(args.at(2), context.now(), command)?;
-    store(context, key, value, Ttl::At(at));
+    store(context, key, from_argument(args, 3), Ttl::At(at));
     log_with_expiry(context, key, value, at);
     reply.ok();
     Ok(())
@@ -262,8 +259,8 @@ fn getset(
     reply: &mut ReplyWriter<'_>,
 ) -> Result<(), CommandError> {
     let (key, value) = (args.at(1), args.at(2));
-    reply_string(reply, context.read_string(key)?);
-    store(context, key, value, Ttl::Clear);
+    reply_with_key(context, key, reply)?;
+    store(context, key, from_argument(args, 2), Ttl::Clear);
     context.log().instead(&[b"SET", key, value]);
     Ok(())
 }

@@ -1,12 +1,55 @@
 //! Strings on their way into the keyspace and into replies.
 
+use crate::command::args::Args;
+use crate::command::error::CommandError;
 use crate::resp::reply::ReplyWriter;
+use crate::shard::context::ShardContext;
+use crate::value::string::shared::SHARED_FROM;
 use crate::value::string::{StringRef, StringValue};
-use crate::value::{NewValue, Value};
+use crate::value::{NewValue, Value, ValueRef};
 
 /// A new value of encoding `raw` that takes ownership of `bytes` instead of copying them.
 pub(crate) fn raw(bytes: Vec<u8>) -> NewValue<'static> {
     NewValue::Owned(Value::String(StringValue::Raw(bytes)))
+}
+
+/// A new value with the argument at `index`. It shares the allocation of a large argument instead of copying it.
+#[inline]
+pub(super) fn from_argument<'a>(args: &Args<'a>, index: usize) -> NewValue<'a> {
+    let bytes = args.at(index);
+    if bytes.len() >= SHARED_FROM
+        && let Some(shared) = args.shared(index)
+    {
+        return NewValue::Owned(Value::String(StringValue::Shared(shared.clone())));
+    }
+    NewValue::from_bytes(bytes)
+}
+
+/// Reads the string at `key` and makes it, or null, the command's whole reply. A large one is not copied if the reply goes
+/// straight to a client. Returns true if the key exists. Errors: WRONGTYPE.
+#[inline(always)]
+pub(super) fn reply_with_key(
+    context: &mut ShardContext<'_>,
+    key: &[u8],
+    reply: &mut ReplyWriter<'_>,
+) -> Result<bool, CommandError> {
+    let may_share = context.may_share_reply();
+    let Some(entry) = context.read(key) else {
+        reply.null();
+        return Ok(false);
+    };
+    let ValueRef::String(string) = entry.value() else {
+        return Err(CommandError::WRONG_TYPE);
+    };
+    if matches!(string, StringRef::Raw(bytes) if bytes.len() >= SHARED_FROM)
+        && may_share
+        && let Some(shared) = entry.shared_string().cloned()
+    {
+        context.shard().shared_reply = Some(shared);
+    } else {
+        reply_string(reply, Some(string));
+    }
+    Ok(true)
 }
 
 /// Writes a stored string, or null, straight into the reply buffer.

@@ -1,6 +1,7 @@
 //! State of a connection, from its creation until the kernel has completed all its operations.
 
 use super::CloseReason;
+use super::direct::Receptions;
 use super::outbox::Outbox;
 use super::receive::Receive;
 use std::os::fd::OwnedFd;
@@ -9,6 +10,7 @@ pub(super) struct Connection {
     pub(super) fd: OwnedFd,
     pub(super) stage: Stage,
     pub(super) receive: Receive,
+    pub(super) receptions: Receptions,
     pub(super) outbox: Outbox,
 }
 
@@ -39,6 +41,7 @@ impl Connection {
             fd,
             stage: Stage::Open,
             receive: Receive::Armed,
+            receptions: Receptions::default(),
             outbox: Outbox::default(),
         }
     }

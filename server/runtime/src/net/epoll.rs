@@ -58,6 +58,8 @@ struct Socket {
     registration: u32,
     /// True while a receive operation is armed.
     receives: bool,
+    /// Largest number of bytes to read, if that operation ends with its first read.
+    once: Option<u32>,
     /// True if there may be bytes to read, or the end of the stream.
     is_readable: bool,
     /// True if the peer has closed its sending side. The socket is then read until the end of the stream.
@@ -73,6 +75,7 @@ impl Socket {
         fd: None,
         registration: 0,
         receives: false,
+        once: None,
         is_readable: false,
         has_hung_up: false,
         is_listed: false,
@@ -229,9 +232,12 @@ impl Poll {
                 let _ = self.register(fd, Source::Wake, flags);
             }
             (Operation::Accept(fd), Token::Accept(index)) => self.arm_accept(fd, index),
-            (Operation::Receive(fd), Token::Receive(index)) => self.arm_receive(fd, index),
+            (Operation::Receive(fd), Token::Receive(index)) => self.arm_receive(fd, index, None),
+            (Operation::ReceiveOnce(fd, most), Token::Receive(index)) => {
+                self.arm_receive(fd, index, Some(most))
+            }
             (Operation::SendPrompt(fd, span), _) => match send(fd, span) {
-                Ok(taken) if taken == span.len as usize => {}
+                Ok(taken) if taken == span.len() => {}
                 outcome => self.complete(token, result_of(outcome), 0),
             },
             (Operation::SendPatient(fd, span), Token::Send(index)) => match send(fd, span) {
@@ -254,7 +260,7 @@ impl Poll {
         }
     }
 
-    fn arm_receive(&mut self, fd: RawFd, index: u32) {
+    fn arm_receive(&mut self, fd: RawFd, index: u32, once: Option<u32>) {
         if self.socket(index).fd.is_none() {
             self.registrations = (self.registrations + 1) % REGISTRATIONS;
             let registration = self.registrations;
@@ -269,7 +275,8 @@ impl Poll {
             let socket = self.socket(index);
             (socket.fd, socket.registration) = (Some(fd), registration);
         }
-        self.socket(index).receives = true;
+        let socket = self.socket(index);
+        (socket.receives, socket.once) = (true, once);
         self.list_if_readable(index);
     }
 
@@ -370,7 +377,10 @@ impl Poll {
                 self.list_if_readable(index);
                 continue;
             };
-            let size = room.len();
+            let size = socket
+                .once
+                .map_or(room.len(), |most| room.len().min(most as usize));
+            let room = &mut room[..size];
             // SAFETY: the socket stays open until its receive operation has completed.
             let source = unsafe { BorrowedFd::borrow_raw(fd) };
             let read = rustix::net::recv(source, room, RecvFlags::DONTWAIT).map(|(_, read)| read);
@@ -378,7 +388,9 @@ impl Poll {
             if let Ok(read @ 1..) = read {
                 // A partial read means that the socket is now empty.
                 socket.is_readable = read == size || socket.has_hung_up;
-                let flags = MORE | HAS_BUFFER | u32::from(buffer) << BUFFER_SHIFT;
+                socket.receives = socket.once.is_none();
+                let more = if socket.receives { MORE } else { 0 };
+                let flags = more | HAS_BUFFER | u32::from(buffer) << BUFFER_SHIFT;
                 self.complete(token, read as i32, flags);
             } else {
                 buffers.put_back(buffer);
@@ -461,15 +473,26 @@ fn is_unknown(error: &std::io::Error) -> bool {
 
 /// Sends the bytes that the socket accepts at once.
 fn send(fd: RawFd, span: Span) -> Result<usize, Errno> {
+    let (start, len) = match span {
+        Span::Bytes(start, len) => (start, len),
+        Span::Message(header, _) => return rustix::io::retry_on_intr(|| send_message(fd, header)),
+    };
     // SAFETY: the socket and the bytes stay valid, and the bytes unchanged, until the operation has completed.
     let (socket, bytes) = unsafe {
         (
             BorrowedFd::borrow_raw(fd),
-            std::slice::from_raw_parts(span.start, span.len as usize),
+            std::slice::from_raw_parts(start, len as usize),
         )
     };
     let flags = SendFlags::NOSIGNAL | SendFlags::DONTWAIT;
     rustix::io::retry_on_intr(|| rustix::net::send(socket, bytes, flags))
+}
+
+fn send_message(fd: RawFd, header: *const libc::msghdr) -> Result<usize, Errno> {
+    // SAFETY: the socket, the header and all that it points to stay valid and unchanged until the operation has completed.
+    let sent = unsafe { libc::sendmsg(fd, header, libc::MSG_NOSIGNAL | libc::MSG_DONTWAIT) };
+    let error = |_| Errno::from_io_error(&std::io::Error::last_os_error()).unwrap_or(Errno::IO);
+    usize::try_from(sent).map_err(error)
 }
 
 fn result_of(outcome: Result<usize, Errno>) -> i32 {

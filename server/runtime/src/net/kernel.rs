@@ -2,8 +2,8 @@
 //!
 //! ```text
 //!   NetOps ── Operation, Token ──> Kernel ─┬─ Ring   uring.rs: an operation becomes an entry of the ring
-//!   NetOps ── Operation, Token ──> Kernel ─┬─ Ring   uring.rs: an operation becomes an entry of the ring
 //!   Net    <── Completion ───────          └─ Poll   epoll.rs: an operation runs at once, or when its socket is ready
+//! ```
 //!
 //! All code that uses this interface is the same for both.
 
@@ -24,6 +24,8 @@ pub(super) enum Operation {
     Accept(RawFd),
     /// Completes with each filled buffer, and at the end of the stream.
     Receive(RawFd),
+    /// Completes once, with at most this many bytes in a buffer, or at the end of the stream.
+    ReceiveOnce(RawFd, u32),
     /// Sends bytes if the socket accepts all of them at once; then it does not complete. Otherwise it completes with an error
     /// or the number of bytes sent.
     SendPrompt(RawFd, Span),
@@ -35,9 +37,19 @@ pub(super) enum Operation {
 
 /// Bytes to send.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Span {
-    pub(super) start: *const u8,
-    pub(super) len: u32,
+pub(super) enum Span {
+    /// This many bytes from an address on.
+    Bytes(*const u8, u32),
+    /// This many bytes in the places that a header of sendmsg(2) lists.
+    Message(*const libc::msghdr, u32),
+}
+
+impl Span {
+    /// Number of bytes.
+    pub(super) fn len(self) -> usize {
+        let (Span::Bytes(_, len) | Span::Message(_, len)) = self;
+        len as usize
+    }
 }
 
 /// Result of an operation.

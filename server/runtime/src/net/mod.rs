@@ -10,8 +10,10 @@
 mod address;
 mod buffers;
 mod connection;
+mod direct;
 mod epoll;
 mod event;
+mod gather;
 mod id;
 mod kernel;
 mod listener;

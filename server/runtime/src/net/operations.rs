@@ -3,17 +3,16 @@
 use super::connection::{Connection, Stage};
 use super::kernel::{Kernel, Operation, Span};
 use super::listener::{self, Listener};
+use super::outbox::Parcel;
 use super::receive::{Order, Receive};
 use super::slots::Slots;
 use super::token::Token;
 use super::{CloseReason, ConnId, ListenerId, ListenerKind, socket};
+use engine::resp::spliced::Spliced;
 use std::collections::VecDeque;
 use std::os::fd::{AsFd, AsRawFd, BorrowedFd, OwnedFd, RawFd};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
-
-/// Largest number of bytes in one send, because the result is an `i32`.
-const SEND_MOST: usize = 1 << 30;
 
 /// Sockets of a core, and the operations on them. Stale IDs are ignored.
 pub struct NetOps {
@@ -28,6 +27,10 @@ pub struct NetOps {
     prompt: VecDeque<Prompt>,
     /// True if the next turn must not wait: something depends on the end of a prompt send, which causes no completion.
     pub(super) in_haste: bool,
+    /// Connection of the current `Received` event, if all its later bytes are still in its socket.
+    pub(super) readable: Option<ConnId>,
+    /// See [`NetOps::is_within_run`].
+    pub(super) is_within_run: bool,
     /// Descriptor that other threads write to in order to wake this core.
     eventfd: Option<Arc<OwnedFd>>,
     keepalive: Option<Duration>,
@@ -75,6 +78,8 @@ impl NetOps {
             traffic: Traffic::default(),
             prompt: VecDeque::new(),
             in_haste: false,
+            readable: None,
+            is_within_run: false,
             eventfd: None,
             keepalive,
         }
@@ -154,13 +159,23 @@ impl NetOps {
     /// Queues `buf` for sending and returns it by `Sent` once it was sent. Empty buffers, and buffers for a connection that is
     /// closing, are dropped.
     pub fn send(&mut self, conn: ConnId, buf: Vec<u8>) {
+        self.queue(conn, Parcel::Buffer(buf));
+    }
+
+    /// As [`NetOps::send`]. The shared strings are released before `Sent` returns the buffer of the other bytes.
+    pub fn send_spliced(&mut self, conn: ConnId, replies: Spliced) {
+        self.queue(conn, replies.into());
+    }
+
+    #[inline]
+    fn queue(&mut self, conn: ConnId, parcel: Parcel) {
         let Some(connection) = self.conns.get_mut(conn) else {
             return;
         };
-        if connection.stage != Stage::Open || buf.is_empty() {
+        if connection.stage != Stage::Open || parcel.len() == 0 {
             return;
         }
-        if connection.outbox.push(buf) {
+        if connection.outbox.push(parcel) {
             self.submit_prompt_send(conn);
         }
         self.hurry_if_awaited(conn);
@@ -282,14 +297,10 @@ impl NetOps {
         }
     }
 
-    fn span_of(&self, conn: ConnId) -> Option<(RawFd, Span)> {
-        let connection = self.conns.get(conn)?;
-        let bytes = connection.outbox.span()?;
-        let span = Span {
-            start: bytes.as_ptr(),
-            len: bytes.len().min(SEND_MOST) as u32,
-        };
-        Some((connection.fd.as_raw_fd(), span))
+    #[inline]
+    fn span_of(&mut self, conn: ConnId) -> Option<(RawFd, Span)> {
+        let connection = self.conns.get_mut(conn)?;
+        Some((connection.fd.as_raw_fd(), connection.outbox.span()?))
     }
 
     /// Next connection whose prompt send the kernel has processed. The send was successful, or its completion is already in the
@@ -310,8 +321,7 @@ impl NetOps {
 
     /// Number of bytes in the current send of this connection.
     pub(super) fn in_flight(&self, conn: ConnId) -> usize {
-        let span = self.conns.get(conn).and_then(|c| c.outbox.span());
-        span.map_or(0, |span| span.len().min(SEND_MOST))
+        self.conns.get(conn).map_or(0, |it| it.outbox.span_len())
     }
 
     /// Starts to close a connection. It ends when the kernel has completed all its operations.
@@ -408,10 +418,10 @@ impl NetOps {
     }
 
     fn arm_receive(&mut self, conn: ConnId) {
-        let Some(connection) = self.conns.get(conn) else {
+        let Some(connection) = self.conns.get_mut(conn) else {
             return;
         };
-        let receive = Operation::Receive(connection.fd.as_raw_fd());
+        let receive = connection.receptions.next(connection.fd.as_raw_fd());
         self.push(receive, Token::Receive(conn.index() as u32));
     }
 

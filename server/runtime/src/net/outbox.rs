@@ -7,19 +7,71 @@
 
 use std::collections::VecDeque;
 
+use engine::resp::spliced::Spliced;
+
+use super::gather::Gather;
+use super::kernel::Span;
+
+/// Largest number of bytes in one send, because the result is an `i32`.
+const SEND_MOST: usize = 1 << 30;
+
+/// A buffer to send, which may refer to further bytes.
+pub(super) enum Parcel {
+    Buffer(Vec<u8>),
+    Gather(Box<Gather>),
+}
+
+impl Parcel {
+    /// Number of bytes to send.
+    #[inline]
+    pub(super) fn len(&self) -> usize {
+        match self {
+            Parcel::Buffer(buf) => buf.len(),
+            Parcel::Gather(gather) => gather.replies.len(),
+        }
+    }
+
+    #[inline]
+    fn into_buffer(self) -> Vec<u8> {
+        match self {
+            Parcel::Buffer(buf) => buf,
+            Parcel::Gather(gather) => gather.replies.into_buffer(),
+        }
+    }
+}
+
+impl From<Spliced> for Parcel {
+    fn from(replies: Spliced) -> Parcel {
+        match replies.strings() {
+            0 => Parcel::Buffer(replies.into_buffer()),
+            _ => Parcel::Gather(Gather::new(replies)),
+        }
+    }
+}
+
 /// Output queue of a connection.
 #[derive(Default)]
 pub(super) struct Outbox {
     flight: Option<Flight>,
-    waiting: VecDeque<Vec<u8>>,
+    waiting: VecDeque<Parcel>,
     /// Number of bytes in `waiting`.
     waiting_bytes: usize,
 }
 
 struct Flight {
-    buf: Vec<u8>,
+    parcel: Parcel,
+    /// Number of bytes in the parcel.
+    len: usize,
     /// Number of bytes that the kernel has accepted.
     taken: usize,
+}
+
+impl Flight {
+    #[inline]
+    fn new(parcel: Parcel) -> Flight {
+        let (len, taken) = (parcel.len(), 0);
+        Flight { parcel, len, taken }
+    }
 }
 
 /// Result of a completed send.
@@ -35,49 +87,59 @@ impl Outbox {
     /// Output queue of a connection that is being established. The caller must submit [`Outbox::span`], which is empty.
     pub(super) fn connecting() -> Self {
         Outbox {
-            flight: Some(Flight {
-                buf: Vec::new(),
-                taken: 0,
-            }),
+            flight: Some(Flight::new(Parcel::Buffer(Vec::new()))),
             ..Outbox::default()
         }
     }
 
     /// True until the connection is established.
     pub(super) fn is_connecting(&self) -> bool {
-        self.flight
-            .as_ref()
-            .is_some_and(|flight| flight.buf.is_empty())
+        self.flight.as_ref().is_some_and(|flight| flight.len == 0)
     }
 
-    /// Queues `buf`, which must not be empty. Returns true if no send was in progress, so that the caller must submit
+    /// Queues `parcel`, which must not be empty. Returns true if no send was in progress, so that the caller must submit
     /// [`Outbox::span`].
-    pub(super) fn push(&mut self, buf: Vec<u8>) -> bool {
-        debug_assert!(!buf.is_empty());
+    #[inline]
+    pub(super) fn push(&mut self, parcel: Parcel) -> bool {
+        debug_assert!(parcel.len() > 0);
         if self.flight.is_some() {
-            self.waiting_bytes += buf.len();
-            self.waiting.push_back(buf);
+            self.waiting_bytes += parcel.len();
+            self.waiting.push_back(parcel);
             return false;
         }
-        self.flight = Some(Flight { buf, taken: 0 });
+        self.flight = Some(Flight::new(parcel));
         true
     }
 
-    /// Unsent bytes of the current buffer.
-    pub(super) fn span(&self) -> Option<&[u8]> {
-        self.flight
-            .as_ref()
-            .map(|flight| &flight.buf[flight.taken..])
+    /// Bytes of the next send, from the current buffer. Invariant: the kernel has completed the former send.
+    #[inline]
+    pub(super) fn span(&mut self) -> Option<Span> {
+        let len = self.span_len();
+        let flight = self.flight.as_mut()?;
+        Some(match &mut flight.parcel {
+            Parcel::Buffer(buf) => Span::Bytes(buf[flight.taken..].as_ptr(), len as u32),
+            Parcel::Gather(gather) => gather.span(flight.taken, len),
+        })
+    }
+
+    /// Number of bytes in [`Outbox::span`].
+    pub(super) fn span_len(&self) -> usize {
+        self.unsent_in_flight().min(SEND_MOST)
+    }
+
+    fn unsent_in_flight(&self) -> usize {
+        self.flight.as_ref().map_or(0, |it| it.len - it.taken)
     }
 
     /// Records that the kernel has accepted `bytes` more bytes. None if no send was in progress.
     pub(super) fn advance(&mut self, bytes: usize) -> Option<Progress> {
         let flight = self.flight.as_mut()?;
-        flight.taken = (flight.taken + bytes).min(flight.buf.len());
-        if flight.taken < flight.buf.len() {
+        flight.taken = (flight.taken + bytes).min(flight.len);
+        if flight.taken < flight.len {
             return Some(Progress::Partly);
         }
-        let Flight { mut buf, taken } = self.flight.take()?;
+        let Flight { parcel, taken, .. } = self.flight.take()?;
+        let mut buf = parcel.into_buffer();
         buf.clear();
         Some(Progress::Done {
             buf,
@@ -88,11 +150,11 @@ impl Outbox {
     /// Starts with the next buffer. Returns true if there was one.
     pub(super) fn launch(&mut self) -> bool {
         debug_assert!(self.flight.is_none());
-        let Some(buf) = self.waiting.pop_front() else {
+        let Some(parcel) = self.waiting.pop_front() else {
             return false;
         };
-        self.waiting_bytes -= buf.len();
-        self.flight = Some(Flight { buf, taken: 0 });
+        self.waiting_bytes -= parcel.len();
+        self.flight = Some(Flight::new(parcel));
         true
     }
 
@@ -117,7 +179,7 @@ impl Outbox {
 
     /// Number of bytes that the kernel has not accepted yet.
     pub(super) fn unsent(&self) -> usize {
-        self.waiting_bytes + self.span().map_or(0, <[u8]>::len)
+        self.waiting_bytes + self.unsent_in_flight()
     }
 }
 
@@ -137,12 +199,14 @@ mod tests {
             let mut total = 0;
             for buf in bufs {
                 total += buf.len();
-                outbox.push(buf);
+                outbox.push(Parcel::Buffer(buf));
                 prop_assert_eq!(outbox.unsent(), total);
             }
             let mut out = Vec::new();
             for step in steps {
-                let Some(span) = outbox.span() else { break };
+                let Some(Span::Bytes(start, len)) = outbox.span() else { break };
+                // SAFETY: the test plays the kernel, and reads the bytes before the send completes.
+                let span = unsafe { std::slice::from_raw_parts(start, len as usize) };
                 let taken = step.min(span.len());
                 out.extend_from_slice(&span[..taken]);
                 if let Some(Progress::Done { buf, .. }) = outbox.advance(taken) {
@@ -159,8 +223,8 @@ mod tests {
     #[test]
     fn the_buffer_being_sent_outlives_the_others() {
         let mut outbox = Outbox::default();
-        assert!(outbox.push(vec![1, 2, 3]));
-        assert!(!outbox.push(vec![4]));
+        assert!(outbox.push(Parcel::Buffer(vec![1, 2, 3])));
+        assert!(!outbox.push(Parcel::Buffer(vec![4])));
         outbox.forget_waiting();
         assert_eq!(outbox.unsent(), 3);
         outbox.forget_flight();

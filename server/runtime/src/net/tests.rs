@@ -2,6 +2,7 @@
 //! other.
 
 use super::*;
+use engine::resp::spliced::Spliced;
 use std::io::{Read, Write};
 use std::os::fd::OwnedFd;
 use std::os::unix::net::UnixStream;
@@ -133,6 +134,63 @@ fn bytes_go_both_ways() {
             sent: 6
         }
     );
+}
+
+#[test]
+fn direct_reads_keep_the_order_of_the_bytes() {
+    let mut net = net();
+    let (_, mut peer) = adopted(&mut net);
+    let sent: Vec<u8> = (0..2_000_000_u32).map(|at| (at % 251) as u8).collect();
+    let (mut all, mut direct) = (Vec::with_capacity(sent.len()), 0);
+    for (round, burst) in sent.chunks(50_000).enumerate() {
+        peer.write_all(burst).unwrap();
+        let end = all.len() + burst.len();
+        while all.len() < end {
+            let mut on = |ops: &mut NetOps, event: NetEvent<'_>| {
+                let NetEvent::Received { conn, bytes } = event else {
+                    panic!("unexpected {event:?}");
+                };
+                all.extend_from_slice(bytes);
+                // The rounds between let the connection change back.
+                if round % 10 < 5 {
+                    let before = all.len();
+                    ops.receive_into(conn, &mut all, 20_000);
+                    assert!(all.len() - before <= 20_000);
+                    direct += all.len() - before;
+                }
+            };
+            let until = Instant::now() + Duration::from_secs(5);
+            net.turn(Wait::Until(Some(until)), &mut on).unwrap();
+            assert!(Instant::now() < until, "bytes are lost");
+        }
+    }
+    assert!(all == sent);
+    assert!(direct > sent.len() / 4, "{direct}");
+    assert_eq!(net.ops().traffic().received, sent.len() as u64);
+}
+
+#[test]
+fn spliced_replies_arrive_whole_through_a_full_socket() {
+    let mut net = net();
+    let (conn, mut peer) = adopted(&mut net);
+    let mut replies = Spliced::from(b"+OK\r\n".to_vec());
+    for len in [700_001, 9000, 300_000] {
+        let string: Vec<u8> = (0..len).map(|at: u32| (at % 251) as u8).collect();
+        replies.push_bulk(string.into());
+    }
+    let expected = replies.to_vec();
+    net.ops().send_spliced(conn, replies);
+    assert_eq!(net.ops().unsent(conn), expected.len());
+    let mut back = vec![0; expected.len()];
+    std::thread::scope(|scope| {
+        scope.spawn(|| peer.read_exact(&mut back).unwrap());
+        let until = Instant::now() + Duration::from_secs(20);
+        while net.ops().unsent(conn) > 0 && Instant::now() < until {
+            let soon = Instant::now() + Duration::from_millis(30);
+            net.turn(Wait::Until(Some(soon)), &mut |_, _| {}).unwrap();
+        }
+    });
+    assert!(back == expected);
 }
 
 #[test]

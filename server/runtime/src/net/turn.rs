@@ -290,7 +290,11 @@ impl Net {
         };
         let bytes = self.buffers.bytes(buffer, completion.result as usize);
         self.ops.traffic.received += bytes.len() as u64;
+        // The operation that follows an ended one is submitted with the next turn.
+        self.ops.readable = (!completion.more()).then_some(conn);
+        self.ops.is_within_run = false;
         on(&mut self.ops, NetEvent::Received { conn, bytes });
+        self.ops.readable = None;
     }
 
     fn ended(&mut self, conn: ConnId, on: &mut Listener<'_>) {

@@ -171,6 +171,10 @@ fn entry_of(operation: Operation) -> squeue::Entry {
             .flags(libc::SOCK_CLOEXEC)
             .build(),
         Operation::Receive(fd) => opcode::RecvMulti::new(Fd(fd), GROUP).build(),
+        Operation::ReceiveOnce(fd, most) => opcode::Recv::new(Fd(fd), std::ptr::null_mut(), most)
+            .buf_group(GROUP)
+            .build()
+            .flags(squeue::Flags::BUFFER_SELECT),
         Operation::SendPrompt(fd, span) => {
             // WAITALL turns a partial send into a failure, DONTWAIT a full socket.
             let flags = libc::MSG_NOSIGNAL | libc::MSG_DONTWAIT | libc::MSG_WAITALL;
@@ -183,8 +187,12 @@ fn entry_of(operation: Operation) -> squeue::Entry {
 
 #[inline]
 fn send_of(fd: RawFd, span: Span, flags: i32) -> squeue::Entry {
-    let send = opcode::Send::new(Fd(fd), span.start, span.len);
-    send.flags(flags).build()
+    match span {
+        Span::Bytes(start, len) => opcode::Send::new(Fd(fd), start, len).flags(flags).build(),
+        Span::Message(header, _) => opcode::SendMsg::new(Fd(fd), header)
+            .flags(flags as u32)
+            .build(),
+    }
 }
 
 /// True for errors after which the next turn can continue: a signal, a timeout, or a full completion queue.

@@ -6,7 +6,7 @@ use crate::core::working_memory;
 use engine::order::ShardId;
 use engine::order::participant::EvictionResult;
 use engine::time::SteadyMillis;
-use runtime::allocator;
+use runtime::allocator::{self, Retention};
 use std::time::{Duration, Instant};
 
 /// Maximum time by which background work delays a tick.
@@ -24,6 +24,9 @@ const TOLD: i64 = 20;
 
 /// Time without input after which a client's unused input buffer is freed.
 const INPUT_KEPT: Duration = Duration::from_secs(2);
+
+/// Time in milliseconds after a large argument for which further ones are expected.
+const LARGE_RECENT: i64 = 1000;
 
 /// Period in milliseconds of the checks of clients, replicas, save points and memory.
 const CLIENT_PERIOD: i64 = 100;
@@ -85,10 +88,23 @@ impl ServerCore {
 
     /// Makes memory return to the kernel as it is freed, while a large value is freed over several slices. The kernel needs
     /// many milliseconds to take back the pages of a large value; this way, that time is divided among the slices.
-    fn return_with_slices(&mut self) {
-        let at_once = self.tasks.cron.more && self.engine.shard_ref().retired() > 0;
-        if at_once != std::mem::replace(&mut self.tasks.cron.returns_at_once, at_once) {
-            allocator::return_at_once(at_once);
+    ///
+    /// Keeps memory longer while clients send large arguments, unless `maxmemory` is set.
+    fn choose_retention(&mut self) {
+        let is_large_recent = |at: SteadyMillis| self.steady.0 - at.0 < LARGE_RECENT;
+        let has_large = self
+            .sessions
+            .last_large_argument
+            .is_some_and(is_large_recent);
+        let retention = if self.tasks.cron.more && self.engine.shard_ref().retired() > 0 {
+            Retention::None
+        } else if has_large && self.settings.memory.maxmemory == 0 {
+            Retention::Long
+        } else {
+            Retention::Usual
+        };
+        if retention != std::mem::replace(&mut self.tasks.cron.retention, retention) {
+            allocator::set_retention(retention);
         }
     }
 
@@ -131,9 +147,9 @@ impl ServerCore {
 
     /// Expires keys and frees memory until everything is done or the time slice is over.
     fn run_slice(&mut self) {
-        self.return_with_slices();
+        self.choose_retention();
         // Freeing is slower while pages return to the kernel at once, so the clock is read after fewer elements.
-        let (slice, batch) = match self.tasks.cron.returns_at_once {
+        let (slice, batch) = match self.tasks.cron.retention == Retention::None {
             true => (SLICE / 5, BATCH),
             false => (SLICE, BATCH * 8),
         };

@@ -144,7 +144,7 @@ impl ServerCore {
             return false;
         };
         // Returning pages takes longer than moving their blocks, so it has to count for the slice.
-        allocator::return_at_once(true);
+        allocator::set_retention(allocator::Retention::None);
         let (mut mover, most) = (Mover::new(&mut pages), self.settings.defrag.max_scan_fields);
         let has_more = loop {
             let has_more = self.engine.shard().defrag(pass, most, &mut mover);
@@ -152,7 +152,7 @@ impl ServerCore {
                 break has_more;
             }
         };
-        allocator::return_at_once(self.tasks.cron.returns_at_once);
+        allocator::set_retention(self.tasks.cron.retention);
         let counts = &mut self.statistics.counts;
         counts.defrag_hits += mover.blocks.hits;
         counts.defrag_misses += mover.blocks.misses;

@@ -7,6 +7,7 @@ use engine::order::core::FirstKey;
 use engine::resp::outgoing::LARGE;
 use engine::resp::request::{Parsed, ProtocolError, RequestLimits, Sender};
 
+use super::{Awaited, ClientInput};
 use crate::core::ServerCore;
 use crate::core::output::Output;
 use crate::log::journaling::Journaling;
@@ -35,16 +36,16 @@ struct Served {
     need: usize,
 }
 
-/// Makes room for `need` bytes in total, for a request of which `found` bytes are parsed. An argument longer than everything
-/// before it gets exactly the room it needs. Otherwise the buffer grows by more, as input in many small pieces would be copied
-/// again and again.
-fn reserve(input: &mut Vec<u8>, need: usize, found: usize) {
-    let missing = need.saturating_sub(input.len());
-    if need > 2 * found {
-        input.reserve_exact(missing);
-    } else {
-        input.reserve(missing);
-    }
+/// Completes the first request of `batch`, which ends at `end` in the buffer, with its large arguments.
+#[cold]
+fn add_large(input: &mut ClientInput, batch: &mut Batch, end: usize) -> Result<(), ProtocolError> {
+    let Some(large) = input.large.take() else {
+        return Ok(());
+    };
+    // The parser has not counted them.
+    u32::try_from(end + large.received()).map_err(|_| ProtocolError::RequestTooLarge)?;
+    input.longest = input.longest.max(large.move_to(batch) as u32);
+    Ok(())
 }
 
 /// Holds a client that has too many unsent replies. `owed` is their size in bytes. Returns true if the client is held.
@@ -71,13 +72,15 @@ enum Behind {
 }
 
 impl ServerCore {
-    /// Processes bytes that arrived on a connection.
-    pub fn receive(&mut self, conn: ConnId, bytes: &[u8]) {
+    /// Processes bytes that arrived on a connection. Returns what has to follow them.
+    pub fn receive(&mut self, conn: ConnId, bytes: &[u8]) -> Awaited {
         let Some(mut connection) = self.connections.take(conn) else {
-            return self.link_received(conn, bytes);
+            self.link_received(conn, bytes);
+            return Awaited::Anything;
         };
         if connection.hold == Hold::Closing {
-            return self.connections.put(connection);
+            self.connections.put(connection);
+            return Awaited::Anything;
         }
         connection.socket.last_active = self.steady;
         self.statistics.counts.bytes_received += bytes.len() as u64;
@@ -85,15 +88,32 @@ impl ServerCore {
         self.follow_balance(&mut connection, bytes.len());
         if connection.input.bytes.is_empty() && !self.must_wait(&mut connection) {
             let Served { used, need } = self.serve(&mut connection, bytes);
-            let found = connection.input.parser.consumed();
-            reserve(&mut connection.input.bytes, need, found);
-            connection.input.bytes.extend_from_slice(&bytes[used..]);
+            if used < bytes.len() && connection.hold != Hold::Closing {
+                connection.input.keep(&bytes[used..], need);
+            }
         } else {
-            connection.input.bytes.extend_from_slice(bytes);
+            connection.input.append(bytes);
             self.serve_input(&mut connection);
         }
         self.check_query_buffer(&mut connection);
         self.measure_memory(&mut connection);
+        let awaited = connection.input.awaited();
+        self.connections.put(connection);
+        awaited
+    }
+
+    /// Lets `read` append at most the given number of bytes to the large argument that [`ServerCore::receive`] awaits.
+    ///
+    /// The line end after the argument is left to a later tick. These bytes may have been sent after this tick has taken its
+    /// logical time, so their command must not run in it.
+    pub fn receive_directly(&mut self, conn: ConnId, read: impl FnOnce(&mut Vec<u8>, usize)) {
+        let Some(mut connection) = self.connections.take(conn) else {
+            return;
+        };
+        if let Some(large) = &mut connection.input.large {
+            self.statistics.counts.bytes_received += large.fill_with(read) as u64;
+            self.check_query_buffer(&mut connection);
+        }
         self.connections.put(connection);
     }
 
@@ -111,9 +131,9 @@ impl ServerCore {
             input = Vec::new();
             allocator::return_unused_now();
         }
-        reserve(&mut input, need, connection.input.parser.consumed());
         connection.input.peak = connection.input.peak.max(input.len());
         connection.input.bytes = input;
+        connection.input.separate_large(need);
     }
 
     /// Returns true if the next command of `connection` has to wait. The connection is served again when the reason is gone.
@@ -145,9 +165,18 @@ impl ServerCore {
         let (mut at, mut needed) = (0, 0);
         while at < input.len() {
             batch.clear();
-            let behind = self.parse_ahead(connection, input, at, &mut batch);
+            let mut behind = self.parse_ahead(connection, input, at, &mut batch);
+            if connection.input.large.is_some() && batch.len() > 0 {
+                self.sessions.last_large_argument = Some(self.steady);
+                let (_, end) = batch.request(0, input);
+                if let Err(error) = add_large(&mut connection.input, &mut batch, end) {
+                    batch.clear();
+                    behind = Behind::Broken(error);
+                }
+            }
             self.prefetch(connection, &batch, input);
             let (done, held) = self.run_batch(connection, &batch, input, at);
+            batch.release_words();
             at = done;
             if let Some(ran) = held {
                 if ran < batch.len() {
@@ -307,7 +336,7 @@ impl ServerCore {
     /// Disconnects a client if its buffered input exceeds `client-query-buffer-limit`. Stops reading from a held client that
     /// sends too fast.
     fn check_query_buffer(&mut self, connection: &mut Connection) {
-        let waiting = connection.input.bytes.len();
+        let waiting = connection.input.waiting();
         if waiting as u64 > self.settings.memory.client_query_buffer_limit {
             tracing::warn!(
                 "Closing client that reached max query buffer length: id={} qbuf={waiting}",
@@ -315,7 +344,7 @@ impl ServerCore {
             );
             self.statistics.counts.query_buffer_limit_disconnections += 1;
             connection.hold = Hold::Closing;
-            connection.input.bytes = Vec::new();
+            connection.input.discard();
             self.act(Output::Close(connection.conn));
             return;
         }
@@ -384,22 +413,5 @@ impl ServerCore {
                 }
             }
         }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::reserve;
-
-    /// The argument may have arrived in many pieces while its client was held.
-    #[test]
-    fn a_large_argument_takes_no_more_room_than_it_needs() {
-        let (need, found) = (1_048_593, 15);
-        let mut input = vec![0; 1_043_456];
-        reserve(&mut input, need, found);
-        assert_eq!(input.capacity(), need);
-        let mut input = vec![0; 1_000_000];
-        reserve(&mut input, 1_000_100, 999_990);
-        assert!(input.capacity() > 1_500_000);
     }
 }

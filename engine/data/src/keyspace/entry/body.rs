@@ -44,6 +44,7 @@ impl<'a> Body<'a> {
                 StringValue::Embedded(bytes) => Body::embedded(bytes),
                 StringValue::Raw(bytes) if bytes.len() > INLINE_MAX => Body::heap(mem::take(bytes)),
                 StringValue::Raw(bytes) => Body::Raw(bytes),
+                StringValue::Shared(bytes) => Body::heap(bytes.clone()),
             },
             NewValue::Owned(_) => unreachable!("collections were taken above"),
         }
@@ -64,8 +65,8 @@ impl<'a> Body<'a> {
         Body::Word(Kind::Int, number.to_le_bytes())
     }
 
-    pub(super) fn heap(bytes: Vec<u8>) -> Body<'a> {
-        Body::boxed(Kind::HeapRaw, Box::new(LongString::from(bytes)))
+    pub(super) fn heap(bytes: impl Into<LongString>) -> Body<'a> {
+        Body::boxed(Kind::HeapRaw, Box::<LongString>::new(bytes.into()))
     }
 
     fn boxed<T>(kind: Kind, value: Box<T>) -> Body<'a> {

@@ -8,8 +8,11 @@
 use std::collections::BTreeMap;
 use std::ops::Range;
 
+use super::StringValue;
+use super::shared::{SHARED_FROM, SharedBytes};
 use crate::defrag::Mover;
 use crate::table::past::PastReads;
+use crate::table::size_class::size_class;
 
 const BLOCK: usize = if cfg!(test) { 16 } else { 4 << 10 };
 /// Maximum number of blocks that one call passes to the reader.
@@ -18,8 +21,35 @@ const BATCH: usize = 4;
 /// String in an allocation of its own; see the module comment.
 #[derive(Debug)]
 pub struct LongString {
-    bytes: Vec<u8>,
+    content: Content,
     past: Option<Box<Past>>,
+}
+
+#[derive(Debug)]
+enum Content {
+    Own(Vec<u8>),
+    /// At least [`SHARED_FROM`] bytes.
+    Shared(SharedBytes),
+}
+
+impl Content {
+    #[inline]
+    fn bytes(&self) -> &[u8] {
+        match self {
+            Content::Own(bytes) => bytes,
+            Content::Shared(bytes) => bytes,
+        }
+    }
+
+    /// Makes the bytes shareable if they are large.
+    #[inline]
+    fn share_if_large(&mut self) {
+        if let Content::Own(bytes) = self
+            && bytes.len() >= SHARED_FROM
+        {
+            *self = Content::Shared(std::mem::take(bytes).into());
+        }
+    }
 }
 
 /// State of a point-in-time read.
@@ -55,26 +85,44 @@ impl LongString {
     /// Returns the content.
     #[inline]
     pub fn bytes(&self) -> &[u8] {
-        &self.bytes
+        self.content.bytes()
     }
 
-    /// Converts the string into its bytes.
-    pub fn into_bytes(self) -> Vec<u8> {
-        self.bytes
+    /// Returns the content if it can be shared.
+    pub fn shared(&self) -> Option<&SharedBytes> {
+        match &self.content {
+            Content::Own(_) => None,
+            Content::Shared(bytes) => Some(bytes),
+        }
     }
 
-    /// Capacity in bytes.
-    pub fn capacity(&self) -> usize {
-        self.bytes.capacity()
+    /// Converts the string into a value, without a copy.
+    pub fn into_value(self) -> StringValue {
+        match self.content {
+            Content::Own(bytes) => StringValue::Raw(bytes),
+            Content::Shared(bytes) => StringValue::Shared(bytes),
+        }
+    }
+
+    /// Heap memory of the content in bytes.
+    pub fn allocated(&self) -> usize {
+        match &self.content {
+            Content::Own(bytes) => size_class(bytes.capacity()),
+            Content::Shared(bytes) => size_class(bytes.capacity()) + SharedBytes::OVERHEAD,
+        }
     }
 
     /// Returns the bytes for changes. The caller may change those in the range `some` and append others at the end.
     #[inline]
     pub fn change(&mut self, some: Range<usize>) -> &mut Vec<u8> {
         if let Some(past) = &mut self.past {
-            past.note(some, &self.bytes);
+            past.note(some, self.content.bytes());
         }
-        &mut self.bytes
+        self.content.share_if_large();
+        match &mut self.content {
+            Content::Own(bytes) => bytes,
+            Content::Shared(bytes) => bytes.make_mut(),
+        }
     }
 
     /// Passes some bytes of the point-in-time read to `tell`, in order. Returns true if there are more; otherwise the
@@ -86,7 +134,7 @@ impl LongString {
         for _ in 0..BATCH {
             match past.former.remove(&past.next) {
                 Some(former) => tell(&former),
-                None => tell(&self.bytes[past.block(past.next)]),
+                None => tell(&self.content.bytes()[past.block(past.next)]),
             }
             past.next += 1;
         }
@@ -99,21 +147,35 @@ impl LongString {
 
     /// Moves the bytes; see [`crate::defrag`]. Returns the cursor of the end.
     pub(crate) fn defrag(&mut self, mover: &mut Mover<'_>) -> u64 {
-        mover.vec(&mut self.bytes);
+        let bytes = match &mut self.content {
+            Content::Own(bytes) => Some(bytes),
+            Content::Shared(bytes) => bytes.get_mut(),
+        };
+        if let Some(bytes) = bytes {
+            mover.vec(bytes);
+        }
         0
     }
 }
 
 impl From<Vec<u8>> for LongString {
     fn from(bytes: Vec<u8>) -> Self {
-        let past = None;
-        LongString { bytes, past }
+        let (mut content, past) = (Content::Own(bytes), None);
+        content.share_if_large();
+        LongString { content, past }
+    }
+}
+
+impl From<SharedBytes> for LongString {
+    fn from(bytes: SharedBytes) -> Self {
+        let (content, past) = (Content::Shared(bytes), None);
+        LongString { content, past }
     }
 }
 
 impl PastReads for LongString {
     fn begin_past_read(&mut self) {
-        let (len, next, former) = (self.bytes.len(), 0, BTreeMap::new());
+        let (len, next, former) = (self.bytes().len(), 0, BTreeMap::new());
         let now = || Box::new(Past { len, next, former });
         self.past.get_or_insert_with(now);
     }
@@ -133,6 +195,21 @@ impl PastReads for LongString {
 mod tests {
     use super::*;
     use proptest::prelude::*;
+
+    #[test]
+    fn a_write_leaves_the_bytes_of_other_owners_unchanged() {
+        let mut string = LongString::from(vec![1; SHARED_FROM]);
+        let at = string.bytes().as_ptr();
+        string.change(0..1)[0] = 2;
+        let reply = string.shared().unwrap().clone();
+        assert_eq!(reply.as_ptr(), at, "the only owner writes in place");
+        string.begin_past_read();
+        string.change(0..1)[0] = 3;
+        assert_eq!((reply[0], string.bytes()[0]), (2, 3));
+        let mut saved = Vec::new();
+        while string.tell_past(&mut |bytes| saved.extend_from_slice(bytes)) {}
+        assert_eq!(saved, *reply);
+    }
 
     proptest! {
         #[test]

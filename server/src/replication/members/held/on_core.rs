@@ -39,7 +39,9 @@ impl ServerCore {
         let told = self.process.append_only.progress.reach().told;
         for output in outputs {
             let conn = match output {
-                Output::Send(conn, _) | Output::CloseAfterSend(conn) => Some(conn),
+                Output::Send(conn, _)
+                | Output::SendSpliced(conn, _)
+                | Output::CloseAfterSend(conn) => Some(conn),
                 Output::Close(_) | Output::PauseReceive(_) | Output::ResumeReceive(_) => None,
             };
             match conn.and_then(|conn| Some((conn, self.take_mark(conn)?))) {

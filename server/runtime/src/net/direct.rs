@@ -1,0 +1,95 @@
+//! Direct reads: the owner receives a long run of bytes into memory of its own, without a copy out of the receive buffers.
+//!
+//! Usually the kernel fills receive buffers for as long as bytes arrive. A direct read would overtake these. So a connection with
+//! long runs changes to single receptions of a few bytes: after each, the rest is still in the socket. It changes back when its
+//! long runs have ended.
+
+use std::os::fd::{AsFd, RawFd};
+
+use rustix::io::Errno;
+use rustix::net::RecvFlags;
+
+use super::connection::{Connection, Stage};
+use super::kernel::Operation;
+use super::receive::Receive;
+use super::{CloseReason, ConnId, NetOps};
+
+/// Length in bytes of a run that repays the additional system calls.
+const LONG_RUN: usize = 16 << 10;
+/// Largest number of bytes in a single reception.
+const SINGLE_BYTES: u32 = 2 << 10;
+/// Number of single receptions without a long run after which a connection changes back.
+const SINGLES: u8 = 16;
+/// Largest number of bytes in one direct read, so that other connections do not wait long.
+const READ_MOST: usize = 1 << 20;
+
+/// Kind of a connection's receive operations.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Receptions {
+    /// Number of further operations that are single receptions.
+    singles_left: u8,
+    /// True if the last operation is a single reception.
+    is_single: bool,
+}
+
+impl Receptions {
+    /// The next receive operation on `fd`.
+    pub(super) fn next(&mut self, fd: RawFd) -> Operation {
+        self.is_single = self.singles_left > 0;
+        self.singles_left = self.singles_left.saturating_sub(1);
+        match self.is_single {
+            true => Operation::ReceiveOnce(fd, SINGLE_BYTES),
+            false => Operation::Receive(fd),
+        }
+    }
+}
+
+impl NetOps {
+    /// True if the owner has called [`NetOps::receive_into`] for the current `Received` event, whose bytes thus end no request.
+    pub(crate) fn is_within_run(&self) -> bool {
+        self.is_within_run
+    }
+
+    /// Appends at most `most` bytes that have arrived after those of the current `Received` event to `into`, within its capacity.
+    /// Appends nothing outside such an event of `conn`, or if further bytes may be in receive buffers already. All other bytes
+    /// arrive by later events.
+    pub fn receive_into(&mut self, conn: ConnId, into: &mut Vec<u8>, most: usize) {
+        self.is_within_run = true;
+        let is_receiving =
+            |it: &&mut Connection| it.stage == Stage::Open && it.receive == Receive::Armed;
+        let Some(connection) = self.conns.get_mut(conn).filter(is_receiving) else {
+            return;
+        };
+        let must_change = most >= LONG_RUN && !connection.receptions.is_single;
+        if most >= LONG_RUN {
+            connection.receptions.singles_left = SINGLES;
+        }
+        if self.readable == Some(conn) {
+            match read(connection.fd.as_fd(), into, most.min(READ_MOST)) {
+                Ok(read) => {
+                    self.traffic.received += read as u64;
+                    // The bytes that end the run have probably arrived, too.
+                    self.in_haste |= read == most.min(READ_MOST);
+                }
+                Err(Errno::AGAIN | Errno::INTR) => {}
+                // The kernel reports an error only once.
+                Err(error) => return self.depart(conn, CloseReason::Broken(error.raw_os_error())),
+            }
+        }
+        if must_change {
+            self.pause_receive(conn);
+            self.resume_receive(conn);
+        }
+    }
+}
+
+/// Appends at most `most` bytes without waiting. The end of the stream is left to the next receive operation.
+fn read(socket: impl AsFd, into: &mut Vec<u8>, most: usize) -> Result<usize, Errno> {
+    let room = into.spare_capacity_mut();
+    let most = most.min(room.len());
+    let ((filled, _), _) = rustix::net::recv(socket, &mut room[..most], RecvFlags::DONTWAIT)?;
+    let read = filled.len();
+    // SAFETY: the kernel has initialized this many bytes of the spare capacity.
+    unsafe { into.set_len(into.len() + read) };
+    Ok(read)
+}
