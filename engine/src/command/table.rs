@@ -312,8 +312,10 @@ impl CommandTable {
 /// FNV-1a hash of the name in lower case. Names are short and the table is small, so a stronger hash is not needed.
 #[inline]
 fn hash_name(name: impl Iterator<Item = u8>) -> u64 {
+    /// The bit in which the two cases of a letter differ.
+    const LOWER_CASE: u8 = 0x20;
     let hash = name.fold(0xcbf2_9ce4_8422_2325_u64, |hash, byte| {
-        (hash ^ u64::from(byte.to_ascii_lowercase())).wrapping_mul(0x0000_0100_0000_01b3)
+        (hash ^ u64::from(byte | LOWER_CASE)).wrapping_mul(0x0000_0100_0000_01b3)
     });
     // hashbrown takes its control bytes from the top bits, which FNV mixes worst.
     hash ^ hash.rotate_left(32)

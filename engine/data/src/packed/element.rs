@@ -215,6 +215,19 @@ pub(super) fn span(bytes: &[u8]) -> Option<usize> {
     })
 }
 
+/// Returns whether the element at the start of `bytes` equals `wanted`, and its [`span`]. Short strings, which most searches
+/// pass, are not decoded.
+#[inline(always)]
+pub(super) fn compare(bytes: &[u8], wanted: &Wanted<'_>) -> Option<(bool, usize)> {
+    if let first @ 0x80..=0xbf = *bytes.first()? {
+        let len = usize::from(first & 0x3f);
+        let is_wanted = len == wanted.bytes.len() && bytes.get(1..=len)? == wanted.bytes;
+        return Some((is_wanted, len + 2));
+    }
+    let (element, data) = Element::unpack(bytes)?;
+    Some((element.matches(wanted), data + backlen_size(data)))
+}
+
 #[inline]
 fn int_data_len(number: i64) -> usize {
     match number {

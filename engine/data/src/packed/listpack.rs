@@ -200,11 +200,12 @@ impl Listpack {
         let wanted = Wanted::new(bytes);
         let (mut at, end) = (cursor.at(), self.end());
         while at < end {
-            let (element, data) = self.unpack(at);
-            if element.matches(&wanted) {
+            let (is_wanted, span) = element::compare(&self.bytes[at..], &wanted)
+                .expect("a cursor points to an element");
+            if is_wanted {
                 return Some(Cursor::new(at));
             }
-            at += data + backlen_size(data);
+            at += span;
             for _ in 0..skip {
                 if at < end {
                     at += self.span(at);
