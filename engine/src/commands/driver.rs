@@ -137,7 +137,7 @@ fn run_command(
 }
 
 /// The command table of these tests: the families, and the subcommands of MEMORY and DEBUG that the engine implements.
-fn table() -> &'static CommandTable {
+pub(crate) fn table() -> &'static CommandTable {
     static TABLE: OnceLock<CommandTable> = OnceLock::new();
     TABLE.get_or_init(|| {
         let rows = super::families().chain([&MEMORY, &DEBUG]);
@@ -192,7 +192,7 @@ pub(crate) fn logged(shard: &mut Shard, line: &str) -> String {
     entries.join("; ")
 }
 
-fn words(line: &str) -> OwnedArgs {
+pub(crate) fn words(line: &str) -> OwnedArgs {
     let mut words = OwnedArgs::new();
     let mut rest = line.trim_start();
     while !rest.is_empty() {

@@ -15,7 +15,6 @@
 
 use super::block::{OpKind, ReplyTo, TransactionId};
 use super::core::Core;
-use super::journal::is_too_large;
 use super::participant::Participant;
 use super::requests::Requests;
 use super::stamp::ShardId;
@@ -31,6 +30,7 @@ use crate::effect::notice::EventMask;
 use crate::keyspace::key::Key;
 use crate::shard::context::{Caller, ShardContext};
 use crate::shard::parcel::Parcel;
+use crate::shard::undo_record::is_too_large;
 use crate::shard::{DbIndex, Shard};
 use crate::time::UnixMillis;
 use crate::value::NewValue;

@@ -11,7 +11,6 @@ pub mod core;
 pub mod exclusive;
 mod hops;
 pub mod inbox;
-mod journal;
 mod key_copies;
 mod links;
 pub mod lock_table;

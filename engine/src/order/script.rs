@@ -189,6 +189,9 @@ impl<'a> ScriptShard<'a> {
                 Called::Done
             }
             Plan::Everywhere if shards == 1 && self.may_touch(row, args) => {
+                if !self.keep_former(row, db, args) {
+                    return Called::Elsewhere;
+                }
                 let mut part = Vec::new();
                 self.run(row, db, caller, args, &mut part);
                 join_parts(row, &plan, &[part], caller, out);
@@ -284,7 +287,7 @@ impl<'a> ScriptShard<'a> {
         }
     }
 
-    /// Saves the old values of the keys that a command may change. Returns false if a value is too large.
+    /// Prepares the undo record for a command. Returns false if the command can't be undone.
     fn keep_former(&mut self, row: &Command, db: DbIndex, args: &Args<'_>) -> bool {
         match &mut self.reach {
             Reach::Everything(..) => true,

@@ -12,17 +12,16 @@
 //! locked, or the script runs without interruption.
 
 use super::block::{Block, Op, OpKind, ReplyTo};
-use super::journal::{Journal, Saved};
 use super::lock_table::Holder;
 use super::participant::Participant;
 use crate::command::args::Args;
-use crate::command::execute::key_positions;
 use crate::command::flags::Flags;
 use crate::command::spec::Command;
 use crate::command::table::table;
 use crate::effect::notice::Notice;
 use crate::effect::stream::LogStream;
 use crate::shard::stats::ShardStats;
+use crate::shard::undo_record::UndoRecord;
 use crate::shard::watch::WatcherId;
 use crate::shard::{DbIndex, Shard};
 use crate::time::UnixMillis;
@@ -39,10 +38,11 @@ pub(super) enum ScriptState {
     Committed(Option<UnixMillis>),
 }
 
-/// See the module comment.
+/// A script's writes that may still be undone, and their effects that are held back.
 #[derive(Default)]
 pub(super) struct Uncommitted {
-    journal: Journal,
+    /// Former contents of the keys. Between `begin` and `end` the shard holds the record.
+    record: Option<Box<UndoRecord>>,
     /// Log entries of the script. Between `begin` and `end` this holds the entries of all others instead.
     log: LogStream,
     notices: Vec<Notice>,
@@ -80,10 +80,12 @@ impl Uncommitted {
         };
         self.exchange_log(shard);
         shard.watch.begin_notes();
+        shard.begin_recording(self.record.take());
     }
 
     /// Ends the series; later operations are not the script's.
     pub(super) fn end(&mut self, shard: &mut Shard) {
+        self.record = shard.end_recording();
         let seen_by = shard.watch.end_notes();
         shard.watch.forget(&seen_by);
         self.seen_by.extend(seen_by);
@@ -104,11 +106,10 @@ impl Uncommitted {
         self.log = shard.log.exchange_stream(own);
     }
 
-    /// Saves the old values of the keys that a command may change: of all its keys, or of the one with the index `key`
-    /// among the words. Returns false if a value is too large.
+    /// Prepares the record for a command, see [`Shard::keep_for_command`]. Returns false if the command can't be undone.
     pub(super) fn keep(
         &mut self,
-        shard: &Shard,
+        shard: &mut Shard,
         row: &Command,
         db: DbIndex,
         args: &Args<'_>,
@@ -117,15 +118,17 @@ impl Uncommitted {
         if !row.flags.contains(Flags::WRITE) {
             return true;
         }
-        let mut keep = |at: usize| self.journal.keep(shard, db, args.at(at)) == Saved::Copied;
-        match key {
-            Some(key) => keep(key),
-            None => key_positions(row.keys, args).into_iter().all(keep),
+        if shard.is_recording() {
+            return shard.keep_for_command(row, db, args, key);
         }
+        shard.begin_recording(self.record.take());
+        let is_kept = shard.keep_for_command(row, db, args, key);
+        self.record = shard.end_recording();
+        is_kept
     }
 
     /// Saves the old values for an operation of a block, see [`Uncommitted::keep`].
-    fn keep_for(&mut self, shard: &Shard, block: &Block, op: &Op) -> bool {
+    fn keep_for(&mut self, shard: &mut Shard, block: &Block, op: &Op) -> bool {
         let (command, key) = match op.kind {
             OpKind::RunHeld(command) => (command, None),
             OpKind::Gather { command, key } | OpKind::Apply { command, key } => {
@@ -141,17 +144,22 @@ impl Uncommitted {
         shard.log.append(self.log);
         shard.add_notices(self.notices);
         shard.watch.remember(&self.seen_by);
+        if let Some(record) = self.record {
+            shard.discard_record(record);
+        }
     }
 
     /// Restores all keys and counters.
     pub(super) fn undo(self, shard: &mut Shard) {
         debug_assert!(
             shard.changes >= self.changes,
-            "only kind was counted is taken back"
+            "only what was counted is taken back"
         );
         let changes = shard.changes - self.changes;
         let more_elements = shard.more_elements - self.more_elements;
-        self.journal.undo(shard);
+        if let Some(record) = self.record {
+            shard.roll_back(record);
+        }
         (shard.changes, shard.more_elements) = (changes, more_elements);
         shard.stats.take_back(self.stats);
     }
@@ -179,7 +187,7 @@ impl Participant {
             }
             Some(ScriptState::Uncommitted(uncommitted)) => uncommitted,
         };
-        let goes_on = match uncommitted.keep_for(&self.shard, block, op) {
+        let goes_on = match uncommitted.keep_for(&mut self.shard, block, op) {
             true => {
                 uncommitted.begin(&mut self.shard);
                 let now = uncommitted.time(now);
@@ -232,7 +240,7 @@ pub(super) fn holder_of(op: &Op) -> Option<Holder> {
     }
 }
 
-/// True if a command may write to a database that is not the selected one. The journal does not cover those writes.
+/// True if a command may write to a database that is not the selected one. The record does not cover those writes.
 pub(super) fn meets_other_databases(row: &Command, args: &Args<'_>) -> bool {
     row.name == "move" || (row.name == "copy" && args.len() > 3)
 }

@@ -412,6 +412,7 @@ impl<'a> ShardContext<'a> {
             // SAFETY: the collection was found at this key.
             return Ok(unsafe { self.guard(key, value, false) });
         }
+        self.shard.keep_whole(self.db, key);
         let access = access::fresh(&self.shard.limits, self.now);
         let empty = Box::new(T::default()).into_value();
         let database = self.shard.database_mut(self.db);
@@ -490,6 +491,8 @@ impl<'a> ShardContext<'a> {
     ) -> Result<Option<StringGuard<'s>>, CommandError> {
         let key = self.key(key);
         let Some(place) = self.place_of(key) else {
+            // The handler may create the string next.
+            self.shard.keep_whole(self.db, key);
             return Ok(None);
         };
         // SAFETY: the place was taken just now, and the shard is borrowed exclusively for the lifetime of the guard.
@@ -567,6 +570,7 @@ impl<'a> ShardContext<'a> {
         if !self.alive(key) {
             return false;
         }
+        self.shard.keep_expiry(self.db, key);
         self.shard.database_mut(self.db).set_expiry(key, expiry);
         self.shard.commit(self.db, key, event);
         true

@@ -118,6 +118,7 @@ impl Shard {
     #[cold]
     pub(crate) fn expire_fields_seen(&mut self, db: DbIndex, key: Key<'_>, now: UnixMillis) {
         if !self.keeps_expired(now) {
+            self.keep_due_fields(db, key, now, FIELDS_OF_A_LOOK);
             self.expire_fields(db, key, now, FIELDS_OF_A_LOOK);
         }
     }

@@ -4,6 +4,10 @@
 //! - Code that changes the collection calls [`Guard::commit`]. Debug builds check that when the guard is dropped.
 //! - No key is left with an empty collection, except for types that allow it. `commit` deletes such a key. A guard that
 //!   was created with a new key deletes it again if nothing is committed.
+//! - While a script's writes are recorded, the first change copies the whole collection, unless the handler has named
+//!   the parts that it changes: see [`parts`].
+
+mod parts;
 
 use std::ops::{Deref, DerefMut};
 use std::ptr::NonNull;
@@ -36,6 +40,18 @@ pub struct Guard<'s, T: Collection> {
     /// keyspace before the last access to the collection.
     value: NonNull<T>,
     state: State,
+    saving: Saving,
+}
+
+/// What the undo record needs before the collection changes.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Saving {
+    /// No changes are recorded, or the entry is saved already.
+    Nothing,
+    /// A copy of the entry.
+    Whole,
+    /// The parts that the handler names.
+    NamedParts,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -59,6 +75,10 @@ impl<'s, T: Collection> Guard<'s, T> {
         is_new: bool,
     ) -> Self {
         let state = if is_new { State::New } else { State::Untouched };
+        let saving = match shard.record_for(db, key) {
+            Some(_) => Saving::Whole,
+            None => Saving::Nothing,
+        };
         Guard {
             shard,
             db,
@@ -66,6 +86,7 @@ impl<'s, T: Collection> Guard<'s, T> {
             due_by,
             value,
             state,
+            saving,
         }
     }
 
@@ -167,7 +188,16 @@ impl<'s, T: Collection> Guard<'s, T> {
         Survival::Gone
     }
 
+    fn keep_whole(&mut self) {
+        self.shard.keep_whole(self.db, self.key);
+        self.saving = Saving::Nothing;
+    }
+
+    #[inline]
     fn mark_changed(&mut self) {
+        if self.saving == Saving::Whole {
+            self.keep_whole();
+        }
         if self.state == State::Untouched {
             self.state = State::Changed;
         }

@@ -19,6 +19,7 @@ pub mod stage;
 pub mod stats;
 pub mod string_guard;
 pub mod tracking;
+pub(crate) mod undo_record;
 pub mod waiting;
 pub mod watch;
 
@@ -39,6 +40,7 @@ use own_expiries::OwnExpiries;
 use owned_slots::OwnedSlots;
 use stats::ShardStats;
 use tracking::TrackTable;
+use undo_record::UndoRecord;
 use waiting::WaitTable;
 use watch::{Presence, WatchTable};
 
@@ -99,6 +101,10 @@ pub struct Shard {
     pub changes_at_flush: u64,
     next_expiring_db: usize,
     owned_slots: OwnedSlots,
+    /// The record of the script whose command is running, if that script may have to be undone.
+    undo: Option<Box<UndoRecord>>,
+    /// An empty record for the next script.
+    spare_undo: Option<Box<UndoRecord>>,
 }
 
 impl Shard {
@@ -137,6 +143,8 @@ impl Shard {
             changes_at_flush: 0,
             next_expiring_db: 0,
             owned_slots: OwnedSlots::whole(),
+            undo: None,
+            spare_undo: None,
         }
     }
 
@@ -366,6 +374,9 @@ impl Shard {
 
     /// Deletes a key and frees its value, at once or in slices. Returns true if the key existed.
     pub(crate) fn remove_now(&mut self, db: DbIndex, key: Key<'_>) -> bool {
+        if self.record_for(db, key).is_some() {
+            return self.remove_into_record(db, key);
+        }
         let removed = self.database_mut(db).delete(key);
         self.collect_discarded(db);
         removed

@@ -2,6 +2,7 @@
 
 use crate::keyspace::Entry;
 use crate::time::UnixMillis;
+use crate::value::string::StringValue;
 use crate::value::{Value, ValueRef};
 
 /// A value that moves to another shard, with its expiry and access clock.
@@ -16,10 +17,14 @@ pub struct Parcel {
 }
 
 impl Parcel {
-    /// Copies an entry.
+    /// Copies an entry. The bytes of a large string are shared instead.
     pub(crate) fn copy(entry: Entry<'_>) -> Parcel {
+        let value = match entry.shared_string() {
+            Some(bytes) => Value::String(StringValue::Shared(bytes.clone())),
+            None => entry.value().to_owned(),
+        };
         Parcel {
-            value: entry.value().to_owned(),
+            value,
             expiry: entry.expiry(),
             access: Some(entry.access()),
         }

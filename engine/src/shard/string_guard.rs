@@ -3,6 +3,7 @@
 //! Invariant: code that changes the bytes calls [`StringGuard::commit`]; debug builds check that when the guard is
 //! dropped.
 
+use super::undo_record::Former;
 use super::{DbIndex, Shard};
 use crate::effect::event::Event;
 use crate::keyspace::entry::{Entry, EntryMut, Place};
@@ -10,6 +11,9 @@ use crate::keyspace::key::Key;
 use crate::value::string::StringRef;
 use crate::value::{NewValue, ValueRef};
 use std::ops::Range;
+
+/// Maximum length in bytes of a string that the undo record copies whole, whichever part of it changes.
+const SHORT: usize = 256;
 
 /// An existing string, borrowed for changes.
 pub struct StringGuard<'s> {
@@ -69,12 +73,32 @@ impl<'s> StringGuard<'s> {
     /// As [`StringGuard::bytes_mut`], if only the bytes of this range change or bytes are appended. A running snapshot
     /// then has to copy less of a long string.
     pub fn bytes_mut_in(&mut self, some: Range<usize>) -> &mut Vec<u8> {
+        if self.shard.is_recording() {
+            self.keep_bytes(some.clone());
+        }
         self.entry_mut().into_bytes_mut(some)
+    }
+
+    /// Saves the length and the bytes of this range in the undo record.
+    fn keep_bytes(&mut self, some: Range<usize>) {
+        let (db, key, len) = (self.db, self.key, self.get().len());
+        let some = some.start.min(len)..some.end.min(len);
+        if len <= SHORT || some.len() == len {
+            return self.shard.keep_whole(db, key);
+        }
+        // SAFETY: see the invariant of `place`. The record is not part of the keyspace.
+        let value = unsafe { self.place.entry() }.value();
+        if let (Some(record), ValueRef::String(string)) = (self.shard.record_for(db, key), value) {
+            let at = some.start;
+            let old = string.with_bytes(|bytes| record.store(&bytes[some]));
+            record.push(db, key, Former::Bytes { len, at, old });
+        }
     }
 
     /// Replaces the string by a number and records the write, with a notification. Expiry and access clock stay.
     #[inline]
     pub fn commit_int(mut self, number: i64, event: Event) {
+        self.shard.keep_whole(self.db, self.key);
         if !self.entry_mut().overwrite_int(number) {
             // A running snapshot may still need the old text, so it is overwritten as by SET. `place` is not used again.
             let (value, access) = (NewValue::Int(number), self.entry().access());

@@ -283,6 +283,13 @@ impl Hash {
         }
     }
 
+    /// Visits the names of the fields that [`Hash::expire_some`] would remove from a table. Visits none of a small hash.
+    pub fn for_each_due(&self, now: UnixMillis, most: usize, visit: &mut dyn FnMut(&[u8])) {
+        if let Form::Table(table) = &self.form {
+            table.for_each_due(now, most, visit);
+        }
+    }
+
     /// True if there are expired fields for [`Hash::expire_some`] to remove.
     #[inline]
     pub fn has_due(&self, now: UnixMillis) -> bool {

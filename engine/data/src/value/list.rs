@@ -6,6 +6,7 @@
 //!
 //! Inner nodes are deliberately not compressed: `list-compress-depth` is accepted but has no effect.
 
+mod excerpt;
 mod iter;
 mod node;
 mod nodes;
@@ -17,6 +18,7 @@ use crate::defrag::Mover;
 use crate::packed::element::{Element, Wanted};
 use crate::packed::listpack::Listpack;
 use crate::table::past::PastReads;
+pub use excerpt::{Chain, Excerpt};
 pub use iter::Iter;
 use node::Node;
 pub use node::{NodeLimit, NodeRef};

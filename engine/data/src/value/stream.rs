@@ -22,6 +22,7 @@ pub mod node;
 pub mod past;
 mod radix;
 pub mod range;
+pub mod rollback;
 pub mod stored;
 #[cfg(test)]
 mod tests;

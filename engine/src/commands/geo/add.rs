@@ -110,6 +110,7 @@ fn geoadd(
     }
     log_as_scores(context.log(), args, &places);
     let mut guard = context.edit_or_create::<SortedSet>(args.at(1))?;
+    guard.keep_scores(places.each(args).map(|(_, member)| member));
     let (set, limits, random) = guard.parts();
     set.expect(places.scores.len(), limits, random);
     let addition = Addition {

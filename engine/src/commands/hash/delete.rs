@@ -58,6 +58,7 @@ fn hdel(
 
 /// Deletes the named fields. Returns how many existed.
 pub(super) fn delete(hash: &mut Guard<'_, Hash>, names: Args<'_>) -> usize {
+    hash.keep_fields(names.iter());
     let now = hash.due_by();
     let mut deleted = 0;
     for name in names.iter() {

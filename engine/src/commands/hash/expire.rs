@@ -162,6 +162,7 @@ fn expire(
             .for_each(|_| reply.integer(Outcome::Missing as i64));
         return Ok(());
     };
+    hash.keep_fields(names.iter());
     let mut done = Vec::new();
     for name in names.iter() {
         let outcome = expire_field(&mut hash, name, at, condition);

@@ -51,6 +51,7 @@ fn hincrbyfloat(
     };
     let sum = old.checked_add(by).ok_or(LOST)?;
     let text = sum.text();
+    hash.keep_fields([name]);
     set_field(&mut hash, name, text.as_bytes(), NewExpiry::Keep);
     // Logs the result, as another machine's arithmetic may round differently.
     match expiry {

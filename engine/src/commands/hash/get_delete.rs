@@ -44,6 +44,7 @@ fn hgetdel(
         names.iter().for_each(|_| reply.null());
         return Ok(());
     };
+    hash.keep_fields(names.iter());
     let now = hash.due_by();
     let mut deleted = Vec::new();
     for name in names.iter() {

@@ -72,6 +72,7 @@ fn hgetex(
         return Ok(());
     };
     reply.array(names.len());
+    hash.keep_fields(names.iter());
     let mut done = Vec::new();
     for name in names.iter() {
         reply_value(reply, hash.get(name, hash.due_by()));

@@ -53,6 +53,7 @@ fn hincrby(
     };
     let new = old.checked_add(by).ok_or(OVERFLOW)?;
     let mut text = itoa::Buffer::new();
+    hash.keep_fields([name]);
     set_field(
         &mut hash,
         name,

@@ -48,6 +48,7 @@ fn hpersist(
         names.iter().for_each(|_| reply.integer(MISSING));
         return Ok(());
     };
+    hash.keep_fields(names.iter());
     let mut changed = false;
     for name in names.iter() {
         reply.integer(match hash.get_timed(name, hash.due_by()) {

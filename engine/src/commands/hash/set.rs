@@ -84,6 +84,7 @@ fn set_pairs(context: &mut ShardContext<'_>, args: &Args<'_>) -> Result<usize, C
         return Err(CommandError::arity(&name));
     }
     let mut hash = context.edit_or_create::<Hash>(args.at(1))?;
+    hash.keep_fields(args.skip(2).iter().step_by(2));
     let (fields, mut rules) = with_rules(&mut hash);
     fields.expect(args.len() / 2 - 1, &mut rules);
     let mut new = 0;
@@ -104,6 +105,7 @@ fn hsetnx(
     let mut hash = context.edit_or_create::<Hash>(args.at(1))?;
     let is_new = hash.get(args.at(2), hash.due_by()).is_none();
     if is_new {
+        hash.keep_fields([args.at(2)]);
         set_field(&mut hash, args.at(2), args.at(3), NewExpiry::Clear);
         hash.commit(EVENT);
     } else {

@@ -162,6 +162,7 @@ fn hsetex(
         return Ok(());
     }
     reply.integer(1);
+    hash.keep_fields(options.pairs.iter().step_by(2));
     match options.expiry {
         NewExpiry::At(at) if at <= hash.due_by() => {
             delete_fields(hash, key, options.pairs);

@@ -100,6 +100,7 @@ fn set(
     let index = index.filter(|index| *index < list.len());
     let index = index.ok_or(OUT_OF_LIST)?;
     let limit = NodeLimit::of(list.limits());
+    list.keep_nodes(|chain| chain.for_set(index));
     list.make_room(element.len(), 1, limit);
     list.set(index, element, limit);
     list.settle(limit);

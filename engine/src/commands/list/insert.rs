@@ -53,6 +53,7 @@ fn insert(
         return Ok(());
     };
     let limit = NodeLimit::of(list.limits());
+    list.keep_nodes(|chain| chain.for_insert(pivot));
     list.make_room(element.len(), 1, limit);
     if list.insert(side, pivot, element, limit) {
         reply.count(list.len());

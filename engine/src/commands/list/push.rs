@@ -110,6 +110,7 @@ fn push_all(mut list: Guard<'_, List>, args: &Args<'_>, reply: &mut ReplyWriter<
     let limit = NodeLimit::of(list.limits());
     let elements = args.skip(2);
     let bytes = elements.iter().map(<[u8]>::len).sum();
+    list.keep_for_push(end, elements.len());
     list.make_room(bytes, elements.len(), limit);
     for element in elements.iter() {
         list.push(end, element, limit);

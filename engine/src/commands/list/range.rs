@@ -113,7 +113,9 @@ fn trim(
         let limit = NodeLimit::of(list.limits());
         let len = list.len();
         let (from, count) = span.within(len);
+        list.keep_for_drop(End::Back, len - from - count);
         list.drop_some(End::Back, len - from - count);
+        list.keep_for_drop(End::Front, from);
         list.drop_some(End::Front, from);
         list.settle(limit);
         list.counts(len - count);

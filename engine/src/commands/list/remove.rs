@@ -49,6 +49,7 @@ fn remove(
         return Ok(());
     };
     let limit = NodeLimit::of(list.limits());
+    list.keep_nodes(|chain| chain.for_remove_equal(from, args.at(3), max));
     let removed = list.remove_equal(from, args.at(3), max);
     reply.count(removed);
     if removed > 0 {

@@ -243,6 +243,7 @@ fn take(context: &mut ShardContext<'_>, key: &[u8], from: End) {
 fn add(context: &mut ShardContext<'_>, key: &[u8], element: &[u8], to: End) {
     if let Ok(mut list) = context.edit_or_create::<List>(key) {
         let limit = NodeLimit::of(list.limits());
+        list.keep_for_push(to, 1);
         list.make_room(element.len(), 1, limit);
         list.push(to, element, limit);
         list.commit(pushed(to));
@@ -255,7 +256,9 @@ fn rotate(context: &mut ShardContext<'_>, key: &[u8], element: &[u8], from: End,
         return;
     };
     let limit = NodeLimit::of(list.limits());
+    list.keep_for_drop(from, 1);
     list.drop_some(from, 1);
+    list.keep_for_push(to, 1);
     list.make_room(element.len(), 1, limit);
     list.push(to, element, limit);
     list.settle(limit);

@@ -88,10 +88,12 @@ fn apply(context: &mut ShardContext<'_>, args: &Args<'_>, key: usize, payload: P
     let member = args.at(MEMBER);
     if key == SOURCE {
         if let Ok(Some(mut guard)) = context.edit::<Set>(args.at(key)) {
+            guard.keep_members([member]);
             guard.remove(member);
             guard.commit(Event::set("srem"));
         }
     } else if let Ok(mut guard) = context.edit_or_create::<Set>(args.at(key)) {
+        guard.keep_members([member]);
         let seed = guard.seed();
         let (set, limits, _) = guard.parts();
         if set.add(member, limits, seed) {

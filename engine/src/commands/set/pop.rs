@@ -69,8 +69,10 @@ fn pop_one(
         reply.null();
         return Ok(());
     };
+    guard.expect_pops(1);
     let (set, _, random) = guard.parts();
     let member = set.pop(random).unwrap_or_default();
+    guard.keep_popped([member.as_slice()]);
     reply.bulk(&member);
     guard.log().instead(&[b"SREM", key, &member]);
     guard.commit(POPPED);
@@ -103,9 +105,11 @@ fn pop_many(
         context.counts(len);
         context.also(key, Event::DEL);
     } else {
+        guard.expect_pops(count);
         let seed = guard.seed();
         let (set, limits, random) = guard.parts();
         let taken = set.pop_many(count, limits, seed, random);
+        guard.keep_popped(taken.iter());
         reply.set(taken.len());
         taken.iter().for_each(|member| reply.bulk(member));
         log_removal(guard.log(), key, &taken);

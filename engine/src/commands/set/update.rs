@@ -62,6 +62,7 @@ fn add(
     reply: &mut ReplyWriter<'_>,
 ) -> Result<(), CommandError> {
     let mut guard = context.edit_or_create::<Set>(args.at(1))?;
+    guard.keep_members(args.skip(FIRST_MEMBER).iter());
     let seed = guard.seed();
     let (set, limits, _) = guard.parts();
     set.announce(
@@ -91,6 +92,7 @@ fn remove(
 ) -> Result<(), CommandError> {
     let mut removed = 0;
     if let Some(mut guard) = context.edit::<Set>(args.at(1))? {
+        guard.keep_members(args.skip(FIRST_MEMBER).iter());
         for index in FIRST_MEMBER..args.len() {
             removed += usize::from(guard.remove(args.at(index)));
             if guard.is_empty() {

@@ -187,6 +187,7 @@ fn add(
         }
         return Ok(());
     };
+    guard.keep_scores(pairs.iter().map(|(_, member)| member));
     let (set, limits, random) = guard.parts();
     set.expect(pairs.len(), limits, random);
     let (mut new, mut moved, mut last) = (0, 0, None);

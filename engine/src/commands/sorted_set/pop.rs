@@ -159,6 +159,7 @@ fn pop(
     }
     let ranks = end.ranks(guard.len(), count);
     guard.counts(ranks.len());
+    guard.keep_ranks(ranks.clone());
     guard.remove_ranks(ranks);
     guard.commit(end.event());
     Ok(())
@@ -219,6 +220,7 @@ pub fn take(context: &mut ShardContext<'_>, key: &[u8], end: End, payload: Paylo
     };
     let ranks = end.ranks(guard.len(), draft.len());
     guard.counts(ranks.len());
+    guard.keep_ranks(ranks.clone());
     guard.remove_ranks(ranks);
     let mut count = itoa::Buffer::new();
     let count = count.format(draft.len()).as_bytes();

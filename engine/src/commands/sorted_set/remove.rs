@@ -42,6 +42,7 @@ fn zrem(
         return Ok(());
     };
     let members = args.skip(2);
+    guard.keep_scores(members.iter());
     let removed = members
         .iter()
         .filter(|member| guard.remove(member).is_some())

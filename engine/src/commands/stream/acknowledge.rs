@@ -49,6 +49,8 @@ fn xack(
         return Ok(());
     }
     check(args.skip(3).iter())?;
+    let ids = args.skip(3).iter().filter_map(|word| id(word).ok());
+    guard.keep_pending(args.at(2), ids);
     let mut acknowledged = 0;
     if let Some(group) = guard.group_mut(args.at(2)) {
         for word in args.skip(3).iter() {

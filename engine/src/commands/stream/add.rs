@@ -105,6 +105,7 @@ fn xadd(
     } else {
         context.edit_or_create::<Stream>(key)?
     };
+    guard.keep_mark();
     let (stream, limits, _) = guard.parts();
     let pairs = (0..words.len() / 2).map(|pair| (words.at(pair * 2), words.at(pair * 2 + 1)));
     let id = match stream.add(wanted, now, pairs, limits) {
@@ -118,7 +119,7 @@ fn xadd(
             });
         }
     };
-    let trimmed = options.trim.map_or(0, |trim| trim.run(stream, limits));
+    let trimmed = options.trim.map_or(0, |trim| trim.run(&mut guard));
     let is_made = !matches!(wanted, NewId::Given(_));
     if is_made || options.trim.is_some_and(|trim| trim.is_inexact()) {
         let (stream, log) = guard.with_log();

@@ -70,6 +70,9 @@ fn xautoclaim(
     let mut guard = context
         .edit::<Stream>(key)?
         .ok_or_else(|| no_group(key, name))?;
+    guard.keep_progress(name, args.at(3));
+    let inspected = claim.count.saturating_mul(INSPECTED_PER_CLAIM);
+    guard.keep_pending_from(name, claim.start, inspected as usize);
     let (stream, log) = guard.with_log();
     let target = GroupName { key, group: name };
     let outcome = stream.with_group(name, |stream, group| {

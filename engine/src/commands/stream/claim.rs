@@ -75,6 +75,11 @@ fn xclaim(
     }
     let mut claim = Claim::parse(args, now)?;
     claim.is_delivery = is_logged && claim.claims(args, claim.last_id);
+    guard.keep_progress(name, args.at(3));
+    guard.keep_pending(
+        name,
+        (5..claim.ids_end).filter_map(|at| id(args.at(at)).ok()),
+    );
     let (stream, log) = guard.with_log();
     let target = GroupName { key, group: name };
     let outcome = stream.with_group(name, |stream, group| {

@@ -43,9 +43,11 @@ fn xdel(
         return Ok(());
     };
     check(args.skip(2).iter())?;
+    guard.keep_mark();
     let mut deleted = 0;
     for word in args.skip(2).iter() {
         let id = id(word)?;
+        guard.keep_node_of(id);
         deleted += usize::from(guard.delete(id));
     }
     if deleted > 0 {

@@ -238,6 +238,8 @@ fn apply(context: &mut ShardContext<'_>, args: &Args<'_>, key: usize, payload: P
     let Ok(Some(mut guard)) = context.edit::<Stream>(name) else {
         return;
     };
+    guard.keep_progress(options.group, options.consumer);
+    guard.keep_pending(options.group, delivery.ids().iter().copied());
     let (stream, log) = guard.with_log();
     let target = GroupName {
         key: name,

@@ -80,6 +80,7 @@ fn xsetid(
     if added.is_some_and(|added| (added as usize) < guard.len()) {
         return Err(BELOW_LENGTH);
     }
+    guard.keep_mark();
     guard.set_id(last, added, max_deleted);
     guard.note(Some(Event::stream("xsetid")));
     reply.ok();

@@ -41,8 +41,8 @@ fn xtrim(
         reply.integer(0);
         return Ok(());
     };
-    let (stream, limits, _) = guard.parts();
-    let trimmed = options.trim.map_or(0, |trim| trim.run(stream, limits));
+    guard.keep_mark();
+    let trimmed = options.trim.map_or(0, |trim| trim.run(&mut guard));
     if trimmed == 0 {
         guard.leave();
     } else {

@@ -6,6 +6,7 @@ use crate::command::error::CommandError;
 use crate::command::number::integer;
 use crate::command::spec::{Argument, ArgumentKind};
 use crate::effect::log_form::ShardLog;
+use crate::shard::guard::Guard;
 use crate::value::collection::Collection;
 use crate::value::stream::id::{Sequence, StreamId};
 use crate::value::stream::trim::{Keep, Precision};
@@ -172,12 +173,12 @@ impl Trim {
     }
 
     /// Trims the stream. Returns the number of deleted entries.
-    pub(super) fn run(&self, stream: &mut Stream, limits: &Limits) -> u64 {
+    pub(super) fn run(&self, stream: &mut Guard<'_, Stream>) -> u64 {
         let precision = match (self.is_approximate, self.limit) {
             (false, _) => Precision::Exact,
             (true, Some(0)) => Precision::WholeNodes(None),
             (true, Some(limit)) => Precision::WholeNodes(Some(limit as u64)),
-            (true, None) => Precision::WholeNodes(Some(default_limit(limits))),
+            (true, None) => Precision::WholeNodes(Some(default_limit(stream.limits()))),
         };
         stream.trim(self.keep, precision)
     }

@@ -24,13 +24,13 @@ use crate::value::string::StringValue;
 use crate::value::{NewValue, Value, ValueMut, ValueRef};
 
 /// Keys by database and name, with value and expiry.
-type Image = BTreeMap<(u32, Vec<u8>), (Value, Option<UnixMillis>)>;
+pub(in crate::shard) type Image = BTreeMap<(u32, Vec<u8>), (Value, Option<UnixMillis>)>;
 
 #[derive(Clone, Default)]
-struct Film(Arc<Mutex<(Image, usize)>>);
+pub(in crate::shard) struct Film(Arc<Mutex<(Image, usize)>>);
 
 impl Film {
-    fn begin(&self, shard: &mut Shard) {
+    pub(in crate::shard) fn begin(&self, shard: &mut Shard) {
         shard.begin_snapshot(|db| {
             let film = self.clone();
             let open = None;
@@ -43,7 +43,7 @@ impl Film {
     }
 
     /// The entries saved, and the number of databases that have ended.
-    fn take(&self) -> (Image, usize) {
+    pub(in crate::shard) fn take(&self) -> (Image, usize) {
         std::mem::take(&mut self.0.lock().unwrap_or_else(PoisonError::into_inner))
     }
 }
@@ -108,6 +108,11 @@ fn copy_some(value: ValueMut<'_>, copy: &mut Value) -> bool {
             assert!(copy.add(&member.to_vec(), &limits, HashSeed(1)));
         }),
         (ValueMut::SortedSet(set), Value::SortedSet(copy)) => {
+            // A listpack would turn the score -0 into 0.
+            let limits = data::limits::Limits {
+                zset_max_listpack_entries: 0,
+                ..limits
+            };
             set.tell_past(&mut |member, score| {
                 assert_eq!(copy.score(&member.to_vec()), None);
                 copy.insert(score, &member.to_vec(), &limits, &mut random);
@@ -203,7 +208,7 @@ impl Camera {
     }
 }
 
-fn image(shard: &Shard) -> Image {
+pub(in crate::shard) fn image(shard: &Shard) -> Image {
     let mut image = Image::new();
     for (db, database) in shard.databases() {
         database.for_each(&mut |entry| {
@@ -215,7 +220,7 @@ fn image(shard: &Shard) -> Image {
 }
 
 /// The digest of an image's values, and the expiry of each key.
-fn digest(image: Image) -> (String, Vec<Option<UnixMillis>>) {
+pub(in crate::shard) fn digest(image: Image) -> (String, Vec<Option<UnixMillis>>) {
     let mut shard = shard();
     let mut expiries = Vec::new();
     for ((db, name), (value, expiry)) in image {
@@ -314,7 +319,7 @@ fn walk(shard: &mut Shard, steps: usize) {
     }
 }
 
-fn finish(shard: &mut Shard) {
+pub(in crate::shard) fn finish(shard: &mut Shard) {
     while shard.walk_some() {}
     assert!(!shard.is_walking());
     while shard.free_some(1000) {}

@@ -139,13 +139,24 @@ impl FieldTable {
         most
     }
 
-    fn remove_by_hash(&mut self, at: UnixMillis, wanted: u64, gone: &mut dyn FnMut(&[u8])) {
-        let mut names = Vec::new();
+    /// Visits the names of the first `most` expired fields.
+    pub(super) fn for_each_due(&self, now: UnixMillis, most: usize, visit: &mut dyn FnMut(&[u8])) {
+        for (at, hash) in self.due.range(..=(now, u64::MAX)).take(most) {
+            self.find_by_hash(*at, *hash, visit);
+        }
+    }
+
+    fn find_by_hash(&self, at: UnixMillis, wanted: u64, visit: &mut dyn FnMut(&[u8])) {
         self.fields.scan_step(wanted >> 16, &mut |field| {
             if field.expiry() == Some(at) && self.hash(field.name()) == wanted {
-                names.push(field.name().to_vec());
+                visit(field.name());
             }
         });
+    }
+
+    fn remove_by_hash(&mut self, at: UnixMillis, wanted: u64, gone: &mut dyn FnMut(&[u8])) {
+        let mut names = Vec::new();
+        self.find_by_hash(at, wanted, &mut |name| names.push(name.to_vec()));
         debug_assert_eq!(
             names.len(),
             1,

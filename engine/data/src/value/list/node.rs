@@ -4,7 +4,7 @@ use super::End;
 use crate::defrag::Mover;
 use crate::limits::Limits;
 use crate::packed::element::{Element, Wanted};
-use crate::packed::listpack::Listpack;
+use crate::packed::listpack::{Cursor, Listpack};
 
 /// Maximum size of a node in bytes if the configured limit counts elements.
 const SAFE_BYTES: usize = 8192;
@@ -28,6 +28,13 @@ pub struct NodeLimit {
 }
 
 impl NodeLimit {
+    /// Limits that let a node take any element.
+    pub(super) const NONE: NodeLimit = NodeLimit {
+        bytes: usize::MAX,
+        count: usize::MAX,
+        packed_max: usize::MAX,
+    };
+
     /// Computes the limits from the configuration.
     #[inline]
     pub fn of(limits: &Limits) -> NodeLimit {
@@ -228,6 +235,14 @@ impl Node {
         }
     }
 
+    /// Number of elements that equal `wanted`.
+    pub(super) fn count_equal(&self, wanted: &Wanted<'_>) -> usize {
+        match &self.body {
+            Body::Packed(pack) => pack.iter().filter(|one| one.matches(wanted)).count(),
+            Body::Plain(bytes) => usize::from(Element::Bytes(bytes).matches(wanted)),
+        }
+    }
+
     pub(super) fn remove_equal(&mut self, from: End, wanted: &Wanted<'_>, max: usize) -> usize {
         let removed = match &mut self.body {
             Body::Packed(pack) => remove_equal(pack, from, wanted, max),
@@ -320,6 +335,16 @@ pub(super) fn remove_equal(
     max: usize,
 ) -> usize {
     let is_wanted = |element: &Element<'_>| element.matches(wanted);
+    if max == 1 {
+        let (mut cursor, step): (_, fn(&Listpack, Cursor) -> _) = match from {
+            End::Front => (pack.first(), Listpack::next),
+            End::Back => (pack.last(), Listpack::prev),
+        };
+        while let Some(other) = cursor.filter(|at| !is_wanted(&pack.get(*at))) {
+            cursor = step(pack, other);
+        }
+        return usize::from(cursor.map(|found| pack.remove(found)).is_some());
+    }
     let found = pack.iter().filter(is_wanted).count();
     if found == 0 {
         return 0;

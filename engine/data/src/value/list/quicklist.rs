@@ -4,6 +4,8 @@
 //! - No node is empty, and `len` is the total number of their elements.
 //! - A node that exceeds the limit has a single element or was created under another limit.
 
+use std::ops::Range;
+
 use super::node::{Node, NodeLimit, NodeRef};
 use super::nodes::Nodes;
 use super::{End, Side};
@@ -79,6 +81,30 @@ impl Quicklist {
             self.nodes.insert(place, Node::of(element, limit));
         }
         self.len += 1;
+    }
+
+    /// Adds an element to the packed node at an end, whatever its size.
+    pub(super) fn put_back(&mut self, end: End, element: &[u8]) {
+        let number = match end {
+            End::Front => 0,
+            End::Back => self.nodes.len() - 1,
+        };
+        let is_added = self.push_into(number, end, element, NodeLimit::NONE);
+        assert!(is_added, "the node at this end is packed");
+        self.len += 1;
+    }
+
+    /// Replaces a range of nodes by others.
+    pub(super) fn replace_nodes(&mut self, numbers: Range<usize>, nodes: Vec<Node>) {
+        let removed = self.nodes.range(numbers.clone());
+        self.len -= removed.map(Node::len).sum::<usize>();
+        self.nodes.remove(numbers.clone());
+        for (at, mut node) in (numbers.start..).zip(nodes) {
+            self.len += node.len();
+            // A point-in-time read has saved the original when it was changed.
+            node.number = 0;
+            self.nodes.insert(at, node);
+        }
     }
 
     /// Returns the node that contains the element at `index`, and the offset within that node. Searches from the nearer

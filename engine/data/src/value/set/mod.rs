@@ -239,6 +239,11 @@ impl Set {
         next
     }
 
+    /// True if the set is a table.
+    pub fn is_table(&self) -> bool {
+        matches!(self.form, Form::Table(_))
+    }
+
     /// True if the set is an intset.
     pub fn is_intset(&self) -> bool {
         matches!(self.form, Form::Intset(_))

@@ -85,6 +85,11 @@ impl Set {
         Some(member)
     }
 
+    /// True if so few members would stay that [`Set::pop_many`] stores them as a new set.
+    pub fn is_rebuilt_by_pops(&self, count: usize) -> bool {
+        self.len().saturating_sub(count) * FEW_STAY <= count
+    }
+
     /// Removes `count` random members and returns them. Invariant: the set has more than `count` members. If few stay,
     /// they are stored as a new set, which may have a smaller form.
     pub fn pop_many(
@@ -98,7 +103,7 @@ impl Set {
         let stay = self.len() - count;
         let mut taken = PackedMembers::with_capacity(count);
         match &self.form {
-            Form::Table(_) if stay * FEW_STAY > count => {
+            Form::Table(_) if !self.is_rebuilt_by_pops(count) => {
                 for _ in 0..count {
                     if let Some(member) = self.pop(random) {
                         taken.push(Element::Bytes(&member));

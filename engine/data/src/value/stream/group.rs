@@ -36,6 +36,15 @@ pub enum Deliveries {
     Set(u64),
 }
 
+/// What a read changes in a group besides its pending entries.
+#[derive(Clone, Copy, Debug)]
+pub struct Progress {
+    last_delivered: StreamId,
+    entries_read: Option<u64>,
+    /// The times at which the consumer was seen and active, if it exists.
+    consumer: Option<(UnixMillis, Option<UnixMillis>)>,
+}
+
 /// Consumer group; see the module comment.
 #[derive(Clone, Debug)]
 pub struct Group {
@@ -177,6 +186,40 @@ impl Group {
         let pending = self.pending.remove(id)?;
         self.consumers.at_mut(pending.consumer).pending.remove(id);
         Some(pending)
+    }
+
+    /// Returns the position of the group and the times of a consumer.
+    pub fn progress(&self, consumer: &[u8]) -> Progress {
+        let consumer = self.consumers.find(consumer);
+        let consumer = consumer.map(|number| self.consumers.at(number));
+        Progress {
+            last_delivered: self.last_delivered,
+            entries_read: self.entries_read,
+            consumer: consumer.map(|consumer| (consumer.seen, consumer.active)),
+        }
+    }
+
+    /// Returns to an earlier [`Group::progress`]. Removes the consumer if it did not exist then.
+    pub fn restore_progress(&mut self, consumer: &[u8], progress: Progress) {
+        self.last_delivered = progress.last_delivered;
+        self.entries_read = progress.entries_read;
+        match progress.consumer.zip(self.consumers.find(consumer)) {
+            Some((times, number)) => {
+                let consumer = self.consumers.at_mut(number);
+                (consumer.seen, consumer.active) = times;
+            }
+            None => drop(self.remove_consumer(consumer)),
+        }
+    }
+
+    /// Returns an entry to an earlier state. Invariant: its consumer of that time still has its number.
+    pub fn restore_pending(&mut self, id: StreamId, pending: Option<Pending>) {
+        self.acknowledge(id);
+        if let Some(pending) = pending {
+            self.pending.insert(id, pending);
+            let consumer = self.consumers.at_mut(pending.consumer);
+            consumer.pending.insert(id, ());
+        }
     }
 
     /// Memory in bytes, including the group itself.

@@ -205,6 +205,16 @@ impl Node {
         self.set_living(self.living() + 1);
     }
 
+    /// Removes all entries but the first `entries`. Invariant: the removed ones are living, and a living one stays.
+    pub(super) fn truncate(&mut self, entries: usize) {
+        let removed = self.living() + self.dead() - entries;
+        let first_removed = self.walk_back(StreamId::MIN).take(removed).last();
+        if let Some(at) = first_removed.map(|entry| entry.flags_at) {
+            self.pack.remove_range(at, usize::MAX);
+            self.set_living(self.living() - removed);
+        }
+    }
+
     /// Marks a living entry as dead. Returns the number of living entries left. If it is 0, the caller must remove the
     /// node.
     pub fn kill(&mut self, flags_at: Cursor) -> usize {

@@ -2,6 +2,7 @@
 
 use super::Stream;
 use super::id::StreamId;
+use super::node::Node;
 
 /// Entries that a trim keeps.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -24,6 +25,16 @@ pub enum Precision {
 impl Stream {
     /// Removes entries from the front according to `keep`. Returns how many it removed.
     pub fn trim(&mut self, keep: Keep, precision: Precision) -> u64 {
+        self.trim_showing(keep, precision, &mut |_, _| {})
+    }
+
+    /// As [`Stream::trim`]. Passes each node to `show`, with its first id, before it is changed or removed.
+    pub fn trim_showing(
+        &mut self,
+        keep: Keep,
+        precision: Precision,
+        show: &mut dyn FnMut(StreamId, &Node),
+    ) -> u64 {
         let mut removed = 0;
         while let Some(place) = self.nodes.first() {
             if matches!(keep, Keep::Last(count) if self.len <= count) {
@@ -41,12 +52,14 @@ impl Stream {
                 Keep::From(id) => node.last_id(first) < id,
             };
             if goes_whole {
+                show(first, node);
                 self.remove_node(place);
                 self.len -= entries;
                 removed += entries;
                 continue;
             }
             if precision == Precision::Exact {
+                show(first, node);
                 removed += self.trim_first_node(keep);
             }
             break;

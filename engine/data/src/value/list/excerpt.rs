@@ -1,0 +1,149 @@
+//! Copies of the nodes that a change of a list will touch, with which the change can be reversed node for node.
+
+use std::ops::Range;
+
+use super::node::Node;
+use super::quicklist::Quicklist;
+use super::{Encoding, End, List};
+use crate::packed::element::Wanted;
+
+/// Number of nodes on each side of an insertion that may be merged or receive the element.
+const NEIGHBOURS: usize = 3;
+
+/// Adjacent nodes of a list, with the number of nodes before and after them.
+#[derive(Debug)]
+pub struct Excerpt {
+    before: usize,
+    nodes: Vec<Node>,
+    after: usize,
+}
+
+impl Excerpt {
+    /// Memory of the copies in bytes.
+    pub fn allocated(&self) -> usize {
+        self.nodes.iter().map(Node::allocated).sum()
+    }
+}
+
+/// A list with several nodes.
+#[derive(Clone, Copy)]
+pub struct Chain<'a>(&'a Quicklist);
+
+impl<'a> Chain<'a> {
+    fn excerpt(self, numbers: Range<usize>) -> Excerpt {
+        let nodes = &self.0.nodes;
+        let end = numbers.end.min(nodes.len());
+        Excerpt {
+            before: numbers.start,
+            nodes: nodes.range(numbers.start..end).cloned().collect(),
+            after: nodes.len() - end,
+        }
+    }
+
+    fn around(self, number: usize) -> Excerpt {
+        self.excerpt(number.saturating_sub(NEIGHBOURS)..number + NEIGHBOURS + 1)
+    }
+
+    /// The node that is `step` nodes away from an end, with its number.
+    fn nth_from(self, end: End, step: usize) -> (usize, &'a Node) {
+        let number = match end {
+            End::Front => step,
+            End::Back => self.0.nodes.len() - 1 - step,
+        };
+        (number, &self.0.nodes[number])
+    }
+
+    /// Number of elements in the node at an end.
+    pub fn end_len(self, end: End) -> usize {
+        self.nth_from(end, 0).1.len()
+    }
+
+    /// Copies the nodes that [`List::drop_some`] changes.
+    pub fn for_drop(self, end: End, count: usize) -> Excerpt {
+        let all = self.0.nodes.len();
+        let (mut nodes, mut elements) = (0, 0);
+        while nodes < all && elements < count {
+            elements += self.nth_from(end, nodes).1.len();
+            nodes += 1;
+        }
+        match end {
+            End::Front => self.excerpt(0..nodes),
+            End::Back => self.excerpt(all - nodes..all),
+        }
+    }
+
+    /// Copies the nodes that [`List::set`] may change.
+    pub fn for_set(self, index: usize) -> Option<Excerpt> {
+        self.0.locate(index).map(|(number, _)| self.around(number))
+    }
+
+    /// Copies the nodes that [`List::insert`] may change.
+    pub fn for_insert(self, pivot: &[u8]) -> Option<Excerpt> {
+        let wanted = Wanted::new(pivot);
+        let mut nodes = self.0.nodes.iter();
+        let number = nodes.position(|node| node.find(&wanted).is_some())?;
+        Some(self.around(number))
+    }
+
+    /// Copies the nodes that [`List::remove_equal`] changes. The excerpts are to be restored from the last to the first.
+    pub fn for_remove_equal(self, from: End, bytes: &[u8], max: usize) -> Vec<Excerpt> {
+        let wanted = Wanted::new(bytes);
+        let (mut left, mut changed) = (max, Vec::new());
+        for step in 0..self.0.nodes.len() {
+            if left == 0 {
+                break;
+            }
+            let (number, node) = self.nth_from(from, step);
+            let removed = node.count_equal(&wanted).min(left);
+            if removed > 0 {
+                changed.push((number, removed == node.len()));
+                left -= removed;
+            }
+        }
+        if from == End::Front {
+            changed.reverse();
+        }
+        // When a node is restored, those before it are back, and the emptied ones after it are still missing.
+        let mut missing = 0;
+        let excerpt = |(number, is_emptied): (usize, bool)| {
+            let mut excerpt = self.excerpt(number..number + 1);
+            excerpt.after -= missing;
+            missing += usize::from(is_emptied);
+            excerpt
+        };
+        changed.into_iter().map(excerpt).collect()
+    }
+}
+
+impl List {
+    /// Returns the list if it has several nodes.
+    pub fn chain(&self) -> Option<Chain<'_>> {
+        match &self.0 {
+            Encoding::Quick(quick) if quick.nodes.len() > 1 => Some(Chain(quick)),
+            _ => None,
+        }
+    }
+
+    /// Reverses the change for which `excerpt` was taken. Invariant: all later changes have been reversed.
+    pub fn restore(&mut self, excerpt: Excerpt) {
+        // The change may have left so little that the list was converted.
+        if let Encoding::Packed(pack) = &mut self.0 {
+            let mut quick = Quicklist::default();
+            quick.push_pack(std::mem::take(pack));
+            self.0 = Encoding::Quick(Box::new(quick));
+        }
+        if let Encoding::Quick(quick) = &mut self.0 {
+            let end = quick.nodes.len() - excerpt.after;
+            quick.replace_nodes(excerpt.before..end, excerpt.nodes);
+        }
+    }
+
+    /// Returns an element to the node at an end, from which it was removed. Invariant: all later changes have been
+    /// reversed, and the node had other elements.
+    pub fn put_back(&mut self, end: End, element: &[u8]) {
+        let Encoding::Quick(quick) = &mut self.0 else {
+            unreachable!("a list with several nodes is a quicklist")
+        };
+        quick.put_back(end, element);
+    }
+}

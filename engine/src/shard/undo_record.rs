@@ -1,0 +1,226 @@
+//! The undo record: what a script's commands have overwritten on this shard, in the order of their changes.
+//!
+//! A small value is saved whole at its first change, and later changes of its key need no step. Of a large value only
+//! the parts that change are saved, so a step costs about as much as its command. A deleted value moves here.
+//!
+//! | Change | Saved by |
+//! |---|---|
+//! | of a collection in place | its guard, see [`super::guard`] |
+//! | of a string in place | [`super::string_guard::StringGuard`] |
+//! | deletion, also by expiry | [`Shard::remove_now`] |
+//! | of an expiry | [`super::context::ShardContext::set_expiry`] |
+//! | expiry of fields | [`Shard::keep_due_fields`] |
+//! | a value replaces another one, or moves | [`Shard::keep_for_command`] before the command, so that SET pays nothing |
+//!
+//! Invariant: reversing the steps from the last to the first restores elements, their order, encodings, the nodes of
+//! lists and streams, and expiries. Spare capacity and the time of the last access may differ.
+
+mod commands;
+mod former;
+#[cfg(test)]
+mod tests;
+
+use std::ops::Range;
+
+use hashbrown::HashTable;
+
+use super::parcel::Parcel;
+use super::{DbIndex, Shard};
+use crate::keyspace::database::Database;
+use crate::keyspace::key::Key;
+use crate::keyspace::retired::Retired;
+use crate::time::UnixMillis;
+use crate::value::ValueRef;
+use crate::value::hash::Hash;
+pub(crate) use commands::is_too_large;
+pub(super) use former::Former;
+
+/// Maximum memory for parts of values, in bytes. Unlike whole values they add up if a script changes one again and
+/// again.
+const MOST_PART_BYTES: usize = 64 << 20;
+/// A record is reused if it has room for at most this many steps.
+const REUSED_STEPS: usize = 128;
+/// A record is reused if it has room for at most this many bytes of keys and elements.
+const REUSED_BYTES: usize = 16 << 10;
+
+/// The steps that undo a script's writes on one shard.
+#[derive(Default)]
+pub(crate) struct UndoRecord {
+    steps: Vec<Step>,
+    /// Keys and elements, to which the steps refer.
+    bytes: Vec<u8>,
+    /// Hash and index of the steps that restore a whole entry.
+    whole: HashTable<(u64, usize)>,
+    /// Memory of all other steps, without `bytes`.
+    part_bytes: usize,
+}
+
+struct Step {
+    db: DbIndex,
+    key: Range<usize>,
+    former: Former,
+}
+
+impl UndoRecord {
+    /// True if the entry of `key` is saved whole.
+    pub(super) fn has_whole(&self, db: DbIndex, key: Key<'_>) -> bool {
+        let is_it = |(_, at): &(u64, usize)| {
+            let step = &self.steps[*at];
+            step.db == db && self.bytes[step.key.clone()] == *key.bytes()
+        };
+        self.whole.find(key.hash(), is_it).is_some()
+    }
+
+    /// Copies bytes for a step.
+    pub(super) fn store(&mut self, bytes: &[u8]) -> Range<usize> {
+        let start = self.bytes.len();
+        self.bytes.extend_from_slice(bytes);
+        start..self.bytes.len()
+    }
+
+    /// Adds a step. Invariant: the entry of `key` is not saved whole.
+    pub(super) fn push(&mut self, db: DbIndex, key: Key<'_>, former: Former) {
+        match former {
+            Former::Entry(_) => {
+                let place = (key.hash(), self.steps.len());
+                self.whole
+                    .insert_unique(key.hash(), place, |(hash, _)| *hash);
+            }
+            _ => self.part_bytes += size_of::<Step>() + former.copied_bytes(),
+        }
+        let key = self.store(key.bytes());
+        self.steps.push(Step { db, key, former });
+    }
+
+    /// Copies the entry of `key`, unless it is saved already.
+    fn keep_whole(&mut self, database: &Database, db: DbIndex, key: Key<'_>) {
+        if !self.has_whole(db, key) {
+            self.push(db, key, Former::Entry(database.get(key).map(Parcel::copy)));
+        }
+    }
+
+    /// Saves a field of a hash table, even if it has expired.
+    pub(super) fn keep_field(&mut self, db: DbIndex, key: Key<'_>, hash: &Hash, name: &[u8]) {
+        let old = hash.get_timed(name, former::EVER);
+        let old = old.map(|(value, at)| (value.with_bytes(|value| self.store(value)), at));
+        let name = self.store(name);
+        self.push(db, key, Former::Field(name, old));
+    }
+
+    fn is_full(&self) -> bool {
+        self.part_bytes > 0 && self.part_bytes + self.bytes.len() > MOST_PART_BYTES
+    }
+}
+
+impl Shard {
+    /// Records all changes from now on, after those in `record`.
+    pub(crate) fn begin_recording(&mut self, record: Option<Box<UndoRecord>>) {
+        debug_assert!(self.undo.is_none(), "one script runs at a time");
+        self.undo = Some(
+            record
+                .or_else(|| self.spare_undo.take())
+                .unwrap_or_default(),
+        );
+    }
+
+    /// True between [`Shard::begin_recording`] and [`Shard::end_recording`].
+    pub(crate) fn is_recording(&self) -> bool {
+        self.undo.is_some()
+    }
+
+    /// Returns the record; later changes are not part of it.
+    pub(crate) fn end_recording(&mut self) -> Option<Box<UndoRecord>> {
+        self.undo.take()
+    }
+
+    /// The record, if changes of `key` need steps.
+    #[inline]
+    pub(super) fn record_for(&mut self, db: DbIndex, key: Key<'_>) -> Option<&mut UndoRecord> {
+        let record = self.undo.as_deref_mut();
+        record.filter(|record| !record.has_whole(db, key))
+    }
+
+    /// Copies the entry of `key` if changes are recorded.
+    #[inline]
+    pub(super) fn keep_whole(&mut self, db: DbIndex, key: Key<'_>) {
+        if let Some(record) = &mut self.undo {
+            record.keep_whole(&self.databases[db.0 as usize], db, key);
+        }
+    }
+
+    /// Saves the expiry of `key` if changes are recorded.
+    pub(super) fn keep_expiry(&mut self, db: DbIndex, key: Key<'_>) {
+        if self.record_for(db, key).is_some()
+            && let Some(record) = &mut self.undo
+            && let Some(entry) = self.databases[db.0 as usize].get(key)
+        {
+            record.push(db, key, Former::Expiry(entry.expiry()));
+        }
+    }
+
+    /// Saves the first `most` fields of a hash that have expired at `now`, if changes are recorded.
+    pub(super) fn keep_due_fields(
+        &mut self,
+        db: DbIndex,
+        key: Key<'_>,
+        now: UnixMillis,
+        most: usize,
+    ) {
+        let record = self.undo.as_deref_mut();
+        let Some(record) = record.filter(|record| !record.has_whole(db, key)) else {
+            return;
+        };
+        let database = &self.databases[db.0 as usize];
+        match database.get(key).map(|entry| entry.value()) {
+            Some(ValueRef::Hash(hash)) if hash.is_table() => {
+                hash.for_each_due(now, most, &mut |name| {
+                    record.keep_field(db, key, hash, name)
+                });
+            }
+            _ => record.keep_whole(database, db, key),
+        }
+    }
+
+    /// Deletes `key` by moving its entry into the record. Returns true if the key existed.
+    pub(super) fn remove_into_record(&mut self, db: DbIndex, key: Key<'_>) -> bool {
+        let Some(removed) = self.database_mut(db).remove(key) else {
+            return false;
+        };
+        let parcel = Parcel {
+            value: removed.value,
+            expiry: removed.expiry,
+            access: Some(removed.access),
+        };
+        if let Some(record) = &mut self.undo {
+            record.push(db, key, Former::Entry(Some(parcel)));
+        }
+        true
+    }
+
+    /// Restores all keys that have changed since `record` began.
+    pub(crate) fn roll_back(&mut self, mut record: Box<UndoRecord>) {
+        debug_assert!(self.undo.is_none(), "a rollback is not recorded");
+        while let Some(Step { db, key, former }) = record.steps.pop() {
+            let key = Key::new(&record.bytes[key], self.seed);
+            former.restore(self, db, key, &record.bytes);
+        }
+        self.discard_record(record);
+    }
+
+    /// Frees the saved values, large ones in slices.
+    pub(crate) fn discard_record(&mut self, mut record: Box<UndoRecord>) {
+        for step in record.steps.drain(..) {
+            if let Former::Entry(Some(parcel)) = step.former
+                && parcel.value.as_ref().is_large()
+            {
+                self.retired.push(Retired::of_value(parcel.value));
+            }
+        }
+        if record.steps.capacity() <= REUSED_STEPS && record.bytes.capacity() <= REUSED_BYTES {
+            record.bytes.clear();
+            record.whole.clear();
+            record.part_bytes = 0;
+            self.spare_undo = Some(record);
+        }
+    }
+}

@@ -1,0 +1,105 @@
+//! What has to be saved before a command runs, and which commands can't be undone at a bounded cost.
+
+use super::super::{DbIndex, Shard};
+use crate::command::args::Args;
+use crate::command::flags::Flags;
+use crate::command::keys::KeyFlags;
+use crate::command::spec::Command;
+use crate::keyspace::key::Key;
+use crate::value::ValueRef;
+
+/// Maximum number of elements of a collection that is copied.
+const MOST_ELEMENTS: usize = 512;
+/// Maximum number of bytes of a string that is copied.
+const MOST_BYTES: usize = 64 << 10;
+
+/// True if a value is too large to be copied.
+pub(crate) fn is_too_large(value: ValueRef<'_>) -> bool {
+    match value {
+        ValueRef::String(string) => string.len() > MOST_BYTES,
+        _ => value.elements() > MOST_ELEMENTS,
+    }
+}
+
+/// The way in which a command changes its keys.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Change {
+    /// It saves what it changes while it runs.
+    InPlace,
+    /// It deletes keys, whose values move into the record.
+    Deletion,
+    /// Its keys have to be copied before.
+    Any,
+}
+
+impl Change {
+    #[rustfmt::skip]
+    pub(super) fn of(row: &Command) -> Change {
+        match row.name {
+            "del" | "unlink" | "getdel" => Change::Deletion,
+            "expire" | "pexpire" | "expireat" | "pexpireat" | "persist" | "getex"
+            | "incr" | "decr" | "incrby" | "decrby" | "append" | "setrange" | "setbit" | "bitfield"
+            | "lpush" | "rpush" | "lpushx" | "rpushx" | "lpop" | "rpop" | "lmpop" | "blpop" | "brpop" | "blmpop"
+            | "lmove" | "rpoplpush" | "blmove" | "brpoplpush" | "ltrim" | "lrem" | "lset" | "linsert"
+            | "hset" | "hmset" | "hsetnx" | "hsetex" | "hdel" | "hgetdel" | "hgetex" | "hincrby" | "hincrbyfloat"
+            | "hexpire" | "hpexpire" | "hexpireat" | "hpexpireat" | "hpersist"
+            | "sadd" | "srem" | "smove" | "spop"
+            | "zadd" | "zincrby" | "geoadd" | "zrem" | "zremrangebyrank" | "zremrangebyscore" | "zremrangebylex"
+            | "zpopmin" | "zpopmax" | "zmpop" | "bzpopmin" | "bzpopmax" | "bzmpop"
+            | "xadd" | "xtrim" | "xdel" | "xsetid" | "xack" | "xreadgroup" | "xclaim" | "xautoclaim" => Change::InPlace,
+            _ => Change::Any,
+        }
+    }
+}
+
+impl Shard {
+    /// Prepares the record for a command: for all its keys, or for the one with the index `key` among the words. Returns
+    /// false if the command can't be undone, or only by a large copy.
+    pub(crate) fn keep_for_command(
+        &mut self,
+        row: &Command,
+        db: DbIndex,
+        args: &Args<'_>,
+        key: Option<usize>,
+    ) -> bool {
+        if !row.flags.contains(Flags::WRITE) {
+            return true;
+        }
+        if row.keys.is_empty() || self.undo.as_ref().is_some_and(|record| record.is_full()) {
+            return false;
+        }
+        let change = Change::of(row);
+        if change == Change::InPlace || (change == Change::Deletion && !self.is_walking()) {
+            return true;
+        }
+        if let Some(at) = key {
+            return self.keep_key(change, db, args.at(at));
+        }
+        let mut is_kept = true;
+        for spec in row.keys {
+            if !spec.flags.contains(KeyFlags::RO) {
+                spec.each(args, &mut |at| {
+                    is_kept &= self.keep_key(change, db, args.at(at));
+                });
+            }
+        }
+        is_kept
+    }
+
+    /// Copies the entry of a key. Returns false if its value is too large.
+    fn keep_key(&mut self, change: Change, db: DbIndex, key: &[u8]) -> bool {
+        let key = Key::new(key, self.seed);
+        // Moving a value away from a snapshot that saves it in pieces would make it save all of them at once.
+        let is_moved = change == Change::Deletion && !self.is_kept_for_walk(db, key);
+        if is_moved || self.record_for(db, key).is_none() {
+            return true;
+        }
+        let entry = self.database(db).get(key);
+        let copied = entry.filter(|entry| entry.shared_string().is_none());
+        if copied.is_some_and(|entry| is_too_large(entry.value())) {
+            return false;
+        }
+        self.keep_whole(db, key);
+        true
+    }
+}
