@@ -145,11 +145,14 @@ impl Busy {
 
     /// Clears the state of `core` when its script has ended.
     pub fn clear(&self, core: u16) {
-        let former = self.cores[usize::from(core)].swap(shown::NOTHING, Ordering::AcqRel);
-        if former != shown::NOTHING {
-            self.set_running(None);
-            self.count.fetch_sub(1, Ordering::AcqRel);
+        let shown = &self.cores[usize::from(core)];
+        // Only this core leaves that state. A write after each script would move the cache line between the cores.
+        if shown.load(Ordering::Acquire) == shown::NOTHING {
+            return;
         }
+        shown.store(shown::NOTHING, Ordering::Release);
+        self.set_running(None);
+        self.count.fetch_sub(1, Ordering::AcqRel);
     }
 
     /// True if a client has requested the termination of the script on `core`.

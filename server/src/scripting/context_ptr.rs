@@ -8,7 +8,7 @@ use std::ffi::{c_int, c_void};
 use std::ops::{Deref, DerefMut};
 use std::ptr::NonNull;
 
-use mlua::ffi;
+use mlua_sys as ffi;
 
 use super::call_context::CallContext;
 use super::stack::{Raised, Stack};

@@ -6,8 +6,6 @@ use std::ffi::CStr;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use engine::command::args::Args;
-
 use super::call_context::Registered;
 use super::library::{Function, Library};
 use super::machine::{Machine, finish, push_words, text_of};
@@ -105,18 +103,13 @@ impl Machine {
         found.ok_or_else(|| String::from("Function not found"))
     }
 
-    /// Runs a loaded function and leaves its reply in the context.
-    pub(super) fn run_function(
-        &mut self,
-        function: LuaRef,
-        name: &[u8],
-        words: Args<'_>,
-        keys: usize,
-    ) {
+    /// Runs a loaded function with the context's `words` as its arguments, and leaves its reply in the context.
+    pub(super) fn run_function(&mut self, function: LuaRef, name: &[u8], keys: usize) {
         let (handler, mut context) = (self.handler(), self.context());
         let fine = self.protected(&mut |stack| {
             stack.push_ref(handler.0);
             stack.push_ref(function.0);
+            let words = context.words.as_args();
             push_words(stack, words, 0, keys);
             push_words(stack, words, keys, words.len());
             finish(stack, &mut context, stack.call(2, 1, 1), name);

@@ -1,32 +1,36 @@
 //! Counts the memory of Lua machines, which is no data: as in Redis, it causes no eviction.
 
 use std::cell::Cell;
+use std::ptr::NonNull;
 use std::rc::Rc;
 
-use mlua::{Lua, WeakLua};
+use super::heap::Heap;
 
 /// One machine's part in the total of its pool. The default counts nothing.
 #[derive(Default)]
 pub(super) struct LuaMemory {
-    source: Option<(WeakLua, Rc<Cell<usize>>)>,
+    source: Option<(NonNull<Heap>, Rc<Cell<usize>>)>,
     counted: usize,
 }
 
 impl LuaMemory {
-    /// Counts the memory of `lua` in `total`, until this is dropped.
-    pub(super) fn new(lua: &Lua, total: &Rc<Cell<usize>>) -> LuaMemory {
+    /// Counts the memory of `heap` in `total`, until this is dropped.
+    ///
+    /// # Safety
+    /// [`LuaMemory::count`] is called only while the heap exists.
+    pub(super) unsafe fn new(heap: NonNull<Heap>, total: &Rc<Cell<usize>>) -> LuaMemory {
         LuaMemory {
-            source: Some((lua.weak(), total.clone())),
+            source: Some((heap, total.clone())),
             counted: 0,
         }
     }
 
     /// Updates the total.
     pub(super) fn count(&mut self) {
-        let lua = self.source.as_ref().and_then(|(lua, _)| lua.try_upgrade());
-        let requested = lua.map_or(0, |lua| lua.used_memory());
-        // The allocator rounds each size up, by at most a quarter.
-        self.set(requested + requested / 4);
+        if let Some((heap, _)) = &self.source {
+            // SAFETY: promised by the caller of `new`. Lua borrows the heap only within one allocation.
+            self.set(unsafe { heap.as_ref() }.footprint());
+        }
     }
 
     fn set(&mut self, bytes: usize) {

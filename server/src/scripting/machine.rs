@@ -9,28 +9,30 @@ use std::collections::HashMap;
 use std::ffi::{CStr, c_int, c_void};
 use std::ptr::NonNull;
 use std::rc::Rc;
-use std::sync::Arc;
 use std::time::Instant;
 
 use engine::command::args::{Args, OwnedArgs};
 use engine::effect::readers::Readers;
 use engine::resp::reply::{Protocol, ReplyWriter};
 use engine::shard::DbIndex;
-use mlua::{Lua, LuaOptions, StdLib, ffi};
+use mlua_sys as ffi;
 
 use super::api;
 use super::call_context::CallContext;
 use super::context_ptr::ContextPtr;
+use super::interpreter::Interpreter;
 use super::libraries;
 use super::loading::Loaded;
+use super::names::{NAMES, Name};
 use super::script::{Script, ScriptFlags, Sha};
 use super::stack::{Kind, Stack};
-use super::to_lua::COUNTED;
 use super::to_reply::ReplyEncoder;
 use crate::scripting::busy::Origin;
 
-/// Memory limit of one Lua machine, in bytes.
-const MEMORY_LIMIT: usize = 1 << 30;
+/// Growth of memory during one run, in bytes, from which the collector catches up afterwards.
+const LARGE_GROWTH: usize = 64 << 10;
+/// Maximum capacity in bytes of a buffer that is kept for the next run.
+const KEPT_BUFFER: usize = 64 << 10;
 /// Lua instructions between two checks of the clock.
 const INSTRUCTIONS: c_int = 100_000;
 /// Chunk name of scripts in error messages.
@@ -38,8 +40,7 @@ const SCRIPT: &CStr = c"@user_script";
 
 /// A Lua interpreter with the sandbox for scripts.
 pub(super) struct Machine {
-    lua: Lua,
-    state: *mut ffi::lua_State,
+    lua: Interpreter,
     context: NonNull<CallContext>,
     /// The real table of globals, in which `KEYS` and `ARGV` are set. Scripts see a read-only table in front of it.
     globals: LuaRef,
@@ -47,10 +48,12 @@ pub(super) struct Machine {
     /// Lua function that tells the sandbox when the loading of a library begins and ends.
     loading: LuaRef,
     pub(super) loaded: Loaded,
-    compiled: HashMap<Sha, (LuaRef, Arc<Script>)>,
+    compiled: HashMap<Sha, (LuaRef, ScriptFlags), foldhash::fast::RandomState>,
     /// Generation of the script cache when this machine was created.
     generation: u64,
     runs: u32,
+    /// Memory of Lua after the last run, in bytes.
+    used_before: usize,
 }
 
 /// Closure that runs in protected mode.
@@ -62,47 +65,34 @@ struct ProtectedCall<'a> {
 impl Machine {
     /// Creates a machine for this generation of the script cache. Returns None if there is not enough memory.
     pub(super) fn new(generation: u64) -> Option<Machine> {
-        let libraries = StdLib::TABLE | StdLib::STRING | StdLib::MATH | StdLib::DEBUG;
-        // SAFETY: the sandbox exposes only the safe functions of these libraries to scripts.
-        let lua =
-            unsafe { Lua::unsafe_new_with(libraries, LuaOptions::new().catch_rust_panics(false)) };
-        lua.set_memory_limit(MEMORY_LIMIT).ok()?;
-        let context = Box::new(CallContext::new());
-        let context = NonNull::from(Box::leak(context));
-        let mut state = std::ptr::null_mut();
+        let lua = Interpreter::new()?;
+        let context = NonNull::from(Box::leak(Box::new(CallContext::new())));
         let mut kept = [LuaRef(0); 3];
-        // SAFETY: the state lives as long as `lua`, and `exec_raw` runs the closure in protected mode.
-        let made: mlua::Result<()> = unsafe {
-            lua.exec_raw((), |raw| {
-                state = raw;
-                let stack = Stack::new(raw);
-                kept = open(&stack, context);
-                stack.truncate(0);
-            })
-        };
-        let machine = Machine {
+        let mut machine = Machine {
             lua,
-            state,
             context,
             globals: kept[0],
             handler: kept[1],
             loading: kept[2],
             loaded: Loaded::default(),
-            compiled: HashMap::new(),
+            compiled: HashMap::default(),
             generation,
             runs: 0,
+            used_before: 0,
         };
-        made.inspect_err(|why| tracing::warn!("Can't prepare a Lua machine: {why}"))
-            .ok()?;
-        machine
-            .stack()
-            .set_hook(super::running::look_at_time, INSTRUCTIONS);
+        if !machine.protected(&mut |stack| kept = open(stack, context)) {
+            let why = text_of(&machine.stack());
+            tracing::warn!("Can't prepare a Lua machine: {why}");
+            return None;
+        }
+        [machine.globals, machine.handler, machine.loading] = kept;
+        machine.reset();
         Some(machine)
     }
 
     fn stack(&self) -> Stack {
         // SAFETY: the state lives as long as the machine. Callers use protected mode for everything that can raise an error.
-        unsafe { Stack::new(self.state) }
+        unsafe { Stack::new(self.lua.state()) }
     }
 
     /// State shared with native functions.
@@ -118,7 +108,8 @@ impl Machine {
 
     /// Counts the machine's memory in `total` from now on.
     pub(super) fn count_memory_in(&mut self, total: &Rc<Cell<usize>>) {
-        self.context().memory = LuaMemory::new(&self.lua, total);
+        // SAFETY: the context is dropped before the interpreter.
+        self.context().memory = unsafe { LuaMemory::new(self.lua.heap(), total) };
     }
 
     /// Runs `work` in protected mode. Returns false, with the error at the top of the stack, if Lua raised one.
@@ -136,7 +127,7 @@ impl Machine {
         };
         let pointer: *mut c_void = (&raw mut call).cast();
         // SAFETY: a call without results allocates nothing outside protected mode.
-        unsafe { ffi::lua_cpcall(self.state, enter, pointer) == ffi::LUA_OK }
+        unsafe { ffi::lua_cpcall(self.lua.state(), enter, pointer) == ffi::LUA_OK }
     }
 
     /// Generation of the script cache when this machine was created.
@@ -144,14 +135,13 @@ impl Machine {
         self.generation
     }
 
-    /// Returns the compiled script with this digest.
-    pub(super) fn compiled(&self, sha: Sha) -> Option<(LuaRef, Arc<Script>)> {
-        let (kept, script) = self.compiled.get(&sha)?;
-        Some((*kept, script.clone()))
+    /// Returns the compiled script with this digest, and its flags.
+    pub(super) fn compiled(&self, sha: Sha) -> Option<(LuaRef, ScriptFlags)> {
+        self.compiled.get(&sha).copied()
     }
 
     /// Compiles a script. The error is Lua's message.
-    pub(super) fn compile(&mut self, sha: Sha, script: Arc<Script>) -> Result<LuaRef, String> {
+    pub(super) fn compile(&mut self, sha: Sha, script: &Script) -> Result<LuaRef, String> {
         let mut result = Err(String::from("not enough memory"));
         let code = script.code();
         self.protected(&mut |stack| {
@@ -162,19 +152,22 @@ impl Machine {
         });
         self.stack().truncate(0);
         let kept = result?;
-        self.compiled.insert(sha, (kept, script));
+        self.compiled.insert(sha, (kept, script.flags));
         Ok(kept)
     }
 
-    /// Runs a compiled script and leaves its reply in the context.
-    pub(super) fn run_script(&mut self, script: LuaRef, name: Sha, words: Args<'_>, keys: usize) {
+    /// Runs a compiled script with the context's `words` as its arguments, and leaves its reply in the context.
+    pub(super) fn run_script(&mut self, script: LuaRef, name: Sha, keys: usize) {
         let (globals, handler, mut context) = (self.globals, self.handler, self.context());
         let fine = self.protected(&mut |stack| {
             stack.push_ref(globals.0);
+            let words = context.words.as_args();
+            stack.push_name(Name::Keys);
             push_words(stack, words, 0, keys);
-            stack.set_field("KEYS");
+            stack.set_pair(1);
+            stack.push_name(Name::Argv);
             push_words(stack, words, keys, words.len());
-            stack.set_field("ARGV");
+            stack.set_pair(1);
             stack.truncate(0);
             stack.push_ref(handler.0);
             stack.push_ref(script.0);
@@ -191,10 +184,30 @@ impl Machine {
             ReplyWriter::new(&mut context.reply, protocol).error("ERR not enough memory");
         }
         self.reset();
-        self.runs += 1;
-        // Collects a little garbage every 50 runs, as short scripts alone would not trigger the collector in time.
-        if self.runs.is_multiple_of(50) {
-            self.protected(&mut |stack| stack.collect_some(50));
+        self.collect_garbage();
+    }
+
+    /// Lets the collector catch up. It takes one step for each allocation, however large, so it falls behind scripts with a few
+    /// long strings. A step now and then also restarts a collector that a script has stopped.
+    fn collect_garbage(&mut self) {
+        self.runs = self.runs.wrapping_add(1);
+        let grown = self.used_memory().saturating_sub(self.used_before);
+        if grown >= LARGE_GROWTH || self.runs.is_multiple_of(1024) {
+            self.protected(&mut |stack| stack.collect_some((grown >> 10) as c_int));
+            self.stack().truncate(0);
+        }
+        self.used_before = self.used_memory();
+    }
+
+    /// Returns the reply of the last run. Small buffers stay for the next run; large ones are released.
+    pub(super) fn take_reply(&mut self) -> Vec<u8> {
+        let mut context = self.context();
+        if context.words.allocated() > KEPT_BUFFER {
+            context.words = OwnedArgs::new();
+        }
+        match context.reply.capacity() > KEPT_BUFFER {
+            true => std::mem::take(&mut context.reply),
+            false => context.reply.clone(),
         }
     }
 }
@@ -232,6 +245,12 @@ impl Drop for Machine {
 
 /// Loads the sandbox into a new machine. Returns the references for `globals`, `handler` and `loading`.
 fn open(stack: &Stack, context: NonNull<CallContext>) -> [LuaRef; 3] {
+    for (name, text) in NAMES {
+        stack.push_bytes(text.as_bytes());
+        stack.set_element(ffi::LUA_REGISTRYINDEX, name as usize);
+    }
+    stack.open_libraries();
+    api::numbers::replace_conversions(stack);
     ContextPtr::keep(stack, context);
     if !stack.load(include_bytes!("sandbox.lua"), c"@sandbox") {
         raise_text(stack);
@@ -271,9 +290,9 @@ pub(super) fn push_words(stack: &Stack, words: Args<'_>, first: usize, end: usiz
         "the number of keys is checked before"
     );
     stack.push_table(end - first, 0);
-    for (number, word) in words.iter().take(end).skip(first).enumerate() {
-        stack.push_bytes(word);
-        stack.set_element(-2, number + 1);
+    for at in first..end {
+        stack.push_bytes(words.at(at));
+        stack.set_element(-2, at - first + 1);
     }
 }
 
@@ -303,7 +322,7 @@ fn is_error_of_call(stack: &Stack) -> bool {
     if stack.kind(-1) != Kind::Table {
         return false;
     }
-    stack.push_field(-1, COUNTED);
+    stack.push_named(stack.absolute(-1), Name::Counted);
     let is_counted = stack.boolean(-1);
     stack.pop(1);
     is_counted

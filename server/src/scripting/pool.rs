@@ -62,7 +62,7 @@ pub struct Pool {
     learned: HashMap<Sha, LearnedKeys, foldhash::fast::RandomState>,
     generation: u64,
     settings: Arc<Settings>,
-    /// Statistics, ACL denials and MONITOR lines since the last `take_traces`.
+    /// Statistics, ACL denials and MONITOR lines that are not published yet.
     traces: Traces,
     /// Users with their ACL rules.
     users: Arc<Users>,
@@ -79,7 +79,6 @@ struct Wanted {
     sha: Sha,
     /// Name of the function; None for scripts.
     function: Option<Vec<u8>>,
-    words: OwnedArgs,
     keys: usize,
     is_read_only: bool,
 }
@@ -196,14 +195,9 @@ impl Pool {
         self.is_monitored = is_monitored;
     }
 
-    /// Takes the statistics, ACL denials and MONITOR lines of finished scripts.
-    pub fn take_traces(&mut self) -> Traces {
-        std::mem::take(&mut self.traces)
-    }
-
-    /// True if `take_traces` would return anything.
-    pub fn has_traces(&self) -> bool {
-        !self.traces.is_empty()
+    /// The statistics, ACL denials and MONITOR lines of finished scripts. The caller removes what it publishes.
+    pub fn traces(&mut self) -> &mut Traces {
+        &mut self.traces
     }
 
     /// Starts a script with access to this shard.
@@ -272,7 +266,7 @@ impl Pool {
 
     fn end(&mut self, mut machine: Machine, stack: DefaultStack) -> Step {
         self.process.busy.clear(self.core);
-        let reply = std::mem::take(&mut machine.context().reply);
+        let reply = machine.take_reply();
         self.traces.append(&mut machine.context().traces);
         self.keep(machine, stack);
         Step::Ended(reply)
@@ -346,14 +340,14 @@ impl Pool {
         context.random_before = context.random.state();
         context.has_written = false;
         context.ends = None;
-        context.key_recorder = learns.then(|| KeyRecorder::of(&wanted.words));
+        context.words.assign(&start.args.skip(3));
+        context.key_recorder = learns.then(|| KeyRecorder::of(&context.words));
         context.began = Instant::now();
         context.turn_began = context.began;
         context.patience = self.patience();
         let Wanted {
             sha,
             function,
-            words,
             keys,
             ..
         } = wanted;
@@ -362,8 +356,8 @@ impl Pool {
             stack,
             script_shard,
             move |machine| match function {
-                Some(name) => machine.run_function(kept, &name, words.as_args(), keys),
-                None => machine.run_script(kept, sha, words.as_args(), keys),
+                Some(name) => machine.run_function(kept, &name, keys),
+                None => machine.run_script(kept, sha, keys),
             },
         );
         Ok((turn, sha))
@@ -405,8 +399,8 @@ impl Pool {
             let kept = kept.map_err(|why| CommandError::with(format!("ERR {why}")))?;
             return Ok((kept, function.flags));
         }
-        if let Some((kept, script)) = machine.compiled(wanted.sha) {
-            return Ok((kept, script.flags));
+        if let Some(compiled) = machine.compiled(wanted.sha) {
+            return Ok(compiled);
         }
         let cached = self.process.scripts.get(wanted.sha);
         let script = match (cached, names_script(start.command)) {
@@ -475,8 +469,8 @@ fn log_slow_script(context: &CallContext, sha: Sha) {
     );
 }
 
-fn compile(machine: &mut Machine, sha: Sha, script: &Arc<Script>) -> Result<LuaRef, CommandError> {
-    machine.compile(sha, script.clone()).map_err(|why| {
+fn compile(machine: &mut Machine, sha: Sha, script: &Script) -> Result<LuaRef, CommandError> {
+    machine.compile(sha, script).map_err(|why| {
         CommandError::with(format!("ERR Error compiling script (new function): {why}"))
     })
 }
@@ -533,7 +527,6 @@ impl Wanted {
         Ok(Wanted {
             sha,
             function,
-            words: OwnedArgs::copy(&args.skip(3)),
             keys,
             is_read_only: table().row(start.command).name.ends_with("_ro"),
         })

@@ -10,7 +10,7 @@ use std::time::Duration;
 use corosensei::stack::DefaultStack;
 use corosensei::{Coroutine, CoroutineResult, Yielder};
 use engine::order::script::ScriptShard;
-use mlua::ffi;
+use mlua_sys as ffi;
 
 use super::call_context::{CallContext, Pause, Resume};
 use super::context_ptr::ContextPtr;

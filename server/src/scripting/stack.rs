@@ -6,7 +6,9 @@
 
 use std::ffi::{c_char, c_int, c_void};
 
-use mlua::ffi;
+use mlua_sys as ffi;
+
+use super::names::Name;
 
 /// Error that a native function raises.
 pub(super) enum Raised {
@@ -203,6 +205,25 @@ impl Stack {
         unsafe { ffi::lua_rawget_(self.0, index) }
     }
 
+    /// Pushes a name as a string.
+    pub(super) fn push_name(&self, name: Name) {
+        self.push_ref(name as c_int);
+    }
+
+    /// Pushes the field `name` of the table at the absolute `index`, ignoring metatables.
+    pub(super) fn push_named(&self, index: c_int, name: Name) {
+        self.push_name(name);
+        self.replace_by_raw(index);
+    }
+
+    /// Pushes a table with the one field `name`, whose value `push` provides.
+    pub(super) fn push_tagged(&self, name: Name, push: impl FnOnce()) {
+        self.push_table(0, 1);
+        self.push_name(name);
+        push();
+        self.set_pair(-3);
+    }
+
     /// Replaces the key at the top by its value in the table at `index`, ignoring metatables.
     pub(super) fn replace_by_raw(&self, index: c_int) {
         // SAFETY: see the top of the impl.
@@ -295,6 +316,22 @@ impl Stack {
     pub(super) fn drop_ref(&self, number: c_int) {
         // SAFETY: see the top of the impl.
         unsafe { ffi::luaL_unref(self.0, ffi::LUA_REGISTRYINDEX, number) }
+    }
+
+    /// Loads those of Lua's libraries into the globals from which the sandbox chooses its functions.
+    pub(super) fn open_libraries(&self) {
+        let libraries: [ffi::lua_CFunction; 5] = [
+            ffi::luaopen_base,
+            ffi::luaopen_table,
+            ffi::luaopen_string,
+            ffi::luaopen_math,
+            ffi::luaopen_debug,
+        ];
+        for open in libraries {
+            self.push_native::<0>(open);
+            // SAFETY: see the top of the impl.
+            unsafe { ffi::lua_call(self.0, 0, 0) };
+        }
     }
 
     /// Pops the top table and makes it the globals of all code compiled afterwards.

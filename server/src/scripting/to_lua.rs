@@ -1,28 +1,33 @@
 //! Converts replies of commands (RESP) to Lua values.
 
-use engine::resp::elements::element_len;
+use std::ffi::c_int;
 
+use engine::resp::elements::element_len;
+use engine::value::string::parse_int;
+
+use super::names::Name;
 use super::stack::Stack;
 
+/// Room on Lua's stack that one level of a reply needs.
+const ROOM: c_int = 8;
+
 /// Decodes the reply at the start of `encoded`, pushes its value, and returns the bytes after it. Returns None if the reply is
-/// truncated or too deeply nested for Lua's stack; then the pushed value is incomplete.
+/// truncated or too deeply nested for Lua's stack; then the pushed value is incomplete. Invariant: the stack has room for
+/// [`ROOM`] values, as it has at the start of a native function.
 pub(super) fn push_reply<'a>(stack: &Stack, encoded: &'a [u8]) -> Option<&'a [u8]> {
-    let Some((kind, line, rest)) = split_line(encoded).filter(|_| stack.reserve(6)) else {
+    let has_room = |kind| !matches!(kind, b'*' | b'>' | b'%' | b'~') || stack.reserve(2 * ROOM);
+    let Some((kind, line, rest)) = split_line(encoded).filter(|(kind, ..)| has_room(*kind)) else {
         stack.push_nil();
         return None;
     };
     match kind {
         b':' => stack.push_number(number(line) as f64),
-        b'+' => push_tagged(stack, "ok", line),
+        b'+' => stack.push_tagged(Name::Ok, || stack.push_bytes(line)),
         b'-' => push_error(stack, line),
         b'_' => stack.push_nil(),
         b'#' => stack.push_boolean(line == b"t"),
-        b'(' => push_tagged(stack, "big_number", line),
-        b',' => {
-            stack.push_table(0, 1);
-            stack.push_number(double(line));
-            stack.set_field("double");
-        }
+        b'(' => stack.push_tagged(Name::BigNumber, || stack.push_bytes(line)),
+        b',' => stack.push_tagged(Name::Double, || stack.push_number(double(line))),
         b'$' | b'=' => return push_bytes(stack, kind, line, rest),
         b'*' | b'>' => return push_array(stack, line, rest),
         b'%' => return push_map(stack, line, rest),
@@ -40,8 +45,7 @@ fn split_line(encoded: &[u8]) -> Option<(u8, &[u8], &[u8])> {
 }
 
 fn number(line: &[u8]) -> i64 {
-    let text = std::str::from_utf8(line).ok();
-    text.and_then(|text| text.parse().ok()).unwrap_or_default()
+    parse_int(line).unwrap_or_default()
 }
 
 fn double(line: &[u8]) -> f64 {
@@ -49,21 +53,15 @@ fn double(line: &[u8]) -> f64 {
     text.and_then(|text| text.parse().ok()).unwrap_or(f64::NAN)
 }
 
-fn push_tagged(stack: &Stack, tag: &str, line: &[u8]) {
-    stack.push_table(0, 1);
-    stack.push_bytes(line);
-    stack.set_field(tag);
-}
-
-/// Field that marks an error as already counted in the error statistics.
-pub(super) const COUNTED: &str = "ignore_error_stats_update";
-
-fn push_error(stack: &Stack, line: &[u8]) {
+/// Pushes the table for an error that the error statistics have counted.
+pub(super) fn push_error(stack: &Stack, line: &[u8]) {
     stack.push_table(0, 2);
+    stack.push_name(Name::Err);
     stack.push_bytes(line);
-    stack.set_field("err");
+    stack.set_pair(-3);
+    stack.push_name(Name::Counted);
     stack.push_boolean(true);
-    stack.set_field(COUNTED);
+    stack.set_pair(-3);
 }
 
 fn push_bytes<'a>(stack: &Stack, kind: u8, line: &[u8], rest: &'a [u8]) -> Option<&'a [u8]> {

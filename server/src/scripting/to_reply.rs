@@ -4,6 +4,7 @@ use std::ffi::c_int;
 
 use engine::resp::reply::{Protocol, ReplyWriter};
 
+use super::names::Name;
 use super::stack::{Kind, Stack};
 
 /// State of the conversion.
@@ -18,15 +19,18 @@ pub(super) struct ReplyEncoder<'a, 'w> {
 
 /// Maximum nesting depth of tables.
 const DEEPEST: usize = 1000;
+/// Maximum number of elements of a short array.
+const SHORT: usize = 4;
 
 impl ReplyEncoder<'_, '_> {
     /// Encodes the value at the top and pops it.
     pub(super) fn write_top(&mut self, depth: usize) {
-        if depth > DEEPEST || !self.stack.reserve(8) {
+        let kind = self.stack.kind(-1);
+        if depth > DEEPEST || (kind == Kind::Table && !self.stack.reserve(8)) {
             self.reply.error("ERR reached lua stack limit");
             return self.stack.pop(1);
         }
-        match self.stack.kind(-1) {
+        match kind {
             Kind::String => match self.stack.bytes(-1) {
                 Some(bytes) => self.reply.bulk(bytes),
                 None => self.reply.null(),
@@ -49,11 +53,15 @@ impl ReplyEncoder<'_, '_> {
 
     fn write_table(&mut self, depth: usize) {
         let table = self.stack.absolute(-1);
-        let written = self.write_line(table, "err")
-            || self.write_line(table, "ok")
+        if self.is_short_array(table) {
+            self.write_array(table, depth);
+            return self.stack.truncate(table);
+        }
+        let written = self.write_line(table, Name::Err)
+            || self.write_line(table, Name::Ok)
             || self.write_double(table)
-            || self.write_collection(table, "map", depth)
-            || self.write_collection(table, "set", depth)
+            || self.write_collection(table, Name::Map, depth)
+            || self.write_collection(table, Name::Set, depth)
             || self.write_big_number(table)
             || self.write_verbatim(table);
         if !written {
@@ -62,9 +70,25 @@ impl ReplyEncoder<'_, '_> {
         self.stack.truncate(table);
     }
 
+    /// True if the table has only a few elements and no named field. Passing them is cheaper than looking up each name.
+    fn is_short_array(&self, table: c_int) -> bool {
+        self.stack.push_nil();
+        for _ in 0..=SHORT {
+            if !self.stack.next_pair(table) {
+                return true;
+            }
+            self.stack.pop(1);
+            if self.stack.kind(-1) == Kind::String {
+                break;
+            }
+        }
+        self.stack.pop(1);
+        false
+    }
+
     /// Pushes the field `name` and returns true if it has this type. Otherwise pushes nothing.
-    fn field(&self, table: c_int, name: &str, kind: Kind) -> bool {
-        self.stack.push_field(table, name);
+    fn field(&self, table: c_int, name: Name, kind: Kind) -> bool {
+        self.stack.push_named(table, name);
         if self.stack.kind(-1) == kind {
             return true;
         }
@@ -72,13 +96,13 @@ impl ReplyEncoder<'_, '_> {
         false
     }
 
-    fn write_line(&mut self, table: c_int, name: &str) -> bool {
+    fn write_line(&mut self, table: c_int, name: Name) -> bool {
         if !self.field(table, name, Kind::String) {
             return false;
         }
         let line = self.stack.bytes(-1).unwrap_or_default();
         let mut encoded = Vec::with_capacity(line.len() + 3);
-        encoded.push(if name == "err" { b'-' } else { b'+' });
+        encoded.push(if name == Name::Err { b'-' } else { b'+' });
         encoded.extend(line.iter().map(|byte| match byte {
             b'\r' | b'\n' => b' ',
             other => *other,
@@ -89,7 +113,7 @@ impl ReplyEncoder<'_, '_> {
     }
 
     fn write_double(&mut self, table: c_int) -> bool {
-        let found = self.field(table, "double", Kind::Number);
+        let found = self.field(table, Name::Double, Kind::Number);
         if found {
             self.reply.double(self.stack.number(-1));
         }
@@ -97,7 +121,7 @@ impl ReplyEncoder<'_, '_> {
     }
 
     fn write_big_number(&mut self, table: c_int) -> bool {
-        let found = self.field(table, "big_number", Kind::String);
+        let found = self.field(table, Name::BigNumber, Kind::String);
         if found {
             let digits = self.stack.bytes(-1).unwrap_or_default();
             let digits = String::from_utf8_lossy(digits).replace(['\r', '\n'], " ");
@@ -107,11 +131,13 @@ impl ReplyEncoder<'_, '_> {
     }
 
     fn write_verbatim(&mut self, table: c_int) -> bool {
-        if !self.field(table, "verbatim_string", Kind::Table) {
+        if !self.field(table, Name::Verbatim, Kind::Table) {
             return false;
         }
         let inner = self.stack.absolute(-1);
-        if self.field(inner, "string", Kind::String) && self.field(inner, "format", Kind::String) {
+        self.stack.push_field(inner, "string");
+        self.stack.push_field(inner, "format");
+        if self.stack.kind(-2) == Kind::String && self.stack.kind(-1) == Kind::String {
             let format = self.stack.bytes(-1).unwrap_or_default();
             let text = self.stack.bytes(-2).unwrap_or_default();
             let format = String::from_utf8_lossy(format);
@@ -122,7 +148,7 @@ impl ReplyEncoder<'_, '_> {
     }
 
     /// Encodes a map or set. RESP needs the number of elements first, so the table is traversed twice.
-    fn write_collection(&mut self, table: c_int, name: &str, depth: usize) -> bool {
+    fn write_collection(&mut self, table: c_int, name: Name, depth: usize) -> bool {
         if !self.field(table, name, Kind::Table) {
             return false;
         }
@@ -133,7 +159,7 @@ impl ReplyEncoder<'_, '_> {
             self.stack.pop(1);
             count += 1;
         }
-        let is_map = name == "map";
+        let is_map = name == Name::Map;
         match is_map {
             true => self.reply.map(count),
             false => self.reply.set(count),

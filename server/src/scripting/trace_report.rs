@@ -10,13 +10,15 @@ use runtime::net::ConnId;
 impl ServerCore {
     /// Publishes the side effects of scripts that have ended. `served` is the connection whose command is running, if any.
     pub(crate) fn publish_script_traces(&mut self, mut served: Option<&mut Connection>) {
-        if !self.scripting.pool.borrow().has_traces() {
+        let mut pool = self.scripting.pool.borrow_mut();
+        for calls in pool.traces().calls.drain(..) {
+            self.statistics.called_by_script(&calls);
+        }
+        if pool.traces().is_empty() {
             return;
         }
-        let traces = self.scripting.pool.borrow_mut().take_traces();
-        for calls in &traces.calls {
-            self.statistics.called_by_script(calls);
-        }
+        let traces = std::mem::take(pool.traces());
+        drop(pool);
         for line in traces.lines {
             self.show_line(served.as_deref_mut(), line);
         }

@@ -92,7 +92,9 @@ impl ServerCore {
         }
         if matches!(row.run, Run::Script) {
             // The script may have become slow.
-            self.forget_gates();
+            if self.process.busy.origin().is_some() {
+                self.forget_gates();
+            }
             self.publish_script_traces(Some(connection));
         }
         self.notify_readers(Some(connection));

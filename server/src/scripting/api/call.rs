@@ -20,7 +20,7 @@ use super::super::call_context::{CallContext, Pause};
 use super::super::context_ptr::ContextPtr;
 use super::super::gates::ScriptCall;
 use super::super::stack::{Kind, Raised, Stack};
-use super::super::to_lua::{COUNTED, push_reply};
+use super::super::to_lua::{push_error, push_reply};
 
 type Done = Result<c_int, Raised>;
 
@@ -42,11 +42,7 @@ pub(super) fn pcall(stack: &Stack, context: &mut ContextPtr) -> Done {
         if let Some(why) = context.ends {
             return Err(Raised::Reply(why));
         }
-        stack.push_table(0, 2);
-        stack.push_bytes(line.as_bytes());
-        stack.set_field("err");
-        stack.push_boolean(true);
-        stack.set_field(COUNTED);
+        push_error(stack, line.as_bytes());
     }
     Ok(1)
 }
@@ -140,7 +136,7 @@ fn take_words(stack: &Stack, context: &mut ContextPtr) -> Result<(), &'static st
 
 fn push_number(context: &mut ContextPtr, number: f64) {
     const EXACT: f64 = 1e17;
-    if number.trunc() == number && number.abs() < EXACT {
+    if number.abs() < EXACT && number as i64 as f64 == number {
         let mut text = itoa::Buffer::new();
         context.words.push(text.format(number as i64).as_bytes());
     } else {

@@ -2,6 +2,7 @@
 
 mod call;
 mod log;
+pub(super) mod numbers;
 mod random;
 mod registering;
 mod replies;

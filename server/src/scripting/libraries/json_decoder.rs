@@ -222,17 +222,20 @@ impl Decoder<'_> {
         self.context.text.clear();
         self.at += 1;
         loop {
+            let rest = &self.text[self.at..];
+            let plain = rest.iter().position(|byte| matches!(byte, b'"' | b'\\'));
+            let plain = &rest[..plain.unwrap_or(rest.len())];
+            self.context.text.extend_from_slice(plain);
+            self.at += plain.len();
             let Some(byte) = self.peek() else {
                 return Token::Fault("unexpected end of string");
             };
             self.at += 1;
-            match byte {
-                b'"' => return Token::String,
-                b'\\' => match self.escaped() {
-                    Some(()) => {}
-                    None => return Token::Fault("invalid escape code"),
-                },
-                other => self.context.text.push(other),
+            if byte == b'"' {
+                return Token::String;
+            }
+            if self.escaped().is_none() {
+                return Token::Fault("invalid escape code");
             }
         }
     }

@@ -163,6 +163,14 @@ fn append_number(context: &mut ContextPtr, settings: Settings, number: f64) -> R
 
 /// Appends a number in the format of C's `%.Ng`, where N is `precision`.
 fn append_general(out: &mut Vec<u8>, number: f64, precision: usize) {
+    let integer = number as i64;
+    if (integer as f64).to_bits() == number.to_bits() {
+        let mut digits = itoa::Buffer::new();
+        let text = digits.format(integer);
+        if text.len() <= precision {
+            return out.extend_from_slice(text.as_bytes());
+        }
+    }
     if number.is_nan() {
         return out.extend_from_slice(if number.is_sign_negative() {
             b"-nan"
@@ -197,7 +205,12 @@ fn trimmed(digits: &str) -> &str {
 fn append_string(out: &mut Vec<u8>, text: &[u8]) {
     const HEX: &[u8; 16] = b"0123456789abcdef";
     out.push(b'"');
-    for byte in text {
+    let is_escaped = |byte: &u8| matches!(byte, b'"' | b'\\' | b'/' | 0..0x20 | 0x7f);
+    for run in text.split_inclusive(is_escaped) {
+        let Some((byte, plain)) = run.split_last() else {
+            continue;
+        };
+        out.extend_from_slice(plain);
         match byte {
             b'"' => out.extend_from_slice(b"\\\""),
             b'\\' => out.extend_from_slice(b"\\\\"),
@@ -234,6 +247,8 @@ mod tests {
         assert_eq!(text(99_999_999_999_999.0, 14), "99999999999999");
         assert_eq!(text(-0.00001, 14), "-1e-05");
         assert_eq!(text(0.0, 14), "0");
+        assert_eq!(text(-0.0, 14), "-0");
+        assert_eq!(text(-999.0, 3), "-999");
         assert_eq!(text(2.54321, 3), "2.54");
         assert_eq!(text(1000.0, 3), "1e+03");
     }
