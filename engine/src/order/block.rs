@@ -577,10 +577,10 @@ impl Block {
         }
     }
 
-    /// The reply of an operation, if it is a bulk string that was not copied.
+    /// The reply that `answer` refers to, if it is a bulk string that was not copied.
     #[inline]
-    pub(super) fn shared_reply(&self, op: usize) -> Option<SharedBytes> {
-        match self.done(op).answer {
+    pub(super) fn shared_reply(&self, answer: Answer) -> Option<SharedBytes> {
+        match answer {
             Answer::Shared(span) => self.shared.get(span).cloned(),
             _ => None,
         }
@@ -665,7 +665,7 @@ impl Block {
                 continue;
             }
             let (start, at) = (out.replies.len(), out.ops.len());
-            let shared = self.shared_reply(index);
+            let shared = self.shared_reply(answer);
             match self.take_reply(index) {
                 Cow::Owned(reply) if start == 0 => out.replies = reply,
                 reply => out.replies.extend_from_slice(&reply),

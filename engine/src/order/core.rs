@@ -321,7 +321,7 @@ impl Core {
                 }
                 ReplyTo::Client(client) => {
                     self.note_op(client, &block, index);
-                    match block.shared_reply(index) {
+                    match block.shared_reply(done.answer) {
                         Some(string) => self.finished.push((client, Outcome::Shared(string))),
                         None => reply(client, block.take_reply(index)),
                     }

@@ -607,8 +607,9 @@ impl ServerCore {
                     over_limit.push(conn);
                     continue;
                 }
-                for large in full {
-                    act(Output::SendSpliced(conn, Box::new(large)));
+                if !full.is_empty() {
+                    let boxed = full.into_iter().map(Box::new);
+                    boxed.for_each(|large| act(Output::SendSpliced(conn, large)));
                 }
                 act(Output::Send(conn, bytes));
             }

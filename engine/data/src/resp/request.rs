@@ -40,6 +40,7 @@ impl Span {
     }
 
     /// Returns the position as a range of indexes.
+    #[inline]
     pub fn range(self) -> Range<usize> {
         self.start as usize..self.start as usize + self.len as usize
     }

@@ -15,6 +15,7 @@ use crate::resp::reply::ReplyWriter;
 use crate::shard::context::{ShardContext, Ttl};
 use crate::time::UnixMillis;
 use crate::value::NewValue;
+use crate::value::string::shared::SHARED_FROM;
 
 const VALUE: Argument = Argument::new("value", ArgumentKind::String);
 
@@ -66,15 +67,18 @@ fn set(
     args: &Args<'_>,
     reply: &mut ReplyWriter<'_>,
 ) -> Result<(), CommandError> {
-    if args.len() > 3 {
-        return set_with_options(context, args, reply);
+    let (key, value) = (args.at(1), args.at(2));
+    if args.len() > 3 || value.len() >= SHARED_FROM {
+        return set_in_general(context, args, reply);
     }
-    store(context, args.at(1), from_argument(args, 2), Ttl::Clear);
+    store(context, key, NewValue::from_bytes(value), Ttl::Clear);
     reply.ok();
     Ok(())
 }
 
-fn set_with_options(
+/// SET with options or with a large value.
+#[inline(never)]
+fn set_in_general(
     context: &mut ShardContext<'_>,
     args: &Args<'_>,
     reply: &mut ReplyWriter<'_>,

@@ -4,7 +4,7 @@ use crate::command::args::Args;
 use crate::command::error::CommandError;
 use crate::resp::reply::ReplyWriter;
 use crate::shard::context::ShardContext;
-use crate::value::string::shared::SHARED_FROM;
+use crate::value::string::shared::{SHARED_FROM, SharedBytes};
 use crate::value::string::{StringRef, StringValue};
 use crate::value::{NewValue, Value, ValueRef};
 
@@ -33,23 +33,29 @@ pub(super) fn reply_with_key(
     key: &[u8],
     reply: &mut ReplyWriter<'_>,
 ) -> Result<bool, CommandError> {
-    let may_share = context.may_share_reply();
     let Some(entry) = context.read(key) else {
         reply.null();
         return Ok(false);
     };
-    let ValueRef::String(string) = entry.value() else {
-        return Err(CommandError::WRONG_TYPE);
-    };
-    if matches!(string, StringRef::Raw(bytes) if bytes.len() >= SHARED_FROM)
-        && may_share
-        && let Some(shared) = entry.shared_string().cloned()
-    {
-        context.shard().shared_reply = Some(shared);
-    } else {
-        reply_string(reply, Some(string));
+    match entry.value() {
+        ValueRef::String(StringRef::Raw(bytes)) if bytes.len() >= SHARED_FROM => {
+            match entry.shared_string().cloned() {
+                Some(string) => reply_shared(context, string, reply),
+                None => reply.bulk(bytes),
+            }
+        }
+        ValueRef::String(string) => reply_string(reply, Some(string)),
+        _ => return Err(CommandError::WRONG_TYPE),
     }
     Ok(true)
+}
+
+#[cold]
+fn reply_shared(context: &mut ShardContext<'_>, string: SharedBytes, reply: &mut ReplyWriter<'_>) {
+    match context.may_share_reply() {
+        true => context.shard().shared_reply = Some(string),
+        false => reply.bulk(&string),
+    }
 }
 
 /// Writes a stored string, or null, straight into the reply buffer.

@@ -46,6 +46,7 @@ impl Receptions {
 
 impl NetOps {
     /// True if the owner has called [`NetOps::receive_into`] for the current `Received` event, whose bytes thus end no request.
+    #[inline]
     pub(crate) fn is_within_run(&self) -> bool {
         self.is_within_run
     }

@@ -472,6 +472,7 @@ fn is_unknown(error: &std::io::Error) -> bool {
 }
 
 /// Sends the bytes that the socket accepts at once.
+#[inline]
 fn send(fd: RawFd, span: Span) -> Result<usize, Errno> {
     let (start, len) = match span {
         Span::Bytes(start, len) => (start, len),
@@ -488,6 +489,7 @@ fn send(fd: RawFd, span: Span) -> Result<usize, Errno> {
     rustix::io::retry_on_intr(|| rustix::net::send(socket, bytes, flags))
 }
 
+#[inline(never)]
 fn send_message(fd: RawFd, header: *const libc::msghdr) -> Result<usize, Errno> {
     // SAFETY: the socket, the header and all that it points to stay valid and unchanged until the operation has completed.
     let sent = unsafe { libc::sendmsg(fd, header, libc::MSG_NOSIGNAL | libc::MSG_DONTWAIT) };

@@ -132,6 +132,7 @@ impl Outbox {
     }
 
     /// Records that the kernel has accepted `bytes` more bytes. None if no send was in progress.
+    #[inline]
     pub(super) fn advance(&mut self, bytes: usize) -> Option<Progress> {
         let flight = self.flight.as_mut()?;
         flight.taken = (flight.taken + bytes).min(flight.len);
