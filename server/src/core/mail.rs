@@ -21,6 +21,10 @@ pub type Task = Box<dyn FnOnce(&mut ServerCore) -> TaskResult + Send>;
 pub type TaskResult = Box<dyn Any + Send>;
 
 /// A message with a position in the global order.
+#[allow(
+    clippy::large_enum_variant,
+    reason = "nearly all are blocks, and a box would cost an allocation each"
+)]
 pub enum Request {
     /// Operations on the receiver's shard.
     Block(Block),
@@ -47,6 +51,10 @@ pub enum Request {
 }
 
 /// A message that answers a request.
+#[allow(
+    clippy::large_enum_variant,
+    reason = "nearly all are blocks, and a box would cost an allocation each"
+)]
 pub enum Answer {
     /// A block of operations with their results.
     Block(Block),
