@@ -333,7 +333,8 @@ mod tests {
         assert_eq!(pipeline.held(), LARGE + 1);
         pipeline.answer(places[0], b"0".into(), &mut out);
         assert_eq!((pipeline.held(), out.tail.as_slice()), (0, b"2".as_slice()));
-        assert_eq!(out.take_full().remove(1).into_buffer().as_ptr(), at);
+        let moved = out.take_full().remove(1).into_buffer();
+        assert_eq!(moved.as_ptr(), at);
     }
 
     /// A client may always have unanswered commands, so the buffer must shrink meanwhile.
