@@ -12,6 +12,9 @@ PORTS = os.environ["SENTINEL_PORTS"].split()
 primary = redis.Sentinel([("127.0.0.1", int(port)) for port in PORTS], socket_timeout=2).master_for("group")
 app = celery.Celery(broker=";".join(f"sentinel://127.0.0.1:{port}" for port in PORTS))
 app.conf.update(broker_transport_options={"master_name": "group"}, task_default_queue="celery-jobs")
+# If the connection ends twice while Celery retries a message, it uses a closed channel and raises AttributeError, also with Redis.
+# Without its retries every failure is an OperationalError.
+app.conf.task_publish_retry = False
 
 
 @app.task(name="count")
