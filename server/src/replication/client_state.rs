@@ -55,6 +55,16 @@ impl ClientReplication {
         link.is_some_and(|link| !matches!(link.supply, Supply::Unasked))
     }
 
+    /// Notes that the client is a primary that hands its role over to this server, and becomes its replica.
+    pub(crate) fn note_handover(&mut self) {
+        self.replica.get_or_insert_default().hands_over = true;
+    }
+
+    /// True after [`ClientReplication::note_handover`].
+    pub(crate) fn hands_over(&self) -> bool {
+        self.replica.as_ref().is_some_and(|link| link.hands_over)
+    }
+
     /// True if the client is a replica, or is about to become one.
     pub(crate) fn is_link(&self) -> bool {
         self.replica.is_some()

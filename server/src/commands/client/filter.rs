@@ -38,7 +38,7 @@ impl ClientType {
     pub(super) fn of(connection: &Connection) -> Self {
         if connection.replication.is_primary() {
             ClientType::Primary
-        } else if connection.is_replica() {
+        } else if connection.is_replica() || connection.replication.hands_over() {
             ClientType::Replica
         } else if connection.pubsub.is_subscribed() {
             ClientType::PubSub

@@ -98,6 +98,9 @@ fn take_over(context: &mut SessionContext<'_>, request: Option<ResyncRequest>) -
             "ERR PSYNC FAILOVER replid must match my replid.",
         ));
     };
+    // INFO shows the new role before the sender is a replica. A Sentinel then ends the connections of normal clients, and a Redis
+    // that loses this one stays a primary.
+    context.connection.replication.note_handover();
     let (id, conn) = (context.connection.id, context.connection.conn);
     let from = format!("failover id={id} addr={}", context.connection.socket.peer);
     let then = move |core: &mut ServerCore, waiting| {

@@ -31,6 +31,8 @@ pub struct ReplicaLink {
     pub supply: Supply,
     /// Set if the replica has introduced itself as a member.
     pub greeted: Option<Greeted>,
+    /// True once it has sent PSYNC FAILOVER, as the primary that hands its role over.
+    pub hands_over: bool,
 }
 
 /// Handshake of a replica that is a member (`replicas-before-reply`).
