@@ -314,6 +314,7 @@ impl Group {
                 && let Some(replica) = self.replicas.last_mut()
             {
                 (replica.was_primary, replica.identity) = (old.was_primary, old.identity);
+                replica.has_old_clients = old.has_old_clients;
                 replica.is_stale = old.is_stale || old.down.is_down;
                 let address = replica.address.clone();
                 let message = notice::replica(self, &address, cx);

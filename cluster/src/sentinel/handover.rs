@@ -67,7 +67,9 @@ impl Group {
         let (port, timeout) = (port.to_string(), self.longest_handover().to_string());
         let words = ["FAILOVER", "TO", host, &port, "TIMEOUT", &timeout];
         let bytes = self.access.encode(&words);
-        self.primary.link.send(Request::HandOver, bytes, cx)
+        let is_sent = self.primary.link.send(Request::HandOver, bytes, cx);
+        self.primary.has_old_clients |= is_sent;
+        is_sent
     }
 
     fn longest_handover(&self) -> i64 {
@@ -153,6 +155,18 @@ impl Group {
         let mut replicas = self.replicas.iter_mut();
         if let Some(replica) = replicas.find(|one| one.id == replica) {
             finish_change(replica, &self.access, cx);
+        }
+    }
+
+    /// Ends the connections of a former primary that has reported the role of a replica, unless it has confirmed that. The first
+    /// request is lost with its connection if it waits behind a hello message, which the pause of writes holds. No SLAVEOF follows, as
+    /// the role is right, so the clients would get READONLY for ever.
+    pub(super) fn end_old_clients(&mut self, id: ServerId, cx: &mut Context) {
+        let mut replicas = self.replicas.iter_mut();
+        if let Some(former) = replicas.find(|one| one.id == id && one.has_old_clients)
+            && !former.link.waits_for(&Request::EndClients)
+        {
+            finish_change(former, &self.access, cx);
         }
     }
 }

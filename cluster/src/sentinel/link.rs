@@ -51,6 +51,8 @@ pub(super) enum Request {
     QueueRole,
     /// EXEC at the end of a change of role, or SLAVEOF without a transaction.
     ChangeRole,
+    /// CLIENT KILL outside of a transaction.
+    EndClients,
 }
 
 impl Request {
@@ -67,6 +69,7 @@ impl Request {
             Request::HandOver => "FAILOVER",
             Request::QueueRole => "SLAVEOF",
             Request::ChangeRole => "change of role",
+            Request::EndClients => "CLIENT KILL",
         }
     }
 }
@@ -92,6 +95,7 @@ struct Connection {
     since: SteadyMillis,
     /// Local address, once the socket exists.
     local: Option<IpAddr>,
+    has_replied: bool,
     pending: VecDeque<Request>,
 }
 
@@ -144,6 +148,12 @@ impl Link {
                 .is_some_and(|connection| connection.local.is_some())
         };
         exists(&self.commands) && (!self.has_channel || exists(&self.channel))
+    }
+
+    /// True if all connections exist, and the server has replied on that for commands. Clients get this as the absence of the flag
+    /// `disconnected`: they ask when a server has just died, and must not be sent to it while a new connection is being tried.
+    pub(super) fn is_established(&self) -> bool {
+        self.is_connected() && self.commands.as_ref().is_some_and(|one| one.has_replied)
     }
 
     /// Local address of the connection for commands. None if it does not exist, so that nothing can be sent.
@@ -210,6 +220,7 @@ impl Link {
                 id: cx.connect(ip, address.port(), owner()),
                 since: cx.now,
                 local: None,
+                has_replied: false,
                 pending: VecDeque::new(),
             });
         };
@@ -363,7 +374,9 @@ impl Link {
         if self.channel.as_ref().is_some_and(|one| one.id == link) {
             self.heard = now;
         }
-        self.connection(link)?.pending.pop_front()
+        let connection = self.connection(link)?;
+        connection.has_replied = true;
+        connection.pending.pop_front()
     }
 
     /// Records a reply to PING.

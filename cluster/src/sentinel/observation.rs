@@ -35,8 +35,9 @@ impl Group {
         if cx.tilt.is_active() || is_primary {
             return;
         }
-        if role == Role::Primary {
-            self.promoted(id, cx);
+        match role {
+            Role::Primary => self.promoted(id, cx),
+            Role::Replica => self.end_old_clients(id, cx),
         }
         self.take_progress(id, cx);
         self.repair(id, cx);

@@ -141,6 +141,12 @@ impl Sentinel {
                 }
                 return;
             }
+            Request::EndClients => {
+                if let Some(server) = group.server_mut(id) {
+                    server.has_old_clients &= server.link.waits_for(request);
+                }
+                return;
+            }
             Request::ChangeRole if group.repeat_without_transaction(id, reply, cx) => return,
             Request::ChangeRole => group.take_role_change(id, reply, cx),
             _ => return,

@@ -88,7 +88,7 @@ pub(super) fn primary(group: &Group, cx: &Context) -> Value {
         ("s_down", server.down.is_down),
         ("o_down", group.o_down.is_down),
         ("master", true),
-        ("disconnected", !server.link.is_connected()),
+        ("disconnected", !server.link.is_established()),
         ("failover_in_progress", failover.is_some()),
         ("force_failover", failover.is_some_and(Failover::is_forced)),
         ("script_kill_sent", server.is_script_killed),
@@ -116,7 +116,7 @@ pub(super) fn replica(group: &Group, replica: &Server, cx: &Context) -> Value {
     let flags = set_flags(&[
         ("s_down", replica.down.is_down),
         ("slave", true),
-        ("disconnected", !replica.link.is_connected()),
+        ("disconnected", !replica.link.is_established()),
         ("promoted", selected == Some(replica.id)),
         ("reconf_sent", matches!(replica.reconf, Reconf::Sent(_))),
         ("reconf_inprog", replica.reconf == Reconf::InProgress),
@@ -178,7 +178,7 @@ pub(super) fn sentinel(group: &Group, id: &str, peers: &Peers, cx: &Context) -> 
     let flags = set_flags(&[
         ("s_down", voter.down.is_down),
         ("sentinel", true),
-        ("disconnected", !peer.link.is_connected()),
+        ("disconnected", !peer.link.is_established()),
         ("master_down", voter.says_down),
     ]);
     let common = Common {

@@ -24,7 +24,7 @@ pub(super) fn change_role(
     let mut requests = vec![Request::Other("MULTI"), Request::QueueRole];
     let mut bytes = access.encode(&["MULTI"]);
     bytes.extend(access.encode(&["SLAVEOF", primary[0], primary[1]]));
-    let (more, rest) = consequences(access);
+    let (more, rest) = consequences(&Request::Other("CLIENT KILL"), access);
     requests.extend(more);
     bytes.extend(rest);
     requests.push(Request::ChangeRole);
@@ -68,15 +68,15 @@ impl Group {
 
 /// Lets a server save its new role, and ends its clients' connections.
 pub(super) fn finish_change(server: &mut Server, access: &Access, cx: &mut Context) {
-    let (requests, bytes) = consequences(access);
+    let (requests, bytes) = consequences(&Request::EndClients, access);
     server.link.send_all(requests, bytes, cx);
 }
 
-fn consequences(access: &Access) -> (Vec<Request>, Vec<u8>) {
+fn consequences(kill: &Request, access: &Access) -> (Vec<Request>, Vec<u8>) {
     let mut requests = vec![Request::Other("CONFIG REWRITE")];
     let mut bytes = access.encode(&["CONFIG", "REWRITE"]);
     for kind in CLIENTS {
-        requests.push(Request::Other("CLIENT KILL"));
+        requests.push(kill.clone());
         bytes.extend(access.encode(&["CLIENT", "KILL", "TYPE", kind]));
     }
     (requests, bytes)

@@ -99,6 +99,8 @@ pub(super) struct Server {
     pub(super) is_announced: bool,
     /// A handover by FAILOVER is in progress on this primary.
     pub(super) hands_over: bool,
+    /// It was sent FAILOVER, and has not ended its clients' connections since.
+    pub(super) has_old_clients: bool,
     /// State of a server with `replicas-before-reply`.
     pub(super) member: Option<Report>,
     /// It was a member, and an operator has turned that off.
@@ -154,6 +156,7 @@ impl Server {
             offset: 0,
             is_announced: true,
             hands_over: false,
+            has_old_clients: false,
             member: None,
             has_left_members: false,
             listed: Vec::new(),

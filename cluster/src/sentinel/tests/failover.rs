@@ -206,6 +206,22 @@ fn a_planned_switch_lets_the_primary_hand_over() {
 }
 
 #[test]
+fn a_former_primary_ends_its_clients_although_the_first_request_is_lost() {
+    let mut world = World::with_sentinels(&FAST);
+    world.run(11_000);
+    world.fake(PRIMARY).pauses = true;
+    assert_eq!(world.text("SENTINEL FAILOVER m"), "+OK");
+    world.run(2000);
+    assert!(world.has_event("+switch-master m 127.0.0.1 1 127.0.0.1 2"));
+    assert!(!world.fake(PRIMARY).got("CLIENT KILL"));
+    world.wake(PRIMARY);
+    world.run(30_000);
+    let commands = world.fake(PRIMARY).commands.iter();
+    let kills = commands.filter(|one| *one == "CLIENT KILL TYPE normal");
+    assert_eq!(kills.count(), 1);
+}
+
+#[test]
 fn a_primary_without_failover_command_is_replaced_in_the_normal_way() {
     let mut world = World::with_sentinels(&FAST);
     world.run(11_000);

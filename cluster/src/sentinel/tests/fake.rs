@@ -11,6 +11,8 @@ pub(super) struct Fake {
     pub(super) is_running: bool,
     /// It answers nothing.
     pub(super) is_silent: bool,
+    /// It becomes silent with FAILOVER, like a connection whose next command waits for the end of the pause.
+    pub(super) pauses: bool,
     /// Port of the primary that it follows.
     pub(super) follows: Option<u16>,
     pub(super) priority: i64,
@@ -38,6 +40,7 @@ impl Fake {
         Fake {
             is_running: true,
             is_silent: false,
+            pauses: false,
             follows,
             priority: 100,
             offset: 0,
@@ -135,7 +138,7 @@ pub(super) fn answer(fakes: &mut BTreeMap<u16, Fake>, port: u16, words: &[String
         "SLAVEOF" => fake.follows = words[2].parse().ok(),
         "FAILOVER" => {
             let target: u16 = words[3].parse().expect("a port");
-            fake.follows = Some(target);
+            (fake.follows, fake.is_silent) = (Some(target), fake.pauses);
             fakes.get_mut(&target).expect("the replica exists").follows = None;
         }
         "SENTINEL" if words[1] == "SENTINELS" => {

@@ -153,6 +153,26 @@ fn a_dead_server_is_down() {
 }
 
 #[test]
+fn a_server_is_disconnected_until_it_replies_on_a_new_connection() {
+    let mut world = World::new(&[]);
+    world.run(2000);
+    world.kill(PRIMARY);
+    // The listener of a killed process may still accept connections, and those to a dead machine stay in progress.
+    let primary = world.fake(PRIMARY);
+    (primary.is_running, primary.is_silent) = (true, true);
+    world.run(1500);
+    assert_eq!(
+        world.field("SENTINEL MASTER m", "flags"),
+        "master,disconnected"
+    );
+    world.kill(PRIMARY);
+    let primary = world.fake(PRIMARY);
+    (primary.is_running, primary.is_silent) = (true, false);
+    world.run(1500);
+    assert_eq!(world.field("SENTINEL MASTER m", "flags"), "master");
+}
+
+#[test]
 fn errors_count_as_no_reply_and_are_logged_once() {
     let mut world = World::new(&["down-after-milliseconds m 3000"]);
     world
