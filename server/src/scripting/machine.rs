@@ -29,6 +29,8 @@ use super::stack::{Kind, Stack};
 use super::to_reply::ReplyEncoder;
 use crate::scripting::busy::Origin;
 
+/// Number of runs after which the collector works as if each had allocated 1 KiB more.
+const COLLECT_EVERY: u32 = 50;
 /// Growth of memory during one run, in bytes, from which the collector catches up afterwards.
 const LARGE_GROWTH: usize = 64 << 10;
 /// Maximum capacity in bytes of a buffer that is kept for the next run.
@@ -188,12 +190,13 @@ impl Machine {
     }
 
     /// Lets the collector catch up. It takes one step for each allocation, however large, so it falls behind scripts with a few
-    /// long strings. A step now and then also restarts a collector that a script has stopped.
+    /// long strings. Regular steps keep a small heap near its live size, and restart a collector that a script has stopped.
     fn collect_garbage(&mut self) {
         self.runs = self.runs.wrapping_add(1);
         let grown = self.used_memory().saturating_sub(self.used_before);
-        if grown >= LARGE_GROWTH || self.runs.is_multiple_of(1024) {
-            self.protected(&mut |stack| stack.collect_some((grown >> 10) as c_int));
+        if grown >= LARGE_GROWTH || self.runs.is_multiple_of(COLLECT_EVERY) {
+            let kib = (grown >> 10).max(COLLECT_EVERY as usize) as c_int;
+            self.protected(&mut |stack| stack.collect_some(kib));
             self.stack().truncate(0);
         }
         self.used_before = self.used_memory();
