@@ -493,3 +493,16 @@ fn a_cancelled_snapshot_ends_without_a_sink() {
     assert_eq!(digest(second.take().0), digest(at_cut));
     assert_eq!(shard.retired(), 0);
 }
+
+#[test]
+fn popping_nearly_all_members_leaves_the_snapshot_whole() {
+    let (mut shard, film) = (shard(), Film::default());
+    for member in 0..200 {
+        run(&mut shard, &format!("SADD set m{member}"));
+    }
+    let cut = image(&shard);
+    film.begin(&mut shard);
+    run(&mut shard, "SPOP set 199");
+    finish(&mut shard);
+    assert_eq!(digest(film.take().0), digest(cut));
+}

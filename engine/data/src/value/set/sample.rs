@@ -85,9 +85,11 @@ impl Set {
         Some(member)
     }
 
-    /// True if so few members would stay that [`Set::pop_many`] stores them as a new set.
+    /// True if so few members would stay that [`Set::pop_many`] stores them as a new set. A table stays while a
+    /// point-in-time read of it is active.
     pub fn is_rebuilt_by_pops(&self, count: usize) -> bool {
-        self.len().saturating_sub(count) * FEW_STAY <= count
+        let left_to_read = self.past_reads().and_then(|table| table.past_read_left());
+        left_to_read.is_none() && self.len().saturating_sub(count) * FEW_STAY <= count
     }
 
     /// Removes `count` random members and returns them. Invariant: the set has more than `count` members. If few stay,
