@@ -95,8 +95,15 @@ impl Horizon {
 
     /// As [`Horizon::is_reached`]. If the result is false, `waiter` is woken when it may have changed.
     pub(super) fn is_reached_or_wait(&self, time: Stamp, waiter: ShardId) -> bool {
-        let registers = |core: usize| {
+        self.is_reached(time) || {
             self.cores[waiter.index()].0.awaited.store(time.0, Relaxed);
+            self.is_reached_or_awaited(time)
+        }
+    }
+
+    /// As [`Horizon::is_reached`]. If the result is false, a core that holds `time` back looks for waiters after its next report.
+    fn is_reached_or_awaited(&self, time: Stamp) -> bool {
+        let registers = |core: usize| {
             self.cores[core].1.is_awaited.store(true, Release);
             fence(SeqCst);
             self.has_passed(core, time)
@@ -109,7 +116,8 @@ impl Horizon {
         self.cores[waiter.index()].0.awaited.store(0, Relaxed);
     }
 
-    /// Wakes the cores that wait for a time which `core` has passed with its last report.
+    /// Wakes the cores that wait for a time which has become a horizon with the last report of `core`. If another core still holds
+    /// it back, the wait passes on to that one.
     #[inline]
     pub(super) fn wake_waiting(&self, core: ShardId, mut wake: impl FnMut(ShardId)) {
         let is_awaited = &self.cores[core.index()].1.is_awaited;
@@ -120,8 +128,8 @@ impl Horizon {
         for ((reported, _), waiter) in self.cores.iter().zip((0..).map(ShardId)) {
             match reported.awaited.load(Relaxed) {
                 0 => {}
-                time if self.has_passed(core.index(), Stamp(time)) => wake(waiter),
-                _ => is_awaited.store(true, Relaxed),
+                time if self.is_reached_or_awaited(Stamp(time)) => wake(waiter),
+                _ => {}
             }
         }
     }
@@ -178,5 +186,21 @@ mod tests {
         horizon.report(OTHER, report(60, None));
         assert_eq!(woken(&horizon), [WRITER]);
         assert_eq!(woken(&horizon), []);
+    }
+
+    #[test]
+    fn only_the_last_core_that_passes_wakes_the_waiting_one() {
+        const LAST: ShardId = ShardId(2);
+        let horizon = Horizon::new(3);
+        [OTHER, LAST]
+            .into_iter()
+            .for_each(|it| horizon.count_block(it));
+        assert!(!horizon.is_reached_or_wait(Stamp(50), WRITER));
+        horizon.report(OTHER, report(60, None));
+        assert_eq!(woken(&horizon), []);
+        horizon.report(LAST, report(60, None));
+        let mut woken = Vec::new();
+        horizon.wake_waiting(LAST, |core| woken.push(core));
+        assert_eq!(woken, [WRITER]);
     }
 }
