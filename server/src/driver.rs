@@ -4,8 +4,8 @@
 //!   turn of the sockets:      submit operations of the last tick, reap completions
 //!   before the first event:   take a logical time, run requests of other cores in order        (`begin`)
 //!   events:                   parse and run clients' commands
-//!   tick:                     background work, clients that can continue, flush, replies to the sockets,
-//!                             visits or wake-ups of the receivers
+//!   tick:                     background work, clients that can continue, deliveries to borrowed cores, flush,
+//!                             replies to the sockets, visits or wake-ups of the receivers
 //! ```
 //!
 //! Invariants:
@@ -13,6 +13,7 @@
 //! - Replies are held back while a flush waits for room in the mesh.
 
 mod bursts;
+mod loans;
 
 use crate::core::clock::{steady_now, unix_now};
 use crate::core::process::WakeCore;
@@ -20,6 +21,7 @@ use std::os::fd::AsRawFd;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
+use engine::order::ShardId;
 use engine::time::SteadyMillis;
 
 use crate::core::ServerCore;
@@ -31,7 +33,7 @@ use crate::sessions::input::Awaited;
 use bursts::Bursts;
 use runtime::event_loop::{CoreId, CoreTask, Demand, Next};
 use runtime::lending::{Peers, Visit};
-use runtime::mesh::{Mail as MeshMail, MonotonicClock, Port};
+use runtime::mesh::{Mail as MeshMail, MonotonicClock, Port, Visible};
 use runtime::net::{CloseReason, ConnId, ListenerId, NetEvent, NetOps};
 
 /// A core's port to the mesh.
@@ -71,8 +73,11 @@ pub struct Driver {
     next_release: SteadyMillis,
     /// Time at which the core wakes up by itself, as the last tick has planned.
     next_wake: SteadyMillis,
-    /// True if a block was sent since the last tick. Other requests allow no visit, and may have no answer.
-    has_sent_block: bool,
+    /// True if a block or a request for the log was sent since the last tick. Other requests allow no visit, and may have no answer.
+    may_visit: bool,
+    /// True if this tick has taken the answers of a delivery. The steps that react to answers have run before, so another tick
+    /// follows.
+    has_delivered: bool,
     /// True if a request went to a core that could not be visited, and no answer has arrived since.
     awaits_answer: bool,
     bursts: Bursts,
@@ -80,8 +85,8 @@ pub struct Driver {
 
 // SAFETY: a core is not `Send` by itself, because it has a Lua state, `Rc`s and closures. All of them are created by this core
 // and reachable only through it: what leaves it as a message or for a thread is `Send`, and no thread-local variable refers to
-// it. So they always move together. Only the stack of a suspended script may depend on its thread, and a visit neither starts nor
-// resumes a script.
+// it. So they always move together. Only the stack of a suspended script may depend on its thread, and a script that starts during a
+// loan ends or is cancelled within it.
 unsafe impl Send for Driver {}
 
 impl Driver {
@@ -99,7 +104,8 @@ impl Driver {
             times_read: 0u64.wrapping_sub(FRESH),
             next_release: SteadyMillis(0),
             next_wake: SteadyMillis(0),
-            has_sent_block: false,
+            may_visit: false,
+            has_delivered: false,
             awaits_answer: false,
             bursts: Bursts::default(),
         }
@@ -113,6 +119,23 @@ impl Driver {
         }
         self.begun = true;
         self.read_times();
+        let visible = self.port.collect();
+        self.take_mail(ops, visible, |_| true);
+        let Driver { core, port, .. } = self;
+        if core.steady >= self.next_release {
+            self.next_release = SteadyMillis(core.steady.0 + RELEASE_PERIOD);
+            port.release_unused();
+        }
+    }
+
+    /// Runs the collected messages, and the answers of the cores for which `is_wanted` is true.
+    #[inline]
+    fn take_mail(
+        &mut self,
+        ops: &mut NetOps,
+        visible: Visible,
+        is_wanted: impl Fn(ShardId) -> bool,
+    ) {
         let Driver {
             core,
             port,
@@ -122,7 +145,7 @@ impl Driver {
             ..
         } = self;
         let before = *since_wake;
-        let logical = port.receive(&mut |_, mail| {
+        let logical = port.deliver_from(visible, is_wanted, &mut |_, mail| {
             *busy = true;
             *since_wake += 1;
             match mail {
@@ -136,10 +159,27 @@ impl Driver {
             }
         });
         core.continue_tick(logical, *since_wake != before);
-        if core.steady >= self.next_release {
-            self.next_release = SteadyMillis(core.steady.0 + RELEASE_PERIOD);
-            port.release_unused();
-        }
+    }
+
+    /// Runs the collected blocks on the thread of another core. Answers are left to the owner.
+    fn take_blocks(&mut self, visible: Visible) {
+        self.read_times();
+        let (core, mut had_messages) = (&mut self.core, false);
+        let logical = self.port.deliver_from(visible, |_| false, &mut |_, mail| {
+            if let MeshMail::Message(tag, request) = mail {
+                had_messages = true;
+                core.take_brief(tag, request);
+            }
+        });
+        core.continue_tick(logical, had_messages);
+    }
+
+    /// Ends a visit or a loan. Returns true if the owner has to run a tick.
+    fn end_visit(&mut self) -> bool {
+        self.core.end_visit();
+        self.flush();
+        self.port.wake_receivers();
+        self.has_work() || self.core.needs_owner_before(self.next_wake)
     }
 
     /// Gives the core the time before the first message runs. These messages all have earlier stamps.
@@ -163,7 +203,7 @@ impl Driver {
         let mut to_others = 0;
         core.take_mail(|to, mail| {
             to_others += u64::from(to != port.id());
-            self.has_sent_block |= matches!(mail, Mail::Request(Request::Block(_)));
+            self.may_visit |= matches!(mail, Mail::Request(Request::Block(_) | Request::TellLog));
             match mail {
                 Mail::Request(request) => port.send(to, request),
                 Mail::Answer(answer) => port.reply(to, answer),
@@ -284,7 +324,7 @@ impl Driver {
         if self.core.process.is_shutting_down() {
             return Next::Stop;
         }
-        if self.has_work() {
+        if std::mem::take(&mut self.has_delivered) || self.has_work() {
             return Next::Again;
         }
         self.next_wake = self.core.next_wake();
@@ -363,7 +403,9 @@ impl CoreTask for Driver {
 
     fn tick(&mut self, ops: &mut NetOps, now: Instant, peers: &Peers<Self>) -> Next {
         self.begin(ops);
-        self.core.end_tick();
+        self.core.work_on();
+        loans::deliver(self, ops, peers);
+        self.core.conclude_tick();
         self.reconfigure(ops);
         self.core.report_load();
         self.core.send_off_clients(|conn| ops.detach(conn));
@@ -371,7 +413,7 @@ impl CoreTask for Driver {
             self.core.clock.moment = now;
             self.hand_out(ops);
         }
-        if std::mem::take(&mut self.has_sent_block) {
+        if std::mem::take(&mut self.may_visit) {
             self.visit_receivers(peers);
         }
         self.wake();
@@ -391,17 +433,8 @@ impl CoreTask for Driver {
         let Some(visible) = self.port.collect_if(is_brief) else {
             return Visit::Refused;
         };
-        self.read_times();
-        let Driver { core, port, .. } = self;
-        let logical = port.deliver(visible, &mut |_, mail| match mail {
-            MeshMail::Message(tag, request) => core.take_brief(tag, request),
-            MeshMail::Reply(..) => unreachable!("a visit is refused if replies wait"),
-        });
-        core.continue_tick(logical, true);
-        core.end_visit();
-        self.flush();
-        self.port.wake_receivers();
-        match self.has_work() || self.core.needs_owner_before(self.next_wake) {
+        self.take_blocks(visible);
+        match self.end_visit() {
             true => Visit::WorkLeft,
             false => Visit::Complete,
         }

@@ -1,4 +1,4 @@
-//! Local clients that move between cores: they keep their state and their order, and others find them at any moment.
+//! Clients that move between cores: they keep their state and their order, and others find them at any moment.
 
 use std::io::{Read, Write};
 use std::net::{Shutdown, TcpStream};
@@ -15,7 +15,7 @@ use server::config::settings::Settings;
 /// Number of requests that make a client active.
 const ACTIVE: usize = 16;
 
-/// Three cores, of which the first serves active local clients. The mover, with the ID 2, is on the second core, and the observer
+/// Three cores, of which the first serves active clients. The mover, with the ID 2, is on the second core, and the observer
 /// on the third.
 struct Scene {
     server: HandDriven,

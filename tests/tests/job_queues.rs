@@ -20,7 +20,7 @@ use darter_tests::real::{Client, Reply, Server};
 use engine::random::Random;
 
 const SHARDS: u16 = 4;
-/// Number of requests after which a local client moves to another core.
+/// Number of requests after which a client moves to another core.
 const ACTIVE: usize = 20;
 /// Fields of INFO that count clients or their state.
 const COUNTS: [(&str, &str); 8] = [
@@ -274,7 +274,9 @@ fn each_job_is_done_once_although_the_server_is_killed() {
 fn soak_each_job_is_done_as_often_as_on_redis() {
     let length = Duration::from_secs(number("REAL_SECONDS", 600));
     std::thread::scope(|scope| {
-        scope.spawn(|| run_queue(Server::reference(&DURABLE), length));
+        // With `everysec`, Redis replies without writing while a sync is slow, and a kill then loses these writes.
+        let options = [&DURABLE[..], &["--appendfsync", "no"]].concat();
+        scope.spawn(move || run_queue(Server::reference(&options), length));
         run_queue(darter(), length);
     });
 }

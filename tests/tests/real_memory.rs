@@ -54,6 +54,25 @@ fn ok(client: &mut Client, words: &[&[u8]]) {
 
 const MEGABYTE: i64 = 1 << 20;
 
+/// A load sends thousands of commands to each shard at once. Their buffers must not stay.
+#[test]
+#[ignore = "starts the server"]
+fn the_load_of_a_log_leaves_no_memory_behind() {
+    let mut server = Server::with_options(4, &["--appendonly", "yes"]);
+    let mut client = connect(server.address());
+    for key in 0..50_000 {
+        client.queue(&format!("SET key:{} value", key % 100));
+    }
+    client.flush().expect("the server answers");
+    server.kill();
+    server.restart();
+    let mut client = connect(server.address());
+    let start = count(&mut client, "memory", "used_memory_startup");
+    until("the buffers of the load are free", || {
+        count(&mut client, "memory", "used_memory") < start + (512 << 10)
+    });
+}
+
 #[test]
 #[ignore = "starts the server"]
 fn used_memory_does_not_include_written_files() {

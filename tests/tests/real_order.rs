@@ -281,5 +281,69 @@ fn a_single_client_visits_sleeping_cores() {
         }
         count(&mut client, "stats", "total_core_visits") >= 100
     });
-    assert!(count(&mut client, "stats", "total_core_messages") >= 200);
+}
+
+/// Repeats `work` on eight shards until a round of it sends fewer messages between cores than it has requests. A lender's own
+/// periodic work may get in the way of any single round.
+fn assert_few_messages(work: impl Fn(&mut Client)) {
+    const REQUESTS: u64 = 20;
+    let server = Server::with_options(8, &["--local-client-shards", "0"]);
+    let mut client = connect(server.address());
+    let messages = |client: &mut Client| count(client, "stats", "total_core_messages");
+    until("a round without messages", || {
+        let (first, second) = (messages(&mut client), messages(&mut client));
+        (0..REQUESTS).for_each(|_| work(&mut client));
+        messages(&mut client) - second < second - first + REQUESTS
+    });
+}
+
+#[test]
+#[ignore = "starts the server"]
+fn a_script_with_computed_keys_needs_no_messages() {
+    let script = "for key = 1, 30 do redis.call('SET', 'k' .. key, key) end \
+                  redis.call('RENAME', 'k1', 'k2') return redis.call('GET', 'k2')";
+    assert_few_messages(|client| {
+        let replies = flush(client.queue_words(&["EVAL", script, "0"]));
+        assert_eq!(replies[0].number(), Some(1));
+    });
+}
+
+#[test]
+#[ignore = "starts the server"]
+fn a_queue_on_several_shards_needs_no_messages() {
+    assert_few_messages(|client| {
+        client
+            .queue("MULTI")
+            .queue("SADD queues low")
+            .queue("LPUSH low 7");
+        client.queue("EXEC").queue("LMOVE low taken LEFT LEFT");
+        let replies = flush(client.queue("BRPOP high middle taken 0"));
+        assert_eq!(replies[5].numbers(), [None, Some(7)]);
+    });
+}
+
+/// On a borrowed shard such a script is undone after a millisecond, and runs again on the shard's own thread.
+#[test]
+#[ignore = "starts the server"]
+fn a_long_script_on_any_shard_takes_effect_once() {
+    let script = "local count = redis.call('INCR', KEYS[1]) for _ = 1, 1e6 do end return count";
+    let server = Server::with_options(4, &["--local-client-shards", "0"]);
+    let mut client = connect(server.address());
+    for key in (0..8).map(|key| format!("k{key}")) {
+        // Short scripts in between make the core expect another one.
+        for _ in 0..30 {
+            flush(client.queue_words(&["EVAL", "return 1", "1", &key]));
+        }
+        client.queue_words(&["EVAL", script, "1", &key]);
+        let replies = flush(client.queue(&format!("GET {key}")));
+        assert_eq!(
+            (replies[0].number(), replies[1].number()),
+            (Some(1), Some(1))
+        );
+    }
+    assert!(
+        ask(&mut client, "INFO commandstats")
+            .to_string()
+            .contains("cmdstat_incr:calls=8,")
+    );
 }

@@ -42,6 +42,10 @@ fn all_observations_have_a_linear_order() {
         seeds.end - seeds.start < SEEDS || (figures.undone > 0 && figures.evicted > 0),
         "no program was rolled back, or no key evicted"
     );
+    assert!(
+        seeds.end - seeds.start < SEEDS || figures.deliveries > SEEDS as usize,
+        "hardly any request was delivered to a borrowed shard"
+    );
 }
 
 #[test]

@@ -54,6 +54,15 @@ impl LogPosition {
         }
     }
 
+    /// The position `count` operations after this one, in the same lane.
+    #[inline]
+    pub fn after(self, count: u32) -> LogPosition {
+        LogPosition {
+            turn: self.turn + 2 * u64::from(count),
+            ..self
+        }
+    }
+
     /// The position directly before this one, after all others that are before it.
     pub fn before(self) -> LogPosition {
         LogPosition {

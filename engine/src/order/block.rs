@@ -106,6 +106,7 @@ pub enum OpKind {
     /// Run a command, or this shard's part of it.
     Run(CommandId),
     /// Run a script. An empty answer means that the script needs more than this shard, and that its writes were undone.
+    /// `!` and the number of the shard (2 bytes, little endian) mean that it was undone because it can't pause on a lender.
     Script(CommandId),
     /// As `Run`, for a transaction that already holds the locks.
     RunHeld(CommandId),
@@ -262,6 +263,13 @@ pub struct Op {
     words: u32,
     /// Index of the payload in `payloads` plus 1.
     payload: Option<NonZeroU32>,
+}
+
+impl Op {
+    /// Number of its words, as a measure of its work.
+    pub(super) fn words(&self) -> usize {
+        self.words as usize
+    }
 }
 
 /// Result of an operation.

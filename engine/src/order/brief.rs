@@ -1,6 +1,7 @@
 //! Recognizes blocks that are usually short. Another core's thread may run these, which is faster than waking this core.
 
 use super::block::{Block, Op, OpKind};
+use super::borrowing::Errand;
 use super::core::Core;
 use crate::command::execute::key_positions;
 use crate::command::flags::{Acl, Flags};
@@ -36,6 +37,20 @@ impl Core {
         !self.shard_ref().is_walking() && block.ops.iter().all(is_brief)
     }
 
+    /// True if a borrower may run `block`. Unlike a visitor it can start scripts and other work that has waited.
+    pub(super) fn is_short(&self, block: &Block, errand: Errand) -> bool {
+        let is_short = |op: &Op| match op.kind {
+            // These take or move a few elements at the end of a value, however long that is.
+            OpKind::Gather { command, .. } if takes_from_queue(command) => true,
+            OpKind::Run(command) | OpKind::Gather { command, .. } => {
+                self.is_brief_command(command, block, op)
+            }
+            _ => true,
+        };
+        let saves_values = errand == Errand::Commands && self.shard_ref().is_walking();
+        !saves_values && block.ops.iter().all(is_short)
+    }
+
     /// True if the command has keys, and its duration does not depend on their values, or these are small.
     #[inline]
     fn is_brief_command(&self, command: CommandId, block: &Block, op: &Op) -> bool {
@@ -57,4 +72,9 @@ impl Core {
             collection => collection.elements() <= MOST_ELEMENTS,
         })
     }
+}
+
+fn takes_from_queue(command: CommandId) -> bool {
+    let row = table().row(command);
+    row.flags.contains(Flags::BLOCKING) || row.acl.contains(Acl::LIST)
 }

@@ -12,6 +12,7 @@ use std::collections::VecDeque;
 use hashbrown::HashMap;
 
 use super::block::{Answer, Block, Client, OpKind, ReplyTo, TransactionId};
+use super::borrowing::{Intake, ScriptTimes};
 use super::hops::{APPLIED, GROUP, LENT, LOOKED_UP, TURN, UNLOCKED};
 use super::key_copies::KeyCopies;
 use super::links::Linked;
@@ -124,10 +125,12 @@ pub struct Core {
     /// Operations collected for each core, this one included.
     pub(super) requests: Requests,
     /// Blocks to be sent back to other cores with their answers.
-    returns: Vec<(ShardId, Block)>,
+    pub(super) returns: Vec<(ShardId, Block)>,
     /// Blocks with answers for this core itself, which need not go through the mesh.
-    local_answers: VecDeque<Block>,
-    spare: Spares<Block>,
+    pub(super) local_answers: VecDeque<Block>,
+    pub(super) spare: Spares<Block>,
+    pub(super) script_times: ScriptTimes,
+    pub(super) intake: Intake,
     pub(super) transactions: HashMap<TransactionId, Box<Transaction>, foldhash::fast::RandomState>,
     pub(super) scattered: ScatteredTable,
     pub(super) next_transaction: u64,
@@ -152,6 +155,8 @@ impl Core {
             returns: Vec::new(),
             local_answers: VecDeque::new(),
             spare: Spares::new(SPARE_BLOCKS),
+            script_times: ScriptTimes::default(),
+            intake: Intake::default(),
             transactions: HashMap::default(),
             scattered: ScatteredTable::default(),
             next_transaction: u64::from(me.0) << 48,
@@ -272,7 +277,8 @@ impl Core {
     pub fn run_block(&mut self, tag: Tag, mut block: Block, now: UnixMillis) {
         let from = tag.sender;
         debug_assert!(from.0 < self.placement.shards(), "a core has sent it");
-        self.participant.run(tag, &mut block, now);
+        let first = LogPosition::of_message(tag.stamp, from, 0);
+        self.participant.run(from, first, &mut block, now);
         self.give_back(from, block);
         self.collect_late();
     }
@@ -314,10 +320,10 @@ impl Core {
             }
             match op.reply_to {
                 ReplyTo::Nobody | ReplyTo::NobodyOf { .. } => {}
-                ReplyTo::Client(client)
-                    if matches!(op.kind, OpKind::Script(_)) && block.reply(index).is_empty() =>
-                {
-                    self.report_needs_all_locks(client, &block, index)
+                ReplyTo::Client(client) if matches!(op.kind, OpKind::Script(_)) => {
+                    if self.take_script_answer(client, &block, index) {
+                        reply(client, block.take_reply(index));
+                    }
                 }
                 ReplyTo::Client(client) => {
                     self.note_op(client, &block, index);
@@ -346,6 +352,7 @@ impl Core {
     pub fn release_unused(&mut self) {
         self.participant.release_copies();
         self.spare.release_unused();
+        self.requests.release_empty(|block| self.spare.keep(block));
         self.scattered.release_unused();
     }
 
@@ -377,7 +384,8 @@ impl Core {
     /// To be called when all requests taken were sent with one timestamp.
     pub fn flushed(&mut self) {
         debug_assert!(self.requests.are_empty(), "a flush takes all requests");
-        self.requests.flushed();
+        self.requests.restart();
+        self.script_times.flushed();
     }
 
     /// Takes the blocks that return to their senders with answers.

@@ -4,6 +4,7 @@
 //! Invariant: [`Transaction::remaining`] counts every operation that will be answered.
 
 use super::block::{Group, OpKind, ReplyTo};
+use super::borrowing::Intake;
 use super::core::{Core, Watching};
 use super::plan::Plan;
 use super::stamp::ShardId;
@@ -202,6 +203,9 @@ impl Core {
             "all locks are asked for in one flush"
         );
         debug_assert!(shards.is_sorted(), "each shard is asked once");
+        if self.intake == Intake::UntilLocks {
+            self.intake = Intake::Stopped;
+        }
         transaction.stage = Stage::Locking;
         transaction.locked = shards.to_vec();
         for shard in shards {
@@ -311,13 +315,12 @@ impl Core {
         }
     }
 
-    /// Sends the decisions about a unit's keys. The holder of all locks may run its next command directly on this
-    /// core's shard, so it waits for that shard's answer. Its messages to other shards arrive after the decisions in
-    /// any case. If clients wait for the log, it waits for the answers of all shards.
+    /// Sends the decisions about a unit's keys. A script may run its next command directly on a shard, so it waits for
+    /// the answers. So does every transaction if clients wait for the log.
     pub(super) fn send_applies(&mut self, transaction: &mut Transaction, index: usize) {
         let (caller, number) = (transaction.caller_of(index), transaction.number(index));
-        let (id, is_exclusive, me) = (transaction.id, transaction.is_exclusive, self.me());
-        let awaits_all = self.participant.shard.log.is_awaited;
+        let id = transaction.id;
+        let is_awaited = transaction.is_exclusive || self.participant.shard.log.is_awaited;
         let unit = &mut transaction.units[index];
         let (Some(command), Plan::Steps(keys)) = (unit.command, &unit.plan) else {
             return;
@@ -328,7 +331,6 @@ impl Core {
             if !matches!(payload, Payload::Nothing) {
                 let key = *at as u32;
                 let kind = OpKind::Apply { command, key };
-                let is_awaited = awaits_all || is_exclusive && *shard == me;
                 let reply_to = match is_awaited {
                     true => ReplyTo::Transaction {
                         id,

@@ -59,6 +59,15 @@ impl Participant {
         self.shard.log.position = EntryPosition::Unit(self.now.place, 0);
     }
 
+    /// Takes positions among the core's own operations for the submissions `0..=last` of a delivery. Returns the first.
+    pub(super) fn take_positions(&mut self, last: u32) -> LogPosition {
+        let (me, first) = (self.shard.owned_slots().me(), self.now.own.wrapping_add(1));
+        self.now.own = first.wrapping_add(last);
+        let first = LogPosition::of_local(self.now.logical, me, first);
+        debug_assert!(first > self.now.place, "all messages of the tick have run");
+        first
+    }
+
     /// Sets the position of the next operations to that of their message.
     #[inline]
     pub(super) fn at(&mut self, place: LogPosition) {

@@ -6,6 +6,7 @@
 //! here depend on that. The server and the simulation drive the same code.
 
 pub mod block;
+pub mod borrowing;
 mod brief;
 pub mod core;
 pub mod exclusive;

@@ -11,6 +11,7 @@
 use hashbrown::HashMap;
 
 use super::block::{Answer, Block, Group, OpKind};
+use super::borrowing::LoanRole;
 use super::links::Links;
 use super::lock_table::{Holder, LockKey, LockKeys, LockTable, Scope};
 use super::logged::Now;
@@ -19,7 +20,7 @@ use super::paused_script::Paused;
 use super::script::ScriptRunner;
 use super::serving::{Asker, Held};
 use super::snapshot_reservations::SnapshotReservation;
-use super::stamp::{ShardId, Tag};
+use super::stamp::ShardId;
 use super::undo::{ScriptState, holder_of};
 use crate::command::args::{Args, OwnedArgs};
 use crate::command::execute::{execute_in, key_positions, remember_read};
@@ -97,6 +98,7 @@ pub struct Participant {
     pub(super) snapshot_reservations: Vec<SnapshotReservation>,
     /// Copies of other shards' keys, see [`super::key_copies`]. Allocated when the first copy arrives.
     pub(super) copies: Option<Box<Shard>>,
+    pub(super) loan: LoanRole,
     /// Kept between blocks for its memory.
     lookahead: Option<Box<Lookahead>>,
 }
@@ -121,6 +123,7 @@ impl Participant {
             script_states: HashMap::default(),
             snapshot_reservations: Vec::new(),
             copies: None,
+            loan: LoanRole::None,
             lookahead: None,
         }
     }
@@ -201,14 +204,9 @@ impl Participant {
         result
     }
 
-    /// Runs the operations of `block` that need not wait; the block then returns to its sender. `tag` is that of its
-    /// message.
-    pub fn run(&mut self, tag: Tag, block: &mut Block, now: UnixMillis) {
-        let Tag {
-            stamp,
-            sender: from,
-            ..
-        } = tag;
+    /// Runs the operations of `block` that need not wait; the block then returns to its sender `from`. `first` is the
+    /// position of submission number 0.
+    pub fn run(&mut self, from: ShardId, first: LogPosition, block: &mut Block, now: UnixMillis) {
         if self.shard.has_memory_limit() {
             self.make_room(now);
         }
@@ -219,7 +217,7 @@ impl Participant {
         while index < block.ops.len() {
             let known = lookahead.keys_of(&self.shard, block, index);
             let op = &block.ops[index];
-            self.at(LogPosition::of_message(stamp, from, op.submission));
+            self.at(first.after(op.submission));
             let count = match op.kind {
                 OpKind::Run(command) if self.is_unhindered() => {
                     self.run_unhindered(command, block, index, known, now);
@@ -576,6 +574,11 @@ impl Participant {
         ) {
             return now;
         }
+        self.stopped_time(now)
+    }
+
+    /// Returns the time of the first operation of the holder that has locked the whole shard; `now` if there is none.
+    pub(super) fn stopped_time(&mut self, now: UnixMillis) -> UnixMillis {
         let Some(holder) = self.locks.holder_of_everything() else {
             return now;
         };

@@ -1,13 +1,14 @@
 //! Scripts on one shard. They run without interruption, or pause and lock the whole shard until they have ended.
 
 use super::block::{Block, Client, OpKind, ReplyTo};
+use super::borrowing::LoanRole;
 use super::core::{Core, Queued, Request, Submitted};
 use super::lock_table::{Holder, QueuePosition};
 use super::participant::{Participant, Turn};
 use super::script::{Needs, Reach, ScriptResult, ScriptShard, Start};
 use super::stamp::ShardId;
 use super::transaction::Outcome;
-use super::undo::Uncommitted;
+use super::undo::{REFUSED, Uncommitted};
 use crate::command::args::{Args, OwnedArgs};
 use crate::command::execute::{Positions, key_positions};
 use crate::command::table::{CommandId, table};
@@ -52,12 +53,20 @@ impl Participant {
         let mut uncommitted = Uncommitted::default();
         uncommitted.begin(&mut self.shard);
         let reach = Reach::Here(standing, &mut uncommitted);
-        let mut script_shard = ScriptShard::new(&mut self.shard, &self.locks, reach, now);
-        let ran = script_runner.run(start, &mut script_shard, out);
+        let script_shard = ScriptShard::new(&mut self.shard, &self.locks, reach, now);
+        let mut ran = script_runner.run(start, &mut script_shard.during(self.loan), out);
+        if ran == ScriptResult::Pauses && self.loan == LoanRole::Lender {
+            script_runner.cancel();
+            out.extend_from_slice(REFUSED);
+            out.extend_from_slice(&self.shard.owned_slots().me().0.to_le_bytes());
+            ran = ScriptResult::NeedsOwnThread;
+        }
         uncommitted.end(&mut self.shard);
         match ran {
             ScriptResult::Ended => uncommitted.commit(&mut self.shard),
-            ScriptResult::NeedsAllLocks => uncommitted.undo(&mut self.shard),
+            ScriptResult::NeedsAllLocks | ScriptResult::NeedsOwnThread => {
+                uncommitted.undo(&mut self.shard)
+            }
             ScriptResult::Pauses => {
                 debug_assert!(
                     self.paused.is_none(),
@@ -194,6 +203,7 @@ impl Core {
         match self.participant.run_script(script, turn, out, block) {
             ScriptResult::NeedsAllLocks => Submitted::NeedsAllLocks,
             ScriptResult::Pauses => Submitted::PendingAlone,
+            ScriptResult::NeedsOwnThread => unreachable!("a lender serves no clients"),
             ScriptResult::Ended => {
                 self.serve_after(request.now);
                 self.answer_now_or_later(request.client, command, args, start, out)
@@ -241,19 +251,41 @@ impl Core {
         );
     }
 
-    /// Reports that a script, which was sent to one shard, needs more than that shard.
-    pub(super) fn report_needs_all_locks(&mut self, client: Client, block: &Block, op: usize) {
-        let op = &block.ops[op];
-        let OpKind::Script(command) = op.kind else {
-            return;
+    /// Handles the answer of a script that was sent to one shard. Returns true if it is the client's reply; otherwise the
+    /// script was undone, and runs again.
+    pub(super) fn take_script_answer(
+        &mut self,
+        client: Client,
+        block: &Block,
+        index: usize,
+    ) -> bool {
+        let op = &block.ops[index];
+        let (OpKind::Script(command), args) = (op.kind, block.args(op)) else {
+            return true;
         };
-        let unit = Queued {
-            command: Some(command),
-            db: op.db,
-            args: OwnedArgs::copy(&block.args(op)),
-        };
-        self.finished
-            .push((client, Outcome::NeedsAllLocks(op.caller, unit)));
+        match block.reply(index) {
+            [] => {
+                let unit = Queued {
+                    command: Some(command),
+                    db: op.db,
+                    args: OwnedArgs::copy(&args),
+                };
+                let outcome = Outcome::NeedsAllLocks(op.caller, unit);
+                self.finished.push((client, outcome));
+            }
+            [refusal, low, high] if [*refusal] == *REFUSED => {
+                let shard = ShardId(u16::from_le_bytes([*low, *high]));
+                self.script_times.note_repeat();
+                self.requests.begin();
+                self.requests[shard].push_args(op.kind, op.db, op.caller, op.reply_to, &args);
+            }
+            _ => {
+                self.script_times.add(block.done(index).took);
+                self.note_op(client, block, index);
+                return true;
+            }
+        }
+        false
     }
 }
 

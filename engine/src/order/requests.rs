@@ -28,9 +28,21 @@ impl Requests {
         self.submission
     }
 
-    /// Resets the submission number. To be called when all blocks were sent with one timestamp.
-    pub(super) fn flushed(&mut self) {
-        self.submission = 0;
+    /// Resets the submission number, and returns the last one. To be called when all blocks leave with one position.
+    pub(super) fn restart(&mut self) -> u32 {
+        std::mem::take(&mut self.submission)
+    }
+
+    /// Passes the empty blocks to `keep`. A block that was large once would otherwise stay so while its receiver gets nothing.
+    pub(super) fn release_empty(&mut self, keep: impl FnMut(Block)) {
+        let empty = self.blocks.iter_mut().filter(|block| block.is_empty());
+        empty.map(std::mem::take).for_each(keep);
+    }
+
+    /// The blocks that have operations, with their receivers.
+    pub(super) fn iter(&self) -> impl Iterator<Item = (ShardId, &Block)> {
+        let all = (0..).map(ShardId).zip(&self.blocks);
+        all.filter(|(_, block)| !block.is_empty())
     }
 
     /// True if all blocks are empty.

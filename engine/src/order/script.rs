@@ -19,11 +19,13 @@
 
 use std::sync::Arc;
 
+use super::borrowing::{Borrowed, LoanRole};
 use super::core::Core;
 use super::exclusive::Exclusive;
 use super::key_copies::{Call, KeyCopies};
 use super::lock_table::{Holder, LockKey, LockTable, QueuePosition, Scope};
 use super::plan::{Plan, plan};
+use super::stamp::ShardId;
 use super::transaction::join_parts;
 use super::undo::{ScriptState, Uncommitted, meets_other_databases};
 use crate::command::args::Args;
@@ -48,6 +50,8 @@ pub enum ScriptResult {
     NeedsAllLocks,
     /// It has run for long and pauses; [`ScriptRunner::go_on`] continues it.
     Pauses,
+    /// It wanted to pause on a lender. It was stopped, and has to run again on its shard's own thread.
+    NeedsOwnThread,
 }
 
 /// The command that starts a script.
@@ -89,6 +93,9 @@ pub trait ScriptRunner {
 
     /// Continues the script that paused last.
     fn go_on(&mut self, script_shard: &mut ScriptShard<'_>, out: &mut Vec<u8>) -> ScriptResult;
+
+    /// Stops the script that paused last, as if it had never run.
+    fn cancel(&mut self);
 }
 
 /// Result of a command that a script called.
@@ -126,6 +133,9 @@ pub struct ScriptShard<'a> {
     locks: &'a LockTable,
     reach: Reach<'a>,
     now: UnixMillis,
+    /// Other shards on which a script with all locks can run commands.
+    borrowed: Option<&'a mut dyn Borrowed>,
+    loan: LoanRole,
 }
 
 impl<'a> ScriptShard<'a> {
@@ -140,7 +150,18 @@ impl<'a> ScriptShard<'a> {
             locks,
             reach,
             now,
+            borrowed: None,
+            loan: LoanRole::None,
         }
+    }
+
+    pub(super) fn during(self, loan: LoanRole) -> Self {
+        ScriptShard { loan, ..self }
+    }
+
+    /// True if other cores wait while the script runs. It should pause soon then.
+    pub fn delays_other_cores(&self) -> bool {
+        self.loan != LoanRole::None
     }
 
     /// The time at which the script runs. It does not change while the script runs.
@@ -197,6 +218,9 @@ impl<'a> ScriptShard<'a> {
                 join_parts(row, &plan, &[part], caller, out);
                 Called::Done
             }
+            Plan::One(home) if home != me && self.is_everything() => {
+                self.run_borrowed(home, row, db, caller, args, out)
+            }
             Plan::One(home) if home != me => {
                 let call = Call {
                     command,
@@ -209,6 +233,31 @@ impl<'a> ScriptShard<'a> {
                 self.run_on_copies(&call, out)
             }
             _ => Called::Elsewhere,
+        }
+    }
+
+    fn run_borrowed(
+        &mut self,
+        home: ShardId,
+        row: &Command,
+        db: DbIndex,
+        caller: Caller,
+        args: &Args<'_>,
+        out: &mut Vec<u8>,
+    ) -> Called {
+        let (Reach::Everything(place, ran), Some(borrowed)) = (&mut self.reach, &mut self.borrowed)
+        else {
+            return Called::Elsewhere;
+        };
+        let mut run = |lender: &mut Core| {
+            let (lender, reach) = (&mut lender.participant, Reach::Everything(*place, ran));
+            let now = lender.stopped_time(self.now);
+            let mut there = ScriptShard::new(&mut lender.shard, &lender.locks, reach, now);
+            there.run(row, db, caller, args, out);
+        };
+        match borrowed.with(home, &mut run) {
+            true => Called::Done,
+            false => Called::Elsewhere,
         }
     }
 
@@ -307,11 +356,12 @@ impl Core {
 
     /// Returns this core's shard for a script that holds locks and began at the time `now`. `None` if the locks are
     /// released.
-    pub fn shard_for_script(
-        &mut self,
+    pub fn shard_for_script<'a>(
+        &'a mut self,
         exclusive: Exclusive,
         now: UnixMillis,
-    ) -> Option<ScriptShard<'_>> {
+        borrowed: &'a mut dyn Borrowed,
+    ) -> Option<ScriptShard<'a>> {
         let transaction = self.transactions.get_mut(&exclusive.id())?;
         let participant = &mut self.participant;
         let holder = Holder(exclusive.id().0);
@@ -325,7 +375,10 @@ impl Core {
             _ => Reach::Everything(place, &mut transaction.ran),
         };
         let (shard, locks) = (&mut participant.shard, &participant.locks);
-        Some(ScriptShard::new(shard, locks, reach, now))
+        Some(ScriptShard {
+            borrowed: Some(borrowed),
+            ..ScriptShard::new(shard, locks, reach, now).during(participant.loan)
+        })
     }
 
     /// True if a script is paused on this shard.

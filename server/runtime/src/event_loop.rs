@@ -584,8 +584,11 @@ impl<T: CoreTask> Driver<'_, T> {
     /// Sleeps without watching the sockets. Their events are kept for the next turn.
     fn doze(&mut self, until: Instant) -> std::io::Result<Wait> {
         self.net.submit()?;
-        let (task, stop) = (self.owner.task(), self.stop);
-        let has_mail = || task.has_mail() || stop.load(Ordering::Relaxed);
+        let has_mail = || {
+            let has_mail = self.owner.task().has_mail();
+            self.owner.lend(false);
+            has_mail || self.stop.load(Ordering::Relaxed)
+        };
         let span = until.saturating_duration_since(self.now);
         self.waker.doze(span, has_mail);
         Ok(Wait::No)
@@ -620,8 +623,8 @@ impl<T: CoreTask> Driver<'_, T> {
             }
         };
         let wait = if asleep.is_some() { wait } else { Wait::No };
-        if self.lends && self.rest.is_some() {
-            owner.lend();
+        if self.lends {
+            owner.lend(self.rest.is_some());
         }
         let mut asleep = asleep;
         net.turn(wait, &mut |ops, event| {

@@ -2,7 +2,8 @@
 //!
 //! ```text
 //!   owner     announce sleep · check for messages · lend · wait in the kernel · take back at the first event
-//!   visitor   publish messages · borrow · run them · give back            (or wake the owner, if any step is refused)
+//!   visitor   publish messages · take the task · run them · give back     (or wake the owner, if any step is refused)
+//!   borrower  take several tasks · work with all of them · give them back
 //! ```
 //!
 //! A request for a sleeping core otherwise costs two wake-ups, one for the request and one for its answer, and each takes as
@@ -10,12 +11,14 @@
 //!
 //! Invariants:
 //! - A task is used by one thread at a time, which holds the lock of its seat.
-//! - A visitor never waits for a lock, so no two cores wait for each other.
-//! - A visitor has no access to the owner's sockets. It notifies the owner if there is work left.
-//! - Memory that a visitor allocates or frees counts for the owner, see [`allocator::thread_allocated`].
+//! - Only one borrower at a time waits for a task, and only briefly. So no two cores wait for each other.
+//! - A visitor or borrower has no access to the owner's sockets. It notifies the owner if there is work left.
+//! - Memory that a task allocates or frees on another thread counts for the owner, see [`allocator::thread_allocated`].
 
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
+
+use parking_lot::{Mutex, MutexGuard};
 
 use super::allocator;
 use super::event_loop::{CoreId, CoreTask};
@@ -27,6 +30,20 @@ const LONG: Duration = Duration::from_micros(200);
 const PAUSE: u32 = 20;
 /// Longest time without visits after a long one.
 const LONGEST_PAUSE: Duration = Duration::from_secs(1);
+
+/// Longest wait of a borrower for the end of a tick. A longer tick runs a slow command.
+const PATIENCE: Duration = Duration::from_millis(1);
+
+/// The cores that a borrower takes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Taking {
+    /// Those that sleep.
+    Asleep,
+    /// Those that have no work, although they may still be sending replies.
+    Resting,
+    /// All, at the end of their current tick.
+    Any,
+}
 
 /// Result of [`CoreTask::visit`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -42,6 +59,8 @@ pub enum Visit {
 /// The tasks of all cores, for visits.
 pub struct Peers<T> {
     seats: Box<[Seat<T>]>,
+    /// Held by the borrower that waits for a task.
+    waiting: Mutex<()>,
 }
 
 /// Aligned, so that cores lock their own seats without disturbing each other.
@@ -49,6 +68,8 @@ pub struct Peers<T> {
 struct Seat<T> {
     place: Mutex<Place<T>>,
     waker: Waker,
+    /// True if a borrower has waited in vain for the end of the current tick.
+    is_slow: AtomicBool,
 }
 
 struct Place<T> {
@@ -58,6 +79,8 @@ struct Place<T> {
     allocated: i64,
     /// Bytes that visitors have allocated since then, less those that they have freed.
     added: i64,
+    /// True if the owner had no work when it lent the task.
+    is_resting: bool,
     /// Time before which no visit begins.
     paused_until: Instant,
 }
@@ -70,12 +93,15 @@ impl<T: CoreTask> Peers<T> {
                 task: None,
                 allocated: 0,
                 added: 0,
+                is_resting: false,
                 paused_until: Instant::now(),
             }),
             waker: waker.clone(),
+            is_slow: AtomicBool::new(false),
         };
         Peers {
             seats: wakers.iter().map(seat).collect(),
+            waiting: Mutex::new(()),
         }
     }
 
@@ -88,7 +114,7 @@ impl<T: CoreTask> Peers<T> {
     /// has to wake the core instead.
     pub fn visit(&self, core: CoreId) -> bool {
         let seat = &self.seats[usize::from(core.0)];
-        let Ok(mut place) = seat.place.try_lock() else {
+        let Some(mut place) = seat.place.try_lock() else {
             return false;
         };
         let visit = place.visit();
@@ -98,23 +124,77 @@ impl<T: CoreTask> Peers<T> {
         }
         visit != Visit::Refused
     }
+
+    /// Takes the task of `core` until the result is dropped. None if that core is not among those that `taking` names.
+    pub fn borrow(&self, core: CoreId, taking: Taking) -> Option<Lent<'_, T>> {
+        let seat = &self.seats[usize::from(core.0)];
+        let place = match taking {
+            Taking::Asleep if !seat.waker.is_asleep() => return None,
+            Taking::Asleep | Taking::Resting => seat.place.try_lock().filter(|it| it.is_resting),
+            Taking::Any => seat.place.try_lock().or_else(|| self.wait_for(seat)),
+        };
+        let place = place.filter(|place| place.task.is_some())?;
+        Some(Lent { seat, place })
+    }
+
+    #[cold]
+    fn wait_for<'a>(&self, seat: &'a Seat<T>) -> Option<MutexGuard<'a, Place<T>>> {
+        if seat.is_slow.load(Ordering::Relaxed) {
+            return None;
+        }
+        let _only = self.waiting.try_lock()?;
+        let place = seat.place.try_lock_for(PATIENCE);
+        seat.is_slow.store(place.is_none(), Ordering::Relaxed);
+        place
+    }
 }
 
 impl<T: CoreTask> Place<T> {
     fn visit(&mut self) -> Visit {
         let began = Instant::now();
-        let Some(task) = self.task.as_mut().filter(|_| began >= self.paused_until) else {
+        if !self.is_resting || self.task.is_none() || began < self.paused_until {
             return Visit::Refused;
-        };
-        let owners = self.allocated + self.added;
-        let own = allocator::replace_thread_allocated(owners);
-        let visit = task.visit();
-        self.added += allocator::replace_thread_allocated(own) - owners;
+        }
+        let visit = self.with(T::visit);
         let took = began.elapsed();
         if took >= LONG {
             self.paused_until = began + took + (took * PAUSE).min(LONGEST_PAUSE);
         }
         visit
+    }
+
+    /// Works with the task on another thread than its owner's.
+    #[inline]
+    fn with<R>(&mut self, work: impl FnOnce(&mut T) -> R) -> R {
+        let task = self.task.as_mut().expect("only a present task is lent");
+        let owners = self.allocated + self.added;
+        let own = allocator::replace_thread_allocated(owners);
+        let result = work(task);
+        self.added += allocator::replace_thread_allocated(own) - owners;
+        result
+    }
+}
+
+/// The task of another core, which waits for it meanwhile.
+pub struct Lent<'a, T> {
+    seat: &'a Seat<T>,
+    place: MutexGuard<'a, Place<T>>,
+}
+
+impl<T: CoreTask> Lent<'_, T> {
+    /// Works with the task.
+    #[inline]
+    pub fn with<R>(&mut self, work: impl FnOnce(&mut T) -> R) -> R {
+        self.place.with(work)
+    }
+
+    /// Returns the task to its owner, which is woken if it `has_work`.
+    pub fn give_back(self, has_work: bool) {
+        // An owner that waits must get its turn before the next loan.
+        MutexGuard::unlock_fair(self.place);
+        if has_work {
+            self.seat.waker.notify();
+        }
     }
 }
 
@@ -141,10 +221,13 @@ impl<'a, T> Owner<'a, T> {
         task.expect("the task stays in its seat until the owner is dropped")
     }
 
-    /// Allows visits until the next call of [`Owner::task`].
-    pub(super) fn lend(&mut self) {
+    /// Lends the task until the next call of [`Owner::task`]. A borrower that waits gets it first.
+    pub(super) fn lend(&mut self, is_resting: bool) {
         if let Some(mut place) = self.held.take() {
             place.allocated = allocator::thread_allocated();
+            place.is_resting = is_resting;
+            self.seat.is_slow.store(false, Ordering::Relaxed);
+            MutexGuard::unlock_fair(place);
         }
     }
 
@@ -157,8 +240,7 @@ impl<'a, T> Owner<'a, T> {
 impl<T> Seat<T> {
     #[inline(never)]
     fn take_back(&self) -> MutexGuard<'_, Place<T>> {
-        // After a visitor's panic all cores are stopped, and this one only has to reach its end.
-        let mut place = self.place.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut place = self.place.lock();
         let added = std::mem::take(&mut place.added);
         if added != 0 {
             allocator::replace_thread_allocated(allocator::thread_allocated() + added);
@@ -207,24 +289,47 @@ mod tests {
         assert!(!peers.visit(CORE), "before the start");
         let mut owner = Owner::new(&peers, CORE, Slow(Duration::ZERO));
         assert!(!peers.visit(CORE));
-        owner.lend();
+        owner.lend(true);
         owner.task();
         assert!(!peers.visit(CORE), "taken back");
-        owner.lend();
+        owner.lend(true);
         assert!(peers.visit(CORE));
         drop(owner);
-        assert!(peers.seats[0].place.lock().unwrap().task.is_none());
+        assert!(peers.seats[0].place.lock().task.is_none());
+    }
+
+    #[test]
+    fn a_core_with_work_is_lent_only_to_a_borrower_that_takes_any() {
+        let peers = Peers::new(&[Waker::new().unwrap()]);
+        let mut owner = Owner::new(&peers, CORE, Slow(Duration::ZERO));
+        owner.lend(false);
+        assert!(!peers.visit(CORE) && peers.borrow(CORE, Taking::Resting).is_none());
+        assert!(peers.borrow(CORE, Taking::Any).is_some());
+        owner.task();
+        owner.lend(true);
+        assert!(peers.borrow(CORE, Taking::Asleep).is_none());
+        assert!(peers.borrow(CORE, Taking::Resting).is_some());
+    }
+
+    #[test]
+    fn a_slow_tick_is_waited_for_once() {
+        let peers = Peers::new(&[Waker::new().unwrap()]);
+        let mut owner = Owner::new(&peers, CORE, Slow(Duration::ZERO));
+        let is_slow = || peers.seats[0].is_slow.load(Ordering::Relaxed);
+        assert!(peers.borrow(CORE, Taking::Any).is_none() && is_slow());
+        owner.lend(false);
+        assert!(!is_slow());
     }
 
     #[test]
     fn a_long_visit_is_followed_by_a_pause() {
         let (peers, began) = (Peers::new(&[Waker::new().unwrap()]), Instant::now());
         let mut owner = Owner::new(&peers, CORE, Slow(LONG));
-        owner.lend();
+        owner.lend(true);
         assert!(peers.visit(CORE));
         assert!(owner.place().paused_until >= began + PAUSE * LONG);
         owner.place().paused_until += Duration::from_secs(3600);
-        owner.lend();
+        owner.lend(true);
         assert!(!peers.visit(CORE));
     }
 }

@@ -12,6 +12,7 @@
 
 pub mod ask;
 pub mod background;
+pub(crate) mod borrowing;
 pub mod budget;
 pub mod clock;
 pub mod cron;
@@ -58,6 +59,7 @@ use tick_time::TickTime;
 use engine::effect::readers::Reader;
 use engine::limits::{AccessPolicy, Limits};
 use engine::order::block::{Block, Client};
+use engine::order::borrowing::Intake;
 use engine::order::core::Core;
 use engine::order::{Outcome, ShardId, Stamp, Tag};
 use engine::resp::elements::is_error;
@@ -172,6 +174,7 @@ impl ServerCore {
         let lua = core.scripting.pool.borrow().lua_bytes();
         core.tasks.working.count_lua(lua);
         core.set_slow_threshold();
+        borrowing::prepare(&mut core);
         let records = core.process.append_only.phase() == Phase::On;
         let log = &mut core.engine.shard().log;
         log.set_reader(Reader::AppendOnlyFile, records);
@@ -445,6 +448,13 @@ impl ServerCore {
 
     /// Ends a tick: runs background work in its time slice, resumes clients that may continue, and publishes side effects.
     pub fn end_tick(&mut self) {
+        self.work_on();
+        self.conclude_tick();
+    }
+
+    /// The first half of [`ServerCore::end_tick`], after which no client is served. [Deliveries](borrowing) may follow.
+    #[inline]
+    pub fn work_on(&mut self) {
         self.run_cron();
         self.run_sentinel();
         self.end_waits_in_time();
@@ -460,6 +470,11 @@ impl ServerCore {
         self.replay_some();
         self.follow_on();
         self.finish_takeovers();
+    }
+
+    /// The second half of [`ServerCore::end_tick`].
+    #[inline]
+    pub fn conclude_tick(&mut self) {
         self.record_effects();
         self.supply_replicas();
         if self.replication.has_replicas() {
@@ -513,6 +528,7 @@ impl ServerCore {
 
     /// Passes the pending messages for other cores to `send`.
     pub fn take_mail(&mut self, mut send: impl FnMut(ShardId, Mail)) {
+        borrowing::note_flush(self);
         let (log, state) = (&self.engine.shard_ref().log, &self.process.append_only);
         let is_replica = self.replication.is_following();
         let count = self.log.journaling.begin_flush(log, is_replica, state);
@@ -669,11 +685,22 @@ impl ServerCore {
     }
 
     pub(crate) fn make_ready(&mut self, conn: ConnId) {
-        self.outgoing.ready.push(conn);
+        self.outgoing.ready.push_back(conn);
     }
 
-    pub(crate) fn take_ready(&mut self) -> Vec<ConnId> {
-        std::mem::take(&mut self.outgoing.ready)
+    /// Number of connections that may continue.
+    pub(crate) fn ready_count(&self) -> usize {
+        self.outgoing.ready.len()
+    }
+
+    pub(crate) fn next_ready(&mut self) -> Option<ConnId> {
+        self.outgoing.ready.pop_front()
+    }
+
+    /// True while no client is served, as requests to other cores have to leave first.
+    #[inline]
+    pub(crate) fn is_input_stopped(&self) -> bool {
+        self.outgoing.is_flush_blocked || self.engine.intake() == Intake::Stopped
     }
 
     /// Protocol version of a client; RESP2 if it has disconnected.

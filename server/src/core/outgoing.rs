@@ -24,7 +24,7 @@ pub(crate) struct Outgoing {
     /// Connections that may continue, collected while a block of answers is handled.
     pub(super) resumable: Vec<(ConnId, Hold)>,
     /// Connections that were held and may continue.
-    pub(super) ready: Vec<ConnId>,
+    pub(super) ready: VecDeque<ConnId>,
     pub(super) buffers: ReplyBuffers,
     /// Connections to other servers.
     pub(crate) peers: Links,

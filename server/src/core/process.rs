@@ -85,7 +85,7 @@ pub struct Process {
     pub(crate) links: Links,
     /// Memory held by clients, for `maxmemory-clients`.
     pub client_sizes: SharedClientSizes,
-    /// Number of cores that serve local clients.
+    /// Number of cores that serve active clients.
     pub balance: Balance,
     /// Number of monitoring clients (MONITOR) on each core.
     pub monitors: Monitors,

@@ -6,36 +6,36 @@
 //! Clients, sockets, scripts and periodic work are left to the core's own thread.
 
 use engine::order::Tag;
+use engine::order::borrowing::MOST_WORDS;
 use engine::time::SteadyMillis;
 
 use super::ServerCore;
 use super::mail::Request;
 
-/// Largest number of words in the messages of a visit. More take longer to run than a wake-up does.
-const MOST_WORDS: usize = 512;
-
 impl ServerCore {
     /// True if a visitor may run `request`. `words` counts the words of all requests of the visit.
     pub fn is_brief(&self, request: &Request, words: &mut usize) -> bool {
         let Request::Block(block) = request else {
-            return false;
+            return matches!(request, Request::TellLog) && !self.process.is_shutting_down();
         };
         *words += block.words();
         *words <= MOST_WORDS && self.engine.is_brief(block) && !self.process.is_shutting_down()
     }
 
-    /// Runs a request for which [`ServerCore::is_brief`] is true. Answers for the core's own clients stay in its mail.
+    /// Runs a request that a visitor or borrower may run. Answers for the core's own clients stay in its mail.
     pub fn take_brief(&mut self, tag: Tag, request: Request) {
-        let Request::Block(block) = request else {
-            unreachable!("only blocks are brief");
-        };
-        self.run_block(tag, block);
+        match request {
+            Request::Block(block) => self.run_block(tag, block),
+            Request::TellLog => self.ask_for_log(),
+            _ => unreachable!("other requests need the core's own thread"),
+        }
         self.notify_readers(None);
     }
 
     /// Ends a visit, in place of [`ServerCore::end_tick`].
     pub fn end_visit(&mut self) {
         self.evict_if_due();
+        self.publish_script_traces(None);
         self.publish_effects();
         self.record_effects();
         self.statistics.counts.core_visits += 1;
@@ -48,6 +48,7 @@ impl ServerCore {
         has_output
             || self.has_work()
             || self.next_round().is_some()
+            || self.engine.has_snapshot_reservations()
             || self.engine.shard_ref().retired() > 0
             || self.next_wake() < planned
     }

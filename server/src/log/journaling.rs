@@ -101,6 +101,16 @@ impl Journaling {
         self.blocks.0 += u64::from(std::mem::take(&mut block.is_counted));
     }
 
+    /// Holds the horizon back until this core's next report, as a counted block does. A loan begins with this, before its time is
+    /// read: its writes on several cores belong together.
+    #[inline]
+    pub(crate) fn hold_horizon(&mut self, log: &ShardLog, state: &AppendOnlyState) {
+        if is_on(log) {
+            state.horizon.count_block(self.me);
+            self.blocks.0 += 1;
+        }
+    }
+
     /// Notes that output may now report the writes of other cores.
     #[inline]
     pub(crate) fn learn(&mut self, log: &ShardLog, state: &AppendOnlyState) {

@@ -11,7 +11,7 @@ pub(crate) struct CoreScripts {
     /// Lua machines of this core.
     pub(crate) pool: Rc<RefCell<Pool>>,
     /// Scripts and transactions that run under locks of several shards.
-    pub(super) cross_shard: CrossShardRuns,
+    pub(crate) cross_shard: CrossShardRuns,
 }
 
 impl CoreScripts {

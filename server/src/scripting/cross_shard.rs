@@ -97,6 +97,11 @@ pub(crate) struct CrossShardRuns {
 }
 
 impl CrossShardRuns {
+    /// True if one of them holds all locks or waits for them.
+    pub(crate) fn need_all_locks(&self) -> bool {
+        self.open.values().any(|run| !run.is_undoable)
+    }
+
     /// Stores one that waits for its locks, for a command or for its next time slice.
     fn put(&mut self, exclusive: Exclusive, run: Box<CrossShardRun>) {
         if matches!(&run.state, State::Script(_, waits) if waits.pause == Pause::Long) {

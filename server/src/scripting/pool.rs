@@ -44,6 +44,9 @@ const KEPT: usize = 4;
 /// Machines that use more memory than this, in bytes, are discarded after their script.
 const KEPT_BYTES: usize = 64 << 20;
 
+/// Time after which a script pauses if other cores wait for it.
+const LOAN: Duration = Duration::from_millis(1);
+
 /// Error raised in a script that is rolled back, to run again under more locks.
 const UNDONE: &str = "ERR this run is undone";
 /// Error raised in a script that SCRIPT KILL or FUNCTION KILL terminates.
@@ -237,14 +240,13 @@ impl Pool {
                 self.end(machine, stack)
             }
             Turn::Paused(mut running, pause) => {
-                // A script that often calls other shards yields often, so its time slice never ends. It still counts as slow
-                // when its total time exceeds the threshold.
+                // A script yields for several reasons. It counts as slow when its total time exceeds the threshold.
                 let patience = self.patience();
                 let is_long = |context: &CallContext| {
                     patience.is_some_and(|patience| context.began.elapsed() >= patience)
                 };
                 running.context().memory.count();
-                if pause == Pause::Long || is_long(&running.context()) {
+                if is_long(&running.context()) {
                     running.context().time = None;
                     let (origin, has_written) =
                         (running.context().origin, running.context().has_written);
@@ -344,7 +346,10 @@ impl Pool {
         context.key_recorder = learns.then(|| KeyRecorder::of(&context.words));
         context.began = Instant::now();
         context.turn_began = context.began;
-        context.patience = self.patience();
+        context.patience = match script_shard.delays_other_cores() {
+            true => Some(LOAN),
+            false => self.patience(),
+        };
         let Wanted {
             sha,
             function,
@@ -601,6 +606,18 @@ impl ScriptRunner for Shared {
         }
         let step = pool.go_on(waits, None, script_shard);
         pool.settle(step, out)
+    }
+
+    fn cancel(&mut self) {
+        let mut pool = self.0.borrow_mut();
+        if let Some((running, sha)) = pool.paused.take() {
+            let pause = Pause::Long;
+            pool.undo(SuspendedScript {
+                running,
+                sha,
+                pause,
+            });
+        }
     }
 }
 

@@ -1,9 +1,9 @@
-//! Chooses the number of cores that serve local clients, those on this machine: as few as their load allows.
+//! Chooses the number of cores that serve active clients: as few as their load allows.
 //!
-//! A local client wakes a sleeping core with its own thread, and needs a processor itself. So one busy core serves it faster and
-//! with less work than several that sleep between their requests. The other cores keep their shards, and are mostly visited.
+//! A wake-up costs as much as fifty commands. So one busy core serves clients with less work than several that sleep between their
+//! requests. The other cores keep their shards, and are mostly borrowed.
 //!
-//! Each core with local clients reports its load. The report may change the number, which clients then follow by a
+//! Each core with active clients reports its load. The report may change the number, which clients then follow by a
 //! [handover](super::handover).
 
 mod on_core;
@@ -43,7 +43,7 @@ impl Balance {
         }
     }
 
-    /// Number of cores that serve active local clients. They are those with the lowest numbers.
+    /// Number of cores that serve active clients. They are those with the lowest numbers.
     #[inline]
     pub(crate) fn serving(&self, settings: &Settings) -> u16 {
         match settings.threads.local_client_shards {
@@ -68,7 +68,7 @@ impl Balance {
 /// Measures the load of one core.
 #[derive(Debug, Default)]
 pub(crate) struct LoadMeter {
-    /// True if an active local client has sent something since the last reading.
+    /// True if an active client has sent something since the last reading.
     pub(super) has_local_load: bool,
     /// Time and result of the last reading.
     last: Option<(SteadyMillis, ThreadTimes)>,

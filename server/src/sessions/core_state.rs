@@ -26,7 +26,7 @@ pub(crate) struct CoreSessions {
     pub(crate) peaks: Peaks,
     /// Requests parsed in advance for the connection that is being served.
     pub(crate) batch: Batch,
-    /// Load of this core's thread, while it serves local clients.
+    /// Load of this core's thread, while it serves active clients.
     pub(super) load: LoadMeter,
     /// Clients that are about to move to other cores.
     pub(crate) departures: Departures,

@@ -215,9 +215,9 @@ impl ServerCore {
     ) {
         connection.pipeline.travel(self.clock.logical, id, muted);
         match submitted {
-            Submitted::PendingAlone => connection.hold = Hold::Script,
+            Submitted::PendingAlone => connection.hold = Hold::Earlier,
             Submitted::NeedsKeyLocks => {
-                connection.hold = Hold::Script;
+                connection.hold = Hold::Earlier;
                 self.run_declared(request, id, args);
             }
             Submitted::NeedsAllLocks => {

@@ -1,4 +1,4 @@
-//! Handover of a client to another core, so that local clients follow the [balance](super::balance).
+//! Handover of a client to another core, so that active clients follow the [balance](super::balance).
 //!
 //! ```text
 //!   old core   hold the input · wait until all replies are sent · detach the socket · send the connection

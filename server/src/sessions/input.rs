@@ -55,6 +55,8 @@ pub(crate) struct ClientInput {
     may_block: bool,
     /// True while the runtime does not read from the socket.
     is_paused: bool,
+    /// True while the client is among those that the core will serve without further input.
+    is_ready: bool,
     /// True if the client has closed its sending side.
     has_ended: bool,
 }
@@ -73,6 +75,7 @@ impl Default for ClientInput {
             held_back: Vec::new(),
             may_block: false,
             is_paused: false,
+            is_ready: false,
             has_ended: false,
         }
     }
@@ -176,6 +179,11 @@ impl ClientInput {
     /// Notes that the client has closed its sending side.
     pub(super) fn end(&mut self) {
         self.has_ended = true;
+    }
+
+    /// True if buffered commands only wait for their turn.
+    pub(super) fn goes_on_soon(&self) -> bool {
+        self.is_ready && !self.is_empty()
     }
 
     /// Notes that the runtime does not read from the socket until the client's hold ends.

@@ -47,8 +47,7 @@ impl ServerCore {
         let user = self.users.users.default_user().clone();
         let mut connection = Connection::new(conn, self.me(), id, peer, local, self.steady, user);
         connection.socket.descriptor = descriptor;
-        let is_local = descriptor.is_some() && connection.socket.peer.is_local();
-        connection.mobility = Mobility::new(is_local && self.process.cores > 1);
+        connection.mobility = Mobility::new(descriptor.is_some() && self.process.cores > 1);
         self.measure_memory(&mut connection);
         self.connections.put(Box::new(connection));
     }
@@ -63,13 +62,12 @@ impl ServerCore {
         self.settings.network.protected_mode && is_open && !peer.is_local()
     }
 
-    /// The client has reset its connection. Commands that were held only for a handover still run, as they would have without it.
+    /// The client has reset its connection. Commands that waited only for a handover or for their turn still run, as they would
+    /// have without that.
     pub fn broke(&mut self, conn: ConnId) {
-        if self
-            .connections
-            .get(conn)
-            .is_some_and(|it| it.hold == Hold::Handover)
-        {
+        if self.connections.get(conn).is_some_and(|it| {
+            matches!(it.hold, Hold::Handover | Hold::None) && !it.input.is_empty()
+        }) {
             self.release_at_once(conn, Hold::Handover);
         }
         self.closed(conn);
@@ -134,9 +132,12 @@ impl ServerCore {
         if connection.has_given_up(self.steady) {
             return self.close_after_reply(conn);
         }
-        let is_held = connection.hold != Hold::None;
-        if !is_held && (connection.input.is_empty() || !self.outgoing.is_flush_blocked) {
-            self.close_after_reply(conn);
+        if connection.hold != Hold::None {
+            return;
+        }
+        match connection.input.is_empty() || !self.is_input_stopped() {
+            true => self.close_after_reply(conn),
+            false => self.make_ready(conn),
         }
     }
 

@@ -89,7 +89,7 @@ pub enum Hold {
     UnderWay,
     /// Earlier commands must be answered first: a script that may have to be rolled back and run again, or a command that the
     /// journal's horizon does not wait for.
-    Script,
+    Earlier,
     /// The client moves to another core, once its earlier commands are answered.
     Handover,
     /// The connection is about to be closed. Further input is ignored.
@@ -151,7 +151,7 @@ pub struct Connection {
     pub blocked: Option<Blocked>,
     /// Memory use when it was last measured.
     client_size: ClientSize,
-    /// Relation to the cores that serve local clients.
+    /// Relation to the cores that serve active clients.
     mobility: Mobility,
     /// MULTI, EXEC and WATCH.
     pub(crate) transaction: ClientTransaction,
@@ -319,7 +319,7 @@ impl Connection {
     fn ended_hold(&self) -> Option<Hold> {
         let goes_on = match self.hold {
             Hold::UnderWay => self.pipeline.depth() <= self.output.expectation.most_under_way() / 2,
-            Hold::Script => self.pipeline.is_idle(),
+            Hold::Earlier => self.pipeline.is_idle(),
             _ => false,
         };
         goes_on.then_some(self.hold)

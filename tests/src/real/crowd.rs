@@ -67,7 +67,7 @@ pub fn at_once(prepare: &[&[&str]], kinds: &[Kind<'_>]) -> Server {
     server
 }
 
-/// Changes the number of cores that serve local clients all the time, while `goes_on` returns true.
+/// Changes the number of cores that serve active clients all the time, while `goes_on` returns true.
 ///
 /// # Panics
 /// If the server refuses that.

@@ -53,7 +53,7 @@ impl Server {
         // Options for all servers of a test run, such as `--io-backend epoll`.
         let more = std::env::var("DARTER_OPTIONS").unwrap_or_default();
         let more: Vec<&str> = more.split_whitespace().collect();
-        // Clients on all cores are the harder case. By default the few local clients of a test would gather on one.
+        // Clients on all cores are the harder case. By default the few clients of a test would gather on one.
         let spread = ["--shards", &shards, "--local-client-shards", &shards];
         let options = [&spread[..], &more, options].concat();
         Server::run(command, &options)

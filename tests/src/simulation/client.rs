@@ -3,6 +3,7 @@
 use engine::command::args::OwnedArgs;
 use engine::command::table::{CommandId, table};
 use engine::order::block::Client as ClientPlace;
+use engine::order::borrowing::Borrowed;
 use engine::order::core::{Core, Queued, Request, Submitted, Watching};
 use engine::order::pipeline::Pipeline;
 use engine::order::{ExecReply, Outcome, Stamp, UnblockReason};
@@ -308,7 +309,13 @@ impl Client {
     }
 
     /// Handles the end of a transaction.
-    pub(super) fn finish(&mut self, core: &mut Core, place: u32, outcome: Outcome) {
+    pub(super) fn finish(
+        &mut self,
+        core: &mut Core,
+        place: u32,
+        outcome: Outcome,
+        borrowed: &mut dyn Borrowed,
+    ) {
         let reply = match outcome {
             Outcome::Reply(reply) => reply,
             Outcome::Shared(_) => unreachable!("the simulation has no large strings"),
@@ -333,7 +340,7 @@ impl Client {
                     cross_shard_run.find(|cross_shard_run| cross_shard_run.holds(exclusive));
                 return cross_shard_run
                     .expect("the request is still open")
-                    .go_on(core, pieces);
+                    .go_on(core, pieces, borrowed);
             }
             Outcome::Released(exclusive) => {
                 let mut ended = self

@@ -6,6 +6,7 @@
 //! ```
 
 use engine::order::block::{Block, OpKind};
+use engine::order::borrowing::LoanRole;
 use engine::order::core::Core;
 use engine::order::{LogicalTime, ShardId, Stamp, Tag};
 use engine::random::Random;
@@ -16,18 +17,20 @@ use super::client::{Client, NOW};
 use super::eviction::{Eviction, evicts, take_evictions};
 use super::fault::Fault;
 use super::history::Moment;
+use super::loans::{self, Others};
 use super::log::Log;
 use super::mesh::{Envelope, Mesh};
 use super::snapshot;
 
 /// Next step of a core.
-enum Phase {
+pub(super) enum Phase {
     Reap,
     ReadClock,
     WaitForFlags { reading: Stamp, others: Vec<usize> },
     Drain { senders: Vec<usize> },
     Run,
     Serve,
+    Borrow(loans::Step),
     Collect,
     RaiseFlag { stamp: Option<Stamp> },
     ReadStamp,
@@ -39,7 +42,7 @@ enum Phase {
 pub(super) struct SimCore {
     me: usize,
     pub engine: Core,
-    time: LogicalTime,
+    pub time: LogicalTime,
     phase: Phase,
     /// Visible blocks that were not run yet: stamp, sender, place, block.
     inbox: Vec<(Stamp, usize, usize, Block)>,
@@ -48,11 +51,22 @@ pub(super) struct SimCore {
     /// True if the last flush did not fit into the rings.
     blocked: bool,
     evictions: Vec<Eviction>,
+    /// Answers that a loan has taken out of the rings, with their senders.
+    pub answers: Vec<(usize, Block)>,
+    /// The core that has borrowed this one. It runs no step meanwhile.
+    pub lent_to: Option<usize>,
+    /// True while it borrows others, and all have taken the same time.
+    pub has_loan_time: bool,
+    /// Number of its deliveries.
+    pub deliveries: usize,
 }
 
 /// Context for a step of a core.
 pub(super) struct Surroundings<'w> {
     pub mesh: &'w mut Mesh,
+    pub others: Others<'w>,
+    /// Chance that a tick borrows the receivers of its requests, in percent.
+    pub loans: u64,
     pub clients: &'w mut [Client],
     pub names: &'w [String],
     pub dice: &'w mut Random,
@@ -74,12 +88,17 @@ impl SimCore {
             outbox: (0..cores).map(|_| Default::default()).collect(),
             blocked: false,
             evictions: Vec::new(),
+            answers: Vec::new(),
+            lent_to: None,
+            has_loan_time: false,
+            deliveries: 0,
         }
     }
 
     /// True if it has nothing to run or to send.
     pub(super) fn is_idle(&self) -> bool {
         self.inbox.is_empty()
+            && self.answers.is_empty()
             && !self.engine.has_snapshot_reservations()
             && !self.engine.has_outgoing()
             && !self.engine.has_paused()
@@ -89,8 +108,49 @@ impl SimCore {
                 .all(|(requests, answers)| requests.is_empty() && answers.is_empty())
     }
 
+    /// True if it can be borrowed.
+    pub(super) fn is_between_ticks(&self) -> bool {
+        let has_begun = !matches!(self.phase, Phase::Reap | Phase::ReadClock);
+        !has_begun && !self.blocked && self.lent_to.is_none()
+    }
+
+    /// True between the end of its work and the end of its flush.
+    pub(super) fn is_flushing(&self) -> bool {
+        use Phase::{Collect, Publish, RaiseFlag, ReadStamp};
+        matches!(
+            self.phase,
+            Collect | RaiseFlag { .. } | ReadStamp | Publish { .. }
+        )
+    }
+
+    /// Ends its part as a lender; a flush follows. Returns its number.
+    pub(super) fn get_back(&mut self) -> usize {
+        self.engine.set_loan(LoanRole::None);
+        (self.lent_to, self.phase) = (None, Phase::Collect);
+        self.me
+    }
+
+    /// Takes the logical time of a loan, and empties its rings.
+    pub(super) fn take_time(&mut self, reading: Stamp, mesh: &mut Mesh) {
+        self.engine.begin_tick(self.time.take(reading));
+        (0..self.outbox.len()).for_each(|sender| self.empty_ring(sender, mesh));
+    }
+
+    fn empty_ring(&mut self, sender: usize, mesh: &mut Mesh) {
+        while let Some(envelope) = mesh.take(sender, self.me) {
+            let answers = envelope.answers.into_iter();
+            self.answers.extend(answers.map(|block| (sender, block)));
+            for (place, block) in envelope.requests.into_iter().enumerate() {
+                self.inbox.push((envelope.stamp, sender, place, block));
+            }
+        }
+    }
+
     /// Runs one step.
     pub(super) fn step(&mut self, around: &mut Surroundings<'_>) {
+        if self.lent_to.is_some() {
+            return;
+        }
         let phase = std::mem::replace(&mut self.phase, Phase::Reap);
         self.phase = match phase {
             Phase::Reap => self.reap(around),
@@ -99,6 +159,7 @@ impl SimCore {
             Phase::Drain { senders } => self.drain(senders, around),
             Phase::Run => self.run_next(around),
             Phase::Serve => self.serve(around),
+            Phase::Borrow(step) => loans::step(self, step, around),
             Phase::Collect => self.collect(around),
             Phase::RaiseFlag { stamp } => {
                 around.mesh.flushing[self.me] = true;
@@ -123,8 +184,10 @@ impl SimCore {
             Phase::Publish { stamp, receivers } => self.publish(stamp, receivers, around),
             Phase::Reply => self.reply(around),
         };
-        let gone = take_evictions(self.engine.shard(), around.names, around.now);
-        self.evictions.extend(gone);
+        for core in around.others.lenders().chain([self]) {
+            let gone = take_evictions(core.engine.shard(), around.names, around.now);
+            core.evictions.extend(gone);
+        }
     }
 
     /// Keys that it has evicted since the last call.
@@ -182,18 +245,14 @@ impl SimCore {
         let Some(sender) = senders.pop() else {
             return Phase::Run;
         };
-        while let Some(envelope) = around.mesh.take(sender, self.me) {
-            for answers in envelope.answers {
-                self.take_answers(answers, around);
-            }
-            for (place, block) in envelope.requests.into_iter().enumerate() {
-                self.inbox.push((envelope.stamp, sender, place, block));
-            }
+        self.empty_ring(sender, around.mesh);
+        for (_, answers) in std::mem::take(&mut self.answers) {
+            self.take_answers(answers, around);
         }
         Phase::Drain { senders }
     }
 
-    fn take_answers(&mut self, answers: Block, around: &mut Surroundings<'_>) {
+    pub(super) fn take_answers(&mut self, answers: Block, around: &mut Surroundings<'_>) {
         let clients = &mut *around.clients;
         self.engine.take_answers(answers, &mut |client, reply| {
             clients[client.connection as usize].answer(client.place, &reply);
@@ -207,13 +266,22 @@ impl SimCore {
                 &mut self.engine,
                 client.place,
                 outcome,
+                &mut around.others,
             );
         }
     }
 
-    /// Runs the next block whose stamp is below the logical time.
     fn run_next(&mut self, around: &mut Surroundings<'_>) -> Phase {
-        let ignores_stamps = around.fault == Fault::StampsNotCompared;
+        if !self.run_first(around.fault) {
+            return Phase::Serve;
+        }
+        self.take_own_answers(around);
+        Phase::Run
+    }
+
+    /// Runs the next block whose stamp is below the logical time. Returns false if there is none.
+    pub(super) fn run_first(&mut self, fault: Fault) -> bool {
+        let ignores_stamps = fault == Fault::StampsNotCompared;
         let below = |stamp: Stamp| ignores_stamps || stamp < self.time.now();
         let visible = self
             .inbox
@@ -227,7 +295,7 @@ impl SimCore {
                 .map(|(index, _)| index),
         };
         let Some(index) = first else {
-            return Phase::Serve;
+            return false;
         };
         let (stamp, sender, place, block) = self.inbox.remove(index);
         let tag = Tag {
@@ -236,8 +304,7 @@ impl SimCore {
             place: place as u32,
         };
         self.engine.run_block(tag, block, NOW);
-        self.take_own_answers(around);
-        Phase::Run
+        true
     }
 
     /// Processes answers of this core to itself, except for some that are sent through the mesh, which is also allowed.
@@ -270,8 +337,12 @@ impl SimCore {
             .collect();
         if waiting.is_empty() || self.blocked {
             self.take_finished(around);
+            let has_time = self.has_loan_time;
+            let may_borrow = around.loans > 0 && !self.blocked;
             return if fault == Fault::RepliesBeforeFlush {
                 self.reply_at_once(around)
+            } else if has_time || (may_borrow && around.dice.below(100) < around.loans) {
+                Phase::Borrow(loans::Step::Take { has_time })
             } else {
                 Phase::Collect
             };

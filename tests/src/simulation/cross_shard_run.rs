@@ -9,6 +9,7 @@ use engine::command::args::OwnedArgs;
 use engine::command::execute::execute;
 use engine::command::spec::Run;
 use engine::command::table::table;
+use engine::order::borrowing::Borrowed;
 use engine::order::core::{Core, Queued, Request, Watching};
 use engine::order::{Exclusive, ExecReply, ShardTask};
 use engine::resp::elements::bulk;
@@ -100,7 +101,12 @@ impl CrossShardRun {
     }
 
     /// Continues after the locks were granted, or after the last command has run.
-    pub(super) fn go_on(&mut self, core: &mut Core, pieces: Vec<ExecReply>) {
+    pub(super) fn go_on(
+        &mut self,
+        core: &mut Core,
+        pieces: Vec<ExecReply>,
+        borrowed: &mut dyn Borrowed,
+    ) {
         for piece in pieces {
             let ExecReply::Reply(_, reply) = piece else {
                 unreachable!("only commands on data are queued here")
@@ -111,7 +117,7 @@ impl CrossShardRun {
             }
         }
         loop {
-            if let Some(command) = self.program_goes_on(core) {
+            if let Some(command) = self.program_goes_on(core, borrowed) {
                 let called = command.command.expect("every simulated command exists");
                 if !core.covers(self.exclusive, called, &command.args.as_args()) {
                     return core.give_up(self.exclusive);
@@ -130,10 +136,10 @@ impl CrossShardRun {
     }
 
     /// Continues the running program. Returns the next command for another shard.
-    fn program_goes_on(&mut self, core: &mut Core) -> Option<Queued> {
+    fn program_goes_on(&mut self, core: &mut Core, borrowed: &mut dyn Borrowed) -> Option<Queued> {
         let mut execution = self.running.take()?;
         loop {
-            let mut script_shard = core.shard_for_script(self.exclusive, NOW);
+            let mut script_shard = core.shard_for_script(self.exclusive, NOW, borrowed);
             let script_shard = script_shard.as_mut().expect("the locks are held");
             match call_here(&mut execution, script_shard) {
                 Next::Call(args) => {

@@ -37,6 +37,10 @@ pub enum Fault {
     LockedEvicted,
     /// Clients that wait until their writes are in the log are answered as soon as these are decided.
     AnsweredUntold,
+    /// Requests are delivered to a borrowed shard before it has run its earlier messages.
+    LenderBehind,
+    /// A borrower serves clients at its new logical time while their earlier commands are not delivered yet.
+    ServedBeforeDelivery,
     /// Replies are sent before the flush of their tick. This is harmless unless clients are blocked: everything a reply tells
     /// has been run, or its keys stay locked until the flush arrives. But a client must not learn that it stopped waiting
     /// before its shards do. Only one run in some thousands detects this, so not every search must.
@@ -45,7 +49,7 @@ pub enum Fault {
 
 impl Fault {
     /// Faults that the checks must detect.
-    pub const NOTICEABLE: [Fault; 16] = [
+    pub const NOTICEABLE: [Fault; 18] = [
         Fault::NoFlagWait,
         Fault::StampBeforeFlag,
         Fault::StampsNotCompared,
@@ -62,5 +66,15 @@ impl Fault {
         Fault::UndoUnheard,
         Fault::LockedEvicted,
         Fault::AnsweredUntold,
+        Fault::LenderBehind,
+        Fault::ServedBeforeDelivery,
     ];
+
+    /// True if cores may borrow each other in a run with this fault. Most faults are injected into messages.
+    pub(super) fn allows_loans(self) -> bool {
+        matches!(
+            self,
+            Fault::None | Fault::LenderBehind | Fault::ServedBeforeDelivery
+        )
+    }
 }

@@ -15,6 +15,7 @@ mod fault;
 mod following;
 mod history;
 mod linear;
+mod loans;
 mod log;
 mod mesh;
 mod model;
@@ -77,6 +78,8 @@ pub struct Figures {
     pub programs: usize,
     /// Number of programs that were rolled back, because they needed more than their shard.
     pub undone: usize,
+    /// Number of deliveries to borrowed shards.
+    pub deliveries: usize,
     /// Number of evicted keys.
     pub evicted: usize,
     /// Number of states in the search for a linear order.
@@ -93,6 +96,7 @@ impl Figures {
         self.left += one.left;
         self.programs += one.programs;
         self.undone += one.undone;
+        self.deliveries += one.deliveries;
         self.evicted += one.evicted;
         self.states_searched += one.states_searched;
     }
@@ -104,7 +108,7 @@ pub fn run(seed: u64, fault: Fault) -> Result<Figures, Failure> {
         let mut world = world::World::new(seed, fault);
         let steps = world.run_to_the_end()?;
         let (served, left) = world.waits();
-        let undone = world.undone();
+        let (undone, deliveries) = (world.undone(), world.deliveries());
         let history = world.into_history()?;
         let states_searched = linear::search(&history)?;
         Ok(Figures {
@@ -115,6 +119,7 @@ pub fn run(seed: u64, fault: Fault) -> Result<Figures, Failure> {
             left,
             programs: history.programs(),
             undone,
+            deliveries,
             evicted: history.evictions.iter().map(Vec::len).sum(),
             states_searched,
         })

@@ -64,6 +64,10 @@ impl ScriptRunner for StandIn {
         let execution = self.paused.take().expect("an execution is paused");
         self.go(execution, script_shard, out)
     }
+
+    fn cancel(&mut self) {
+        self.paused = None;
+    }
 }
 
 /// Runs commands on `script_shard` until one needs another shard, or there is another action.

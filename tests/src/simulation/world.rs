@@ -22,6 +22,7 @@ use super::eviction::Pressure;
 use super::fault::Fault;
 use super::following::FOLLOW;
 use super::history::{History, Moment};
+use super::loans::Others;
 use super::log::Log;
 use super::mesh::Mesh;
 use super::model::CLIENTS;
@@ -52,6 +53,8 @@ pub(super) struct World {
     longest_stall: u64,
     /// See [`Surroundings::patience`].
     patience: u64,
+    /// See [`Surroundings::loans`].
+    loans: u64,
     log: Log,
     /// Memory pressure of each core.
     pressures: Vec<Pressure>,
@@ -105,6 +108,7 @@ impl World {
             stalls: [400, 100, 30][dice.below(3) as usize],
             longest_stall: [300, 1000][dice.below(2) as usize],
             patience: [u64::MAX, u64::MAX, 500, 40][dice.below(4) as usize],
+            loans: [0, 50, 100][(seed % 3) as usize] * u64::from(fault.allows_loans()),
             log: Log::new(cores, log_is_awaited),
             evictions: if mix.evicts { MOST_EVICTIONS } else { 0 },
             pressures,
@@ -185,6 +189,11 @@ impl World {
         self.clients.iter().map(|client| client.undone).sum()
     }
 
+    /// Number of deliveries to borrowed shards.
+    pub(super) fn deliveries(&self) -> usize {
+        self.cores.iter().map(|core| core.deliveries).sum()
+    }
+
     fn step(&mut self, step: usize) {
         if self.evictions > 0 && self.dice.below(100) == 0 {
             self.evictions -= 1;
@@ -206,12 +215,14 @@ impl World {
         if self.dice.below(one_of) == 0 {
             self.stalled_until[actor] = step + 20 + self.dice.below(self.longest_stall) as usize;
         }
-        let Some(core) = self.cores.get_mut(actor) else {
-            let client = actor - self.cores.len();
-            return self.clients[client].send(&mut self.dice, step as u64);
+        let cores = self.cores.len();
+        let (before, [core, after @ ..]) = self.cores.split_at_mut(actor.min(cores)) else {
+            return self.clients[actor - cores].send(&mut self.dice, step as u64);
         };
         core.step(&mut Surroundings {
             mesh: &mut self.mesh,
+            others: Others { before, after },
+            loans: self.loans,
             clients: &mut self.clients,
             names: &self.names,
             dice: &mut self.dice,

@@ -20,7 +20,7 @@ pub enum Mail<T, R> {
 }
 
 /// A reading of the clock, below which all messages for a core are visible to it.
-#[derive(Debug)]
+#[derive(Clone, Copy, Debug)]
 pub struct Visible(Stamp);
 
 /// This core's ends of the rings, ordered by the core at the other end.
@@ -210,9 +210,29 @@ impl<T: Send, R: Send, C: Clock, W: Fn(ShardId)> Port<T, R, C, W> {
         is_accepted.then_some(visible)
     }
 
+    /// The first half of [`Port::receive`]: reads the clock, and takes visible mail out of the rings.
     #[inline]
-    fn collect(&mut self) -> Visible {
+    pub fn collect(&mut self) -> Visible {
         let visible = self.wait_for_flushes();
+        self.drain_rings();
+        visible
+    }
+
+    /// As [`Port::collect_if`], with the reading of another core, which has published nothing since. Replies are not examined.
+    /// Returns false, too, if this core has had that time already.
+    pub fn collect_at(&mut self, visible: Visible, accepts: impl FnMut(&T) -> bool) -> bool {
+        self.drain_rings();
+        let messages = self.inbox.iter().flatten().map(|(_, message)| message);
+        self.is_new(visible) && { messages }.all(accepts)
+    }
+
+    /// True if a reading is later than every time that this core has used, including the one after its logical time.
+    pub fn is_new(&self, visible: Visible) -> bool {
+        visible.0 > self.time.now().next() && self.time.may_take(visible.0)
+    }
+
+    #[inline]
+    fn drain_rings(&mut self) {
         for (ring, sender) in self.ends.incoming.iter_mut().zip((0..).map(ShardId)) {
             ring.drain(|block| {
                 match block.replies.is_empty() {
@@ -231,7 +251,6 @@ impl<T: Send, R: Send, C: Clock, W: Fn(ShardId)> Port<T, R, C, W> {
                 }
             });
         }
-        visible
     }
 
     /// The second half of [`Port::receive`]. Invariant: nothing was published since `visible` was obtained.
@@ -241,8 +260,19 @@ impl<T: Send, R: Send, C: Clock, W: Fn(ShardId)> Port<T, R, C, W> {
         visible: Visible,
         deliver: &mut impl FnMut(&mut Outbox<T, R>, Mail<T, R>),
     ) -> Stamp {
+        self.deliver_from(visible, |_| true, deliver)
+    }
+
+    /// As [`Port::deliver`], but replies stay for a later call unless `is_wanted` is true for their sender.
+    #[inline]
+    pub fn deliver_from(
+        &mut self,
+        visible: Visible,
+        is_wanted: impl Fn(ShardId) -> bool,
+        deliver: &mut impl FnMut(&mut Outbox<T, R>, Mail<T, R>),
+    ) -> Stamp {
         let (time, outbox) = (self.time.take(visible.0), &mut self.outbox);
-        for (sender, mut replies) in self.replies.drain(..) {
+        for (sender, mut replies) in self.replies.extract_if(.., |(from, _)| is_wanted(*from)) {
             for reply in replies.drain(..) {
                 deliver(outbox, Mail::Reply(sender, reply));
             }
@@ -390,6 +420,28 @@ mod tests {
         ports[0].flush().unwrap();
         assert!(ports[1].collect_if(|_| true).is_none() && ports[1].has_mail());
         assert_eq!(received(&mut ports[1]), [Mail::Reply(ShardId(0), 'r')]);
+    }
+
+    #[test]
+    fn a_core_takes_the_time_of_another_once_and_keeps_its_replies() {
+        let mut ports = ports(3, 4);
+        ports[2].send(ShardId(1), 'a');
+        ports[2].reply(ShardId(1), 'r');
+        ports[2].flush().unwrap();
+        let visible = ports[0].collect();
+        ports[2].send(ShardId(1), 'b');
+        ports[2].flush().unwrap();
+        assert!(!ports[1].collect_at(visible, |message| *message == 'a'));
+        assert!(ports[1].collect_at(visible, |_| true));
+        let mut mail = Vec::new();
+        ports[1].deliver_from(visible, |_| false, &mut |_, item| mail.push(item));
+        assert!(matches!(mail[..], [Mail::Message(_, 'a')]));
+        assert!(!ports[1].collect_at(visible, |_| true));
+        let rest = received(&mut ports[1]);
+        assert!(matches!(
+            rest[..],
+            [Mail::Reply(_, 'r'), Mail::Message(_, 'b')]
+        ));
     }
 
     #[test]

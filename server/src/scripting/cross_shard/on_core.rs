@@ -11,6 +11,7 @@ use engine::command::args::{Args, OwnedArgs};
 use engine::command::spec::Run;
 use engine::command::table::{CommandId, table};
 use engine::order::block::Client;
+use engine::order::borrowing::{Borrowed, NoShards};
 use engine::order::core::{Queued, Request, Watching};
 use engine::order::script::Start;
 use engine::order::{Exclusive, ExecReply};
@@ -139,11 +140,14 @@ impl ServerCore {
         None
     }
 
-    /// Resumes scripts and transactions until the time of this tick is used up.
-    fn take_turns(&mut self) {
+    /// Resumes scripts and transactions until the time of this turn is used up.
+    pub(crate) fn take_turns(&mut self, borrowed: &mut dyn Borrowed) {
+        if self.scripting.cross_shard.next.is_empty() {
+            return;
+        }
         let end = Instant::now() + TURN;
         while let Some((exclusive, pieces)) = self.scripting.cross_shard.next.pop_front() {
-            self.resume_cross_shard_run(exclusive, pieces);
+            self.resume_cross_shard_run(exclusive, pieces, borrowed);
             if Instant::now() >= end {
                 return;
             }
@@ -151,7 +155,12 @@ impl ServerCore {
     }
 
     /// Continues one of them with the replies of its commands.
-    fn resume_cross_shard_run(&mut self, exclusive: Exclusive, pieces: Vec<ExecReply>) {
+    fn resume_cross_shard_run(
+        &mut self,
+        exclusive: Exclusive,
+        pieces: Vec<ExecReply>,
+        borrowed: &mut dyn Borrowed,
+    ) {
         let Some(mut run) = self.scripting.cross_shard.open.remove(&exclusive) else {
             return;
         };
@@ -178,15 +187,20 @@ impl ServerCore {
                     ExecReply::Reply(_, reply) => Some(reply),
                     ExecReply::Session(_) => None,
                 });
-                let step = self.resume_script(exclusive, &run, waits, reply.as_deref());
+                let step = self.resume_script(exclusive, &run, waits, reply.as_deref(), borrowed);
                 run.take(command, step, &mut self.engine);
             }
         }
-        self.run_units(exclusive, run);
+        self.run_units(exclusive, run, borrowed);
     }
 
     /// Runs units until one has to wait, or all have run.
-    fn run_units(&mut self, exclusive: Exclusive, mut run: Box<CrossShardRun>) {
+    fn run_units(
+        &mut self,
+        exclusive: Exclusive,
+        mut run: Box<CrossShardRun>,
+        borrowed: &mut dyn Borrowed,
+    ) {
         loop {
             let (command, mut waits) = match std::mem::replace(&mut run.state, State::Between) {
                 State::Script(command, waits) => (command, waits),
@@ -196,7 +210,7 @@ impl ServerCore {
                         ..
                     }) if is_script(*command) => {
                         let command = *command;
-                        self.begin_script(exclusive, &mut run, command);
+                        self.begin_script(exclusive, &mut run, command, borrowed);
                         continue;
                     }
                     Some(_) => {
@@ -235,7 +249,7 @@ impl ServerCore {
             let Some(reply) = self.answer_script(exclusive, run.client, called) else {
                 return self.wait(exclusive, run, command, waits);
             };
-            let step = self.resume_script(exclusive, &run, waits, Some(&reply));
+            let step = self.resume_script(exclusive, &run, waits, Some(&reply), borrowed);
             run.take(command, step, &mut self.engine);
         }
     }
@@ -251,7 +265,13 @@ impl ServerCore {
         self.scripting.cross_shard.put(exclusive, run);
     }
 
-    fn begin_script(&mut self, exclusive: Exclusive, run: &mut CrossShardRun, command: CommandId) {
+    fn begin_script(
+        &mut self,
+        exclusive: Exclusive,
+        run: &mut CrossShardRun,
+        command: CommandId,
+        borrowed: &mut dyn Borrowed,
+    ) {
         let Some(unit) = run.units.pop_front() else {
             return;
         };
@@ -268,7 +288,8 @@ impl ServerCore {
             self.scripting.pool.clone(),
             self.engine.shard_ref().meter.now(),
         );
-        let Some(mut script_shard) = self.engine.shard_for_script(exclusive, run.now) else {
+        let Some(mut script_shard) = self.engine.shard_for_script(exclusive, run.now, borrowed)
+        else {
             return;
         };
         let step = scripting.borrow_mut().begin(start, &mut script_shard);
@@ -282,10 +303,11 @@ impl ServerCore {
         run: &CrossShardRun,
         waits: SuspendedScript,
         reply: Option<&[u8]>,
+        borrowed: &mut dyn Borrowed,
     ) -> Step {
         let scripting = self.scripting.pool.clone();
         let mut pool = scripting.borrow_mut();
-        match self.engine.shard_for_script(exclusive, run.now) {
+        match self.engine.shard_for_script(exclusive, run.now, borrowed) {
             Some(mut script_shard) => pool.go_on(waits, reply, &mut script_shard),
             None => pool.abandon(waits),
         }
@@ -332,7 +354,8 @@ impl ServerCore {
             .get(&exclusive)
             .and_then(|run| run.command());
         if let Some(command) = command {
-            self.resume_cross_shard_run(exclusive, vec![ExecReply::Reply(command, reply)]);
+            let pieces = vec![ExecReply::Reply(command, reply)];
+            self.resume_cross_shard_run(exclusive, pieces, &mut NoShards);
         }
     }
 
@@ -355,9 +378,7 @@ impl ServerCore {
         if self.engine.has_paused() {
             self.engine.go_on_paused(self.now);
         }
-        if !self.scripting.cross_shard.next.is_empty() {
-            self.take_turns();
-        }
+        self.take_turns(&mut NoShards);
         self.publish_script_traces(None);
     }
 

@@ -93,7 +93,7 @@ impl Policy {
         }
     }
 
-    /// Number of cores that serve local clients.
+    /// Number of cores that serve active clients.
     pub(super) fn serving(&self) -> u16 {
         self.serving
     }
@@ -101,7 +101,7 @@ impl Policy {
     /// Demand for processors, as `core` with this load sees it.
     pub(super) fn demand(&self, core: ShardId, load: Load) -> Demand {
         if core.0 >= self.serving {
-            // This core is not a serving one, so its local clients can't move, and other cores may have such clients, too.
+            // This core is not a serving one, so its active clients can't move, and other cores may have such clients, too.
             return Demand::Unknown;
         }
         match usize::from(self.serving) < self.processors && load.waiting < CONTENDED {

@@ -3,6 +3,7 @@
 
 use engine::command::args::Args;
 use engine::command::table::table;
+use engine::order::borrowing::Intake;
 use engine::order::core::FirstKey;
 use engine::resp::outgoing::LARGE;
 use engine::resp::request::{Parsed, ProtocolError, RequestLimits, Sender};
@@ -141,7 +142,8 @@ impl ServerCore {
         if connection.hold != Hold::None {
             return true;
         }
-        if self.outgoing.is_flush_blocked {
+        if self.is_input_stopped() {
+            connection.input.is_ready = true;
             self.make_ready(connection.conn);
             return true;
         }
@@ -157,7 +159,7 @@ impl ServerCore {
     fn serve(&mut self, connection: &mut Connection, input: &[u8]) -> Served {
         let (log, now) = (&self.engine.shard_ref().log, self.clock.logical);
         if Journaling::must_wait(log, &connection.pipeline, now) {
-            connection.hold = Hold::Script;
+            connection.hold = Hold::Earlier;
             return Served { used: 0, need: 0 };
         }
         let mut batch = std::mem::take(&mut self.sessions.batch);
@@ -352,7 +354,7 @@ impl ServerCore {
         let too_fast = hold.is_for_others()
             || matches!(
                 hold,
-                Hold::Answer | Hold::UnderWay | Hold::Script | Hold::OpenSlot | Hold::Handover
+                Hold::Answer | Hold::UnderWay | Hold::Earlier | Hold::OpenSlot | Hold::Handover
             );
         if waiting > READ_AHEAD && too_fast && !connection.input.is_paused {
             connection.input.is_paused = true;
@@ -375,6 +377,7 @@ impl ServerCore {
                 connection.input.bytes.extend_from_slice(&behind);
             }
             let paused = std::mem::take(&mut connection.input.is_paused);
+            connection.input.is_ready = true;
             self.make_ready(conn);
             if paused {
                 self.act(Output::ResumeReceive(conn));
@@ -386,6 +389,7 @@ impl ServerCore {
     pub(crate) fn release_at_once(&mut self, conn: ConnId, hold: Hold) {
         self.release(conn, hold);
         self.forget_gates();
+        self.engine.set_intake(Intake::Batches);
         if let Some(mut connection) = self.connections.take(conn) {
             self.serve_input(&mut connection);
             self.connections.put(connection);
@@ -403,9 +407,19 @@ impl ServerCore {
     /// Serves the connections that became ready.
     pub(crate) fn serve_ready(&mut self) {
         self.forget_gates();
-        for conn in self.take_ready() {
+        for _ in 0..self.ready_count() {
+            if self.is_input_stopped() {
+                return;
+            }
+            let Some(conn) = self.next_ready() else {
+                return;
+            };
             if let Some(mut connection) = self.connections.take(conn) {
+                connection.input.is_ready = false;
                 self.serve_input(&mut connection);
+                if connection.output.delayed_since.is_some() {
+                    self.mark(&mut connection);
+                }
                 let has_ended = connection.input.has_ended;
                 self.connections.put(connection);
                 if has_ended {

@@ -1,0 +1,113 @@
+//! The server's part in [deliveries](engine::order::borrowing): a core runs its requests on cores that it has borrowed, and its
+//! transactions, scripts and clients go on with the answers within the same tick.
+//!
+//! Invariant: no client is served between a change of the logical time and the delivery of the requests that were collected
+//! before it. Its next command could overtake them.
+
+use engine::order::ShardId;
+use engine::order::block::{Op, OpKind};
+use engine::order::borrowing::{Borrowed, Errand, Intake, LoanRole};
+
+use super::ServerCore;
+use super::mail::{Mail, Request};
+use super::working_memory;
+
+/// Usual duration in nanoseconds from which scripts run on the threads of their shards. Wake-ups then cost a tenth of them.
+const LONG_SCRIPT: f64 = 100_000.0;
+
+/// Number of open transactions, and of clients that wait behind them, from which they gain more than a busy core loses by a loan.
+const MANY_TRANSACTIONS: usize = 8;
+
+/// Prepares a new core.
+pub(super) fn prepare(core: &mut ServerCore) {
+    let units = LONG_SCRIPT / core.process.rate.nanos_per_unit();
+    core.engine.set_long_script(units as u64);
+}
+
+/// True if a core can borrow others or be borrowed. Requests that wait for room in the mesh must not be overtaken.
+#[inline]
+pub(crate) fn is_possible(core: &ServerCore) -> bool {
+    !core.outgoing.is_flush_blocked && !core.process.is_shutting_down()
+}
+
+/// True if the requests of `core` are worth the wait for busy cores.
+pub(crate) fn is_urgent(core: &ServerCore) -> bool {
+    let waiting = match core.engine.intake() {
+        Intake::Stopped => core.outgoing.ready.len(),
+        Intake::Batches | Intake::UntilLocks => 0,
+    };
+    core.engine.open_transactions() + waiting >= MANY_TRANSACTIONS
+        || core.scripting.cross_shard.need_all_locks()
+}
+
+/// True if a borrower may run a message for its lender. A script was sent because it is to run on the lender's own thread.
+pub(crate) fn may_run(request: &Request) -> bool {
+    let is_bound = |op: &Op| matches!(op.kind, OpKind::ShardTask | OpKind::Script(_));
+    match request {
+        Request::Block(block) => !block.ops.iter().any(is_bound),
+        Request::TellLog => true,
+        Request::Handover(_) | Request::Tell { .. } | Request::Ask { .. } => false,
+    }
+}
+
+/// Begins the part of `core` in a loan. It precedes the reading of the loan's time.
+pub(crate) fn begin(core: &mut ServerCore, loan: LoanRole) {
+    core.engine.set_loan(loan);
+    let (log, state) = (&core.engine.shard_ref().log, &core.process.append_only);
+    core.log.journaling.hold_horizon(log, state);
+}
+
+/// Delivers the collected requests, and handles their answers. Returns false if they have to be sent as messages.
+pub(crate) fn deliver(core: &mut ServerCore, errand: Errand, borrowed: &mut dyn Borrowed) -> bool {
+    working_memory::publish(core);
+    if !core.engine.deliver(errand, borrowed, core.data_now()) {
+        return false;
+    }
+    if errand == Errand::Locks {
+        core.engine.set_intake(Intake::UntilLocks);
+    }
+    core.take_own_answers();
+    core.notify_readers(None);
+    true
+}
+
+/// Resumes the scripts that a delivery has answered, and serves waiting clients if `takes_commands`.
+pub(crate) fn resume(core: &mut ServerCore, borrowed: &mut dyn Borrowed, takes_commands: bool) {
+    core.take_turns(borrowed);
+    // Messages other than blocks are not delivered, and a client's later commands must not overtake them.
+    let has_message = |core: &ServerCore| {
+        let mut mail = core.outgoing.mail.iter();
+        mail.any(|(_, mail)| matches!(mail, Mail::Request(_)))
+    };
+    if takes_commands && !core.engine.has_further_hops() && !has_message(core) {
+        core.serve_ready();
+    }
+    core.take_own_answers();
+    core.take_finished();
+}
+
+/// Ends the part of a lender in a loan to `borrower`. The end of its visit follows.
+pub(crate) fn give_back(lender: &mut ServerCore, borrower: ShardId) {
+    lender.engine.set_loan(LoanRole::None);
+    // The keeper of the log is awake now. Later the lender would have to wake up for its shipment.
+    if borrower == ShardId(0) && lender.engine.shard_ref().log.has_entries() {
+        lender.ask_for_log();
+    }
+}
+
+/// Notes that the collected requests leave as messages. If a request for locks is among them, so will the next ones.
+#[inline]
+pub(crate) fn note_flush(core: &mut ServerCore) {
+    if core.engine.intake() == Intake::Stopped {
+        core.engine.set_intake(Intake::Batches);
+    }
+}
+
+/// Ends the deliveries of a tick, after all lenders were given back.
+pub(crate) fn end(core: &mut ServerCore) {
+    core.engine.set_loan(LoanRole::None);
+    core.learn_writes();
+    core.publish_script_traces(None);
+    core.publish_effects();
+    core.limit_clients();
+}

@@ -1,0 +1,177 @@
+//! Borrows the receivers of a tick's requests, for [deliveries](crate::core::borrowing).
+//!
+//! ```text
+//!   take the receivers ──> read one time for all ──> deliver ──> resume ──> .. ──> give back ──> flush what is left
+//!          ^──────────────── a further receiver ────────────────────┘
+//! ```
+//!
+//! Invariant: all lenders have ended their visit, and have flushed, before the borrower flushes or replies.
+
+use std::time::{Duration, Instant};
+
+use engine::order::ShardId;
+use engine::order::borrowing::{Borrowed, Errand, LoanRole};
+use engine::order::core::Core;
+use runtime::event_loop::CoreId;
+use runtime::lending::{Lent, Peers, Taking};
+use runtime::net::NetOps;
+
+use super::Driver;
+use crate::core::{borrowing, working_memory};
+
+/// Time after which a tick takes no further commands. Its replies and its lenders wait meanwhile.
+const INTAKE: Duration = Duration::from_micros(500);
+/// Time after which it resumes no script either.
+const LONGEST: Duration = Duration::from_millis(1);
+
+/// The cores that one core has borrowed.
+struct Loans<'p> {
+    peers: &'p Peers<Driver>,
+    /// By the number of the core. Empty while none is borrowed.
+    lenders: Vec<Option<Lender<'p>>>,
+    /// True if the borrower and all lenders have taken the same time.
+    has_time: bool,
+    first_resumed: Option<Instant>,
+}
+
+struct Lender<'p> {
+    driver: Lent<'p, Driver>,
+    /// True once it has a part in the loan. From then on it has to end a visit.
+    has_begun: bool,
+}
+
+/// Delivers the requests of this tick, and those that follow from their answers, as far as their receivers can be borrowed.
+#[inline]
+pub(super) fn deliver(driver: &mut Driver, ops: &mut NetOps, peers: &Peers<Driver>) {
+    if let Some(errand) = driver.core.engine.errand()
+        && borrowing::is_possible(&driver.core)
+    {
+        let mut loans = Loans {
+            peers,
+            lenders: Vec::new(),
+            has_time: false,
+            first_resumed: None,
+        };
+        loans.deliver(driver, ops, errand);
+        loans.give_back(driver.core.me());
+        borrowing::end(&mut driver.core);
+    }
+}
+
+impl Loans<'_> {
+    fn deliver(&mut self, driver: &mut Driver, ops: &mut NetOps, mut errand: Errand) {
+        while self.take_receivers(driver, errand) {
+            if !self.has_time {
+                if !self.take_time(driver, ops) {
+                    return;
+                }
+            } else if !borrowing::deliver(&mut driver.core, errand, self) {
+                return;
+            } else {
+                driver.has_delivered = true;
+                self.resume(driver);
+            }
+            match driver.core.engine.errand() {
+                Some(next) => errand = next,
+                None => return,
+            }
+        }
+    }
+
+    fn resume(&mut self, driver: &mut Driver) {
+        if driver.core.has_work() {
+            let now = Instant::now();
+            let lasted = now - *self.first_resumed.get_or_insert(now);
+            if lasted < LONGEST {
+                borrowing::resume(&mut driver.core, self, lasted < INTAKE);
+            }
+        }
+    }
+
+    /// Returns true if all receivers of the collected requests are borrowed.
+    fn take_receivers(&mut self, driver: &Driver, errand: Errand) -> bool {
+        let (core, mut taking) = (&driver.core, None);
+        for shard in core.engine.receivers() {
+            if self.has(shard) {
+                continue;
+            }
+            let taking = *taking.get_or_insert_with(|| match errand {
+                Errand::Locks if borrowing::is_urgent(core) => Taking::Any,
+                Errand::Locks => Taking::Resting,
+                // A core that only sends replies soon finds the messages of several senders at once, which is cheaper for all.
+                Errand::Commands if core.engine.receivers().count() == 1 => Taking::Resting,
+                Errand::Commands | Errand::Held => Taking::Asleep,
+            });
+            let Some(mut lent) = self.peers.borrow(CoreId(shard.0), taking) else {
+                return false;
+            };
+            if !lent.with(|lender| borrowing::is_possible(&lender.core)) {
+                return false;
+            }
+            self.lenders.resize_with(core.process.cores.into(), || None);
+            self.lenders[shard.index()] = Some(Lender {
+                driver: lent,
+                has_begun: false,
+            });
+            self.has_time = false;
+        }
+        true
+    }
+
+    fn has(&self, shard: ShardId) -> bool {
+        matches!(self.lenders.get(shard.index()), Some(Some(_)))
+    }
+
+    /// Brings the borrower and all lenders to a new logical time. Returns false, and changes no time, if a lender has messages
+    /// for its own thread.
+    fn take_time(&mut self, driver: &mut Driver, ops: &mut NetOps) -> bool {
+        if !self.lenders.is_empty() {
+            borrowing::begin(&mut driver.core, LoanRole::Borrower);
+        }
+        for lender in self.lenders.iter_mut().flatten() {
+            if !std::mem::replace(&mut lender.has_begun, true) {
+                let begin =
+                    |lender: &mut Driver| borrowing::begin(&mut lender.core, LoanRole::Lender);
+                lender.driver.with(begin);
+            }
+        }
+        let visible = driver.port.collect();
+        let collect = |lender: &mut Driver| lender.port.collect_at(visible, borrowing::may_run);
+        let mut lenders = self.lenders.iter_mut().flatten();
+        if !driver.port.is_new(visible) || !lenders.all(|lender| lender.driver.with(collect)) {
+            return false;
+        }
+        for lender in self.lenders.iter_mut().flatten() {
+            lender.driver.with(|lender| lender.take_blocks(visible));
+        }
+        driver.read_times();
+        let me = driver.core.me();
+        driver.take_mail(ops, visible, |sender| sender == me || self.has(sender));
+        self.has_time = true;
+        true
+    }
+
+    fn give_back(self, borrower: ShardId) {
+        for mut lender in self.lenders.into_iter().flatten() {
+            let has_work = lender.has_begun
+                && lender.driver.with(|lender| {
+                    borrowing::give_back(&mut lender.core, borrower);
+                    lender.end_visit()
+                });
+            lender.driver.give_back(has_work);
+        }
+    }
+}
+
+impl Borrowed for Loans<'_> {
+    fn with(&mut self, shard: ShardId, work: &mut dyn FnMut(&mut Core)) -> bool {
+        let Some(Some(lender)) = self.lenders.get_mut(shard.index()) else {
+            return false;
+        };
+        lender.driver.with(|lender| {
+            working_memory::publish(&mut lender.core);
+            work(&mut lender.core.engine);
+        });
+        true
+    }
+}
