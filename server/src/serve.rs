@@ -143,7 +143,8 @@ fn run(launched: &mut Launched) -> Result<(), String> {
     if !process.is_shutting_down() {
         announce(launched);
     }
-    // This thread only waits from now on.
+    // This thread only waits from now on. It has freed the buffers of the load since it last published its memory use.
+    process.budget.note_thread();
     allocator::flush_cache();
     code::release();
     let ended = handles.join().map_err(|error| error.to_string());
