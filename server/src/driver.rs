@@ -78,6 +78,8 @@ pub struct Driver {
     /// True if this tick has taken the answers of a delivery. The steps that react to answers have run before, so another tick
     /// follows.
     has_delivered: bool,
+    /// Number of deliveries for transactions in the last loan.
+    recent_hops: usize,
     /// True if a request went to a core that could not be visited, and no answer has arrived since.
     awaits_answer: bool,
     bursts: Bursts,
@@ -106,6 +108,7 @@ impl Driver {
             next_wake: SteadyMillis(0),
             may_visit: false,
             has_delivered: false,
+            recent_hops: 0,
             awaits_answer: false,
             bursts: Bursts::default(),
         }

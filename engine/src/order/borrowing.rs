@@ -25,8 +25,8 @@ use crate::time::UnixMillis;
 /// Largest number of words in the plain commands for one shard. More take longer to run than a wake-up does, and can run in
 /// parallel.
 pub const MOST_WORDS: usize = 512;
-/// The same if transactions are among the requests, as each of their hops would need a wake-up.
-const MOST_WORDS_BESIDE_LOCKS: usize = 8 * MOST_WORDS;
+/// Largest number of operations for one shard if transactions are among the requests, as each of their hops would need a wake-up.
+const MOST_OPERATIONS: usize = 1024;
 
 /// The shards that a core has borrowed.
 pub trait Borrowed {
@@ -150,6 +150,10 @@ impl Core {
 
     /// The kind of the collected requests. `None` if there are none, or if they are better sent as messages.
     pub fn errand(&self) -> Option<Errand> {
+        let is_long = |to| self.requests[to].ops.len() > MOST_OPERATIONS;
+        if self.receivers().any(is_long) {
+            return None;
+        }
         let (mut errand, mut most_words) = (None, 0);
         for (to, block) in self.requests.iter() {
             let (is_own, mut words) = (to == self.me(), 0);
@@ -165,10 +169,7 @@ impl Core {
             }
             most_words = most_words.max(words);
         }
-        errand.filter(|errand| match errand {
-            Errand::Commands | Errand::Held => most_words <= MOST_WORDS,
-            Errand::Locks => most_words <= MOST_WORDS_BESIDE_LOCKS,
-        })
+        errand.filter(|errand| *errand == Errand::Locks || most_words <= MOST_WORDS)
     }
 
     /// The other cores for which requests are collected.

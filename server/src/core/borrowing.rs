@@ -15,7 +15,7 @@ use super::working_memory;
 /// Usual duration in nanoseconds from which scripts run on the threads of their shards. Wake-ups then cost a tenth of them.
 const LONG_SCRIPT: f64 = 100_000.0;
 
-/// Number of open transactions, and of clients that wait behind them, from which they gain more than a busy core loses by a loan.
+/// Number of transactions in a tick from which they gain more than a busy core loses by a loan.
 const MANY_TRANSACTIONS: usize = 8;
 
 /// Prepares a new core.
@@ -30,14 +30,14 @@ pub(crate) fn is_possible(core: &ServerCore) -> bool {
     !core.outgoing.is_flush_blocked && !core.process.is_shutting_down()
 }
 
-/// True if the requests of `core` are worth the wait for busy cores.
-pub(crate) fn is_urgent(core: &ServerCore) -> bool {
-    let waiting = match core.engine.intake() {
-        Intake::Stopped => core.outgoing.ready.len(),
-        Intake::Batches | Intake::UntilLocks => 0,
-    };
-    core.engine.open_transactions() + waiting >= MANY_TRANSACTIONS
-        || core.scripting.cross_shard.need_all_locks()
+/// True if the requests of `core` are worth the wait for busy cores. `recent` is the number of hops in its last loan.
+pub(crate) fn is_urgent(core: &ServerCore, recent: usize) -> bool {
+    core.engine.open_transactions() + recent >= MANY_TRANSACTIONS || needs_all_locks(core)
+}
+
+/// True if a script of one of its clients holds all locks, or waits for them.
+pub(crate) fn needs_all_locks(core: &ServerCore) -> bool {
+    core.scripting.cross_shard.need_all_locks()
 }
 
 /// True if a borrower may run a message for its lender. A script was sent because it is to run on the lender's own thread.

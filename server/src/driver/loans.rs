@@ -31,6 +31,8 @@ struct Loans<'p> {
     lenders: Vec<Option<Lender<'p>>>,
     /// True if the borrower and all lenders have taken the same time.
     has_time: bool,
+    /// Number of deliveries for transactions.
+    hops: usize,
     first_resumed: Option<Instant>,
 }
 
@@ -50,9 +52,16 @@ pub(super) fn deliver(driver: &mut Driver, ops: &mut NetOps, peers: &Peers<Drive
             peers,
             lenders: Vec::new(),
             has_time: false,
+            hops: 0,
             first_resumed: None,
         };
+        let is_serial = errand == Errand::Locks && borrowing::needs_all_locks(&driver.core);
+        let began = is_serial.then(Instant::now);
         loans.deliver(driver, ops, errand);
+        if let Some(began) = began {
+            driver.core.sessions.load.add_serial(began.elapsed());
+        }
+        driver.recent_hops = loans.hops;
         loans.give_back(driver.core.me());
         borrowing::end(&mut driver.core);
     }
@@ -69,6 +78,7 @@ impl Loans<'_> {
                 return;
             } else {
                 driver.has_delivered = true;
+                self.hops += usize::from(errand == Errand::Locks);
                 self.resume(driver);
             }
             match driver.core.engine.errand() {
@@ -96,7 +106,7 @@ impl Loans<'_> {
                 continue;
             }
             let taking = *taking.get_or_insert_with(|| match errand {
-                Errand::Locks if borrowing::is_urgent(core) => Taking::Any,
+                Errand::Locks if borrowing::is_urgent(core, driver.recent_hops) => Taking::Any,
                 Errand::Locks => Taking::Resting,
                 // A core that only sends replies soon finds the messages of several senders at once, which is cheaper for all.
                 Errand::Commands if core.engine.receivers().count() == 1 => Taking::Resting,

@@ -11,6 +11,7 @@ mod policy;
 
 use std::sync::atomic::{AtomicU16, AtomicU32, Ordering};
 use std::sync::{Mutex, PoisonError};
+use std::time::Duration;
 
 use engine::order::ShardId;
 use engine::time::SteadyMillis;
@@ -69,7 +70,9 @@ impl Balance {
 #[derive(Debug, Default)]
 pub(crate) struct LoadMeter {
     /// True if an active client has sent something since the last reading.
-    pub(super) has_local_load: bool,
+    pub(super) has_active_client: bool,
+    /// Time in loans for scripts with all locks since the last reading.
+    serial: Duration,
     /// Time and result of the last reading.
     last: Option<(SteadyMillis, ThreadTimes)>,
     /// Result of the last report, and the time until which it holds.
@@ -77,9 +80,14 @@ pub(crate) struct LoadMeter {
 }
 
 impl LoadMeter {
+    /// Counts a loan for scripts with all locks.
+    pub(crate) fn add_serial(&mut self, lasted: Duration) {
+        self.serial += lasted;
+    }
+
     #[inline]
     fn is_due(&self, now: SteadyMillis) -> bool {
-        self.has_local_load
+        self.has_active_client
             && self
                 .last
                 .is_none_or(|(at, _)| now.0 - at.0 >= policy::PERIOD)
@@ -87,9 +95,10 @@ impl LoadMeter {
 
     /// Takes a reading. Returns the load since the one before.
     fn read(&mut self, now: SteadyMillis, times: ThreadTimes) -> Option<Load> {
-        self.has_local_load = false;
+        self.has_active_client = false;
+        let serial = std::mem::take(&mut self.serial);
         let (since, before) = self.last.replace((now, times))?;
-        let share = |now_at: std::time::Duration, before| {
+        let share = |now_at: Duration, before| {
             let part = now_at.saturating_sub(before);
             part.div_duration_f64(now.since(since))
         };
@@ -100,6 +109,7 @@ impl LoadMeter {
             running: (share(times.running, before.running) - share(times.polling, before.polling))
                 .max(0.0),
             waiting: waiting.map_or(0.0, |(total, before)| share(total, before)),
+            serial: share(serial, Duration::ZERO),
         })
     }
 }

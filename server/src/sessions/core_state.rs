@@ -27,7 +27,7 @@ pub(crate) struct CoreSessions {
     /// Requests parsed in advance for the connection that is being served.
     pub(crate) batch: Batch,
     /// Load of this core's thread, while it serves active clients.
-    pub(super) load: LoadMeter,
+    pub(crate) load: LoadMeter,
     /// Clients that are about to move to other cores.
     pub(crate) departures: Departures,
     /// Time at which a request with a large argument was last complete.

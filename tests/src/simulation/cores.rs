@@ -347,6 +347,11 @@ impl SimCore {
                 Phase::Collect
             };
         }
+        // The server stops taking commands at a request for locks.
+        if around.loans > 0 && self.engine.errand().is_some() && around.dice.below(3) == 0 {
+            let has_time = self.has_loan_time;
+            return Phase::Borrow(loans::Step::Take { has_time });
+        }
         let index = around.dice.below(waiting.len() as u64) as usize;
         if evicts(&self.engine.shard_ref().limits) {
             make_room(&mut self.engine, fault);

@@ -5,6 +5,7 @@
 //! | a serving core hardly sleeps | twice as many, but no more than there are processors |
 //! | .. and only one processor is left | it is taken only if other programs hardly use it |
 //! | all processors serve, and other programs need one | one fewer |
+//! | scripts with all locks take much of their time | one, as these can't run in parallel |
 //! | serving cores run at most half of the time | fewer |
 //!
 //! Only the last processor is ever left to other programs. On a crowded machine the server still gets its share of the others.
@@ -26,6 +27,8 @@ const ROOM_PERIOD: i64 = 200;
 const SATURATED: f64 = 0.9;
 /// Mean utilization of the serving cores at or below which their number is reduced.
 const UNDERUSED: f64 = 0.5;
+/// Share of their time under all locks from which serving cores mostly wait for each other.
+const SERIAL: f64 = 0.4;
 /// Share of its time from which a waiting core competes with others for its processor. Wake-ups alone cause less.
 const CONTENDED: f64 = 0.2;
 /// The last processor gets a serving core only while other programs use less than this share of a processor.
@@ -48,6 +51,8 @@ pub(super) struct Load {
     pub(super) running: f64,
     /// Share of the period spent waiting for a processor.
     pub(super) waiting: f64,
+    /// Share of the period spent in loans for scripts with all locks.
+    pub(super) serial: f64,
 }
 
 /// See the module comment.
@@ -137,6 +142,10 @@ impl Policy {
         };
         let loads = self.loads[..serving].iter().flatten().filter(is_recent);
         let is_saturated = loads.clone().any(|it| it.running + it.waiting >= SATURATED);
+        let awake: f64 = loads.clone().map(|it| it.running + it.waiting).sum();
+        if loads.clone().map(|it| it.serial).sum::<f64>() > SERIAL * awake {
+            return 1;
+        }
         let running: f64 = loads.map(|it| it.running).sum();
         let most = self.loads.len().min(processors);
         if !is_saturated && running <= UNDERUSED * serving as f64 {
@@ -220,6 +229,8 @@ mod tests {
         now: i64,
         /// Processor time that other programs have left, unless it can't be measured.
         left: Option<Duration>,
+        /// Share of the work that needs all locks.
+        serial: f64,
     }
 
     impl Machine {
@@ -228,6 +239,7 @@ mod tests {
                 policy: Policy::new(cores, processors),
                 now: 0,
                 left: Some(Duration::ZERO),
+                serial: 0.0,
             }
         }
 
@@ -247,6 +259,7 @@ mod tests {
                     until,
                     running,
                     waiting,
+                    serial: self.serial * running,
                 };
                 for core in ShardId::first(serving) {
                     self.policy.report(core, load, || self.left);
@@ -271,6 +284,17 @@ mod tests {
         assert_eq!(machine.run(200, 1.0, needing(3.2)).last(), Some(&6));
         assert_eq!(machine.run(5000, 1.0, needing(3.2)), []);
         assert_eq!(machine.run(200, 1.0, needing(0.1)).last(), Some(&1));
+    }
+
+    #[test]
+    fn work_under_all_locks_stays_on_one_core() {
+        let mut machine = Machine::new(8, 64);
+        machine.serial = 0.6;
+        assert_eq!(machine.run(2000, 1.0, needing(99.0)), []);
+        machine.serial = 0.05;
+        assert_eq!(machine.run(2000, 1.0, needing(99.0)), [2, 4, 8]);
+        machine.serial = 0.6;
+        assert_eq!(machine.run(2000, 1.0, needing(99.0)), [1]);
     }
 
     #[test]
@@ -316,6 +340,7 @@ mod tests {
                     until,
                     running,
                     waiting,
+                    serial: 0.0,
                 },
             )
         };

@@ -19,7 +19,7 @@ impl ServerCore {
             Mobility::Fixed => {}
             Mobility::Resting(left) => self.count_activity(connection, left, len),
             Mobility::Active { ticket, among } => {
-                self.sessions.load.has_local_load = true;
+                self.sessions.load.has_active_client = true;
                 let serving = self.process.balance.serving(&self.settings);
                 if serving != among {
                     self.place(connection, ticket, serving);
