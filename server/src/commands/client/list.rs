@@ -107,7 +107,11 @@ pub(super) fn list(
     let asker = context.connection.id;
     let for_cores = wanted.clone();
     Ok(context.ask_all(
-        move |core| core.describe_clients(&for_cores, asker),
+        move |core| {
+            // An earlier message of this tick may have taken a client over the limit.
+            core.limit_clients();
+            core.describe_clients(&for_cores, asker)
+        },
         move |_, lines: Vec<Vec<(u64, Vec<u8>)>>, reply| {
             let lines: BTreeMap<u64, Vec<u8>> = lines.into_iter().flatten().collect();
             let ordered: Vec<&Vec<u8>> = match &wanted {
