@@ -54,14 +54,17 @@ fn ok(client: &mut Client, words: &[&[u8]]) {
 
 const MEGABYTE: i64 = 1 << 20;
 
-/// A load sends thousands of commands to each shard at once. Their buffers must not stay.
+/// A load sends thousands of commands to each shard at once, and many wait for locks. Their buffers must not stay.
 #[test]
 #[ignore = "starts the server"]
 fn the_load_of_a_log_leaves_no_memory_behind() {
     let mut server = Server::with_options(4, &["--appendonly", "yes"]);
     let mut client = connect(server.address());
-    for key in 0..50_000 {
+    client.queue("RPUSH {a} job");
+    for key in 0..5000 {
         client.queue(&format!("SET key:{} value", key % 100));
+        client.queue("LMOVE {a} {b} LEFT LEFT");
+        client.queue("LMOVE {b} {a} LEFT LEFT");
     }
     client.flush().expect("the server answers");
     server.kill();

@@ -12,6 +12,11 @@
 /// use, and keys that just fit below `maxmemory` would be evicted.
 const NEVER_RELEASED: usize = 4 << 10;
 
+/// Capacity that a table with `len` entries keeps after a burst: room to double, and enough for the usual few.
+pub fn room_for(len: usize) -> usize {
+    (2 * len).max(32)
+}
+
 /// Container that keeps its memory when it is emptied.
 pub trait Reusable: Default {
     /// Heap memory in bytes that the empty container holds.

@@ -42,7 +42,7 @@ use crate::shard::owned_slots::OwnedSlots;
 use crate::shard::waiting::WaiterId;
 use crate::shard::watch::WatcherId;
 use crate::shard::{DbIndex, Shard};
-use crate::spares::Spares;
+use crate::spares::{Spares, room_for};
 use crate::time::UnixMillis;
 
 /// Total size in bytes of the empty blocks that are kept for reuse: enough for some ten thousand commands in
@@ -350,7 +350,13 @@ impl Core {
 
     /// Frees reserve memory that was not needed since the last call.
     pub fn release_unused(&mut self) {
-        self.participant.release_copies();
+        self.participant.release_unused();
+        self.transactions
+            .shrink_to(room_for(self.transactions.len()));
+        self.waits.shrink_to(room_for(self.waits.len()));
+        self.returns.shrink_to(room_for(self.returns.len()));
+        self.local_answers
+            .shrink_to(room_for(self.local_answers.len()));
         self.spare.release_unused();
         self.requests.release_empty(|block| self.spare.keep(block));
         self.scattered.release_unused();

@@ -16,6 +16,7 @@ use hashbrown::HashMap;
 use smallvec::SmallVec;
 
 use crate::effect::log_position::LogPosition;
+use crate::spares::room_for;
 
 /// Hash of a key to be locked. Two keys with the same hash only wait for each other.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
@@ -86,6 +87,13 @@ impl LockTable {
     #[inline]
     pub fn is_empty(&self) -> bool {
         self.requests.is_empty()
+    }
+
+    /// Frees the room that a burst of requests has left.
+    pub fn release_unused(&mut self) {
+        self.sequence_of.shrink_to(room_for(self.sequence_of.len()));
+        self.queues.shrink_to(room_for(self.queues.len()));
+        self.everything.shrink_to(room_for(self.everything.len()));
     }
 
     /// Number of requests so far, without reservations.

@@ -35,6 +35,7 @@ use crate::shard::known_key::KnownKey;
 use crate::shard::waiting::WaiterId;
 use crate::shard::watch::WatcherId;
 use crate::shard::{DbIndex, Shard};
+use crate::spares::room_for;
 use crate::time::UnixMillis;
 
 /// First id of holders that are no transactions: operations that wait for a lock but do not keep it.
@@ -126,6 +127,14 @@ impl Participant {
             loan: LoanRole::None,
             lookahead: None,
         }
+    }
+
+    /// Frees reserve memory, and the room that a burst of waiting operations has left.
+    pub(super) fn release_unused(&mut self) {
+        self.release_copies();
+        self.locks.release_unused();
+        self.parked.shrink_to(room_for(self.parked.len()));
+        self.watched.shrink_to(room_for(self.watched.len()));
     }
 
     /// True if no reply is held back.
