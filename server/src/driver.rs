@@ -15,26 +15,27 @@
 mod bursts;
 mod loans;
 
-use crate::core::clock::{steady_now, unix_now};
-use crate::core::process::WakeCore;
-use std::os::fd::AsRawFd;
-use std::sync::atomic::Ordering;
-use std::time::{Duration, Instant};
-
-use engine::order::ShardId;
-use engine::time::SteadyMillis;
-
 use crate::core::ServerCore;
+use crate::core::clock::{steady_now, unix_now};
 use crate::core::mail::{Answer, Mail, Request};
 use crate::core::output::Output;
+use crate::core::process::WakeCore;
+use crate::core::visit::is_brief;
 use crate::listeners::sockets::Opened;
 use crate::listeners::{Accept, LISTENERS};
+use crate::log::shipping::waits_for_disk;
+use crate::peers::links::{link_closed, link_connected, open_links};
 use crate::sessions::input::Awaited;
 use bursts::Bursts;
+use engine::order::ShardId;
+use engine::time::SteadyMillis;
 use runtime::event_loop::{CoreId, CoreTask, Demand, Next};
 use runtime::lending::{Peers, Visit};
 use runtime::mesh::{Mail as MeshMail, MonotonicClock, Port, Visible};
 use runtime::net::{CloseReason, ConnId, ListenerId, NetEvent, NetOps};
+use std::os::fd::AsRawFd;
+use std::sync::atomic::Ordering;
+use std::time::{Duration, Instant};
 
 /// A core's port to the mesh.
 pub type ServerPort = Port<Request, Answer, MonotonicClock, WakeCore>;
@@ -94,7 +95,7 @@ unsafe impl Send for Driver {}
 impl Driver {
     /// A driver for `core`, which will listen on the sockets `opened`.
     pub fn new(mut core: ServerCore, port: ServerPort, opened: Vec<Opened>) -> Self {
-        core.engine.shard().wall_clock = unix_now;
+        core.context.engine.shard().wall_clock = unix_now;
         Driver {
             core,
             port,
@@ -125,8 +126,8 @@ impl Driver {
         let visible = self.port.collect();
         self.take_mail(ops, visible, |_| true);
         let Driver { core, port, .. } = self;
-        if core.steady >= self.next_release {
-            self.next_release = SteadyMillis(core.steady.0 + RELEASE_PERIOD);
+        if core.context.steady >= self.next_release {
+            self.next_release = SteadyMillis(core.context.steady.0 + RELEASE_PERIOD);
             port.release_unused();
         }
     }
@@ -189,9 +190,9 @@ impl Driver {
     #[inline]
     fn read_times(&mut self) {
         let logical = self.port.logical_time().next();
-        let counter = self.core.engine.shard_ref().meter.now();
+        let counter = self.core.context.engine.shard_ref().meter.now();
         let steady = match counter.wrapping_sub(self.times_read) < FRESH {
-            true => self.core.steady,
+            true => self.core.context.steady,
             false => {
                 self.times_read = counter;
                 steady_now()
@@ -212,13 +213,13 @@ impl Driver {
                 Mail::Answer(answer) => port.reply(to, answer),
             }
         });
-        core.statistics.counts.core_messages += to_others;
+        core.context.statistics.counts.core_messages += to_others;
         if port.has_unsent() && port.publish().is_some() {
-            core.engine.flushed();
+            core.context.engine.flushed();
         }
         core.wake_waiting_cores();
         let blocked = port.has_unsent();
-        core.set_flush_blocked(blocked);
+        core.context.set_flush_blocked(blocked);
         !blocked
     }
 
@@ -240,7 +241,7 @@ impl Driver {
     ///
     /// Invariant: a core wakes all receivers before it sleeps.
     fn wake(&mut self) {
-        let is_last = self.core.process.is_shutting_down();
+        let is_last = self.core.context.process.is_shutting_down();
         if !self.busy || self.since_wake >= GATHERED_PER_WAKE || is_last {
             self.port.wake_receivers();
             self.since_wake = 0;
@@ -283,20 +284,25 @@ impl Driver {
     /// Applies changed settings to the sockets. This precedes the flush, because a client that sees the new port in force must
     /// not reach the old one.
     fn reconfigure(&mut self, ops: &mut NetOps) {
-        if let Some(keepalive) = self.core.take_keepalive() {
+        if let Some(keepalive) = self.core.reconfigured.take_keepalive() {
             ops.set_keepalive(keepalive);
         }
-        if let Some(listeners) = self.core.take_listeners() {
+        if let Some(listeners) = self.core.reconfigured.take_listeners() {
             self.listen(ops, listeners);
         }
-        self.core.open_links(|socket| ops.adopt_connecting(socket));
+        open_links(&mut self.core, |socket| ops.adopt_connecting(socket));
     }
 
     /// Keeps the connections that have sent SHUTDOWN open until the process exits. Their clients take the close for the end of
     /// the server, so the listeners and files must be closed by then.
     #[cold]
     fn keep_callers_until_exit(&self, ops: &NetOps) {
-        let callers = self.core.connections.iter().filter(|it| it.waits_for_end());
+        let callers = self
+            .core
+            .context
+            .connections
+            .iter()
+            .filter(|it| it.waits_for_end());
         let sockets = callers.filter_map(|caller| ops.fd(caller.conn)?.try_clone_to_owned().ok());
         sockets.for_each(std::mem::forget);
     }
@@ -307,47 +313,44 @@ impl Driver {
         if unsent > 0 || !self.times_are_fresh() || self.core.waits_for_output(conn) {
             self.begin(ops);
         }
-        self.core.reuse(buffer);
+        self.core.context.reuse(buffer);
         self.core.set_unsent(conn, unsent);
     }
 
     /// True if the times of the last tick are still precise enough.
     fn times_are_fresh(&self) -> bool {
-        let now = self.core.engine.shard_ref().meter.now();
+        let now = self.core.context.engine.shard_ref().meter.now();
         now.wrapping_sub(self.times_read) < FRESH
     }
 
     /// True if another tick has to follow at once.
     fn has_work(&self) -> bool {
         let unsent = self.port.has_unsent() || self.port.has_unwoken();
-        self.core.has_work() || self.core.has_links_to_open() || unsent || self.has_mail()
+        self.core.has_work() || self.core.peers.has_links_to_open() || unsent || self.has_mail()
     }
 
     fn next(&mut self, now: Instant) -> Next {
-        if self.core.process.is_shutting_down() {
+        if self.core.context.process.is_shutting_down() {
             return Next::Stop;
         }
         if std::mem::take(&mut self.has_delivered) || self.has_work() {
             return Next::Again;
         }
         self.next_wake = self.core.next_wake();
-        let wait = (self.next_wake.0 - self.core.steady.0).clamp(1, 1000);
+        let wait = (self.next_wake.0 - self.core.context.steady.0).clamp(1, 1000);
         let wake = now + Duration::from_millis(wait as u64);
-        let sooner = [
-            self.core.next_round(),
-            self.core.walk_rests_until(),
-            self.core.next_defrag(),
-        ];
-        let until = sooner.into_iter().flatten().fold(wake, Instant::min);
+        let until = self.core.next_short_wake().map_or(wake, |at| at.min(wake));
         // Other clients' commands keep the core busy while the disk writes.
-        if self.core.waits_for_disk() && self.bursts.are_usual(&self.core.statistics.counts) {
+        if waits_for_disk(&self.core.context)
+            && self.bursts.are_usual(&self.core.context.statistics.counts)
+        {
             return Next::Listen(until);
         }
         // Clients that wait for the same sync return together, so their next commands can share a tick.
-        if let Some((clients, back)) = self.core.awaited_clients(now) {
+        if let Some((clients, back)) = self.core.log.awaited_clients(now) {
             return Next::Gather(clients, until.min(back));
         }
-        match self.core.awaits_disk() {
+        match self.core.log.awaits_disk(&self.core.context) {
             // New commands would not be answered before those that already wait.
             true => Next::Doze(until.min(now + DISK_PATIENCE)),
             // A client has waited for the other core already.
@@ -361,10 +364,14 @@ impl CoreTask for Driver {
     fn on_start(&mut self, ops: &mut NetOps) {
         let opened = std::mem::take(&mut self.opened);
         self.listen(ops, opened);
-        self.core.process.budget.note(self.core.me());
-        self.core.process.memory.thread_started();
+        self.core
+            .context
+            .process
+            .budget
+            .note(self.core.context.me());
+        self.core.context.process.memory.thread_started();
         // Counted here, because INFO may be answered before the main thread knows that all cores run.
-        let on_epoll = &self.core.process.on_epoll;
+        let on_epoll = &self.core.context.process.on_epoll;
         on_epoll.fetch_add(ops.is_on_epoll().into(), Ordering::Relaxed);
     }
 
@@ -383,11 +390,11 @@ impl CoreTask for Driver {
                 let accept = self.accept_of(listener);
                 accept(&mut self.core, conn, peer, local, descriptor);
             }
-            NetEvent::Connected { conn } => self.core.link_connected(conn),
+            NetEvent::Connected { conn } => link_connected(&mut self.core, conn),
             NetEvent::Received { conn, bytes } => {
                 self.busy = true;
                 self.since_wake += 1;
-                self.core.note_heard();
+                self.core.log.note_received();
                 if self.core.receive(conn, bytes) == Awaited::LargeArgument {
                     let read = |into: &mut _, most| ops.receive_into(conn, into, most);
                     self.core.receive_directly(conn, read);
@@ -397,7 +404,7 @@ impl CoreTask for Driver {
             NetEvent::Progressed { conn } => self.core.progressed(conn),
             NetEvent::Sent { conn, buf, .. } => self.sent(ops, conn, buf),
             NetEvent::Closed { conn, reason } => match reason {
-                _ if self.core.link_closed(conn, reason) => {}
+                _ if link_closed(&mut self.core, conn, reason) => {}
                 CloseReason::Broken(_) => self.core.broke(conn),
                 CloseReason::Asked | CloseReason::Finished => self.core.closed(conn),
             },
@@ -410,10 +417,10 @@ impl CoreTask for Driver {
         loans::deliver(self, ops, peers);
         self.core.conclude_tick();
         self.reconfigure(ops);
-        self.core.report_load();
+        self.core.sessions.report_load(&mut self.core.context);
         self.core.send_off_clients(|conn| ops.detach(conn));
         if self.flush() {
-            self.core.clock.moment = now;
+            self.core.context.clock.moment = now;
             self.hand_out(ops);
         }
         if std::mem::take(&mut self.may_visit) {
@@ -432,7 +439,7 @@ impl CoreTask for Driver {
     fn visit(&mut self) -> Visit {
         debug_assert!(!self.begun, "a core is lent between ticks");
         let (core, mut words) = (&self.core, 0);
-        let is_brief = |request: &Request| core.is_brief(request, &mut words);
+        let is_brief = |request: &Request| is_brief(&core.context, request, &mut words);
         let Some(visible) = self.port.collect_if(is_brief) else {
             return Visit::Refused;
         };
@@ -448,10 +455,12 @@ impl CoreTask for Driver {
     }
 
     fn demand(&self) -> Demand {
-        self.core.demand()
+        self.core.sessions.demand(&self.core.context)
     }
 
     fn has_mail(&self) -> bool {
-        self.port.has_mail() || self.core.has_news_of_replicas() || self.core.has_news_of_disk()
+        self.port.has_mail()
+            || self.core.replication.has_replica_events(&self.core.context)
+            || self.core.has_output_to_release()
     }
 }

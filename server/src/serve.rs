@@ -1,41 +1,37 @@
 //! Starts the cores of a launched process, and cleans up after they have ended.
 
-use crate::core::random::random_bytes;
-use std::ffi::CString;
-use std::process::ExitCode;
-use std::sync::{Arc, Mutex};
-use std::time::Duration;
-
-use engine::keyspace::key::HashSeed;
-use engine::order::ShardId;
-
 use crate::acl::start;
 use crate::aof;
 use crate::cluster::exchange::Exchange;
-use crate::cluster::start::{self as node, Node};
+use crate::cluster::start as node;
+use crate::cluster::start::Node;
 use crate::config::Settings;
 use crate::config::topic::threads::IoBackend;
 use crate::core::ServerCore;
-use crate::core::process::Process;
-use crate::core::process::WakeCore;
+use crate::core::process::{Process, WakeCore};
+use crate::core::random::random_bytes;
 use crate::driver::{Driver, ServerPort};
-use crate::launch::banner;
 use crate::launch::logging::{self, Role};
-use crate::launch::open_files;
-use crate::launch::shard_count;
 use crate::launch::shutdown_signals::ShutdownSignals;
-use crate::launch::{Ended, Launched};
+use crate::launch::{Ended, Launched, banner, open_files, shard_count};
 use crate::listeners::sockets::{self, Opened};
 use crate::listeners::{self, LISTENERS};
 use crate::replication::named_primary;
+use crate::sentinel::core_state::begin_sentinel;
 use crate::sentinel::{self, ChildSentinel};
 use crate::snapshot::job::unfinished_name;
 use crate::snapshot::recovery::Recovery;
+use engine::keyspace::key::HashSeed;
+use engine::order::ShardId;
 use runtime::event_loop::{Backend, CoreSpec, run_cores};
 use runtime::mesh::{MonotonicClock, mesh};
 use runtime::net::NetDriver;
 use runtime::park::Waker;
 use runtime::{allocator, code};
+use std::ffi::CString;
+use std::process::ExitCode;
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
 
 /// Largest number of flushes in transit between two cores. The next flush waits for the receiver.
 const MESH_CAPACITY: usize = 64;
@@ -117,7 +113,7 @@ fn run(launched: &mut Launched) -> Result<(), String> {
         );
         // There is one core in Sentinel mode.
         if let Some(sentinel) = sentinel.lock().ok().and_then(|mut it| it.take()) {
-            server.begin_sentinel(sentinel);
+            begin_sentinel(&mut server, sentinel);
         }
         Driver::new(server, port, opened)
     })

@@ -23,6 +23,7 @@ use server::config::load::Source;
 use server::config::settings::Settings;
 use server::core::mail::{Answer, Mail, Request};
 use server::core::process::Process;
+use server::core::visit::is_brief;
 use server::core::{Output, ServerCore};
 
 /// Wall-clock time at the start of a server, in November 2023.
@@ -159,7 +160,7 @@ impl HandDriven {
 
     /// True if the server has finished its shutdown.
     pub fn has_ended(&self) -> bool {
-        self.cores[0].process.is_shutting_down()
+        self.cores[0].context.process.is_shutting_down()
     }
 
     /// True if the server has not closed the connection.
@@ -244,11 +245,10 @@ impl HandDriven {
     }
 
     fn is_quiet(&self) -> bool {
-        self.cores
-            .iter()
-            .all(|core| !core.has_mail_to_send() && !core.has_work() && !core.has_news_of_disk())
-            && (self.inboxes.iter().enumerate())
-                .all(|(core, inbox)| inbox.is_empty() || self.hanging == Some(core))
+        self.cores.iter().all(|core| {
+            !core.context.has_mail_to_send() && !core.has_work() && !core.has_output_to_release()
+        }) && (self.inboxes.iter().enumerate())
+            .all(|(core, inbox)| inbox.is_empty() || self.hanging == Some(core))
             && self.clients.iter().all(|client| client.sent.is_empty())
     }
 
@@ -319,10 +319,11 @@ impl HandDriven {
     fn is_brief(&self, index: usize) -> bool {
         let (core, inbox, mut words) = (&self.cores[index], &self.inboxes[index], 0);
         let mut requests = inbox.requests.iter();
-        let is_parked = !core.has_work() && !core.has_mail_to_send() && inbox.answers.is_empty();
+        let is_parked =
+            !core.has_work() && !core.context.has_mail_to_send() && inbox.answers.is_empty();
         is_parked
             && !inbox.requests.is_empty()
-            && requests.all(|(_, it)| core.is_brief(it, &mut words))
+            && requests.all(|(_, it)| is_brief(&core.context, it, &mut words))
     }
 
     fn visit(&mut self, index: usize) {
@@ -352,7 +353,7 @@ impl HandDriven {
             Mail::Request(request) => inboxes[to.index()].requests.push_back((tag, request)),
             Mail::Answer(answer) => inboxes[to.index()].answers.push_back(answer),
         });
-        self.cores[index].engine.flushed();
+        self.cores[index].context.engine.flushed();
     }
 
     fn hand_out(&mut self, index: usize) {

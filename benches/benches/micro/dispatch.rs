@@ -118,7 +118,7 @@ impl Cores {
         });
         for bytes in sent {
             self.replied += black_box(&bytes).len();
-            self.cores[0].reuse(bytes);
+            self.cores[0].context.reuse(bytes);
         }
     }
 }

@@ -8,7 +8,7 @@ use crate::sessions::gates::{Gate, When};
 /// Refuses writes while the append-only file can't be written, as they would not become durable. PING reports the fault, too.
 pub(crate) const LOG_FAILED: Gate = Gate {
     when: When::Server(|process, _| process.append_only.has_failed()),
-    check: |candidate| match candidate.core.process.append_only.refusal() {
+    check: |candidate| match candidate.core.context.process.append_only.refusal() {
         Some(refusal) if candidate.reports_disk_faults() => Err(refusal.into()),
         _ => Ok(()),
     },

@@ -203,7 +203,7 @@ impl FileLoader<'_> {
         skipped.map_err(|error| self.cannot_open(&error))?;
         let mut run = Run {
             process: self.process,
-            limits: crate::core::limits(self.settings),
+            limits: crate::core::limits::limits(self.settings),
             commands: Commands::default(),
             steps: Vec::new(),
         };

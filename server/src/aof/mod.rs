@@ -12,9 +12,21 @@ pub(crate) mod journal;
 pub mod load;
 pub mod orders;
 pub(crate) mod rebase;
-mod reload;
+pub(crate) mod reload;
 pub mod rewrite;
 pub mod start;
 pub mod state;
 mod timed_disk;
 mod writer;
+
+use crate::core::modules::Module;
+
+/// Starts rewrites, and follows the setting `appendonly`.
+pub(crate) const MODULE: Module = Module {
+    background: |core| rewrite::run_log_tasks(&mut core.context),
+    periodic: |core| {
+        rewrite::rewrite_grown_log(&mut core.context);
+        rewrite::begin_due_rewrite(&mut core.context);
+    },
+    ..Module::IDLE
+};

@@ -5,24 +5,24 @@
 //!
 //! Invariant: clients and the primary's stream wait from the end of the load until the shards record their writes.
 
-use std::io;
-use std::path::{Path, PathBuf};
-use std::sync::mpsc::channel;
-
+use super::orders::Order;
+use super::rewrite::{rewrite_log, switch_log};
+use super::state::Phase;
+use super::{load, start};
+use crate::config::Settings;
+use crate::core::ServerCore;
+use crate::core::clock::unix_now;
+use crate::core::context::CoreContext;
+use crate::core::exclusive::NO_CLIENT;
+use crate::core::process::Process;
+use crate::snapshot::job::record_from;
 use engine::effect::readers::Reader;
 use engine::order::ShardTask;
 use engine::shard::Shard;
 use engine::shard::context::Caller;
-
-use crate::aof::orders::Order;
-use crate::aof::state::Phase;
-use crate::aof::{load, start};
-use crate::config::Settings;
-use crate::core::ServerCore;
-use crate::core::clock::unix_now;
-use crate::core::exclusive::NO_CLIENT;
-use crate::core::process::Process;
-use crate::snapshot::job::record_from;
+use std::io;
+use std::path::{Path, PathBuf};
+use std::sync::mpsc::channel;
 
 /// A snapshot that has a temporary name in the append-only folder.
 pub(crate) struct NextBase {
@@ -81,9 +81,9 @@ impl NextBase {
 
 /// Makes all shards record their writes for the new increment, then calls `then`. A rewrite follows, as the primary's snapshot
 /// may not have the format that this server is to write.
-pub(crate) fn resume(core: &mut ServerCore, then: impl FnOnce(&mut ServerCore) + 'static) {
-    core.lock_everything(NO_CLIENT, Caller::default(), |core, locks, _| {
-        let state = &core.process.append_only;
+pub(crate) fn resume(context: &mut CoreContext, then: impl FnOnce(&mut ServerCore) + 'static) {
+    context.lock_everything(NO_CLIENT, Caller::default(), |core, locks, _| {
+        let state = &core.context.process.append_only;
         state.take_log(true);
         let record = record_from(state.next_mark(), Reader::AppendOnlyFile);
         let task = |me| {
@@ -92,17 +92,17 @@ pub(crate) fn resume(core: &mut ServerCore, then: impl FnOnce(&mut ServerCore) +
                 record(shard, me)
             }))
         };
-        core.unlock_everything(locks, task, |core| {
-            let was_untouched = core.process.append_only.phase() == Phase::Off;
-            core.process.loading.end();
-            match core.settings.append_only.appendonly {
+        core.context.unlock_everything(locks, task, |core| {
+            let was_untouched = core.context.process.append_only.phase() == Phase::Off;
+            core.context.process.loading.end();
+            match core.context.settings.append_only.appendonly {
                 true if was_untouched => {
-                    core.process.append_only.report().phase = Phase::On;
-                    core.rewrite_log();
+                    core.context.process.append_only.report().phase = Phase::On;
+                    rewrite_log(&mut core.context);
                 }
                 // CONFIG SET has turned it off and on meanwhile, which has scheduled a first base.
-                true => core.process.append_only.order(Order::Close),
-                false => core.turn_log(false),
+                true => core.context.process.append_only.order(Order::Close),
+                false => switch_log(&mut core.context, false),
             }
             then(core);
         });

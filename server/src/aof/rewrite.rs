@@ -4,7 +4,24 @@
 //! at that mark the writer thread begins a new increment. So the increment continues the base exactly, whatever is written
 //! meanwhile.
 
-mod on_core;
+use super::load;
+use super::orders::{Increment, Order, WholeBase};
+use super::start::{self, begin_log};
+use super::state::{Phase, Report};
+use crate::core::ServerCore;
+use crate::core::context::CoreContext;
+use crate::core::process::Process;
+use crate::core::waiting::Waiting;
+use crate::log::shipping::merge_log;
+use crate::snapshot::job::{Destination, Job, Outcome, Purpose, record_from};
+use crate::snapshot::save::begin_save;
+use engine::effect::readers::Reader;
+use engine::order::ShardId;
+use persistence::aof::translation::translate;
+use replication::primary::Content;
+use std::path::PathBuf;
+use std::sync::mpsc::channel;
+use std::time::Instant;
 
 /// Result of a request for a rewrite.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -15,4 +32,343 @@ pub enum Rewrite {
     Scheduled,
     /// Another rewrite is under way.
     UnderWay,
+}
+
+/// Result of a rewrite.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum End {
+    /// The base is complete and listed.
+    Good,
+    /// Writing failed. The reason is in the server's log.
+    Failed,
+    /// The rewrite was cancelled.
+    Unwanted,
+}
+
+/// Begins to record changes if the start has requested it. Called on every core, but only core 0 acts.
+pub(super) fn run_log_tasks(context: &mut CoreContext) {
+    if context.me() != ShardId(0) {
+        return;
+    }
+    if context.process.append_only.take_start() {
+        begin_log(context);
+    }
+}
+
+/// Begins a scheduled rewrite once nothing prevents it.
+pub(super) fn begin_due_rewrite(context: &mut CoreContext) {
+    if context.me() != ShardId(0) {
+        return;
+    }
+    let is_due = |report: &mut Report| {
+        report.is_scheduled && report.rewriting.is_none() && report.may_retry()
+    };
+    if is_due(&mut context.process.append_only.report()) && may_snapshot(context) {
+        begin_scheduled(context);
+    }
+}
+
+/// Begins a rewrite, now or as soon as possible.
+pub(crate) fn rewrite_log(context: &mut CoreContext) -> Rewrite {
+    let (may_begin, waits_for_save) = (may_snapshot(context), is_saving_in_foreground(context));
+    let mut report = context.process.append_only.report();
+    if report.rewriting.is_some() {
+        return Rewrite::UnderWay;
+    }
+    if waits_for_save {
+        // In Redis, SAVE and FLUSHALL block all clients until their snapshot is complete, so no client sees one under way.
+        // The rewrite therefore counts as begun, not as scheduled.
+        report.rewriting = Some(Instant::now());
+        drop(report);
+        context.when_free(|core| begin_scheduled(&mut core.context));
+        return Rewrite::Begun;
+    }
+    if !may_begin {
+        report.is_scheduled = true;
+        return Rewrite::Scheduled;
+    }
+    drop(report);
+    begin_scheduled(context);
+    Rewrite::Begun
+}
+
+/// Schedules a rewrite for one of the next ticks.
+pub(crate) fn schedule_log_rewrite(context: &mut CoreContext) -> Rewrite {
+    let mut report = context.process.append_only.report();
+    if report.rewriting.is_some() {
+        return Rewrite::UnderWay;
+    }
+    report.is_scheduled = true;
+    Rewrite::Scheduled
+}
+
+/// True if a snapshot may begin: no other one is under way, and all data is loaded.
+pub(crate) fn may_snapshot(context: &CoreContext) -> bool {
+    context.process.saves.running().is_none() && !context.process.loading.is_under_way()
+}
+
+fn is_saving_in_foreground(context: &CoreContext) -> bool {
+    let running = context.process.saves.running();
+    running.is_some_and(|running| running.purpose == Purpose::Foreground)
+}
+
+fn begin_scheduled(context: &mut CoreContext) {
+    match context.process.append_only.has_writer() {
+        true => begin_base(context),
+        false => open_and_begin(context),
+    }
+}
+
+/// Opens the folder first, on another thread, as a slow disk may take long to create it.
+fn open_and_begin(context: &mut CoreContext) {
+    let phase = {
+        let mut report = context.process.append_only.report();
+        report.is_scheduled = false;
+        report.rewriting = Some(Instant::now());
+        report.phase
+    };
+    let (process, settings) = (context.process.clone(), context.settings.clone());
+    let open = move |_: &Process| {
+        let manifest = load::manifest(&process, &settings)?;
+        start::open_writer(&process, manifest.unwrap_or_default())
+    };
+    let then = move |core: &mut ServerCore, opened: Result<(), String>| match opened {
+        Ok(()) if phase != Phase::Off && core.context.process.append_only.phase() == Phase::Off => {
+            end_rewrite(&mut core.context, End::Unwanted);
+        }
+        Ok(()) if may_snapshot(&core.context) => begin_base(&mut core.context),
+        Ok(()) => schedule_rewrite(&core.context),
+        Err(why) => {
+            tracing::warn!("{why}");
+            end_rewrite(&mut core.context, End::Failed);
+        }
+    };
+    if let Err(error) = context.on_thread(open, then) {
+        tracing::warn!("Can't start a thread: {error}");
+        end_rewrite(context, End::Failed);
+    }
+}
+
+fn begin_base(context: &mut CoreContext) {
+    let increment = match context.process.append_only.phase() {
+        Phase::Off => None,
+        Phase::Beginning => Some(Increment::Apart),
+        Phase::On => Some(Increment::Listed),
+    };
+    let state = &context.process.append_only;
+    let mark = state.next_mark();
+    if let Some(increment) = increment {
+        state.order(Order::At { mark, increment });
+    }
+    let target = start::target(&context.settings);
+    let path = target.path.clone();
+    let job = Job {
+        purpose: Purpose::Rewrite,
+        destination: Destination::File(target),
+        content: Content::Everything,
+        at_cut: increment.map(|_| record_from(mark, Reader::AppendOnlyFile)),
+    };
+    {
+        let mut report = state.report();
+        report.is_scheduled = false;
+        report.rewriting = Some(Instant::now());
+        report.rewrites += 1;
+    }
+    let began = |_: &mut ServerCore| {
+        let pid = std::process::id();
+        tracing::info!("Background append only file rewriting started by pid {pid}");
+    };
+    let is_begun = begin_save(context, job, began, move |core, ended| {
+        match ended.outcome {
+            Outcome::Saved => translate_and_adopt(&mut core.context, path, increment.map(|_| mark)),
+            Outcome::Failed | Outcome::TooLarge => {
+                list_and_end(&mut core.context, increment.map(|_| mark), Err(End::Failed))
+            }
+            Outcome::GivenUp => list_and_end(
+                &mut core.context,
+                increment.map(|_| mark),
+                Err(End::Unwanted),
+            ),
+        }
+    });
+    if !is_begun {
+        schedule_rewrite(context);
+    }
+}
+
+/// Schedules the rewrite again, as another snapshot began before it.
+fn schedule_rewrite(context: &CoreContext) {
+    let mut report = context.process.append_only.report();
+    report.rewriting = None;
+    report.is_scheduled = true;
+}
+
+/// Converts the snapshot to commands first if `aof-use-rdb-preamble` is off.
+fn translate_and_adopt(context: &mut CoreContext, snapshot: PathBuf, mark: Option<u64>) {
+    let wanted = &context.settings.append_only;
+    if wanted.aof_use_rdb_preamble {
+        let base = WholeBase {
+            temp: snapshot,
+            is_snapshot: true,
+        };
+        return list_and_end(context, mark, Ok(base));
+    }
+    let commands = snapshot.with_extension("aof");
+    let second = wanted
+        .aof_timestamp_enabled
+        .then(|| context.now.seconds() as u64);
+    let path = commands.clone();
+    let work = move |process: &Process| {
+        let result = translate(&*process.disk, &snapshot, &path, second);
+        // A file that cannot be deleted is overwritten by the next rewrite.
+        let _ = process.disk.remove(&snapshot);
+        result
+    };
+    let then = move |core: &mut ServerCore, result| match result {
+        Ok(()) => {
+            let base = WholeBase {
+                temp: commands,
+                is_snapshot: false,
+            };
+            list_and_end(&mut core.context, mark, Ok(base));
+        }
+        Err(fault) => {
+            tracing::warn!("Can't write the AOF base file as commands: {fault}");
+            list_and_end(&mut core.context, mark, Err(End::Failed));
+        }
+    };
+    if let Err(error) = context.on_thread(work, then) {
+        tracing::warn!("Can't start a thread: {error}");
+        end_rewrite(context, End::Failed);
+    }
+}
+
+/// Ends the rewrite after the writer thread has listed its files. So a client that sees the end finds them in the folder.
+fn list_and_end(context: &mut CoreContext, mark: Option<u64>, written: Result<WholeBase, End>) {
+    let (done, is_done) = channel();
+    let (base, otherwise) = match written {
+        Ok(base) => (Some(base), End::Failed),
+        Err(end) => (None, end),
+    };
+    let end = Order::EndRewrite { mark, base, done };
+    context.process.append_only.order(end);
+    let wait = move |_: &Process| match is_done.recv() {
+        Ok(true) => End::Good,
+        Ok(false) => otherwise,
+        // The file was closed meanwhile.
+        Err(_) => End::Unwanted,
+    };
+    if let Err(error) =
+        context.on_thread(wait, |core, result| end_rewrite(&mut core.context, result))
+    {
+        tracing::warn!("Can't start a thread: {error}");
+        end_rewrite(context, End::Failed);
+    }
+}
+
+fn end_rewrite(context: &mut CoreContext, end: End) {
+    match end {
+        End::Good => tracing::info!("Background AOF rewrite finished successfully"),
+        End::Failed => tracing::warn!("Background AOF rewrite terminated with error"),
+        End::Unwanted => tracing::info!("Background AOF rewrite was given up"),
+    }
+    let is_begun_again = end == End::Unwanted
+        && context.process.append_only.phase() == Phase::Beginning
+        && may_snapshot(context);
+    if is_begun_again {
+        // The file was turned on again meanwhile. Begins the next rewrite at once: INFO shows one under way all the time.
+        context.process.append_only.order(Order::Abandon);
+        return begin_scheduled(context);
+    }
+    let mut report = context.process.append_only.report();
+    let took = report.rewriting.take().map(|since| since.elapsed());
+    report.last_rewrite = took;
+    if end != End::Unwanted {
+        report.count_end(end == End::Good);
+    }
+    if end == End::Good {
+        report.base_size = report.size;
+    }
+    if report.phase == Phase::Beginning {
+        // A rewrite that began while the file was off has no increment that continues its base.
+        if end == End::Good && context.process.append_only.takes_log() {
+            report.phase = Phase::On;
+            return;
+        }
+        // The file stays turned on, so another rewrite follows until one succeeds.
+        report.is_scheduled = true;
+        drop(report);
+        context.process.append_only.order(Order::Abandon);
+    }
+}
+
+/// Applies CONFIG SET appendonly.
+pub(crate) fn switch_log(context: &mut CoreContext, on: bool) {
+    match on {
+        true => switch_log_on(context),
+        false => switch_log_off(context),
+    }
+}
+
+fn switch_log_on(context: &mut CoreContext) {
+    context.process.append_only.report().phase = Phase::Beginning;
+    match rewrite_log(context) {
+        Rewrite::Begun => {}
+        Rewrite::Scheduled => tracing::info!(
+            "AOF was enabled but there is already another background operation. An AOF background was scheduled to start \
+             when possible."
+        ),
+        Rewrite::UnderWay => {
+            tracing::info!(
+                "AOF was enabled but there is already an AOF rewriting in background. Stopping it."
+            );
+            context.process.saves.give_up(|it| it == Purpose::Rewrite);
+        }
+    }
+}
+
+fn switch_log_off(context: &mut CoreContext) {
+    if context.process.saves.give_up(|it| it == Purpose::Rewrite) {
+        tracing::info!("Killing running AOF rewrite child: {}", std::process::id());
+    }
+    let mut report = context.process.append_only.report();
+    report.phase = Phase::Off;
+    report.is_scheduled = false;
+    drop(report);
+    let stop = |core: &mut ServerCore| {
+        core.log.ship_log(&mut core.context);
+        let log = &mut core.context.engine.shard().log;
+        log.set_reader(Reader::AppendOnlyFile, false);
+    };
+    let cores = context.process.all_cores();
+    context.ask(cores, Waiting::NoReply, stop, |core, _, _: Vec<()>| {
+        merge_log(core);
+        if !core.context.engine.shard_ref().log.is_read {
+            core.log.forget_log(&mut core.context);
+        }
+        core.context.process.append_only.order(Order::Close);
+    });
+}
+
+/// Begins a rewrite if the file has grown by the percentage that the parameters set.
+pub(super) fn rewrite_grown_log(context: &mut CoreContext) {
+    let wanted = &context.settings.append_only;
+    let (percent, least) = (
+        u64::from(wanted.auto_aof_rewrite_percentage),
+        wanted.auto_aof_rewrite_min_size,
+    );
+    if percent == 0 || context.me() != ShardId(0) || !may_snapshot(context) {
+        return;
+    }
+    let report = context.process.append_only.report().clone();
+    let is_possible = report.phase == Phase::On && report.rewriting.is_none();
+    if !is_possible || report.size <= least {
+        return;
+    }
+    let base = report.base_size.max(1);
+    let growth = (report.size * 100 / base).saturating_sub(100);
+    if growth >= percent && context.process.append_only.report().may_retry() {
+        tracing::info!("Starting automatic rewriting of AOF on {growth}% growth");
+        rewrite_log(context);
+    }
 }

@@ -1,11 +1,15 @@
 //! Start of the append-only file. An existing folder is continued after it was loaded. Otherwise a folder with an empty base is
 //! created before any core runs.
 
-use std::io::{self, Read};
-use std::path::{Path, PathBuf};
-use std::sync::Arc;
-use std::sync::mpsc::channel;
-
+use super::orders::Order;
+use super::state::Phase;
+use super::timed_disk::TimedDisk;
+use super::{load, writer};
+use crate::config::Settings;
+use crate::core::clock::unix_now;
+use crate::core::context::CoreContext;
+use crate::core::exclusive::NO_CLIENT;
+use crate::core::process::Process;
 use engine::effect::readers::Reader;
 use engine::order::{ShardId, ShardTask};
 use engine::shard::Shard;
@@ -18,17 +22,10 @@ use persistence::rdb::format::Version;
 use persistence::snapshot::LoadFault;
 use persistence::snapshot::file::{SnapshotFile, Target};
 use persistence::snapshot::header::Header;
-
-use crate::aof::load;
-use crate::aof::orders::Order;
-use crate::aof::state::Phase;
-use crate::aof::timed_disk::TimedDisk;
-use crate::aof::writer;
-use crate::config::Settings;
-use crate::core::ServerCore;
-use crate::core::clock::unix_now;
-use crate::core::exclusive::NO_CLIENT;
-use crate::core::process::Process;
+use std::io::{self, Read};
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::sync::mpsc::channel;
 
 /// Block size for copying a snapshot, in bytes.
 const COPIED_AT_ONCE: usize = 1 << 20;
@@ -165,19 +162,17 @@ fn start_writer(process: &Arc<Process>, appender: Appender) -> Result<(), String
     Ok(())
 }
 
-impl ServerCore {
-    /// Begins to record changes on all shards, after everything is loaded.
-    pub(super) fn begin_log(&mut self) {
-        self.lock_everything(NO_CLIENT, Caller::default(), |core, locks, _| {
-            let record = |_| {
-                Some(ShardTask::new(|shard: &mut Shard, _| {
-                    shard.log.set_reader(Reader::AppendOnlyFile, true);
-                }))
-            };
-            core.unlock_everything(locks, record, |core| {
-                core.process.append_only.report().phase = Phase::On;
-                core.process.append_only.note_started();
-            });
+/// Begins to record changes on all shards, after everything is loaded.
+pub(super) fn begin_log(context: &mut CoreContext) {
+    context.lock_everything(NO_CLIENT, Caller::default(), |core, locks, _| {
+        let record = |_| {
+            Some(ShardTask::new(|shard: &mut Shard, _| {
+                shard.log.set_reader(Reader::AppendOnlyFile, true);
+            }))
+        };
+        core.context.unlock_everything(locks, record, |core| {
+            core.context.process.append_only.report().phase = Phase::On;
+            core.context.process.append_only.note_started();
         });
-    }
+    });
 }

@@ -11,7 +11,7 @@ use super::settings::endpoint_kind;
 use crate::config::Settings;
 use crate::sessions::Connection;
 
-impl<C> CoreCluster<C> {
+impl CoreCluster {
     /// The redirection that replaces the reply to a blocked command, if its keys may be on another node now. If they were deleted
     /// instead, that node replies with the same error.
     pub(crate) fn redirect_reader(

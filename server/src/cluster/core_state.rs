@@ -1,24 +1,38 @@
 //! State of cluster mode on one core.
 
-mod on_core;
-
+use super::exchange::{Asker, Duty, ToBus, ToCore};
+use super::lost_slots::delete_lost_keys;
+use super::open_slots::{OpenSlots, use_turns};
+use super::routing::{LocalView, each_key};
+use super::settings::{BusSettings, endpoint_kind};
+use super::slot_keys::count_in_slot;
+use crate::core::ServerCore;
+use crate::core::context::CoreContext;
+use crate::core::waiting::Waiting;
+use crate::pubsub::delivery::Message;
+use crate::pubsub::{Kind, Scope};
+use crate::replication::replica::link::{kill_link, take_verdict};
+use crate::sessions::Hold;
+use cluster::machine::{Facts, Needs, Order};
+use cluster::redirect::{Access, Route, Service};
+use cluster::slots::{Slot, SlotSet};
+use cluster::view::View;
+use engine::command::error::CommandError;
+use engine::command::flags::Flags;
+use engine::command::table::table;
+use engine::order::ShardId;
+use engine::resp::reply::ReplyWriter;
+use engine::shard::DbIndex;
 use std::collections::VecDeque;
 use std::rc::Rc;
 use std::sync::Arc;
 
-use cluster::slots::SlotSet;
-use cluster::view::View;
-
-use super::exchange::Duty;
-use super::open_slots::OpenSlots;
-use super::routing::LocalView;
-
-/// See the module comment. `C` is the type of the core, on which waiting work continues.
-pub(crate) struct CoreCluster<C> {
+/// See the module comment.
+pub(crate) struct CoreCluster {
     /// The view by which this core admits commands.
     pub(super) view: LocalView,
     /// Turns of commands on slots that are being moved.
-    pub(super) open_slots: OpenSlots<C>,
+    pub(super) open_slots: OpenSlots,
     /// True if publishers wait until the bus thread has taken earlier messages.
     pub(super) has_held_publishers: bool,
     /// On core 0: number of views that not all cores have taken yet.
@@ -35,7 +49,7 @@ pub(crate) struct CoreCluster<C> {
     pub(super) is_deleting: bool,
 }
 
-impl<C> CoreCluster<C> {
+impl CoreCluster {
     fn new() -> Self {
         CoreCluster {
             view: Rc::new(Arc::new(View::unserved())),
@@ -58,4 +72,245 @@ impl<C> CoreCluster<C> {
     pub(super) fn may_begin_duty(&self) -> bool {
         !self.is_on_duty && !self.is_starting
     }
+}
+
+impl CoreCluster {
+    fn spread_view(&mut self, context: &mut CoreContext, view: Arc<View>) {
+        self.spreading += 1;
+        let take = move |core: &mut ServerCore| take_view(core, view.clone());
+        context.ask(
+            context.process.all_cores(),
+            Waiting::NoReply,
+            take,
+            |core, _, _: Vec<()>| {
+                node(&mut core.cluster).spreading -= 1;
+                node(&mut core.cluster).grant_turns(&mut core.context);
+            },
+        );
+    }
+}
+
+/// Prepares this core for cluster mode, if the server is a node of a cluster.
+pub(super) fn start_cluster(core: &mut ServerCore) {
+    if core.context.process.cluster.is_some() {
+        let cluster = CoreCluster::new();
+        core.scripting
+            .pool
+            .borrow_mut()
+            .set_view(cluster.view.clone());
+        core.cluster = Some(Box::new(cluster));
+    }
+}
+
+/// The state of cluster mode, for work that only a node has.
+pub(super) fn node(cluster: &mut Option<Box<CoreCluster>>) -> &mut CoreCluster {
+    let cluster = cluster.as_deref_mut();
+    cluster.expect("only nodes of a cluster have work for it")
+}
+
+/// Sends a message to the bus thread, if there is one.
+pub(crate) fn tell_bus(context: &CoreContext, message: ToBus) {
+    if let Some(exchange) = &context.process.cluster {
+        exchange.tell_bus(message);
+    }
+}
+
+/// Passes the current configuration to the bus thread, if there is one.
+pub(crate) fn configure_bus(context: &CoreContext) {
+    if let Some(exchange) = &context.process.cluster {
+        let settings = BusSettings::of(&context.settings, exchange.port());
+        exchange.tell_bus(ToBus::Configure(Box::new(settings)));
+    }
+}
+
+/// Passes an operator's command to the bus thread, with the facts about keys that it depends on.
+pub(crate) fn order_cluster(core: &mut ServerCore, order: Order, waiting: Waiting) {
+    let needs = order.needs();
+    let send = move |core: &mut ServerCore, waiting, has_keys| {
+        let asker = Asker {
+            core: core.context.me(),
+            waiting,
+        };
+        tell_bus(
+            &core.context,
+            ToBus::Order(asker, order, Facts { has_keys }),
+        );
+    };
+    match needs {
+        Needs::Nothing => send(core, waiting, false),
+        Needs::KeysIn(slot) => count_in_slot(core, slot, waiting, |core, waiting, count| {
+            send(core, waiting, count > 0);
+        }),
+        Needs::Keys => {
+            let has_keys = |core: &mut ServerCore| {
+                !core
+                    .context
+                    .engine
+                    .shard_ref()
+                    .database(DbIndex(0))
+                    .is_empty()
+            };
+            core.context.ask(
+                core.context.process.all_cores(),
+                waiting,
+                has_keys,
+                |core, waiting, found| {
+                    send(core, waiting, found.contains(&true));
+                },
+            );
+        }
+    }
+}
+
+/// Does the work of cluster mode at the end of a tick.
+#[inline]
+pub(super) fn run_cluster(core: &mut ServerCore) {
+    if core.cluster.is_some() {
+        run_node(core);
+    }
+}
+
+fn run_node(core: &mut ServerCore) {
+    if core.context.me() == ShardId(0) {
+        take_bus_messages(core);
+        node(&mut core.cluster).run_duties(&mut core.context);
+        delete_lost_keys(core);
+    }
+    use_turns(core);
+    let is_full = |core: &ServerCore| {
+        core.context
+            .process
+            .cluster
+            .as_ref()
+            .is_some_and(|bus| bus.holds_publishers())
+    };
+    if node(&mut core.cluster).has_held_publishers && !is_full(core) {
+        node(&mut core.cluster).has_held_publishers = false;
+        core.context.release_all(Hold::Cluster);
+    }
+}
+
+fn take_bus_messages(core: &mut ServerCore) {
+    let context = &mut core.context;
+    // Messages for other cores would pile up here instead of holding the bus back.
+    let Some(exchange) = context
+        .process
+        .cluster
+        .as_ref()
+        .filter(|_| !context.outgoing.is_flush_blocked)
+    else {
+        return;
+    };
+    let messages = exchange.take_for_core();
+    let view = messages.iter().rev().find_map(|message| match message {
+        ToCore::View(view) => Some(view.clone()),
+        _ => None,
+    });
+    if let Some(view) = view {
+        node(&mut core.cluster).spread_view(context, view);
+    }
+    for message in messages {
+        match message {
+            ToCore::View(_) => {}
+            ToCore::Deliver(publication, is_sharded) => {
+                let message = Message {
+                    scope: if is_sharded {
+                        Scope::Shard
+                    } else {
+                        Scope::Global
+                    },
+                    channel: publication.channel.into(),
+                    payload: publication.message.into(),
+                };
+                core.pubsub.publish(&mut core.context, None, message);
+            }
+            ToCore::Describe(asker, question, description) => {
+                core.context.tell_one(asker.core, move |core| {
+                    core.reply_to(asker.waiting, |core, reply| {
+                        question.answer(&description, &core.context.settings, reply)
+                    });
+                })
+            }
+            ToCore::Lost(slots) => node(&mut core.cluster)
+                .lost
+                .get_or_insert_default()
+                .extend(slots.iter()),
+            ToCore::Verdict(attempt, verdict) => take_verdict(core, attempt, verdict),
+            ToCore::Unlink => _ = kill_link(core),
+            ToCore::Duty(duty) => node(&mut core.cluster).take_duty(&mut core.context, duty),
+        }
+    }
+}
+
+fn take_view(core: &mut ServerCore, view: Arc<View>) {
+    let view = Rc::new(view);
+    let former = std::mem::replace(&mut node(&mut core.cluster).view, view.clone());
+    core.scripting.pool.borrow_mut().set_view(view.clone());
+    redirect_blocked(core, &view);
+    end_subscriptions(core, |slot| {
+        is_served(&former, slot) && !is_served(&view, slot)
+    });
+    core.context.release_all(Hold::Cluster);
+}
+
+/// Redirects the clients that wait for keys which this node does not serve any more.
+fn redirect_blocked(core: &mut ServerCore, view: &View) {
+    let kind = endpoint_kind(&core.context.settings);
+    // A failed cluster accepts no write that could end the wait.
+    let service = match view.is_ok {
+        true => Service::Up,
+        false => Service::Down {
+            allows_reads: false,
+            allows_channels: false,
+        },
+    };
+    core.redirect_waits(|client, command, args| {
+        let access = Access {
+            writes: table().row(command).flags.contains(Flags::WRITE),
+            reads_replicas: client.cluster.reads_replicas,
+            is_asking: true,
+            ..Access::default()
+        };
+        let mut refusal = None;
+        each_key(command, args, |key| {
+            if let Route::Refused(why) = view.route(Slot::of(key), access, service) {
+                refusal.get_or_insert(why);
+            }
+        });
+        refusal.map(|refusal| CommandError::with(refusal.line(kind)))
+    });
+}
+
+/// Ends the subscriptions to sharded channels of lost slots, and informs their clients.
+fn end_subscriptions(core: &mut ServerCore, is_lost: impl Fn(Slot) -> bool) {
+    let context = &mut core.context;
+    let subscribers = context
+        .connections
+        .iter()
+        .filter(|it| it.pubsub.len(Kind::ShardChannel) > 0);
+    for conn in subscribers.map(|it| it.conn).collect::<Vec<_>>() {
+        let Some(mut client) = context.connections.take(conn) else {
+            continue;
+        };
+        let channels = client.pubsub.list(Kind::ShardChannel);
+        for channel in channels.iter().filter(|it| is_lost(Slot::of(it))) {
+            let left = core
+                .pubsub
+                .unsubscribe(context, &mut client, Kind::ShardChannel, channel);
+            let mut bytes = Vec::new();
+            let mut message = ReplyWriter::new(&mut bytes, client.protocol);
+            message.push(3);
+            message.bulk(b"sunsubscribe");
+            message.bulk(channel);
+            message.count(left);
+            client.push_message(&bytes);
+        }
+        context.mark(&mut client);
+        context.connections.put(client);
+    }
+}
+
+/// True if subscribers of a slot's channels may stay on this node.
+fn is_served(view: &View, slot: Slot) -> bool {
+    view.mine.contains(slot) || view.copied.contains(slot) || view.claiming.contains(slot)
 }

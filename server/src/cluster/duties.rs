@@ -1,95 +1,120 @@
 //! Duties of core 0: changes of role, pauses and replies, one after the other.
 
-use cluster::machine::Stored;
-use engine::command::error::CommandError;
-use engine::shard::DbIndex;
-
+use super::core_state::{CoreCluster, node, tell_bus};
 use super::exchange::{Asker, Duty, ToBus};
 use super::slot_keys::find_used_slots;
 use crate::config::topic::replication::Primary;
 use crate::core::ServerCore;
+use crate::core::context::CoreContext;
 use crate::core::own_units::own_command;
 use crate::core::waiting::Waiting;
+use crate::replication::pause_writes::{pause_writes, resume_writes};
+use crate::replication::replica::role::change_role_then;
 use crate::sessions::pause::Reason;
+use cluster::machine::Stored;
+use engine::command::error::CommandError;
+use engine::shard::DbIndex;
 
-impl ServerCore {
+impl CoreCluster {
     /// Begins the next duties, until one has to wait for other cores.
-    pub(super) fn run_duties(&mut self) {
+    pub(super) fn run_duties(&mut self, context: &mut CoreContext) {
         // The data on disk is loaded in the role that the node had at its start.
-        if self.cluster().is_starting {
-            self.cluster().is_starting = self.process.replication.following.is_starting();
+        if self.is_starting {
+            self.is_starting = context.process.replication.following.is_starting();
         }
-        while self.cluster().may_begin_duty()
-            && let Some(duty) = self.cluster().duties.pop_front()
+        while self.may_begin_duty()
+            && let Some(duty) = self.duties.pop_front()
         {
-            self.cluster().is_on_duty = true;
-            self.begin_duty(duty);
+            self.is_on_duty = true;
+            self.begin_duty(context, duty);
         }
     }
 
     /// Adds a duty.
-    pub(super) fn take_duty(&mut self, duty: Duty) {
+    pub(super) fn take_duty(&mut self, context: &mut CoreContext, duty: Duty) {
         match duty {
             // The script holds all locks, which an earlier duty may be waiting for.
             Duty::Reply(asker, result) if matches!(asker.waiting, Waiting::Script(..)) => {
-                self.reply_to_order(asker, result);
+                reply_to_order(context, asker, result);
             }
-            duty => self.cluster().duties.push_back(duty),
+            duty => self.duties.push_back(duty),
         }
     }
 
-    fn reply_to_order(&mut self, asker: Asker, result: Result<String, String>) {
-        self.tell_one(asker.core, move |core| {
-            core.reply_to(asker.waiting, |_, reply| {
-                reply.simple(&result.map_err(CommandError::with)?);
-                Ok(())
-            });
-        });
-    }
-
-    fn begin_duty(&mut self, duty: Duty) {
+    fn begin_duty(&mut self, context: &mut CoreContext, duty: Duty) {
         match duty {
-            Duty::Follow(primary) => self.change_role(Some(primary), ToBus::Followed),
-            Duty::Promote { epoch } => self.change_role(None, ToBus::Promoted { epoch }),
+            Duty::Follow(primary) => self.change_node_role(context, Some(primary), ToBus::Followed),
+            Duty::Promote { epoch } => {
+                self.change_node_role(context, None, ToBus::Promoted { epoch })
+            }
             Duty::PauseWrites => {
                 let complete = |core: &mut ServerCore| {
-                    let offset = core.process.replication.history().offset().0;
-                    core.end_duty(Some(ToBus::WritesPaused { offset }));
+                    let offset = core.context.process.replication.history().offset().0;
+                    node(&mut core.cluster)
+                        .end_duty(&mut core.context, Some(ToBus::WritesPaused { offset }));
                 };
-                self.pause_writes(Reason::Failover, Waiting::NoReply, |_, _| (), complete);
+                pause_writes(
+                    context,
+                    Reason::Failover,
+                    Waiting::NoReply,
+                    |_, _| (),
+                    complete,
+                );
             }
             Duty::ResumeWrites => {
-                self.resume_writes(Reason::Failover);
-                self.end_duty(None);
+                resume_writes(context, Reason::Failover);
+                self.end_duty(context, None);
             }
             Duty::DeleteAll => {
                 let flush = own_command("flushall", DbIndex(0), &[b"ASYNC"]);
-                self.run_as_one(vec![flush], None, |core, _| core.end_duty(None));
+                context.run_as_one(vec![flush], None, |core, _| {
+                    node(&mut core.cluster).end_duty(&mut core.context, None)
+                });
             }
-            Duty::CheckKeys { is_from_log } => find_used_slots(self, move |core, slots| {
+            Duty::CheckKeys { is_from_log } => find_used_slots(context, move |core, slots| {
                 let stored = Box::new(Stored { slots, is_from_log });
-                core.end_duty(Some(ToBus::Loaded(stored)));
+                node(&mut core.cluster).end_duty(&mut core.context, Some(ToBus::Loaded(stored)));
             }),
             Duty::Reply(asker, result) => {
-                self.reply_to_order(asker, result);
-                self.end_duty(None);
+                reply_to_order(context, asker, result);
+                self.end_duty(context, None);
             }
         }
     }
 
-    fn end_duty(&mut self, result: Option<ToBus>) {
-        self.cluster().is_on_duty = false;
+    fn end_duty(&mut self, context: &mut CoreContext, result: Option<ToBus>) {
+        self.is_on_duty = false;
         if let Some(result) = result {
-            self.tell_bus(result);
+            tell_bus(context, result);
         }
     }
 
-    fn change_role(&mut self, wanted: Option<Primary>, result: ToBus) {
-        if self.settings.replication.replicaof == wanted {
-            return self.end_duty(Some(result));
+    fn change_node_role(
+        &mut self,
+        context: &mut CoreContext,
+        wanted: Option<Primary>,
+        result: ToBus,
+    ) {
+        if context.settings.replication.replicaof == wanted {
+            return self.end_duty(context, Some(result));
         }
-        self.turn_and(wanted, "cluster".to_owned(), Waiting::NoReply, |core, _| {
-            core.end_duty(Some(result));
-        });
+        change_role_then(
+            context,
+            wanted,
+            "cluster".to_owned(),
+            Waiting::NoReply,
+            |core, _| {
+                node(&mut core.cluster).end_duty(&mut core.context, Some(result));
+            },
+        );
     }
+}
+
+fn reply_to_order(context: &mut CoreContext, asker: Asker, result: Result<String, String>) {
+    context.tell_one(asker.core, move |core| {
+        core.reply_to(asker.waiting, |_, reply| {
+            reply.simple(&result.map_err(CommandError::with)?);
+            Ok(())
+        });
+    });
 }

@@ -1,5 +1,12 @@
 //! Gate of a cluster node: redirects commands whose keys it does not serve.
 
+use super::core_state::node;
+use super::open_slots::find_presence;
+use super::routing::{Kind, Spread, each_key, service};
+use super::settings::endpoint_kind;
+use crate::core::ServerCore;
+use crate::sessions::gates::{Candidate, Gate, Stop, When};
+use crate::sessions::{Connection, Hold};
 use cluster::redirect::{Access, Refusal, Route};
 use cluster::slots::Slot;
 use cluster::view::View;
@@ -8,15 +15,9 @@ use engine::command::error::CommandError;
 use engine::command::flags::Flags;
 use engine::command::table::CommandId;
 
-use super::routing::{Kind, Spread, each_key, service};
-use super::settings::endpoint_kind;
-use crate::core::ServerCore;
-use crate::sessions::gates::{Candidate, Gate, Stop, When};
-use crate::sessions::{Connection, Hold};
-
 /// Admits commands without keys, and those on slots that this node serves.
 pub(crate) static CLUSTER: Gate = Gate {
-    when: When::Core(|core| core.tasks.cluster.is_some()),
+    when: When::Core(|core| core.cluster.is_some()),
     check,
 };
 
@@ -25,30 +26,28 @@ const NOT_COMPARED: CommandError = CommandError::new(
     "LOADING This node has restarted, and its replicas may have more data than it has loaded",
 );
 
-impl ServerCore {
-    /// The usual case of [`CLUSTER`], which it would admit: one key in a settled slot of a cluster that is ok, and no ASKING. `slot`
-    /// is that of the key, if it is known.
-    #[inline]
-    pub(crate) fn serves_plainly(
-        &self,
-        connection: &mut Connection,
-        command: CommandId,
-        args: &Args<'_>,
-        slot: Option<Slot>,
-    ) -> bool {
-        let (Kind::OneKey(at), Some(cluster), Some(bus)) = (
-            Kind::of(command),
-            &self.tasks.cluster,
-            &self.process.cluster,
-        ) else {
-            return false;
-        };
-        let slot = slot.or_else(|| args.get(at.into()).map(Slot::of));
-        cluster.view.is_ok
-            && bus.may_serve(self.steady)
-            && slot.is_some_and(|slot| is_settled(&cluster.view, slot))
-            && connection.cluster.begin_without_asking()
-    }
+/// The usual case of [`CLUSTER`], which it would admit: one key in a settled slot of a cluster that is ok, and no ASKING. `slot`
+/// is that of the key, if it is known.
+#[inline]
+pub(crate) fn serves_plainly(
+    core: &ServerCore,
+    connection: &mut Connection,
+    command: CommandId,
+    args: &Args<'_>,
+    slot: Option<Slot>,
+) -> bool {
+    let (Kind::OneKey(at), Some(cluster), Some(bus)) = (
+        Kind::of(command),
+        &core.cluster,
+        &core.context.process.cluster,
+    ) else {
+        return false;
+    };
+    let slot = slot.or_else(|| args.get(at.into()).map(Slot::of));
+    cluster.view.is_ok
+        && bus.may_serve(core.context.steady)
+        && slot.is_some_and(|slot| is_settled(&cluster.view, slot))
+        && connection.cluster.begin_without_asking()
 }
 
 fn check(candidate: &mut Candidate<'_>) -> Result<(), Stop> {
@@ -60,7 +59,7 @@ fn check(candidate: &mut Candidate<'_>) -> Result<(), Stop> {
     let mut spread = Spread::default();
     candidate.for_each(|command, args| spread.add(command, args));
     let core = &mut *candidate.core;
-    let (Some(cluster), Some(bus)) = (&mut core.tasks.cluster, &core.process.cluster) else {
+    let (Some(cluster), Some(bus)) = (&mut core.cluster, &core.context.process.cluster) else {
         return Ok(());
     };
     if matches!(kind, Kind::Publish | Kind::ShardPublish) && bus.holds_publishers() {
@@ -72,7 +71,7 @@ fn check(candidate: &mut Candidate<'_>) -> Result<(), Stop> {
     }
     if let Some(slot) = spread.first {
         let view = &cluster.view;
-        let is_ok = view.is_ok && bus.may_serve(core.steady);
+        let is_ok = view.is_ok && bus.may_serve(core.context.steady);
         if !is_ok || spread.is_mixed || !is_settled(view, slot) {
             let view = view.clone();
             let command = Command {
@@ -123,9 +122,11 @@ fn route(
         has_several_keys: keys.iter().any(|key| *key != keys[0]),
         reads_replicas: candidate.connection.cluster.reads_replicas,
         is_asking: command.is_asking || candidate.row().flags.contains(Flags::ASKING),
-        presence: candidate.core.cluster().open_slots.take_presence(&keys),
+        presence: node(&mut candidate.core.cluster)
+            .open_slots
+            .take_presence(&keys),
     };
-    let settings = &candidate.core.settings;
+    let settings = &candidate.core.context.settings;
     let service = service(is_ok, settings);
     let route = match view.route(command.slot, access, service) {
         route if !command.is_mixed => route,
@@ -138,7 +139,7 @@ fn route(
         Route::Later => Err(Stop::Hold(Hold::Cluster)),
         Route::NeedsPresence => {
             let conn = candidate.connection.conn;
-            candidate.core.find_presence(conn, command.slot, keys);
+            find_presence(&mut candidate.core.context, conn, command.slot, keys);
             Err(Stop::Hold(Hold::OpenSlot))
         }
         Route::Refused(refusal) => {

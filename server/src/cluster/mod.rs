@@ -22,11 +22,21 @@ pub(crate) mod exchange;
 pub(crate) mod gates;
 mod lost_slots;
 mod nodes_file;
-mod open_slots;
+pub(crate) mod open_slots;
 pub(crate) mod question;
 pub(crate) mod routing;
 pub(crate) mod script_slots;
 mod settings;
-mod slot_keys;
+pub(crate) mod slot_keys;
 pub(crate) mod source;
 pub(crate) mod start;
+
+use crate::core::modules::Module;
+
+/// Handles the messages of the bus thread, and turns on open slots, in cluster mode.
+pub(crate) const MODULE: Module = Module {
+    start: core_state::start_cluster,
+    before_clients: core_state::run_cluster,
+    has_work: |core| core.cluster.as_ref().is_some_and(|it| it.has_work()),
+    ..Module::IDLE
+};

@@ -1,11 +1,12 @@
 //! Counts and lists the keys of a slot, on the core that has them.
 
+use super::open_slots::between_commands_on;
+use crate::core::ServerCore;
+use crate::core::context::CoreContext;
+use crate::core::waiting::Waiting;
 use cluster::slots::{Slot, SlotSet};
 use engine::keyspace::database::Database;
 use engine::shard::DbIndex;
-
-use crate::core::ServerCore;
-use crate::core::waiting::Waiting;
 
 /// Returns up to `most` keys of a slot, including expired ones that are not deleted yet. The work depends on `most`, not on the
 /// size of the slot.
@@ -25,61 +26,66 @@ pub(super) fn keys_in(database: &Database, slot: Slot, most: usize) -> Vec<Box<[
 
 /// Calls `then` with the slots that have keys on any core.
 pub(super) fn find_used_slots(
-    core: &mut ServerCore,
+    context: &mut CoreContext,
     then: impl FnOnce(&mut ServerCore, SlotSet) + 'static,
 ) {
     let used = |core: &mut ServerCore| -> SlotSet {
-        let database = core.engine.shard_ref().database(DbIndex(0));
+        let database = core.context.engine.shard_ref().database(DbIndex(0));
         let slots = (0..Slot::COUNT).filter_map(Slot::new);
         slots.filter(|slot| database.slot_len(*slot) > 0).collect()
     };
-    let cores = core.process.all_cores();
-    core.ask(cores, Waiting::NoReply, used, |core, _, sets| {
+    let cores = context.process.all_cores();
+    context.ask(cores, Waiting::NoReply, used, |core, _, sets| {
         then(core, sets.iter().flat_map(SlotSet::iter).collect());
     });
 }
 
-impl ServerCore {
-    /// Calls `then` with the number of keys in a slot.
-    pub(crate) fn count_in_slot(
-        &mut self,
-        slot: Slot,
-        waiting: Waiting,
-        then: impl FnOnce(&mut ServerCore, Waiting, usize) + Send + 'static,
-    ) {
-        self.read_slot(slot, waiting, move |database| database.slot_len(slot), then);
-    }
+/// Calls `then` with the number of keys in a slot.
+pub(crate) fn count_in_slot(
+    core: &mut ServerCore,
+    slot: Slot,
+    waiting: Waiting,
+    then: impl FnOnce(&mut ServerCore, Waiting, usize) + Send + 'static,
+) {
+    read_slot(
+        core,
+        slot,
+        waiting,
+        move |database| database.slot_len(slot),
+        then,
+    );
+}
 
-    /// Replies with up to `most` keys of a slot.
-    pub(crate) fn list_slot(&mut self, slot: Slot, most: usize, waiting: Waiting) {
-        let list = move |database: &Database| keys_in(database, slot, most);
-        self.read_slot(slot, waiting, list, |core, waiting, keys| {
-            core.reply_to(waiting, |_, reply| {
-                reply.array(keys.len());
-                keys.iter().for_each(|key| reply.bulk(key));
-                Ok(())
-            });
+/// Replies with up to `most` keys of a slot.
+pub(crate) fn list_slot(core: &mut ServerCore, slot: Slot, most: usize, waiting: Waiting) {
+    let list = move |database: &Database| keys_in(database, slot, most);
+    read_slot(core, slot, waiting, list, |core, waiting, keys| {
+        core.reply_to(waiting, |_, reply| {
+            reply.array(keys.len());
+            keys.iter().for_each(|key| reply.bulk(key));
+            Ok(())
         });
-    }
+    });
+}
 
-    /// Runs `read` on the core of a slot. A slot that is found empty during its move stays empty: no command that was admitted
-    /// before can still create a key in it.
-    fn read_slot<T: Default + Send + 'static>(
-        &mut self,
-        slot: Slot,
-        waiting: Waiting,
-        read: impl Fn(&Database) -> T + Clone + Send + 'static,
-        then: impl FnOnce(&mut ServerCore, Waiting, T) + Send + 'static,
-    ) {
-        // A script holds all locks, so the command whose turn it is may be waiting for the script.
-        let turn = Some(slot).filter(|_| !matches!(waiting, Waiting::Script(..)));
-        self.between_commands_on(turn, move |core| {
-            let home = std::iter::once(core.engine.placement().of_slot(slot));
-            let task =
-                move |core: &mut ServerCore| read(core.engine.shard_ref().database(DbIndex(0)));
-            core.ask(home, waiting, task, |core, waiting, mut results| {
+/// Runs `read` on the core of a slot. A slot that is found empty during its move stays empty: no command that was admitted
+/// before can still create a key in it.
+fn read_slot<T: Default + Send + 'static>(
+    core: &mut ServerCore,
+    slot: Slot,
+    waiting: Waiting,
+    read: impl Fn(&Database) -> T + Clone + Send + 'static,
+    then: impl FnOnce(&mut ServerCore, Waiting, T) + Send + 'static,
+) {
+    // A script holds all locks, so the command whose turn it is may be waiting for the script.
+    let turn = Some(slot).filter(|_| !matches!(waiting, Waiting::Script(..)));
+    between_commands_on(core, turn, move |core| {
+        let home = std::iter::once(core.context.engine.placement().of_slot(slot));
+        let task =
+            move |core: &mut ServerCore| read(core.context.engine.shard_ref().database(DbIndex(0)));
+        core.context
+            .ask(home, waiting, task, |core, waiting, mut results| {
                 then(core, waiting, results.pop().unwrap_or_default());
             });
-        });
-    }
+    });
 }

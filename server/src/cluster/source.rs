@@ -1,19 +1,19 @@
 //! Passes what the server at the primary's address says about itself to the bus thread, which decides whether it is copied.
 
+use super::core_state::tell_bus;
+use super::exchange::ToBus;
+use super::slot_keys::find_used_slots;
+use crate::core::context::CoreContext;
 use cluster::machine::{Content, Identity, Source};
 use cluster::nodes::NodeId;
 use replication::replica::{Answer, Answers};
-
-use super::exchange::ToBus;
-use super::slot_keys::find_used_slots;
-use crate::core::ServerCore;
 
 /// Requests a verdict for the replica's connection with the number `attempt`.
 ///
 /// # Errors
 /// The server can't answer at present, so the replica has to try again.
 pub(crate) fn check_source(
-    core: &mut ServerCore,
+    context: &mut CoreContext,
     attempt: u64,
     answers: Answers,
 ) -> Result<(), String> {
@@ -24,13 +24,16 @@ pub(crate) fn check_source(
             "The MASTER refuses INFO, so this replica can't tell whether it has lost its data. Allow INFO to masteruser"
         );
     }
-    find_used_slots(core, move |core, own_slots| {
-        core.tell_bus(ToBus::Reached(Box::new(Source {
-            attempt,
-            identity,
-            content,
-            own_slots,
-        })));
+    find_used_slots(context, move |core, own_slots| {
+        tell_bus(
+            &core.context,
+            ToBus::Reached(Box::new(Source {
+                attempt,
+                identity,
+                content,
+                own_slots,
+            })),
+        );
     });
     Ok(())
 }

@@ -7,7 +7,7 @@ use engine::command::keys::{Begin, Find, KeyFlags, KeySpec};
 use engine::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Run};
 use engine::resp::reply::ReplyWriter;
 
-use crate::commands::context::{Answered, Handler, SessionContext};
+use crate::commands::call::{Answered, Call, Handler};
 use crate::core::waiting::Waiting;
 use crate::migration::MigrateOptions;
 
@@ -95,16 +95,18 @@ pub(crate) const ALONE: CommandError = CommandError::new(
 );
 
 fn migrate(
-    context: &mut SessionContext<'_>,
+    call: &mut Call<'_>,
     args: &Args<'_>,
     _: &mut ReplyWriter<'_>,
 ) -> Result<Answered, CommandError> {
-    if matches!(context.waiting, Waiting::Script(..) | Waiting::Piece(..)) {
+    if matches!(call.waiting, Waiting::Script(..) | Waiting::Piece(..)) {
         return Err(ALONE);
     }
     let mut options = MigrateOptions::parse(args)?;
-    options.is_asking = context.core.settings.cluster.enabled;
-    let db = context.connection.db;
-    context.core.migrate(options, db, context.waiting);
+    options.is_asking = call.core.context.settings.cluster.enabled;
+    let db = call.connection.db;
+    call.core
+        .migration
+        .migrate(&mut call.core.context, options, db, call.waiting);
     Ok(Answered::Later)
 }

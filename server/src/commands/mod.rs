@@ -3,12 +3,12 @@
 
 pub mod about;
 pub mod acl;
+pub mod call;
 pub mod client;
 pub mod cluster;
 pub mod command;
 pub mod config;
 pub mod connection;
-pub mod context;
 pub mod debug;
 pub mod info;
 pub(crate) mod keys;

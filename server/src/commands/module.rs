@@ -8,7 +8,7 @@ use engine::command::spec::{Argument, ArgumentKind, Arity, Command, Docs};
 use engine::resp::reply::ReplyWriter;
 
 use super::row::{container, row};
-use crate::commands::context::{Answered, Handler, SessionContext};
+use crate::commands::call::{Answered, Call, Handler};
 
 pub(super) const MODULE: Command = container(
     "module",
@@ -99,22 +99,22 @@ const UNLOAD: Command = row(
 
 type Done = Result<Answered, CommandError>;
 
-fn list(_: &mut SessionContext<'_>, _: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
+fn list(_: &mut Call<'_>, _: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
     reply.array(0);
     Ok(Answered::Now)
 }
 
-fn refuse_load(_: &mut SessionContext<'_>, _: &Args<'_>, _: &mut ReplyWriter<'_>) -> Done {
+fn refuse_load(_: &mut Call<'_>, _: &Args<'_>, _: &mut ReplyWriter<'_>) -> Done {
     Err(CommandError::new("ERR Module loading is not supported"))
 }
 
-fn refuse_unload(_: &mut SessionContext<'_>, _: &Args<'_>, _: &mut ReplyWriter<'_>) -> Done {
+fn refuse_unload(_: &mut Call<'_>, _: &Args<'_>, _: &mut ReplyWriter<'_>) -> Done {
     Err(CommandError::new(
         "ERR Error unloading module: no such module with that name",
     ))
 }
 
-fn show_help(_: &mut SessionContext<'_>, _: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
+fn show_help(_: &mut Call<'_>, _: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
     let lines = [
         "LIST",
         "    Lists loaded modules: none, as none can be loaded.",

@@ -1,13 +1,13 @@
 //! MONITOR.
 
+use super::call::{Answered, Call, Handler};
+use crate::core::waiting::Waiting;
+use crate::monitoring::monitor::begin_monitoring;
 use engine::command::args::Args;
 use engine::command::error::CommandError;
 use engine::command::flags::{Acl, Flags};
 use engine::command::spec::{Arity, Command, Docs, Run};
 use engine::resp::reply::ReplyWriter;
-
-use crate::commands::context::{Answered, Handler, SessionContext};
-use crate::core::waiting::Waiting;
 
 pub(super) const MONITOR: Command = Command {
     name: "monitor",
@@ -30,20 +30,20 @@ pub(super) const MONITOR: Command = Command {
 };
 
 fn monitor(
-    context: &mut SessionContext<'_>,
+    call: &mut Call<'_>,
     _: &Args<'_>,
     reply: &mut ReplyWriter<'_>,
 ) -> Result<Answered, CommandError> {
-    if matches!(context.waiting, Waiting::Piece(..)) {
+    if matches!(call.waiting, Waiting::Piece(..)) {
         return Err(CommandError::new(
             "ERR MONITOR isn't allowed for DENY BLOCKING client",
         ));
     }
     // Like Redis, sends no reply if the client is monitoring already.
-    if context.connection.monitoring.is_on() {
+    if call.connection.monitoring.is_on() {
         return Ok(Answered::Nothing);
     }
-    context.core.begin_monitoring(context.connection);
+    begin_monitoring(call.core, call.connection);
     reply.ok();
     Ok(Answered::Now)
 }

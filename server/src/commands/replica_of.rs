@@ -1,15 +1,15 @@
 //! REPLICAOF and SLAVEOF: make this server a replica or a primary.
 
+use super::call::{Answered, Call, Handler};
+use super::row::row;
+use crate::config::topic::replication::Primary;
+use crate::config::value::Text;
+use crate::replication::replica::role::change_role;
 use engine::command::args::Args;
 use engine::command::error::CommandError;
 use engine::command::flags::Flags;
 use engine::command::spec::{Argument, ArgumentKind, Arity, Command, Docs};
 use engine::resp::reply::ReplyWriter;
-
-use super::row::row;
-use crate::commands::context::{Answered, Handler, SessionContext};
-use crate::config::topic::replication::Primary;
-use crate::config::value::Text;
 
 const FLAGS: Flags = Flags::ADMIN
     .union(Flags::NOSCRIPT)
@@ -65,16 +65,23 @@ pub(super) const SLAVEOF: Command = row(
 );
 
 fn replica_of(
-    context: &mut SessionContext<'_>,
+    call: &mut Call<'_>,
     args: &Args<'_>,
     _: &mut ReplyWriter<'_>,
 ) -> Result<Answered, CommandError> {
-    if context.core.settings.cluster.enabled {
+    if call.core.context.settings.cluster.enabled {
         return Err(CommandError::new(
             "ERR REPLICAOF not allowed in cluster mode.",
         ));
     }
-    if context.core.process.replication.failover().is_under_way() {
+    if call
+        .core
+        .context
+        .process
+        .replication
+        .failover()
+        .is_under_way()
+    {
         return Err(CommandError::new(
             "ERR REPLICAOF not allowed while failing over.",
         ));
@@ -85,10 +92,10 @@ fn replica_of(
     };
     let from = format!(
         "id={} addr={}",
-        context.connection.id, context.connection.socket.peer
+        call.connection.id, call.connection.socket.peer
     );
-    crate::replication::restart::role_ordered(context.core, wanted.is_none());
-    context.core.turn(wanted, from, context.waiting);
+    crate::replication::restart::role_ordered(&mut call.core.context, wanted.is_none());
+    change_role(&mut call.core.context, wanted, from, call.waiting);
     Ok(Answered::Later)
 }
 

@@ -3,7 +3,7 @@
 use engine::command::flags::{Acl, Flags};
 use engine::command::spec::{Arity, Command, Docs, Run};
 
-use super::context::Handler;
+use super::call::Handler;
 
 /// Tips of a command that cluster clients send to every node and that has to succeed on all of them.
 pub(super) const ON_ALL_NODES: &[&str] =

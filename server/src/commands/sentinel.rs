@@ -7,7 +7,7 @@ use engine::command::spec::{Argument, ArgumentKind, Arity, Command, Docs};
 use engine::resp::reply::ReplyWriter;
 
 use super::row::{container, row};
-use crate::commands::context::{Answered, Handler, SessionContext};
+use crate::commands::call::{Answered, Call, Handler};
 
 const ADMIN: Flags = Flags::ADMIN
     .union(Flags::SENTINEL)
@@ -298,12 +298,12 @@ const PRIMARIES: Command = alias("primaries", MASTERS);
 
 /// Passes the command to the state machine, which replies now or after it has saved its state.
 pub(super) fn ask(
-    context: &mut SessionContext<'_>,
+    call: &mut Call<'_>,
     args: &Args<'_>,
     _: &mut ReplyWriter<'_>,
 ) -> Result<Answered, CommandError> {
-    let waiting = context.waiting;
-    match &mut context.core.tasks.sentinel {
+    let waiting = call.waiting;
+    match &mut call.core.sentinel {
         Some(sentinel) => {
             sentinel.ask(waiting, args);
             Ok(Answered::Later)

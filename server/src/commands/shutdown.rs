@@ -1,14 +1,13 @@
 //! SHUTDOWN.
 
+use super::call::{Answered, Call, Handler};
+use crate::config::topic::general::SaveOnSignal;
+use crate::core::shutdown::{ShutdownOptions, abort_shutdown};
 use engine::command::args::Args;
 use engine::command::error::CommandError;
 use engine::command::flags::{Acl, Flags};
 use engine::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Run};
 use engine::resp::reply::ReplyWriter;
-
-use crate::commands::context::{Answered, Handler, SessionContext};
-use crate::config::topic::general::SaveOnSignal;
-use crate::core::shutdown::ShutdownOptions;
 
 /// SHUTDOWN [NOSAVE | SAVE] [NOW] [FORCE] [ABORT]
 pub(super) const SHUTDOWN: Command = Command {
@@ -58,24 +57,24 @@ enum Request {
 }
 
 fn shutdown(
-    context: &mut SessionContext<'_>,
+    call: &mut Call<'_>,
     args: &Args<'_>,
     reply: &mut ReplyWriter<'_>,
 ) -> Result<Answered, CommandError> {
     match read(args)? {
         Request::End(options) => {
             // The final snapshot would have to wait for the running script, which may never end.
-            if let Some(origin) = context.core.process.busy.origin()
+            if let Some(origin) = call.core.context.process.busy.origin()
                 && options.save != SaveOnSignal::Nosave
             {
                 return Err(CommandError::new(origin.busy()));
             }
-            context.core.begin_wait_for_end(context.connection);
-            context.core.shut_down(options);
+            call.core.sessions.begin_wait_for_end(call.connection);
+            call.core.shut_down(options);
             Ok(Answered::InTurn)
         }
         Request::Abort => {
-            if !context.core.abort_shutdown() {
+            if !abort_shutdown(&mut call.core.context) {
                 return Err(CommandError::new("ERR No shutdown in progress."));
             }
             tracing::info!("Shutdown manually aborted.");

@@ -8,7 +8,7 @@ use engine::command::number::integer;
 use engine::command::spec::{Argument, ArgumentKind, Arity, Command, Docs};
 use engine::resp::reply::ReplyWriter;
 
-use crate::commands::context::{Answered, Handler, SessionContext};
+use crate::commands::call::{Answered, Call, Handler};
 use crate::commands::row::container;
 use crate::monitoring::slow_log::Entry;
 
@@ -95,7 +95,7 @@ const SHOWN: usize = 10;
 
 type Done = Result<Answered, CommandError>;
 
-fn get(context: &mut SessionContext<'_>, args: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
+fn get(call: &mut Call<'_>, args: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
     const WRONG: CommandError =
         CommandError::new("ERR count should be greater than or equal to -1");
     let count = match args.len() {
@@ -107,7 +107,7 @@ fn get(context: &mut SessionContext<'_>, args: &Args<'_>, reply: &mut ReplyWrite
         },
         _ => return Err(CommandError::subcommand_syntax("SLOWLOG", args.at(1))),
     };
-    let log = context.core.process.slow_log();
+    let log = call.core.context.process.slow_log();
     reply.array(count.min(log.len()));
     log.newest()
         .take(count)
@@ -126,18 +126,18 @@ fn show(entry: &Entry, reply: &mut ReplyWriter<'_>) {
     reply.bulk(&entry.who.name);
 }
 
-fn len(context: &mut SessionContext<'_>, _: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
-    reply.count(context.core.process.slow_log().len());
+fn len(call: &mut Call<'_>, _: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
+    reply.count(call.core.context.process.slow_log().len());
     Ok(Answered::Now)
 }
 
-fn reset(context: &mut SessionContext<'_>, _: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
-    context.core.process.slow_log().reset();
+fn reset(call: &mut Call<'_>, _: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
+    call.core.context.process.slow_log().reset();
     reply.ok();
     Ok(Answered::Now)
 }
 
-fn show_help(_: &mut SessionContext<'_>, _: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
+fn show_help(_: &mut Call<'_>, _: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
     help::help(
         "SLOWLOG",
         &[

@@ -1,13 +1,13 @@
 //! MULTI, EXEC, DISCARD, WATCH and UNWATCH: see [`crate::sessions::transaction`].
 
+use super::call::{Answered, Call, Handler};
+use crate::sessions::transaction::watch::{end_watch, watch_keys};
 use engine::command::args::Args;
 use engine::command::error::CommandError;
 use engine::command::flags::{Acl, Flags};
 use engine::command::keys::{KeyFlags, KeySpec};
 use engine::command::spec::{Argument, Arity, Command, Docs};
 use engine::resp::reply::ReplyWriter;
-
-use crate::commands::context::{Answered, Handler, SessionContext};
 
 /// Commands of this module.
 pub const FAMILY: &[&Command] = &[&MULTI, &EXEC, &DISCARD, &WATCH, &UNWATCH];
@@ -96,38 +96,38 @@ const WATCH: Command = Command {
 
 type Done = Result<Answered, CommandError>;
 
-fn multi(context: &mut SessionContext<'_>, _: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
-    if context.connection.transaction.is_open() {
+fn multi(call: &mut Call<'_>, _: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
+    if call.connection.transaction.is_open() {
         return Err(CommandError::new("ERR MULTI calls can not be nested"));
     }
-    context.connection.begin_queue();
+    call.connection.begin_queue();
     reply.ok();
     Ok(Answered::Now)
 }
 
-fn exec(context: &mut SessionContext<'_>, args: &Args<'_>, _: &mut ReplyWriter<'_>) -> Done {
-    context.core.run_transaction(context.connection, args)
+fn exec(call: &mut Call<'_>, args: &Args<'_>, _: &mut ReplyWriter<'_>) -> Done {
+    call.core.run_transaction(call.connection, args)
 }
 
-fn discard(context: &mut SessionContext<'_>, _: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
-    if context.connection.end_queue().is_none() {
+fn discard(call: &mut Call<'_>, _: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
+    if call.connection.end_queue().is_none() {
         return Err(CommandError::new("ERR DISCARD without MULTI"));
     }
-    context.core.end_watch(context.connection);
+    end_watch(&mut call.core.context, call.connection);
     reply.ok();
     Ok(Answered::Now)
 }
 
-fn watch(context: &mut SessionContext<'_>, args: &Args<'_>, _: &mut ReplyWriter<'_>) -> Done {
-    if context.connection.transaction.is_open() {
+fn watch(call: &mut Call<'_>, args: &Args<'_>, _: &mut ReplyWriter<'_>) -> Done {
+    if call.connection.transaction.is_open() {
         return Err(CommandError::new("ERR WATCH inside MULTI is not allowed"));
     }
-    context.core.watch(context.connection, &args.skip(1));
+    watch_keys(&mut call.core.context, call.connection, &args.skip(1));
     Ok(Answered::InTurn)
 }
 
-fn unwatch(context: &mut SessionContext<'_>, _: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
-    context.core.end_watch(context.connection);
+fn unwatch(call: &mut Call<'_>, _: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
+    end_watch(&mut call.core.context, call.connection);
     reply.ok();
     Ok(Answered::Now)
 }

@@ -1,19 +1,20 @@
 //! Questions to other cores, mostly to all of them: INFO adds up the answers, CLIENT LIST collects them, and CONFIG SET spreads
 //! a change. Questions are part of the global order, so all cores answer at the same point of it. Work without a result is sent
-//! by [`ServerCore::tell`], as answers would wake the sender for nothing.
+//! by [`CoreContext::tell`], as answers would wake the sender for nothing.
 
-use crate::core::waiting::Waiting;
-use std::any::Any;
-use std::collections::HashMap;
-
+use super::ServerCore;
+use super::context::CoreContext;
+use super::mail::{Mail, Request, TaskResult};
+use super::waiting::Waiting;
+use crate::monitoring::note_time;
+use crate::scripting::cross_shard::take_script_reply;
+use crate::sessions::Hold;
 use engine::command::error::CommandError;
 use engine::order::ShardId;
 use engine::resp::reply::ReplyWriter;
-
-use super::ServerCore;
-use super::mail::{Mail, Request, TaskResult};
-use crate::sessions::Hold;
 use runtime::net::ConnId;
+use std::any::Any;
+use std::collections::HashMap;
 
 type Then = Box<dyn FnOnce(&mut ServerCore, Waiting, Vec<TaskResult>)>;
 
@@ -32,7 +33,7 @@ pub struct Asks {
     next: u64,
 }
 
-impl ServerCore {
+impl CoreContext {
     /// Runs `task` on every core. After the last answer, `join` writes the reply from the results, in the order of the cores.
     pub fn ask_all<T: Send + 'static>(
         &mut self,
@@ -117,9 +118,11 @@ impl ServerCore {
             },
         );
     }
+}
 
+impl ServerCore {
     pub(super) fn take_ask_answer(&mut self, ask: u64, from: ShardId, result: TaskResult) {
-        let Some(open) = self.tasks.asks.open.get_mut(&ask) else {
+        let Some(open) = self.context.tasks.asks.open.get_mut(&ask) else {
             return;
         };
         open.results[from.index()] = Some(result);
@@ -132,7 +135,7 @@ impl ServerCore {
             results,
             then,
             ..
-        }) = self.tasks.asks.open.remove(&ask)
+        }) = self.context.tasks.asks.open.remove(&ask)
         else {
             return;
         };
@@ -151,6 +154,7 @@ impl ServerCore {
             Waiting::Script(..) | Waiting::NoReply => ConnId::from_bits(u64::MAX),
         };
         let protocol = self
+            .context
             .connections
             .get(conn)
             .map(|connection| connection.protocol)
@@ -161,46 +165,46 @@ impl ServerCore {
             reply.truncate(0);
             reply.error(error.line());
         }
-        self.record_answer(waiting);
+        record_answer(&mut self.context, waiting);
         self.settle(waiting, conn, bytes);
-    }
-
-    /// Records the duration of a command that other cores have answered. It includes the time until the last answer.
-    fn record_answer(&mut self, waiting: Waiting) {
-        let (conn, piece) = match waiting {
-            Waiting::Client(client) => (ConnId::from_bits(client.connection), None),
-            Waiting::Piece(conn, piece) => (conn, Some(piece)),
-            Waiting::Script(..) | Waiting::NoReply => return,
-        };
-        let Some(connection) = self.connections.get_mut(conn) else {
-            return;
-        };
-        let (args, since) = connection.pending.take();
-        let command = match piece {
-            Some(piece) => connection.transaction.running_command(piece),
-            None => connection.last_command,
-        };
-        if let Some(command) = command {
-            let meter = &mut self.engine.shard().meter;
-            let took = meter.now().wrapping_sub(since);
-            meter.record(command, took);
-            self.statistics.called(command);
-            if let Some(connection) = self.connections.take(conn) {
-                self.note_time(&connection, command, took, &args.as_args());
-                self.connections.put(connection);
-            }
-        }
     }
 
     fn settle(&mut self, waiting: Waiting, conn: ConnId, bytes: Vec<u8>) {
         match waiting {
             Waiting::Client(client) => {
                 self.answer(client, bytes);
-                self.release(conn, Hold::Answer);
+                self.context.release(conn, Hold::Answer);
             }
             Waiting::Piece(conn, piece) => self.take_piece(conn, piece, bytes),
-            Waiting::Script(exclusive, _) => self.take_script_reply(exclusive, bytes),
+            Waiting::Script(exclusive, _) => take_script_reply(self, exclusive, bytes),
             Waiting::NoReply => {}
+        }
+    }
+}
+
+/// Records the duration of a command that other cores have answered. It includes the time until the last answer.
+fn record_answer(context: &mut CoreContext, waiting: Waiting) {
+    let (conn, piece) = match waiting {
+        Waiting::Client(client) => (ConnId::from_bits(client.connection), None),
+        Waiting::Piece(conn, piece) => (conn, Some(piece)),
+        Waiting::Script(..) | Waiting::NoReply => return,
+    };
+    let Some(connection) = context.connections.get_mut(conn) else {
+        return;
+    };
+    let (args, since) = connection.pending.take();
+    let command = match piece {
+        Some(piece) => connection.transaction.running_command(piece),
+        None => connection.last_command,
+    };
+    if let Some(command) = command {
+        let meter = &mut context.engine.shard().meter;
+        let took = meter.now().wrapping_sub(since);
+        meter.record(command, took);
+        context.statistics.called(command);
+        if let Some(connection) = context.connections.take(conn) {
+            note_time(context, &connection, command, took, &args.as_args());
+            context.connections.put(connection);
         }
     }
 }

@@ -1,10 +1,11 @@
 //! Blocking work on other threads. The core continues with the result when a thread is done.
 
+use super::ServerCore;
+use super::context::CoreContext;
+use super::process::Process;
+use crate::snapshot::save::end_saves;
 use std::collections::VecDeque;
 use std::sync::mpsc;
-
-use crate::core::ServerCore;
-use crate::core::process::Process;
 
 type Then = Box<dyn FnOnce(&mut ServerCore)>;
 type Poll = Box<dyn FnMut() -> Option<Then>>;
@@ -23,7 +24,7 @@ impl Awaited {
     }
 }
 
-impl ServerCore {
+impl CoreContext {
     /// Runs `work` on another thread, then calls `then` on this core with the result. Fails if no thread can be created.
     pub(crate) fn on_thread<T: Send + 'static>(
         &mut self,
@@ -52,14 +53,24 @@ impl ServerCore {
         self.tasks.background.when_free.push_back(Box::new(work));
     }
 
+    /// True if work waits for the end of a snapshot. This core has to poll for that end, as only the core that started the
+    /// snapshot is notified.
+    pub(crate) fn awaits_turn(&self) -> bool {
+        !self.tasks.background.when_free.is_empty()
+    }
+}
+
+impl ServerCore {
     /// Handles the results of finished threads, and starts work that has waited for the end of a snapshot.
-    pub(crate) fn finish_file_work(&mut self) {
-        self.end_saves();
-        if self.tasks.background.is_empty() {
+    pub(super) fn finish_file_work(&mut self) {
+        end_saves(self);
+        let context = &mut self.context;
+        if context.tasks.background.is_empty() {
             return;
         }
         let mut done = Vec::new();
-        self.tasks
+        context
+            .tasks
             .background
             .threads
             .retain_mut(|poll| match poll() {
@@ -70,24 +81,18 @@ impl ServerCore {
                 None => true,
             });
         done.into_iter().for_each(|then| then(self));
-        while self.process.saves.running().is_none()
-            && let Some(work) = self.tasks.background.when_free.pop_front()
+        while self.context.process.saves.running().is_none()
+            && let Some(work) = self.context.tasks.background.when_free.pop_front()
         {
             work(self);
         }
     }
 
-    /// True if work waits for the end of a snapshot. This core has to poll for that end, as only the core that started the
-    /// snapshot is notified.
-    pub(crate) fn awaits_turn(&self) -> bool {
-        !self.tasks.background.when_free.is_empty()
-    }
-
     /// True if this core waits for a thread, for a snapshot, or for the loading of a file.
     pub fn awaits_files(&self) -> bool {
-        !self.tasks.background.is_empty()
+        !self.context.tasks.background.is_empty()
             || self.snapshot.is_saving()
-            || self.process.append_only.journal.has_gap()
-            || self.process.loading.is_under_way()
+            || self.context.process.append_only.journal.has_gap()
+            || self.context.process.loading.is_under_way()
     }
 }

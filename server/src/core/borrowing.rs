@@ -4,13 +4,15 @@
 //! Invariant: no client is served between a change of the logical time and the delivery of the requests that were collected
 //! before it. Its next command could overtake them.
 
+use super::context::CoreContext;
+use super::mail::{Mail, Request};
+use super::{ServerCore, working_memory};
+use crate::scripting::cross_shard::resume_cross_shard_runs;
+use crate::scripting::trace_report::publish_script_traces;
+use crate::tracking::invalidation::notify_readers;
 use engine::order::ShardId;
 use engine::order::block::{Op, OpKind};
 use engine::order::borrowing::{Borrowed, Errand, Intake, LoanRole};
-
-use super::ServerCore;
-use super::mail::{Mail, Request};
-use super::working_memory;
 
 /// Usual duration in nanoseconds from which scripts run on the threads of their shards. Wake-ups then cost a tenth of them.
 const LONG_SCRIPT: f64 = 100_000.0;
@@ -19,20 +21,20 @@ const LONG_SCRIPT: f64 = 100_000.0;
 const MANY_TRANSACTIONS: usize = 8;
 
 /// Prepares a new core.
-pub(super) fn prepare(core: &mut ServerCore) {
-    let units = LONG_SCRIPT / core.process.rate.nanos_per_unit();
-    core.engine.set_long_script(units as u64);
+pub(super) fn prepare(context: &mut CoreContext) {
+    let units = LONG_SCRIPT / context.process.rate.nanos_per_unit();
+    context.engine.set_long_script(units as u64);
 }
 
 /// True if a core can borrow others or be borrowed. Requests that wait for room in the mesh must not be overtaken.
 #[inline]
-pub(crate) fn is_possible(core: &ServerCore) -> bool {
-    !core.outgoing.is_flush_blocked && !core.process.is_shutting_down()
+pub(crate) fn is_possible(context: &CoreContext) -> bool {
+    !context.outgoing.is_flush_blocked && !context.process.is_shutting_down()
 }
 
 /// True if the requests of `core` are worth the wait for busy cores. `recent` is the number of hops in its last loan.
 pub(crate) fn is_urgent(core: &ServerCore, recent: usize) -> bool {
-    core.engine.open_transactions() + recent >= MANY_TRANSACTIONS || needs_all_locks(core)
+    core.context.engine.open_transactions() + recent >= MANY_TRANSACTIONS || needs_all_locks(core)
 }
 
 /// True if a script of one of its clients holds all locks, or waits for them.
@@ -52,34 +54,38 @@ pub(crate) fn may_run(request: &Request) -> bool {
 
 /// Begins the part of `core` in a loan. It precedes the reading of the loan's time.
 pub(crate) fn begin(core: &mut ServerCore, loan: LoanRole) {
-    core.engine.set_loan(loan);
-    let (log, state) = (&core.engine.shard_ref().log, &core.process.append_only);
+    core.context.engine.set_loan(loan);
+    let (log, state) = (
+        &core.context.engine.shard_ref().log,
+        &core.context.process.append_only,
+    );
     core.log.journaling.hold_horizon(log, state);
 }
 
 /// Delivers the collected requests, and handles their answers. Returns false if they have to be sent as messages.
 pub(crate) fn deliver(core: &mut ServerCore, errand: Errand, borrowed: &mut dyn Borrowed) -> bool {
-    working_memory::publish(core);
-    if !core.engine.deliver(errand, borrowed, core.data_now()) {
+    let context = &mut core.context;
+    working_memory::publish(context);
+    if !context.engine.deliver(errand, borrowed, context.data_now()) {
         return false;
     }
     if errand == Errand::Locks {
-        core.engine.set_intake(Intake::UntilLocks);
+        context.engine.set_intake(Intake::UntilLocks);
     }
     core.take_own_answers();
-    core.notify_readers(None);
+    notify_readers(&mut core.context, None);
     true
 }
 
 /// Resumes the scripts that a delivery has answered, and serves waiting clients if `takes_commands`.
 pub(crate) fn resume(core: &mut ServerCore, borrowed: &mut dyn Borrowed, takes_commands: bool) {
-    core.take_turns(borrowed);
+    resume_cross_shard_runs(core, borrowed);
     // Messages other than blocks are not delivered, and a client's later commands must not overtake them.
     let has_message = |core: &ServerCore| {
-        let mut mail = core.outgoing.mail.iter();
+        let mut mail = core.context.outgoing.mail.iter();
         mail.any(|(_, mail)| matches!(mail, Mail::Request(_)))
     };
-    if takes_commands && !core.engine.has_further_hops() && !has_message(core) {
+    if takes_commands && !core.context.engine.has_further_hops() && !has_message(core) {
         core.serve_ready();
     }
     core.take_own_answers();
@@ -88,26 +94,26 @@ pub(crate) fn resume(core: &mut ServerCore, borrowed: &mut dyn Borrowed, takes_c
 
 /// Ends the part of a lender in a loan to `borrower`. The end of its visit follows.
 pub(crate) fn give_back(lender: &mut ServerCore, borrower: ShardId) {
-    lender.engine.set_loan(LoanRole::None);
+    lender.context.engine.set_loan(LoanRole::None);
     // The keeper of the log is awake now. Later the lender would have to wake up for its shipment.
-    if borrower == ShardId(0) && lender.engine.shard_ref().log.has_entries() {
-        lender.ask_for_log();
+    if borrower == ShardId(0) && lender.context.engine.shard_ref().log.has_entries() {
+        lender.log.request_shipment();
     }
 }
 
 /// Notes that the collected requests leave as messages. If a request for locks is among them, so will the next ones.
 #[inline]
-pub(crate) fn note_flush(core: &mut ServerCore) {
-    if core.engine.intake() == Intake::Stopped {
-        core.engine.set_intake(Intake::Batches);
+pub(super) fn note_flush(context: &mut CoreContext) {
+    if context.engine.intake() == Intake::Stopped {
+        context.engine.set_intake(Intake::Batches);
     }
 }
 
 /// Ends the deliveries of a tick, after all lenders were given back.
 pub(crate) fn end(core: &mut ServerCore) {
-    core.engine.set_loan(LoanRole::None);
+    core.context.engine.set_loan(LoanRole::None);
     core.learn_writes();
-    core.publish_script_traces(None);
+    publish_script_traces(core, None);
     core.publish_effects();
     core.limit_clients();
 }

@@ -1,25 +1,47 @@
-//! Periodic work of a core: expires keys, frees memory in time slices, closes idle clients, and ends pauses.
+//! Periodic work of a core: expires and evicts keys, frees memory in time slices, and calls the periodic work of the modules.
 
-mod on_core;
-
+use super::context::CoreContext;
+use super::{ServerCore, modules, working_memory};
+use crate::monitoring::latency::{end_timing, note_latency, start_timing};
+use crate::monitoring::to_micros;
+use engine::order::ShardId;
+use engine::order::participant::EvictionResult;
 use engine::time::SteadyMillis;
-use runtime::allocator::Retention;
+use runtime::allocator::{self, Retention};
+use std::time::{Duration, Instant};
+
+/// Maximum time by which background work delays a tick.
+const SLICE: Duration = Duration::from_micros(250);
+
+/// Number of expired keys or freed entries after which the clock is read.
+const BATCH: usize = 32;
+
+/// Period of active expiry in milliseconds. While more keys are due, it runs in every tick.
+const EXPIRY_PERIOD: i64 = 10;
+
+/// Delay of further background eviction in milliseconds, after clients were sent invalidations of evicted keys. These messages
+/// take memory, too, often more than the eviction has freed.
+const AFTER_INVALIDATIONS: i64 = 20;
+
+/// Time in milliseconds after a large argument for which further ones are expected.
+const LARGE_RECENT: i64 = 1000;
+
+/// Period in milliseconds of the checks of clients, replicas, save points and memory.
+const PERIOD: i64 = 100;
 
 /// Schedule and state of the periodic work.
 #[derive(Default)]
 pub struct Cron {
     next_expiry: SteadyMillis,
-    next_clients: SteadyMillis,
+    next_period: SteadyMillis,
     next_eviction: SteadyMillis,
-    /// Time for which the core keeps freed memory.
-    pub(super) retention: Retention,
+
     /// Time at which this core last woke the others to evict keys, as its own shard had none left.
     asked_others: SteadyMillis,
     more: bool,
     /// True after DEBUG PAUSE-CRON, until it is undone.
     pub paused: bool,
-    /// True if a snapshot or the loading of a file has more work at once.
-    files: bool,
+
     /// True if memory use exceeds `maxmemory` and this shard has keys to evict.
     over_limit: bool,
 }
@@ -27,6 +49,147 @@ pub struct Cron {
 impl Cron {
     /// True if the last time slice ended before the work was done.
     pub fn has_more(&self) -> bool {
-        self.more || self.over_limit || self.files
+        self.more || self.over_limit
+    }
+}
+
+impl Cron {
+    #[inline]
+    pub(super) fn evict_if_due(&mut self, context: &mut CoreContext) {
+        if context.engine.shard_ref().has_memory_limit() && context.steady >= self.next_eviction {
+            self.make_room(context);
+        }
+    }
+
+    /// Evicts keys while memory use exceeds `maxmemory`. Returns true if a command that needs memory may run.
+    pub(crate) fn make_room(&mut self, context: &mut CoreContext) -> bool {
+        working_memory::publish(context);
+        let began = start_timing(context);
+        let room = context.engine.make_room(context.now);
+        end_timing(context, "eviction-cycle", began);
+        let longest = std::mem::take(&mut context.engine.shard().longest_eviction);
+        if longest > 0 {
+            note_latency(context, "eviction-del", to_micros(context, longest));
+        }
+        let has_invalidated = context.engine.shard_ref().tracking.has_invalid();
+        self.over_limit = room == EvictionResult::InProgress && !has_invalidated;
+        let is_over = room != EvictionResult::BelowLimit;
+        context.statistics.over_limit.note(is_over, context.steady);
+        if has_invalidated {
+            self.next_eviction = SteadyMillis(context.steady.0 + AFTER_INVALIDATIONS);
+        }
+        let (me, budget) = (context.engine.me(), &context.process.budget);
+        budget.set_bare(me, room == EvictionResult::NothingToEvict);
+        if room == EvictionResult::NothingToEvict && context.steady > self.asked_others {
+            // The other cores share the limit, but may be asleep.
+            self.asked_others = context.steady;
+            let others = budget.others_with_keys(me);
+            others.for_each(|core| context.process.wake(core));
+        }
+        room != EvictionResult::NothingToEvict || !budget.is_bare()
+    }
+
+    /// Expires keys and frees memory until everything is done or the time slice is over.
+    fn run_slice(&mut self, context: &mut CoreContext) {
+        // Freeing is slower while pages return to the kernel at once, so the clock is read after fewer elements.
+        let (slice, batch) = match context.retention == Retention::None {
+            true => (SLICE / 5, BATCH),
+            false => (SLICE, BATCH * 8),
+        };
+        let began = Instant::now();
+        let end = began + slice;
+        let now = context.now;
+        self.more = loop {
+            let expired = match context.process.append_only.replay.is_under_way() {
+                true => 0,
+                false => context.engine.expire_some(now, BATCH),
+            };
+            let more_to_free = context.engine.shard().free_some(batch);
+            if expired < BATCH && !more_to_free {
+                break false;
+            }
+            if Instant::now() >= end {
+                break true;
+            }
+        };
+        context.engine.serve_touched(now);
+        context.statistics.counts.expiry_nanos += began.elapsed().as_nanos() as u64;
+        self.next_expiry = SteadyMillis(context.steady.0 + EXPIRY_PERIOD);
+    }
+}
+
+impl ServerCore {
+    /// Runs the background work of a tick, and the periodic work if it is due.
+    pub(super) fn run_cron(&mut self) {
+        self.watch_cores();
+        if self.cron.paused {
+            return;
+        }
+        self.handle_end_request();
+        modules::run(self, |module| module.background);
+        self.finish_file_work();
+        self.cron.evict_if_due(&mut self.context);
+        if self.cron.more || self.context.steady >= self.cron.next_expiry {
+            let began = start_timing(&self.context);
+            self.choose_retention();
+            self.cron.run_slice(&mut self.context);
+            end_timing(&self.context, "expire-cycle", began);
+        }
+        if self.context.steady >= self.cron.next_period {
+            self.cron.next_period = SteadyMillis(self.context.steady.0 + PERIOD);
+            modules::run(self, |module| module.periodic);
+            self.context.statistics.sample(self.context.steady);
+            return_memory(&mut self.context);
+            self.defrag.check_fragmentation(&mut self.context);
+        }
+        self.defrag.defrag_some(&mut self.context);
+    }
+
+    /// Makes memory return to the kernel as it is freed, while a large value is freed over several slices. The kernel needs
+    /// many milliseconds to take back the pages of a large value; this way, that time is divided among the slices.
+    ///
+    /// Keeps memory longer while clients send large arguments, unless `maxmemory` is set.
+    fn choose_retention(&mut self) {
+        let is_large_recent = |at: SteadyMillis| self.context.steady.0 - at.0 < LARGE_RECENT;
+        let has_large = self
+            .sessions
+            .last_large_argument
+            .is_some_and(is_large_recent);
+        let retention = if self.cron.more && self.context.engine.shard_ref().retired() > 0 {
+            Retention::None
+        } else if has_large && self.context.settings.memory.maxmemory == 0 {
+            Retention::Long
+        } else {
+            Retention::Usual
+        };
+        if retention != std::mem::replace(&mut self.context.retention, retention) {
+            allocator::set_retention(retention);
+        }
+    }
+
+    /// Time at which this core has to wake up without any input.
+    pub fn next_wake(&self) -> SteadyMillis {
+        // An idle core wakes up only every 100 ms, so it may delete expired keys up to 100 ms late.
+        let periodic = self.cron.next_period;
+        modules::earliest(self, |module| module.deadline).map_or(periodic, |at| at.min(periodic))
+    }
+
+    /// Like [`Self::next_wake`], for deadlines that are more exact than a millisecond.
+    pub(crate) fn next_short_wake(&self) -> Option<Instant> {
+        let of_modules = modules::earliest(self, |module| module.short_deadline);
+        modules::earlier(of_modules, self.defrag.next_defrag(&self.context))
+    }
+}
+
+/// Records the memory use, and frees buffers and pages that are not in use.
+fn return_memory(context: &mut CoreContext) {
+    working_memory::publish(context);
+    let used = context.process.budget.used(context.me());
+    context.process.memory.saw(used as usize);
+    context.engine.release_unused();
+    context.outgoing.buffers.release_unused();
+    allocator::return_unused();
+    if context.me() == ShardId(0) {
+        allocator::return_unused_of_others();
     }
 }

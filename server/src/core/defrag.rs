@@ -3,15 +3,34 @@
 //!
 //! Invariant: a round begins only after all cores have ended the last one.
 
-mod on_core;
-
+use super::context::CoreContext;
+use crate::config::Settings;
+use crate::monitoring::latency::{end_timing, start_timing};
+use engine::defrag::Mover;
+use engine::order::ShardId;
+use engine::shard::defrag::ShardPass;
+use engine::time::SteadyMillis;
+use runtime::allocator::{self, Compaction};
 use std::sync::atomic::{AtomicU8, AtomicU16, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
-use engine::shard::defrag::ShardPass;
-use engine::time::SteadyMillis;
+/// Shortest slice. A core that is awake anyway runs it after its replies, in less time than a client needs for its next request.
+const SHORTEST: Duration = Duration::from_micros(25);
 
-use crate::config::Settings;
+/// Longest slice. A sleeping core wakes up when it has earned that much.
+const LONGEST: Duration = Duration::from_micros(500);
+
+/// Highest share of time in percent while clients send commands, unless `active-defrag-cycle-min` is higher.
+const EFFORT_BESIDE_CLIENTS: u8 = 4;
+
+/// Period in milliseconds in which the waste is measured.
+const LOOK_PERIOD: i64 = 1000;
+
+/// Time in milliseconds after which waste that a round has left causes another one.
+const RETRY: i64 = 60_000;
+
+/// A core sleeps whole milliseconds. It makes up for this much lost time.
+const LATE: Duration = Duration::from_millis(1);
 
 /// State of the rounds, which all cores share.
 #[derive(Debug, Default)]
@@ -50,7 +69,7 @@ impl Rounds {
     }
 
     /// Forgets the duration of earlier rounds (CONFIG RESETSTAT).
-    pub(crate) fn reset_time(&self) {
+    pub(super) fn reset_time(&self) {
         self.earlier.store(0, Ordering::Relaxed);
     }
 }
@@ -112,6 +131,147 @@ fn effort(settings: &Settings, wasted: usize, allocated: usize) -> Option<u8> {
     let more = wanted.cycle_max.saturating_sub(wanted.cycle_min);
     let more = (above * u64::from(more) / u64::from(span.max(1))).min(more.into());
     (wasted as u64 >= wanted.ignore_bytes).then_some(wanted.cycle_min + more as u8)
+}
+
+impl CoreDefrag {
+    /// Begins a round if one is needed, and joins a round that has begun. Called ten times a second.
+    pub(super) fn check_fragmentation(&mut self, context: &mut CoreContext) {
+        let is_due = context.me() == ShardId(0) && context.steady >= self.next_look;
+        if !context.settings.defrag.activedefrag {
+            self.last = LastRound::None;
+        } else if is_due && !context.process.defrag.is_running() {
+            self.next_look = SteadyMillis(context.steady.0 + LOOK_PERIOD);
+            self.measure_waste(context);
+        }
+        let round = context.process.defrag.number.load(Ordering::Acquire);
+        if std::mem::replace(&mut self.round, round) != round {
+            self.pass = Some(Pass {
+                shard: ShardPass::default(),
+                since: Instant::now(),
+                effort: 1,
+                is_deferred: false,
+            });
+        }
+    }
+
+    fn measure_waste(&mut self, context: &mut CoreContext) {
+        let (figures, rounds) = (allocator::figures(), &context.process.defrag);
+        let wasted = figures.active.saturating_sub(figures.allocated);
+        match self.last {
+            LastRound::Begun => {
+                self.last = LastRound::Left(wasted, SteadyMillis(context.steady.0 + RETRY));
+                return;
+            }
+            LastRound::Left(left, until) if context.steady < until && wasted <= left + left / 4 => {
+                self.last = LastRound::Left(left.min(wasted), until);
+                return;
+            }
+            LastRound::None | LastRound::Left(..) => {}
+        }
+        let Some(effort) = effort(&context.settings, wasted, figures.allocated) else {
+            return;
+        };
+        tracing::debug!("Defragmenting: {wasted} bytes are wasted, {effort} % of the time is used");
+        self.last = LastRound::Begun;
+        rounds.effort.store(effort, Ordering::Relaxed);
+        rounds
+            .began
+            .store(context.steady.0 as u64, Ordering::Relaxed);
+        rounds.cores.store(context.process.cores, Ordering::Release);
+        rounds.number.fetch_add(1, Ordering::AcqRel);
+    }
+
+    /// The pass of this core, if it may go on. Snapshots and loads go first.
+    #[inline]
+    fn running_pass(&self, context: &CoreContext) -> Option<&Pass> {
+        let pass = self.pass.as_ref()?;
+        let is_busy =
+            context.engine.shard_ref().is_walking() || context.process.loading.is_under_way();
+        (!is_busy).then_some(pass)
+    }
+
+    /// Time at which this core wakes up for a slice, if it takes part in a round.
+    pub(super) fn next_defrag(&self, context: &CoreContext) -> Option<Instant> {
+        let pass = self.running_pass(context)?;
+        Some(pass.earns(if pass.is_deferred { SHORTEST } else { LONGEST }))
+    }
+
+    /// Runs a slice if one is due. Replies that are ready go first, but only once.
+    #[inline]
+    pub(super) fn defrag_some(&mut self, context: &mut CoreContext) {
+        let is_due = |pass: &Pass| pass.earns(SHORTEST) <= Instant::now();
+        if !self.running_pass(context).is_some_and(is_due) {
+            return;
+        }
+        match &mut self.pass {
+            Some(pass) if !pass.is_deferred && !context.outgoing.dirty.is_empty() => {
+                pass.is_deferred = true
+            }
+            _ => {
+                let began = start_timing(context);
+                self.defrag_slice(context);
+                end_timing(context, "active-defrag-cycle", began);
+            }
+        }
+    }
+
+    fn defrag_slice(&mut self, context: &mut CoreContext) {
+        let began = Instant::now();
+        let Some(mut pass) = self.pass.take() else {
+            return;
+        };
+        let earned = ((began - pass.since) * pass.effort / 100).min(LONGEST);
+        if context.settings.defrag.activedefrag
+            && move_until(context, &mut pass.shard, began + earned)
+        {
+            let requests = context.statistics.served();
+            let most = match std::mem::replace(&mut self.requests, requests) == requests {
+                true => u8::MAX,
+                false => EFFORT_BESIDE_CLIENTS.max(context.settings.defrag.cycle_min),
+            };
+            let late = began
+                .saturating_duration_since(pass.earns(LONGEST))
+                .min(LATE);
+            pass.effort = context.process.defrag.effort().clamp(1, most).into();
+            // If the slice has exceeded its time budget, the next one is postponed to make up for it.
+            let overdrawn = began.elapsed().saturating_sub(earned);
+            pass.since = began - late + overdrawn * 100 / pass.effort;
+            pass.is_deferred = false;
+            self.pass = Some(pass);
+            return;
+        }
+        let rounds = &context.process.defrag;
+        let time = rounds.current_time(context.steady);
+        if rounds.cores.fetch_sub(1, Ordering::AcqRel) == 1 {
+            rounds.earlier.fetch_add(time, Ordering::Relaxed);
+        }
+    }
+}
+
+/// Continues the pass until the time `end`. Returns true if there is more.
+fn move_until(context: &mut CoreContext, pass: &mut ShardPass, end: Instant) -> bool {
+    let Some(mut pages) = Compaction::begin() else {
+        return false;
+    };
+    // Returning pages takes longer than moving their blocks, so it has to count for the slice.
+    allocator::set_retention(allocator::Retention::None);
+    let (mut mover, most) = (
+        Mover::new(&mut pages),
+        context.settings.defrag.max_scan_fields,
+    );
+    let has_more = loop {
+        let has_more = context.engine.shard().defrag(pass, most, &mut mover);
+        if !has_more || Instant::now() >= end {
+            break has_more;
+        }
+    };
+    allocator::set_retention(context.retention);
+    let counts = &mut context.statistics.counts;
+    counts.defrag_hits += mover.blocks.hits;
+    counts.defrag_misses += mover.blocks.misses;
+    counts.defrag_key_hits += mover.keys.hits;
+    counts.defrag_key_misses += mover.keys.misses;
+    has_more
 }
 
 #[cfg(test)]

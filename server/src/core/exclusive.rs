@@ -1,15 +1,14 @@
 //! Transactions of the server that hold all locks of all shards, see [`engine::order::exclusive`]. Each step has a
 //! continuation, called when the locks are granted, when commands under them have run, or when the locks are released.
 
-use std::collections::HashMap;
-
+use super::ServerCore;
+use super::context::CoreContext;
 use engine::order::block::Client;
 use engine::order::core::{Queued, Request};
 use engine::order::{Exclusive, ExecReply, ShardId, ShardTask};
 use engine::shard::DbIndex;
 use engine::shard::context::Caller;
-
-use super::ServerCore;
+use std::collections::HashMap;
 
 type Then = Box<dyn FnOnce(&mut ServerCore, Exclusive, Vec<ExecReply>)>;
 
@@ -25,8 +24,8 @@ pub const NO_CLIENT: Client = Client {
     place: 0,
 };
 
-impl ServerCore {
-    /// Locks all keys of all shards, then calls `then`. That has to release them with [`ServerCore::unlock_everything`].
+impl CoreContext {
+    /// Locks all keys of all shards, then calls `then`. That has to release them with [`CoreContext::unlock_everything`].
     pub fn lock_everything(
         &mut self,
         client: Client,
@@ -66,9 +65,11 @@ impl ServerCore {
         self.tasks.exclusives.open.insert(exclusive, then);
         self.engine.release(exclusive, task);
     }
+}
 
+impl ServerCore {
     pub(super) fn resume_exclusive(&mut self, exclusive: Exclusive, pieces: Vec<ExecReply>) {
-        if let Some(then) = self.tasks.exclusives.open.remove(&exclusive) {
+        if let Some(then) = self.context.tasks.exclusives.open.remove(&exclusive) {
             then(self, exclusive, pieces);
         }
     }

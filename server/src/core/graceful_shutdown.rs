@@ -2,10 +2,16 @@
 //!
 //! Any core may start or cancel it; core 0 checks the progress of the replicas.
 
-mod on_core;
-
-use crate::core::shutdown::ShutdownOptions;
+use super::ServerCore;
+use super::context::CoreContext;
+use super::shutdown::ShutdownOptions;
+use super::waiting::Waiting;
+use crate::replication::failover::check_failover;
+use crate::replication::pause_writes::pause_writes;
+use crate::sessions::pause::Reason;
 use engine::time::SteadyMillis;
+use replication::primary::Replica;
+use replication::{Primary, ReplicationOffset};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 /// The shutdown that waits for replicas, if there is one.
@@ -44,4 +50,105 @@ impl GracefulShutdown {
     pub(super) fn give_up(&self) -> bool {
         self.lock().take().is_some()
     }
+}
+
+impl ServerCore {
+    fn note_writes_paused(&mut self, number: u64) {
+        match &mut *self.context.process.graceful_shutdown.lock() {
+            Some(wait) if wait.number == number => wait.is_complete = true,
+            _ => return,
+        }
+        if !replicas_are_in_sync(&self.context) {
+            tracing::info!("Waiting for replicas before shutting down.");
+            self.replication.request_acknowledgements(&mut self.context);
+        }
+        self.check_graceful_shutdown();
+    }
+
+    /// Shuts down if the replicas have all data or the deadline has passed. Runs on core 0.
+    fn check_graceful_shutdown(&mut self) {
+        let Some(wait) = *self.context.process.graceful_shutdown.lock() else {
+            return;
+        };
+        let is_over = self.context.steady >= wait.deadline;
+        let is_time = is_over || wait.is_complete && replicas_are_in_sync(&self.context);
+        // Another core may have cancelled the shutdown meanwhile.
+        if is_time && self.context.process.graceful_shutdown.give_up() {
+            self.finish_shutdown(wait.options);
+        }
+    }
+
+    /// Continues a failover or shutdown that waits for replicas, as these may have made progress. Runs on core 0.
+    pub(crate) fn check_replica_progress(&mut self) {
+        check_failover(self);
+        self.check_graceful_shutdown();
+    }
+}
+
+/// True if there are replicas to wait for, and `options` allows waiting.
+pub(super) fn has_to_wait_for_replicas(context: &CoreContext, options: ShutdownOptions) -> bool {
+    let has_time = !options.now && context.settings.general.shutdown_timeout > 0;
+    // Writes can't be paused while a script runs that does not end.
+    let is_busy = context.process.busy.origin().is_some();
+    has_time && !is_busy && !context.process.replication.primary().replicas().is_empty()
+}
+
+/// Waits for the replicas and then shuts down as `options` says. The wait ends when they have all data, or after
+/// `shutdown-timeout`.
+pub(super) fn await_replicas(context: &mut CoreContext, options: ShutdownOptions) {
+    let patience = i64::from(context.settings.general.shutdown_timeout) * 1000;
+    let number = context.process.replication.next_attempt();
+    *context.process.graceful_shutdown.lock() = Some(Wait {
+        options,
+        deadline: SteadyMillis(context.steady.0 + patience),
+        number,
+        is_complete: false,
+    });
+    let complete = move |core: &mut ServerCore| core.note_writes_paused(number);
+    pause_writes(
+        context,
+        Reason::Shutdown,
+        Waiting::NoReply,
+        |_, _| (),
+        complete,
+    );
+}
+
+fn replicas_are_in_sync(context: &CoreContext) -> bool {
+    let primary = context.process.replication.primary();
+    let all = context.process.replication.history().offset();
+    !primary.replicas().iter().any(|it| is_lagging(it, all))
+}
+
+/// Logs which replicas lag when the process ends.
+pub(super) fn log_lagging(context: &CoreContext) {
+    let primary = context.process.replication.primary();
+    let all = context.process.replication.history().offset();
+    let count = primary.replicas().len();
+    if count > 0 {
+        let lagging = log_lagging_replicas(&primary, all, context.steady);
+        let synced = count - lagging;
+        tracing::info!("{synced} of {count} replicas are in sync when shutting down.");
+    }
+}
+
+/// Logs every replica that lags, and returns their number.
+fn log_lagging_replicas(primary: &Primary, all: ReplicationOffset, now: SteadyMillis) -> usize {
+    let lagging = primary.replicas().iter().filter(|it| is_lagging(it, all));
+    lagging
+        .map(|replica| {
+            tracing::info!(
+                "Lagging replica {} reported offset {} behind master, lag={}, state={}.",
+                replica.introduction.name(),
+                all - replica.reported(),
+                replica.lag(now),
+                replica.stage.name()
+            );
+        })
+        .count()
+}
+
+/// True if a replica has not acknowledged all data. Replicas that use SYNC never acknowledge any, so they don't count.
+fn is_lagging(replica: &Replica, all: ReplicationOffset) -> bool {
+    !replica.introduction.is_mute && replica.acknowledged < Some(all)
 }

@@ -8,12 +8,13 @@
 //! machine was suspended.
 
 pub(crate) mod gates;
-mod on_core;
 
-use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
-
+use super::ServerCore;
+use super::clock::steady_now;
+use crate::sessions::Hold;
 use engine::order::ShardId;
 use engine::time::SteadyMillis;
+use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
 
 /// Time in milliseconds without a turn after which a core counts as hanging.
 const SILENCE: i64 = 2000;
@@ -105,6 +106,41 @@ impl Checks {
         self.hanging = cores
             .find(|(core, turn)| *core != me && hangs(turn))
             .map(|(core, _)| core);
+    }
+}
+
+impl ServerCore {
+    /// Records that this core runs, and checks the others if that is due.
+    pub(super) fn watch_cores(&mut self) {
+        let context = &mut self.context;
+        let me = context.me();
+        if let Some(last) = context.process.turns.note(me, context.steady) {
+            // The time of this tick is that of its start, and the tick itself may have taken long.
+            let seconds = (steady_now().0 - last.0) as f64 / 1000.0;
+            tracing::warn!("Core {} runs again, after {seconds:.1} s", me.0);
+        }
+        if !self.checks.is_due(context.steady) {
+            return;
+        }
+        let before = self.checks.hanging();
+        let turns = &context.process.turns;
+        self.checks.check(me, turns, context.steady);
+        if self.checks.hanging() != before {
+            self.sessions.forget_gates();
+        }
+        let turns = &context.process.turns;
+        match self.checks.hanging() {
+            Some(core) if turns.report(core) => tracing::warn!(
+                "Core {} does not run, so its keys are unavailable. PING gets no reply until it does",
+                core.0
+            ),
+            _ => {}
+        }
+        // After a while a slow script makes PING fail with BUSY.
+        let is_busy = || context.process.busy.origin().is_some();
+        if before.is_some() && (self.checks.hanging().is_none() || is_busy()) {
+            context.release_all(Hold::HangingCore);
+        }
     }
 }
 

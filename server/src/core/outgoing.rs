@@ -1,4 +1,4 @@
-//! Output collected during a tick: messages to other cores, and bytes for sockets. Also the connections that this core opens.
+//! Output collected during a tick: messages to other cores, and bytes for sockets.
 
 use std::collections::VecDeque;
 
@@ -7,7 +7,6 @@ use engine::order::ShardId;
 use super::mail::Mail;
 use super::reply_buffers::ReplyBuffers;
 use crate::core::output::Output;
-use crate::peers::links::Links;
 use crate::sessions::Hold;
 use crate::sessions::reply_coalescing::DelayedReplies;
 use runtime::net::ConnId;
@@ -20,14 +19,12 @@ pub(crate) struct Outgoing {
     pub(crate) dirty: Vec<ConnId>,
     pub(super) output: Vec<Output>,
     /// Connections that delay replies, to send them together with others of the same pipeline.
-    pub(super) coalescing: DelayedReplies,
+    pub(crate) coalescing: DelayedReplies,
     /// Connections that may continue, collected while a block of answers is handled.
     pub(super) resumable: Vec<(ConnId, Hold)>,
     /// Connections that were held and may continue.
     pub(super) ready: VecDeque<ConnId>,
     pub(super) buffers: ReplyBuffers,
-    /// Connections to other servers.
-    pub(crate) peers: Links,
     /// True while messages wait for room in the mesh. No client is served meanwhile.
     pub(crate) is_flush_blocked: bool,
 }

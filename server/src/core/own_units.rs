@@ -1,7 +1,7 @@
 //! Transactions of the server itself: they run several commands on the data atomically, as a client does with MULTI and EXEC.
 
-use std::collections::HashMap;
-
+use super::ServerCore;
+use super::context::CoreContext;
 use engine::command::args::Args;
 use engine::command::table::table;
 use engine::order::block::Client;
@@ -10,8 +10,7 @@ use engine::order::{ExecReply, Outcome};
 use engine::shard::DbIndex;
 use engine::shard::context::Caller;
 use engine::shard::watch::WatcherId;
-
-use super::ServerCore;
+use std::collections::HashMap;
 
 /// Connection number in the requests of these transactions, which no connection has. The pipeline slot is the transaction's
 /// number.
@@ -43,7 +42,7 @@ pub(crate) fn own_command(name: &str, db: DbIndex, arguments: &[&[u8]]) -> Queue
     }
 }
 
-impl ServerCore {
+impl CoreContext {
     /// Runs `commands` atomically, then calls `then` with their replies. It gets None if nothing ran because a watched key had
     /// changed.
     pub(crate) fn run_as_one(
@@ -59,7 +58,7 @@ impl ServerCore {
         self.engine.submit_exec(request, commands, watching);
     }
 
-    /// Watches keys of `db`. Changes count from the next [`ServerCore::run_as_one`] of this tick on.
+    /// Watches keys of `db`. Changes count from the next [`CoreContext::run_as_one`] of this tick on.
     pub(crate) fn watch_as(&mut self, watch: u64, db: DbIndex, keys: &Args<'_>) -> Watching {
         let watcher = WatcherId {
             core: self.me().0,
@@ -88,7 +87,9 @@ impl ServerCore {
             now: self.now,
         }
     }
+}
 
+impl ServerCore {
     pub(super) fn end_own_unit(&mut self, unit: u32, outcome: Outcome) {
         let reply = |piece| match piece {
             ExecReply::Reply(_, reply) => reply,
@@ -98,7 +99,7 @@ impl ServerCore {
             Outcome::Executed(pieces) => Some(pieces.into_iter().map(reply).collect()),
             _ => None,
         };
-        if let Some(then) = self.tasks.own_units.open.remove(&unit) {
+        if let Some(then) = self.context.tasks.own_units.open.remove(&unit) {
             then(self, replies);
         }
     }

@@ -5,51 +5,54 @@
 //! messages run in the same order. It ends with those steps of [`ServerCore::end_tick`] that have to precede the answers.
 //! Clients, sockets, scripts and periodic work are left to the core's own thread.
 
+use super::ServerCore;
+use super::context::CoreContext;
+use super::mail::Request;
+use crate::scripting::trace_report::publish_script_traces;
+use crate::tracking::invalidation::notify_readers;
 use engine::order::Tag;
 use engine::order::borrowing::MOST_WORDS;
 use engine::time::SteadyMillis;
 
-use super::ServerCore;
-use super::mail::Request;
-
 impl ServerCore {
-    /// True if a visitor may run `request`. `words` counts the words of all requests of the visit.
-    pub fn is_brief(&self, request: &Request, words: &mut usize) -> bool {
-        let Request::Block(block) = request else {
-            return matches!(request, Request::TellLog) && !self.process.is_shutting_down();
-        };
-        *words += block.words();
-        *words <= MOST_WORDS && self.engine.is_brief(block) && !self.process.is_shutting_down()
-    }
-
     /// Runs a request that a visitor or borrower may run. Answers for the core's own clients stay in its mail.
     pub fn take_brief(&mut self, tag: Tag, request: Request) {
         match request {
             Request::Block(block) => self.run_block(tag, block),
-            Request::TellLog => self.ask_for_log(),
+            Request::TellLog => self.log.request_shipment(),
             _ => unreachable!("other requests need the core's own thread"),
         }
-        self.notify_readers(None);
+        notify_readers(&mut self.context, None);
     }
 
     /// Ends a visit, in place of [`ServerCore::end_tick`].
     pub fn end_visit(&mut self) {
-        self.evict_if_due();
-        self.publish_script_traces(None);
+        self.cron.evict_if_due(&mut self.context);
+        publish_script_traces(self, None);
         self.publish_effects();
         self.record_effects();
-        self.statistics.counts.core_visits += 1;
-        self.count_tick_time();
+        self.context.statistics.counts.core_visits += 1;
+        self.context.count_tick_time();
     }
 
     /// True if a visit has left work that can't wait until `planned`, when the core wakes up by itself.
     pub fn needs_owner_before(&self, planned: SteadyMillis) -> bool {
-        let has_output = !self.outgoing.dirty.is_empty() || !self.outgoing.output.is_empty();
+        let has_output =
+            !self.context.outgoing.dirty.is_empty() || !self.context.outgoing.output.is_empty();
         has_output
             || self.has_work()
-            || self.next_round().is_some()
-            || self.engine.has_snapshot_reservations()
-            || self.engine.shard_ref().retired() > 0
+            || self.pubsub.batching.next().is_some()
+            || self.context.engine.has_snapshot_reservations()
+            || self.context.engine.shard_ref().retired() > 0
             || self.next_wake() < planned
     }
+}
+
+/// True if a visitor may run `request`. `words` counts the words of all requests of the visit.
+pub fn is_brief(context: &CoreContext, request: &Request, words: &mut usize) -> bool {
+    let Request::Block(block) = request else {
+        return matches!(request, Request::TellLog) && !context.process.is_shutting_down();
+    };
+    *words += block.words();
+    *words <= MOST_WORDS && context.engine.is_brief(block) && !context.process.is_shutting_down()
 }

@@ -10,16 +10,15 @@
 //!
 //! Invariant: an amount is published before the memory use that contains it, and withdrawn after that has fallen.
 
-use std::cell::Cell;
-use std::collections::VecDeque;
-use std::rc::Rc;
-
+use super::ServerCore;
+use super::context::CoreContext;
+use super::waiting::Waiting;
 use engine::order::unfinished::Begun;
 use engine::time::SteadyMillis;
 use runtime::allocator;
-
-use super::ServerCore;
-use super::waiting::Waiting;
+use std::cell::Cell;
+use std::collections::VecDeque;
+use std::rc::Rc;
 
 /// Smallest growth that is a jump, in bytes. The published amount is a multiple of it, so that it seldom changes.
 const STEP: usize = 128 << 10;
@@ -64,21 +63,25 @@ struct Look {
 
 impl WorkingMemory {
     /// Counts `lua`, the memory of the core's Lua machines.
-    pub(super) fn count_lua(&mut self, lua: Rc<Cell<usize>>) {
+    pub(crate) fn count_lua(&mut self, lua: Rc<Cell<usize>>) {
         self.lua = lua;
     }
 }
 
 /// Publishes the working memory of `core`. Must precede each publication of its memory use.
 #[inline]
-pub(crate) fn publish(core: &mut ServerCore) {
-    if core.engine.shard_ref().has_memory_limit() || core.tasks.working.last.is_some() {
-        look(core);
+pub(crate) fn publish(context: &mut CoreContext) {
+    if context.engine.shard_ref().has_memory_limit() || context.tasks.working.last.is_some() {
+        look(context);
     }
 }
 
-fn look(core: &mut ServerCore) {
-    let (engine, budget, working) = (&core.engine, &core.process.budget, &mut core.tasks.working);
+fn look(context: &mut CoreContext) {
+    let (engine, budget, working) = (
+        &context.engine,
+        &context.process.budget,
+        &mut context.tasks.working,
+    );
     let now = Look {
         allocated: allocator::thread_allocated() - working.lua.get() as i64,
         begun: engine.begun(),
@@ -102,51 +105,60 @@ fn look(core: &mut ServerCore) {
 
 /// Publishes the working memory, and ends the jumps whose commands have ended. Called at the end of each tick.
 #[inline]
-pub(super) fn end_tick(core: &mut ServerCore) {
-    publish(core);
-    if core.tasks.working.jumped > 0 {
-        end_jumps(core);
+pub(super) fn end_tick(context: &mut CoreContext) {
+    publish(context);
+    if context.tasks.working.jumped > 0 {
+        end_jumps(context);
     }
 }
 
 #[cold]
-fn end_jumps(core: &mut ServerCore) {
-    let (engine, jumps) = (&core.engine, &mut core.tasks.working.jumps);
+fn end_jumps(context: &mut CoreContext) {
+    let (engine, jumps) = (&context.engine, &mut context.tasks.working.jumps);
     let ended = jumps
         .iter()
         .take_while(|(_, begun)| !engine.is_unfinished(*begun))
         .count();
     let bytes: usize = jumps.drain(..ended).map(|(bytes, _)| bytes).sum();
     if bytes > 0 {
-        withdraw(core, bytes, SteadyMillis(core.steady.0 + LONGEST_FREEING));
+        withdraw(
+            context,
+            bytes,
+            SteadyMillis(context.steady.0 + LONGEST_FREEING),
+        );
     }
-    let (now, freeing) = (core.steady, &mut core.tasks.working.freeing);
+    let (now, freeing) = (context.steady, &mut context.tasks.working.freeing);
     let due: Vec<Freeing> = freeing.extract_if(.., |it| it.asked < now).collect();
     for Freeing {
         bytes, deadline, ..
     } in due
     {
-        withdraw(core, bytes, deadline);
+        withdraw(context, bytes, deadline);
     }
 }
 
 /// Withdraws jumps when no core holds their memory any more. Each core answers after the messages that have brought it there.
-fn withdraw(core: &mut ServerCore, bytes: usize, deadline: SteadyMillis) {
+fn withdraw(context: &mut CoreContext, bytes: usize, deadline: SteadyMillis) {
     let is_freeing = |core: &mut ServerCore| {
-        publish(core);
-        core.process.budget.note(core.me());
-        core.engine.shard_ref().retired() > 0
+        publish(&mut core.context);
+        core.context.process.budget.note(core.context.me());
+        core.context.engine.shard_ref().retired() > 0
     };
     let then = move |core: &mut ServerCore, _, are_freeing: Vec<bool>| match are_freeing
         .contains(&true)
-        && core.steady < deadline
+        && core.context.steady < deadline
     {
-        true => core.tasks.working.freeing.push(Freeing {
+        true => core.context.tasks.working.freeing.push(Freeing {
             bytes,
-            asked: core.steady,
+            asked: core.context.steady,
             deadline,
         }),
-        false => core.tasks.working.jumped -= bytes,
+        false => core.context.tasks.working.jumped -= bytes,
     };
-    core.ask(core.process.all_cores(), Waiting::NoReply, is_freeing, then);
+    context.ask(
+        context.process.all_cores(),
+        Waiting::NoReply,
+        is_freeing,
+        then,
+    );
 }

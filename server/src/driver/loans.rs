@@ -45,8 +45,8 @@ struct Lender<'p> {
 /// Delivers the requests of this tick, and those that follow from their answers, as far as their receivers can be borrowed.
 #[inline]
 pub(super) fn deliver(driver: &mut Driver, ops: &mut NetOps, peers: &Peers<Driver>) {
-    if let Some(errand) = driver.core.engine.errand()
-        && borrowing::is_possible(&driver.core)
+    if let Some(errand) = driver.core.context.engine.errand()
+        && borrowing::is_possible(&driver.core.context)
     {
         let mut loans = Loans {
             peers,
@@ -62,7 +62,7 @@ pub(super) fn deliver(driver: &mut Driver, ops: &mut NetOps, peers: &Peers<Drive
             driver.core.sessions.load.add_serial(began.elapsed());
         }
         driver.recent_hops = loans.hops;
-        loans.give_back(driver.core.me());
+        loans.give_back(driver.core.context.me());
         borrowing::end(&mut driver.core);
     }
 }
@@ -81,7 +81,7 @@ impl Loans<'_> {
                 self.hops += usize::from(errand == Errand::Locks);
                 self.resume(driver);
             }
-            match driver.core.engine.errand() {
+            match driver.core.context.engine.errand() {
                 Some(next) => errand = next,
                 None => return,
             }
@@ -101,7 +101,7 @@ impl Loans<'_> {
     /// Returns true if all receivers of the collected requests are borrowed.
     fn take_receivers(&mut self, driver: &Driver, errand: Errand) -> bool {
         let (core, mut taking) = (&driver.core, None);
-        for shard in core.engine.receivers() {
+        for shard in core.context.engine.receivers() {
             if self.has(shard) {
                 continue;
             }
@@ -109,16 +109,17 @@ impl Loans<'_> {
                 Errand::Locks if borrowing::is_urgent(core, driver.recent_hops) => Taking::Any,
                 Errand::Locks => Taking::Resting,
                 // A core that only sends replies soon finds the messages of several senders at once, which is cheaper for all.
-                Errand::Commands if core.engine.receivers().count() == 1 => Taking::Resting,
+                Errand::Commands if core.context.engine.receivers().count() == 1 => Taking::Resting,
                 Errand::Commands | Errand::Held => Taking::Asleep,
             });
             let Some(mut lent) = self.peers.borrow(CoreId(shard.0), taking) else {
                 return false;
             };
-            if !lent.with(|lender| borrowing::is_possible(&lender.core)) {
+            if !lent.with(|lender| borrowing::is_possible(&lender.core.context)) {
                 return false;
             }
-            self.lenders.resize_with(core.process.cores.into(), || None);
+            self.lenders
+                .resize_with(core.context.process.cores.into(), || None);
             self.lenders[shard.index()] = Some(Lender {
                 driver: lent,
                 has_begun: false,
@@ -155,7 +156,7 @@ impl Loans<'_> {
             lender.driver.with(|lender| lender.take_blocks(visible));
         }
         driver.read_times();
-        let me = driver.core.me();
+        let me = driver.core.context.me();
         driver.take_mail(ops, visible, |sender| sender == me || self.has(sender));
         self.has_time = true;
         true
@@ -179,8 +180,8 @@ impl Borrowed for Loans<'_> {
             return false;
         };
         lender.driver.with(|lender| {
-            working_memory::publish(&mut lender.core);
-            work(&mut lender.core.engine);
+            working_memory::publish(&mut lender.core.context);
+            work(&mut lender.core.context.engine);
         });
         true
     }

@@ -8,12 +8,12 @@ pub mod stats;
 pub mod usage;
 
 mod clients;
+pub(crate) mod collect;
 mod commands;
 mod cores;
 mod cpu;
 mod keyspace;
 mod memory;
-mod on_core;
 mod persistence;
 mod replication;
 mod server;

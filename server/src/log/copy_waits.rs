@@ -7,18 +7,28 @@
 //! - A client is in the list of its core exactly while it is blocked in WAITAOF.
 //! - While a client waits, core 0 reports the progress of the log to the writer thread even if nothing more is written.
 
-mod on_core;
-
+use crate::aof::state::Phase;
+use crate::core::ServerCore;
+use crate::core::context::CoreContext;
+use crate::core::waiting::Waiting;
+use crate::replication::primary::wait::notify_replica_waits;
+use crate::sessions::Connection;
 use engine::command::error::CommandError;
-use engine::order::LogPosition;
+use engine::command::timeout::Patience;
 use engine::order::block::Client;
+use engine::order::{LogPosition, ShardId, UnblockReason};
 use engine::resp::reply::ReplyWriter;
+use replication::ReplicationOffset;
+use runtime::net::ConnId;
 use std::collections::BTreeMap;
+use std::sync::atomic::Ordering;
 
 /// Error for a client that requires a copy in the local append-only file while that file is off.
 pub(crate) const NO_FILE: CommandError = CommandError::new(
     "ERR WAITAOF cannot be used when numlocal is set but appendonly is disabled.",
 );
+
+const UNBLOCKED: CommandError = CommandError::new("UNBLOCKED client unblocked via CLIENT UNBLOCK");
 
 /// Durable copies that a client requires.
 #[derive(Clone, Copy, Debug)]
@@ -71,4 +81,169 @@ impl CopyWaits {
     pub fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
+}
+
+/// Counts the durable copies of all writes below a log position and before an offset of the replication stream. An unknown
+/// position or offset counts as no copy.
+fn count_copies(
+    context: &CoreContext,
+    below: Option<LogPosition>,
+    offset: Option<ReplicationOffset>,
+) -> Found {
+    let state = &context.process.append_only;
+    let is_durable =
+        |below: LogPosition| state.phase() == Phase::On && state.progress.reach().safe >= below;
+    let primary = context.process.replication.primary();
+    Found {
+        local: below.is_some_and(is_durable),
+        replicas: offset.map_or(0, |offset| primary.count_durable(offset) as u64),
+    }
+}
+
+/// Counts the durable copies of the writes of `connection`, without asking other cores. If the connection has written
+/// something, there may be more copies than returned.
+pub(crate) fn known_copies(context: &CoreContext, connection: &Connection) -> Found {
+    count_copies(
+        context,
+        Some(written_below(context, connection)),
+        connection.replication.written(),
+    )
+}
+
+/// Returns a log position above all writes of `connection` that have run.
+fn written_below(context: &CoreContext, connection: &Connection) -> LogPosition {
+    match connection.replication.written() == Some(ReplicationOffset::default()) {
+        true => LogPosition::default(),
+        false => context.engine.logged_own(),
+    }
+}
+
+/// Blocks `connection` until its writes have the wanted copies. If they already do, returns the copies at once instead.
+pub(crate) fn wait_for_copies(
+    core: &mut ServerCore,
+    connection: &mut Connection,
+    wanted: Wanted,
+    patience: Patience,
+) -> Option<Found> {
+    let context = &mut core.context;
+    let found = known_copies(context, connection);
+    if found.satisfies(wanted) {
+        return Some(found);
+    }
+    let client = connection.next_client();
+    let below = Some(written_below(context, connection)).filter(|at| *at == LogPosition::default());
+    core.sessions
+        .begin_wait_for_durable(context, connection, patience);
+    let wait = CopyWait {
+        client,
+        wanted,
+        below,
+    };
+    core.log.copy_waits.0.insert(connection.conn.bits(), wait);
+    context
+        .process
+        .append_only
+        .waiting
+        .fetch_add(1, Ordering::AcqRel);
+    notify_replica_waits(core);
+    ask_for_position(
+        &mut core.context,
+        client,
+        wanted,
+        connection.replication.written(),
+    );
+    None
+}
+
+/// Asks core 0 for a log position above all writes of `client`, and for the offset of the replication stream after them.
+fn ask_for_position(
+    context: &mut CoreContext,
+    client: Client,
+    wanted: Wanted,
+    written: Option<ReplicationOffset>,
+) {
+    let (me, replicas) = (context.me(), wanted.replicas as usize);
+    let keeper = std::iter::once(ShardId(0));
+    let place = move |core: &mut ServerCore| {
+        match written {
+            _ if replicas == 0 => {}
+            Some(_) => core.replication.request_acknowledgements(&mut core.context),
+            None => core
+                .replication
+                .request_offset(&mut core.context, me, client, replicas),
+        }
+        core.log.announce_log_end(&mut core.context)
+    };
+    context.ask(keeper, Waiting::NoReply, place, move |core, _, places| {
+        let wait = core.log.copy_waits.0.get_mut(&client.connection);
+        if let Some(wait) = wait.filter(|wait| wait.client == client) {
+            wait.below = wait.below.or(places.first().copied());
+        }
+    });
+}
+
+/// Replies to clients whose writes have the wanted copies, and to those that can get none because the file is off.
+pub(super) fn end_copy_waits(core: &mut ServerCore) {
+    if core.log.copy_waits.is_empty() {
+        return;
+    }
+    let is_off = core.context.process.append_only.phase() == Phase::Off;
+    let waits: Vec<CopyWait> = core.log.copy_waits.0.values().copied().collect();
+    for wait in waits {
+        let found = found_for(&core.context, wait);
+        if is_off && wait.wanted.local {
+            end_copy_wait(core, wait, Err(NO_FILE));
+        } else if found.satisfies(wait.wanted) {
+            end_copy_wait(core, wait, Ok(found));
+        }
+    }
+}
+
+fn found_for(context: &CoreContext, wait: CopyWait) -> Found {
+    let conn = ConnId::from_bits(wait.client.connection);
+    let connection = context.connections.get(conn);
+    count_copies(
+        context,
+        wait.below,
+        connection.and_then(|it| it.replication.written()),
+    )
+}
+
+fn end_copy_wait(core: &mut ServerCore, wait: CopyWait, answer: Result<Found, CommandError>) {
+    forget_copy_wait(core, wait.client.connection);
+    let (mut bytes, protocol) = (Vec::new(), core.context.protocol_of(wait.client));
+    let mut reply = ReplyWriter::new(&mut bytes, protocol);
+    match answer {
+        Ok(found) => found.write(&mut reply),
+        Err(error) => reply.error(error.line()),
+    }
+    core.answer(wait.client, &bytes);
+}
+
+fn forget_copy_wait(core: &mut ServerCore, connection: u64) -> Option<CopyWait> {
+    let wait = core.log.copy_waits.0.remove(&connection)?;
+    core.context
+        .process
+        .append_only
+        .waiting
+        .fetch_sub(1, Ordering::AcqRel);
+    notify_replica_waits(core);
+    Some(wait)
+}
+
+/// Ends the wait of `conn` for the reason `why`. Returns false if it did not wait.
+pub(crate) fn cancel_copy_wait(core: &mut ServerCore, conn: ConnId, why: UnblockReason) -> bool {
+    let Some(wait) = core.log.copy_waits.0.get(&conn.bits()).copied() else {
+        return false;
+    };
+    match why {
+        UnblockReason::Disconnected => drop(forget_copy_wait(core, conn.bits())),
+        UnblockReason::Timeout => end_copy_wait(core, wait, Ok(found_for(&core.context, wait))),
+        UnblockReason::Unblocked => end_copy_wait(core, wait, Err(UNBLOCKED)),
+        UnblockReason::HalfClosed => {
+            forget_copy_wait(core, conn.bits());
+            core.answer(wait.client, b"");
+        }
+    }
+    true
 }

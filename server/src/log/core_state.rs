@@ -5,7 +5,9 @@ use super::held_output::Held;
 use super::journaling::Journaling;
 use super::replay::Replaying;
 use super::shipping::Shipping;
-use engine::order::ShardId;
+use crate::aof::state::Phase;
+use crate::core::context::CoreContext;
+use engine::effect::readers::Reader;
 
 /// State of the log on one core.
 pub(crate) struct CoreLog {
@@ -24,8 +26,13 @@ pub(crate) struct CoreLog {
 }
 
 impl CoreLog {
-    /// Creates the state of core `me` in a server with `cores` cores.
-    pub(crate) fn new(me: ShardId, cores: u16) -> Self {
+    /// Creates the state of a core, whose shard records its writes if the append-only file is on.
+    pub(crate) fn new(context: &mut CoreContext) -> Self {
+        let (me, cores) = (context.me(), context.process.cores);
+        let log = &mut context.engine.shard().log;
+        let records = context.process.append_only.phase() == Phase::On;
+        log.set_reader(Reader::AppendOnlyFile, records);
+        log.is_read = records;
         CoreLog {
             shipping: Shipping::new(me, cores),
             journaling: Journaling::new(me),
@@ -37,7 +44,7 @@ impl CoreLog {
     }
 
     /// Records that a client of this core is held because the disk is slow.
-    pub(crate) fn await_disk(&mut self) {
+    pub(super) fn await_disk(&mut self) {
         self.has_disk_waits = true;
     }
 

@@ -6,8 +6,12 @@
 //!
 //! Invariant: the output of a connection leaves in the order in which it was held, and before its later output.
 
-mod on_core;
-
+use super::core_state::CoreLog;
+use super::journaling;
+use super::progress::Reach;
+use super::shipping::waits_for_disk;
+use crate::aof::orders::Order;
+use crate::core::context::CoreContext;
 use crate::core::output::Output;
 use engine::order::{LogPosition, Stamp};
 use runtime::net::ConnId;
@@ -21,6 +25,14 @@ pub struct Held {
     /// Clients that are answered in this tick during a slow script. Their replies report no data, unless it ends meanwhile.
     exempt: Vec<ConnId>,
     away: Away,
+}
+
+/// The condition for which the output of the current tick waits.
+pub(crate) struct DiskWait {
+    /// Progress of the file, if replies wait for a sync.
+    sync: Option<Reach>,
+    horizon: Stamp,
+    exempt: Vec<ConnId>,
 }
 
 /// The output of one tick.
@@ -51,5 +63,113 @@ impl Held {
     fn holds(&self, conn: ConnId) -> bool {
         let mut held = self.ticks.iter().flat_map(|tick| &tick.outputs);
         held.any(|output| output.conn() == conn)
+    }
+}
+
+impl CoreLog {
+    /// Returns None if the output of this tick can leave at once. Otherwise it has to pass [`Self::hold_until`].
+    #[inline]
+    pub(crate) fn disk_wait(&mut self, context: &CoreContext) -> Option<DiskWait> {
+        if self.held.ticks.is_empty() && !journaling::is_on(&context.engine.shard_ref().log) {
+            self.held.exempt.clear();
+            return None;
+        }
+        let state = &context.process.append_only;
+        let sync = waits_for_disk(context).then(|| state.progress.reach());
+        let horizon = self.journaling.needed();
+        let mut exempt = std::mem::take(&mut self.held.exempt);
+        exempt.retain(|_| context.process.busy.origin().is_some());
+        let is_safe = self.held.ticks.is_empty()
+            && sync.is_none_or(|reach| reach.is_safe())
+            && self.journaling.may_release(horizon, state);
+        (!is_safe).then_some(DiskWait {
+            sync,
+            horizon,
+            exempt,
+        })
+    }
+
+    /// Holds the output of this tick, and passes all output that is safe by now to `act`.
+    pub(crate) fn hold_until(
+        &mut self,
+        context: &CoreContext,
+        wait: DiskWait,
+        mut outputs: Vec<Output>,
+        mut act: impl FnMut(Output),
+    ) {
+        let exempt = outputs.extract_if(.., |output| wait.exempt.contains(&output.conn()));
+        exempt.for_each(&mut act);
+        if !outputs.is_empty() {
+            self.held.ticks.push_back(Tick {
+                told: wait.sync.and_then(|reach| reach.told),
+                horizon: wait.horizon,
+                outputs,
+            });
+        }
+        let state = &context.process.append_only;
+        let is_ready = |tick: &&Tick| {
+            wait.sync.is_none_or(|reach| reach.holds(tick.told))
+                && self.journaling.may_release(tick.horizon, state)
+        };
+        let ready = self.held.ticks.iter().take_while(is_ready).count();
+        let mut clients = 0;
+        for output in self.held.ticks.drain(..ready).flat_map(|tick| tick.outputs) {
+            clients += u32::from(matches!(output, Output::Send(..)));
+            act(output);
+        }
+        if self.held.ticks.is_empty() {
+            self.journaling.stop_waiting(state);
+        }
+        if wait.sync.is_some() {
+            self.await_sync(context, clients);
+        }
+    }
+
+    /// Requests the sync for which the oldest held output waits. `clients` is the number of replies that have just left.
+    fn await_sync(&mut self, context: &CoreContext, clients: u32) {
+        let awaited = self.held.ticks.front().and_then(|tick| tick.told);
+        let progress = &context.process.append_only.progress;
+        if clients > 0 {
+            let until = progress
+                .patience()
+                .map(|patience| context.clock.moment + patience);
+            self.held.away = Away { clients, until };
+        }
+        if progress.await_disk(context.me(), awaited) {
+            context.process.append_only.order(Order::Look);
+        }
+    }
+
+    /// Records that a client has sent data, and so is no longer waited for.
+    #[inline]
+    pub(crate) fn note_received(&mut self) {
+        let away = &mut self.held.away;
+        away.clients = away.clients.saturating_sub(1);
+    }
+
+    /// Number of released clients that the next sync waits for, and the end of that wait. None for fewer than two clients.
+    pub(crate) fn awaited_clients(&self, now: Instant) -> Option<(u32, Instant)> {
+        let Away { clients, until } = self.held.away;
+        let until = until.filter(|until| *until > now)?;
+        (clients > 1).then_some((clients, until))
+    }
+
+    /// True if output waits for a sync.
+    pub(crate) fn awaits_disk(&self, context: &CoreContext) -> bool {
+        !self.held.ticks.is_empty() && waits_for_disk(context)
+    }
+
+    /// True if output of `conn` waits for the journal or for a sync.
+    pub(crate) fn holds_for_disk(&self, conn: ConnId) -> bool {
+        self.held.holds(conn)
+    }
+
+    /// True if held output can leave now. Otherwise the core is woken when it can.
+    pub(crate) fn has_output_to_release(&self, context: &CoreContext) -> bool {
+        let state = &context.process.append_only;
+        self.held.ticks.front().is_some_and(|tick| {
+            (!waits_for_disk(context) || state.progress.reach().holds(tick.told))
+                && self.journaling.is_due_or_wait(tick.horizon, state)
+        })
     }
 }

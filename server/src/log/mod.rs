@@ -8,7 +8,7 @@
 pub mod copy_waits;
 pub(crate) mod core_state;
 pub mod excerpt;
-pub mod feed;
+
 pub(crate) mod gates;
 pub mod held_output;
 pub(crate) mod horizon;
@@ -18,3 +18,16 @@ pub mod progress;
 pub mod recorded;
 pub mod replay;
 pub mod shipping;
+
+use crate::core::modules::Module;
+
+/// Releases clients that wait for the disk, and replays a file that is being loaded.
+pub(crate) const MODULE: Module = Module {
+    before_clients: |core| {
+        core.log.end_disk_waits(&mut core.context);
+        copy_waits::end_copy_waits(core);
+    },
+    after_clients: replay::replay_some,
+    deadline: |core| core.log.next_shipment(&core.context),
+    ..Module::IDLE
+};

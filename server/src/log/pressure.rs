@@ -13,8 +13,9 @@
 //!
 //! Commands that only read are not held. Neither are writes without a client, such as expiry: they are few.
 
-mod on_core;
-
+use super::core_state::CoreLog;
+use crate::core::context::CoreContext;
+use crate::sessions::Hold;
 use engine::time::SteadyMillis;
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering};
 use std::time::Duration;
@@ -179,6 +180,17 @@ impl Speed {
     /// Speed in bytes a second.
     pub(crate) fn get(&self) -> f64 {
         self.bytes / self.seconds.max(1e-6)
+    }
+}
+
+impl CoreLog {
+    /// Releases clients that were held because of the disk, once it has caught up.
+    pub(super) fn end_disk_waits(&mut self, context: &mut CoreContext) {
+        if !self.has_disk_waits || context.process.append_only.pressure.is_full() {
+            return;
+        }
+        self.has_disk_waits = false;
+        context.release_all(Hold::Disk);
     }
 }
 

@@ -3,16 +3,22 @@
 //! A loader thread reads and parses the file; core 0 sends the commands to their shards. Keys do not expire during a replay:
 //! the file itself deletes those that had expired when it was written.
 
-mod on_core;
-
+use super::core_state::CoreLog;
 use super::recorded::Refusal;
-use engine::command::args::OwnedArgs;
+use crate::commands::listing::is_script;
+use crate::config::topic::replication::PropagationError;
+use crate::core::ServerCore;
+use crate::core::context::CoreContext;
+use crate::scripting::library_change::{LibraryChange, Made};
+use engine::command::args::{Args, OwnedArgs};
 use engine::command::flags::Flags;
 use engine::command::spec::Run;
 use engine::command::table::{CommandId, table};
 use engine::order::block::Client;
-use engine::order::core::Queued;
+use engine::order::core::{Queued, Request, Submitted};
+use engine::order::{ExecReply, ShardId};
 use engine::shard::DbIndex;
+use engine::shard::context::Caller;
 use std::collections::VecDeque;
 use std::iter::Peekable;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -21,6 +27,9 @@ use std::time::Duration;
 
 /// Connection number of replayed commands; no connection has it. The place in the pipeline is the number of the command.
 const REPLAY: u64 = u64::MAX - 1;
+
+/// Largest number of steps that run at the same time.
+const MOST_UNDER_WAY: u64 = 4096;
 
 /// True if a reply belongs to a replayed command.
 #[inline]
@@ -180,5 +189,159 @@ pub(crate) fn queued(id: CommandId, db: DbIndex, args: OwnedArgs) -> Queued {
         command: Some(id),
         db,
         args,
+    }
+}
+
+impl CoreLog {
+    /// Handles the replies to the commands of a replayed transaction.
+    pub(crate) fn replayed_pieces(&mut self, context: &mut CoreContext, pieces: &[ExecReply]) {
+        for piece in pieces {
+            if let ExecReply::Reply(command, reply) = piece
+                && let Some(error) = reply.strip_prefix(b"-")
+            {
+                replay_failed(context, table().full_name(*command), error);
+            }
+        }
+        self.replayed(context, 0, b"");
+    }
+
+    /// Counts a replayed step that has run. `command` is the number of its command.
+    pub(crate) fn replayed(&mut self, context: &mut CoreContext, command: u32, reply: &[u8]) {
+        if let Some(error) = reply.strip_prefix(b"-") {
+            let id = table().ids().nth(command as usize);
+            replay_failed(context, id.map_or("", |id| table().full_name(id)), error);
+        }
+        self.replaying.under_way -= 1;
+        let replay = &context.process.append_only.replay;
+        replay.answered();
+        replay.progress.notify_all();
+    }
+}
+
+/// On core 0: starts queued steps, up to the limit of steps that run at the same time. The end of
+/// each step leads to the next call.
+pub(super) fn replay_some(core: &mut ServerCore) {
+    if core.context.me() != ShardId(0) || !core.context.process.append_only.replay.is_under_way() {
+        return;
+    }
+    let process = core.context.process.clone();
+    while core.log.replaying.under_way < MOST_UNDER_WAY {
+        let is_early = matches!(core.log.replaying.steps.peek(), Some(Step::Session(..)));
+        if is_early && core.log.replaying.under_way > 0 {
+            break;
+        }
+        let Some(step) = core.log.replaying.steps.next() else {
+            let Some(steps) = process.append_only.replay.queue().pop_front() else {
+                break;
+            };
+            process.append_only.replay.progress.notify_all();
+            core.log.replaying.steps = steps.into_iter().peekable();
+            continue;
+        };
+        core.log.replaying.under_way += 1;
+        replay_step(core, step);
+    }
+}
+
+fn replay_step(core: &mut ServerCore, step: Step) {
+    let command = match &step {
+        Step::Command(id, ..) | Step::Session(id, _) => Some(*id),
+        Step::Exec(queue) => queue.first().and_then(|queued| queued.command),
+    };
+    let place = command.map_or(0, |id| id.index() as u32);
+    let request = |db| Request {
+        client: Client {
+            connection: REPLAY,
+            place,
+        },
+        caller: Caller::default(),
+        db,
+        must_travel: true,
+        now: core.context.data_now(),
+    };
+    match step {
+        Step::Command(id, db, args) => {
+            let mut reply = Vec::new();
+            let request = request(db);
+            match core
+                .context
+                .engine
+                .submit(request, id, &args.as_args(), &mut reply)
+            {
+                Submitted::Done => core.log.replayed(&mut core.context, place, &reply),
+                Submitted::NeedsAllLocks | Submitted::NeedsKeyLocks => {
+                    core.scripting.run_under_all_locks(
+                        &mut core.context,
+                        request,
+                        vec![queued(id, db, args)],
+                        false,
+                        None,
+                    )
+                }
+                _ => {}
+            }
+        }
+        Step::Exec(queue) => {
+            let request = request(DbIndex(0));
+            let mut commands = queue.iter().filter_map(|queued| queued.command);
+            if commands.any(is_script) {
+                core.scripting
+                    .run_under_all_locks(&mut core.context, request, queue, true, None);
+            } else {
+                core.context.engine.submit_exec(request, queue, None);
+            }
+        }
+        Step::Session(id, args) => {
+            replay_session(core, id, &args.as_args());
+            core.log.replayed(&mut core.context, place, b"");
+        }
+    }
+}
+
+/// Runs a command that belongs to no shard. Those in files change function libraries or load scripts; others leave no
+/// lasting effect.
+fn replay_session(core: &mut ServerCore, id: CommandId, args: &Args<'_>) {
+    let change = match table().full_name(id) {
+        "script|load" => core
+            .scripting
+            .pool
+            .borrow_mut()
+            .load(args.at(2))
+            .map(|_| None),
+        _ => LibraryChange::of(id, args),
+    };
+    let libraries = &core.context.process.libraries;
+    let made =
+        change.and_then(|change| change.map_or(Ok(Made::Done), |change| change.make(libraries)));
+    if let Err(error) = made {
+        replay_failed(
+            &mut core.context,
+            table().full_name(id),
+            error.line().as_bytes(),
+        );
+    }
+}
+
+/// Logs and counts a command that has failed. It ends the load if the cause is a limit of this server, or if
+/// `propagation-error-behavior` says so.
+#[cold]
+fn replay_failed(context: &mut CoreContext, name: &str, error: &[u8]) {
+    let text = String::from_utf8_lossy(error.trim_ascii_end());
+    tracing::warn!(
+        "== CRITICAL == This server is sending an error to its AOF-loading-client: '{text}' after processing the command \
+         '{name}'"
+    );
+    context.statistics.counts.unexpected_errors += 1;
+    if context.settings.replication.propagation_error_behavior == PropagationError::Panic {
+        tracing::warn!("The process ends, as propagation-error-behavior says");
+        std::process::exit(1);
+    }
+    if let Some(refusal) = Refusal::after(name, error) {
+        context
+            .process
+            .append_only
+            .replay
+            .failure()
+            .get_or_insert(refusal);
     }
 }

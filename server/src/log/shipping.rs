@@ -5,11 +5,26 @@
 //!   messages and replies are sent. So each write that a client knows of is counted there.
 //! - Core 0 asks idle cores for their log position only while something waits for it: received writes, a mark, or a client.
 
-mod on_core;
-
+use super::core_state::CoreLog;
+use crate::aof::state::Phase;
+use crate::config::topic::append_only::AppendFsync;
+use crate::core::ServerCore;
+use crate::core::context::CoreContext;
+use crate::core::mail::{Answer, Mail, Request};
+use crate::core::waiting::Waiting;
+use crate::replication::members::held::waits_for_replicas;
+use crate::replication::members::on_primary::record_fed;
+use engine::command::error::CommandError;
+use engine::effect::readers::Reader;
 use engine::order::{LogPosition, ShardId};
+use engine::resp::reply::ReplyWriter;
+use engine::shard::DbIndex;
 use engine::time::SteadyMillis;
-use persistence::log::Keeper;
+use persistence::log::{Keeper, Shipment};
+use std::sync::atomic::Ordering;
+
+/// Bytes of recorded writes that a core ships at once, without waiting for the next millisecond.
+const MANY: usize = 32 << 10;
 
 /// One core's part in merging the log.
 #[derive(Default)]
@@ -80,4 +95,225 @@ impl Desk {
         }
         asked
     }
+}
+
+impl CoreLog {
+    pub(crate) fn ship_log(&mut self, context: &mut CoreContext) {
+        self.shipping.told_at = context.steady;
+        let (log, state) = (
+            &context.engine.shard_ref().log,
+            &context.process.append_only,
+        );
+        self.journaling.end_stream(log, state);
+        let shipment = Shipment {
+            from: context.me(),
+            below: context.engine.logged_below(),
+            stream: context.engine.shard().log.take_stream(),
+        };
+        let places = shipment.stream.entries().iter().map(|entry| entry.place);
+        if let Some(last) = places.max() {
+            state.progress.note_told(last);
+        }
+        state.pressure.add(shipment.stream.len(), context.steady);
+        match &mut self.shipping.desk {
+            Some(desk) => desk.keeper.put(shipment),
+            None => {
+                let shipment = Mail::Answer(Answer::Log(Box::new(shipment)));
+                context.send_mail(ShardId(0), shipment);
+            }
+        }
+    }
+
+    /// Handles core 0's request for this core's log position. The answer is sent at the end of the tick.
+    pub(crate) fn request_shipment(&mut self) {
+        self.shipping.is_asked = true;
+    }
+
+    /// On core 0: receives the writes that another core has recorded.
+    pub(crate) fn take_shipment(&mut self, shipment: Shipment) {
+        if let Some(desk) = &mut self.shipping.desk {
+            desk.questions[shipment.from.index()].is_open = false;
+            desk.keeper.put(shipment);
+        }
+    }
+
+    /// On core 0: makes sure that the writer thread learns when it has all writes made so far, even if no others follow.
+    /// Returns the log position above these writes.
+    pub(crate) fn announce_log_end(&mut self, context: &mut CoreContext) -> LogPosition {
+        let all = context.engine.logged_own();
+        if let Some(desk) = &mut self.shipping.desk {
+            desk.wanted_below = all;
+        }
+        all
+    }
+
+    /// On core 0: the database that is selected at the end of the merged log.
+    pub(crate) fn selected_in_log(&self) -> Option<DbIndex> {
+        self.shipping.desk.as_ref()?.keeper.selected()
+    }
+
+    /// Discards writes that were received from cores but not merged yet.
+    pub(crate) fn forget_log(&mut self, context: &mut CoreContext) {
+        let cores = context.process.cores;
+        if let Some(desk) = &mut self.shipping.desk {
+            let forgotten = std::mem::replace(&mut desk.keeper, Keeper::new(cores));
+            let pressure = &context.process.append_only.pressure;
+            if pressure.remove(forgotten.waiting_bytes()) {
+                context.process.wake_all();
+            }
+        }
+    }
+
+    /// Time of the next shipment or merge if nothing else wakes this core. None if nothing waits for it.
+    pub(super) fn next_shipment(&self, context: &CoreContext) -> Option<SteadyMillis> {
+        let keeps = self.shipping.desk.as_ref();
+        let is_waiting = keeps.is_some_and(|desk| desk.keeper.is_waiting());
+        let has_more = is_waiting || context.engine.shard_ref().log.has_entries();
+        has_more.then(|| SteadyMillis(context.steady.0 + 1))
+    }
+}
+
+/// True if replies wait until the writes that they report are durable.
+#[inline]
+pub(crate) fn waits_for_disk(context: &CoreContext) -> bool {
+    let append_only = &context.settings.append_only;
+    let is_put_off = || append_only.no_appendfsync_on_rewrite && context.process.saves.is_running();
+    append_only.appendfsync == AppendFsync::Always
+        && !is_put_off()
+        && context
+            .engine
+            .shard_ref()
+            .log
+            .readers()
+            .has(Reader::AppendOnlyFile)
+}
+
+/// True if replies to writes wait for the disk or for replicas.
+#[inline]
+pub(crate) fn holds_replies(context: &CoreContext) -> bool {
+    waits_for_disk(context) || waits_for_replicas(context)
+}
+
+/// True if output waits until the log is merged.
+fn is_log_awaited(context: &CoreContext) -> bool {
+    holds_replies(context) || context.process.append_only.journal.has_gap()
+}
+
+/// Ends the log's part of a tick: sends the recorded writes to core 0 if enough bytes or a millisecond have passed, or if
+/// they are needed at once.
+pub(crate) fn ship_writes(core: &mut ServerCore) {
+    let log = &core.context.engine.shard_ref().log;
+    let is_time = || {
+        is_log_awaited(&core.context)
+            || log.waiting_bytes() >= MANY
+            || core.log.shipping.told_at != core.context.steady
+    };
+    let has_news =
+        log.has_entries() && is_time() || log.is_read && core.log.shipping.desk.is_some();
+    if has_news || std::mem::take(&mut core.log.shipping.is_asked) {
+        core.log.ship_log(&mut core.context);
+    }
+    merge_log(core);
+}
+
+/// On core 0: passes completely merged writes to the writer thread and the replicas, and asks other cores for missing ones.
+pub(crate) fn merge_log(core: &mut ServerCore) {
+    let context = &mut core.context;
+    let state = &context.process.append_only;
+    let wants_all = state.awaits_mark.load(Ordering::Relaxed)
+        || core.replication.awaits_any_mark()
+        || core.replication.has_offset_requests();
+    let (in_haste, is_confirmed) = (is_log_awaited(context), waits_for_replicas(context));
+    let own = context.engine.logged_own();
+    let Some(desk) = &mut core.log.shipping.desk else {
+        return;
+    };
+    // Only the writer thread of an append-only file and members need the position.
+    let is_awaited = desk.told_below < desk.wanted_below
+        && (state.phase() == Phase::On || is_confirmed && context.engine.shard_ref().log.is_read);
+    let wants_all = wants_all || is_awaited;
+    if !desk.keeper.is_waiting() && !wants_all {
+        return;
+    }
+    let batch = desk.keeper.take();
+    let is_further = batch.below > desk.told_below;
+    let is_told = batch.units > 0 || wants_all && is_further;
+    if is_told {
+        desk.told_below = batch.below;
+    }
+    let missing = match wants_all {
+        true => Some(own),
+        false => desk.keeper.last_left(),
+    };
+    let is_time = desk.asked_at != context.steady;
+    if let Some(upto) = missing
+        && (is_time || wants_all || in_haste)
+    {
+        desk.asked_at = context.steady;
+        for shard in desk.ask(upto, is_time) {
+            context.send_mail(shard, Mail::Request(Request::TellLog));
+        }
+    }
+    if is_told {
+        let excerpt = core.replication.feed_log(context, &batch);
+        record_fed(context, batch.below);
+        if context.process.append_only.append(batch, excerpt) {
+            context.process.wake_all();
+        }
+    }
+}
+
+/// Merges all writes recorded so far and passes them on, then calls `then`. The caller holds all locks, so no writes are
+/// added.
+pub(crate) fn complete_log(
+    context: &mut CoreContext,
+    then: impl FnOnce(&mut ServerCore) + 'static,
+) {
+    let cores = context.process.all_cores();
+    let ship = |core: &mut ServerCore| core.log.ship_log(&mut core.context);
+    context.ask(cores, Waiting::NoReply, ship, |core, _, _: Vec<()>| {
+        let keep = |core: &mut ServerCore| merge_log(core);
+        let keeper = std::iter::once(ShardId(0));
+        core.context
+            .ask(keeper, Waiting::NoReply, keep, |core, _, _: Vec<()>| {
+                then(core)
+            });
+    });
+}
+
+/// True if the replication offset may not count all acknowledged writes yet: cores ship them only once a millisecond.
+pub(crate) fn may_lag_in_offset(context: &CoreContext) -> bool {
+    let readers = context.engine.shard_ref().log.readers();
+    context.process.cores > 1 && readers.has(Reader::Replicas)
+}
+
+/// As [`CoreContext::ask_all`], but `join` runs after core 0 has merged the writes that were finished before.
+pub(crate) fn ask_all_and_merge_log<T: Send + 'static>(
+    context: &mut CoreContext,
+    waiting: Waiting,
+    task: impl Fn(&mut ServerCore) -> T + Clone + Send + 'static,
+    join: impl FnOnce(&mut ServerCore, Vec<T>, &mut ReplyWriter<'_>) -> Result<(), CommandError>
+    + 'static,
+) {
+    // Each core ships in the tick in which it answers, and core 0 merges in the tick in which it answers the second question.
+    let ship = move |core: &mut ServerCore| {
+        core.log.request_shipment();
+        task(core)
+    };
+    context.ask(
+        context.process.all_cores(),
+        waiting,
+        ship,
+        |core, waiting, results| {
+            let keeper = std::iter::once(ShardId(0));
+            core.context.ask(
+                keeper,
+                waiting,
+                |_| (),
+                |core, waiting, _| {
+                    core.reply_to(waiting, |core, reply| join(core, results, reply));
+                },
+            );
+        },
+    );
 }

@@ -31,5 +31,6 @@ pub(crate) const WRITE_BLOCK: Gate = Gate {
 fn may_change_blocked(core: &ServerCore, command: CommandId, args: &Args<'_>) -> bool {
     let keys = || found_at_all(table().row(command), args);
     let is_blocked = |key: &[u8]| core.migration.blocks.stop(key);
-    may_write(&core.process, command, args) && keys().iter().any(|(at, _)| is_blocked(args.at(*at)))
+    may_write(&core.context.process, command, args)
+        && keys().iter().any(|(at, _)| is_blocked(args.at(*at)))
 }

@@ -1,16 +1,35 @@
 //! Steps of MIGRATE on the core of its client.
 
-mod on_core;
-
-use super::target::{Delivery, Parcel};
+use super::core_state::CoreMigration;
+use super::options::MigrateOptions;
+use super::target::{Delivery, Parcel, deliver};
+use super::write_blocks::{Mover, WriteBlock};
+use crate::cluster::open_slots::between_commands_on;
+use crate::core::context::CoreContext;
+use crate::core::own_units::own_command;
+use crate::core::process::Process;
 use crate::core::waiting::Waiting;
-use crate::migration::options::MigrateOptions;
-use crate::migration::write_blocks::Mover;
+use crate::core::{ServerCore, working_memory};
+use engine::command::args::OwnedArgs;
+use engine::command::error::CommandError;
+use engine::key::slot::Slot;
 use engine::order::core::Watching;
 use engine::resp::elements::{bulk, integer};
 use engine::shard::DbIndex;
 use engine::time::UnixMillis;
 use std::sync::Arc;
+
+/// Maximum number of times that the keys are sent because they change in spite of the write blocks.
+const MOST_ROUNDS: u32 = 16;
+
+const CHANGING: CommandError = CommandError::new(
+    "IOERR the keys change all the time, by scripts that do not declare them. They stay, and the target instance has old \
+     copies of them",
+);
+
+const NOT_PRIMARY: CommandError = CommandError::new(
+    "READONLY This server has become a replica meanwhile. The keys stay, and the target instance has copies of them",
+);
 
 /// A running MIGRATE.
 #[derive(Clone)]
@@ -55,5 +74,209 @@ impl Moving {
             }
         }
         parcels
+    }
+}
+
+impl CoreMigration {
+    /// Runs MIGRATE for keys of `db`, and replies to its client, `waiting`.
+    pub(crate) fn migrate(
+        &mut self,
+        context: &mut CoreContext,
+        options: MigrateOptions,
+        db: DbIndex,
+        waiting: Waiting,
+    ) {
+        self.moves.next += 1;
+        let moving = Moving {
+            mover: (context.me(), self.moves.next),
+            is_there: vec![false; options.keys.len()],
+            options: Arc::new(options),
+            db,
+            waiting,
+            rounds: 0,
+        };
+        if moving.options.copies {
+            return dump_keys(context, moving);
+        }
+        let block = WriteBlock {
+            mover: moving.mover,
+            keys: moving.options.keys.as_slice().into(),
+        };
+        let close = move |core: &mut ServerCore| core.migration.add_write_block(block.clone());
+        let cores = context.process.all_cores();
+        context.ask(
+            cores,
+            Waiting::NoReply,
+            close,
+            |core, _, _: Vec<()>| match core.migration.blocks.is_first(moving.mover) {
+                true => dump_keys(&mut core.context, moving),
+                false => core.migration.moves.at_blocks.push(moving),
+            },
+        );
+    }
+
+    /// Starts the MIGRATEs that waited for a write block which was removed.
+    pub(super) fn resume_moves(&mut self, context: &mut CoreContext) {
+        let blocks = &self.blocks;
+        let mut at_blocks = std::mem::take(&mut self.moves.at_blocks);
+        let first = at_blocks.extract_if(.., |moving| blocks.is_first(moving.mover));
+        let first: Vec<Moving> = first.collect();
+        self.moves.at_blocks = at_blocks;
+        first
+            .into_iter()
+            .for_each(|moving| dump_keys(context, moving));
+    }
+}
+
+/// Watches the keys and dumps their current values.
+fn dump_keys(context: &mut CoreContext, moving: Moving) {
+    let keys: OwnedArgs = moving.options.keys.iter().map(|key| &**key).collect();
+    let is_watched = !moving.options.copies;
+    let watching = is_watched.then(|| context.watch_as(moving.mover.1, moving.db, &keys.as_args()));
+    let asked =
+        |key: &[u8]| ["dump", "pexpiretime"].map(|name| own_command(name, moving.db, &[key]));
+    let units = moving
+        .options
+        .keys
+        .iter()
+        .flat_map(|key| asked(key))
+        .collect();
+    context.process.budget.begin_packing();
+    context.run_as_one(units, None, |core, replies| {
+        send_dumps(core, moving, watching, replies.unwrap_or_default());
+        working_memory::publish(&mut core.context);
+        core.context.process.budget.end_packing();
+    });
+}
+
+fn send_dumps(
+    core: &mut ServerCore,
+    moving: Moving,
+    watching: Option<Watching>,
+    replies: Vec<Vec<u8>>,
+) {
+    let parcels = moving.parcels(replies);
+    if parcels.is_empty() {
+        let was_there = moving.is_there.contains(&true);
+        return end_moving(
+            core,
+            &moving,
+            watching,
+            Ok(if was_there { "OK" } else { "NOKEY" }),
+        );
+    }
+    let (options, sender) = (moving.options.clone(), (moving.clone(), watching.clone()));
+    let bytes: usize = parcels.iter().map(|parcel| parcel.dumped.capacity()).sum();
+    core.context.tasks.working.migrating += bytes;
+    let work = move |process: &Process| {
+        let delivery = deliver(&process.links, &options, &parcels);
+        drop(parcels);
+        process.budget.note_thread();
+        delivery
+    };
+    let then = move |core: &mut ServerCore, delivery| {
+        core.context.tasks.working.migrating -= bytes;
+        handed_over(core, moving, watching, delivery);
+    };
+    if let Err(error) = core.context.on_thread(work, then) {
+        core.context.tasks.working.migrating -= bytes;
+        let error = CommandError::with(format!("IOERR there is no thread for it: {error}"));
+        end_moving(core, &sender.0, sender.1, Err(error));
+    }
+}
+
+fn handed_over(
+    core: &mut ServerCore,
+    moving: Moving,
+    watching: Option<Watching>,
+    delivery: Delivery,
+) {
+    // In a cluster no key may vanish between another client's check of its presence and that client's command.
+    let slot = moving.options.keys.first().map(|key| Slot::of(key));
+    between_commands_on(core, slot, |core| {
+        settle_delivery(core, moving, watching, delivery);
+    });
+}
+
+fn settle_delivery(
+    core: &mut ServerCore,
+    moving: Moving,
+    watching: Option<Watching>,
+    delivery: Delivery,
+) {
+    match watching {
+        Some(watching) if !delivery.taken.is_empty() => {
+            match core.sessions.pause.what(core.context.steady) {
+                None => delete_moved(core, moving, watching, delivery),
+                Some(_) => core
+                    .migration
+                    .moves
+                    .paused
+                    .push((moving, watching, delivery)),
+            }
+        }
+        watching => end_moving(core, &moving, watching, result(&delivery)),
+    }
+}
+
+/// Deletes keys that were sent during a pause of writes. Called when the pause has ended.
+pub(crate) fn resume_deletions(core: &mut ServerCore) {
+    for (moving, watching, delivery) in std::mem::take(&mut core.migration.moves.paused) {
+        handed_over(core, moving, Some(watching), delivery);
+    }
+}
+
+/// Deletes the keys that the target has stored. If one of them has changed, nothing is deleted and all keys are sent again.
+fn delete_moved(core: &mut ServerCore, mut moving: Moving, watching: Watching, delivery: Delivery) {
+    if core.context.process.replication.following.is_replica() {
+        return end_moving(core, &moving, Some(watching), Err(NOT_PRIMARY));
+    }
+    let taken = delivery.taken.iter();
+    let keys: Vec<&[u8]> = taken.map(|number| &*moving.options.keys[*number]).collect();
+    let unit = own_command("del", moving.db, &keys);
+    core.context
+        .run_as_one(vec![unit], Some(watching), move |core, replies| {
+            if replies.is_some() {
+                return end_moving(core, &moving, None, result(&delivery));
+            }
+            moving.rounds += 1;
+            delivery
+                .taken
+                .iter()
+                .for_each(|number| moving.is_there[*number] = true);
+            match moving.rounds < MOST_ROUNDS {
+                true => dump_keys(&mut core.context, moving),
+                false => end_moving(core, &moving, None, Err(CHANGING)),
+            }
+        });
+}
+
+fn end_moving(
+    core: &mut ServerCore,
+    moving: &Moving,
+    watching: Option<Watching>,
+    result: Result<&'static str, CommandError>,
+) {
+    if let Some(watching) = watching {
+        core.context.engine.submit_unwatch(&watching);
+    }
+    if !moving.options.copies {
+        let mover = moving.mover;
+        let open = move |core: &mut ServerCore| {
+            core.migration.remove_write_block(&mut core.context, mover)
+        };
+        let cores = core.context.process.all_cores();
+        core.context.tell(cores, open);
+    }
+    core.reply_to(moving.waiting, |_, reply| {
+        reply.simple(result?);
+        Ok(())
+    });
+}
+
+fn result(delivery: &Delivery) -> Result<&'static str, CommandError> {
+    match &delivery.failure {
+        None => Ok("OK"),
+        Some(failure) => Err(failure.error()),
     }
 }

@@ -2,8 +2,9 @@
 //!
 //! Every core has the same blocks in the same order, as they are added and removed in the global order of requests.
 
-mod on_core;
-
+use super::core_state::CoreMigration;
+use crate::core::context::CoreContext;
+use crate::sessions::Hold;
 use engine::order::ShardId;
 use std::sync::Arc;
 
@@ -46,6 +47,18 @@ impl WriteBlocks {
 impl WriteBlock {
     fn is_before(&self, key: &[u8]) -> bool {
         self.keys.iter().any(|other| **other == *key)
+    }
+}
+
+impl CoreMigration {
+    pub(super) fn add_write_block(&mut self, block: WriteBlock) {
+        self.blocks.all.push(block);
+    }
+
+    pub(super) fn remove_write_block(&mut self, context: &mut CoreContext, mover: Mover) {
+        self.blocks.all.retain(|block| block.mover != mover);
+        context.release_all(Hold::WriteBlock);
+        self.resume_moves(context);
     }
 }
 

@@ -8,13 +8,19 @@
 //! at the start of a tick, after the requests of that tick have arrived. A command sent because of that `OK` is therefore
 //! always reported. Without monitoring clients, reading the count is the only cost.
 
-mod on_core;
-
+use super::core_state::CoreMonitoring;
 use super::secrets::shown;
+use crate::commands::listing::is_script;
+use crate::core::ServerCore;
 use crate::core::clock::since_epoch;
+use crate::core::context::CoreContext;
+use crate::sessions::Connection;
 use engine::command::args::Args;
+use engine::command::flags::Flags;
+use engine::command::table::{CommandId, table};
 use engine::order::ShardId;
 use engine::shard::DbIndex;
+use runtime::net::{ConnId, PeerAddr};
 use std::fmt::{self, Write};
 use std::sync::atomic::{AtomicUsize, Ordering};
 
@@ -84,6 +90,113 @@ fn push_escaped(line: &mut String, word: &[u8]) {
                 let _ = write!(line, "\\x{byte:02x}");
             }
         }
+    }
+}
+
+impl CoreMonitoring {
+    /// Ends MONITOR for a connection, if it was active.
+    pub(crate) fn end_monitoring(
+        &mut self,
+        context: &mut CoreContext,
+        connection: &mut Connection,
+    ) {
+        if std::mem::take(&mut connection.monitoring.is_on) {
+            connection.update_gates();
+            self.clients.retain(|conn| *conn != connection.conn);
+            let before =
+                context.process.monitors.0[context.me().index()].fetch_sub(1, Ordering::SeqCst);
+            debug_assert!(before > 0, "each monitoring client is counted");
+        }
+    }
+
+    /// Reports a command of `connection` to all monitoring clients. Administrative commands are never reported.
+    #[cold]
+    pub(crate) fn show_command(
+        &mut self,
+        context: &mut CoreContext,
+        connection: &mut Connection,
+        command: CommandId,
+        args: &Args<'_>,
+    ) {
+        let hidden = Flags::ADMIN.union(Flags::SKIP_MONITOR);
+        let is_hidden = table().row(command).flags.intersects(hidden) && !is_script(command);
+        if args.is_empty() || is_hidden {
+            return;
+        }
+        let line = line_of_client(connection, args);
+        self.show_line(context, Some(connection), line);
+    }
+
+    /// Sends a line to the monitoring clients of all cores. `served` is the connection whose command is running, if any.
+    pub(crate) fn show_line(
+        &mut self,
+        context: &mut CoreContext,
+        served: Option<&mut Connection>,
+        line: Vec<u8>,
+    ) {
+        let elsewhere = context.process.monitors.elsewhere(context.me());
+        self.show_here(context, served, &line);
+        if !elsewhere.is_empty() {
+            let task = move |core: &mut ServerCore| {
+                core.monitoring.show_here(&mut core.context, None, &line)
+            };
+            context.tell(elsewhere.into_iter(), task);
+        }
+    }
+
+    /// Sends a line to the monitoring clients of this core. `served` is the connection whose command is running, if any.
+    fn show_here(
+        &mut self,
+        context: &mut CoreContext,
+        served: Option<&mut Connection>,
+        line: &[u8],
+    ) {
+        let monitoring = std::mem::take(&mut self.clients);
+        let others = served.as_ref().map(|served| served.conn);
+        for conn in monitoring.iter().filter(|conn| Some(**conn) != others) {
+            show_to(context, *conn, line);
+        }
+        self.clients = monitoring;
+        if let Some(served) = served.filter(|served| served.monitoring.is_on) {
+            served.push_message(line);
+            context.mark(served);
+        }
+    }
+}
+
+/// Starts MONITOR for a connection.
+pub(crate) fn begin_monitoring(core: &mut ServerCore, connection: &mut Connection) {
+    connection.monitoring.is_on = true;
+    connection.update_gates();
+    core.monitoring.clients.push(connection.conn);
+    core.context.process.monitors.0[core.context.me().index()].fetch_add(1, Ordering::SeqCst);
+    refresh_monitored(core);
+}
+
+/// Updates this core's copy of `Monitors::any`.
+pub(crate) fn refresh_monitored(core: &mut ServerCore) {
+    let is_monitored = core.context.process.monitors.any();
+    if is_monitored != core.monitoring.is_active {
+        core.monitoring.is_active = is_monitored;
+        core.scripting.pool.borrow_mut().set_monitored(is_monitored);
+    }
+}
+
+fn show_to(context: &mut CoreContext, conn: ConnId, line: &[u8]) {
+    if let Some(mut connection) = context.connections.take(conn) {
+        connection.push_message(line);
+        context.mark(&mut connection);
+        context.connections.put(connection);
+    }
+}
+
+fn line_of_client(connection: &Connection, args: &Args<'_>) -> Vec<u8> {
+    match &connection.socket.peer {
+        PeerAddr::Unix(path) => {
+            let path = path.display();
+            line_of(connection.db, format_args!("unix:{path}"), args)
+        }
+        peer => line_of(connection.db, format_args!("{peer}"), args),
     }
 }
 

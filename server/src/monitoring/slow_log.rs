@@ -4,10 +4,12 @@
 //! before it sends the reply, so a client that has its reply finds the entry. Entries are sorted by the end of their commands,
 //! even if cores log them in another order.
 
-mod on_core;
-
 use super::secrets::shown;
+use crate::core::context::CoreContext;
+use crate::sessions::Connection;
 use engine::command::args::Args;
+use engine::command::flags::Flags;
+use engine::command::table::{CommandId, table};
 use engine::order::slow::WORD_KEPT;
 use std::collections::VecDeque;
 
@@ -128,6 +130,42 @@ fn kept_of_word(word: &[u8], beyond: usize) -> Vec<u8> {
         format!("... ({} more bytes)", word.len() + beyond - MOST_BYTES).as_bytes(),
     );
     kept
+}
+
+impl LoggedClient {
+    /// Describes the client of a connection.
+    pub fn of(connection: &Connection) -> Self {
+        LoggedClient {
+            peer: connection.socket.peer.to_string(),
+            name: connection.options.name().to_vec(),
+        }
+    }
+}
+
+/// Adds a command to the slow log if it took at least `slowlog-log-slower-than`.
+pub(super) fn note_in_slow_log(
+    context: &CoreContext,
+    who: &LoggedClient,
+    command: CommandId,
+    [micros, ended]: [u64; 2],
+    words: Words<'_, '_>,
+) {
+    let args = words.0;
+    let settings = &context.settings.slow_log;
+    let is_slow =
+        u64::try_from(settings.log_slower_than).is_ok_and(|slower_than| micros >= slower_than);
+    if !is_slow || args.is_empty() || table().row(command).flags.contains(Flags::SKIP_SLOWLOG) {
+        return;
+    }
+    let entry = Entry {
+        id: 0,
+        time: context.now.0 / 1000,
+        micros,
+        ended,
+        words: kept(words),
+        who: who.clone(),
+    };
+    context.process.slow_log().push(entry, settings.max_len);
 }
 
 #[cfg(test)]

@@ -10,17 +10,22 @@
 //! - The last event of a link is [`PeerEvent::Closed`], unless its owner has ended it by `hang_up`. Then no event follows.
 //! - An event never arrives during a call of the owner.
 
-mod on_core;
-
-use std::collections::{HashMap, VecDeque};
-use std::net::{IpAddr, SocketAddr};
-use std::os::fd::{AsRawFd, OwnedFd};
-use std::time::Duration;
-
+use super::resolve::{literal, resolve};
+use crate::core::ServerCore;
+use crate::core::context::CoreContext;
+use crate::core::output::Output;
+use crate::core::process::Process;
+use crate::replication::replica::link::primary_event;
+use crate::sentinel::core_state::sentinel_event;
 use cluster::sentinel::LinkId;
 use engine::time::SteadyMillis;
 use runtime::net::socket::connect_tcp;
-use runtime::net::{ConnId, PeerAddr};
+use runtime::net::{CloseReason, ConnId, PeerAddr};
+use std::collections::{HashMap, VecDeque};
+use std::io;
+use std::net::{IpAddr, SocketAddr};
+use std::os::fd::{AsRawFd, OwnedFd};
+use std::time::Duration;
 
 /// ID of a link of this core. It is never reused.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -216,6 +221,149 @@ impl Link {
             }
         }
         None
+    }
+}
+
+impl Links {
+    /// Starts to connect to another server. `owner` receives the events.
+    pub(crate) fn connect_to(
+        &mut self,
+        context: &mut CoreContext,
+        owner: Owner,
+        route: Route,
+    ) -> PeerId {
+        let id = self.add(owner, route.source);
+        let Route {
+            host,
+            port,
+            patience,
+            ..
+        } = route;
+        if let Some(address) = literal(&host, port) {
+            self.resolved(id, Ok(vec![address]), patience);
+            return id;
+        }
+        let work = move |_: &Process| resolve(&host, port).map_err(|error| error.to_string());
+        let then = move |core: &mut ServerCore, addresses| {
+            core.peers.resolved(id, addresses, patience);
+        };
+        if let Err(error) = context.on_thread(work, then) {
+            self.resolved(id, Err(error.to_string()), patience);
+        }
+        id
+    }
+
+    /// Ends a link at once. Its owner receives no more events.
+    pub(crate) fn hang_up(&mut self, context: &mut CoreContext, id: PeerId) {
+        if let Some(conn) = self.remove(id) {
+            context.act(Output::Close(conn));
+        }
+    }
+
+    /// True if [`open_links`] has work.
+    pub(crate) fn has_links_to_open(&self) -> bool {
+        !self.due.is_empty()
+    }
+
+    /// Tries the next address of links whose current one does not answer.
+    pub(super) fn skip_slow_addresses(&mut self, context: &mut CoreContext) {
+        for (id, conn) in self.too_slow(context.steady) {
+            self.of_conns.remove(&conn);
+            context.act(Output::Close(conn));
+            self.try_next(id);
+        }
+    }
+}
+
+/// Opens the sockets of links that need one. `adopt` passes a socket, which may still be connecting, to the runtime.
+pub(crate) fn open_links(core: &mut ServerCore, mut adopt: impl FnMut(OwnedFd) -> ConnId) {
+    // An owner may request another link when one fails. That one follows in the next tick.
+    for id in std::mem::take(&mut core.peers.due) {
+        let Some(link) = core.peers.links.get_mut(&id) else {
+            continue;
+        };
+        match link.open(core.context.steady, &mut adopt) {
+            Some((conn, local)) => {
+                core.peers.of_conns.insert(conn, id);
+                tell_owner(core, id, PeerEvent::Opened { conn, local });
+            }
+            None => {
+                let why = std::mem::take(&mut link.why);
+                end_link(core, id, why);
+            }
+        }
+    }
+}
+
+/// Handles the establishment of a connection that this server has opened.
+pub(crate) fn link_connected(core: &mut ServerCore, conn: ConnId) {
+    let Some(id) = core.peers.of_conns.get(&conn).copied() else {
+        return;
+    };
+    let Some(link) = core.peers.links.get_mut(&id) else {
+        return;
+    };
+    if let Stage::Connecting { ends, .. } =
+        std::mem::replace(&mut link.stage, Stage::Connected(conn))
+    {
+        tell_owner(core, id, PeerEvent::Connected(ends));
+    }
+}
+
+/// Handles bytes from another server. Ignores those of ended links.
+pub(crate) fn link_received(core: &mut ServerCore, conn: ConnId, bytes: &[u8]) {
+    if let Some(id) = core.peers.of_conns.get(&conn).copied() {
+        tell_owner(core, id, PeerEvent::Received(bytes));
+    }
+}
+
+/// The other server sends no more, which ends a link. Returns false if `conn` belongs to no link.
+pub(crate) fn link_ended(core: &mut ServerCore, conn: ConnId) -> bool {
+    let id = core.peers.of_conns.get(&conn).copied();
+    if let Some(id) = id {
+        core.context.act(Output::Close(conn));
+        end_link(core, id, "the connection was closed".to_owned());
+    }
+    id.is_some()
+}
+
+/// Handles the end of a connection. Returns false if `conn` belongs to no link.
+pub(crate) fn link_closed(core: &mut ServerCore, conn: ConnId, reason: CloseReason) -> bool {
+    let Some(id) = core.peers.of_conns.remove(&conn) else {
+        return false;
+    };
+    let why = match reason {
+        CloseReason::Broken(errno) => io::Error::from_raw_os_error(errno).to_string(),
+        CloseReason::Asked | CloseReason::Finished => "the connection was closed".to_owned(),
+    };
+    match core.peers.links.get_mut(&id) {
+        Some(link) if matches!(link.stage, Stage::Connecting { .. }) => {
+            link.why = why;
+            core.peers.try_next(id);
+        }
+        _ => end_link(core, id, why),
+    }
+    true
+}
+
+fn end_link(core: &mut ServerCore, id: PeerId, why: String) {
+    let owner = core.peers.owner(id);
+    core.peers.remove(id);
+    if let Some(owner) = owner {
+        pass_event(core, owner, id, PeerEvent::Closed(why));
+    }
+}
+
+fn tell_owner(core: &mut ServerCore, id: PeerId, event: PeerEvent<'_>) {
+    if let Some(owner) = core.peers.owner(id) {
+        pass_event(core, owner, id, event);
+    }
+}
+
+fn pass_event(core: &mut ServerCore, owner: Owner, id: PeerId, event: PeerEvent<'_>) {
+    match owner {
+        Owner::Replica => primary_event(core, id, event),
+        Owner::Sentinel(link) => sentinel_event(core, link, id, event),
     }
 }
 

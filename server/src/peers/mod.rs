@@ -8,3 +8,11 @@
 pub(crate) mod blocking;
 pub(crate) mod links;
 pub(crate) mod resolve;
+
+use crate::core::modules::Module;
+
+/// Gives up addresses that do not answer.
+pub(crate) const MODULE: Module = Module {
+    periodic: |core| core.peers.skip_slow_addresses(&mut core.context),
+    ..Module::IDLE
+};

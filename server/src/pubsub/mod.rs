@@ -17,6 +17,17 @@ pub(crate) mod gates;
 mod notices;
 pub mod subscriptions;
 
+use crate::core::modules::Module;
+
+/// Publishes keyspace notifications, and ends the delay of batched messages.
+pub(crate) const MODULE: Module = Module {
+    publish: |core| core.pubsub.publish_notices(&mut core.context),
+    has_work: |core| core.pubsub.batching.is_sending(),
+    short_deadline: |core| core.pubsub.batching.next(),
+    client_closed: |core, client| core.pubsub.unsubscribe_from_all(&mut core.context, client),
+    ..Module::IDLE
+};
+
 /// Kind of a subscription.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Kind {

@@ -3,44 +3,44 @@
 //! A core publishes the notifications of its shard at the end of each tick, in the order of the changes. They are sent together
 //! with the replies, so no subscriber learns of a change before it is visible.
 
-use engine::effect::notice::Notice;
-
 use super::Scope;
+use super::core_state::CorePubsub;
 use super::delivery::Message;
 use crate::config::topic::events::EventClasses;
-use crate::core::ServerCore;
+use crate::core::context::CoreContext;
+use engine::effect::notice::Notice;
 
-impl ServerCore {
+impl CorePubsub {
     /// Publishes the pending notifications of this shard.
-    pub(crate) fn publish_notices(&mut self) {
-        if !self.engine.shard_ref().has_notices() {
+    pub(super) fn publish_notices(&mut self, context: &mut CoreContext) {
+        if !context.engine.shard_ref().has_notices() {
             return;
         }
-        let classes = self.settings.events.notify_keyspace_events;
-        let notices = self.engine.shard().take_notices();
-        if !self.process.directory.is_any(Scope::Global) {
+        let classes = context.settings.events.notify_keyspace_events;
+        let notices = context.engine.shard().take_notices();
+        if !context.process.directory.is_any(Scope::Global) {
             return;
         }
         for notice in notices {
             let Notice { db, key, event } = notice;
             if classes.has(EventClasses::KEYSPACE) {
                 let channel = channel("keyspace", db.0, &key);
-                self.announce(channel, event.name.as_bytes());
+                self.announce(context, channel, event.name.as_bytes());
             }
             if classes.has(EventClasses::KEYEVENT) {
                 let channel = channel("keyevent", db.0, event.name.as_bytes());
-                self.announce(channel, &key);
+                self.announce(context, channel, &key);
             }
         }
     }
 
-    fn announce(&mut self, channel: Vec<u8>, payload: &[u8]) {
+    fn announce(&mut self, context: &mut CoreContext, channel: Vec<u8>, payload: &[u8]) {
         let message = Message {
             scope: Scope::Global,
             channel: channel.into(),
             payload: payload.into(),
         };
-        self.publish(None, message);
+        self.publish(context, None, message);
     }
 }
 

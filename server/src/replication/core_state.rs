@@ -43,9 +43,4 @@ impl CoreReplication {
     pub(crate) fn has_replicas(&self) -> bool {
         !self.supplied.is_empty()
     }
-
-    /// True if a replica may have room for more in the next tick, so the core must not sleep.
-    pub(crate) fn has_more_to_send(&self) -> bool {
-        self.has_full_replica
-    }
 }

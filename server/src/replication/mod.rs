@@ -17,3 +17,26 @@ pub(crate) mod refusals;
 pub mod replica;
 pub mod restart;
 pub mod state;
+
+use crate::core::modules::Module;
+
+/// Follows the primary, and feeds the replicas.
+pub(crate) const MODULE: Module = Module {
+    start: |core| core.replication.start_role(&mut core.context),
+    background: |core| core.replication.check_full_sync(&mut core.context),
+    periodic: primary::heartbeat::run_replica_tasks,
+    after_clients: |core| {
+        replica::link::follow_primary(core);
+        replica::drain_old_primary::finish_takeovers(core);
+    },
+    before_flush: |core| {
+        primary::delivery::supply_replicas(core);
+        if core.replication.has_replicas() {
+            // Their stream comes from the backlog, not by messages.
+            core.learn_writes();
+        }
+    },
+    has_work: |core| core.replication.has_full_replica,
+    client_closed: |core, client| core.replication.replica_gone(&mut core.context, client),
+    ..Module::IDLE
+};

@@ -4,8 +4,7 @@
 //!   repl-stream-db: database selected in the stream   repl-id: replication ID   repl-offset: length of the stream so far
 //! ```
 
-mod on_core;
-
+use crate::core::ServerCore;
 use engine::shard::DbIndex;
 use replication::{ReplicationId, ReplicationOffset};
 
@@ -62,6 +61,21 @@ impl Read {
     /// The selected database; database 0 if the field is missing.
     pub fn db(self) -> DbIndex {
         DbIndex(self.db.unwrap_or(0))
+    }
+}
+
+/// On core 0: the position of a primary's data. With `is_last` the stream ends there.
+pub(crate) fn own_position(core: &ServerCore, is_last: bool) -> Position {
+    let state = &core.context.process.replication;
+    let history = match is_last {
+        true => state.end_history(),
+        false => state.history().clone(),
+    };
+    Position {
+        id: history.id(),
+        offset: history.offset(),
+        // Without a selected database the stream continues with a SELECT, so any value will do.
+        db: core.log.selected_in_log().unwrap_or_default(),
     }
 }
 

@@ -9,9 +9,13 @@
 
 pub(crate) mod gates;
 
-use std::sync::atomic::{AtomicU8, Ordering};
-use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
-
+use super::named_primary::{Inquiry, watch};
+use super::replica::link::dismiss_replicas;
+use crate::config::value::Text;
+use crate::core::ServerCore;
+use crate::core::context::CoreContext;
+use crate::core::waiting::Waiting;
+use crate::sessions::Hold;
 use engine::command::error::CommandError;
 use engine::order::ShardId;
 use replication::history::Former;
@@ -20,12 +24,8 @@ use replication::primary::{Introduction, ResyncRequest};
 use replication::replica::LinkState;
 use replication::restart::{Gap, Holding, ReplicaAddress, Restart, Standing};
 use replication::{ReplicationId, ReplicationOffset};
-
-use super::named_primary::{Inquiry, watch};
-use crate::config::value::Text;
-use crate::core::ServerCore;
-use crate::core::waiting::Waiting;
-use crate::sessions::Hold;
+use std::sync::atomic::{AtomicU8, Ordering};
+use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
 
 /// Time in milliseconds after the loss of its link in which a replica is taken to be newer than a snapshot of another history.
 /// Later, the primary may have dropped its backlog, and its offset with it.
@@ -114,7 +114,7 @@ impl Guard {
 
     /// Consequence for clients while this server is a primary.
     #[inline]
-    pub(crate) fn standing(&self) -> Standing {
+    pub(super) fn standing(&self) -> Standing {
         match self.standing.load(Ordering::Acquire) {
             0 => Standing::Trusted,
             1 => Standing::Waiting,
@@ -160,8 +160,8 @@ impl Guard {
 }
 
 /// Changes the state. If that changes the standing, waiting clients pass the gates again.
-fn change<T>(core: &mut ServerCore, work: impl FnOnce(&mut State) -> T) -> T {
-    let guard = &core.process.replication.guard;
+fn change<T>(context: &mut CoreContext, work: impl FnOnce(&mut State) -> T) -> T {
+    let guard = &context.process.replication.guard;
     let mut state = guard.lock();
     let before = state.stage.standing();
     let result = work(&mut state);
@@ -179,20 +179,20 @@ fn change<T>(core: &mut ServerCore, work: impl FnOnce(&mut State) -> T) -> T {
         Standing::Open => tracing::info!("No reachable replica has more data than this primary"),
         Standing::Waiting | Standing::Trusted => {}
     }
-    release_clients(core);
+    release_clients(context);
     result
 }
 
 /// Lets the commands that wait for the replicas pass the gates again.
-fn release_clients(core: &mut ServerCore) {
-    let cores = core.process.all_cores();
-    core.tell(cores, |core| core.release_all(Hold::Load));
+fn release_clients(context: &mut CoreContext) {
+    let cores = context.process.all_cores();
+    context.tell(cores, |core| core.context.release_all(Hold::Load));
 }
 
 /// Records that a client or a Sentinel sets the role. The data of a server that is told to be the primary counts, whatever its
 /// replicas have.
-pub(crate) fn role_ordered(core: &mut ServerCore, is_primary: bool) {
-    change(core, |state| {
+pub(crate) fn role_ordered(context: &mut CoreContext, is_primary: bool) {
+    change(context, |state| {
         (state.is_ordered, state.is_primary_failing) = (true, false);
         if is_primary {
             state.stage = Stage::Trusted;
@@ -201,8 +201,8 @@ pub(crate) fn role_ordered(core: &mut ServerCore, is_primary: bool) {
 }
 
 /// Trusts an open primary, because a client is about to write. Returns the standing, which another core may have changed.
-fn accept_write(core: &mut ServerCore) -> Standing {
-    change(core, |state| {
+fn accept_write(context: &mut CoreContext) -> Standing {
+    change(context, |state| {
         if state.stage.standing() == Standing::Open {
             state.stage = Stage::Trusted;
         }
@@ -215,11 +215,11 @@ fn accept_write(core: &mut ServerCore) -> Standing {
 /// # Errors
 /// It has to ask again.
 pub(super) fn admit(
-    core: &mut ServerCore,
+    context: &mut CoreContext,
     replica: &Introduction,
     request: Option<ResyncRequest>,
 ) -> Result<(), CommandError> {
-    let replication = &core.process.replication;
+    let replication = &context.process.replication;
     // A client without a port, such as a backup, is no replica that Sentinels could promote.
     let is_server = replica.port != 0 && !replica.wants_snapshot_only;
     let standing = replication.guard.standing();
@@ -233,8 +233,8 @@ pub(super) fn admit(
         true => Holding::Nothing,
         false => replica.holding,
     };
-    let (address, now) = ((replica.ip.clone(), replica.port), core.steady);
-    let is_admitted = change(core, |state| match &mut state.stage {
+    let (address, now) = ((replica.ip.clone(), replica.port), context.steady);
+    let is_admitted = change(context, |state| match &mut state.stage {
         Stage::Starting => false,
         Stage::Restarted(restart) => is_server && restart.admits(address, holding, request, now),
         Stage::Trusted => true,
@@ -243,45 +243,45 @@ pub(super) fn admit(
 }
 
 /// Does the periodic work, on core 0.
-pub(super) fn run_tasks(core: &mut ServerCore) {
-    let process = core.process.clone();
+pub(super) fn run_tasks(context: &mut CoreContext) {
+    let process = context.process.clone();
     let (guard, following) = (&process.replication.guard, &process.replication.following);
     if guard.group().is_none() || following.is_starting() {
         return;
     }
     let inquiry = guard.lock().inquiry.take();
     if let Some(inquiry) = inquiry {
-        watch::begin(core, inquiry);
+        watch::begin(context, inquiry);
     }
     match following.report().map(|report| report.state) {
-        None => run_on_primary(core),
-        Some(LinkState::Sync | LinkState::Connected) => change(core, |state| {
+        None => run_on_primary(context),
+        Some(LinkState::Sync | LinkState::Connected) => change(context, |state| {
             (state.stage, state.holding) = (Stage::Trusted, Holding::Uncounted);
         }),
-        Some(_) => run_without_link(core),
+        Some(_) => run_without_link(context),
     }
 }
 
-fn run_without_link(core: &mut ServerCore) {
-    if core.process.replication.guard.standing() == Standing::Waiting {
+fn run_without_link(context: &mut CoreContext) {
+    if context.process.replication.guard.standing() == Standing::Waiting {
         // Clients may still wait from the time when this server was a primary.
-        release_clients(core);
+        release_clients(context);
     }
-    count_keys(core, |core, has_keys| {
-        let replication = &core.process.replication;
+    count_keys(context, |core, has_keys| {
+        let replication = &core.context.process.replication;
         let report = replication.following.report().filter(|it| it.was_joined);
         let lost = report.and_then(|report| report.lost);
         replication.guard.lock().holding = match has_keys {
-            true if lost.is_some_and(|at| core.steady.0 - at.0 < RECENT) => Holding::Recent,
+            true if lost.is_some_and(|at| core.context.steady.0 - at.0 < RECENT) => Holding::Recent,
             true => Holding::Keys,
             false => Holding::Nothing,
         };
     });
 }
 
-fn run_on_primary(core: &mut ServerCore) {
-    let now = core.steady;
-    let is_starting = change(core, |state| {
+fn run_on_primary(context: &mut CoreContext) {
+    let now = context.steady;
+    let is_starting = change(context, |state| {
         state.holding = Holding::Uncounted;
         if let Stage::Restarted(restart) = &mut state.stage {
             restart.tick(state.expected, now);
@@ -289,10 +289,10 @@ fn run_on_primary(core: &mut ServerCore) {
         matches!(state.stage, Stage::Starting)
     });
     if is_starting {
-        count_keys(core, begin_as_primary);
-    } else if core.process.replication.guard.standing() == Standing::Outdated {
+        count_keys(context, begin_as_primary);
+    } else if context.process.replication.guard.standing() == Standing::Outdated {
         // Sentinels promote the replicas that an outdated primary lists, so only those with more data may remain.
-        core.dismiss_replicas();
+        dismiss_replicas(context);
     }
 }
 
@@ -301,16 +301,22 @@ fn begin_as_primary(core: &mut ServerCore, has_keys: bool) {
         id: ReplicationId::NONE,
         end: ReplicationOffset::default(),
     };
+    let context = &mut core.context;
     let gap = match has_keys {
         // The append-only file has the writes up to the end of the last process.
-        true if core.settings.append_only.appendonly => None,
+        true if context.settings.append_only.appendonly => None,
         true => Some(Gap::After(
-            core.process.replication.history().former().unwrap_or(start),
+            context
+                .process
+                .replication
+                .history()
+                .former()
+                .unwrap_or(start),
         )),
         false => Some(Gap::Everything),
     };
-    let now = core.steady;
-    change(core, |state| {
+    let now = context.steady;
+    change(context, |state| {
         if matches!(state.stage, Stage::Starting) {
             let restart = gap.map(|gap| Restart::new(gap, now));
             state.stage = restart.map_or(Stage::Trusted, Stage::Restarted);
@@ -319,14 +325,14 @@ fn begin_as_primary(core: &mut ServerCore, has_keys: bool) {
 }
 
 /// Passes `then` whether any core has a key.
-fn count_keys(core: &mut ServerCore, then: fn(&mut ServerCore, bool)) {
-    debug_assert_eq!(core.me(), ShardId(0));
+fn count_keys(context: &mut CoreContext, then: fn(&mut ServerCore, bool)) {
+    debug_assert_eq!(context.me(), ShardId(0));
     let has_keys = |core: &mut ServerCore| {
-        let mut databases = core.engine.shard_ref().databases();
+        let mut databases = core.context.engine.shard_ref().databases();
         databases.any(|(_, database)| !database.is_empty())
     };
-    let cores = core.process.all_cores();
-    core.ask(cores, Waiting::NoReply, has_keys, move |core, _, found| {
+    let cores = context.process.all_cores();
+    context.ask(cores, Waiting::NoReply, has_keys, move |core, _, found| {
         then(core, found.contains(&true));
     });
 }

@@ -1,10 +1,10 @@
 //! State of scripts on one core.
 
+use super::cross_shard::CrossShardRuns;
+use super::pool::{Pool, Shared};
+use crate::core::context::CoreContext;
 use std::cell::RefCell;
 use std::rc::Rc;
-
-use super::cross_shard::CrossShardRuns;
-use super::pool::Pool;
 
 /// Lua machines and scripts of one core.
 pub(crate) struct CoreScripts {
@@ -15,8 +15,14 @@ pub(crate) struct CoreScripts {
 }
 
 impl CoreScripts {
-    /// Creates the state of a core with this pool of Lua machines.
-    pub(crate) fn new(pool: Rc<RefCell<Pool>>) -> Self {
+    /// Creates the Lua machines of a core, and lets its shard run scripts on them.
+    pub(crate) fn new(context: &mut CoreContext) -> Self {
+        let (settings, users) = (context.settings.clone(), context.users.users.clone());
+        let pool = Pool::new(context.process.clone(), context.me().0, settings, users);
+        context.tasks.working.count_lua(pool.lua_bytes());
+        let pool = Rc::new(RefCell::new(pool));
+        let runner = Box::new(Shared(pool.clone()));
+        context.engine.set_script_runner(runner);
         CoreScripts {
             pool,
             cross_shard: CrossShardRuns::default(),

@@ -11,17 +11,36 @@
 //! If it accesses other keys, all its changes are rolled back and it runs again under all locks. That run records which
 //! arguments are keys, see [`super::learned_keys`].
 
-mod on_core;
-
-use crate::scripting::call_context::Pause;
-use crate::scripting::pool::{Step, SuspendedScript};
-use engine::command::table::CommandId;
+use super::call_context::Pause;
+use super::core_state::CoreScripts;
+use super::pool::{Called, Step, SuspendedScript};
+use super::trace_report::publish_script_traces;
+use crate::commands::call::Answered;
+use crate::commands::listing::is_script;
+use crate::core::ServerCore;
+use crate::core::context::CoreContext;
+use crate::core::shutdown::end_under_all_locks;
+use crate::core::waiting::Waiting;
+use engine::command::args::{Args, OwnedArgs};
+use engine::command::spec::Run;
+use engine::command::table::{CommandId, table};
 use engine::order::block::Client;
-use engine::order::core::{Core, Queued, Request};
+use engine::order::borrowing::{Borrowed, NoShards};
+use engine::order::core::{Core, Queued, Request, Watching};
+use engine::order::script::Start;
 use engine::order::{Exclusive, ExecReply};
+use engine::resp::reply::ReplyWriter;
+use engine::resp::reply_bound::ReplyBound;
 use engine::shard::context::{Caller, UserTicket};
 use engine::time::UnixMillis;
+use runtime::net::ConnId;
 use std::collections::{HashMap, VecDeque};
+use std::time::{Duration, Instant};
+
+/// Time that a tick spends on resuming scripts; the others follow in the next tick. A core that resumed all of them at once
+/// would keep locks for which other cores wait, and then wait for those cores itself. With 50 clients that halved the
+/// throughput of two cores.
+const TURN: Duration = Duration::from_micros(50);
 
 /// A script or transaction that runs under locks.
 pub(super) struct CrossShardRun {
@@ -109,4 +128,416 @@ impl CrossShardRuns {
         }
         self.open.insert(exclusive, run);
     }
+}
+
+impl CoreScripts {
+    /// Runs `units` under all locks, for a transaction or a single script. A transaction runs nothing if a watched key has
+    /// changed.
+    pub(crate) fn run_under_all_locks(
+        &mut self,
+        context: &mut CoreContext,
+        request: Request,
+        units: Vec<Queued>,
+        is_exec: bool,
+        watching: Option<Watching>,
+    ) {
+        let exclusive = context
+            .engine
+            .submit_exclusive_if(request, watching.as_ref());
+        let run = CrossShardRun::new(request, units, is_exec);
+        self.cross_shard.put(exclusive, run);
+    }
+
+    /// Runs a transaction with scripts under all locks. `users` are the users with whose permissions its scripts run.
+    pub(crate) fn run_exec_under_all_locks(
+        &mut self,
+        context: &mut CoreContext,
+        request: Request,
+        units: Vec<Queued>,
+        users: Vec<Option<UserTicket>>,
+        watching: Option<Watching>,
+    ) {
+        let exclusive = context
+            .engine
+            .submit_exclusive_if(request, watching.as_ref());
+        let mut run = CrossShardRun::new(request, units, true);
+        run.users = users.into();
+        self.cross_shard.put(exclusive, run);
+    }
+
+    /// Runs a script under the locks of its declared keys.
+    pub(crate) fn run_declared(
+        &mut self,
+        context: &mut CoreContext,
+        request: Request,
+        command: CommandId,
+        args: &Args<'_>,
+    ) {
+        let exclusive = context.engine.submit_declared(request, command, args);
+        let unit = Queued {
+            command: Some(command),
+            db: request.db,
+            args: OwnedArgs::copy(args),
+        };
+        let mut run = CrossShardRun::new(request, vec![unit], false);
+        run.is_undoable = true;
+        self.cross_shard.put(exclusive, run);
+    }
+
+    /// Handles a script that needed more than the locks of its keys: rolls back its changes and runs it again under all locks.
+    pub(crate) fn retry_under_all_locks(
+        &mut self,
+        context: &mut CoreContext,
+        exclusive: Exclusive,
+    ) {
+        let Some(run) = self.cross_shard.open.remove(&exclusive) else {
+            return;
+        };
+        let CrossShardRun {
+            state, mut units, ..
+        } = *run;
+        if let State::Script(_, waits) = state {
+            self.pool.borrow_mut().undo(waits);
+        }
+        if let Some(unit) = run
+            .begun
+            .map(|(unit, _)| unit)
+            .or_else(|| units.pop_front())
+        {
+            self.run_again_under_all_locks(context, run.client, run.caller, unit);
+        }
+    }
+
+    /// Runs a script again under all locks, after a shard has found that it needs more than its declared keys.
+    pub(crate) fn run_again_under_all_locks(
+        &mut self,
+        context: &mut CoreContext,
+        client: Client,
+        caller: Caller,
+        unit: Queued,
+    ) {
+        let request = Request {
+            client,
+            caller,
+            db: unit.db,
+            must_travel: true,
+            now: context.now,
+        };
+        self.run_script_under_all_locks(context, request, unit);
+    }
+
+    /// Runs a script under all locks and records which of its arguments are keys.
+    pub(crate) fn run_script_under_all_locks(
+        &mut self,
+        context: &mut CoreContext,
+        request: Request,
+        unit: Queued,
+    ) {
+        if let Some(command) = unit.command {
+            let args = unit.args.as_args();
+            self.pool.borrow_mut().watch(command, &args);
+        }
+        self.run_under_all_locks(context, request, vec![unit], false, None);
+    }
+
+    /// Drops a transaction that was aborted before it got its locks.
+    pub(crate) fn forget_cross_shard_run(&mut self, client: Client) {
+        self.cross_shard.open.retain(|_, run| run.client != client);
+    }
+
+    /// Queues the holder of these locks to continue, as it has got them or its commands have run. Returns `pieces` if the locks
+    /// belong to something else.
+    pub(crate) fn queue_cross_shard_run(
+        &mut self,
+        exclusive: Exclusive,
+        pieces: Vec<ExecReply>,
+    ) -> Option<Vec<ExecReply>> {
+        if !self.cross_shard.open.contains_key(&exclusive) {
+            return Some(pieces);
+        }
+        self.cross_shard.next.push_back((exclusive, pieces));
+        None
+    }
+
+    fn suspend(
+        &mut self,
+        exclusive: Exclusive,
+        mut run: Box<CrossShardRun>,
+        command: CommandId,
+        waits: SuspendedScript,
+    ) {
+        run.state = State::Script(command, waits);
+        self.cross_shard.put(exclusive, run);
+    }
+
+    fn begin_script(
+        &mut self,
+        context: &mut CoreContext,
+        exclusive: Exclusive,
+        run: &mut CrossShardRun,
+        command: CommandId,
+        borrowed: &mut dyn Borrowed,
+    ) {
+        let Some(unit) = run.units.pop_front() else {
+            return;
+        };
+        run.now = context.now;
+        let mut caller = run.caller;
+        caller.user = run.users.pop_front().unwrap_or(caller.user);
+        let start = Start {
+            command,
+            args: unit.args.as_args(),
+            db: unit.db,
+            caller,
+        };
+        let (scripting, began) = (self.pool.clone(), context.engine.shard_ref().meter.now());
+        let Some(mut script_shard) = context
+            .engine
+            .shard_for_script(exclusive, run.now, borrowed)
+        else {
+            return;
+        };
+        let step = scripting.borrow_mut().begin(start, &mut script_shard);
+        run.begun = Some((unit, began));
+        run.take(command, step, &mut context.engine);
+    }
+
+    fn resume_script(
+        &mut self,
+        context: &mut CoreContext,
+        exclusive: Exclusive,
+        run: &CrossShardRun,
+        waits: SuspendedScript,
+        reply: Option<&[u8]>,
+        borrowed: &mut dyn Borrowed,
+    ) -> Step {
+        let scripting = self.pool.clone();
+        let mut pool = scripting.borrow_mut();
+        match context
+            .engine
+            .shard_for_script(exclusive, run.now, borrowed)
+        {
+            Some(mut script_shard) => pool.go_on(waits, reply, &mut script_shard),
+            None => pool.abandon(waits),
+        }
+    }
+
+    /// True if a script waits for its next time slice.
+    pub(super) fn has_waiting_script(&self, context: &CoreContext) -> bool {
+        context.engine.has_paused() || !self.cross_shard.next.is_empty()
+    }
+}
+
+/// Resumes scripts and transactions until the time of this turn is used up.
+pub(crate) fn resume_cross_shard_runs(core: &mut ServerCore, borrowed: &mut dyn Borrowed) {
+    if core.scripting.cross_shard.next.is_empty() {
+        return;
+    }
+    let end = Instant::now() + TURN;
+    while let Some((exclusive, pieces)) = core.scripting.cross_shard.next.pop_front() {
+        resume_cross_shard_run(core, exclusive, pieces, borrowed);
+        if Instant::now() >= end {
+            return;
+        }
+    }
+}
+
+/// Continues one of them with the replies of its commands.
+fn resume_cross_shard_run(
+    core: &mut ServerCore,
+    exclusive: Exclusive,
+    pieces: Vec<ExecReply>,
+    borrowed: &mut dyn Borrowed,
+) {
+    let Some(mut run) = core.scripting.cross_shard.open.remove(&exclusive) else {
+        return;
+    };
+    let context = &mut core.context;
+    if run.command().is_some() && context.process.busy.is_abandoned() {
+        let is_undoable = run.is_undoable;
+        core.scripting.cross_shard.open.insert(exclusive, run);
+        return match is_undoable {
+            true => context.engine.give_up(exclusive),
+            // The script keeps all locks, so the log ends before its first write.
+            false => end_under_all_locks(context),
+        };
+    }
+    match std::mem::replace(&mut run.state, State::Between) {
+        State::Between => {
+            let ran = run.pieces.len();
+            run.pieces
+                .extend(pieces.into_iter().map(|piece| match piece {
+                    ExecReply::Session(index) => ExecReply::Session(ran + index),
+                    piece => piece,
+                }));
+        }
+        State::Script(command, waits) => {
+            let reply = pieces.into_iter().find_map(|piece| match piece {
+                ExecReply::Reply(_, reply) => Some(reply),
+                ExecReply::Session(_) => None,
+            });
+            let step = core.scripting.resume_script(
+                context,
+                exclusive,
+                &run,
+                waits,
+                reply.as_deref(),
+                borrowed,
+            );
+            run.take(command, step, &mut context.engine);
+        }
+    }
+    run_units(core, exclusive, run, borrowed);
+}
+
+/// Runs units until one has to wait, or all have run.
+fn run_units(
+    core: &mut ServerCore,
+    exclusive: Exclusive,
+    mut run: Box<CrossShardRun>,
+    borrowed: &mut dyn Borrowed,
+) {
+    loop {
+        let (command, mut waits) = match std::mem::replace(&mut run.state, State::Between) {
+            State::Script(command, waits) => (command, waits),
+            State::Between => match run.units.front() {
+                Some(Queued {
+                    command: Some(command),
+                    ..
+                }) if is_script(*command) => {
+                    let command = *command;
+                    core.scripting.begin_script(
+                        &mut core.context,
+                        exclusive,
+                        &mut run,
+                        command,
+                        borrowed,
+                    );
+                    continue;
+                }
+                Some(_) => {
+                    let batch = plain_units(&mut run.units);
+                    let caller = run.caller;
+                    core.scripting.cross_shard.put(exclusive, run);
+                    return core.context.engine.run_under_for(exclusive, caller, batch);
+                }
+                None => {
+                    core.scripting.cross_shard.put(exclusive, run);
+                    return core.context.engine.release(exclusive, |_| None);
+                }
+            },
+        };
+        let called = match waits.pause {
+            Pause::Command(called) => waits.call(called),
+            Pause::Long => return core.scripting.suspend(exclusive, run, command, waits),
+        };
+        let args = called.args.as_args();
+        if !core.context.engine.covers(exclusive, called.command, &args) {
+            core.scripting.suspend(exclusive, run, command, waits);
+            return core.context.engine.give_up(exclusive);
+        }
+        if !matches!(table().row(called.command).run, Run::Session(_)) {
+            let queued = Queued {
+                command: Some(called.command),
+                db: called.db,
+                args: called.args,
+            };
+            let mut caller = run.caller.from_script(called.readers);
+            caller.protocol = called.protocol;
+            caller.bound = ReplyBound::default();
+            core.scripting.suspend(exclusive, run, command, waits);
+            return core
+                .context
+                .engine
+                .run_under_for(exclusive, caller, vec![queued]);
+        }
+        let Some(reply) = answer_script(core, exclusive, run.client, called) else {
+            return core.scripting.suspend(exclusive, run, command, waits);
+        };
+        let step = core.scripting.resume_script(
+            &mut core.context,
+            exclusive,
+            &run,
+            waits,
+            Some(&reply),
+            borrowed,
+        );
+        run.take(command, step, &mut core.context.engine);
+    }
+}
+
+/// Runs a command that a script calls and that this core answers itself. Returns None if other cores have to be asked
+/// first.
+fn answer_script(
+    core: &mut ServerCore,
+    exclusive: Exclusive,
+    client: Client,
+    called: Called,
+) -> Option<Vec<u8>> {
+    let mut reply = Vec::new();
+    let conn = ConnId::from_bits(client.connection);
+    if let Some(mut connection) = core.context.connections.take(conn) {
+        let own = connection.protocol;
+        connection.set_protocol(called.protocol);
+        let (waiting, args) = (
+            Waiting::Script(exclusive, called.readers),
+            called.args.as_args(),
+        );
+        let command = called.command;
+        let answered = core.call_session(&mut connection, command, &args, waiting, &mut reply);
+        connection.set_protocol(own);
+        connection.send_own_messages(client.place.wrapping_add(1));
+        core.context.connections.put(connection);
+        if answered == Answered::Later {
+            return None;
+        }
+    }
+    if reply.is_empty() {
+        ReplyWriter::new(&mut reply, called.protocol).null();
+    }
+    Some(reply)
+}
+
+/// Receives the reply of such a command after other cores were asked.
+pub(crate) fn take_script_reply(core: &mut ServerCore, exclusive: Exclusive, reply: Vec<u8>) {
+    let command = core
+        .scripting
+        .cross_shard
+        .open
+        .get(&exclusive)
+        .and_then(|run| run.command());
+    if let Some(command) = command {
+        let pieces = vec![ExecReply::Reply(command, reply)];
+        resume_cross_shard_run(core, exclusive, pieces, &mut NoShards);
+    }
+}
+
+/// Sends the reply after all units have run and the locks are released. Returns false if the locks belonged to something
+/// else.
+pub(crate) fn end_cross_shard_run(core: &mut ServerCore, exclusive: Exclusive) -> bool {
+    let Some(mut run) = core.scripting.cross_shard.open.remove(&exclusive) else {
+        return false;
+    };
+    if run.is_exec {
+        core.assemble(run.client, run.pieces);
+    } else if let Some(ExecReply::Reply(_, reply)) = run.pieces.pop() {
+        core.answer(run.client, reply);
+    }
+    true
+}
+
+/// Resumes scripts that wait for their next time slice; called once per tick.
+pub(super) fn resume_scripts(core: &mut ServerCore) {
+    if core.context.engine.has_paused() {
+        core.context.engine.go_on_paused(core.context.now);
+    }
+    resume_cross_shard_runs(core, &mut NoShards);
+    publish_script_traces(core, None);
+}
+
+/// Takes the units before the next script.
+fn plain_units(units: &mut VecDeque<Queued>) -> Vec<Queued> {
+    let is_plain = |unit: &Queued| !unit.command.is_some_and(is_script);
+    let count = units.iter().take_while(|unit| is_plain(unit)).count();
+    units.drain(..count).collect()
 }

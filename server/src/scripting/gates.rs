@@ -17,7 +17,7 @@ use crate::sessions::gates::{Gate, When};
 /// Refuses most commands while a script runs that has exceeded `busy-reply-threshold`.
 pub(crate) const SLOW_SCRIPT: Gate = Gate {
     when: When::Server(|process, _| process.busy.origin().is_some()),
-    check: |candidate| match candidate.core.process.busy.origin() {
+    check: |candidate| match candidate.core.context.process.busy.origin() {
         Some(origin) if !candidate.row().flags.contains(Flags::ALLOW_BUSY) => {
             Err(CommandError::new(origin.busy()).into())
         }

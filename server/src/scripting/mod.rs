@@ -42,3 +42,16 @@ mod to_lua;
 mod to_reply;
 pub(crate) mod trace_report;
 pub mod traces;
+
+use crate::core::modules::Module;
+
+/// Resumes scripts that wait for a time slice or for other shards.
+pub(crate) const MODULE: Module = Module {
+    periodic: |core| core.scripting.pool.borrow_mut().release_unused(),
+    before_clients: |core| {
+        cross_shard::resume_scripts(core);
+        core.take_finished();
+    },
+    has_work: |core| core.scripting.has_waiting_script(&core.context),
+    ..Module::IDLE
+};

@@ -22,8 +22,18 @@ mod start;
 mod state_file;
 mod state_place;
 
+use crate::core::modules::Module;
+
 pub use child::ChildSentinel;
 pub(crate) use child::end_with_parent;
 pub(crate) use orphans::reap_orphans;
 pub use start::Prepared;
 pub(crate) use start::{core_settings, prepare};
+
+/// Runs the state machine, in Sentinel mode.
+pub(crate) const MODULE: Module = Module {
+    before_clients: core_state::run_sentinel,
+    has_work: |core| core.sentinel.as_ref().is_some_and(|it| it.has_work()),
+    deadline: |core| core.sentinel.as_ref().map(|it| it.next_wake()),
+    ..Module::IDLE
+};

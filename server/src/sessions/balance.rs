@@ -6,20 +6,20 @@
 //! Each core with active clients reports its load. The report may change the number, which clients then follow by a
 //! [handover](super::handover).
 
-mod on_core;
 mod policy;
 
+use super::core_state::CoreSessions;
+use crate::config::Settings;
+use crate::core::clock::steady_now;
+use crate::core::context::CoreContext;
+use engine::order::ShardId;
+use engine::time::SteadyMillis;
+use policy::{Load, PERIOD, Policy};
+use runtime::event_loop::{Demand, available_cores};
+use runtime::load::{OwnProcessors, ThreadTimes};
 use std::sync::atomic::{AtomicU16, AtomicU32, Ordering};
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
-
-use engine::order::ShardId;
-use engine::time::SteadyMillis;
-use runtime::event_loop::{Demand, available_cores};
-use runtime::load::{OwnProcessors, ThreadTimes};
-
-use crate::config::Settings;
-use policy::{Load, Policy};
 
 /// State shared by all cores.
 pub struct Balance {
@@ -87,10 +87,7 @@ impl LoadMeter {
 
     #[inline]
     fn is_due(&self, now: SteadyMillis) -> bool {
-        self.has_active_client
-            && self
-                .last
-                .is_none_or(|(at, _)| now.0 - at.0 >= policy::PERIOD)
+        self.has_active_client && self.last.is_none_or(|(at, _)| now.0 - at.0 >= PERIOD)
     }
 
     /// Takes a reading. Returns the load since the one before.
@@ -111,5 +108,36 @@ impl LoadMeter {
             waiting: waiting.map_or(0.0, |(total, before)| share(total, before)),
             serial: share(serial, Duration::ZERO),
         })
+    }
+}
+
+impl CoreSessions {
+    /// Demand for processors, as this core's last report has found it.
+    #[inline]
+    pub(crate) fn demand(&self, context: &CoreContext) -> Demand {
+        let known = self
+            .load
+            .demand
+            .filter(|(_, until)| context.steady < *until);
+        known.map_or(Demand::Unknown, |(demand, _)| demand)
+    }
+
+    /// Reports the load of this core's thread, if that is due. Must run on that thread.
+    #[inline]
+    pub(crate) fn report_load(&mut self, context: &mut CoreContext) {
+        if self.load.is_due(context.steady) {
+            self.read_load(context);
+        }
+    }
+
+    #[cold]
+    fn read_load(&mut self, context: &mut CoreContext) {
+        // The time of this tick is that of its start, and the tick itself may have taken long.
+        if let Some(load) = self.load.read(steady_now(), ThreadTimes::now())
+            && context.settings.threads.local_client_shards == 0
+        {
+            let demand = context.process.balance.report(context.me(), load);
+            self.load.demand = Some((demand, SteadyMillis(load.until.0 + 2 * PERIOD)));
+        }
     }
 }

@@ -3,12 +3,22 @@
 //! Invariant: the hold of a connection is `Hold::Blocked` exactly while `Connection::blocked` is set, unless the connection is
 //! about to be closed. During that time its deadline, if any, is in [`Deadlines`].
 
-mod on_core;
-
-use super::Connection;
+use super::core_state::CoreSessions;
+use super::gates::Stop;
+use super::{Connection, Hold};
 use crate::acl;
+use crate::acl::check::Occasion;
+use crate::core::ServerCore;
+use crate::core::context::CoreContext;
+use crate::log::copy_waits::cancel_copy_wait;
+use crate::replication::primary::wait::cancel_replica_wait;
+use engine::command::args::{Args, OwnedArgs};
 use engine::command::error::CommandError;
-use engine::order::REFUSED;
+use engine::command::spec::{Command, Run};
+use engine::command::table::CommandId;
+use engine::command::timeout::Patience;
+use engine::order::block::Client;
+use engine::order::{REFUSED, UnblockReason};
 use engine::shard::waiting::WaiterId;
 use engine::time::SteadyMillis;
 use runtime::net::ConnId;
@@ -112,4 +122,273 @@ impl Connection {
         let blocked = self.blocked.as_ref();
         blocked.is_some_and(|it| matches!(it.awaited, Awaited::End))
     }
+}
+
+impl CoreSessions {
+    /// Holds `connection` while its command in slot `place` may block on keys. No later command runs before the reply.
+    pub(super) fn begin_wait(
+        &mut self,
+        context: &mut CoreContext,
+        connection: &mut Connection,
+        waiter: WaiterId,
+        place: u32,
+        row: &Command,
+        args: &Args<'_>,
+    ) {
+        let patience = match row.run {
+            Run::Blocking(waits) => (waits.patience)(args).ok(),
+            _ => None,
+        };
+        let deadline = deadline_after(context, patience);
+        self.hold_until(connection, Awaited::Keys(waiter), place, deadline);
+        connection.pending.block(OwnedArgs::copy(args));
+    }
+
+    /// Blocks `connection` until replicas have acknowledged its writes. The reply gets the next slot of the pipeline.
+    pub(crate) fn begin_wait_for_replicas(
+        &mut self,
+        connection: &mut Connection,
+        deadline: Option<SteadyMillis>,
+    ) {
+        let place = connection.pipeline.next_place();
+        self.hold_until(connection, Awaited::Replicas, place, deadline);
+    }
+
+    /// Blocks `connection` until its writes are durable. The reply gets the next slot of the pipeline.
+    pub(crate) fn begin_wait_for_durable(
+        &mut self,
+        context: &mut CoreContext,
+        connection: &mut Connection,
+        patience: Patience,
+    ) {
+        let deadline = deadline_after(context, Some(patience));
+        let place = connection.pipeline.next_place();
+        self.hold_until(connection, Awaited::Copies, place, deadline);
+    }
+
+    /// Blocks `connection` until the process ends. A reply, if the process does not end, gets the next slot of the pipeline.
+    pub(crate) fn begin_wait_for_end(&mut self, connection: &mut Connection) {
+        let place = connection.pipeline.next_place();
+        self.hold_until(connection, Awaited::End, place, None);
+    }
+
+    fn hold_until(
+        &mut self,
+        connection: &mut Connection,
+        awaited: Awaited,
+        place: u32,
+        deadline: Option<SteadyMillis>,
+    ) {
+        self.deadlines.add(deadline, connection.conn);
+        connection.hold = Hold::Blocked;
+        connection.blocked = Some(Blocked {
+            awaited,
+            place,
+            deadline,
+            refusal: None,
+        });
+    }
+
+    /// Unblocks `conn` if the command that was answered, in slot `place`, is the one that it was blocked on.
+    pub(crate) fn end_wait(&mut self, context: &mut CoreContext, conn: ConnId, place: u32) {
+        let Some(connection) = context.connections.get_mut(conn) else {
+            return;
+        };
+        if let Some(blocked) = connection.blocked.take_if(|blocked| blocked.place == place) {
+            connection.pipeline.served();
+            self.deadlines.remove(blocked.deadline, conn);
+            context.release(conn, Hold::Blocked);
+        }
+    }
+}
+
+impl ServerCore {
+    /// Replies with `error` to all clients of this core that wait for the end of the process, as it does not end.
+    pub(crate) fn refuse_waits_for_end(&mut self, error: &CommandError) {
+        let waits = |connection: &Connection| {
+            let blocked = connection.blocked.as_ref();
+            let blocked = blocked.filter(|it| matches!(it.awaited, Awaited::End))?;
+            Some(Client {
+                connection: connection.conn.bits(),
+                place: blocked.place,
+            })
+        };
+        let waiting: Vec<Client> = self.context.connections.iter().filter_map(waits).collect();
+        let line = format!("-{}\r\n", error.line());
+        for client in waiting {
+            self.answer(client, line.as_bytes());
+        }
+    }
+
+    /// Ends the wait of `conn`. Returns false if its command was served already, or if it waits for the end of the process.
+    fn cancel_wait(&mut self, conn: ConnId, awaited: Awaited, why: UnblockReason) -> bool {
+        match awaited {
+            Awaited::Keys(waiter) => self.context.engine.leave(waiter, why),
+            Awaited::Replicas => cancel_replica_wait(self, conn, why),
+            Awaited::Copies => cancel_copy_wait(self, conn, why),
+            Awaited::End => false,
+        }
+    }
+
+    /// Handles a blocked client that has closed its sending side: unless its command was served already, this command and all
+    /// later ones are dropped, as in Redis. See [`ServerCore::answer`].
+    pub(crate) fn drop_wait(&mut self, conn: ConnId) {
+        let Some(blocked) = blocked_mut(&mut self.context, conn) else {
+            return;
+        };
+        let (awaited, place) = (blocked.awaited, blocked.place);
+        if let Awaited::End = awaited {
+            let connection = conn.bits();
+            return self.answer(Client { connection, place }, b"");
+        }
+        self.cancel_wait(conn, awaited, UnblockReason::HalfClosed);
+    }
+
+    /// Removes the wait of a connection that is closed.
+    pub(super) fn forget_wait(&mut self, connection: &mut Connection) {
+        if let Some(blocked) = connection.blocked.take() {
+            self.sessions
+                .deadlines
+                .remove(blocked.deadline, connection.conn);
+            self.cancel_wait(
+                connection.conn,
+                blocked.awaited,
+                UnblockReason::Disconnected,
+            );
+        }
+    }
+
+    /// Ends the waits that have reached their deadline.
+    pub(super) fn end_waits_in_time(&mut self) {
+        while let Some(conn) = self.sessions.deadlines.take_due(self.context.steady) {
+            let Some(connection) = self.context.connections.get_mut(conn) else {
+                continue;
+            };
+            if let Some(blocked) = &mut connection.blocked {
+                blocked.deadline = None;
+                let awaited = blocked.awaited;
+                self.cancel_wait(conn, awaited, UnblockReason::Timeout);
+            }
+        }
+    }
+
+    /// Unblocks the client with this ID. Returns false if it is not connected to this core or not blocked.
+    pub(crate) fn unblock(&mut self, id: u64, why: UnblockReason) -> bool {
+        let blocked = self
+            .context
+            .connections
+            .find(id)
+            .and_then(|it| Some((it.conn, it.blocked.as_ref()?.awaited)));
+        blocked.is_some_and(|(conn, awaited)| self.cancel_wait(conn, awaited, why))
+    }
+
+    /// Checks again whether the clients that wait for keys may run their commands. This is needed when permissions or the role
+    /// of the server have changed. A client that may not stays blocked, and gets an error as soon as a key is ready for it.
+    pub(crate) fn check_waits_again(&mut self) {
+        let waits = |it: &&Connection| matches!(&it.blocked, Some(blocked) if matches!(blocked.awaited, Awaited::Keys(_)));
+        let waiting = self
+            .context
+            .connections
+            .iter()
+            .filter(waits)
+            .map(|it| it.conn);
+        for conn in waiting.collect::<Vec<_>>() {
+            self.check_wait_again(conn);
+        }
+    }
+
+    fn check_wait_again(&mut self, conn: ConnId) {
+        let Some(mut connection) = self.context.connections.take(conn) else {
+            return;
+        };
+        let (asked, _) = connection.pending.take();
+        let refusal = connection
+            .last_command
+            .and_then(|command| self.refusal_now(&mut connection, command, &asked.as_args()));
+        connection.pending.block(asked);
+        if let Some(blocked) = &mut connection.blocked
+            && let Awaited::Keys(waiter) = blocked.awaited
+        {
+            self.context.engine.bar(waiter, refusal.is_some());
+            // A shard may refuse the command before it learns that the command is allowed again. So the last reason is kept.
+            if let Some(refusal) = refusal {
+                blocked.refusal = Some(Box::new(Refusal::Barred(refusal)));
+            }
+        }
+        self.context.connections.put(connection);
+    }
+
+    /// Returns the error if `connection` may not run this command now. The refusal is neither logged nor counted.
+    fn refusal_now(
+        &mut self,
+        connection: &mut Connection,
+        command: CommandId,
+        args: &Args<'_>,
+    ) -> Option<acl::check::Refusal> {
+        let allowed = acl::check::admit(connection.login.user(), command, args, Occasion::Called);
+        if let Err(refusal) = allowed {
+            return Some(*refusal);
+        }
+        match self.check_role_again(connection, command, args) {
+            Err(Stop::Error(error)) => Some(acl::check::Refusal {
+                error,
+                denied: None,
+            }),
+            _ => None,
+        }
+    }
+
+    /// Unblocks the client `conn`, whatever it waits for. It gets this error unless its command was served before.
+    pub(crate) fn refuse_any_wait(&mut self, conn: ConnId, error: CommandError) {
+        self.refuse_wait(conn, Refusal::Role(error));
+    }
+
+    /// Unblocks the clients that wait for keys and for whose command `redirect` returns an error. They stay connected.
+    pub(crate) fn redirect_waits(
+        &mut self,
+        redirect: impl Fn(&Connection, CommandId, &Args<'_>) -> Option<CommandError>,
+    ) {
+        let refusal = |client: &Connection| {
+            let blocked = client.blocked.as_ref();
+            blocked.filter(|blocked| matches!(blocked.awaited, Awaited::Keys(_)))?;
+            let error = redirect(client, client.last_command?, &client.pending.args())?;
+            Some((client.conn, Refusal::Redirect(error)))
+        };
+        let refused: Vec<_> = self
+            .context
+            .connections
+            .iter()
+            .filter_map(refusal)
+            .collect();
+        for (conn, refusal) in refused {
+            self.refuse_wait(conn, refusal);
+        }
+    }
+
+    fn refuse_wait(&mut self, conn: ConnId, refusal: Refusal) {
+        let Some(blocked) = blocked_mut(&mut self.context, conn) else {
+            return;
+        };
+        let awaited = blocked.awaited;
+        // The error is set first, as the reply may be sent during the call.
+        let before = blocked.refusal.replace(Box::new(refusal));
+        if !self.cancel_wait(conn, awaited, UnblockReason::Unblocked)
+            && let Some(blocked) = blocked_mut(&mut self.context, conn)
+        {
+            blocked.refusal = before;
+        }
+    }
+}
+
+fn deadline_after(context: &CoreContext, patience: Option<Patience>) -> Option<SteadyMillis> {
+    match patience {
+        Some(Patience::Millis(millis)) => {
+            Some(SteadyMillis(context.steady.0.saturating_add(millis)))
+        }
+        _ => None,
+    }
+}
+
+fn blocked_mut(context: &mut CoreContext, conn: ConnId) -> Option<&mut Blocked> {
+    context.connections.get_mut(conn)?.blocked.as_mut()
 }

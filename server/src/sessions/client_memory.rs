@@ -7,8 +7,9 @@
 //! Invariant: only one core at a time closes clients. It checks the total before each of them, so that none is closed
 //! needlessly.
 
-mod on_core;
-
+use super::Connection;
+use super::core_state::CoreSessions;
+use crate::core::ServerCore;
 use engine::order::ShardId;
 use runtime::net::ConnId;
 use std::collections::BTreeSet;
@@ -102,6 +103,85 @@ impl SharedClientSizes {
         self.turn
             .lock()
             .unwrap_or_else(|broken| broken.into_inner())
+    }
+}
+
+fn class(connection: &Connection, bytes: usize) -> Class {
+    match connection.options.no_evict() || connection.is_replica() {
+        true => 0,
+        false => bytes.max(LIGHT).ilog2() as Class,
+    }
+}
+
+impl CoreSessions {
+    /// Removes the memory use of a closed connection from the total.
+    pub(super) fn forget_memory(&mut self, connection: &mut Connection) {
+        let client_size = std::mem::take(&mut connection.client_size);
+        self.by_size
+            .change(connection.conn, client_size, ClientSize::default());
+    }
+
+    /// Measures the memory use of `connection` after activity on it.
+    pub(super) fn measure_memory(&mut self, connection: &mut Connection) {
+        let bytes = connection.memory();
+        let class = class(connection, bytes);
+        let client_size = ClientSize { bytes, class };
+        let before = std::mem::replace(&mut connection.client_size, client_size);
+        self.by_size.change(connection.conn, before, client_size);
+    }
+}
+
+impl ServerCore {
+    /// Closes clients, the largest first, while their total memory use exceeds `maxmemory-clients`.
+    pub(crate) fn limit_clients(&mut self) {
+        let context = &mut self.context;
+        for conn in &context.outgoing.dirty {
+            if let Some(connection) = context.connections.get_mut(*conn) {
+                self.sessions.measure_memory(connection);
+            }
+        }
+        let client_sizes = &context.process.client_sizes;
+        client_sizes.publish(context.engine.me(), &self.sessions.by_size);
+        let memory = &context.settings.memory;
+        let limit = memory.maxmemory_clients.of(memory.maxmemory) as usize;
+        if limit > 0 && client_sizes.total() > limit {
+            self.close_largest(limit);
+        }
+    }
+
+    fn close_largest(&mut self, limit: usize) {
+        // Clients that exceed their own output buffer limit are closed first, and counted as such.
+        self.close_slow_readers();
+        let me = self.context.me();
+        let process = self.context.process.clone();
+        let client_sizes = &process.client_sizes;
+        let _turn = client_sizes.turn();
+        client_sizes.publish(me, &self.sessions.by_size);
+        while client_sizes.total() > limit {
+            match (client_sizes.largest(me), self.sessions.by_size.largest()) {
+                (Some(core), Some((_, conn))) if core == me => self.evict_client(conn),
+                (Some(core), _) if core != me => {
+                    // An empty message is enough: the other core processes it and checks its clients afterwards.
+                    return self.context.tell(std::iter::once(core), |_| ());
+                }
+                _ => return,
+            }
+            client_sizes.publish(me, &self.sessions.by_size);
+        }
+    }
+
+    fn evict_client(&mut self, conn: ConnId) {
+        if let Some(connection) = self.context.connections.get(conn) {
+            tracing::info!(
+                "Evicting client: id={} addr={} name={} tot-mem={}",
+                connection.id,
+                connection.socket.peer,
+                String::from_utf8_lossy(connection.options.name()),
+                connection.client_size.bytes
+            );
+        }
+        self.context.statistics.counts.evicted_clients += 1;
+        self.kill(conn);
     }
 }
 

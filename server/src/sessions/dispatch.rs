@@ -1,8 +1,23 @@
 //! Dispatch of a request: finds its command, checks whether it may run, and passes it to the shards, to the queue of MULTI or
 //! to a session handler.
 
-use std::borrow::Cow;
-
+use super::batch::Known;
+use super::core_state::CoreSessions;
+use super::gates::Stop;
+use super::gates::flags::{WRITES, gate_flags};
+use super::http::{is_http, refuse_http};
+use super::transaction::leaves_queue;
+use super::transaction::watch::end_watch;
+use super::users::admit_command;
+use super::{Connection, Hold};
+use crate::commands::call::{Answered, Call, Handler};
+use crate::commands::listing::reads_subcommands;
+use crate::core::ServerCore;
+use crate::core::context::CoreContext;
+use crate::core::waiting::Waiting;
+use crate::monitoring::note_time;
+use crate::scripting::trace_report::publish_script_traces;
+use crate::tracking::invalidation::notify_readers;
 use engine::command::args::{Args, OwnedArgs};
 use engine::command::error::CommandError;
 use engine::command::flags::Flags;
@@ -13,17 +28,23 @@ use engine::order::core::{Queued, Request, Submitted};
 use engine::resp::outgoing::LARGE;
 use engine::resp::reply::ReplyWriter;
 use engine::shard::waiting::WaiterId;
+use std::borrow::Cow;
 
-use crate::commands::context::{Answered, Handler, SessionContext};
-use crate::commands::listing::reads_subcommands;
-use crate::core::ServerCore;
-use crate::core::waiting::Waiting;
-use crate::sessions::batch::Known;
-use crate::sessions::gates::Stop;
-use crate::sessions::gates::flags::{WRITES, gate_flags};
-use crate::sessions::http::is_http;
-use crate::sessions::transaction::leaves_queue;
-use crate::sessions::{Connection, Hold};
+impl CoreSessions {
+    /// Reserves a reply slot for a command that may block on keys.
+    fn travel_and_wait(
+        &mut self,
+        context: &mut CoreContext,
+        connection: &mut Connection,
+        id: CommandId,
+        args: &Args<'_>,
+        muted: bool,
+        waiter: WaiterId,
+    ) {
+        let place = connection.pipeline.travel(context.clock.logical, id, muted);
+        self.begin_wait(context, connection, waiter, place, table().row(id), args);
+    }
+}
 
 impl ServerCore {
     /// Runs a request of `connection`. An empty request is ignored.
@@ -36,14 +57,22 @@ impl ServerCore {
         let resolve = || table().resolve_after(connection.last_command, args);
         match known.command.map_or_else(resolve, Ok) {
             Ok(id) => self.dispatch_command(connection, id, args, known.slot, muted),
-            Err(error) if args.is(0, "exec") => self.refuse_exec(connection, &error, muted),
-            Err(_) if is_http(args) => self.refuse_http(connection),
+            Err(error) if args.is(0, "exec") => {
+                refuse_exec(&mut self.context, connection, &error, muted)
+            }
+            Err(_) if is_http(args) => refuse_http(&mut self.context, connection),
             Err(error) => {
-                let error = self.first_refusal(connection, args).unwrap_or(error);
-                self.refuse_command(connection, table().find_command(args), &error, muted)
+                let error = first_refusal(&mut self.context, connection, args).unwrap_or(error);
+                refuse_command(
+                    &mut self.context,
+                    connection,
+                    table().find_command(args),
+                    &error,
+                    muted,
+                )
             }
         }
-        self.mark(connection);
+        self.context.mark(connection);
     }
 
     fn dispatch_command(
@@ -58,17 +87,17 @@ impl ServerCore {
         match self.pass_gates(connection, id, args, slot) {
             Ok(()) => {}
             Err(Stop::Error(error)) if row.name == "exec" => {
-                return self.refuse_exec(connection, &error, muted);
+                return refuse_exec(&mut self.context, connection, &error, muted);
             }
             Err(Stop::Error(error)) => {
-                return self.refuse_command(connection, Some(id), &error, muted);
+                return refuse_command(&mut self.context, connection, Some(id), &error, muted);
             }
             Err(Stop::Redirect(error)) => {
                 if row.name == "exec" {
                     connection.end_queue();
-                    self.end_watch(connection);
+                    end_watch(&mut self.context, connection);
                 }
-                return self.refuse_command(connection, Some(id), &error, muted);
+                return refuse_command(&mut self.context, connection, Some(id), &error, muted);
             }
             Err(Stop::Hold(reason)) => return hold_back(connection, id, args, muted, reason),
             Err(Stop::Closing) => return,
@@ -77,7 +106,7 @@ impl ServerCore {
             connection.replication.note_write();
         }
         if connection.transaction.is_open() && !leaves_queue(row) {
-            let flags = gate_flags(&self.process, id, args);
+            let flags = gate_flags(&self.context.process, id, args);
             connection.transaction.push(id, flags, args);
             return respond(connection, muted, |reply| reply.simple("QUEUED"));
         }
@@ -88,56 +117,20 @@ impl ServerCore {
         }
         // EXEC is reported to MONITOR clients after its commands, when all of them have finished.
         if self.monitoring.is_active && !connection.transaction.is_running() {
-            self.show_command(connection, id, args);
+            self.monitoring
+                .show_command(&mut self.context, connection, id, args);
         }
         if matches!(row.run, Run::Script) {
             // The script may have become slow.
-            if self.process.busy.origin().is_some() {
-                self.forget_gates();
+            if self.context.process.busy.origin().is_some() {
+                self.sessions.forget_gates();
             }
-            self.publish_script_traces(Some(connection));
+            publish_script_traces(self, Some(connection));
         }
-        self.notify_readers(Some(connection));
+        notify_readers(&mut self.context, Some(connection));
         if connection.tracked.is_some() && !args.is(0, "client") {
             end_caching(connection);
         }
-    }
-
-    /// Returns the ACL error of a request with an unknown subcommand, if there is one. It concerns only commands that parse
-    /// their subcommands themselves, such as DEBUG: Redis checks permissions for them before it looks at the subcommand.
-    fn first_refusal(
-        &mut self,
-        connection: &mut Connection,
-        args: &Args<'_>,
-    ) -> Option<CommandError> {
-        let top = table().top(args.at(0))?;
-        if !connection.login.is_checked() || !reads_subcommands(top) {
-            return None;
-        }
-        self.admit(connection, top, args).err()
-    }
-
-    fn refuse_command(
-        &mut self,
-        connection: &mut Connection,
-        id: Option<CommandId>,
-        error: &CommandError,
-        muted: bool,
-    ) {
-        connection.transaction.note_refusal();
-        end_caching(connection);
-        self.statistics.rejected(id, error);
-        respond(connection, muted, |reply| reply.error(error.line()));
-    }
-
-    /// Replies to an EXEC that is refused, and discards its transaction.
-    fn refuse_exec(&mut self, connection: &mut Connection, error: &CommandError, muted: bool) {
-        connection.end_queue();
-        self.end_watch(connection);
-        let why = error.line().strip_prefix("ERR ").unwrap_or(error.line());
-        let error =
-            CommandError::with(format!("EXECABORT Transaction discarded because of: {why}"));
-        self.refuse_command(connection, table().top(b"exec"), &error, muted);
     }
 
     fn run_on_shards(
@@ -149,45 +142,55 @@ impl ServerCore {
     ) {
         let request = Request {
             client: connection.next_client(),
-            caller: connection.caller(&self.settings.memory.client_output_buffer_limit),
+            caller: connection.caller(&self.context.settings.memory.client_output_buffer_limit),
             db: connection.db,
-            must_travel: connection.pipeline.must_travel(self.clock.logical),
-            now: self.now,
+            must_travel: connection.pipeline.must_travel(self.context.clock.logical),
+            now: self.context.now,
         };
-        self.statistics.called(id);
+        self.context.statistics.called(id);
         if connection.pipeline.is_idle() && !muted {
             let out = &mut connection.out.tail;
             let start = out.len();
-            match self.engine.submit_sharing(request, id, args, out) {
+            match self.context.engine.submit_sharing(request, id, args, out) {
                 Submitted::Done => {
-                    let took = self.engine.shard().meter.lap(id);
-                    self.note_time(connection, id, took, args);
-                    self.statistics
+                    let took = self.context.engine.shard().meter.lap(id);
+                    note_time(&mut self.context, connection, id, took, args);
+                    self.context
+                        .statistics
                         .check_reply(id, &connection.out.tail[start..]);
-                    if let Some(string) = self.engine.take_shared_reply() {
+                    if let Some(string) = self.context.engine.take_shared_reply() {
                         connection.out.push_shared(string);
                     }
                 }
-                Submitted::Waiting(waiter) => {
-                    self.travel_and_wait(connection, id, args, muted, waiter)
-                }
+                Submitted::Waiting(waiter) => self.sessions.travel_and_wait(
+                    &mut self.context,
+                    connection,
+                    id,
+                    args,
+                    muted,
+                    waiter,
+                ),
                 later => self.travel(connection, request, id, args, muted, later),
             }
             return;
         }
         // Commands that go through the mesh are timed by the core that runs them, so they must not restart this core's meter.
         if !request.must_travel {
-            self.engine.shard().meter.start();
+            self.context.engine.shard().meter.start();
         }
         let mut scratch = std::mem::take(&mut self.sessions.scratch);
         scratch.clear();
-        match self.engine.submit_sharing(request, id, args, &mut scratch) {
+        match self
+            .context
+            .engine
+            .submit_sharing(request, id, args, &mut scratch)
+        {
             Submitted::Done => {
-                let took = self.engine.shard().meter.lap(id);
-                self.note_time(connection, id, took, args);
-                self.statistics.check_reply(id, &scratch);
+                let took = self.context.engine.shard().meter.lap(id);
+                note_time(&mut self.context, connection, id, took, args);
+                self.context.statistics.check_reply(id, &scratch);
                 let Connection { pipeline, out, .. } = connection;
-                match self.engine.take_shared_reply() {
+                match self.context.engine.take_shared_reply() {
                     _ if muted => {}
                     Some(string) => pipeline.answer_shared_now(string, out),
                     None if scratch.len() < LARGE => {
@@ -196,8 +199,19 @@ impl ServerCore {
                     None => pipeline.answer_now(Cow::Owned(std::mem::take(&mut scratch)), out),
                 }
             }
-            Submitted::Pending => _ = connection.pipeline.travel(self.clock.logical, id, muted),
-            Submitted::Waiting(waiter) => self.travel_and_wait(connection, id, args, muted, waiter),
+            Submitted::Pending => {
+                _ = connection
+                    .pipeline
+                    .travel(self.context.clock.logical, id, muted)
+            }
+            Submitted::Waiting(waiter) => self.sessions.travel_and_wait(
+                &mut self.context,
+                connection,
+                id,
+                args,
+                muted,
+                waiter,
+            ),
             later => self.travel(connection, request, id, args, muted, later),
         }
         self.sessions.scratch = scratch;
@@ -213,12 +227,15 @@ impl ServerCore {
         muted: bool,
         submitted: Submitted,
     ) {
-        connection.pipeline.travel(self.clock.logical, id, muted);
+        connection
+            .pipeline
+            .travel(self.context.clock.logical, id, muted);
         match submitted {
             Submitted::PendingAlone => connection.hold = Hold::Earlier,
             Submitted::NeedsKeyLocks => {
                 connection.hold = Hold::Earlier;
-                self.run_declared(request, id, args);
+                self.scripting
+                    .run_declared(&mut self.context, request, id, args);
             }
             Submitted::NeedsAllLocks => {
                 let unit = Queued {
@@ -226,23 +243,11 @@ impl ServerCore {
                     db: request.db,
                     args: OwnedArgs::copy(args),
                 };
-                self.run_script_under_all_locks(request, unit);
+                self.scripting
+                    .run_script_under_all_locks(&mut self.context, request, unit);
             }
             _ => {}
         }
-    }
-
-    /// Reserves a reply slot for a command that may block on keys.
-    fn travel_and_wait(
-        &mut self,
-        connection: &mut Connection,
-        id: CommandId,
-        args: &Args<'_>,
-        muted: bool,
-        waiter: WaiterId,
-    ) {
-        let place = connection.pipeline.travel(self.clock.logical, id, muted);
-        self.begin_wait(connection, waiter, place, table().row(id), args);
     }
 
     /// Runs a command that the connection's core executes itself, such as CLIENT.
@@ -254,28 +259,29 @@ impl ServerCore {
         muted: bool,
     ) {
         if !connection.pipeline.is_idle() {
-            self.engine.shard().meter.start();
+            self.context.engine.shard().meter.start();
         }
         let client = connection.next_client();
         let mut bytes = Vec::new();
         let answered = self.call_session(connection, id, args, Waiting::Client(client), &mut bytes);
         if table().row(id).flags.contains(Flags::ADMIN) {
-            self.forget_gates();
+            self.sessions.forget_gates();
         }
+        let context = &mut self.context;
         match answered {
             // A command that asks other cores is counted and timed when all of them have answered. EXEC collects its replies in
             // another way, and is counted now.
             Answered::Later if !connection.transaction.is_running() => {
-                let now = self.engine.shard_ref().meter.now();
+                let now = context.engine.shard_ref().meter.now();
                 connection.pending.begin(OwnedArgs::copy(args), now);
             }
             _ => {
-                self.statistics.called(id);
-                let took = self.engine.shard().meter.lap(id);
-                self.note_time(connection, id, took, args);
+                context.statistics.called(id);
+                let took = context.engine.shard().meter.lap(id);
+                note_time(context, connection, id, took, args);
             }
         }
-        self.statistics.check_reply(id, &bytes);
+        context.statistics.check_reply(id, &bytes);
         match answered {
             Answered::Now if muted => {}
             Answered::Now | Answered::Unmuted => {
@@ -287,7 +293,7 @@ impl ServerCore {
                 connection.hold = Hold::Answer;
             }
             Answered::InTurn => {
-                connection.pipeline.travel(self.clock.logical, id, muted);
+                connection.pipeline.travel(context.clock.logical, id, muted);
             }
             Answered::Nothing => {}
         }
@@ -306,18 +312,59 @@ impl ServerCore {
     ) -> Answered {
         let protocol = connection.protocol;
         let mut reply = ReplyWriter::new(bytes, protocol);
-        let mut context = SessionContext {
+        let mut call = Call {
             core: self,
             connection,
             waiting,
         };
-        let answered = Handler::of(id).run(&mut context, args, &mut reply);
+        let answered = Handler::of(id).run(&mut call, args, &mut reply);
         answered.unwrap_or_else(|error| {
             reply.truncate(0);
             reply.error(error.line());
             Answered::Now
         })
     }
+}
+
+/// Returns the ACL error of a request with an unknown subcommand, if there is one. It concerns only commands that parse
+/// their subcommands themselves, such as DEBUG: Redis checks permissions for them before it looks at the subcommand.
+fn first_refusal(
+    context: &mut CoreContext,
+    connection: &mut Connection,
+    args: &Args<'_>,
+) -> Option<CommandError> {
+    let top = table().top(args.at(0))?;
+    if !connection.login.is_checked() || !reads_subcommands(top) {
+        return None;
+    }
+    admit_command(context, connection, top, args).err()
+}
+
+fn refuse_command(
+    context: &mut CoreContext,
+    connection: &mut Connection,
+    id: Option<CommandId>,
+    error: &CommandError,
+    muted: bool,
+) {
+    connection.transaction.note_refusal();
+    end_caching(connection);
+    context.statistics.rejected(id, error);
+    respond(connection, muted, |reply| reply.error(error.line()));
+}
+
+/// Replies to an EXEC that is refused, and discards its transaction.
+fn refuse_exec(
+    context: &mut CoreContext,
+    connection: &mut Connection,
+    error: &CommandError,
+    muted: bool,
+) {
+    connection.end_queue();
+    end_watch(context, connection);
+    let why = error.line().strip_prefix("ERR ").unwrap_or(error.line());
+    let error = CommandError::with(format!("EXECABORT Transaction discarded because of: {why}"));
+    refuse_command(context, connection, table().top(b"exec"), &error, muted);
 }
 
 /// Holds the connection for `reason`. This request runs afterwards, with all modes that applied to it alone.

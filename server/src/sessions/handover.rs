@@ -11,15 +11,16 @@
 //!   cores, such as CLIENT LIST or CLIENT KILL, finds it exactly once.
 //! - Commands after the move have later positions than those before it.
 
-mod on_core;
-
-use std::os::fd::OwnedFd;
-
+use super::core_state::CoreSessions;
+use super::users::update_user;
+use super::{Connection, Hold};
+use crate::core::ServerCore;
+use crate::core::context::CoreContext;
+use crate::core::mail::{Mail, Request};
 use engine::order::ShardId;
 use engine::time::SteadyMillis;
-use runtime::net::ConnId;
-
-use super::Connection;
+use runtime::net::{ConnId, Detachment};
+use std::os::fd::OwnedFd;
 
 /// Activity from which a client follows the balance. A short-lived one would not repay its move.
 const ACTIVE: u32 = 16;
@@ -71,12 +72,12 @@ struct Leaving {
 impl Departures {
     /// True if the core must not sleep.
     #[inline]
-    pub(crate) fn is_imminent(&self) -> bool {
+    pub(super) fn is_imminent(&self) -> bool {
         self.is_imminent
     }
 
     /// Time at which the first of the moves is given up.
-    pub(crate) fn first_overdue(&self) -> Option<SteadyMillis> {
+    pub(super) fn first_overdue(&self) -> Option<SteadyMillis> {
         self.leaving.first().map(|leaving| leaving.until)
     }
 }
@@ -145,4 +146,193 @@ impl Connection {
             ..Connection::new(conn, core, id, peer, local, self.socket.since, user)
         }
     }
+}
+
+impl CoreSessions {
+    fn send_client(
+        &mut self,
+        context: &mut CoreContext,
+        conn: ConnId,
+        to: ShardId,
+        socket: OwnedFd,
+    ) {
+        let Some(mut connection) = context.connections.take(conn) else {
+            return;
+        };
+        self.forget_memory(&mut connection);
+        connection.output.unlist();
+        if let Mobility::Active { among, .. } = &mut connection.mobility {
+            *among = 0;
+        }
+        context.connections.add_stand_in(connection.stand_in());
+        context.tell_one(context.me(), move |core| {
+            core.context.connections.remove_stand_in(conn);
+        });
+        let users = context.users.revision;
+        let handover = Handover {
+            socket,
+            connection,
+            users,
+        };
+        context.send_mail(to, Mail::Request(Request::Handover(Box::new(handover))));
+        context.statistics.counts.client_handovers += 1;
+    }
+}
+
+impl ServerCore {
+    /// Counts a reception of `len` bytes, before they run. Holds the client if it belongs to another core.
+    #[inline]
+    pub(super) fn follow_balance(&mut self, connection: &mut Connection, len: usize) {
+        match connection.mobility {
+            Mobility::Fixed => {}
+            Mobility::Resting(left) => count_activity(&mut self.context, connection, left, len),
+            Mobility::Active { ticket, among } => {
+                self.sessions.load.has_active_client = true;
+                let serving = self.context.process.balance.serving(&self.context.settings);
+                if serving != among {
+                    self.place_client(connection, ticket, serving);
+                }
+            }
+        }
+    }
+
+    /// Begins a handover if the client belongs to another of the `serving` cores. If this is a bad moment, its next reception
+    /// tries again.
+    #[inline(never)]
+    fn place_client(&mut self, connection: &mut Connection, ticket: u32, serving: u16) {
+        let to = ShardId((ticket % u32::from(serving)) as u16);
+        if to == self.context.me() {
+            let among = serving;
+            connection.mobility = Mobility::Active { ticket, among };
+            return;
+        }
+        let leaving = &mut self.sessions.departures.leaving;
+        let is_free = connection.hold == Hold::None && connection.output.unsent() == 0;
+        let has_room = leaving.len() < MOST_LEAVING && self.checks.hanging() != Some(to);
+        if is_free && has_room && connection.is_self_contained() {
+            connection.hold = Hold::Handover;
+            let (conn, until) = (
+                connection.conn,
+                SteadyMillis(self.context.steady.0 + PATIENCE),
+            );
+            leaving.push(Leaving { conn, to, until });
+        }
+    }
+
+    /// Sends the clients that are ready to leave to their new cores. To be called between [`ServerCore::end_tick`] and the flush.
+    /// `detach` is [`runtime::net::NetOps::detach`].
+    #[inline]
+    pub fn send_off_clients(&mut self, mut detach: impl FnMut(ConnId) -> Detachment) {
+        if !self.sessions.departures.leaving.is_empty() {
+            self.advance_departures(&mut detach);
+        }
+    }
+
+    fn advance_departures(&mut self, detach: &mut dyn FnMut(ConnId) -> Detachment) {
+        self.sessions.departures.is_imminent = false;
+        let mut leaving = std::mem::take(&mut self.sessions.departures.leaving);
+        leaving.retain(|leaving| self.advance_departure(leaving, detach));
+        self.sessions.departures.leaving = leaving;
+    }
+
+    /// Returns true if the client is still about to leave.
+    fn advance_departure(
+        &mut self,
+        leaving: &Leaving,
+        detach: &mut dyn FnMut(ConnId) -> Detachment,
+    ) -> bool {
+        let conn = leaving.conn;
+        let context = &mut self.context;
+        let connection = context.connections.get(conn);
+        let Some(connection) = connection.filter(|it| it.hold == Hold::Handover) else {
+            return false;
+        };
+        if !connection.is_self_contained() {
+            context.release(conn, Hold::Handover);
+            return false;
+        }
+        let is_answered = connection.pipeline.is_idle() && connection.out.is_empty();
+        if is_answered
+            && !self.log.holds_for_disk(conn)
+            && !self.replication.holds_for_replicas(conn)
+        {
+            if let Some(connection) = context.connections.get_mut(conn) {
+                connection.input.note_paused();
+            }
+            match detach(conn) {
+                Detachment::Done(socket) => {
+                    self.sessions.send_client(context, conn, leaving.to, socket);
+                    return false;
+                }
+                Detachment::Pausing => {
+                    self.sessions.departures.is_imminent = true;
+                    return true;
+                }
+                Detachment::Sending => {}
+                Detachment::Ending => return give_up_departure(context, conn),
+            }
+        }
+        context.steady < leaving.until || give_up_departure(context, conn)
+    }
+
+    /// Takes over a client of another core. `adopt` is [`runtime::net::NetOps::adopt`].
+    pub(crate) fn take_over(
+        &mut self,
+        handover: Handover,
+        adopt: &mut dyn FnMut(OwnedFd) -> ConnId,
+    ) {
+        let Handover {
+            socket,
+            mut connection,
+            users,
+        } = handover;
+        let conn = adopt(socket);
+        (connection.conn, connection.core) = (conn, self.context.me());
+        let may_stay =
+            users >= self.context.users.revision || update_user(&self.context, &mut connection);
+        self.sessions.measure_memory(&mut connection);
+        self.context.connections.put(connection);
+        match may_stay {
+            true => self.context.release(conn, Hold::Handover),
+            false => self.kill(conn),
+        }
+    }
+}
+
+#[inline(never)]
+fn count_activity(context: &mut CoreContext, connection: &mut Connection, left: u32, len: usize) {
+    // Clients are spread over all cores already when they connect.
+    if context.settings.threads.local_client_shards >= context.process.cores {
+        return;
+    }
+    let units = u32::try_from(1 + len / BYTES_PER_UNIT).unwrap_or(u32::MAX);
+    connection.mobility = match left.saturating_sub(units) {
+        0 => Mobility::Active {
+            ticket: context.process.balance.take_ticket(),
+            among: 0,
+        },
+        left => Mobility::Resting(left),
+    };
+}
+
+/// Lets a client continue on this core. Returns false.
+fn give_up_departure(context: &mut CoreContext, conn: ConnId) -> bool {
+    if let Some(connection) = context.connections.get_mut(conn) {
+        connection.mobility = Mobility::Resting(AFTER_FAILURE);
+    }
+    context.release(conn, Hold::Handover);
+    false
+}
+
+/// Closes the client for which `conn` stands in, if it does. The client may have moved on since.
+pub(super) fn kill_departed(context: &mut CoreContext, conn: ConnId) {
+    let Some(stand_in) = context.connections.remove_stand_in(conn) else {
+        return;
+    };
+    let id = stand_in.id;
+    context.tell(context.process.all_cores(), move |core| {
+        if let Some(conn) = core.context.connections.find(id).map(|it| it.conn) {
+            core.kill(conn);
+        }
+    });
 }

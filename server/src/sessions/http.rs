@@ -1,9 +1,10 @@
 //! Protection against cross-protocol scripting: a web page can make a browser send an HTTP request with Redis commands in its
 //! body. A server that only answers the header lines with errors would go on and run these commands.
 
-mod on_core;
-
+use super::Connection;
+use crate::core::context::CoreContext;
 use engine::command::args::Args;
+use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 /// Minimum time between two log messages about such connections, as a web page may open thousands of them.
@@ -21,6 +22,20 @@ fn may_report(last: &mut Option<Instant>, now: Instant) -> bool {
         *last = Some(now);
     }
     !is_recent
+}
+
+/// Closes a connection that sends HTTP, without a reply. Its further input is ignored.
+pub(super) fn refuse_http(context: &mut CoreContext, connection: &mut Connection) {
+    static REPORTED: Mutex<Option<Instant>> = Mutex::new(None);
+    let mut reported = REPORTED.lock().unwrap_or_else(PoisonError::into_inner);
+    if may_report(&mut reported, Instant::now()) {
+        tracing::warn!(
+            "Possible SECURITY ATTACK detected: {} sent a POST or Host: line, as a browser does when a web page makes it \
+             send commands to this server (cross-protocol scripting). The connection is closed.",
+            connection.socket.peer
+        );
+    }
+    context.close_when_sent(connection);
 }
 
 #[cfg(test)]

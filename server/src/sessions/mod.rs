@@ -23,10 +23,17 @@ pub(crate) mod socket;
 pub mod transaction;
 pub mod users;
 
-use std::borrow::Cow;
-use std::sync::Arc;
-use std::time::Duration;
-
+use crate::acl::user::User;
+use crate::cluster::client_state::ClientCluster;
+use crate::commands::client::client_state::ClientOptions;
+use crate::config::topic::memory::OutputBufferLimits;
+use crate::core::modules::{Module, earlier};
+use crate::monitoring::client_state::ClientMonitoring;
+use crate::pubsub::client_state::ClientPubsub;
+use crate::replication::client_state::ClientReplication;
+use crate::tracking::tracked::Tracked;
+use blocked::Blocked;
+use client_memory::ClientSize;
 use engine::command::table::CommandId;
 use engine::order::ShardId;
 use engine::order::block::Client;
@@ -37,17 +44,6 @@ use engine::shard::DbIndex;
 use engine::shard::context::Caller;
 use engine::shard::tracking::Origin;
 use engine::time::SteadyMillis;
-
-use crate::acl::user::User;
-use crate::cluster::client_state::ClientCluster;
-use crate::commands::client::client_state::ClientOptions;
-use crate::config::topic::memory::OutputBufferLimits;
-use crate::monitoring::client_state::ClientMonitoring;
-use crate::pubsub::client_state::ClientPubsub;
-use crate::replication::client_state::ClientReplication;
-use crate::sessions::blocked::Blocked;
-use crate::sessions::client_memory::ClientSize;
-use crate::tracking::tracked::Tracked;
 use gate_set::GateSet;
 use handover::Mobility;
 use input::ClientInput;
@@ -55,8 +51,39 @@ use output::ClientOutput;
 use pending::PendingCommand;
 use runtime::net::{ConnId, PeerAddr};
 use socket::ClientSocket;
+use std::borrow::Cow;
+use std::sync::Arc;
+use std::time::Duration;
 use transaction::ClientTransaction;
 use users::Login;
+
+/// Ends pauses and waits in time, and enforces the limits of clients.
+pub(crate) const MODULE: Module = Module {
+    background: |core| core.end_pause_in_time(),
+    periodic: |core| {
+        core.sessions.run_client_tasks(&mut core.context);
+        core.close_slow_readers();
+    },
+    before_clients: |core| core.end_waits_in_time(),
+    after_clients: |core| core.limit_clients(),
+    has_work: |core| core.context.ready_count() > 0 || core.sessions.departures.is_imminent(),
+    deadline: |core| {
+        let deadlines = [
+            core.sessions.pause.end(core.context.steady),
+            core.sessions.deadlines.first(),
+            core.sessions.departures.first_overdue(),
+            core.context.outgoing.coalescing.first_overdue(),
+        ];
+        deadlines.into_iter().fold(None, earlier)
+    },
+    client_closed: |core, client| {
+        core.forget_wait(client);
+        core.sessions.forget_memory(client);
+        core.context.process.client_gone();
+        transaction::watch::end_watch(&mut core.context, client);
+    },
+    ..Module::IDLE
+};
 
 /// Reason why the next commands of a connection are held.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Default)]

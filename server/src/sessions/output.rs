@@ -1,16 +1,14 @@
 //! Output of one client after its replies are written: bytes on their way to the socket, delays, and limits.
 
+use super::expectation::Expectation;
+use super::{Connection, Hold};
+use crate::config::topic::memory::{OutputBufferLimit, OutputBufferLimits};
+use crate::core::context::CoreContext;
 use engine::order::block::Client;
 use engine::resp::reply_bound::ReplyBound;
 use engine::time::SteadyMillis;
 use engine::value::string::shared::SharedBytes;
 use runtime::net::ConnId;
-
-use super::Connection;
-use super::expectation::Expectation;
-use crate::config::topic::memory::{OutputBufferLimit, OutputBufferLimits};
-use crate::core::ServerCore;
-use crate::sessions::Hold;
 
 /// Maximum size in bytes of the unread replies of a client that has not authenticated: a 16 KiB buffer and a little more.
 const MOST_OWED_TO_STRANGERS: u64 = 17 << 10;
@@ -73,16 +71,16 @@ impl ClientOutput {
 }
 
 /// Delivers a bulk string as the reply of a pending command, without copying it. Does nothing if the client has disconnected.
-pub(crate) fn answer_shared(core: &mut ServerCore, client: Client, string: SharedBytes) {
+pub(crate) fn answer_shared(context: &mut CoreContext, client: Client, string: SharedBytes) {
     let conn = ConnId::from_bits(client.connection);
-    let goes_on = core.visit(conn, None, |connection| {
+    let goes_on = context.with_connection(conn, None, |connection| {
         connection.output.expectation.learn(string.len());
         let out = &mut connection.out;
         connection.pipeline.answer_shared(client.place, string, out);
         connection.ended_hold()
     });
     if let Some(hold) = goes_on.flatten() {
-        core.release(conn, hold);
+        context.release(conn, hold);
     }
 }
 

@@ -3,9 +3,13 @@
 //!
 //! Every core knows all pauses. When the time of a pause is over, each core ends it without any message.
 
-mod on_core;
-
-use engine::time::SteadyMillis;
+use super::Hold;
+use super::core_state::CoreSessions;
+use crate::core::ServerCore;
+use crate::core::context::CoreContext;
+use crate::migration::moving::resume_deletions;
+use crate::replication::replica::role::ALWAYS;
+use engine::time::{SteadyMillis, UnixMillis};
 
 /// Commands that are held during a pause.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -57,4 +61,71 @@ impl Pause {
         let kinds = self.current(now).map(|period| period.what);
         kinds.min_by_key(|what| *what == Paused::Writes)
     }
+}
+
+impl CoreSessions {
+    /// Pauses commands until `until`. If there is a pause for the same reason, the later end applies, and `what` replaces the
+    /// commands that it holds.
+    pub(crate) fn begin_pause(
+        &mut self,
+        context: &mut CoreContext,
+        reason: Reason,
+        until: SteadyMillis,
+        what: Paused,
+    ) {
+        let period = &mut self.pause.periods[reason as usize];
+        period.until = period.until.max(until);
+        period.what = what;
+        self.keep_expired(context);
+    }
+
+    /// Sets whether expired keys are only hidden, and not deleted. This is so during a pause and on a replica.
+    pub(crate) fn keep_expired(&mut self, context: &mut CoreContext) {
+        let is_replica = context.process.replication.following.is_replica();
+        // No end time is needed for a pause: it ends by the steady clock, and the code that ends it calls this method again.
+        let until = match is_replica || self.pause.what(context.steady).is_some() {
+            true => ALWAYS,
+            false => UnixMillis::default(),
+        };
+        let shard = context.engine.shard();
+        shard.keep_expired_until = until;
+        shard.own_expiries.keep(is_replica);
+    }
+}
+
+impl ServerCore {
+    /// Ends the pause for this reason, if there is one. Held clients continue unless another pause holds them.
+    pub fn end_pause(&mut self, reason: Reason) {
+        self.sessions.pause.periods[reason as usize] = Period::default();
+        self.sessions.keep_expired(&mut self.context);
+        self.try_held();
+    }
+
+    fn try_held(&mut self) {
+        resume_deletions(self);
+        self.context.release_all(Hold::Pause);
+    }
+
+    /// Ends the pauses that have reached their end, and releases the clients that they held.
+    pub(super) fn end_pause_in_time(&mut self) {
+        let (now, none) = (self.context.steady, Period::default());
+        let periods = self.sessions.pause.periods.iter_mut();
+        let mut over = periods.filter(|period| **period != none && now >= period.until);
+        let count = over.by_ref().map(|period| *period = none).count();
+        if count > 0 {
+            self.sessions.keep_expired(&mut self.context);
+            self.try_held();
+        }
+    }
+}
+
+/// Number of clients of this core that wait for an external event, as reported by INFO. A client with a blocking command
+/// counts only when it is registered for its keys, so that a later push is certain to serve it.
+pub fn blocked_clients(context: &CoreContext) -> usize {
+    let held = context
+        .connections
+        .iter()
+        .filter(|connection| connection.hold.is_for_others())
+        .count();
+    held.saturating_sub(context.engine.open_looks())
 }

@@ -3,6 +3,7 @@
 use super::decode::Decoding;
 use super::save::Saving;
 use super::walk::Walk;
+use crate::core::context::CoreContext;
 
 /// State of snapshots and of loading on one core.
 #[derive(Default)]
@@ -17,17 +18,23 @@ pub(crate) struct CoreSnapshots {
     pub(super) flushes_seen: u64,
     /// True while clients of this core wait for the end of a short load.
     pub(super) has_load_waits: bool,
+    /// True if the walk or the load has more work at once.
+    pub(super) has_more: bool,
 }
 
 impl CoreSnapshots {
     /// Notes that a client waits for the end of a short load.
-    pub(crate) fn await_load(&mut self) {
+    pub(super) fn await_load(&mut self) {
         self.has_load_waits = true;
     }
 
-    /// True while clients of this core wait for the end of a short load.
-    pub(crate) fn has_load_waits(&self) -> bool {
-        self.has_load_waits
+    /// Saves or loads keys for one time slice.
+    pub(super) fn run_slice(&mut self, context: &mut CoreContext) {
+        let walks = context.engine.shard_ref().is_walking() && self.walk_for_snapshot(context);
+        let kept = context.engine.shard_ref().bytes_for_snapshot();
+        context.process.saves.memory().set_kept(context.me(), kept);
+        self.has_more = self.decode_some(context) || walks;
+        self.save_after_flush(context);
     }
 
     /// True while a snapshot that this core started is being written.

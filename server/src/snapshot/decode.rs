@@ -1,11 +1,76 @@
 //! Decoding of loaded keys: each core decodes the batches of its own shard, in one slice per tick.
 
-mod on_core;
+use super::core_state::CoreSnapshots;
+use crate::core::context::CoreContext;
+use engine::shard::Shard;
+use persistence::snapshot::batch::{Batch, Loaded};
+use std::time::{Duration, Instant};
 
-use persistence::snapshot::batch::Batch;
+/// Maximum duration of decoding in a tick. Clients may wait that long for a reply, but most of their commands are refused
+/// during a load anyway.
+const SLICE: Duration = Duration::from_millis(5);
+
+/// Number of keys that are decoded between two readings of the clock.
+const AT_ONCE: usize = 32;
+
+/// Maximum number of empty keys that the log names. The summary at the end of the load has their total.
+const MOST_NAMED: u64 = 10;
 
 /// A batch that a core is decoding, and the index of the next key.
 pub struct Decoding {
     batch: Batch,
     next: usize,
+}
+
+impl CoreSnapshots {
+    /// Decodes keys for one slice. Returns true if there may be more to do now.
+    pub(super) fn decode_some(&mut self, context: &mut CoreContext) -> bool {
+        if !context.process.loading.is_under_way() {
+            return false;
+        }
+        let end = Instant::now() + SLICE;
+        while Instant::now() < end {
+            let next = self.decoding.take().or_else(|| {
+                let batch = context.process.loading.take(context.me())?;
+                Some(Decoding { batch, next: 0 })
+            });
+            let Some(decoding) = next else {
+                return false;
+            };
+            self.decode(context, decoding);
+        }
+        true
+    }
+
+    fn decode(&mut self, context: &mut CoreContext, mut decoding: Decoding) {
+        let process = context.process.clone();
+        let now = process.loading_time(context.now);
+        let loading = &process.loading;
+        let duplicates = loading.duplicates();
+        let last = decoding.batch.len().min(decoding.next + AT_ONCE);
+        let mut decode = |shard: &mut Shard| {
+            (decoding.next..last).try_for_each(|index| {
+                let batch = &mut decoding.batch;
+                let loaded = batch.load(index, shard, now, duplicates);
+                let loaded = loaded.inspect_err(|fault| {
+                    tracing::warn!("Key '{}' can't be loaded: {fault}", batch.name(index));
+                })?;
+                if loaded == Loaded::Empty && loading.summary().empty < MOST_NAMED {
+                    tracing::info!("Rdb loading: skipping empty key: {}", batch.name(index));
+                }
+                loading.count(loaded);
+                Ok(())
+            })
+        };
+        let result = context.engine.load(|shard| match loading.is_staged() {
+            true => shard.on_stage(decode),
+            false => decode(shard),
+        });
+        decoding.next = last;
+        if result.is_err() || last == decoding.batch.len() {
+            loading.decoded(result);
+        } else {
+            self.decoding = Some(decoding);
+        }
+    }
 }

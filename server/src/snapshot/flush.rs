@@ -1,29 +1,31 @@
 //! Snapshots after FLUSHALL: a running one is cancelled, as its data is outdated. With save points (`save`) a new one replaces
 //! the last file.
 
-use crate::core::ServerCore;
-use crate::snapshot::job::{Job, Purpose};
+use super::core_state::CoreSnapshots;
+use super::job::{Job, Purpose};
+use super::save::begin_save;
+use crate::core::context::CoreContext;
 use engine::order::ShardId;
 
-impl ServerCore {
+impl CoreSnapshots {
     /// Checks whether FLUSHALL ran on this shard since the last call, and replaces the snapshot if so.
-    pub(crate) fn save_after_flush(&mut self) {
-        let flushes = self.engine.shard_ref().flushes;
-        if std::mem::replace(&mut self.snapshot.flushes_seen, flushes) == flushes {
+    pub(super) fn save_after_flush(&mut self, context: &mut CoreContext) {
+        let flushes = context.engine.shard_ref().flushes;
+        if std::mem::replace(&mut self.flushes_seen, flushes) == flushes {
             return;
         }
-        if self.process.loading.is_under_way() {
+        if context.process.loading.is_under_way() {
             // The flush was a part of the load, and the files on disk include its effect.
             return;
         }
         // A running SAVE precedes the FLUSHALL in the order of all commands, so its client gets the file. A rewrite stays
         // valid, as the log after its base contains the FLUSHALL.
         let is_wanted = |it| matches!(it, Purpose::Rewrite | Purpose::Foreground);
-        self.process.saves.give_up(|it| !is_wanted(it));
-        if self.me() == ShardId(0) && !self.settings.snapshot.save.0.is_empty() {
-            self.when_free(|core| {
-                let job = Job::dump(Purpose::Foreground, &core.settings);
-                core.begin_save(job, |_| (), |_, _| ());
+        context.process.saves.give_up(|it| !is_wanted(it));
+        if context.me() == ShardId(0) && !context.settings.snapshot.save.0.is_empty() {
+            context.when_free(|core| {
+                let job = Job::dump(Purpose::Foreground, &core.context.settings);
+                begin_save(&mut core.context, job, |_| (), |_, _| ());
             });
         }
     }

@@ -24,7 +24,7 @@ pub(crate) const SNAPSHOT_FAILED: Gate = Gate {
 };
 
 fn check_loading(candidate: &mut Candidate<'_>) -> Result<(), Stop> {
-    let loading = &candidate.core.process.loading;
+    let loading = &candidate.core.context.process.loading;
     let is_allowed = match loading.keeps_clients() {
         true => candidate.have_all(Flags::LOADING),
         false => !candidate.has_any(Flags::NO_ASYNC_LOADING),

@@ -17,7 +17,7 @@ use persistence::snapshot::reader::RawKey;
 
 use crate::config::Settings;
 use crate::core::clock::unix_now;
-use crate::core::limits;
+use crate::core::limits::limits;
 use crate::core::process::Process;
 
 /// Encoded size from which on a value gets a thread, in bytes.

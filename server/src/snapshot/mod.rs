@@ -20,10 +20,27 @@ pub mod recovery;
 pub(crate) mod refusal;
 pub mod reload;
 pub mod save;
-mod save_points;
+pub(crate) mod save_points;
 pub mod saves;
 mod short_load;
 pub mod snapshot_memory;
 pub mod transfer;
 pub mod walk;
 mod writer;
+
+use crate::core::modules::Module;
+use engine::time::SteadyMillis;
+
+/// Saves and loads keys in time slices, and starts snapshots at save points.
+pub(crate) const MODULE: Module = Module {
+    background: |core| core.snapshot.run_slice(&mut core.context),
+    periodic: |core| save_points::check_save_points(&mut core.context),
+    before_clients: |core| core.snapshot.end_load_waits(&mut core.context),
+    has_work: |core| core.snapshot.has_more,
+    deadline: |core| match core.snapshot.has_load_waits {
+        true => Some(SteadyMillis(core.context.steady.0 + 1)),
+        false => core.snapshot.next_walk(&core.context),
+    },
+    short_deadline: |core| core.snapshot.walk_rests_until(),
+    ..Module::IDLE
+};

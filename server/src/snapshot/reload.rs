@@ -1,8 +1,21 @@
 //! DEBUG RELOAD: saves all data to a file and loads it again, while all other commands wait.
 
-mod on_core;
-
+use super::job::{Ended, Job, Outcome, Purpose};
+use super::load::{Brought, load};
+use super::save::begin_save;
+use crate::core::ServerCore;
+use crate::core::context::CoreContext;
+use crate::core::exclusive::NO_CLIENT;
+use crate::core::waiting::Waiting;
+use engine::command::error::CommandError;
+use engine::order::Exclusive;
+use engine::shard::context::Caller;
+use persistence::snapshot::LoadFault;
 use persistence::snapshot::batch::Duplicates;
+use std::sync::Arc;
+
+const CANNOT_LOAD: CommandError =
+    CommandError::new("ERR Error trying to load the RDB dump, check server logs.");
 
 /// Options of DEBUG RELOAD.
 #[derive(Clone, Copy, Debug)]
@@ -13,4 +26,97 @@ pub struct Reload {
     pub flushes: bool,
     /// Handling of keys that exist already.
     pub duplicates: Duplicates,
+}
+
+/// Runs DEBUG RELOAD, and replies to its client, `waiting`.
+pub(crate) fn reload_data(context: &mut CoreContext, reload: Reload, waiting: Waiting) {
+    if reload.saves {
+        context.process.saves.give_up(Purpose::is_dump);
+        return context.when_free(move |core| save_and_load(&mut core.context, reload, waiting));
+    }
+    context.lock_everything(NO_CLIENT, Caller::default(), move |core, locks, _| {
+        empty_and_load(&mut core.context, reload, locks, waiting);
+    });
+}
+
+fn save_and_load(context: &mut CoreContext, reload: Reload, waiting: Waiting) {
+    let job = Job::dump(Purpose::Reload, &context.settings);
+    let then = move |core: &mut ServerCore, ended: Ended| {
+        let Some(locks) = ended.locks else { return };
+        if ended.outcome == Outcome::Saved {
+            return empty_and_load(&mut core.context, reload, locks, waiting);
+        }
+        core.context.unlock_everything(
+            locks,
+            |_| None,
+            move |core| {
+                core.reply_to(waiting, |_, _| Err(CommandError::new("ERR")));
+            },
+        );
+    };
+    begin_save(context, job, |_| (), then);
+}
+
+fn empty_and_load(context: &mut CoreContext, reload: Reload, locks: Exclusive, waiting: Waiting) {
+    let cores = context.process.all_cores();
+    let empty = move |core: &mut ServerCore| {
+        if reload.flushes {
+            core.context.process.libraries.flush();
+            core.context.engine.shard().flush_all(core.context.now);
+        }
+    };
+    context.ask(cores, Waiting::NoReply, empty, move |core, _, _| {
+        load_again(core, reload, locks, waiting);
+    });
+}
+
+fn load_again(core: &mut ServerCore, reload: Reload, locks: Exclusive, waiting: Waiting) {
+    let settings = Arc::clone(&core.context.settings);
+    let work = move |process: &crate::core::process::Process| {
+        let path = settings.snapshot.dbfilename.as_path();
+        load(process, &settings, path, reload.duplicates)
+    };
+    let then = move |core: &mut ServerCore, result| {
+        core.context.unlock_everything(
+            locks,
+            |_| None,
+            move |core| reloaded(&mut core.context, result, waiting),
+        );
+    };
+    if let Err(error) = core.context.on_thread(work, then) {
+        tracing::warn!("Can't load: {error}");
+        core.context.unlock_everything(locks, |_| None, |_| ());
+        core.reply_to(waiting, |_, _| Err(CANNOT_LOAD));
+    }
+}
+
+fn reloaded(context: &mut CoreContext, result: Result<Brought, LoadFault>, waiting: Waiting) {
+    let result = match result {
+        Ok(_) => {
+            tracing::warn!("DB reloaded by DEBUG RELOAD");
+            Ok(())
+        }
+        Err(fault) => {
+            tracing::warn!("{fault}");
+            Err(CANNOT_LOAD)
+        }
+    };
+    answer_loaded(context, waiting, result);
+}
+
+/// Replies to the client that requested a reload. Also resets the number of unsaved changes, as the data equals the file.
+pub(crate) fn answer_loaded(
+    context: &mut CoreContext,
+    waiting: Waiting,
+    result: Result<(), CommandError>,
+) {
+    let changes = |core: &mut ServerCore| core.context.engine.shard_ref().changed_elements();
+    context.ask_all(waiting, changes, move |core, changes, reply| {
+        core.context
+            .process
+            .saves
+            .set_unchanged(changes.iter().sum());
+        reply.ok();
+        result
+    });
 }

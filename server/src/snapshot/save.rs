@@ -1,12 +1,27 @@
 //! Snapshots from the view of the core that started them: locks, cut, start of the writer thread, and end.
 
-mod on_core;
-
+use super::job::{Ended, Job, Outcome, Purpose};
+use super::transfer::Transfer;
+use super::writer;
+use crate::config::topic::memory::EvictionPolicy;
 use crate::core::ServerCore;
-use crate::snapshot::job::Ended;
-use crate::snapshot::transfer::Transfer;
-use engine::order::Exclusive;
+use crate::core::clock::since_epoch;
+use crate::core::context::CoreContext;
+use crate::core::exclusive::NO_CLIENT;
+use crate::core::waiting::Waiting;
+use crate::identity;
+use crate::log::shipping::complete_log;
+use crate::replication::position::{Position, own_position};
+use crate::replication::replica::link::{pause_stream, resume_stream};
+use engine::order::{Exclusive, ShardId, ShardTask};
+use engine::shard::Shard;
+use engine::shard::context::Caller;
+use persistence::rdb::format::Version;
+use persistence::snapshot::chunk::{Chunk, Encoding, Usage};
+use persistence::snapshot::header::Header;
+use replication::primary::Content;
 use std::sync::Arc;
+use std::sync::mpsc::{self, Sender};
 
 type Then = Box<dyn FnOnce(&mut ServerCore, Ended)>;
 
@@ -15,4 +30,241 @@ pub struct Saving {
     transfer: Arc<Transfer>,
     locks: Option<Exclusive>,
     then: Then,
+}
+
+type Began = Box<dyn FnOnce(&mut ServerCore)>;
+
+/// A snapshot between the request for its locks and its cut.
+struct Beginning {
+    job: Job,
+    transfer: Arc<Transfer>,
+    /// Replication position at the cut, if the server has a replication history.
+    position: Option<Position>,
+    began: Began,
+    then: Then,
+}
+
+/// Starts a snapshot. Calls `began` after the cut, and `then` when the snapshot is complete or has failed. Returns false if
+/// another one is running.
+pub fn begin_save(
+    context: &mut CoreContext,
+    job: Job,
+    began: impl FnOnce(&mut ServerCore) + 'static,
+    then: impl FnOnce(&mut ServerCore, Ended) + 'static,
+) -> bool {
+    let most = context.settings.snapshot.snapshot_memory_limit;
+    let most = most.of(context.settings.memory.maxmemory);
+    let Some(transfer) = context
+        .process
+        .saves
+        .claim(job.purpose, context.steady, most)
+    else {
+        return false;
+    };
+    let state = &context.process.replication;
+    let has_history = job.purpose.is_dump() && state.primary().backlog().is_some();
+    let mut beginning = Beginning {
+        job,
+        transfer,
+        position: None,
+        began: Box::new(began),
+        then: Box::new(then),
+    };
+    match context.process.replication.following.is_replica() {
+        true => pause_stream(context, |core, position| {
+            beginning.position = position;
+            lock_and_cut(&mut core.context, beginning);
+        }),
+        false if has_history => lock_and_cut_history(context, beginning),
+        false => lock_and_cut(context, beginning),
+    }
+    true
+}
+
+/// Cuts the data of a primary. With all keys locked, it first completes the replication stream, so that the position in the
+/// header matches the data.
+fn lock_and_cut_history(context: &mut CoreContext, mut beginning: Beginning) {
+    context.lock_everything(NO_CLIENT, Caller::default(), |core, exclusive, _| {
+        complete_log(&mut core.context, move |core| {
+            let is_last = beginning.job.purpose == Purpose::Final;
+            let position = move |core: &mut ServerCore| own_position(core, is_last);
+            let core_zero = std::iter::once(ShardId(0));
+            core.context.ask(
+                core_zero,
+                Waiting::NoReply,
+                position,
+                move |core, _, found| {
+                    beginning.position = found.first().copied();
+                    cut_snapshot(&mut core.context, exclusive, beginning);
+                },
+            );
+        });
+    });
+}
+
+fn lock_and_cut(context: &mut CoreContext, beginning: Beginning) {
+    context.lock_everything(NO_CLIENT, Caller::default(), |core, exclusive, _| {
+        cut_snapshot(&mut core.context, exclusive, beginning);
+    });
+}
+
+/// Cuts every shard. The caller holds the locks of all keys.
+fn cut_snapshot(context: &mut CoreContext, exclusive: Exclusive, mut beginning: Beginning) {
+    let (sender, chunks) = mpsc::channel();
+    let has_keys = beginning.job.content == Content::Everything;
+    let cut = Cutting {
+        has_keys,
+        transfer: beginning.transfer.clone(),
+        encoding: snapshot_encoding(context),
+        at_cut: beginning.job.at_cut.take(),
+        sender,
+    };
+    if beginning.job.purpose.keeps_locks() {
+        let cores = context.process.all_cores();
+        let task = move |core: &mut ServerCore| {
+            let me = core.context.me();
+            cut.clone().run(core.context.engine.shard(), me);
+        };
+        context.ask(cores, Waiting::NoReply, task, move |core, _, _| {
+            start_writer(core, beginning, chunks, Some(exclusive));
+        });
+    } else {
+        let task = |shard| {
+            let cut = cut.clone();
+            Some(ShardTask::new(move |on, _| cut.run(on, shard)))
+        };
+        context.unlock_everything(exclusive, task, move |core| {
+            start_writer(core, beginning, chunks, None);
+        });
+    }
+}
+
+fn snapshot_encoding(context: &CoreContext) -> Encoding {
+    let usage = match context.settings.memory.maxmemory_policy {
+        EvictionPolicy::AllkeysLru | EvictionPolicy::VolatileLru => Usage::Idle(context.now),
+        EvictionPolicy::AllkeysLfu | EvictionPolicy::VolatileLfu => Usage::Frequency,
+        _ => Usage::None,
+    };
+    Encoding {
+        version: Version(context.settings.snapshot.rdb_version),
+        compresses: context.settings.snapshot.rdbcompression,
+        usage,
+    }
+}
+
+/// Starts the writer thread after all shards have been cut.
+fn start_writer(
+    core: &mut ServerCore,
+    beginning: Beginning,
+    chunks: mpsc::Receiver<Chunk>,
+    locks: Option<Exclusive>,
+) {
+    let Beginning {
+        job,
+        transfer,
+        position,
+        began,
+        then,
+    } = beginning;
+    let context = &mut core.context;
+    context.statistics.counts.forks += u64::from(job.purpose.is_in_background());
+    context.process.saves.was_cut(transfer.cut().keys());
+    if context.process.replication.following.is_replica() && position.is_some() {
+        resume_stream(context);
+    }
+    let header = snapshot_header(context, &job, &transfer, position);
+    let (process, me, for_thread) = (context.process.clone(), context.me(), transfer.clone());
+    let work = move || {
+        // The thread frees buffers that cores have allocated, so it reports its memory use after each chunk.
+        let mut chunks = chunks.iter().inspect(|_| process.budget.note_thread());
+        let (disk, destination) = (&*process.disk, job.destination);
+        let outcome = writer::write(disk, destination, &header, &mut chunks, &for_thread);
+        for_thread.end(outcome);
+        process.wake(me);
+    };
+    if let Err(error) = context.process.writers.run(work) {
+        tracing::warn!("Can't save in background: {error}");
+        transfer.give_up();
+        transfer.end(Outcome::Failed);
+    }
+    core.snapshot.saving.push(Saving {
+        transfer,
+        locks,
+        then,
+    });
+    began(core);
+}
+
+fn snapshot_header(
+    context: &CoreContext,
+    job: &Job,
+    transfer: &Transfer,
+    position: Option<Position>,
+) -> Header {
+    let since = since_epoch();
+    let mut aux = vec![
+        ("redis-ver", identity::REDIS_VERSION.to_owned()),
+        ("redis-bits", usize::BITS.to_string()),
+        ("ctime", since.as_secs().to_string()),
+        ("used-mem", context.process.budget.total().to_string()),
+        (
+            "aof-base",
+            u8::from(job.purpose == Purpose::Rewrite).to_string(),
+        ),
+    ];
+    aux.extend(position.into_iter().flat_map(Position::aux));
+    let functions = match job.content {
+        Content::Nothing => Vec::new(),
+        Content::Everything | Content::Functions => context.process.libraries.sources(),
+    };
+    Header {
+        version: transfer
+            .cut()
+            .version(context.settings.snapshot.rdb_version),
+        aux,
+        functions,
+        databases: transfer.cut().databases(),
+    }
+}
+
+/// Ends the snapshots of this core whose writer and walks have finished, and calls their callbacks.
+pub(crate) fn end_saves(core: &mut ServerCore) {
+    if core.snapshot.saving.is_empty() {
+        return;
+    }
+    let ended = |saving: &mut Saving| saving.transfer.outcome().is_some();
+    let ended: Vec<Saving> = core.snapshot.saving.extract_if(.., ended).collect();
+    for saving in ended {
+        let Some(outcome) = saving.transfer.outcome() else {
+            continue;
+        };
+        core.context
+            .process
+            .saves
+            .ended(outcome, core.context.now, core.context.steady);
+        let locks = saving.locks;
+        (saving.then)(core, Ended { outcome, locks });
+    }
+}
+
+/// Work on each shard at the cut.
+#[derive(Clone)]
+struct Cutting {
+    has_keys: bool,
+    transfer: Arc<Transfer>,
+    encoding: Encoding,
+    at_cut: Option<crate::snapshot::job::AtCut>,
+    sender: Sender<Chunk>,
+}
+
+impl Cutting {
+    fn run(self, shard: &mut Shard, me: ShardId) {
+        if self.has_keys {
+            self.transfer
+                .begin_on(shard, me, self.encoding, &self.sender);
+        }
+        if let Some(at_cut) = &self.at_cut {
+            at_cut(shard, me);
+        }
+    }
 }

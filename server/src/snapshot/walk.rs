@@ -1,13 +1,44 @@
 //! The walk over a core's shard that saves its entries, one slice per tick. It pauses while the writer thread is behind
 //! (back-pressure).
 
-mod on_core;
-
-use crate::snapshot::transfer::Transfer;
+use super::core_state::CoreSnapshots;
+use super::job::Purpose;
+use super::transfer::Transfer;
+use crate::core::context::CoreContext;
+use crate::log::shipping::waits_for_disk;
 use engine::time::SteadyMillis;
 use runtime::run_delay::RunDelay;
 use std::sync::Arc;
-use std::time::Instant;
+use std::time::{Duration, Instant};
+
+/// Slice while clients are served. Deliberately one chunk, although a core could make several chunks of a long string in that
+/// time. The writer thread would otherwise be busy without pauses. On a machine with two processors the system would then leave
+/// one to the writer, and all cores and clients would share the other.
+const SLICE: Slice = Slice {
+    time: Duration::from_micros(100),
+    chunks: 1,
+};
+
+/// Pause between two slices if this core has served clients within [`LATELY`]. When the core has no more commands to run, it
+/// sleeps for the rest of the pause, as client programs may need the processor.
+const REST: Duration = Duration::from_micros(500);
+
+/// Time for which clients count as active after their last command. Deliberately longer than a time slice of the scheduler, as
+/// client programs that wait for a processor can't send commands.
+const LATELY: Duration = Duration::from_millis(10);
+
+/// Pause while a command waits for an entry that the snapshot has to save first.
+const SHORT_REST: Duration = Duration::from_micros(100);
+
+/// Maximum additional pause on a busy machine. It is multiplied by the share of time that this core waits for a processor.
+/// Without it, the walk would take processor time that other cores and client programs need.
+const REST_OF_BUSY: Duration = Duration::from_millis(5);
+
+/// Slice while clients wait for the end of the snapshot.
+const LONG_SLICE: Slice = Slice {
+    time: Duration::from_millis(20),
+    chunks: u64::MAX,
+};
 
 /// Progress of a snapshot on this core's shard.
 pub struct Walk {
@@ -25,4 +56,132 @@ pub struct Walk {
     /// True if the walk was pausing for clients at the last check.
     is_resting: bool,
     run_delay: RunDelay,
+}
+
+/// Limits of the walk in one tick.
+#[derive(Clone, Copy)]
+struct Slice {
+    /// Maximum duration, by which it may delay clients.
+    time: Duration,
+    /// Maximum number of chunks.
+    chunks: u64,
+}
+
+impl CoreSnapshots {
+    /// Saves entries for one slice. Returns true if there is more to do now.
+    pub(super) fn walk_for_snapshot(&mut self, context: &mut CoreContext) -> bool {
+        let Some(running) = context.process.saves.running() else {
+            return false;
+        };
+        let mut walk = self.walk.take().unwrap_or_else(|| Walk {
+            transfer: running.transfer.clone(),
+            paid: 0,
+            not_before: context.steady,
+            rests_until: Instant::now(),
+            served: context.statistics.served(),
+            has_clients_until: Instant::now(),
+            is_resting: false,
+            run_delay: RunDelay::new(Instant::now()),
+        });
+        walk.is_resting = false;
+        let is_awaited = context.engine.has_snapshot_reservations();
+        if walk.transfer.is_given_up() {
+            context.engine.shard().give_up_snapshot();
+        } else if !is_awaited && !may_walk(context, &walk) {
+            self.walk = Some(walk);
+            return false;
+        }
+        let (slice, has_time) = match running.purpose {
+            Purpose::Foreground | Purpose::Final | Purpose::Reload => (LONG_SLICE, false),
+            Purpose::Background | Purpose::Rewrite | Purpose::Replicas => (SLICE, true),
+        };
+        if has_time && clients_come_first(context, &mut walk) {
+            walk.is_resting = true;
+            self.walk = Some(walk);
+            return false;
+        }
+        if walk_for(context, &mut walk, slice) {
+            let now = Instant::now();
+            let rest = match is_awaited {
+                // With `appendfsync always` the waiting command also delays the replies of all later writes, as the log keeps
+                // their order.
+                true if waits_for_disk(context) => Duration::ZERO,
+                true => SHORT_REST,
+                // Writes are buffered for replicas until the snapshot ends, so a longer one needs more memory.
+                false if running.purpose == Purpose::Replicas => REST,
+                false => REST + REST_OF_BUSY.mul_f64(walk.run_delay.share(now)),
+            };
+            walk.rests_until = now + rest;
+            self.walk = Some(walk);
+            return true;
+        }
+        walk.transfer.walker_ended();
+        false
+    }
+
+    /// End of the current pause, which may have passed. `None` if the walk is not pausing for clients.
+    pub(super) fn walk_rests_until(&self) -> Option<Instant> {
+        let walk = self.walk.as_ref().filter(|walk| walk.is_resting);
+        walk.map(|walk| walk.rests_until)
+    }
+
+    /// Time of the next check if this core waits to continue the walk, or for the end of a snapshot.
+    pub(super) fn next_walk(&self, context: &CoreContext) -> Option<SteadyMillis> {
+        let walk = self.walk.as_ref();
+        let walk = walk.map(|walk| SteadyMillis(walk.not_before.0.max(context.steady.0 + 1)));
+        walk.or_else(|| {
+            context
+                .awaits_turn()
+                .then_some(SteadyMillis(context.steady.0 + 1))
+        })
+    }
+}
+
+/// True if the writer thread keeps up and `rdb-key-save-delay` permits a slice. The caller skips this check while a command
+/// waits for an entry, as the log waits for that command.
+fn may_walk(context: &CoreContext, walk: &Walk) -> bool {
+    let is_within_entry = context.engine.shard_ref().is_within_entry();
+    walk.transfer.has_room(context.me(), is_within_entry) && context.steady >= walk.not_before
+}
+
+/// True if the walk has to pause for clients.
+fn clients_come_first(context: &CoreContext, walk: &mut Walk) -> bool {
+    let now = Instant::now();
+    let served = context.statistics.served();
+    if std::mem::replace(&mut walk.served, served) != served {
+        walk.has_clients_until = now + LATELY;
+    }
+    now < walk.has_clients_until.min(walk.rests_until)
+}
+
+/// Saves entries until the slice is used up. Returns true if there are more entries.
+fn walk_for(context: &mut CoreContext, walk: &mut Walk, slice: Slice) -> bool {
+    let (transfer, me) = (walk.transfer.clone(), context.me());
+    let (end, chunks) = (Instant::now() + slice.time, transfer.chunks_of(me));
+    let is_over = || transfer.chunks_of(me) - chunks >= slice.chunks || Instant::now() >= end;
+    let delay = i64::from(context.settings.testing.rdb_key_save_delay);
+    while context.engine.walk_some(context.now) {
+        if delay != 0 && apply_save_delay(context, walk, delay) || is_over() {
+            return true;
+        }
+    }
+    false
+}
+
+/// Applies `rdb-key-save-delay` to the keys saved since the last time, as soon as their delay amounts to 1 ms. Returns true
+/// if it postponed the walk. All shards are walked in parallel, so the delay is multiplied by the number of cores to give
+/// the same total.
+fn apply_save_delay(context: &CoreContext, walk: &mut Walk, delay: i64) -> bool {
+    let keys = walk.transfer.keys_of(context.me());
+    let due = (keys - walk.paid) as i64 * i64::from(context.process.cores);
+    let micros = match delay {
+        0.. => due * delay,
+        often => due / -often,
+    };
+    if micros < 1000 {
+        return false;
+    }
+    walk.paid = keys;
+    walk.not_before = SteadyMillis(context.steady.0 + micros / 1000);
+    true
 }

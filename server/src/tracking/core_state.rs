@@ -11,10 +11,3 @@ pub(crate) struct CoreTracking {
     /// This core's share of the table of tracked keys.
     pub(super) share: Share,
 }
-
-impl CoreTracking {
-    /// True if the next tick has to drop more keys to respect `tracking-table-max-keys`.
-    pub(crate) fn has_more(&self) -> bool {
-        self.share.has_more()
-    }
-}

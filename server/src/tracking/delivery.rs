@@ -1,16 +1,15 @@
 //! Sends invalidation messages to clients.
 
-use std::ops::Bound;
-use std::sync::Arc;
-
+use super::core_state::CoreTracking;
+use super::redirect::send_redirected;
+use super::tracked::Tracked;
+use crate::core::context::CoreContext;
+use crate::sessions::Connection;
 use engine::resp::reply::{Protocol, ReplyWriter};
 use engine::shard::tracking::{Broadcast, Origin};
-
-use crate::core::ServerCore;
-use crate::sessions::Connection;
 use runtime::net::ConnId;
-
-use super::tracked::Tracked;
+use std::ops::Bound;
+use std::sync::Arc;
 
 /// Channel of invalidation messages for RESP2 clients.
 const CHANNEL: &[u8] = b"__redis__:invalidate";
@@ -64,72 +63,30 @@ pub(crate) enum Cause {
     Foreign,
 }
 
-impl ServerCore {
-    fn cause(&self, conn: ConnId, writer: Option<Origin>) -> Cause {
-        match writer == Some(self.origin_of(conn)) {
-            true => Cause::Own,
-            false => Cause::Foreign,
-        }
-    }
-
-    /// The identity of a connection of this core in the tables of shards.
-    fn origin_of(&self, conn: ConnId) -> Origin {
-        Origin {
-            core: self.me().0,
-            connection: conn.bits(),
-        }
-    }
-
-    /// Sends an invalidation to a client that has read the keys.
-    pub(super) fn notify_reader(
-        &mut self,
-        conn: ConnId,
-        served: Option<&mut Connection>,
-        stale: &Stale,
-        writer: Option<Origin>,
-    ) {
-        let cause = self.cause(conn, writer);
-        let wants = |tracked: &Tracked| {
-            let is_loop = tracked.no_loop && cause == Cause::Own;
-            !is_loop && !tracked.is_broadcast()
-        };
-        self.invalidate(conn, served, stale, cause, wants);
-    }
-
-    /// Sends an invalidation of all keys to all tracking clients of this core.
-    pub(super) fn notify_all(&mut self, mut served: Option<&mut Connection>) {
-        let there = self.connections.iter().chain(served.as_deref());
-        let tracking = there.filter(|connection| connection.tracked.is_some());
-        let conns: Vec<ConnId> = tracking.map(|connection| connection.conn).collect();
-        for conn in conns {
-            let served = served.as_deref_mut();
-            self.invalidate(conn, served, &Stale::Everything, Cause::Foreign, |_| true);
-        }
-    }
-
+impl CoreTracking {
     /// Sends the changed keys that match a tracked prefix to all cores with such clients.
-    pub(crate) fn broadcast_invalid(&mut self) {
-        let changed = self.engine.shard().tracking.take_broadcast();
+    pub(super) fn broadcast_invalid(&mut self, context: &mut CoreContext) {
+        let changed = context.engine.shard().tracking.take_broadcast();
         if changed.is_empty() {
             return;
         }
         let changed = Arc::new(changed);
-        let me = self.me();
-        let listening: Vec<_> = self.process.tracking.prefix_cores().collect();
+        let me = context.me();
+        let listening: Vec<_> = context.process.tracking.prefix_cores().collect();
         if listening.contains(&me) {
-            self.notify_listeners(&changed);
+            self.notify_listeners(context, &changed);
         }
         for core in listening.into_iter().filter(|core| *core != me) {
             let changed = changed.clone();
-            self.tell(std::iter::once(core), move |core| {
-                core.notify_listeners(&changed)
+            context.tell(std::iter::once(core), move |core| {
+                core.tracking.notify_listeners(&mut core.context, &changed)
             });
         }
     }
 
     /// Sends changed keys to the clients of this core that track their prefixes, one message per prefix.
-    fn notify_listeners(&mut self, changed: &Broadcast) {
-        let listeners = std::mem::take(&mut self.tracking.listeners);
+    fn notify_listeners(&mut self, context: &mut CoreContext, changed: &Broadcast) {
+        let listeners = std::mem::take(&mut self.listeners);
         for (prefix, conns) in listeners.iter() {
             let from = (Bound::Included(prefix), Bound::Unbounded);
             let below: Vec<(&[u8], Option<Origin>)> = changed
@@ -142,51 +99,107 @@ impl ServerCore {
             }
             let all = Stale::keys(below.iter().map(|(key, _)| Box::from(*key)).collect());
             for conn in conns {
-                self.notify_listener(*conn, &below, &all);
+                notify_listener(context, *conn, &below, &all);
             }
         }
-        self.tracking.listeners = listeners;
+        self.listeners = listeners;
     }
+}
 
-    fn notify_listener(&mut self, conn: ConnId, below: &[(&[u8], Option<Origin>)], all: &Stale) {
-        let is_own = |writer: &Option<Origin>| self.cause(conn, *writer) == Cause::Own;
-        let others: Vec<Box<[u8]>> = below
-            .iter()
-            .filter(|(_, writer)| !is_own(writer))
-            .map(|(key, _)| Box::from(*key))
-            .collect();
-        if others.len() == below.len() {
-            return self.invalidate(conn, None, all, Cause::Foreign, |_| true);
-        }
-        self.invalidate(conn, None, all, Cause::Own, |tracked| !tracked.no_loop);
-        if !others.is_empty() {
-            let others = Stale::keys(others);
-            self.invalidate(conn, None, &others, Cause::Foreign, |tracked| {
-                tracked.no_loop
-            });
-        }
+fn cause_of(context: &CoreContext, conn: ConnId, writer: Option<Origin>) -> Cause {
+    match writer == Some(origin_of(context, conn)) {
+        true => Cause::Own,
+        false => Cause::Foreign,
     }
+}
 
-    /// Sends an invalidation to a client or the client it redirects to, if `wants` returns true for its options.
-    fn invalidate(
-        &mut self,
-        conn: ConnId,
-        mut served: Option<&mut Connection>,
-        stale: &Stale,
-        cause: Cause,
-        wants: impl Fn(&Tracked) -> bool,
-    ) {
-        let told = self.visit(conn, served.as_deref_mut(), |connection| {
-            let tracked = connection.tracked.as_ref().filter(|own| wants(own))?;
-            let redirect = tracked.redirect;
-            if redirect.is_none() && connection.protocol == Protocol::Resp3 {
-                connection.push_stale(stale, cause);
-            }
-            redirect
+/// The identity of a connection of this core in the tables of shards.
+fn origin_of(context: &CoreContext, conn: ConnId) -> Origin {
+    Origin {
+        core: context.me().0,
+        connection: conn.bits(),
+    }
+}
+
+/// Sends an invalidation to a client that has read the keys.
+pub(super) fn notify_reader(
+    context: &mut CoreContext,
+    conn: ConnId,
+    served: Option<&mut Connection>,
+    stale: &Stale,
+    writer: Option<Origin>,
+) {
+    let cause = cause_of(context, conn, writer);
+    let wants = |tracked: &Tracked| {
+        let is_loop = tracked.no_loop && cause == Cause::Own;
+        !is_loop && !tracked.is_broadcast()
+    };
+    invalidate(context, conn, served, stale, cause, wants);
+}
+
+/// Sends an invalidation of all keys to all tracking clients of this core.
+pub(super) fn notify_all(context: &mut CoreContext, mut served: Option<&mut Connection>) {
+    let there = context.connections.iter().chain(served.as_deref());
+    let tracking = there.filter(|connection| connection.tracked.is_some());
+    let conns: Vec<ConnId> = tracking.map(|connection| connection.conn).collect();
+    for conn in conns {
+        let served = served.as_deref_mut();
+        invalidate(
+            context,
+            conn,
+            served,
+            &Stale::Everything,
+            Cause::Foreign,
+            |_| true,
+        );
+    }
+}
+
+fn notify_listener(
+    context: &mut CoreContext,
+    conn: ConnId,
+    below: &[(&[u8], Option<Origin>)],
+    all: &Stale,
+) {
+    let is_own = |writer: &Option<Origin>| cause_of(context, conn, *writer) == Cause::Own;
+    let others: Vec<Box<[u8]>> = below
+        .iter()
+        .filter(|(_, writer)| !is_own(writer))
+        .map(|(key, _)| Box::from(*key))
+        .collect();
+    if others.len() == below.len() {
+        return invalidate(context, conn, None, all, Cause::Foreign, |_| true);
+    }
+    invalidate(context, conn, None, all, Cause::Own, |tracked| {
+        !tracked.no_loop
+    });
+    if !others.is_empty() {
+        let others = Stale::keys(others);
+        invalidate(context, conn, None, &others, Cause::Foreign, |tracked| {
+            tracked.no_loop
         });
-        if let Some(redirect) = told.flatten() {
-            self.redirect(self.origin_of(conn), redirect, served, stale);
+    }
+}
+
+/// Sends an invalidation to a client or the client it redirects to, if `wants` returns true for its options.
+fn invalidate(
+    context: &mut CoreContext,
+    conn: ConnId,
+    mut served: Option<&mut Connection>,
+    stale: &Stale,
+    cause: Cause,
+    wants: impl Fn(&Tracked) -> bool,
+) {
+    let told = context.with_connection(conn, served.as_deref_mut(), |connection| {
+        let tracked = connection.tracked.as_ref().filter(|own| wants(own))?;
+        let redirect = tracked.redirect;
+        if redirect.is_none() && connection.protocol == Protocol::Resp3 {
+            connection.push_stale(stale, cause);
         }
+        redirect
+    });
+    if let Some(redirect) = told.flatten() {
+        send_redirected(context, origin_of(context, conn), redirect, served, stale);
     }
 }
 
@@ -204,5 +217,26 @@ impl Connection {
             _ => self.pipeline.next_place(),
         };
         self.pipeline.send_before(place, message, &mut self.out);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::core::testing::{client, context, take_output};
+    use crate::tracking::tracked::Mode;
+
+    #[test]
+    fn noloop_omits_only_the_keys_that_the_client_has_written() {
+        let (mut tracking, context) = (CoreTracking::default(), &mut context());
+        let (mut client, prefixes) = (client(context, 0), [Box::from(*b"a")]);
+        client.set_protocol(Protocol::Resp3);
+        let options = Tracked::new(Mode::Broadcast(prefixes.clone().into()), true, None);
+        tracking.track(context, &mut client, options, &prefixes);
+        let writes = [(b"a1", Some(client.origin())), (b"a2", None), (b"b1", None)];
+        context.connections.put(client);
+        let changed = writes.map(|(key, writer)| (Box::from(*key), writer));
+        tracking.notify_listeners(context, &changed.into());
+        assert_eq!(take_output(context, 0), ">2 $10 invalidate *1 $2 a2 ");
     }
 }

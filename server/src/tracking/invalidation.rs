@@ -1,17 +1,15 @@
 //! Sends the invalidations caused by a shard's writes to the cores of the clients that have to receive them.
 
-use std::collections::BTreeMap;
-use std::sync::Arc;
-
+use super::delivery::{Stale, notify_all, notify_reader};
+use super::redirect::send_redirected;
+use super::tracked::Redirect;
+use crate::core::context::CoreContext;
+use crate::sessions::Connection;
 use engine::order::ShardId;
 use engine::shard::tracking::{Invalidation, Origin};
-
-use crate::core::ServerCore;
-use crate::sessions::Connection;
 use runtime::net::ConnId;
-
-use super::delivery::Stale;
-use super::tracked::Redirect;
+use std::collections::BTreeMap;
+use std::sync::Arc;
 
 /// An invalidation for clients of one core.
 #[derive(Clone)]
@@ -32,109 +30,107 @@ enum CoreInvalidation {
     Everything,
 }
 
-impl ServerCore {
-    /// Sends the invalidations caused by this shard's writes since the last call. `served` is the connection whose command is
-    /// running, if any.
-    #[inline]
-    pub(crate) fn notify_readers(&mut self, served: Option<&mut Connection>) {
-        if self.engine.shard_ref().tracking.has_invalid() {
-            self.send_invalidations(served);
-        }
+/// Sends the invalidations caused by this shard's writes since the last call. `served` is the connection whose command is
+/// running, if any.
+#[inline]
+pub(crate) fn notify_readers(context: &mut CoreContext, served: Option<&mut Connection>) {
+    if context.engine.shard_ref().tracking.has_invalid() {
+        send_invalidations(context, served);
     }
+}
 
-    #[cold]
-    fn send_invalidations(&mut self, served: Option<&mut Connection>) {
-        let mut invalidations: BTreeMap<ShardId, Vec<CoreInvalidation>> = BTreeMap::new();
-        for invalid in self.engine.shard().tracking.take_invalid() {
-            self.route(invalid, &mut invalidations);
-        }
-        let own = invalidations.remove(&self.me()).unwrap_or_default();
-        self.deliver_invalidations(&own, served);
-        for (core, invalidations) in invalidations {
-            let invalidations: Arc<[CoreInvalidation]> = invalidations.into();
-            self.tell(std::iter::once(core), move |core| {
-                core.deliver_invalidations(&invalidations, None)
+#[cold]
+fn send_invalidations(context: &mut CoreContext, served: Option<&mut Connection>) {
+    let mut invalidations: BTreeMap<ShardId, Vec<CoreInvalidation>> = BTreeMap::new();
+    for invalid in context.engine.shard().tracking.take_invalid() {
+        route_invalidation(context, invalid, &mut invalidations);
+    }
+    let own = invalidations.remove(&context.me()).unwrap_or_default();
+    deliver_invalidations(context, &own, served);
+    for (core, invalidations) in invalidations {
+        let invalidations: Arc<[CoreInvalidation]> = invalidations.into();
+        context.tell(std::iter::once(core), move |core| {
+            deliver_invalidations(&mut core.context, &invalidations, None)
+        });
+    }
+}
+
+fn route_invalidation(
+    context: &CoreContext,
+    invalid: Invalidation,
+    invalidations: &mut BTreeMap<ShardId, Vec<CoreInvalidation>>,
+) {
+    match invalid {
+        Invalidation::Key {
+            key,
+            mut readers,
+            writer,
+        } => {
+            let stale = Stale::keys(vec![key]);
+            readers.retain(|reader| {
+                let Some(redirection) = context.process.tracking.redirections.of(*reader) else {
+                    return true;
+                };
+                if redirection.wants(*reader, writer) {
+                    let invalidation = CoreInvalidation::Redirected {
+                        stale: stale.clone(),
+                        reader: *reader,
+                        to: redirection.to,
+                    };
+                    invalidations
+                        .entry(redirection.to.core)
+                        .or_default()
+                        .push(invalidation);
+                }
+                false
             });
+            debug_assert!(readers.is_sorted(), "readers are grouped by core");
+            for readers in readers.chunk_by(|one, next| one.core == next.core) {
+                let conns = readers
+                    .iter()
+                    .map(|reader| ConnId::from_bits(reader.connection));
+                let invalidation = CoreInvalidation::Key {
+                    stale: stale.clone(),
+                    readers: conns.collect(),
+                    writer,
+                };
+                let core = ShardId(readers[0].core);
+                invalidations.entry(core).or_default().push(invalidation);
+            }
         }
+        // Every shard reports a flush at the same position in the global order; only the first one forwards it.
+        Invalidation::Everything if context.me() == ShardId(0) => {
+            for core in context.process.tracking.cores() {
+                invalidations
+                    .entry(core)
+                    .or_default()
+                    .push(CoreInvalidation::Everything);
+            }
+        }
+        Invalidation::Everything => {}
     }
+}
 
-    fn route(
-        &self,
-        invalid: Invalidation,
-        invalidations: &mut BTreeMap<ShardId, Vec<CoreInvalidation>>,
-    ) {
-        match invalid {
-            Invalidation::Key {
-                key,
-                mut readers,
+fn deliver_invalidations(
+    context: &mut CoreContext,
+    invalidations: &[CoreInvalidation],
+    mut served: Option<&mut Connection>,
+) {
+    for invalidation in invalidations {
+        match invalidation {
+            CoreInvalidation::Key {
+                stale,
+                readers,
                 writer,
             } => {
-                let stale = Stale::keys(vec![key]);
-                readers.retain(|reader| {
-                    let Some(redirection) = self.process.tracking.redirections.of(*reader) else {
-                        return true;
-                    };
-                    if redirection.wants(*reader, writer) {
-                        let invalidation = CoreInvalidation::Redirected {
-                            stale: stale.clone(),
-                            reader: *reader,
-                            to: redirection.to,
-                        };
-                        invalidations
-                            .entry(redirection.to.core)
-                            .or_default()
-                            .push(invalidation);
-                    }
-                    false
-                });
-                debug_assert!(readers.is_sorted(), "readers are grouped by core");
-                for readers in readers.chunk_by(|one, next| one.core == next.core) {
-                    let conns = readers
-                        .iter()
-                        .map(|reader| ConnId::from_bits(reader.connection));
-                    let invalidation = CoreInvalidation::Key {
-                        stale: stale.clone(),
-                        readers: conns.collect(),
-                        writer,
-                    };
-                    let core = ShardId(readers[0].core);
-                    invalidations.entry(core).or_default().push(invalidation);
+                for conn in readers {
+                    notify_reader(context, *conn, served.as_deref_mut(), stale, *writer);
                 }
             }
-            // Every shard reports a flush at the same position in the global order; only the first one forwards it.
-            Invalidation::Everything if self.me() == ShardId(0) => {
-                for core in self.process.tracking.cores() {
-                    invalidations
-                        .entry(core)
-                        .or_default()
-                        .push(CoreInvalidation::Everything);
-                }
+            CoreInvalidation::Redirected { stale, reader, to } => {
+                send_redirected(context, *reader, *to, served.as_deref_mut(), stale);
             }
-            Invalidation::Everything => {}
-        }
-    }
-
-    fn deliver_invalidations(
-        &mut self,
-        invalidations: &[CoreInvalidation],
-        mut served: Option<&mut Connection>,
-    ) {
-        for invalidation in invalidations {
-            match invalidation {
-                CoreInvalidation::Key {
-                    stale,
-                    readers,
-                    writer,
-                } => {
-                    for conn in readers {
-                        self.notify_reader(*conn, served.as_deref_mut(), stale, *writer);
-                    }
-                }
-                CoreInvalidation::Redirected { stale, reader, to } => {
-                    self.redirect(*reader, *to, served.as_deref_mut(), stale);
-                }
-                CoreInvalidation::Everything => self.notify_all(served.as_deref_mut()),
-            }
+            CoreInvalidation::Everything => notify_all(context, served.as_deref_mut()),
         }
     }
 }

@@ -1,6 +1,10 @@
 //! Limit for the number of tracked keys on all shards together (`tracking-table-max-keys`).
 
-mod on_core;
+use super::core_state::CoreTracking;
+use crate::core::context::CoreContext;
+
+/// Maximum number of keys that a shard drops from its table in one tick.
+const MOST: usize = 1000;
 
 /// A core's part in the total.
 #[derive(Default)]
@@ -15,5 +19,30 @@ impl Share {
     /// True if the next tick has to drop more keys.
     pub(crate) fn has_more(&self) -> bool {
         self.is_over
+    }
+}
+
+impl CoreTracking {
+    /// Updates the total and drops keys from this shard's table if the limit is exceeded. Clients that have read such a key get
+    /// an invalidation.
+    pub(super) fn limit_tracking(&mut self, context: &mut CoreContext) {
+        let keys = context.engine.shard_ref().tracking.keys();
+        let share = &mut self.share;
+        let shared = &context.process.tracking;
+        if keys != share.told {
+            shared.update_keys(share.told, keys);
+            share.told = keys;
+        }
+        let limit = context.settings.memory.tracking_table_max_keys;
+        share.is_over = false;
+        if keys == 0 || limit == 0 {
+            return;
+        }
+        let excess = shared.claim_excess(limit as usize, keys.min(MOST));
+        if excess > 0 {
+            share.told -= excess;
+            share.is_over = excess == MOST;
+            context.engine.shard().tracking.forget_some(excess);
+        }
     }
 }

@@ -1,7 +1,10 @@
 //! Starts and ends tracking for connections, and keeps the clients of this core by the prefixes they track (BCAST).
 
-mod on_core;
-
+use super::core_state::CoreTracking;
+use super::tracked::Tracked;
+use crate::core::ServerCore;
+use crate::core::context::CoreContext;
+use crate::sessions::Connection;
 use runtime::net::ConnId;
 use std::collections::BTreeMap;
 
@@ -28,5 +31,50 @@ impl Listeners {
                 self.0.remove(prefix);
             }
         }
+    }
+}
+
+impl CoreTracking {
+    /// Starts tracking for `connection`, or changes its options to `wish`. `new` are its additional prefixes; all shards have
+    /// to know them before the client gets its reply.
+    pub(crate) fn track(
+        &mut self,
+        context: &mut CoreContext,
+        connection: &mut Connection,
+        wish: Tracked,
+        new: &[Box<[u8]>],
+    ) {
+        let listens = wish.is_broadcast();
+        let shared = &context.process.tracking;
+        shared.redirections.set(connection.origin(), Some(&wish));
+        if connection.tracked.replace(Box::new(wish)).is_none() {
+            shared.add(context.me(), listens);
+        }
+        for prefix in new {
+            self.listeners.add(prefix, connection.conn);
+        }
+    }
+
+    /// Ends tracking for `connection`.
+    pub(crate) fn end_tracking(&mut self, context: &mut CoreContext, connection: &mut Connection) {
+        let Some(tracked) = connection.tracked.take() else {
+            return;
+        };
+        let shared = &context.process.tracking;
+        shared.redirections.set(connection.origin(), None);
+        shared.remove(context.me(), tracked.is_broadcast());
+        let prefixes: Vec<Box<[u8]>> = tracked.prefixes().map(Box::from).collect();
+        if prefixes.is_empty() {
+            return;
+        }
+        for prefix in &prefixes {
+            self.listeners.remove(prefix, connection.conn);
+        }
+        let forget = move |core: &mut ServerCore| {
+            let table = &mut core.context.engine.shard().tracking;
+            prefixes.iter().for_each(|prefix| table.unlisten(prefix));
+        };
+        let cores = context.process.all_cores();
+        context.tell(cores, forget);
     }
 }

@@ -21,3 +21,17 @@ pub mod redirect;
 pub mod redirections;
 pub mod shared;
 pub mod tracked;
+
+use crate::core::modules::Module;
+
+/// Sends invalidations, and limits the table of tracked keys.
+pub(crate) const MODULE: Module = Module {
+    publish: |core| {
+        core.tracking.limit_tracking(&mut core.context);
+        invalidation::notify_readers(&mut core.context, None);
+        core.tracking.broadcast_invalid(&mut core.context);
+    },
+    has_work: |core| core.tracking.share.has_more(),
+    client_closed: |core, client| core.tracking.end_tracking(&mut core.context, client),
+    ..Module::IDLE
+};

@@ -8,7 +8,7 @@ use engine::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Run};
 use engine::random::Random;
 use engine::resp::reply::ReplyWriter;
 
-use crate::commands::context::{Answered, Handler, SessionContext};
+use crate::commands::call::{Answered, Call, Handler};
 use crate::identity;
 
 /// LOLWUT [VERSION version]
@@ -39,7 +39,7 @@ const CALM: u64 = 9;
 const FISH: [&str; 4] = ["><((('>", "<')))><", "><>", "<><"];
 
 fn lolwut(
-    context: &mut SessionContext<'_>,
+    call: &mut Call<'_>,
     args: &Args<'_>,
     reply: &mut ReplyWriter<'_>,
 ) -> Result<Answered, CommandError> {
@@ -48,7 +48,7 @@ fn lolwut(
     {
         integer(version)?;
     }
-    let mut random = Random::new(context.core.engine.shard().random().next_u64());
+    let mut random = Random::new(call.core.context.engine.shard().random().next_u64());
     let mut text = draw(&mut random);
     text.push_str(&format!(
         "\nDarter {}. Redis ver. {}\n",

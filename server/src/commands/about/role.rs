@@ -7,7 +7,7 @@ use engine::command::spec::{Arity, Command, Docs, Run};
 use engine::resp::reply::ReplyWriter;
 use replication::replica::LinkState;
 
-use crate::commands::context::{Answered, Handler, SessionContext};
+use crate::commands::call::{Answered, Call, Handler};
 
 /// ROLE
 pub(super) const ROLE: Command = Command {
@@ -32,11 +32,11 @@ pub(super) const ROLE: Command = Command {
 };
 
 fn role(
-    context: &mut SessionContext<'_>,
+    call: &mut Call<'_>,
     _: &Args<'_>,
     reply: &mut ReplyWriter<'_>,
 ) -> Result<Answered, CommandError> {
-    if let Some(sentinel) = &context.core.tasks.sentinel {
+    if let Some(sentinel) = &call.core.sentinel {
         let groups = sentinel.groups();
         reply.array(2);
         reply.bulk(b"sentinel");
@@ -44,7 +44,7 @@ fn role(
         groups.iter().for_each(|name| reply.bulk(name.as_bytes()));
         return Ok(Answered::Now);
     }
-    let state = &context.core.process.replication;
+    let state = &call.core.context.process.replication;
     if let Some(following) = state.following.report() {
         let offset = state.history().offset();
         reply.array(5);

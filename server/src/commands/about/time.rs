@@ -9,7 +9,7 @@ use engine::command::flags::{Acl, Flags};
 use engine::command::spec::{Arity, Command, Docs, Run};
 use engine::resp::reply::ReplyWriter;
 
-use crate::commands::context::{Answered, Handler, SessionContext};
+use crate::commands::call::{Answered, Call, Handler};
 use crate::core::clock::since_epoch;
 use crate::core::waiting::Waiting;
 
@@ -27,13 +27,13 @@ pub(super) const TIME: Command = Command {
 };
 
 fn time(
-    context: &mut SessionContext<'_>,
+    call: &mut Call<'_>,
     _: &Args<'_>,
     reply: &mut ReplyWriter<'_>,
 ) -> Result<Answered, CommandError> {
-    let since = match context.waiting {
+    let since = match call.waiting {
         // All commands of a transaction return the same time.
-        Waiting::Piece(..) => Duration::from_millis(context.core.now.0.max(0) as u64),
+        Waiting::Piece(..) => Duration::from_millis(call.core.context.now.0.max(0) as u64),
         _ => since_epoch(),
     };
     write_time(reply, since);

@@ -9,7 +9,7 @@ use engine::resp::reply::ReplyWriter;
 
 use super::{ANYTIME, Done, row};
 use crate::acl::command_rules::category_named;
-use crate::commands::context::{Answered, Handler, SessionContext};
+use crate::commands::call::{Answered, Call, Handler};
 use crate::commands::listing::is_listed;
 
 /// ACL CAT [category]
@@ -27,7 +27,7 @@ pub(super) const CAT: Command = row(
     .arguments(&[Argument::new("category", ArgumentKind::String).optional()]),
 );
 
-fn cat(_: &mut SessionContext<'_>, args: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
+fn cat(_: &mut Call<'_>, args: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
     let names: Vec<&str> = match args.len() {
         2 => Acl::all().names().collect(),
         3 => commands_of(args.at(2))?,

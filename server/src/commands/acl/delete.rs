@@ -1,13 +1,13 @@
 //! ACL DELUSER.
 
+use super::{ADMIN, Done, publish, row};
+use crate::commands::call::{Call, Handler};
+use crate::commands::row::ON_ALL_NODES;
+use crate::sessions::users::published_users;
 use engine::command::args::Args;
 use engine::command::error::CommandError;
 use engine::command::spec::{Argument, ArgumentKind, Arity, Command, Docs};
 use engine::resp::reply::ReplyWriter;
-
-use super::{ADMIN, Done, publish, row};
-use crate::commands::context::{Handler, SessionContext};
-use crate::commands::row::ON_ALL_NODES;
 
 /// ACL DELUSER name [name ..]
 pub(super) const DELUSER: Command = Command {
@@ -27,7 +27,7 @@ pub(super) const DELUSER: Command = Command {
     )
 };
 
-fn delete(context: &mut SessionContext<'_>, args: &Args<'_>, _: &mut ReplyWriter<'_>) -> Done {
+fn delete(call: &mut Call<'_>, args: &Args<'_>, _: &mut ReplyWriter<'_>) -> Done {
     let names = args.skip(2);
     if names.iter().any(|name| name == b"default") {
         return Err(CommandError::new(
@@ -35,8 +35,8 @@ fn delete(context: &mut SessionContext<'_>, args: &Args<'_>, _: &mut ReplyWriter
         ));
     }
     let mut removed = 0;
-    let version = context.core.published().change(|users| {
+    let version = published_users(&call.core.context).change(|users| {
         removed = names.iter().filter(|name| users.remove(name)).count();
     });
-    Ok(publish(context, version, move |reply| reply.count(removed)))
+    Ok(publish(call, version, move |reply| reply.count(removed)))
 }

@@ -9,7 +9,7 @@ use engine::resp::reply::ReplyWriter;
 use super::{ADMIN, Done, row};
 use crate::acl::check::may_run;
 use crate::acl::command_rules::as_clients_know_it;
-use crate::commands::context::{Answered, Handler, SessionContext};
+use crate::commands::call::{Answered, Call, Handler};
 use crate::commands::listing::reads_subcommands;
 
 /// ACL DRYRUN name command [arg ..]
@@ -33,10 +33,16 @@ pub(super) const DRYRUN: Command = row(
     ]),
 );
 
-fn dry_run(context: &mut SessionContext<'_>, args: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
-    let user = context.core.users.users.find(args.at(2)).ok_or_else(|| {
-        CommandError::with(format!("ERR User '{}' not found", printed(args.at(2))))
-    })?;
+fn dry_run(call: &mut Call<'_>, args: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
+    let user = call
+        .core
+        .context
+        .users
+        .users
+        .find(args.at(2))
+        .ok_or_else(|| {
+            CommandError::with(format!("ERR User '{}' not found", printed(args.at(2))))
+        })?;
     let words = args.skip(3);
     let command = named(&words).ok_or_else(|| {
         CommandError::with(format!("ERR Command '{}' not found", printed(words.at(0))))

@@ -1,16 +1,16 @@
 //! ACL LOAD and ACL SAVE: read and write the users in the ACL file.
 
+use super::{ADMIN, Done, publish, row};
+use crate::acl::file;
+use crate::commands::call::{Answered, Call, Handler};
+use crate::commands::row::ON_ALL_NODES;
+use crate::config::Settings;
+use crate::config::value::Text;
+use crate::sessions::users::published_users;
 use engine::command::args::Args;
 use engine::command::error::CommandError;
 use engine::command::spec::{Arity, Command, Docs};
 use engine::resp::reply::ReplyWriter;
-
-use super::{ADMIN, Done, publish, row};
-use crate::acl::file;
-use crate::commands::context::{Answered, Handler, SessionContext};
-use crate::commands::row::ON_ALL_NODES;
-use crate::config::Settings;
-use crate::config::value::Text;
 
 /// ACL LOAD
 pub(super) const LOAD: Command = row(
@@ -44,30 +44,19 @@ pub(super) const SAVE: Command = Command {
 };
 
 /// Replaces all users except `default`. Their clients have to authenticate again.
-pub(super) fn load(
-    context: &mut SessionContext<'_>,
-    _: &Args<'_>,
-    _: &mut ReplyWriter<'_>,
-) -> Done {
-    let settings = &context.core.settings;
+pub(super) fn load(call: &mut Call<'_>, _: &Args<'_>, _: &mut ReplyWriter<'_>) -> Done {
+    let settings = &call.core.context.settings;
     let path = path_of(settings)?.as_path();
     let users = file::load(path, settings.new_channels())
         .map_err(|why| CommandError::with(format!("ERR {why}")))?;
-    let version = context.core.published().change(|old| old.replace(&users));
-    Ok(publish(context, version, |reply| reply.ok()))
+    let version = published_users(&call.core.context).change(|old| old.replace(&users));
+    Ok(publish(call, version, |reply| reply.ok()))
 }
 
-pub(super) fn save(
-    context: &mut SessionContext<'_>,
-    _: &Args<'_>,
-    reply: &mut ReplyWriter<'_>,
-) -> Done {
-    let path = path_of(&context.core.settings)?.as_path();
+pub(super) fn save(call: &mut Call<'_>, _: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
+    let path = path_of(&call.core.context.settings)?.as_path();
     // Calls on several cores run one after the other, and each writes the latest users.
-    let saved = context
-        .core
-        .published()
-        .look(|users| file::save(path, users));
+    let saved = published_users(&call.core.context).look(|users| file::save(path, users));
     if let Err(error) = saved {
         tracing::warn!("Saving the users to {} failed: {error}", path.display());
         return Err(CommandError::new(

@@ -7,7 +7,7 @@ use engine::command::spec::{Argument, ArgumentKind, Arity, Command, Docs};
 use engine::resp::reply::ReplyWriter;
 
 use super::{ANYTIME, Done, row};
-use crate::commands::context::{Answered, Handler, SessionContext};
+use crate::commands::call::{Answered, Call, Handler};
 use crate::core::random::random_bytes;
 
 /// ACL GENPASS [bits]
@@ -30,7 +30,7 @@ const MOST: usize = 4096;
 /// Default length in bits.
 const USUAL: usize = 256;
 
-fn generate(_: &mut SessionContext<'_>, args: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
+fn generate(_: &mut Call<'_>, args: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
     let bits = match args.len() {
         2 => USUAL,
         3 => wanted(integer(args.at(2))?)?,

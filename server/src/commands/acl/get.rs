@@ -7,7 +7,7 @@ use engine::resp::reply::ReplyWriter;
 use super::{ADMIN, Done, row};
 use crate::acl::selector::Selector;
 use crate::acl::user::User;
-use crate::commands::context::{Answered, Handler, SessionContext};
+use crate::commands::call::{Answered, Call, Handler};
 
 /// ACL GETUSER name
 pub(super) const GETUSER: Command = row(
@@ -31,8 +31,8 @@ pub(super) const GETUSER: Command = row(
     ]),
 );
 
-fn get(context: &mut SessionContext<'_>, args: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
-    match context.core.users.users.find(args.at(2)) {
+fn get(call: &mut Call<'_>, args: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
+    match call.core.context.users.users.find(args.at(2)) {
         Some(user) => describe(user, reply),
         None => reply.null(),
     }

@@ -7,7 +7,7 @@ use engine::command::spec::{Arity, Command, Docs};
 use engine::resp::reply::ReplyWriter;
 
 use super::{Done, row};
-use crate::commands::context::{Answered, Handler, SessionContext};
+use crate::commands::call::{Answered, Call, Handler};
 
 /// ACL HELP
 pub(super) const HELP: Command = row(
@@ -18,7 +18,7 @@ pub(super) const HELP: Command = row(
     Docs::new("server", "6.0.0", "O(1)", "Lists the subcommands"),
 );
 
-pub(super) fn help(_: &mut SessionContext<'_>, _: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
+pub(super) fn help(_: &mut Call<'_>, _: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
     help::help(
         "ACL",
         &[

@@ -5,7 +5,7 @@ use engine::command::spec::{Arity, Command, Docs};
 use engine::resp::reply::ReplyWriter;
 
 use super::{ADMIN, ANYTIME, Done, row};
-use crate::commands::context::{Answered, Handler, SessionContext};
+use crate::commands::call::{Answered, Call, Handler};
 
 /// ACL LIST
 pub(super) const LIST: Command = row(
@@ -44,25 +44,21 @@ pub(super) const WHOAMI: Command = row(
     ),
 );
 
-pub(super) fn list(
-    context: &mut SessionContext<'_>,
-    _: &Args<'_>,
-    reply: &mut ReplyWriter<'_>,
-) -> Done {
-    let users = &context.core.users.users;
+pub(super) fn list(call: &mut Call<'_>, _: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
+    let users = &call.core.context.users.users;
     reply.array(users.iter().count());
     users.iter().for_each(|user| reply.bulk(&user.line()));
     Ok(Answered::Now)
 }
 
-fn users(context: &mut SessionContext<'_>, _: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
-    let users = &context.core.users.users;
+fn users(call: &mut Call<'_>, _: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
+    let users = &call.core.context.users.users;
     reply.array(users.iter().count());
     users.iter().for_each(|user| reply.bulk(user.name()));
     Ok(Answered::Now)
 }
 
-fn who_am_i(context: &mut SessionContext<'_>, _: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
-    reply.bulk(context.connection.login.user().name());
+fn who_am_i(call: &mut Call<'_>, _: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
+    reply.bulk(call.connection.login.user().name());
     Ok(Answered::Now)
 }

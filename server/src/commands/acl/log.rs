@@ -9,7 +9,7 @@ use engine::time::UnixMillis;
 
 use super::{ADMIN, Done, row};
 use crate::acl::log::Entry;
-use crate::commands::context::{Answered, Handler, SessionContext};
+use crate::commands::call::{Answered, Call, Handler};
 
 /// ACL LOG [count | RESET]
 pub(super) const LOG: Command = row(
@@ -40,15 +40,11 @@ pub(super) const LOG: Command = row(
 /// Default number of entries returned.
 const SHOWN: usize = 10;
 
-pub(super) fn log(
-    context: &mut SessionContext<'_>,
-    args: &Args<'_>,
-    reply: &mut ReplyWriter<'_>,
-) -> Done {
+pub(super) fn log(call: &mut Call<'_>, args: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
     let count = match args.len() {
         2 => SHOWN,
         3 if args.is(2, "reset") => {
-            context.core.process.acl_log().reset();
+            call.core.context.process.acl_log().reset();
             reply.ok();
             return Ok(Answered::Now);
         }
@@ -56,8 +52,8 @@ pub(super) fn log(
         3 => usize::try_from(integer(args.at(2))?).unwrap_or(0),
         _ => return Err(CommandError::subcommand_syntax("ACL", args.at(1))),
     };
-    let now = context.core.now;
-    let log = context.core.process.acl_log();
+    let now = call.core.context.now;
+    let log = call.core.context.process.acl_log();
     let entries = log.newest();
     reply.array(count.min(entries.len()));
     entries

@@ -18,7 +18,7 @@ use engine::resp::reply::ReplyWriter;
 
 use super::row::{container, row};
 use crate::acl::published::Version;
-use crate::commands::context::{Answered, SessionContext};
+use crate::commands::call::{Answered, Call};
 
 pub(super) const ACL: Command = container(
     "acl",
@@ -58,17 +58,17 @@ type Done = Result<Answered, CommandError>;
 /// Makes all cores adopt a new version of the users, then replies. If the calling client has to be disconnected, too, it still
 /// gets the reply.
 fn publish(
-    context: &mut SessionContext<'_>,
+    call: &mut Call<'_>,
     version: Version,
     answer: impl FnOnce(&mut ReplyWriter<'_>) + 'static,
 ) -> Answered {
-    let (asker, conn) = (context.connection.id, context.connection.conn);
-    context.ask_all(
+    let (asker, conn) = (call.connection.id, call.connection.conn);
+    call.ask_all(
         move |core| core.adopt_users(&version, asker),
         move |core, put_out, reply| {
             answer(reply);
             if put_out.contains(&true) {
-                core.close_after_reply(conn);
+                core.context.close_after_reply(conn);
             }
             Ok(())
         },

@@ -1,13 +1,13 @@
 //! ACL SETUSER.
 
+use super::{ADMIN, Done, publish, row};
+use crate::commands::call::{Call, Handler};
+use crate::commands::row::ON_ALL_NODES;
+use crate::sessions::users::published_users;
 use engine::command::args::Args;
 use engine::command::error::CommandError;
 use engine::command::spec::{Argument, ArgumentKind, Arity, Command, Docs};
 use engine::resp::reply::ReplyWriter;
-
-use super::{ADMIN, Done, publish, row};
-use crate::commands::context::{Handler, SessionContext};
-use crate::commands::row::ON_ALL_NODES;
 
 /// ACL SETUSER name [rule ..]
 pub(super) const SETUSER: Command = Command {
@@ -39,15 +39,13 @@ pub(super) const SETUSER: Command = Command {
     )
 };
 
-fn set(context: &mut SessionContext<'_>, args: &Args<'_>, _: &mut ReplyWriter<'_>) -> Done {
+fn set(call: &mut Call<'_>, args: &Args<'_>, _: &mut ReplyWriter<'_>) -> Done {
     let rules: Vec<&[u8]> = args.skip(3).iter().collect();
-    let channels = context.core.settings.new_channels();
-    let changed = context
-        .core
-        .published()
+    let channels = call.core.context.settings.new_channels();
+    let changed = published_users(&call.core.context)
         .try_change(|users| users.set(args.at(2), &rules, channels));
     match changed {
-        Ok(((), version)) => Ok(publish(context, version, |reply| reply.ok())),
+        Ok(((), version)) => Ok(publish(call, version, |reply| reply.ok())),
         Err(why) => Err(CommandError::with(format!("ERR {why}"))),
     }
 }

@@ -8,7 +8,7 @@ use engine::order::UnblockReason;
 use engine::resp::reply::ReplyWriter;
 
 use super::{ADMIN, Done, OWN, row};
-use crate::commands::context::{Answered, Handler, SessionContext};
+use crate::commands::call::{Answered, Call, Handler};
 
 /// CLIENT ID
 pub(super) const ID: Command = row(
@@ -49,12 +49,12 @@ pub(super) const UNBLOCK: Command = row(
     ]),
 );
 
-fn id(context: &mut SessionContext<'_>, _: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
-    reply.integer(context.connection.id as i64);
+fn id(call: &mut Call<'_>, _: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
+    reply.integer(call.connection.id as i64);
     Ok(Answered::Now)
 }
 
-fn unblock(context: &mut SessionContext<'_>, args: &Args<'_>, _: &mut ReplyWriter<'_>) -> Done {
+fn unblock(call: &mut Call<'_>, args: &Args<'_>, _: &mut ReplyWriter<'_>) -> Done {
     let why = match args.len() {
         3 => UnblockReason::Timeout,
         4 if args.is(3, "timeout") => UnblockReason::Timeout,
@@ -68,7 +68,7 @@ fn unblock(context: &mut SessionContext<'_>, args: &Args<'_>, _: &mut ReplyWrite
     };
     // This only unblocks clients that wait in a blocking command, not those held by CLIENT PAUSE.
     let id = integer(args.at(2))? as u64;
-    Ok(context.ask_all(
+    Ok(call.ask_all(
         move |core| core.unblock(id, why),
         |_, unblocked: Vec<bool>, reply| {
             reply.integer(unblocked.contains(&true).into());

@@ -6,7 +6,7 @@ use engine::command::spec::{Argument, ArgumentKind, Arity, Command, Docs};
 use engine::resp::reply::ReplyWriter;
 
 use super::{Done, OWN, row};
-use crate::commands::context::{Answered, Handler, SessionContext};
+use crate::commands::call::{Answered, Call, Handler};
 use crate::tracking::tracked::Tracked;
 
 /// CLIENT CACHING YES | NO
@@ -55,8 +55,8 @@ pub(super) const GETREDIR: Command = row(
     ),
 );
 
-fn caching(context: &mut SessionContext<'_>, args: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
-    let Some(tracked) = &mut context.connection.tracked else {
+fn caching(call: &mut Call<'_>, args: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
+    let Some(tracked) = &mut call.connection.tracked else {
         return Err(CommandError::new(
             "ERR CLIENT CACHING can be called only when the client is in tracking mode with OPTIN or OPTOUT mode enabled",
         ));
@@ -76,12 +76,8 @@ fn caching(context: &mut SessionContext<'_>, args: &Args<'_>, reply: &mut ReplyW
     }))
 }
 
-fn tracking_info(
-    context: &mut SessionContext<'_>,
-    _: &Args<'_>,
-    reply: &mut ReplyWriter<'_>,
-) -> Done {
-    let tracked = context.connection.tracked.as_deref();
+fn tracking_info(call: &mut Call<'_>, _: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
+    let tracked = call.connection.tracked.as_deref();
     let flags = tracked.map_or_else(|| vec!["off"], Tracked::flags);
     let prefixes: Vec<&[u8]> = tracked.into_iter().flat_map(Tracked::prefixes).collect();
     reply.map(3);
@@ -101,7 +97,7 @@ pub(super) fn redirection(tracked: Option<&Tracked>) -> i64 {
     tracked.map_or(-1, |own| own.redirection() as i64)
 }
 
-fn get_redir(context: &mut SessionContext<'_>, _: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
-    reply.integer(redirection(context.connection.tracked.as_deref()));
+fn get_redir(call: &mut Call<'_>, _: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
+    reply.integer(redirection(call.connection.tracked.as_deref()));
     Ok(Answered::Now)
 }

@@ -7,7 +7,7 @@ use engine::command::spec::{Arity, Command, Docs};
 use engine::resp::reply::ReplyWriter;
 
 use super::{Done, row};
-use crate::commands::context::{Answered, Handler, SessionContext};
+use crate::commands::call::{Answered, Call, Handler};
 
 /// CLIENT HELP
 pub(super) const HELP: Command = row(
@@ -65,7 +65,7 @@ const LINES: &[&str] = &[
     "    Ends a pause before its time.",
 ];
 
-pub(super) fn help(_: &mut SessionContext<'_>, _: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
+pub(super) fn help(_: &mut Call<'_>, _: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
     help::help("CLIENT", LINES, reply);
     Ok(Answered::Now)
 }

@@ -1,14 +1,14 @@
 //! CLIENT KILL: disconnects clients on all cores.
 
+use super::filter::Filter;
+use super::{ADMIN, Done, row};
+use crate::commands::call::{Call, Handler};
+use crate::core::ServerCore;
+use crate::replication::replica::link::kill_link;
 use engine::command::args::Args;
 use engine::command::error::CommandError;
 use engine::command::spec::{Argument, ArgumentKind, Arity, Command, Docs};
 use engine::resp::reply::ReplyWriter;
-
-use super::filter::Filter;
-use super::{ADMIN, Done, row};
-use crate::commands::context::{Handler, SessionContext};
-use crate::core::ServerCore;
 
 const TYPES: &[Argument] = &[
     Argument::word("normal", "NORMAL"),
@@ -89,7 +89,7 @@ pub(super) const KILL: Command = row(
     ]),
 );
 
-fn kill(context: &mut SessionContext<'_>, args: &Args<'_>, _: &mut ReplyWriter<'_>) -> Done {
+fn kill(call: &mut Call<'_>, args: &Args<'_>, _: &mut ReplyWriter<'_>) -> Done {
     let is_old_form = args.len() == 3;
     let filter = if is_old_form {
         let peer = Some(String::from_utf8_lossy(args.at(2)).into_owned());
@@ -98,11 +98,11 @@ fn kill(context: &mut SessionContext<'_>, args: &Args<'_>, _: &mut ReplyWriter<'
             ..Filter::default()
         }
     } else {
-        Filter::read(&args.skip(2), &context.core.users.users)?
+        Filter::read(&args.skip(2), &call.core.context.users.users)?
     };
-    let (asker, conn) = (context.connection.id, context.connection.conn);
-    Ok(context.ask_all(
-        move |core| core.kill_clients(&filter, asker),
+    let (asker, conn) = (call.connection.id, call.connection.conn);
+    Ok(call.ask_all(
+        move |core| kill_clients(core, &filter, asker),
         move |core, killed: Vec<Killed>, reply| {
             let count: usize = killed.iter().map(|killed| killed.count).sum();
             match (is_old_form, count) {
@@ -111,7 +111,7 @@ fn kill(context: &mut SessionContext<'_>, args: &Args<'_>, _: &mut ReplyWriter<'
                 (false, count) => reply.count(count),
             }
             if killed.iter().any(|killed| killed.asker) {
-                core.close_after_reply(conn);
+                core.context.close_after_reply(conn);
             }
             Ok(())
         },
@@ -125,23 +125,22 @@ struct Killed {
     asker: bool,
 }
 
-impl ServerCore {
-    fn kill_clients(&mut self, filter: &Filter, asker: u64) -> Killed {
-        let now = self.steady;
-        let matching = self
-            .connections
-            .iter()
-            .filter(|client| filter.matches(client, asker, now));
-        let matching: Vec<_> = matching.map(|client| (client.conn, client.id)).collect();
-        for (conn, _) in matching.iter().filter(|(_, id)| *id != asker) {
-            self.kill(*conn);
-        }
-        let primary = self.primary_as_client();
-        let is_primary_meant = primary.is_some_and(|link| filter.matches(link, asker, now));
-        let links = usize::from(is_primary_meant && self.kill_link());
-        Killed {
-            count: matching.len() + links,
-            asker: matching.iter().any(|(_, id)| *id == asker),
-        }
+fn kill_clients(core: &mut ServerCore, filter: &Filter, asker: u64) -> Killed {
+    let context = &mut core.context;
+    let now = context.steady;
+    let matching = context
+        .connections
+        .iter()
+        .filter(|client| filter.matches(client, asker, now));
+    let matching: Vec<_> = matching.map(|client| (client.conn, client.id)).collect();
+    for (conn, _) in matching.iter().filter(|(_, id)| *id != asker) {
+        core.kill(*conn);
+    }
+    let primary = core.replication.primary_as_client();
+    let is_primary_meant = primary.is_some_and(|link| filter.matches(link, asker, now));
+    let links = usize::from(is_primary_meant && kill_link(core));
+    Killed {
+        count: matching.len() + links,
+        asker: matching.iter().any(|(_, id)| *id == asker),
     }
 }

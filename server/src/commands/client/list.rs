@@ -11,7 +11,7 @@ use engine::resp::reply::ReplyWriter;
 use super::describe::describe;
 use super::filter::ClientType;
 use super::{ADMIN, Done, OWN, row};
-use crate::commands::context::{Answered, Handler, SessionContext};
+use crate::commands::call::{Answered, Call, Handler};
 use crate::core::ServerCore;
 use crate::sessions::Connection;
 
@@ -89,28 +89,24 @@ enum Wanted {
     Ids(Vec<i64>),
 }
 
-fn info(context: &mut SessionContext<'_>, args: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
-    context.connection.options.argument_bytes = length_of(args);
-    let mut line = describe(context.connection, context.core.steady, true);
+fn info(call: &mut Call<'_>, args: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
+    call.connection.options.argument_bytes = length_of(args);
+    let mut line = describe(call.connection, call.core.context.steady, true);
     line.push(b'\n');
     reply.verbatim("txt", &line);
     Ok(Answered::Now)
 }
 
-pub(super) fn list(
-    context: &mut SessionContext<'_>,
-    args: &Args<'_>,
-    _: &mut ReplyWriter<'_>,
-) -> Done {
+pub(super) fn list(call: &mut Call<'_>, args: &Args<'_>, _: &mut ReplyWriter<'_>) -> Done {
     let wanted = read(args)?;
-    context.connection.options.argument_bytes = length_of(args);
-    let asker = context.connection.id;
+    call.connection.options.argument_bytes = length_of(args);
+    let asker = call.connection.id;
     let for_cores = wanted.clone();
-    Ok(context.ask_all(
+    Ok(call.ask_all(
         move |core| {
             // An earlier message of this tick may have taken a client over the limit.
             core.limit_clients();
-            core.describe_clients(&for_cores, asker)
+            describe_clients(core, &for_cores, asker)
         },
         move |_, lines: Vec<Vec<(u64, Vec<u8>)>>, reply| {
             let lines: BTreeMap<u64, Vec<u8>> = lines.into_iter().flatten().collect();
@@ -148,20 +144,22 @@ fn length_of(args: &Args<'_>) -> usize {
     args.iter().map(<[u8]>::len).sum()
 }
 
-impl ServerCore {
-    fn describe_clients(&mut self, wanted: &Wanted, asker: u64) -> Vec<(u64, Vec<u8>)> {
-        let is_wanted = |client: &&Connection| match wanted {
-            Wanted::All => true,
-            Wanted::Type(kind) => ClientType::of(client) == *kind,
-            Wanted::Ids(ids) => ids.contains(&(client.id as i64)),
-        };
-        let now = self.steady;
-        let line = |client: &Connection| {
-            let line = describe(client, now, client.id == asker);
-            (client.id, line)
-        };
-        let primary = self.primary_as_client().filter(is_wanted).map(line);
-        let clients = self.connections.iter().filter(is_wanted).map(line);
-        clients.chain(primary).collect()
-    }
+fn describe_clients(core: &mut ServerCore, wanted: &Wanted, asker: u64) -> Vec<(u64, Vec<u8>)> {
+    let is_wanted = |client: &&Connection| match wanted {
+        Wanted::All => true,
+        Wanted::Type(kind) => ClientType::of(client) == *kind,
+        Wanted::Ids(ids) => ids.contains(&(client.id as i64)),
+    };
+    let now = core.context.steady;
+    let line = |client: &Connection| {
+        let line = describe(client, now, client.id == asker);
+        (client.id, line)
+    };
+    let primary = core
+        .replication
+        .primary_as_client()
+        .filter(is_wanted)
+        .map(line);
+    let clients = core.context.connections.iter().filter(is_wanted).map(line);
+    clients.chain(primary).collect()
 }

@@ -17,7 +17,7 @@ use engine::command::error::CommandError;
 use engine::command::flags::{Acl, Flags};
 use engine::command::spec::{Arity, Command, Docs};
 
-use crate::commands::context::{Answered, Handler};
+use crate::commands::call::{Answered, Handler};
 use crate::commands::row::container;
 
 pub(super) const CLIENT: Command = Command {

@@ -7,7 +7,7 @@ use engine::resp::reply::ReplyWriter;
 
 use super::client_state::ReplyMode;
 use super::{ADMIN, Done, OWN, row};
-use crate::commands::context::{Answered, Handler, SessionContext};
+use crate::commands::call::{Answered, Call, Handler};
 
 const ON_OR_OFF: &[Argument] = &[Argument::new(
     "enabled",
@@ -66,8 +66,8 @@ pub(super) const NO_TOUCH: Command = row(
     .arguments(ON_OR_OFF),
 );
 
-fn reply(context: &mut SessionContext<'_>, args: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
-    let mode = &mut context.connection.options.reply_mode;
+fn reply(call: &mut Call<'_>, args: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
+    let mode = &mut call.connection.options.reply_mode;
     if args.is(2, "on") {
         *mode = ReplyMode::On;
         reply.ok();
@@ -82,22 +82,14 @@ fn reply(context: &mut SessionContext<'_>, args: &Args<'_>, reply: &mut ReplyWri
     Ok(Answered::Nothing)
 }
 
-fn no_evict(
-    context: &mut SessionContext<'_>,
-    args: &Args<'_>,
-    reply: &mut ReplyWriter<'_>,
-) -> Done {
-    context.connection.options.no_evict = on_or_off(args)?;
+fn no_evict(call: &mut Call<'_>, args: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
+    call.connection.options.no_evict = on_or_off(args)?;
     reply.ok();
     Ok(Answered::Now)
 }
 
-fn no_touch(
-    context: &mut SessionContext<'_>,
-    args: &Args<'_>,
-    reply: &mut ReplyWriter<'_>,
-) -> Done {
-    context.connection.options.no_touch = on_or_off(args)?;
+fn no_touch(call: &mut Call<'_>, args: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
+    call.connection.options.no_touch = on_or_off(args)?;
     reply.ok();
     Ok(Answered::Now)
 }

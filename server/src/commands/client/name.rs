@@ -6,8 +6,8 @@ use engine::command::spec::{Argument, ArgumentKind, Arity, Command, Docs};
 use engine::resp::reply::ReplyWriter;
 
 use super::{Done, OWN, row};
+use crate::commands::call::{Answered, Call, Handler};
 use crate::commands::connection::hello::{is_plain, valid_name};
-use crate::commands::context::{Answered, Handler, SessionContext};
 use crate::commands::row::ON_ALL_NODES;
 
 /// CLIENT SETNAME connection-name
@@ -66,34 +66,26 @@ pub(super) const SETINFO: Command = Command {
     )
 };
 
-fn set_name(
-    context: &mut SessionContext<'_>,
-    args: &Args<'_>,
-    reply: &mut ReplyWriter<'_>,
-) -> Done {
-    context.connection.options.set_name(valid_name(args.at(2))?);
+fn set_name(call: &mut Call<'_>, args: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
+    call.connection.options.set_name(valid_name(args.at(2))?);
     reply.ok();
     Ok(Answered::Now)
 }
 
-fn get_name(context: &mut SessionContext<'_>, _: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
-    match context.connection.options.name() {
+fn get_name(call: &mut Call<'_>, _: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
+    match call.connection.options.name() {
         [] => reply.null(),
         name => reply.bulk(name),
     }
     Ok(Answered::Now)
 }
 
-fn set_info(
-    context: &mut SessionContext<'_>,
-    args: &Args<'_>,
-    reply: &mut ReplyWriter<'_>,
-) -> Done {
+fn set_info(call: &mut Call<'_>, args: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
     let option = String::from_utf8_lossy(args.at(2));
     let field = if args.is(2, "lib-name") {
-        &mut context.connection.options.lib_name
+        &mut call.connection.options.lib_name
     } else if args.is(2, "lib-ver") {
-        &mut context.connection.options.lib_version
+        &mut call.connection.options.lib_version
     } else {
         return Err(CommandError::with(format!(
             "ERR Unrecognized option '{option}'"

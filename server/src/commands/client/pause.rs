@@ -8,7 +8,7 @@ use engine::resp::reply::ReplyWriter;
 use engine::time::SteadyMillis;
 
 use super::{ADMIN, Done, row};
-use crate::commands::context::{Answered, Handler, SessionContext};
+use crate::commands::call::{Answered, Call, Handler};
 use crate::sessions::pause::{Paused, Reason};
 
 /// CLIENT PAUSE timeout [WRITE | ALL]
@@ -55,7 +55,7 @@ pub(super) const UNPAUSE: Command = row(
     ),
 );
 
-fn pause(context: &mut SessionContext<'_>, args: &Args<'_>, _: &mut ReplyWriter<'_>) -> Done {
+fn pause(call: &mut Call<'_>, args: &Args<'_>, _: &mut ReplyWriter<'_>) -> Done {
     let what = match args.len() {
         3 => Paused::All,
         4 if args.is(3, "write") => Paused::Writes,
@@ -67,16 +67,19 @@ fn pause(context: &mut SessionContext<'_>, args: &Args<'_>, _: &mut ReplyWriter<
         }
         _ => return Err(CommandError::subcommand_syntax("CLIENT", args.at(1))),
     };
-    let until = moment(args.at(2), context.core.steady)?;
-    let cores = context.core.process.all_cores();
-    context.core.ask(
+    let until = moment(args.at(2), call.core.context.steady)?;
+    let cores = call.core.context.process.all_cores();
+    call.core.context.ask(
         cores,
-        context.waiting,
-        move |core| core.begin_pause(Reason::Client, until, what),
+        call.waiting,
+        move |core| {
+            core.sessions
+                .begin_pause(&mut core.context, Reason::Client, until, what)
+        },
         |core, waiting, _| {
             // A core may have sent a write to another core just before it started the pause. That write arrives before the
             // message of this second round. The reply therefore guarantees that no more writes are applied.
-            core.ask_all(
+            core.context.ask_all(
                 waiting,
                 |_| (),
                 |_, _, reply| {
@@ -99,8 +102,8 @@ fn moment(word: &[u8], now: SteadyMillis) -> Result<SteadyMillis, CommandError> 
     }
 }
 
-fn unpause(context: &mut SessionContext<'_>, _: &Args<'_>, _: &mut ReplyWriter<'_>) -> Done {
-    Ok(context.ask_all(
+fn unpause(call: &mut Call<'_>, _: &Args<'_>, _: &mut ReplyWriter<'_>) -> Done {
+    Ok(call.ask_all(
         |core| core.end_pause(Reason::Client),
         |_, _, reply| {
             reply.ok();

@@ -1,20 +1,19 @@
 //! CLIENT TRACKING: turns client-side caching on or off for a connection.
 
-use std::collections::BTreeSet;
-
+use super::{Done, OWN, row};
+use crate::commands::call::{Answered, Call, Handler};
+use crate::core::ServerCore;
+use crate::core::waiting::Waiting;
+use crate::sessions::Connection;
+use crate::tracking::redirect::look_up_target;
+use crate::tracking::tracked::{Mode, Redirect, Tracked};
 use engine::command::args::Args;
 use engine::command::error::{CommandError, printed};
 use engine::command::number::integer;
 use engine::command::spec::{Argument, ArgumentKind, Arity, Command, Docs};
 use engine::resp::reply::ReplyWriter;
-
-use super::{Done, OWN, row};
-use crate::commands::context::{Answered, Handler, SessionContext};
-use crate::core::ServerCore;
-use crate::core::waiting::Waiting;
-use crate::sessions::Connection;
-use crate::tracking::tracked::{Mode, Redirect, Tracked};
 use runtime::net::ConnId;
+use std::collections::BTreeSet;
 
 /// CLIENT TRACKING ON | OFF [REDIRECT id] [PREFIX prefix ..] [BCAST] [OPTIN] [OPTOUT] [NOLOOP]
 pub(super) const TRACKING: Command = row(
@@ -173,51 +172,50 @@ fn overlapping(prefix: &[u8], whose: &str, other: &[u8]) -> CommandError {
     ))
 }
 
-fn tracking(
-    context: &mut SessionContext<'_>,
-    args: &Args<'_>,
-    reply: &mut ReplyWriter<'_>,
-) -> Done {
+fn tracking(call: &mut Call<'_>, args: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
     let options = TrackingOptions::read(args)?;
     let Some(id) = options.redirect.filter(|id| *id != 0) else {
-        return switch(context, args, options, None, reply);
+        return switch(call, args, options, None, reply);
     };
-    if id == context.connection.id {
-        let redirect = Redirect::to(context.connection);
-        return switch(context, args, options, Some(redirect), reply);
+    if id == call.connection.id {
+        let redirect = Redirect::to(call.connection);
+        return switch(call, args, options, Some(redirect), reply);
     }
     let is_on = args.is(2, "on");
     let is_off = args.is(2, "off");
-    let conn = context.connection.conn;
-    context
-        .core
-        .look_up_target(id, context.waiting, move |core, waiting, found| {
+    let conn = call.connection.conn;
+    look_up_target(
+        &mut call.core.context,
+        id,
+        call.waiting,
+        move |core, waiting, found| {
             let result = match found {
                 None => Err(CommandError::new(
                     "ERR The client ID you want redirect to does not exist",
                 )),
                 Some(_) if !is_on && !is_off => Err(CommandError::SYNTAX),
-                Some(redirect) => core.switch_later(conn, is_on, options, redirect),
+                Some(redirect) => switch_later(core, conn, is_on, options, redirect),
             };
-            core.spread(waiting, result);
-        });
+            spread_prefixes(core, waiting, result);
+        },
+    );
     Ok(Answered::Later)
 }
 
 /// Turns tracking on or off for the calling connection.
 fn switch(
-    context: &mut SessionContext<'_>,
+    call: &mut Call<'_>,
     args: &Args<'_>,
     options: TrackingOptions,
     redirect: Option<Redirect>,
     reply: &mut ReplyWriter<'_>,
 ) -> Done {
     let new = match (args.is(2, "on"), args.is(2, "off")) {
-        (true, _) => context
-            .core
-            .begin_tracking(context.connection, options, redirect)?,
+        (true, _) => begin_tracking(call.core, call.connection, options, redirect)?,
         (_, true) => {
-            context.core.end_tracking(context.connection);
+            call.core
+                .tracking
+                .end_tracking(&mut call.core.context, call.connection);
             Vec::new()
         }
         _ => return Err(CommandError::SYNTAX),
@@ -226,63 +224,63 @@ fn switch(
         reply.ok();
         return Ok(Answered::Now);
     }
-    context.core.spread(context.waiting, Ok(new));
+    spread_prefixes(call.core, call.waiting, Ok(new));
     Ok(Answered::Later)
 }
 
-impl ServerCore {
-    fn begin_tracking(
-        &mut self,
-        connection: &mut Connection,
-        options: TrackingOptions,
-        redirect: Option<Redirect>,
-    ) -> Result<Prefixes, CommandError> {
-        let (tracked, new) = options.grant(connection, redirect)?;
-        self.track(connection, tracked, &new);
-        Ok(new)
-    }
+fn begin_tracking(
+    core: &mut ServerCore,
+    connection: &mut Connection,
+    options: TrackingOptions,
+    redirect: Option<Redirect>,
+) -> Result<Prefixes, CommandError> {
+    let (tracked, new) = options.grant(connection, redirect)?;
+    core.tracking
+        .track(&mut core.context, connection, tracked, &new);
+    Ok(new)
+}
 
-    /// Turns tracking on or off for a connection that waited for the lookup of its REDIRECT target.
-    fn switch_later(
-        &mut self,
-        conn: ConnId,
-        is_on: bool,
-        options: TrackingOptions,
-        redirect: Redirect,
-    ) -> Result<Prefixes, CommandError> {
-        let Some(mut connection) = self.connections.take(conn) else {
-            return Ok(Vec::new());
-        };
-        let result = match is_on {
-            true => self.begin_tracking(&mut connection, options, Some(redirect)),
-            false => {
-                self.end_tracking(&mut connection);
-                Ok(Vec::new())
-            }
-        };
-        self.connections.put(connection);
-        result
-    }
+/// Turns tracking on or off for a connection that waited for the lookup of its REDIRECT target.
+fn switch_later(
+    core: &mut ServerCore,
+    conn: ConnId,
+    is_on: bool,
+    options: TrackingOptions,
+    redirect: Redirect,
+) -> Result<Prefixes, CommandError> {
+    let Some(mut connection) = core.context.connections.take(conn) else {
+        return Ok(Vec::new());
+    };
+    let result = match is_on {
+        true => begin_tracking(core, &mut connection, options, Some(redirect)),
+        false => {
+            core.tracking
+                .end_tracking(&mut core.context, &mut connection);
+            Ok(Vec::new())
+        }
+    };
+    core.context.connections.put(connection);
+    result
+}
 
-    /// Registers new prefixes on all shards, then replies.
-    fn spread(&mut self, waiting: Waiting, new: Result<Prefixes, CommandError>) {
-        match new {
-            Ok(new) if new.is_empty() => self.reply_to(waiting, |_, reply| {
+/// Registers new prefixes on all shards, then replies.
+fn spread_prefixes(core: &mut ServerCore, waiting: Waiting, new: Result<Prefixes, CommandError>) {
+    match new {
+        Ok(new) if new.is_empty() => core.reply_to(waiting, |_, reply| {
+            reply.ok();
+            Ok(())
+        }),
+        Ok(new) => core.context.ask_all(
+            waiting,
+            move |core| {
+                let table = &mut core.context.engine.shard().tracking;
+                new.iter().for_each(|prefix| table.listen(prefix));
+            },
+            |_, _: Vec<()>, reply| {
                 reply.ok();
                 Ok(())
-            }),
-            Ok(new) => self.ask_all(
-                waiting,
-                move |core| {
-                    let table = &mut core.engine.shard().tracking;
-                    new.iter().for_each(|prefix| table.listen(prefix));
-                },
-                |_, _: Vec<()>, reply| {
-                    reply.ok();
-                    Ok(())
-                },
-            ),
-            Err(error) => self.reply_to(waiting, |_, _| Err(error)),
-        }
+            },
+        ),
+        Err(error) => core.reply_to(waiting, |_, _| Err(error)),
     }
 }

@@ -11,7 +11,7 @@ use engine::resp::reply::ReplyWriter;
 
 use super::row::{container, row};
 use crate::cluster::client_state::ClientCluster;
-use crate::commands::context::{Answered, Handler, SessionContext};
+use crate::commands::call::{Answered, Call, Handler};
 
 /// Commands of this module.
 pub const FAMILY: &[&Command] = &[&CLUSTER, &ASKING, &READONLY, &READWRITE];
@@ -33,19 +33,19 @@ const CLUSTER: Command = container(
 );
 const ASKING: Command = about_connection(
     "asking",
-    &Handler(|context, _, reply| set_mode(context, reply, ClientCluster::ask)),
+    &Handler(|call, _, reply| set_mode(call, reply, ClientCluster::ask)),
     Flags::FAST,
     "Allows the next command to use a slot that is being imported",
 );
 const READONLY: Command = about_connection(
     "readonly",
-    &Handler(|context, _, reply| set_mode(context, reply, |modes| modes.reads_replicas = true)),
+    &Handler(|call, _, reply| set_mode(call, reply, |modes| modes.reads_replicas = true)),
     READS,
     "Allows this connection to read from a cluster replica",
 );
 const READWRITE: Command = about_connection(
     "readwrite",
-    &Handler(|context, _, reply| set_mode(context, reply, |modes| modes.reads_replicas = false)),
+    &Handler(|call, _, reply| set_mode(call, reply, |modes| modes.reads_replicas = false)),
     READS,
     "Ends the effect of READONLY on this connection",
 );
@@ -69,8 +69,8 @@ const fn about_connection(
     }
 }
 
-fn require_cluster(context: &SessionContext<'_>) -> Result<(), CommandError> {
-    match context.core.settings.cluster.answers_as_cluster() {
+fn require_cluster(call: &Call<'_>) -> Result<(), CommandError> {
+    match call.core.context.settings.cluster.answers_as_cluster() {
         true => Ok(()),
         false => Err(CommandError::new(
             "ERR This instance has cluster support disabled",
@@ -79,12 +79,12 @@ fn require_cluster(context: &SessionContext<'_>) -> Result<(), CommandError> {
 }
 
 fn set_mode(
-    context: &mut SessionContext<'_>,
+    call: &mut Call<'_>,
     reply: &mut ReplyWriter<'_>,
     change: fn(&mut ClientCluster),
 ) -> Done {
-    require_cluster(context)?;
-    change(&mut context.connection.cluster);
+    require_cluster(call)?;
+    change(&mut call.connection.cluster);
     reply.ok();
     Ok(Answered::Now)
 }

@@ -7,15 +7,11 @@ use engine::resp::reply::ReplyWriter;
 
 use super::Done;
 use super::describe::statuses;
-use crate::commands::context::{Answered, SessionContext};
+use crate::commands::call::{Answered, Call};
 use crate::commands::listing::{listed, subcommands};
 
 /// COMMAND DOCS [command-name ..]. Unknown names are omitted.
-pub(super) fn docs(
-    _: &mut SessionContext<'_>,
-    args: &Args<'_>,
-    reply: &mut ReplyWriter<'_>,
-) -> Done {
+pub(super) fn docs(_: &mut Call<'_>, args: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
     let names = args.skip(2);
     let commands: Vec<CommandId> = match names.is_empty() {
         true => table().top_level().collect(),

@@ -9,14 +9,10 @@ use engine::resp::reply::ReplyWriter;
 
 use super::Done;
 use super::describe::statuses;
-use crate::commands::context::{Answered, SessionContext};
+use crate::commands::call::{Answered, Call};
 
 /// COMMAND GETKEYS command [arg ..]
-pub(super) fn get_keys(
-    _: &mut SessionContext<'_>,
-    args: &Args<'_>,
-    reply: &mut ReplyWriter<'_>,
-) -> Done {
+pub(super) fn get_keys(_: &mut Call<'_>, args: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
     let words = args.skip(2);
     let keys = keys_of(&words)?;
     reply.array(keys.len());
@@ -27,7 +23,7 @@ pub(super) fn get_keys(
 
 /// COMMAND GETKEYSANDFLAGS command [arg ..]
 pub(super) fn get_keys_and_flags(
-    _: &mut SessionContext<'_>,
+    _: &mut Call<'_>,
     args: &Args<'_>,
     reply: &mut ReplyWriter<'_>,
 ) -> Done {

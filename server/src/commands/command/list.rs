@@ -7,7 +7,7 @@ use engine::key::glob::{Case, matches};
 use engine::resp::reply::ReplyWriter;
 
 use super::Done;
-use crate::commands::context::{Answered, SessionContext};
+use crate::commands::call::{Answered, Call};
 use crate::commands::listing::is_listed;
 
 enum Filter<'a> {
@@ -36,11 +36,7 @@ impl Filter<'_> {
 }
 
 /// COMMAND LIST [FILTERBY MODULE name | ACLCAT category | PATTERN pattern]
-pub(super) fn list(
-    _: &mut SessionContext<'_>,
-    args: &Args<'_>,
-    reply: &mut ReplyWriter<'_>,
-) -> Done {
+pub(super) fn list(_: &mut Call<'_>, args: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
     let filter = filter(args)?;
     let names: Vec<CommandId> = table()
         .ids()

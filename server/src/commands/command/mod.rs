@@ -14,7 +14,7 @@ use engine::command::spec::{Argument, ArgumentKind, Arity, Command, Docs};
 use engine::command::table::table;
 use engine::resp::reply::ReplyWriter;
 
-use crate::commands::context::{Answered, Handler, SessionContext};
+use crate::commands::call::{Answered, Call, Handler};
 
 const ANYTIME: Flags = Flags::LOADING.union(Flags::STALE).union(Flags::SENTINEL);
 const UNORDERED: &[&str] = &["nondeterministic_output_order"];
@@ -157,7 +157,7 @@ const LIST: Command = row(
 
 type Done = Result<Answered, CommandError>;
 
-fn all(_: &mut SessionContext<'_>, _: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
+fn all(_: &mut Call<'_>, _: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
     reply.array(table().top_level().count());
     table()
         .top_level()
@@ -165,15 +165,15 @@ fn all(_: &mut SessionContext<'_>, _: &Args<'_>, reply: &mut ReplyWriter<'_>) ->
     Ok(Answered::Now)
 }
 
-fn count(_: &mut SessionContext<'_>, _: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
+fn count(_: &mut Call<'_>, _: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
     reply.count(table().top_level().count());
     Ok(Answered::Now)
 }
 
-fn info(context: &mut SessionContext<'_>, args: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
+fn info(call: &mut Call<'_>, args: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
     let names = args.skip(2);
     if names.is_empty() {
-        return all(context, args, reply);
+        return all(call, args, reply);
     }
     reply.array(names.len());
     for name in names.iter() {
@@ -185,7 +185,7 @@ fn info(context: &mut SessionContext<'_>, args: &Args<'_>, reply: &mut ReplyWrit
     Ok(Answered::Now)
 }
 
-fn show_help(_: &mut SessionContext<'_>, _: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
+fn show_help(_: &mut Call<'_>, _: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
     help(
         "COMMAND",
         &[

@@ -5,7 +5,7 @@ use engine::command::spec::{Argument, ArgumentKind, Arity, Command, Docs};
 use engine::resp::reply::ReplyWriter;
 
 use super::{ADMIN, Done, row};
-use crate::commands::context::{Answered, Handler, SessionContext};
+use crate::commands::call::{Answered, Call, Handler};
 use crate::config::query;
 
 /// CONFIG GET parameter ..
@@ -24,9 +24,9 @@ pub(super) const GET: Command = row(
     .history(&[("7.0.0", "Takes several patterns.")]),
 );
 
-fn get(context: &mut SessionContext<'_>, args: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
+fn get(call: &mut Call<'_>, args: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
     let patterns: Vec<&[u8]> = args.skip(2).iter().collect();
-    let found = query::get(&context.core.settings, &patterns);
+    let found = query::get(&call.core.context.settings, &patterns);
     reply.map(found.len());
     for (name, value) in found {
         reply.bulk(&name);

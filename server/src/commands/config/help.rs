@@ -7,7 +7,7 @@ use engine::command::spec::{Arity, Command, Docs};
 use engine::resp::reply::ReplyWriter;
 
 use super::{Done, row};
-use crate::commands::context::{Answered, Handler, SessionContext};
+use crate::commands::call::{Answered, Call, Handler};
 
 /// CONFIG HELP
 pub(super) const HELP: Command = row(
@@ -29,7 +29,7 @@ const LINES: &[&str] = &[
     "    Writes the parameters in force to the configuration file.",
 ];
 
-pub(super) fn help(_: &mut SessionContext<'_>, _: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
+pub(super) fn help(_: &mut Call<'_>, _: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
     help::help("CONFIG", LINES, reply);
     Ok(Answered::Now)
 }

@@ -3,7 +3,7 @@
 mod get;
 mod help;
 mod reset_stat;
-pub(super) mod rewrite;
+pub(crate) mod rewrite;
 mod set;
 
 use engine::command::error::CommandError;
@@ -11,7 +11,7 @@ use engine::command::flags::Flags;
 use engine::command::spec::{Command, Docs};
 
 use super::row::{container, row};
-use crate::commands::context::Answered;
+use crate::commands::call::Answered;
 
 pub(super) const CONFIG: Command = container(
     "config",

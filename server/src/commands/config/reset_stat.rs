@@ -5,7 +5,7 @@ use engine::command::spec::{Arity, Command, Docs};
 use engine::resp::reply::ReplyWriter;
 
 use super::{ADMIN, Done, row};
-use crate::commands::context::{Handler, SessionContext};
+use crate::commands::call::{Call, Handler};
 use crate::commands::row::ON_ALL_NODES;
 
 /// CONFIG RESETSTAT
@@ -20,9 +20,9 @@ pub(super) const RESETSTAT: Command = Command {
     )
 };
 
-fn reset_stat(context: &mut SessionContext<'_>, _: &Args<'_>, _: &mut ReplyWriter<'_>) -> Done {
-    Ok(context.ask_all(
-        |core| core.reset_statistics(),
+fn reset_stat(call: &mut Call<'_>, _: &Args<'_>, _: &mut ReplyWriter<'_>) -> Done {
+    Ok(call.ask_all(
+        |core| core.context.reset_statistics(),
         |_, _, reply| {
             reply.ok();
             Ok(())

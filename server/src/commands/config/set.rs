@@ -7,7 +7,7 @@ use engine::order::ShardId;
 use engine::resp::reply::ReplyWriter;
 
 use super::{ADMIN, Done, row};
-use crate::commands::context::{Answered, Handler, SessionContext};
+use crate::commands::call::{Answered, Call, Handler};
 use crate::config::change::{Access, Fault};
 use crate::core::ServerCore;
 use crate::core::reconfigure::Change;
@@ -39,19 +39,19 @@ pub(super) const SET: Command = Command {
     )
 };
 
-fn set(context: &mut SessionContext<'_>, args: &Args<'_>, _: &mut ReplyWriter<'_>) -> Done {
-    let security = &context.core.settings.security;
+fn set(call: &mut Call<'_>, args: &Args<'_>, _: &mut ReplyWriter<'_>) -> Done {
+    let security = &call.core.context.settings.security;
     let access = Access {
         protected: security
             .enable_protected_configs
-            .admits(context.connection.socket.peer.is_local()),
-        loading: context.core.process.loading.is_under_way(),
+            .admits(call.connection.socket.peer.is_local()),
+        loading: call.core.context.process.loading.is_under_way(),
     };
     let arguments: Vec<Vec<u8>> = args.skip(2).iter().map(<[u8]>::to_vec).collect();
     let core_zero = std::iter::once(ShardId(0));
-    context.core.ask(
+    call.core.context.ask(
         core_zero,
-        context.waiting,
+        call.waiting,
         move |core| core.reconfigure(&arguments, access),
         spread,
     );
@@ -60,7 +60,7 @@ fn set(context: &mut SessionContext<'_>, args: &Args<'_>, _: &mut ReplyWriter<'_
 
 fn spread(core: &mut ServerCore, waiting: Waiting, mut made: Vec<Result<Change, Fault>>) {
     match made.pop() {
-        Some(Ok(change)) => core.ask_all(
+        Some(Ok(change)) => core.context.ask_all(
             waiting,
             move |core| core.adopt(&change),
             |_, _, reply| {

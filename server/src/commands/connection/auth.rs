@@ -1,14 +1,14 @@
 //! AUTH. The default for the username is `default`.
 
+use super::{ANYTIME, hello, row};
+use crate::commands::call::{Answered, Call, Handler};
+use crate::sessions::users::note_wrong_password;
 use engine::command::args::Args;
 use engine::command::error::CommandError;
 use engine::command::flags::Flags;
 use engine::command::spec::{Argument, ArgumentKind, Arity, Command, Docs};
 use engine::command::table::{CommandId, table};
 use engine::resp::reply::ReplyWriter;
-
-use super::{ANYTIME, hello, row};
-use crate::commands::context::{Answered, Handler, SessionContext};
 
 /// AUTH [username] password
 pub(super) const AUTH: Command = row(
@@ -35,18 +35,26 @@ const WRONG_PASSWORD: CommandError =
     CommandError::new("WRONGPASS invalid username-password pair or user is disabled.");
 
 fn auth(
-    context: &mut SessionContext<'_>,
+    call: &mut Call<'_>,
     args: &Args<'_>,
     reply: &mut ReplyWriter<'_>,
 ) -> Result<Answered, CommandError> {
     let (user, password) = words(args).ok_or(CommandError::SYNTAX)?;
-    if args.len() == 2 && context.core.users.users.default_user().needs_no_password() {
+    if args.len() == 2
+        && call
+            .core
+            .context
+            .users
+            .users
+            .default_user()
+            .needs_no_password()
+    {
         return Err(CommandError::new(
             "ERR AUTH <password> called without any password configured for the default user. Are you sure your \
              configuration is correct?",
         ));
     }
-    log_in(context, args, user, password)?;
+    log_in(call, args, user, password)?;
     reply.ok();
     Ok(Answered::Now)
 }
@@ -71,17 +79,17 @@ fn words<'a>(args: &Args<'a>) -> Option<(&'a [u8], &'a [u8])> {
 
 /// Authenticates the connection as user `name`. `args` is the command, for the ACL log.
 pub(super) fn log_in(
-    context: &mut SessionContext<'_>,
+    call: &mut Call<'_>,
     args: &Args<'_>,
     name: &[u8],
     password: &[u8],
 ) -> Result<(), CommandError> {
-    let user = context.core.users.users.find(name);
+    let user = call.core.context.users.users.find(name);
     match user.filter(|user| user.admits(password)).cloned() {
-        Some(user) => context.connection.set_user(user, true),
+        Some(user) => call.connection.set_user(user, true),
         None => {
-            let core = &mut *context.core;
-            core.note_wrong_password(context.connection, args, name);
+            let core = &mut *call.core;
+            note_wrong_password(&mut core.context, call.connection, args, name);
             return Err(WRONG_PASSWORD);
         }
     }

@@ -8,7 +8,7 @@ use engine::resp::reply::{Protocol, ReplyWriter};
 
 use super::auth::log_in;
 use super::{ANYTIME, row};
-use crate::commands::context::{Answered, Handler, SessionContext};
+use crate::commands::call::{Answered, Call, Handler};
 use crate::identity;
 
 /// HELLO [protover [AUTH username password] [SETNAME name]]
@@ -55,30 +55,30 @@ pub(super) struct HelloOptions<'a> {
 }
 
 fn hello(
-    context: &mut SessionContext<'_>,
+    call: &mut Call<'_>,
     args: &Args<'_>,
     reply: &mut ReplyWriter<'_>,
 ) -> Result<Answered, CommandError> {
     let options = read(args)?;
     if let Some((user, password)) = options.login {
-        log_in(context, args, user, password)?;
+        log_in(call, args, user, password)?;
     }
-    if !context.connection.login.is_authenticated() {
+    if !call.connection.login.is_authenticated() {
         return Err(CommandError::new(
             "NOAUTH HELLO must be called with the client already authenticated, otherwise the HELLO <proto> AUTH <user> \
              <pass> option can be used to authenticate the client and select the RESP protocol version at the same time",
         ));
     }
     if let Some(name) = options.name {
-        context.connection.options.set_name(name);
+        call.connection.options.set_name(name);
     }
     if let Some(protocol) = options.protocol {
-        context.connection.set_protocol(protocol);
+        call.connection.set_protocol(protocol);
     }
     let mut bytes = Vec::new();
     describe(
-        context,
-        &mut ReplyWriter::new(&mut bytes, context.connection.protocol),
+        call,
+        &mut ReplyWriter::new(&mut bytes, call.connection.protocol),
     );
     reply.raw(&bytes);
     Ok(Answered::Now)
@@ -139,8 +139,8 @@ pub(crate) fn is_plain(text: &[u8]) -> bool {
     text.iter().all(|byte| (b'!'..=b'~').contains(byte))
 }
 
-fn describe(context: &SessionContext<'_>, reply: &mut ReplyWriter<'_>) {
-    let is_sentinel = context.core.tasks.sentinel.is_some();
+fn describe(call: &Call<'_>, reply: &mut ReplyWriter<'_>) {
+    let is_sentinel = call.core.sentinel.is_some();
     reply.map(if is_sentinel { 6 } else { 7 });
     reply.bulk(b"server");
     reply.bulk(b"redis");
@@ -153,19 +153,19 @@ fn describe(context: &SessionContext<'_>, reply: &mut ReplyWriter<'_>) {
         2
     });
     reply.bulk(b"id");
-    reply.integer(context.connection.id as i64);
+    reply.integer(call.connection.id as i64);
     reply.bulk(b"mode");
     if is_sentinel {
         reply.bulk(b"sentinel");
     } else {
-        let is_cluster = context.core.settings.cluster.answers_as_cluster();
+        let is_cluster = call.core.context.settings.cluster.answers_as_cluster();
         reply.bulk(if is_cluster {
             b"cluster"
         } else {
             b"standalone"
         });
         reply.bulk(b"role");
-        let is_replica = context.core.process.replication.following.is_replica();
+        let is_replica = call.core.context.process.replication.following.is_replica();
         reply.bulk(if is_replica { b"replica" } else { b"master" });
     }
     reply.bulk(b"modules");

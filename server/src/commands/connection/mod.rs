@@ -6,7 +6,7 @@ pub mod ping;
 pub mod reset;
 pub mod select;
 
-use crate::commands::context::Handler;
+use crate::commands::call::Handler;
 use engine::command::flags::{Acl, Flags};
 use engine::command::spec::{Arity, Command, Docs};
 

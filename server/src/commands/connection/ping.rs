@@ -7,7 +7,7 @@ use engine::command::spec::{Argument, ArgumentKind, Arity, Command, Docs};
 use engine::resp::reply::ReplyWriter;
 
 use super::row;
-use crate::commands::context::{Answered, Handler, SessionContext};
+use crate::commands::call::{Answered, Call, Handler};
 
 const MESSAGE: Argument = Argument::new("message", ArgumentKind::String);
 
@@ -45,12 +45,12 @@ pub(super) const ECHO: Command = row(
 );
 
 fn ping(
-    context: &mut SessionContext<'_>,
+    call: &mut Call<'_>,
     args: &Args<'_>,
     reply: &mut ReplyWriter<'_>,
 ) -> Result<Answered, CommandError> {
     match args.len() {
-        1 | 2 if context.connection.only_listens() => {
+        1 | 2 if call.connection.only_listens() => {
             // A RESP2 client with subscriptions expects messages, not replies.
             reply.array(2);
             reply.bulk(b"pong");
@@ -64,7 +64,7 @@ fn ping(
 }
 
 fn echo(
-    _: &mut SessionContext<'_>,
+    _: &mut Call<'_>,
     args: &Args<'_>,
     reply: &mut ReplyWriter<'_>,
 ) -> Result<Answered, CommandError> {

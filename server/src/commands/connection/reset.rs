@@ -1,13 +1,13 @@
 //! RESET and QUIT.
 
+use super::{ANYTIME, row};
+use crate::commands::call::{Answered, Call, Handler};
+use crate::sessions::transaction::watch::end_watch;
 use engine::command::args::Args;
 use engine::command::error::CommandError;
 use engine::command::spec::{Arity, Command, Docs};
 use engine::resp::reply::{Protocol, ReplyWriter};
 use engine::shard::DbIndex;
-
-use super::{ANYTIME, row};
-use crate::commands::context::{Answered, Handler, SessionContext};
 
 /// RESET
 pub(super) const RESET: Command = row(
@@ -34,16 +34,22 @@ pub(super) const QUIT: Command = row(
 );
 
 fn reset(
-    context: &mut SessionContext<'_>,
+    call: &mut Call<'_>,
     _: &Args<'_>,
     reply: &mut ReplyWriter<'_>,
 ) -> Result<Answered, CommandError> {
-    context.core.end_watch(context.connection);
-    context.core.unsubscribe_from_all(context.connection);
-    context.core.end_monitoring(context.connection);
-    context.core.end_tracking(context.connection);
-    let user = context.core.users.users.default_user().clone();
-    let connection = &mut *context.connection;
+    end_watch(&mut call.core.context, call.connection);
+    call.core
+        .pubsub
+        .unsubscribe_from_all(&mut call.core.context, call.connection);
+    call.core
+        .monitoring
+        .end_monitoring(&mut call.core.context, call.connection);
+    call.core
+        .tracking
+        .end_tracking(&mut call.core.context, call.connection);
+    let user = call.core.context.users.users.default_user().clone();
+    let connection = &mut *call.connection;
     connection.end_queue();
     connection.set_protocol(Protocol::Resp2);
     connection.db = DbIndex(0);
@@ -56,11 +62,11 @@ fn reset(
 }
 
 fn quit(
-    context: &mut SessionContext<'_>,
+    call: &mut Call<'_>,
     _: &Args<'_>,
     reply: &mut ReplyWriter<'_>,
 ) -> Result<Answered, CommandError> {
     reply.ok();
-    context.core.close_when_sent(context.connection);
+    call.core.context.close_when_sent(call.connection);
     Ok(Answered::Now)
 }

@@ -8,7 +8,7 @@ use engine::command::spec::{Argument, ArgumentKind, Arity, Command, Docs};
 use engine::resp::reply::ReplyWriter;
 
 use super::row;
-use crate::commands::context::{Answered, Handler, SessionContext};
+use crate::commands::call::{Answered, Call, Handler};
 
 /// SELECT index
 pub(super) const SELECT: Command = row(
@@ -26,11 +26,11 @@ pub(super) const SELECT: Command = row(
 );
 
 fn select(
-    context: &mut SessionContext<'_>,
+    call: &mut Call<'_>,
     args: &Args<'_>,
     reply: &mut ReplyWriter<'_>,
 ) -> Result<Answered, CommandError> {
-    context.connection.db = database_number(args.at(1), context.core.settings.general.databases)?;
+    call.connection.db = database_number(args.at(1), call.core.context.settings.general.databases)?;
     reply.ok();
     Ok(Answered::Now)
 }

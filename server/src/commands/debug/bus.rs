@@ -1,5 +1,8 @@
 //! DEBUG CLUSTERLINK and DEBUG DROP-CLUSTER-PACKET-FILTER: faults on the cluster bus, for tests.
 
+use super::Done;
+use crate::cluster::core_state::order_cluster;
+use crate::commands::call::{Answered, Call};
 use cluster::bus::Kind;
 use cluster::machine::Order;
 use cluster::nodes::NodeId;
@@ -8,15 +11,8 @@ use engine::command::error::CommandError;
 use engine::command::number::integer;
 use engine::resp::reply::ReplyWriter;
 
-use super::Done;
-use crate::commands::context::{Answered, SessionContext};
-
 /// DEBUG CLUSTERLINK KILL TO|FROM|ALL node-id
-pub(super) fn close_links(
-    context: &mut SessionContext<'_>,
-    args: &Args<'_>,
-    _: &mut ReplyWriter<'_>,
-) -> Done {
+pub(super) fn close_links(call: &mut Call<'_>, args: &Args<'_>, _: &mut ReplyWriter<'_>) -> Done {
     let text = |at| String::from_utf8_lossy(args.at(at));
     let refuse = |line| Err(CommandError::with(line));
     if !args.is(2, "kill") {
@@ -25,7 +21,7 @@ pub(super) fn close_links(
             text(1)
         ));
     }
-    if !context.core.settings.cluster.enabled {
+    if !call.core.context.settings.cluster.enabled {
         return refuse(
             "ERR Debug option only available for cluster mode enabled setup!".to_owned(),
         );
@@ -37,25 +33,25 @@ pub(super) fn close_links(
     if !to && !from {
         return refuse(format!("ERR Unknown direction {}", text(3)));
     }
-    context
-        .core
-        .order_cluster(Order::CloseLinks { node, to, from }, context.waiting);
+    order_cluster(
+        call.core,
+        Order::CloseLinks { node, to, from },
+        call.waiting,
+    );
     Ok(Answered::Later)
 }
 
 /// DEBUG DROP-CLUSTER-PACKET-FILTER type. A number that is no type ignores nothing.
 pub(super) fn ignore_messages(
-    context: &mut SessionContext<'_>,
+    call: &mut Call<'_>,
     args: &Args<'_>,
     reply: &mut ReplyWriter<'_>,
 ) -> Done {
     let kind = u16::try_from(integer(args.at(2))?).ok().and_then(Kind::of);
-    if !context.core.settings.cluster.enabled {
+    if !call.core.context.settings.cluster.enabled {
         reply.ok();
         return Ok(Answered::Now);
     }
-    context
-        .core
-        .order_cluster(Order::Ignore(kind), context.waiting);
+    order_cluster(call.core, Order::Ignore(kind), call.waiting);
     Ok(Answered::Later)
 }

@@ -4,16 +4,16 @@ use engine::command::args::Args;
 use engine::resp::reply::ReplyWriter;
 
 use super::Done;
-use crate::commands::context::SessionContext;
+use crate::commands::call::Call;
 use crate::launch::crash;
 
 /// DEBUG PANIC
-pub(super) fn panic(_: &mut SessionContext<'_>, _: &Args<'_>, _: &mut ReplyWriter<'_>) -> Done {
+pub(super) fn panic(_: &mut Call<'_>, _: &Args<'_>, _: &mut ReplyWriter<'_>) -> Done {
     panic!("called by DEBUG PANIC");
 }
 
 /// DEBUG SEGFAULT
-pub(super) fn fault(_: &mut SessionContext<'_>, _: &Args<'_>, _: &mut ReplyWriter<'_>) -> Done {
+pub(super) fn fault(_: &mut Call<'_>, _: &Args<'_>, _: &mut ReplyWriter<'_>) -> Done {
     crash::fault();
     unreachable!("the fault ends the process")
 }

@@ -22,7 +22,7 @@ use engine::commands::keyspace_admin::DEBUG_ROWS;
 use engine::resp::reply::ReplyWriter;
 
 use super::row::{container, joined};
-use crate::commands::context::{Answered, Handler, SessionContext};
+use crate::commands::call::{Answered, Call, Handler};
 
 const FLAGS: Flags = Flags::ADMIN
     .union(Flags::NOSCRIPT)
@@ -197,7 +197,7 @@ const SUBCOMMANDS: [&Command; OWN.len() + DEBUG_ROWS.len()] = joined(OWN, DEBUG_
 
 type Done = Result<Answered, CommandError>;
 
-fn show_help(_: &mut SessionContext<'_>, _: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
+fn show_help(_: &mut Call<'_>, _: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
     help(
         "DEBUG",
         &[

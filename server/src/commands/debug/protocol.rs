@@ -6,7 +6,7 @@ use engine::command::error::CommandError;
 use engine::resp::reply::{Protocol, ReplyWriter};
 
 use super::Done;
-use crate::commands::context::{Answered, SessionContext};
+use crate::commands::call::{Answered, Call};
 
 #[expect(
     clippy::approx_constant,
@@ -15,11 +15,7 @@ use crate::commands::context::{Answered, SessionContext};
 const EXAMPLE: f64 = 3.141;
 
 /// DEBUG PROTOCOL type
-pub(super) fn protocol(
-    _: &mut SessionContext<'_>,
-    args: &Args<'_>,
-    reply: &mut ReplyWriter<'_>,
-) -> Done {
+pub(super) fn protocol(_: &mut Call<'_>, args: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
     match args.at(2).to_ascii_lowercase().as_slice() {
         b"string" => reply.bulk(b"Hello World"),
         b"integer" => reply.integer(12345),

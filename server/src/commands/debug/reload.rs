@@ -1,24 +1,23 @@
 //! DEBUG RELOAD and DEBUG FAIL-SNAPSHOT.
 
+use super::Done;
+use crate::commands::call::{Answered, Call};
+use crate::snapshot::reload::{Reload, reload_data};
 use engine::command::args::Args;
 use engine::command::error::CommandError;
 use engine::resp::reply::ReplyWriter;
 use persistence::snapshot::batch::Duplicates;
-
-use super::Done;
-use crate::commands::context::{Answered, SessionContext};
-use crate::snapshot::reload::Reload;
 
 const UNKNOWN: CommandError =
     CommandError::new("ERR DEBUG RELOAD only supports the MERGE, NOFLUSH and NOSAVE options.");
 
 /// DEBUG FAIL-SNAPSHOT
 pub(super) fn fail_snapshot(
-    context: &mut SessionContext<'_>,
+    call: &mut Call<'_>,
     _: &Args<'_>,
     reply: &mut ReplyWriter<'_>,
 ) -> Done {
-    if !context.core.process.saves.fail(|_| true) {
+    if !call.core.context.process.saves.fail(|_| true) {
         return Err(CommandError::new("ERR No snapshot is under way"));
     }
     reply.ok();
@@ -26,11 +25,7 @@ pub(super) fn fail_snapshot(
 }
 
 /// DEBUG RELOAD [NOSAVE] [NOFLUSH] [MERGE]
-pub(super) fn reload(
-    context: &mut SessionContext<'_>,
-    args: &Args<'_>,
-    _: &mut ReplyWriter<'_>,
-) -> Done {
+pub(super) fn reload(call: &mut Call<'_>, args: &Args<'_>, _: &mut ReplyWriter<'_>) -> Done {
     let mut reload = Reload {
         saves: true,
         flushes: true,
@@ -44,6 +39,6 @@ pub(super) fn reload(
             _ => return Err(UNKNOWN),
         }
     }
-    context.core.reload(reload, context.waiting);
+    reload_data(&mut call.core.context, reload, call.waiting);
     Ok(Answered::Later)
 }

@@ -7,50 +7,40 @@ use engine::resp::reply::{Protocol, ReplyWriter};
 use replication::primary::LogStatus;
 
 use super::Done;
-use crate::commands::context::{Answered, SessionContext};
+use crate::commands::call::{Answered, Call};
 use crate::core::ServerCore;
 
 /// DEBUG ERROR message
-pub(super) fn error(
-    _: &mut SessionContext<'_>,
-    args: &Args<'_>,
-    reply: &mut ReplyWriter<'_>,
-) -> Done {
+pub(super) fn error(_: &mut Call<'_>, args: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
     reply.error(&String::from_utf8_lossy(args.at(2)));
     Ok(Answered::Now)
 }
 
 /// DEBUG LOG message
-pub(super) fn log(
-    _: &mut SessionContext<'_>,
-    args: &Args<'_>,
-    reply: &mut ReplyWriter<'_>,
-) -> Done {
+pub(super) fn log(_: &mut Call<'_>, args: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
     tracing::warn!("DEBUG LOG: {}", String::from_utf8_lossy(args.at(2)));
     reply.ok();
     Ok(Answered::Now)
 }
 
 /// DEBUG REPLICATE word ..
-pub(super) fn replicate(
-    context: &mut SessionContext<'_>,
-    args: &Args<'_>,
-    _: &mut ReplyWriter<'_>,
-) -> Done {
+pub(super) fn replicate(call: &mut Call<'_>, args: &Args<'_>, _: &mut ReplyWriter<'_>) -> Done {
     let (words, mut bytes) = (args.skip(2), Vec::new());
     let mut writer = ReplyWriter::new(&mut bytes, Protocol::Resp2);
     writer.array(words.len());
     words.iter().for_each(|word| writer.bulk(word));
     let core_zero = std::iter::once(ShardId(0));
     let feed = move |core: &mut ServerCore| {
-        core.feed(&bytes, LogStatus::Unlogged);
+        core.replication
+            .feed(&mut core.context, &bytes, LogStatus::Unlogged);
     };
-    let core = &mut *context.core;
-    core.ask(core_zero, context.waiting, feed, |core, waiting, _| {
-        core.reply_to(waiting, |_, reply| {
-            reply.ok();
-            Ok(())
+    let core = &mut *call.core;
+    core.context
+        .ask(core_zero, call.waiting, feed, |core, waiting, _| {
+            core.reply_to(waiting, |_, reply| {
+                reply.ok();
+                Ok(())
+            });
         });
-    });
     Ok(Answered::Later)
 }

@@ -9,18 +9,19 @@ use engine::command::table::{CommandId, table};
 use engine::resp::reply::ReplyWriter;
 
 use super::Done;
-use crate::commands::context::{Handler, SessionContext};
+use crate::commands::call::{Call, Handler};
 
 /// DEBUG SLEEP seconds. Every core sleeps at the same position in the global order.
-pub(super) fn sleep(
-    context: &mut SessionContext<'_>,
-    args: &Args<'_>,
-    _: &mut ReplyWriter<'_>,
-) -> Done {
+pub(super) fn sleep(call: &mut Call<'_>, args: &Args<'_>, _: &mut ReplyWriter<'_>) -> Done {
     let time = time(args.at(2));
-    Ok(context.ask_all(
+    Ok(call.ask_all(
         move |core| {
-            let _silence = core.process.cluster.as_ref().map(|bus| bus.silence());
+            let _silence = core
+                .context
+                .process
+                .cluster
+                .as_ref()
+                .map(|bus| bus.silence());
             std::thread::sleep(time);
         },
         |_, _, reply| {

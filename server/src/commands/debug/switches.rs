@@ -8,19 +8,15 @@ use engine::command::number::integer;
 use engine::resp::reply::ReplyWriter;
 
 use super::Done;
+use crate::commands::call::{Answered, Call};
 use crate::commands::config::rewrite::rewrite_file;
-use crate::commands::context::{Answered, SessionContext};
 use crate::config::memory_size;
 
 /// DEBUG PAUSE-CRON flag
-pub(super) fn pause_cron(
-    context: &mut SessionContext<'_>,
-    args: &Args<'_>,
-    _: &mut ReplyWriter<'_>,
-) -> Done {
+pub(super) fn pause_cron(call: &mut Call<'_>, args: &Args<'_>, _: &mut ReplyWriter<'_>) -> Done {
     let paused = is_on(args.at(2));
-    Ok(context.ask_all(
-        move |core| core.tasks.cron.paused = paused,
+    Ok(call.ask_all(
+        move |core| core.cron.paused = paused,
         |_, _, reply| {
             reply.ok();
             Ok(())
@@ -30,12 +26,12 @@ pub(super) fn pause_cron(
 
 /// DEBUG CHANGE-REPL-ID
 pub(super) fn change_replication_id(
-    context: &mut SessionContext<'_>,
+    call: &mut Call<'_>,
     _: &Args<'_>,
     reply: &mut ReplyWriter<'_>,
 ) -> Done {
     tracing::warn!("Changing replication IDs after receiving change-repl-id");
-    let replication = &context.core.process.replication;
+    let replication = &call.core.context.process.replication;
     let id = replication.new_id();
     replication.history().begin_anew(id);
     reply.ok();
@@ -44,16 +40,16 @@ pub(super) fn change_replication_id(
 
 /// DEBUG CONFIG-REWRITE-FORCE-ALL
 pub(super) fn rewrite_everything(
-    context: &mut SessionContext<'_>,
+    call: &mut Call<'_>,
     _: &Args<'_>,
     _: &mut ReplyWriter<'_>,
 ) -> Done {
-    rewrite_file(context, true)
+    rewrite_file(call, true)
 }
 
 /// DEBUG QUICKLIST-PACKED-THRESHOLD size, from 0 to below 4 GiB.
 pub(super) fn packed_threshold(
-    context: &mut SessionContext<'_>,
+    call: &mut Call<'_>,
     args: &Args<'_>,
     _: &mut ReplyWriter<'_>,
 ) -> Done {
@@ -61,8 +57,15 @@ pub(super) fn packed_threshold(
     let size = size.ok_or(CommandError::new(
         "ERR argument must be a memory value bigger than 1 and smaller than 4gb",
     ))?;
-    Ok(context.ask_all(
-        move |core| core.engine.shard().limits.values.list_packed_threshold = size,
+    Ok(call.ask_all(
+        move |core| {
+            core.context
+                .engine
+                .shard()
+                .limits
+                .values
+                .list_packed_threshold = size
+        },
         |_, _, reply| {
             reply.ok();
             Ok(())
@@ -72,13 +75,13 @@ pub(super) fn packed_threshold(
 
 /// DEBUG SET-SKIP-CHECKSUM-VALIDATION flag
 pub(super) fn skip_checksums(
-    context: &mut SessionContext<'_>,
+    call: &mut Call<'_>,
     args: &Args<'_>,
     _: &mut ReplyWriter<'_>,
 ) -> Done {
     let skips = is_on(args.at(2));
-    Ok(context.ask_all(
-        move |core| core.engine.shard().limits.skips_checksums = skips,
+    Ok(call.ask_all(
+        move |core| core.context.engine.shard().limits.skips_checksums = skips,
         |_, _, reply| {
             reply.ok();
             Ok(())
@@ -87,11 +90,7 @@ pub(super) fn skip_checksums(
 }
 
 /// DEBUG REPLYBUFFER PEAK-RESET-TIME time | RESIZING flag
-pub(super) fn reply_buffer(
-    _: &mut SessionContext<'_>,
-    args: &Args<'_>,
-    reply: &mut ReplyWriter<'_>,
-) -> Done {
+pub(super) fn reply_buffer(_: &mut Call<'_>, args: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
     if args.is(2, "peak-reset-time") {
         if !args.is(3, "never") && !args.is(3, "reset") {
             integer(args.at(3))?;
@@ -105,22 +104,18 @@ pub(super) fn reply_buffer(
 
 /// DEBUG SET-DISABLE-DENY-SCRIPTS flag
 pub(super) fn allow_in_scripts(
-    context: &mut SessionContext<'_>,
+    call: &mut Call<'_>,
     args: &Args<'_>,
     reply: &mut ReplyWriter<'_>,
 ) -> Done {
-    let all = &context.core.process.scripts_call_all;
+    let all = &call.core.context.process.scripts_call_all;
     all.store(is_on(args.at(2)), Ordering::Relaxed);
     reply.ok();
     Ok(Answered::Now)
 }
 
 /// Accepts a switch that has no effect.
-pub(super) fn accept(
-    _: &mut SessionContext<'_>,
-    _: &Args<'_>,
-    reply: &mut ReplyWriter<'_>,
-) -> Done {
+pub(super) fn accept(_: &mut Call<'_>, _: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
     reply.ok();
     Ok(Answered::Now)
 }

@@ -1,28 +1,23 @@
 //! DEBUG HTSTATS: shows how the keys of a database are distributed over the cores.
 
-use std::fmt::Write as _;
-
+use super::Done;
+use crate::commands::call::Call;
+use crate::info::collect::core_metrics;
 use engine::command::args::Args;
 use engine::command::error::CommandError;
 use engine::command::number::integer;
 use engine::resp::reply::ReplyWriter;
-
-use super::Done;
-use crate::commands::context::SessionContext;
+use std::fmt::Write as _;
 
 /// DEBUG HTSTATS dbid
-pub(super) fn table_stats(
-    context: &mut SessionContext<'_>,
-    args: &Args<'_>,
-    _: &mut ReplyWriter<'_>,
-) -> Done {
-    let databases = context.core.settings.general.databases;
+pub(super) fn table_stats(call: &mut Call<'_>, args: &Args<'_>, _: &mut ReplyWriter<'_>) -> Done {
+    let databases = call.core.context.settings.general.databases;
     let number = u32::try_from(integer(args.at(2))?)
         .ok()
         .filter(|number| *number < databases);
     let number = number.ok_or(CommandError::new("ERR Out of range database"))? as usize;
-    Ok(context.ask_all(
-        move |core| core.metrics(false).databases[number],
+    Ok(call.ask_all(
+        move |core| core_metrics(core, false).databases[number],
         |_, parts, reply| {
             let mut text = String::new();
             for (core, part) in parts.iter().enumerate() {

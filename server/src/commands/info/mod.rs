@@ -1,15 +1,16 @@
 //! INFO.
 
+use super::call::{Answered, Call, Handler};
+use crate::core::ServerCore;
+use crate::core::waiting::Waiting;
+use crate::info::collect::{core_metrics, info_report};
+use crate::info::section::Wanted;
+use crate::log::shipping::{ask_all_and_merge_log, may_lag_in_offset};
 use engine::command::args::Args;
 use engine::command::error::CommandError;
 use engine::command::flags::{Acl, Flags};
 use engine::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Run};
 use engine::resp::reply::ReplyWriter;
-
-use crate::commands::context::{Answered, Handler, SessionContext};
-use crate::core::ServerCore;
-use crate::core::waiting::Waiting;
-use crate::info::section::Wanted;
 
 /// Tips of commands whose replies a cluster client has to combine from all shards.
 pub(super) const OF_ALL_SHARDS: &[&str] = &[
@@ -41,7 +42,7 @@ pub(super) const INFO: Command = Command {
 
 /// INFO [section ..]
 fn info(
-    context: &mut SessionContext<'_>,
+    call: &mut Call<'_>,
     args: &Args<'_>,
     _: &mut ReplyWriter<'_>,
 ) -> Result<Answered, CommandError> {
@@ -49,19 +50,17 @@ fn info(
     let with_commands = wanted.holds_commands();
     // Clients compare `master_repl_offset` with that of a replica to learn whether it has their writes.
     let shows_offset = wanted.holds_replication();
-    let metrics = move |core: &mut ServerCore| core.metrics(with_commands);
+    let metrics = move |core: &mut ServerCore| core_metrics(core, with_commands);
     let write = move |core: &mut ServerCore, cores, reply: &mut ReplyWriter<'_>| {
-        reply.verbatim("txt", core.info_report(cores).text(&wanted).as_bytes());
+        reply.verbatim("txt", info_report(core, cores).text(&wanted).as_bytes());
         Ok(())
     };
     if shows_offset
-        && context.core.may_lag_in_offset()
-        && matches!(context.waiting, Waiting::Client(_))
+        && may_lag_in_offset(&call.core.context)
+        && matches!(call.waiting, Waiting::Client(_))
     {
-        context
-            .core
-            .ask_all_and_merge_log(context.waiting, metrics, write);
+        ask_all_and_merge_log(&mut call.core.context, call.waiting, metrics, write);
         return Ok(Answered::Later);
     }
-    Ok(context.ask_all(metrics, write))
+    Ok(call.ask_all(metrics, write))
 }

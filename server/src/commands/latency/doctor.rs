@@ -6,17 +6,13 @@ use engine::command::args::Args;
 use engine::resp::reply::ReplyWriter;
 
 use super::Done;
-use crate::commands::context::{Answered, SessionContext};
+use crate::commands::call::{Answered, Call};
 use crate::config::Settings;
 use crate::monitoring::latency::Latency;
 
-pub(super) fn doctor(
-    context: &mut SessionContext<'_>,
-    _: &Args<'_>,
-    reply: &mut ReplyWriter<'_>,
-) -> Done {
-    let core = &context.core;
-    let report = report(&core.process.latency(), &core.settings);
+pub(super) fn doctor(call: &mut Call<'_>, _: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
+    let core = &call.core;
+    let report = report(&core.context.process.latency(), &core.context.settings);
     reply.verbatim("txt", report.as_bytes());
     Ok(Answered::Now)
 }

@@ -1,27 +1,23 @@
 //! LATENCY HISTOGRAM: distribution of the commands' durations, in buckets that double like those of Redis.
 
+use super::Done;
+use crate::commands::call::Call;
+use crate::info::Report;
+use crate::info::collect::{core_metrics, info_report};
 use engine::command::args::Args;
 use engine::command::table::{CommandId, table};
 use engine::resp::reply::ReplyWriter;
 use engine::shard::meter::Spread;
 
-use super::Done;
-use crate::commands::context::SessionContext;
-use crate::info::Report;
-
 /// Selected commands; None for all.
 type Wanted = Option<Vec<CommandId>>;
 
-pub(super) fn histogram(
-    context: &mut SessionContext<'_>,
-    args: &Args<'_>,
-    _: &mut ReplyWriter<'_>,
-) -> Done {
+pub(super) fn histogram(call: &mut Call<'_>, args: &Args<'_>, _: &mut ReplyWriter<'_>) -> Done {
     let wanted = wanted(args);
-    Ok(context.ask_all(
-        |core| core.metrics(true),
+    Ok(call.ask_all(
+        |core| core_metrics(core, true),
         move |core, cores, reply| {
-            show(&core.info_report(cores), &wanted, reply);
+            show(&info_report(core, cores), &wanted, reply);
             Ok(())
         },
     ))

@@ -5,16 +5,12 @@ use engine::command::error::CommandError;
 use engine::resp::reply::ReplyWriter;
 
 use super::Done;
-use crate::commands::context::{Answered, SessionContext};
+use crate::commands::call::{Answered, Call};
 use crate::monitoring::graph::draw;
 use crate::monitoring::latency::History;
 
-pub(super) fn latest(
-    context: &mut SessionContext<'_>,
-    _: &Args<'_>,
-    reply: &mut ReplyWriter<'_>,
-) -> Done {
-    let latency = context.core.process.latency();
+pub(super) fn latest(call: &mut Call<'_>, _: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
+    let latency = call.core.context.process.latency();
     reply.array(latency.all().len());
     for (event, history) in latency.all() {
         let last = history.last();
@@ -27,12 +23,8 @@ pub(super) fn latest(
     Ok(Answered::Now)
 }
 
-pub(super) fn history(
-    context: &mut SessionContext<'_>,
-    args: &Args<'_>,
-    reply: &mut ReplyWriter<'_>,
-) -> Done {
-    let latency = context.core.process.latency();
+pub(super) fn history(call: &mut Call<'_>, args: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
+    let latency = call.core.context.process.latency();
     let Some(history) = latency.of(args.at(2)) else {
         reply.array(0);
         return Ok(Answered::Now);
@@ -46,12 +38,8 @@ pub(super) fn history(
     Ok(Answered::Now)
 }
 
-pub(super) fn reset(
-    context: &mut SessionContext<'_>,
-    args: &Args<'_>,
-    reply: &mut ReplyWriter<'_>,
-) -> Done {
-    let mut latency = context.core.process.latency();
+pub(super) fn reset(call: &mut Call<'_>, args: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
+    let mut latency = call.core.context.process.latency();
     let gone = match args.len() {
         2 => latency.forget_all(),
         _ => args
@@ -64,19 +52,15 @@ pub(super) fn reset(
     Ok(Answered::Now)
 }
 
-pub(super) fn graph(
-    context: &mut SessionContext<'_>,
-    args: &Args<'_>,
-    reply: &mut ReplyWriter<'_>,
-) -> Done {
-    let latency = context.core.process.latency();
+pub(super) fn graph(call: &mut Call<'_>, args: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
+    let latency = call.core.context.process.latency();
     let event = String::from_utf8_lossy(args.at(2));
     let Some(history) = latency.of(args.at(2)) else {
         return Err(CommandError::with(format!(
             "ERR No samples available for event '{event}'"
         )));
     };
-    let picture = picture(&event, history, context.core.now.0 / 1000);
+    let picture = picture(&event, history, call.core.context.now.0 / 1000);
     reply.verbatim("txt", picture.as_bytes());
     Ok(Answered::Now)
 }

@@ -11,7 +11,7 @@ use engine::command::help;
 use engine::command::spec::{Argument, ArgumentKind, Arity, Command, Docs};
 use engine::resp::reply::ReplyWriter;
 
-use crate::commands::context::{Answered, Handler, SessionContext};
+use crate::commands::call::{Answered, Call, Handler};
 use crate::commands::row::container;
 
 /// Tips of subcommands that a cluster client sends to all nodes.
@@ -113,7 +113,7 @@ const RESET: Command = Command {
 
 type Done = Result<Answered, CommandError>;
 
-fn show_help(_: &mut SessionContext<'_>, _: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
+fn show_help(_: &mut Call<'_>, _: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
     help::help(
         "LATENCY",
         &[

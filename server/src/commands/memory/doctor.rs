@@ -1,13 +1,13 @@
 //! MEMORY DOCTOR: reports memory problems in plain sentences.
 
-use engine::command::args::Args;
-use engine::resp::reply::ReplyWriter;
-
 use super::Done;
-use crate::commands::context::SessionContext;
+use crate::commands::call::Call;
+use crate::info::collect::core_metrics;
 use crate::info::metrics::Metrics;
 use crate::info::ratio::{human, part};
 use crate::info::usage::Usage;
+use engine::command::args::Args;
+use engine::resp::reply::ReplyWriter;
 
 /// Minimum of used memory for a diagnosis, in bytes. Below it, ratios mean nothing.
 const TOO_LITTLE: usize = 5 << 20;
@@ -16,17 +16,13 @@ const SMALL_GAP: usize = 10 << 20;
 /// Maximum mean memory of a client that is considered normal, in bytes.
 const LARGE_CLIENT: usize = 200 << 10;
 
-pub(super) fn doctor(
-    context: &mut SessionContext<'_>,
-    _: &Args<'_>,
-    _: &mut ReplyWriter<'_>,
-) -> Done {
-    Ok(context.ask_all(
-        |core| core.metrics(false),
+pub(super) fn doctor(call: &mut Call<'_>, _: &Args<'_>, _: &mut ReplyWriter<'_>) -> Done {
+    Ok(call.ask_all(
+        |core| core_metrics(core, false),
         |core, cores, reply| {
             let sum = Metrics::sum(&cores);
             let findings = findings(
-                &Usage::measure(&core.process, &sum),
+                &Usage::measure(&core.context.process, &sum),
                 sum.gauges.clients as usize,
             );
             reply.verbatim("txt", findings.as_bytes());

@@ -13,7 +13,7 @@ use engine::resp::reply::ReplyWriter;
 
 use super::info::OF_ALL_SHARDS;
 use super::row::{container, joined};
-use crate::commands::context::{Answered, Handler, SessionContext};
+use crate::commands::call::{Answered, Call, Handler};
 use runtime::allocator;
 
 const OWN: &[&Command] = &[&DOCTOR, &HELP, &MALLOC_STATS, &PURGE, &STATS];
@@ -98,18 +98,18 @@ const STATS: Command = row(
 type Done = Result<Answered, CommandError>;
 
 /// All cores share one allocator, so no other core has to be asked.
-fn malloc_stats(_: &mut SessionContext<'_>, _: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
+fn malloc_stats(_: &mut Call<'_>, _: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
     reply.verbatim("txt", &allocator::report());
     Ok(Answered::Now)
 }
 
-fn purge(_: &mut SessionContext<'_>, _: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
+fn purge(_: &mut Call<'_>, _: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
     allocator::purge();
     reply.ok();
     Ok(Answered::Now)
 }
 
-fn show_help(_: &mut SessionContext<'_>, _: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
+fn show_help(_: &mut Call<'_>, _: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
     help(
         "MEMORY",
         &[

@@ -1,27 +1,23 @@
 //! MEMORY STATS: memory usage by purpose, as a map.
 
-use engine::command::args::Args;
-use engine::resp::reply::ReplyWriter;
-
 use super::Done;
-use crate::commands::context::SessionContext;
+use crate::commands::call::Call;
+use crate::info::collect::core_metrics;
 use crate::info::metrics::{DatabaseMetrics, Metrics};
 use crate::info::ratio::part;
 use crate::info::usage::Usage;
+use engine::command::args::Args;
+use engine::resp::reply::ReplyWriter;
 
 /// Number of entries besides those of the databases.
 const PAIRS: usize = 27;
 
-pub(super) fn stats(
-    context: &mut SessionContext<'_>,
-    _: &Args<'_>,
-    _: &mut ReplyWriter<'_>,
-) -> Done {
-    Ok(context.ask_all(
-        |core| core.metrics(false),
+pub(super) fn stats(call: &mut Call<'_>, _: &Args<'_>, _: &mut ReplyWriter<'_>) -> Done {
+    Ok(call.ask_all(
+        |core| core_metrics(core, false),
         |core, cores, reply| {
             let sum = Metrics::sum(&cores);
-            write(&Usage::measure(&core.process, &sum), &sum, reply);
+            write(&Usage::measure(&core.context.process, &sum), &sum, reply);
             Ok(())
         },
     ))

@@ -6,7 +6,7 @@ use engine::command::flags::{Acl, Flags};
 use engine::command::spec::{Arity, Command, Docs, Run};
 use engine::resp::reply::ReplyWriter;
 
-use crate::commands::context::{Answered, Handler, SessionContext};
+use crate::commands::call::{Answered, Call, Handler};
 
 /// LASTSAVE
 pub(super) const LASTSAVE: Command = Command {
@@ -27,10 +27,10 @@ pub(super) const LASTSAVE: Command = Command {
 };
 
 fn last_save(
-    context: &mut SessionContext<'_>,
+    call: &mut Call<'_>,
     _: &Args<'_>,
     reply: &mut ReplyWriter<'_>,
 ) -> Result<Answered, CommandError> {
-    reply.integer(context.core.process.last_save(context.core.now));
+    reply.integer(call.core.context.process.last_save(call.core.context.now));
     Ok(Answered::Now)
 }

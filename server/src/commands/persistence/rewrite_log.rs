@@ -1,16 +1,15 @@
 //! BGREWRITEAOF.
 
+use crate::aof::rewrite::{Rewrite, rewrite_log, schedule_log_rewrite};
+use crate::commands::call::{Answered, Call, Handler};
+use crate::core::ServerCore;
+use crate::core::waiting::Waiting;
 use engine::command::args::Args;
 use engine::command::error::CommandError;
 use engine::command::flags::{Acl, Flags};
 use engine::command::spec::{Arity, Command, Docs, Run};
 use engine::order::ShardId;
 use engine::resp::reply::ReplyWriter;
-
-use crate::aof::rewrite::Rewrite;
-use crate::commands::context::{Answered, Handler, SessionContext};
-use crate::core::ServerCore;
-use crate::core::waiting::Waiting;
 
 /// BGREWRITEAOF
 pub(super) const BGREWRITEAOF: Command = Command {
@@ -28,28 +27,28 @@ pub(super) const BGREWRITEAOF: Command = Command {
         "O(1)",
         "Starts to rewrite the append-only file in the background",
     ),
-    run: Run::Session(&Handler(rewrite_log)),
+    run: Run::Session(&Handler(bgrewriteaof)),
     subcommands: &[],
 };
 
 const UNDER_WAY: CommandError =
     CommandError::new("ERR Background append only file rewriting already in progress");
 
-fn rewrite_log(
-    context: &mut SessionContext<'_>,
+fn bgrewriteaof(
+    call: &mut Call<'_>,
     _: &Args<'_>,
     _: &mut ReplyWriter<'_>,
 ) -> Result<Answered, CommandError> {
     let keeper = std::iter::once(ShardId(0));
     // Within EXEC, the rewrite is only scheduled and starts after the transaction.
-    let is_in_exec = matches!(context.waiting, Waiting::Piece(..));
+    let is_in_exec = matches!(call.waiting, Waiting::Piece(..));
     let begin = move |core: &mut ServerCore| match is_in_exec {
-        true => core.schedule_log_rewrite(),
-        false => core.rewrite_log(),
+        true => schedule_log_rewrite(&mut core.context),
+        false => rewrite_log(&mut core.context),
     };
-    context
-        .core
-        .ask(keeper, context.waiting, begin, |core, waiting, results| {
+    call.core
+        .context
+        .ask(keeper, call.waiting, begin, |core, waiting, results| {
             core.reply_to(waiting, |_, reply| match results.first() {
                 Some(Rewrite::Begun) => {
                     reply.simple("Background append only file rewriting started");

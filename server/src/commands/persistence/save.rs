@@ -1,15 +1,17 @@
 //! SAVE and BGSAVE. Both write the snapshot in the background; SAVE replies when it is complete.
 
+use crate::commands::call::{Answered, Call, Handler};
+use crate::core::ServerCore;
+use crate::core::context::CoreContext;
+use crate::core::waiting::Waiting;
+use crate::snapshot::job::{Ended, Job, Outcome, Purpose};
+use crate::snapshot::save::begin_save;
+use crate::snapshot::save_points::save_in_background;
 use engine::command::args::Args;
 use engine::command::error::CommandError;
 use engine::command::flags::{Acl, Flags};
 use engine::command::spec::{Argument, Arity, Command, Docs, Run};
 use engine::resp::reply::ReplyWriter;
-
-use crate::commands::context::{Answered, Handler, SessionContext};
-use crate::core::ServerCore;
-use crate::core::waiting::Waiting;
-use crate::snapshot::job::{Ended, Job, Outcome, Purpose};
 
 const FLAGS: Flags = Flags::ADMIN
     .union(Flags::NOSCRIPT)
@@ -60,17 +62,18 @@ const OTHER_UNDER_WAY: CommandError = CommandError::new(
 
 type Done = Result<Answered, CommandError>;
 
-fn save(context: &mut SessionContext<'_>, _: &Args<'_>, _: &mut ReplyWriter<'_>) -> Done {
-    let (core, waiting) = (&mut *context.core, context.waiting);
+fn save(call: &mut Call<'_>, _: &Args<'_>, _: &mut ReplyWriter<'_>) -> Done {
+    let (core, waiting) = (&mut *call.core, call.waiting);
     if matches!(
-        purpose_under_way(core),
+        purpose_under_way(&core.context),
         Some(Purpose::Background | Purpose::Replicas)
     ) {
         return Err(UNDER_WAY);
     }
-    core.when_free(move |core| {
-        let job = Job::dump(Purpose::Foreground, &core.settings);
-        core.begin_save(
+    core.context.when_free(move |core| {
+        let job = Job::dump(Purpose::Foreground, &core.context.settings);
+        begin_save(
+            &mut core.context,
             job,
             |_| (),
             move |core, ended| reply_saved(core, waiting, &ended),
@@ -90,38 +93,40 @@ fn reply_saved(core: &mut ServerCore, waiting: Waiting, ended: &Ended) {
     });
 }
 
-fn purpose_under_way(core: &ServerCore) -> Option<Purpose> {
-    let running = core.process.saves.running();
+fn purpose_under_way(context: &CoreContext) -> Option<Purpose> {
+    let running = context.process.saves.running();
     running.map(|running| running.purpose)
 }
 
-fn bgsave(context: &mut SessionContext<'_>, args: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
+fn bgsave(call: &mut Call<'_>, args: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
     let is_patient = match args.len() {
         1 => false,
         2 if args.is(1, "schedule") => true,
         _ => return Err(CommandError::SYNTAX),
     };
-    let waiting = context.waiting;
+    let waiting = call.waiting;
     let in_exec = matches!(waiting, Waiting::Piece(..));
-    match purpose_under_way(context.core) {
+    match purpose_under_way(&call.core.context) {
         Some(Purpose::Background | Purpose::Replicas) => return Err(UNDER_WAY),
         Some(Purpose::Rewrite) if !is_patient && !in_exec => return Err(OTHER_UNDER_WAY),
         Some(Purpose::Rewrite) => {}
         _ if in_exec => {}
         _ => {
-            context.core.when_free(move |core| begin(core, waiting));
+            call.core
+                .context
+                .when_free(move |core| begin(&mut core.context, waiting));
             return Ok(Answered::Later);
         }
     }
-    context.core.process.saves.schedule();
+    call.core.context.process.saves.schedule();
     reply.simple("Background saving scheduled");
     Ok(Answered::Now)
 }
 
 /// Starts a snapshot and replies as soon as its point in time is fixed. Writes that the client sends after the reply are not
 /// included.
-fn begin(core: &mut ServerCore, waiting: Waiting) {
-    core.save_in_background(move |core| {
+fn begin(context: &mut CoreContext, waiting: Waiting) {
+    save_in_background(context, move |core| {
         core.reply_to(waiting, |_, reply| {
             reply.simple("Background saving started");
             Ok(())

@@ -1,5 +1,10 @@
 //! WAITAOF: waits until the client's writes are synced to append-only files, here and on replicas.
 
+use crate::aof::state::Phase;
+use crate::commands::call::{Answered, Call, Handler};
+use crate::core::waiting::Waiting;
+use crate::log::copy_waits::{NO_FILE, Wanted, known_copies, wait_for_copies};
+use crate::replication::replica::following::ReplicationRole;
 use engine::command::args::Args;
 use engine::command::error::CommandError;
 use engine::command::flags::{Acl, Flags};
@@ -7,12 +12,6 @@ use engine::command::number::integer;
 use engine::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Run};
 use engine::command::timeout::millis;
 use engine::resp::reply::ReplyWriter;
-
-use crate::aof::state::Phase;
-use crate::commands::context::{Answered, Handler, SessionContext};
-use crate::core::waiting::Waiting;
-use crate::log::copy_waits::{NO_FILE, Wanted};
-use crate::replication::replica::following::ReplicationRole;
 
 /// WAITAOF numlocal numreplicas timeout
 pub(super) const WAITAOF: Command = Command {
@@ -48,7 +47,7 @@ const ON_REPLICA: CommandError = CommandError::new(
 );
 
 fn wait_aof(
-    context: &mut SessionContext<'_>,
+    call: &mut Call<'_>,
     args: &Args<'_>,
     reply: &mut ReplyWriter<'_>,
 ) -> Result<Answered, CommandError> {
@@ -60,18 +59,18 @@ fn wait_aof(
     let replicas = replicas.and_then(|number| u64::try_from(number).ok());
     let replicas = replicas.ok_or(REPLICAS_RANGE)?;
     let patience = millis(args.at(3))?;
-    let (core, connection) = (&mut *context.core, &mut *context.connection);
-    if core.process.replication.following.role() != ReplicationRole::Primary {
+    let (core, connection) = (&mut *call.core, &mut *call.connection);
+    if core.context.process.replication.following.role() != ReplicationRole::Primary {
         return Err(ON_REPLICA);
     }
-    if local && core.process.append_only.phase() == Phase::Off {
+    if local && core.context.process.append_only.phase() == Phase::Off {
         return Err(NO_FILE);
     }
     let wanted = Wanted { local, replicas };
-    let found = match context.waiting {
-        Waiting::Client(_) => core.wait_for_copies(connection, wanted, patience),
+    let found = match call.waiting {
+        Waiting::Client(_) => wait_for_copies(core, connection, wanted, patience),
         // Within a transaction or script the command returns the current numbers without waiting.
-        _ => Some(core.known_copies(connection)),
+        _ => Some(known_copies(&core.context, connection)),
     };
     Ok(match found {
         Some(found) => {

@@ -8,7 +8,7 @@ use engine::command::spec::{Argument, ArgumentKind, Arity, Command, Docs};
 use engine::resp::reply::ReplyWriter;
 
 use super::{BASE, row};
-use crate::commands::context::{Answered, Handler, SessionContext};
+use crate::commands::call::{Answered, Call, Handler};
 use crate::commands::row::container;
 use crate::pubsub::Kind;
 
@@ -129,73 +129,47 @@ const LINES: &[&str] = &[
 
 type Outcome = Result<Answered, CommandError>;
 
-fn help(_: &mut SessionContext<'_>, _: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Outcome {
+fn help(_: &mut Call<'_>, _: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Outcome {
     write_help::help("PUBSUB", LINES, reply);
     Ok(Answered::Now)
 }
 
-fn channels(
-    context: &mut SessionContext<'_>,
-    args: &Args<'_>,
-    reply: &mut ReplyWriter<'_>,
-) -> Outcome {
-    list(context, args, reply, Kind::Channel)
+fn channels(call: &mut Call<'_>, args: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Outcome {
+    list(call, args, reply, Kind::Channel)
 }
 
-fn shard_channels(
-    context: &mut SessionContext<'_>,
-    args: &Args<'_>,
-    reply: &mut ReplyWriter<'_>,
-) -> Outcome {
-    list(context, args, reply, Kind::ShardChannel)
+fn shard_channels(call: &mut Call<'_>, args: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Outcome {
+    list(call, args, reply, Kind::ShardChannel)
 }
 
-fn numsub(
-    context: &mut SessionContext<'_>,
-    args: &Args<'_>,
-    reply: &mut ReplyWriter<'_>,
-) -> Outcome {
-    count(context, args, reply, Kind::Channel)
+fn numsub(call: &mut Call<'_>, args: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Outcome {
+    count(call, args, reply, Kind::Channel)
 }
 
-fn shard_numsub(
-    context: &mut SessionContext<'_>,
-    args: &Args<'_>,
-    reply: &mut ReplyWriter<'_>,
-) -> Outcome {
-    count(context, args, reply, Kind::ShardChannel)
+fn shard_numsub(call: &mut Call<'_>, args: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Outcome {
+    count(call, args, reply, Kind::ShardChannel)
 }
 
-fn numpat(context: &mut SessionContext<'_>, _: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Outcome {
-    reply.count(context.core.process.directory.len(Kind::Pattern));
+fn numpat(call: &mut Call<'_>, _: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Outcome {
+    reply.count(call.core.context.process.directory.len(Kind::Pattern));
     Ok(Answered::Now)
 }
 
-fn list(
-    context: &mut SessionContext<'_>,
-    args: &Args<'_>,
-    reply: &mut ReplyWriter<'_>,
-    kind: Kind,
-) -> Outcome {
+fn list(call: &mut Call<'_>, args: &Args<'_>, reply: &mut ReplyWriter<'_>, kind: Kind) -> Outcome {
     if args.len() > 3 {
         return Err(CommandError::subcommand_syntax("PUBSUB", args.at(1)));
     }
-    let names = context.core.process.directory.list(kind, args.get(2));
+    let names = call.core.context.process.directory.list(kind, args.get(2));
     reply.array(names.len());
     names.iter().for_each(|name| reply.bulk(name));
     Ok(Answered::Now)
 }
 
-fn count(
-    context: &mut SessionContext<'_>,
-    args: &Args<'_>,
-    reply: &mut ReplyWriter<'_>,
-    kind: Kind,
-) -> Outcome {
+fn count(call: &mut Call<'_>, args: &Args<'_>, reply: &mut ReplyWriter<'_>, kind: Kind) -> Outcome {
     reply.array((args.len() - 2) * 2);
     for name in args.iter().skip(2) {
         reply.bulk(name);
-        reply.count(context.core.process.directory.count(kind, name));
+        reply.count(call.core.context.process.directory.count(kind, name));
     }
     Ok(Answered::Now)
 }

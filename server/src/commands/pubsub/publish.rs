@@ -9,7 +9,7 @@ use engine::effect::readers::Reader;
 use engine::resp::reply::ReplyWriter;
 
 use super::{BASE, row};
-use crate::commands::context::{Answered, Handler, SessionContext};
+use crate::commands::call::{Answered, Call, Handler};
 use crate::commands::sentinel;
 use crate::core::waiting::Waiting;
 use crate::pubsub::Scope;
@@ -52,27 +52,27 @@ pub(super) const SPUBLISH: Command = Command {
 };
 
 fn publish(
-    context: &mut SessionContext<'_>,
+    call: &mut Call<'_>,
     args: &Args<'_>,
     reply: &mut ReplyWriter<'_>,
 ) -> Result<Answered, CommandError> {
-    if context.core.tasks.sentinel.is_some() {
+    if call.core.sentinel.is_some() {
         // Other Sentinels send their hello messages by this command.
-        return sentinel::ask(context, args, reply);
+        return sentinel::ask(call, args, reply);
     }
-    Ok(say(context, args, reply, Scope::Global))
+    Ok(say(call, args, reply, Scope::Global))
 }
 
 fn spublish(
-    context: &mut SessionContext<'_>,
+    call: &mut Call<'_>,
     args: &Args<'_>,
     reply: &mut ReplyWriter<'_>,
 ) -> Result<Answered, CommandError> {
-    Ok(say(context, args, reply, Scope::Shard))
+    Ok(say(call, args, reply, Scope::Shard))
 }
 
 fn say(
-    context: &mut SessionContext<'_>,
+    call: &mut Call<'_>,
     args: &Args<'_>,
     reply: &mut ReplyWriter<'_>,
     scope: Scope,
@@ -82,19 +82,23 @@ fn say(
         channel: args.at(1).into(),
         payload: args.at(2).into(),
     };
-    let connection = &mut *context.connection;
+    let connection = &mut *call.connection;
     let is_kept_from_replicas = matches!(
-        context.waiting,
+        call.waiting,
         Waiting::Script(_, readers) if !readers.has(Reader::Replicas)
     );
-    match &context.core.process.cluster {
+    match &call.core.context.process.cluster {
         // The bus reaches the replicas, too.
         Some(bus) => bus.publish(args.at(1), args.at(2), scope == Scope::Shard),
         None if is_kept_from_replicas => {}
         None => {
-            context.core.engine.log_message(connection.db, args);
+            call.core.context.engine.log_message(connection.db, args);
         }
     }
-    reply.count(context.core.publish(Some(connection), message));
+    reply.count(
+        call.core
+            .pubsub
+            .publish(&mut call.core.context, Some(connection), message),
+    );
     Answered::Now
 }

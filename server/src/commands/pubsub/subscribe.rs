@@ -8,7 +8,7 @@ use engine::command::spec::{Argument, ArgumentKind, Arity, Command, Docs};
 use engine::resp::reply::ReplyWriter;
 
 use super::{BASE, row};
-use crate::commands::context::{Answered, Handler, SessionContext};
+use crate::commands::call::{Answered, Call, Handler};
 use crate::pubsub::Kind;
 
 const SHARD_FLAGS: Flags = BASE.union(Flags::NOSCRIPT);
@@ -21,7 +21,7 @@ const NAMES: &[KeySpec] = &[KeySpec::range(1, -1, 1, KeyFlags::NOT_KEY)];
 /// SUBSCRIBE channel [channel ..]
 pub(super) const SUBSCRIBE: Command = row(
     "subscribe",
-    &Handler(|context, args, reply| begin(context, args, reply, Kind::Channel, b"subscribe")),
+    &Handler(|call, args, reply| begin(call, args, reply, Kind::Channel, b"subscribe")),
     Arity::AtLeast(2),
     FLAGS,
     Docs::new(
@@ -36,7 +36,7 @@ pub(super) const SUBSCRIBE: Command = row(
 /// UNSUBSCRIBE [channel ..]
 pub(super) const UNSUBSCRIBE: Command = row(
     "unsubscribe",
-    &Handler(|context, args, reply| end(context, args, reply, Kind::Channel, b"unsubscribe")),
+    &Handler(|call, args, reply| end(call, args, reply, Kind::Channel, b"unsubscribe")),
     Arity::AtLeast(1),
     FLAGS,
     Docs::new(
@@ -51,7 +51,7 @@ pub(super) const UNSUBSCRIBE: Command = row(
 /// PSUBSCRIBE pattern [pattern ..]
 pub(super) const PSUBSCRIBE: Command = row(
     "psubscribe",
-    &Handler(|context, args, reply| begin(context, args, reply, Kind::Pattern, b"psubscribe")),
+    &Handler(|call, args, reply| begin(call, args, reply, Kind::Pattern, b"psubscribe")),
     Arity::AtLeast(2),
     FLAGS,
     Docs::new(
@@ -66,7 +66,7 @@ pub(super) const PSUBSCRIBE: Command = row(
 /// PUNSUBSCRIBE [pattern ..]
 pub(super) const PUNSUBSCRIBE: Command = row(
     "punsubscribe",
-    &Handler(|context, args, reply| end(context, args, reply, Kind::Pattern, b"punsubscribe")),
+    &Handler(|call, args, reply| end(call, args, reply, Kind::Pattern, b"punsubscribe")),
     Arity::AtLeast(1),
     FLAGS,
     Docs::new(
@@ -83,9 +83,7 @@ pub(super) const SSUBSCRIBE: Command = Command {
     keys: NAMES,
     ..row(
         "ssubscribe",
-        &Handler(|context, args, reply| {
-            begin(context, args, reply, Kind::ShardChannel, b"ssubscribe")
-        }),
+        &Handler(|call, args, reply| begin(call, args, reply, Kind::ShardChannel, b"ssubscribe")),
         Arity::AtLeast(2),
         SHARD_FLAGS,
         Docs::new(
@@ -103,9 +101,7 @@ pub(super) const SUNSUBSCRIBE: Command = Command {
     keys: NAMES,
     ..row(
         "sunsubscribe",
-        &Handler(|context, args, reply| {
-            end(context, args, reply, Kind::ShardChannel, b"sunsubscribe")
-        }),
+        &Handler(|call, args, reply| end(call, args, reply, Kind::ShardChannel, b"sunsubscribe")),
         Arity::AtLeast(1),
         SHARD_FLAGS,
         Docs::new(
@@ -123,19 +119,22 @@ type Outcome = Result<Answered, CommandError>;
 
 /// Subscribes to each channel or pattern.
 fn begin(
-    context: &mut SessionContext<'_>,
+    call: &mut Call<'_>,
     args: &Args<'_>,
     reply: Reply<'_, '_>,
     kind: Kind,
     word: &[u8],
 ) -> Outcome {
-    if kind == Kind::ShardChannel && context.connection.transaction.is_running() {
+    if kind == Kind::ShardChannel && call.connection.transaction.is_running() {
         return Err(CommandError::new(
             "ERR SSUBSCRIBE isn't allowed for a DENY BLOCKING client",
         ));
     }
     for name in args.iter().skip(1) {
-        let count = context.core.subscribe(context.connection, kind, name);
+        let count = call
+            .core
+            .pubsub
+            .subscribe(&mut call.core.context, call.connection, kind, name);
         confirm(reply, word, Some(name), count);
     }
     Ok(Answered::Unmuted)
@@ -143,7 +142,7 @@ fn begin(
 
 /// Unsubscribes from the given channels or patterns, or from all if none is given.
 fn end(
-    context: &mut SessionContext<'_>,
+    call: &mut Call<'_>,
     args: &Args<'_>,
     reply: Reply<'_, '_>,
     kind: Kind,
@@ -151,18 +150,24 @@ fn end(
 ) -> Outcome {
     if args.len() > 1 {
         for name in args.iter().skip(1) {
-            let count = context.core.unsubscribe(context.connection, kind, name);
+            let count =
+                call.core
+                    .pubsub
+                    .unsubscribe(&mut call.core.context, call.connection, kind, name);
             confirm(reply, word, Some(name), count);
         }
         return Ok(Answered::Unmuted);
     }
-    let names = context.connection.pubsub.list(kind);
+    let names = call.connection.pubsub.list(kind);
     if names.is_empty() {
-        let count = context.connection.pubsub.confirmed_count(kind);
+        let count = call.connection.pubsub.confirmed_count(kind);
         confirm(reply, word, None, count);
     }
     for name in names {
-        let count = context.core.unsubscribe(context.connection, kind, &name);
+        let count =
+            call.core
+                .pubsub
+                .unsubscribe(&mut call.core.context, call.connection, kind, &name);
         confirm(reply, word, Some(&name), count);
     }
     Ok(Answered::Unmuted)

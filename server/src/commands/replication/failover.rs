@@ -1,5 +1,9 @@
 //! FAILOVER: hands the role of the primary over to a replica.
 
+use super::FLAGS;
+use crate::commands::call::{Answered, Call, Handler};
+use crate::commands::row::row;
+use crate::replication::failover::{abort_failover_for, begin_failover};
 use engine::command::args::Args;
 use engine::command::error::CommandError;
 use engine::command::flags::Flags;
@@ -8,10 +12,6 @@ use engine::command::spec::{Argument, ArgumentKind, Arity, Command, Docs};
 use engine::resp::reply::ReplyWriter;
 use engine::time::SteadyMillis;
 use replication::failover::{Order, Target};
-
-use super::FLAGS;
-use crate::commands::context::{Answered, Handler, SessionContext};
-use crate::commands::row::row;
 
 /// FAILOVER [TO host port [FORCE]] [ABORT] [TIMEOUT milliseconds]
 pub(super) const FAILOVER: Command = row(
@@ -51,18 +51,18 @@ enum Request {
 }
 
 fn failover(
-    context: &mut SessionContext<'_>,
+    call: &mut Call<'_>,
     args: &Args<'_>,
     _: &mut ReplyWriter<'_>,
 ) -> Result<Answered, CommandError> {
-    if context.core.settings.cluster.enabled {
+    if call.core.context.settings.cluster.enabled {
         return Err(CommandError::new(
             "ERR FAILOVER not allowed in cluster mode. Use CLUSTER FAILOVER command instead.",
         ));
     }
-    match read(args, context.core.steady)? {
-        Request::Begin(order) => context.core.begin_failover(order, context.waiting),
-        Request::Abort => context.core.abort_failover_for(context.waiting),
+    match read(args, call.core.context.steady)? {
+        Request::Begin(order) => begin_failover(&mut call.core.context, order, call.waiting),
+        Request::Abort => abort_failover_for(&mut call.core.context, call.waiting),
     }
     Ok(Answered::Later)
 }

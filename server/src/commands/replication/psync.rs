@@ -1,6 +1,15 @@
 //! PSYNC and SYNC: a replica requests data. The data is not sent as a reply, see `replication/primary/`. With the option
 //! FAILOVER, the sender is the current primary, which hands over to this server and becomes its replica.
 
+use super::FLAGS;
+use crate::commands::call::{Answered, Call, Handler};
+use crate::commands::row::row;
+use crate::core::ServerCore;
+use crate::replication::members::on_primary::admit_member;
+use crate::replication::replica::drain_old_primary::await_stream_end;
+use crate::replication::replica::following::ReplicationRole;
+use crate::replication::replica::role::change_role_then;
+use crate::sessions::Connection;
 use engine::command::args::Args;
 use engine::command::error::CommandError;
 use engine::command::flags::Flags;
@@ -9,13 +18,6 @@ use engine::command::spec::{Argument, ArgumentKind, Arity, Command, Docs};
 use engine::resp::reply::ReplyWriter;
 use replication::primary::ResyncRequest;
 use replication::{ReplicationId, ReplicationOffset};
-
-use super::FLAGS;
-use crate::commands::context::{Answered, Handler, SessionContext};
-use crate::commands::row::row;
-use crate::core::ServerCore;
-use crate::replication::replica::following::ReplicationRole;
-use crate::sessions::Connection;
 
 const SYNC_FLAGS: Flags = FLAGS.union(Flags::NO_ASYNC_LOADING).union(Flags::NO_MULTI);
 
@@ -53,40 +55,40 @@ pub(super) const SYNC: Command = row(
 
 type Done = Result<Answered, CommandError>;
 
-fn psync(context: &mut SessionContext<'_>, args: &Args<'_>, _: &mut ReplyWriter<'_>) -> Done {
+fn psync(call: &mut Call<'_>, args: &Args<'_>, _: &mut ReplyWriter<'_>) -> Done {
     let number = integer(args.at(2)).map_err(|_| {
-        let replica = ip(context.connection);
+        let replica = ip(call.connection);
         tracing::warn!("Replica {replica} asks for synchronization but with a wrong offset");
         CommandError::new("ERR value is not an integer or out of range")
     })?;
     let history = ReplicationId::parse(args.at(1));
     let offset = ReplicationOffset::before_byte(number).unwrap_or_default();
     let request = history.map(|history| ResyncRequest { history, offset });
-    if args.is(3, "failover") && !context.connection.is_replica() {
+    if args.is(3, "failover") && !call.connection.is_replica() {
         let name = String::from_utf8_lossy(args.at(1));
         tracing::warn!("Failover request received for replid {name}.");
-        return take_over(context, request);
+        return take_over(call, request);
     }
-    begin(context.core, context.connection, request, false)
+    begin(call.core, call.connection, request, false)
 }
 
-fn sync(context: &mut SessionContext<'_>, _: &Args<'_>, _: &mut ReplyWriter<'_>) -> Done {
-    begin(context.core, context.connection, None, true)
+fn sync(call: &mut Call<'_>, _: &Args<'_>, _: &mut ReplyWriter<'_>) -> Done {
+    begin(call.core, call.connection, None, true)
 }
 
 const NO_LINK: CommandError =
     CommandError::new("NOMASTERLINK Can't SYNC while not connected with my master");
 
 /// Handles PSYNC with FAILOVER: this replica becomes the primary, and the sender its replica.
-fn take_over(context: &mut SessionContext<'_>, request: Option<ResyncRequest>) -> Done {
-    let state = &context.core.process.replication;
+fn take_over(call: &mut Call<'_>, request: Option<ResyncRequest>) -> Done {
+    let state = &call.core.context.process.replication;
     if !state.following.is_replica() {
         // The first reply may have been lost with its connection. The repeated request has to be accepted, or else there would
         // be two primaries.
         let is_asked_again = request
             .is_some_and(|request| state.history().is_former(&request.history, request.offset));
         if is_asked_again {
-            return begin(context.core, context.connection, request, false);
+            return begin(call.core, call.connection, request, false);
         }
         return Err(CommandError::new(
             "ERR PSYNC FAILOVER can't be sent to a master.",
@@ -100,27 +102,27 @@ fn take_over(context: &mut SessionContext<'_>, request: Option<ResyncRequest>) -
     };
     // INFO shows the new role before the sender is a replica. A Sentinel then ends the connections of normal clients, and a Redis
     // that loses this one stays a primary.
-    context.connection.replication.note_handover();
-    let (id, conn) = (context.connection.id, context.connection.conn);
-    let from = format!("failover id={id} addr={}", context.connection.socket.peer);
+    call.connection.replication.note_handover();
+    let (id, conn) = (call.connection.id, call.connection.conn);
+    let from = format!("failover id={id} addr={}", call.connection.socket.peer);
     let then = move |core: &mut ServerCore, waiting| {
         // The replication stream that follows is no reply, but replies to earlier requests have to be sent before it.
         core.reply_to(waiting, |_, _| Ok(()));
-        let Some(mut connection) = core.connections.take(conn) else {
+        let Some(mut connection) = core.context.connections.take(conn) else {
             return;
         };
         if let Err(error) = begin(core, &mut connection, Some(request), false) {
             let mut reply = ReplyWriter::new(&mut connection.out.tail, connection.protocol);
             reply.error(error.line());
-            core.mark(&mut connection);
+            core.context.mark(&mut connection);
         }
-        core.connections.put(connection);
+        core.context.connections.put(connection);
     };
-    let waiting = context.waiting;
-    context.core.await_stream_end(request.offset, move |core| {
+    let waiting = call.waiting;
+    await_stream_end(&mut call.core.context, request.offset, move |core| {
         // The sender may have disconnected and given up the failover meanwhile. Then it is still the primary.
-        if core.connections.get(conn).is_some() {
-            core.turn_and(None, from.clone(), waiting, then);
+        if core.context.connections.get(conn).is_some() {
+            change_role_then(&mut core.context, None, from.clone(), waiting, then);
         }
     });
     Ok(Answered::Later)
@@ -135,12 +137,12 @@ fn begin(
     if connection.is_replica() {
         return Ok(Answered::Nothing);
     }
-    if core.process.replication.failover().is_under_way() {
+    if core.context.process.replication.failover().is_under_way() {
         return Err(CommandError::new(
             "NOMASTERLINK Can't SYNC while failing over",
         ));
     }
-    if core.process.replication.following.role() == ReplicationRole::Disconnected {
+    if core.context.process.replication.following.role() == ReplicationRole::Disconnected {
         return Err(NO_LINK);
     }
     if !connection.pipeline.is_idle() || !connection.out.is_empty() {
@@ -154,7 +156,7 @@ fn begin(
     if introduction.ip.is_empty() {
         introduction.ip = peer;
     }
-    core.admit_member(connection, request)?;
+    admit_member(core, connection, request)?;
     Ok(Answered::Nothing)
 }
 

@@ -1,5 +1,10 @@
 //! REPLCONF: a replica sends its settings before it requests data, and its offset afterwards.
 
+use super::FLAGS;
+use crate::commands::call::{Answered, Call, Handler};
+use crate::commands::row::row;
+use crate::replication::members::on_primary::greet_member;
+use crate::replication::primary::delivery::replica_acknowledges;
 use engine::command::args::Args;
 use engine::command::error::CommandError;
 use engine::command::flags::Flags;
@@ -9,10 +14,6 @@ use engine::resp::reply::ReplyWriter;
 use replication::ReplicationOffset;
 use replication::primary::{Content, Introduction};
 use replication::restart::Holding;
-
-use super::FLAGS;
-use crate::commands::context::{Answered, Handler, SessionContext};
-use crate::commands::row::row;
 
 /// REPLCONF option value ..
 pub(super) const REPLCONF: Command = row(
@@ -38,7 +39,7 @@ const LONGEST_ADDRESS: usize = 255;
 const NOT_A_NUMBER: CommandError = CommandError::new("ERR value is not an integer or out of range");
 
 fn replconf(
-    context: &mut SessionContext<'_>,
+    call: &mut Call<'_>,
     args: &Args<'_>,
     reply: &mut ReplyWriter<'_>,
 ) -> Result<Answered, CommandError> {
@@ -46,24 +47,24 @@ fn replconf(
         return Err(CommandError::SYNTAX);
     }
     if args.is(1, "ack") {
-        acknowledge(context, args);
+        acknowledge(call, args);
         return Ok(Answered::Nothing);
     }
     if args.is(1, "getack") {
         // GETACK has a meaning only within the replication stream that a replica receives.
         return Ok(Answered::Nothing);
     }
-    if args.is(1, "member") && args.len() == 3 && !context.connection.is_replica() {
+    if args.is(1, "member") && args.len() == 3 && !call.connection.is_replica() {
         let text = std::str::from_utf8(args.at(2)).ok();
         let hello = text.and_then(|text| text.parse().ok());
         let hello = hello.ok_or(CommandError::SYNTAX)?;
-        match context.core.greet_member(context.connection, hello)? {
+        match greet_member(&mut call.core.context, call.connection, hello)? {
             Some(welcome) => reply.simple(&format!("MEMBER {welcome}")),
             None => reply.ok(),
         }
         return Ok(Answered::Now);
     }
-    let introduction = context.connection.replication.introduction();
+    let introduction = call.connection.replication.introduction();
     for at in (1..args.len()).step_by(2) {
         introduce(introduction, args, at)?;
     }
@@ -128,18 +129,16 @@ fn content(words: &[u8]) -> Result<Content, CommandError> {
 }
 
 /// Handles REPLCONF ACK offset [FACK offset], which has no reply.
-fn acknowledge(context: &mut SessionContext<'_>, args: &Args<'_>) {
+fn acknowledge(call: &mut Call<'_>, args: &Args<'_>) {
     let offset = |at: usize| {
         let number = integer(args.get(at)?).ok()?;
         u64::try_from(number).ok().map(ReplicationOffset)
     };
-    if !context.connection.is_replica() {
+    if !call.connection.is_replica() {
         return;
     }
     let durable = if args.is(3, "fack") { offset(4) } else { None };
     if let Some(received) = offset(2) {
-        context
-            .core
-            .replica_acknowledges(context.connection, received, durable);
+        replica_acknowledges(&mut call.core.context, call.connection, received, durable);
     }
 }

@@ -1,5 +1,9 @@
 //! WAIT: waits until replicas have acknowledged the client's writes.
 
+use crate::commands::call::{Answered, Call, Handler};
+use crate::commands::row::row;
+use crate::core::waiting::Waiting;
+use crate::replication::primary::wait::{count_acknowledged, wait_for_replicas};
 use engine::command::args::Args;
 use engine::command::error::CommandError;
 use engine::command::flags::{Acl, Flags};
@@ -7,10 +11,6 @@ use engine::command::number::integer;
 use engine::command::spec::{Argument, ArgumentKind, Arity, Command, Docs};
 use engine::resp::reply::ReplyWriter;
 use engine::time::SteadyMillis;
-
-use crate::commands::context::{Answered, Handler, SessionContext};
-use crate::commands::row::row;
-use crate::core::waiting::Waiting;
 
 /// WAIT replicas milliseconds
 pub(super) const WAIT: Command = Command {
@@ -40,27 +40,27 @@ const ON_REPLICA: CommandError = CommandError::new(
 );
 
 fn wait(
-    context: &mut SessionContext<'_>,
+    call: &mut Call<'_>,
     args: &Args<'_>,
     reply: &mut ReplyWriter<'_>,
 ) -> Result<Answered, CommandError> {
     let wanted = integer(args.at(1))
         .map_err(|_| CommandError::new("ERR value is not an integer or out of range"))?;
-    let deadline = deadline(context.core.steady, args.at(2))?;
-    if context.core.process.replication.following.is_replica() {
+    let deadline = deadline(call.core.context.steady, args.at(2))?;
+    if call.core.context.process.replication.following.is_replica() {
         return Err(ON_REPLICA);
     }
-    let (core, connection) = (&mut *context.core, &mut *context.connection);
+    let (core, connection) = (&mut *call.core, &mut *call.connection);
     let wanted = usize::try_from(wanted).unwrap_or(0);
-    let count = match context.waiting {
-        Waiting::Client(_) => core.wait_for_replicas(connection, wanted, deadline),
+    let count = match call.waiting {
+        Waiting::Client(_) => wait_for_replicas(core, connection, wanted, deadline),
         // Within a transaction or script the command can't wait and returns the current number. Writes of the same transaction
         // are not acknowledged by then.
         _ => Some(
             connection
                 .replication
                 .written()
-                .map_or(0, |written| core.count_acknowledged(written)),
+                .map_or(0, |written| count_acknowledged(&core.context, written)),
         ),
     };
     Ok(match count {

@@ -1,5 +1,13 @@
 //! FUNCTION: manages libraries of functions.
 
+use super::script::end_busy;
+use crate::commands::call::{Answered, Call};
+use crate::core::waiting::Waiting;
+use crate::scripting::busy::Origin;
+use crate::scripting::library::Library;
+use crate::scripting::library_change::LibraryChange;
+use crate::scripting::library_changes::change_libraries;
+use crate::scripting::script::FLAG_NAMES;
 use engine::command::args::{Args, OwnedArgs};
 use engine::command::error::{CommandError, printed};
 use engine::command::help::help;
@@ -10,21 +18,13 @@ use engine::shard::context::ShardContext;
 use persistence::rdb::format::Version;
 use persistence::rdb::functions_payload;
 
-use super::script::end_busy;
-use crate::commands::context::{Answered, SessionContext};
-use crate::core::waiting::Waiting;
-use crate::scripting::busy::Origin;
-use crate::scripting::library::Library;
-use crate::scripting::library_change::LibraryChange;
-use crate::scripting::script::FLAG_NAMES;
-
 type Done = Result<Answered, CommandError>;
-type Context<'c, 's> = &'c mut SessionContext<'s>;
+type Context<'c, 's> = &'c mut Call<'s>;
 
 /// FUNCTION LOAD, DELETE, FLUSH and RESTORE. The change is applied under all locks, so that it has a definite position in the
 /// log.
-pub(super) fn change(context: Context<'_, '_>, args: &Args<'_>, _: &mut ReplyWriter<'_>) -> Done {
-    if matches!(context.waiting, Waiting::Script(..)) {
+pub(super) fn change(call: Context<'_, '_>, args: &Args<'_>, _: &mut ReplyWriter<'_>) -> Done {
+    if matches!(call.waiting, Waiting::Script(..)) {
         return Err(CommandError::new(
             "ERR This Redis command is not allowed from script",
         ));
@@ -34,27 +34,32 @@ pub(super) fn change(context: Context<'_, '_>, args: &Args<'_>, _: &mut ReplyWri
     let Some(change) = change else {
         return Err(CommandError::subcommand_syntax("FUNCTION", args.at(1)));
     };
-    let (db, waiting) = (context.connection.db, context.waiting);
-    context
-        .core
-        .change_libraries(change, db, OwnedArgs::copy(args), waiting);
+    let (db, waiting) = (call.connection.db, call.waiting);
+    change_libraries(
+        &mut call.core.context,
+        change,
+        db,
+        OwnedArgs::copy(args),
+        waiting,
+    );
     Ok(Answered::Later)
 }
 
-pub(super) fn dump(context: Context<'_, '_>, _: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
-    let libraries = context.core.process.libraries.list();
+pub(super) fn dump(call: Context<'_, '_>, _: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
+    let libraries = call.core.context.process.libraries.list();
     let sources = libraries.iter().map(|library| &library.source[..]);
-    let version = Version(context.core.settings.snapshot.rdb_version).where_fields_expire(false);
+    let version =
+        Version(call.core.context.settings.snapshot.rdb_version).where_fields_expire(false);
     reply.bulk(&functions_payload::dump(sources, version));
     Ok(Answered::Now)
 }
 
-pub(super) fn kill(context: Context<'_, '_>, _: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
-    end_busy(context, Origin::Function, reply)
+pub(super) fn kill(call: Context<'_, '_>, _: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
+    end_busy(call, Origin::Function, reply)
 }
 
-pub(super) fn stats(context: Context<'_, '_>, _: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
-    let process = &context.core.process;
+pub(super) fn stats(call: Context<'_, '_>, _: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
+    let process = &call.core.context.process;
     reply.map(2);
     reply.bulk(b"running_script");
     match process.busy.running() {
@@ -83,7 +88,7 @@ pub(super) fn stats(context: Context<'_, '_>, _: &Args<'_>, reply: &mut ReplyWri
     Ok(Answered::Now)
 }
 
-pub(super) fn list(context: Context<'_, '_>, args: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
+pub(super) fn list(call: Context<'_, '_>, args: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
     let (mut pattern, mut has_code) = (None, false);
     let mut at = 2;
     while at < args.len() {
@@ -100,7 +105,7 @@ pub(super) fn list(context: Context<'_, '_>, args: &Args<'_>, reply: &mut ReplyW
         }
         at += 1;
     }
-    let mut libraries = context.core.process.libraries.list();
+    let mut libraries = call.core.context.process.libraries.list();
     libraries.retain(|library| {
         pattern.is_none_or(|pattern| glob::matches(pattern, &library.name, glob::Case::Ignore))
     });

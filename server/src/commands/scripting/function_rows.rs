@@ -1,6 +1,6 @@
 //! Table rows of FUNCTION. The handlers are in [`super::function`].
 
-use crate::commands::context::Handler;
+use crate::commands::call::Handler;
 use engine::command::flags::{Acl, Flags};
 use engine::command::help::help_row;
 use engine::command::spec::{Argument, ArgumentKind, Arity, Command, Docs};

@@ -6,7 +6,7 @@ mod function;
 mod function_rows;
 mod script;
 
-use crate::commands::context::Handler;
+use crate::commands::call::Handler;
 use engine::command::args::Args;
 use engine::command::error::CommandError;
 use engine::command::flags::{Acl, Flags};

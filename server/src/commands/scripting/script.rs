@@ -9,7 +9,7 @@ use engine::resp::reply::ReplyWriter;
 use engine::shard::context::ShardContext;
 
 use super::{FLUSH_MODE, check_flush_mode, row};
-use crate::commands::context::{Answered, Handler, SessionContext};
+use crate::commands::call::{Answered, Call, Handler};
 use crate::commands::row::container;
 use crate::scripting::busy::Killed;
 use crate::scripting::busy::Origin;
@@ -122,7 +122,7 @@ const LOAD: Command = Command {
 
 type Done = Result<Answered, CommandError>;
 
-fn debug(_: &mut SessionContext<'_>, args: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
+fn debug(_: &mut Call<'_>, args: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
     if !args.is(2, "no") {
         return Err(CommandError::new(
             "ERR the script debugger is not part of this server",
@@ -132,8 +132,8 @@ fn debug(_: &mut SessionContext<'_>, args: &Args<'_>, reply: &mut ReplyWriter<'_
     Ok(Answered::Now)
 }
 
-fn exists(context: &mut SessionContext<'_>, args: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
-    let scripts = &context.core.process.scripts;
+fn exists(call: &mut Call<'_>, args: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
+    let scripts = &call.core.context.process.scripts;
     reply.array(args.len() - 2);
     for name in args.skip(2).iter() {
         let is_known = Sha::parse(name).is_some_and(|sha| scripts.get(sha).is_some());
@@ -142,10 +142,10 @@ fn exists(context: &mut SessionContext<'_>, args: &Args<'_>, reply: &mut ReplyWr
     Ok(Answered::Now)
 }
 
-fn flush(context: &mut SessionContext<'_>, args: &Args<'_>, _: &mut ReplyWriter<'_>) -> Done {
+fn flush(call: &mut Call<'_>, args: &Args<'_>, _: &mut ReplyWriter<'_>) -> Done {
     check_flush_mode(args, "ERR SCRIPT FLUSH only support SYNC|ASYNC option")?;
-    context.core.process.scripts.flush();
-    Ok(context.ask_all(
+    call.core.context.process.scripts.flush();
+    Ok(call.ask_all(
         |core| core.scripting.pool.borrow_mut().forget_machines(),
         |_, _, reply| {
             reply.ok();
@@ -154,25 +154,21 @@ fn flush(context: &mut SessionContext<'_>, args: &Args<'_>, _: &mut ReplyWriter<
     ))
 }
 
-fn load(context: &mut SessionContext<'_>, args: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
-    let sha = context.core.scripting.pool.borrow_mut().load(args.at(2))?;
+fn load(call: &mut Call<'_>, args: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
+    let sha = call.core.scripting.pool.borrow_mut().load(args.at(2))?;
     reply.bulk(sha.as_bytes());
     Ok(Answered::Now)
 }
 
-fn kill(context: &mut SessionContext<'_>, _: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
-    end_busy(context, Origin::Script, reply)
+fn kill(call: &mut Call<'_>, _: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
+    end_busy(call, Origin::Script, reply)
 }
 
 /// Terminates a slow script or function (SCRIPT KILL, FUNCTION KILL).
-pub(super) fn end_busy(
-    context: &mut SessionContext<'_>,
-    origin: Origin,
-    reply: &mut ReplyWriter<'_>,
-) -> Done {
+pub(super) fn end_busy(call: &mut Call<'_>, origin: Origin, reply: &mut ReplyWriter<'_>) -> Done {
     const UNKILLABLE: &str = "UNKILLABLE Sorry the script already executed write commands against the dataset. You can either \
         wait the script termination or kill the server in a hard way using the SHUTDOWN NOSAVE command.";
-    match context.core.process.busy.kill(origin) {
+    match call.core.context.process.busy.kill(origin) {
         Killed::Yes => {
             reply.ok();
             Ok(Answered::Now)

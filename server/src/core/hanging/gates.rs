@@ -6,7 +6,7 @@ use crate::sessions::gates::{Gate, Stop, When};
 /// Holds PING while another core hangs. It comes after the gate for slow scripts: while a script keeps a core busy, PING fails
 /// with BUSY, and Sentinel ends the script.
 pub(crate) const HANGING_CORE: Gate = Gate {
-    when: When::Core(|core| core.tasks.checks.hanging().is_some()),
+    when: When::Core(|core| core.checks.hanging().is_some()),
     check: |candidate| match candidate.row().name {
         "ping" => Err(Stop::Hold(Hold::HangingCore)),
         _ => Ok(()),

@@ -16,7 +16,10 @@ const OUTDATED: CommandError = CommandError::new(
 pub(crate) const REPLICAS_BEFORE_REPLY: Gate = Gate {
     when: When::Server(|_, settings| settings.replication.replicas_before_reply > 0),
     check: |candidate| {
-        let (members, row) = (&candidate.core.process.replication.members, candidate.row());
+        let (members, row) = (
+            &candidate.core.context.process.replication.members,
+            candidate.row(),
+        );
         if row.name == "ping" && members.is_outdated() {
             return Err(OUTDATED.into());
         }

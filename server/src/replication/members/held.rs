@@ -3,16 +3,19 @@
 //!
 //! Invariant: the output of a connection leaves in its order. So once some of it is held, all that follows is held, too.
 
-mod on_core;
-
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
-
+use super::reign::{Fate, ReignNumber};
+use crate::core::context::CoreContext;
+use crate::core::output::Output;
+use crate::replication::core_state::CoreReplication;
 use engine::order::LogPosition;
 use engine::time::SteadyMillis;
 use runtime::net::ConnId;
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-use super::reign::{Fate, ReignNumber};
-use crate::core::output::Output;
+/// Sent in place of the first unconfirmed reply. The connection is closed after it: the replies to a pipeline are held as
+/// bytes, so they can't be replaced one by one.
+const UNCONFIRMED: &[u8] = b"-UNCONFIRMED Too few replicas have confirmed the write. It may take effect or be lost, and so may \
+    later commands of this connection, which is closed.\r\n";
 
 /// Held output of one core.
 #[derive(Debug, Default)]
@@ -79,9 +82,104 @@ impl HeldReplies {
     }
 }
 
+impl CoreReplication {
+    /// True if the output of this tick has to pass [`Self::hold_unconfirmed`].
+    #[inline]
+    pub(crate) fn holds_output(&self, context: &CoreContext) -> bool {
+        waits_for_replicas(context) || !self.held.is_empty()
+    }
+
+    /// Takes the actions that wait for replicas out of `outputs`, and adds those that are decided by now. Returns the clients whose
+    /// replies have failed; their connections end.
+    pub(crate) fn hold_unconfirmed(
+        &mut self,
+        context: &mut CoreContext,
+        outputs: &mut Vec<Output>,
+    ) -> BTreeSet<ConnId> {
+        let told = context.process.append_only.progress.reach().told;
+        for output in std::mem::take(outputs) {
+            let conn = output.conn();
+            let reign = match output {
+                Output::Send(..) | Output::SendSpliced(..) | Output::CloseAfterSend(_) => {
+                    self.take_mark(context, conn)
+                }
+                Output::Close(_) | Output::PauseReceive(_) | Output::ResumeReceive(_) => None,
+            };
+            match reign {
+                None => outputs.push(output),
+                Some(reign) => self.held.push(Held {
+                    conn,
+                    output,
+                    reign,
+                    told,
+                    since: context.steady,
+                }),
+            }
+        }
+        let failed = self.release_confirmed(context, outputs);
+        for conn in &failed {
+            context.statistics.counts.unconfirmed_disconnections += 1;
+            outputs.push(Output::Send(*conn, UNCONFIRMED.to_vec()));
+            outputs.push(Output::CloseAfterSend(*conn));
+        }
+        failed
+    }
+
+    /// True if output of `conn` waits for replicas.
+    pub(crate) fn holds_for_replicas(&self, conn: ConnId) -> bool {
+        self.held.reign_of(conn).is_some()
+    }
+
+    /// Period whose replicas must confirm the next output of `conn`. The client stays marked while commands are unanswered.
+    fn take_mark(&mut self, context: &mut CoreContext, conn: ConnId) -> Option<ReignNumber> {
+        let mark = context.connections.get_mut(conn).and_then(|connection| {
+            let mark = &mut connection.replication.unconfirmed;
+            match connection.pipeline.is_idle() {
+                true => mark.take(),
+                false => *mark,
+            }
+        });
+        mark.or_else(|| self.held.reign_of(conn))
+    }
+
+    /// Adds confirmed output to `confirmed`. Returns the connections whose replies have failed.
+    fn release_confirmed(
+        &mut self,
+        context: &mut CoreContext,
+        confirmed: &mut Vec<Output>,
+    ) -> BTreeSet<ConnId> {
+        if self.held.is_empty() {
+            return BTreeSet::new();
+        }
+        let timeout = i64::from(context.settings.replication.replicas_before_reply_timeout);
+        let (me, now) = (context.me(), context.steady);
+        let mut state = context.process.replication.members.lock();
+        let fate = |held: &Held| {
+            let reign = state.reign.as_ref();
+            match reign.map_or(Fate::Failed, |it| it.fate(held.reign, held.told)) {
+                Fate::Open if now.0 - held.since.0 >= timeout => Fate::Failed,
+                fate => fate,
+            }
+        };
+
+        let failed = self.held.release(fate, |it| confirmed.push(it));
+        if !self.held.is_empty() {
+            state.waiting.insert(me);
+        }
+        failed
+    }
+}
+
+/// True if replies to writes wait for replicas while this server is a primary.
+#[inline]
+pub(crate) fn waits_for_replicas(context: &CoreContext) -> bool {
+    context.settings.replication.replicas_before_reply > 0
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::core::testing::{client, context};
 
     /// Holds one output for each connection. Its index is its content and its time.
     fn holding(conns: &[u64]) -> HeldReplies {
@@ -115,5 +213,24 @@ mod tests {
         assert!(held.reign_of(one).is_none() && held.reign_of(two).is_some());
         assert!(held.release(|_| Confirmed, drop).is_empty());
         assert!(held.is_empty() && held.reign_of(two).is_none());
+    }
+
+    #[test]
+    fn only_a_writer_loses_its_reply_when_the_primary_has_resigned() {
+        let (mut replication, context) = (CoreReplication::default(), &mut context());
+        let (mut writer, reader) = (client(context, 0), client(context, 1));
+        writer.replication.unconfirmed = Some(ReignNumber::MIN);
+        let (wrote, read) = (writer.conn, reader.conn);
+        context.connections.put(writer);
+        context.connections.put(reader);
+        let mut outputs = vec![Output::Send(wrote, vec![0]), Output::Send(read, vec![1])];
+        let failed = replication.hold_unconfirmed(context, &mut outputs);
+        assert_eq!(failed, BTreeSet::from([wrote]));
+        let expected = [
+            Output::Send(read, vec![1]),
+            Output::Send(wrote, UNCONFIRMED.to_vec()),
+            Output::CloseAfterSend(wrote),
+        ];
+        assert_eq!(outputs, expected);
     }
 }

@@ -8,8 +8,8 @@
 //! ```
 
 pub(crate) mod gates;
-pub(super) mod held;
-mod on_primary;
-mod on_replica;
+pub(crate) mod held;
+pub(crate) mod on_primary;
+pub(crate) mod on_replica;
 pub(crate) mod reign;
 pub mod shared;

@@ -3,15 +3,15 @@
 //! The first answer may be missing or old: a Sentinel may start slowly, and one that was set up anew names the first primary of the
 //! group until it hears of later ones. So the server keeps asking for a while, until a client or a Sentinel sets its role.
 
-use std::time::{Duration, Instant};
-
-use replication::restart::Standing;
-
 use super::{Inquiry, Login, Named, PAUSE, Peer, ask_all, is_here, shown};
 use crate::config::topic::replication::Primary;
 use crate::core::ServerCore;
+use crate::core::context::CoreContext;
 use crate::core::process::Process;
 use crate::core::waiting::Waiting;
+use crate::replication::replica::role::change_role;
+use replication::restart::Standing;
+use std::time::{Duration, Instant};
 
 /// Pause between two questions to the Sentinels.
 const PERIOD: Duration = Duration::from_millis(500);
@@ -21,14 +21,14 @@ const WATCH: Duration = Duration::from_secs(60);
 const RUN_ID_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Begins the corrections, after the data is loaded.
-pub(in crate::replication) fn begin(core: &mut ServerCore, mut inquiry: Inquiry) {
+pub(in crate::replication) fn begin(context: &mut CoreContext, mut inquiry: Inquiry) {
     inquiry.answered = Instant::now();
-    check_address(core, inquiry.role.clone());
-    ask_again(core, inquiry);
+    check_address(context, inquiry.role.clone());
+    ask_again(context, inquiry);
 }
 
-fn ask_again(core: &mut ServerCore, inquiry: Inquiry) {
-    let settings = core.settings.clone();
+fn ask_again(context: &mut CoreContext, inquiry: Inquiry) {
+    let settings = context.settings.clone();
     let work = move |_: &Process| {
         std::thread::sleep(PERIOD);
         let answer = ask_all(&inquiry.sentinels).ok();
@@ -39,14 +39,14 @@ fn ask_again(core: &mut ServerCore, inquiry: Inquiry) {
     };
     let then = |core: &mut ServerCore,
                 (mut inquiry, answer, is_own): (Inquiry, Option<Named>, bool)| {
-        let replication = &core.process.replication;
+        let replication = &core.context.process.replication;
         let is_overruled = replication.guard.is_ordered()
             || replication.failover().is_under_way()
-            || core.settings.replication.replicaof != inquiry.role;
+            || core.context.settings.replication.replicaof != inquiry.role;
         if let Some(named) = answer.filter(|_| !is_overruled) {
-            take_answer(core, &mut inquiry, named, is_own);
+            take_answer(&mut core.context, &mut inquiry, named, is_own);
         }
-        let replication = &core.process.replication;
+        let replication = &core.context.process.replication;
         let is_undecided = match replication.following.is_replica() {
             true => inquiry.is_primary_failing(),
             false => matches!(
@@ -56,18 +56,18 @@ fn ask_again(core: &mut ServerCore, inquiry: Inquiry) {
         };
         let is_early = inquiry.named.is_none() || inquiry.answered.elapsed() < WATCH;
         match !is_overruled && (is_early || is_undecided) {
-            true => ask_again(core, inquiry),
+            true => ask_again(&mut core.context, inquiry),
             false => replication.guard.record_answer(0, false),
         }
     };
-    if let Err(error) = core.on_thread(work, then) {
+    if let Err(error) = context.on_thread(work, then) {
         tracing::warn!("Can't ask the Sentinels again: {error}");
     }
 }
 
 /// `is_own` is true if the answer is news, and names this server.
-fn take_answer(core: &mut ServerCore, inquiry: &mut Inquiry, named: Named, is_own: bool) {
-    let guard = &core.process.replication.guard;
+fn take_answer(context: &mut CoreContext, inquiry: &mut Inquiry, named: Named, is_own: bool) {
+    let guard = &context.process.replication.guard;
     guard.record_answer(named.replicas, named.is_failing);
     let role = (!is_own).then(|| named.primary.clone());
     // A replica that has had a link is promoted by the Sentinels, or not at all.
@@ -76,8 +76,8 @@ fn take_answer(core: &mut ServerCore, inquiry: &mut Inquiry, named: Named, is_ow
         let (primary, group) = (shown(&named.primary), inquiry.group());
         tracing::info!("Sentinel names {primary} as the primary of {group}");
         inquiry.role.clone_from(&role);
-        change_role(core, role.clone());
-        check_address(core, role);
+        follow_named(context, role.clone());
+        check_address(context, role);
     }
     match &inquiry.named {
         Some(known) if known.epoch > named.epoch => return,
@@ -87,27 +87,27 @@ fn take_answer(core: &mut ServerCore, inquiry: &mut Inquiry, named: Named, is_ow
     inquiry.named = Some(named);
 }
 
-fn change_role(core: &mut ServerCore, primary: Option<Primary>) {
-    core.turn(primary, "sentinels".to_owned(), Waiting::NoReply);
+fn follow_named(context: &mut CoreContext, primary: Option<Primary>) {
+    change_role(context, primary, "sentinels".to_owned(), Waiting::NoReply);
 }
 
 /// Makes this server a primary if the address of its primary turns out to be its own.
-fn check_address(core: &mut ServerCore, primary: Option<Primary>) {
+fn check_address(context: &mut CoreContext, primary: Option<Primary>) {
     let Some(primary) = primary else { return };
-    let (login, asked) = (Login::of(&core.settings), primary.clone());
+    let (login, asked) = (Login::of(&context.settings), primary.clone());
     let work =
         move |process: &Process| run_id_of(&asked, &login).is_some_and(|id| id == process.run_id);
     let then = move |core: &mut ServerCore, is_own: bool| {
-        let follows = core.settings.replication.replicaof.as_ref() == Some(&primary);
+        let follows = core.context.settings.replication.replicaof.as_ref() == Some(&primary);
         if is_own && follows {
             tracing::info!(
                 "{} is this server, so it becomes the primary",
                 shown(&primary)
             );
-            change_role(core, None);
+            follow_named(&mut core.context, None);
         }
     };
-    if let Err(error) = core.on_thread(work, then) {
+    if let Err(error) = context.on_thread(work, then) {
         tracing::warn!("Can't check the address of the primary: {error}");
     }
 }

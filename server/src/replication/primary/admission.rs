@@ -1,18 +1,22 @@
 //! PSYNC and SYNC: a replica gets a partial resync, or waits for a snapshot. The core of its connection decides under the lock
 //! of [`Primary`]. Only the snapshot needs core 0.
 
+use super::catching_up::supply_older;
+use super::link::Supply;
+use crate::core::ServerCore;
+use crate::core::context::CoreContext;
+use crate::replication::core_state::CoreReplication;
+use crate::replication::members::on_primary::member_gone;
+use crate::sessions::Connection;
 use engine::order::ShardId;
 use replication::primary::{Refusal, ResyncRequest};
 use replication::{Backlog, Primary};
 
-use super::link::Supply;
-use crate::core::ServerCore;
-use crate::sessions::Connection;
-
-impl ServerCore {
+impl CoreReplication {
     /// Makes `connection` a replica. `request` has the history and offset of its data, if it requests a partial resync.
     pub(in crate::replication) fn admit_replica(
         &mut self,
+        context: &mut CoreContext,
         connection: &mut Connection,
         request: Option<ResyncRequest>,
     ) {
@@ -23,8 +27,8 @@ impl ServerCore {
         let (id, link) = (connection.replica_id(), connection.link());
         let name = introduction.name();
         tracing::info!("Replica {name} asks for synchronization");
-        let replica = Primary::newcomer(id, link, introduction.clone(), self.steady);
-        let state = &self.process.replication;
+        let replica = Primary::newcomer(id, link, introduction.clone(), context.steady);
+        let state = &context.process.replication;
         let mut primary = state.primary();
         let history = state.history().clone();
         let resumed =
@@ -65,33 +69,31 @@ impl ServerCore {
         drop(primary);
         let supply = match older.is_empty() {
             true => supply,
-            false => self.supply_older(id, older),
+            false => supply_older(context, id, older),
         };
         if let Some(link) = &mut connection.replication.replica {
             link.supply = supply;
         }
         connection.update_gates();
-        self.replication.supplied.push(connection.conn);
-        self.process.replication.announce(self.me());
-        self.count_good_replicas();
-        self.mark(connection);
+        self.supplied.push(connection.conn);
+        context.process.replication.announce(context.me());
+        count_good_replicas(context);
+        context.mark(connection);
         let keeper = std::iter::once(ShardId(0));
-        let look = |core: &mut ServerCore| core.check_full_sync();
-        self.tell(keeper, look);
+        let look = |core: &mut ServerCore| core.replication.check_full_sync(&mut core.context);
+        context.tell(keeper, look);
     }
 
     /// Removes a replica after its connection was closed by either side.
-    pub(crate) fn replica_gone(&mut self, connection: &mut Connection) {
+    pub(crate) fn replica_gone(&mut self, context: &mut CoreContext, connection: &mut Connection) {
         if !connection.is_replica() {
             return;
         }
-        self.replication
-            .supplied
-            .retain(|conn| *conn != connection.conn);
-        self.member_gone(connection);
-        let state = &self.process.replication;
+        self.supplied.retain(|conn| *conn != connection.conn);
+        member_gone(context, connection);
+        let state = &context.process.replication;
         let mut primary = state.primary();
-        let gone = primary.remove(connection.replica_id(), self.steady);
+        let gone = primary.remove(connection.replica_id(), context.steady);
         state.note(&primary);
         drop(primary);
         if let Some(replica) = gone {
@@ -100,16 +102,16 @@ impl ServerCore {
         }
         connection.replication.replica = None;
         connection.update_gates();
-        self.count_good_replicas();
+        count_good_replicas(context);
     }
+}
 
-    /// Updates the number of replicas that count for `min-replicas-to-write`.
-    pub(crate) fn count_good_replicas(&self) {
-        let lag = i64::from(self.settings.replication.min_replicas_max_lag);
-        let state = &self.process.replication;
-        let good = state.primary().good(lag, self.steady);
-        state.set_good(good);
-    }
+/// Updates the number of replicas that count for `min-replicas-to-write`.
+pub(crate) fn count_good_replicas(context: &CoreContext) {
+    let lag = i64::from(context.settings.replication.min_replicas_max_lag);
+    let state = &context.process.replication;
+    let good = state.primary().good(lag, context.steady);
+    state.set_good(good);
 }
 
 /// Logs the reason why a partial resync was refused.

@@ -3,14 +3,18 @@
 //! Invariant: the output buffer of a connection holds about one window of that data, so a slow replica costs little memory
 //! beside the shared backlog.
 
+use super::admission::count_good_replicas;
+use super::link::Supply;
+use super::pipe::Next;
+use super::wait::end_replica_waits;
+use crate::core::ServerCore;
+use crate::core::context::CoreContext;
+use crate::replication::core_state::CoreReplication;
+use crate::replication::members::on_primary::member_acknowledges;
+use crate::sessions::Connection;
 use engine::order::ShardId;
 use replication::ReplicationOffset;
 use replication::primary::{ReplicaId, Stage};
-
-use super::link::Supply;
-use super::pipe::Next;
-use crate::core::ServerCore;
-use crate::sessions::Connection;
 use runtime::net::ConnId;
 
 /// Bytes that may wait in the output buffer of a replica. Enough to fill a socket's buffer; each replica takes this much
@@ -25,186 +29,190 @@ enum Delivery {
     Broken,
 }
 
-impl ServerCore {
-    /// Sends new data to the replicas of this core. Called at the end of each tick.
-    pub(crate) fn supply_replicas(&mut self) {
-        self.replication.has_full_replica = false;
-        self.limit_replica_buffers();
-        if self.process.replication.take_news(self.me()) {
-            self.end_replica_waits();
-            for conn in self.replication.supplied.clone() {
-                self.supply(conn);
-            }
-        }
-    }
-
+impl CoreReplication {
     /// True if there may be new data for a replica of this core, or a new acknowledgement for a client that waits for one.
     #[inline]
-    pub fn has_news_of_replicas(&self) -> bool {
-        let is_concerned = !self.replication.supplied.is_empty()
-            || !self.replication.waits.is_empty()
-            || !self.replication.held.is_empty();
-        is_concerned && self.process.replication.has_news(self.me())
+    pub(crate) fn has_replica_events(&self, context: &CoreContext) -> bool {
+        let is_concerned =
+            !self.supplied.is_empty() || !self.waits.is_empty() || !self.held.is_empty();
+        is_concerned && context.process.replication.has_news(context.me())
     }
+}
 
-    /// Fills the output buffer of a replica up to its window.
-    pub(crate) fn supply(&mut self, conn: ConnId) {
-        let Some(mut connection) = self.connections.take(conn) else {
-            return;
+/// Sends new data to the replicas of this core. Called at the end of each tick.
+pub(crate) fn supply_replicas(core: &mut ServerCore) {
+    core.replication.has_full_replica = false;
+    core.replication.limit_replica_buffers(&mut core.context);
+    if core
+        .context
+        .process
+        .replication
+        .take_news(core.context.me())
+    {
+        end_replica_waits(core);
+        for conn in core.replication.supplied.clone() {
+            supply(core, conn);
+        }
+    }
+}
+
+/// Fills the output buffer of a replica up to its window.
+pub(crate) fn supply(core: &mut ServerCore, conn: ConnId) {
+    let Some(mut connection) = core.context.connections.take(conn) else {
+        return;
+    };
+    let before = connection.out.len();
+    let delivery = fill_replica(&mut core.context, &mut connection);
+    // The core must not sleep before the send is complete. The kernel reports that in the next turn at the earliest, even
+    // if the socket accepts all data at once.
+    core.replication.has_full_replica |= connection.owed() >= WINDOW;
+    if connection.out.len() > before {
+        core.context.mark(&mut connection);
+    }
+    core.context.connections.put(connection);
+    if matches!(delivery, Delivery::Broken) {
+        core.kill(conn);
+    }
+}
+
+fn fill_replica(context: &mut CoreContext, connection: &mut Connection) -> Delivery {
+    let id = connection.replica_id();
+    loop {
+        let room = WINDOW.saturating_sub(connection.owed());
+        let Some(link) = connection.replication.replica.as_mut().filter(|_| room > 0) else {
+            return Delivery::Enough;
         };
-        let before = connection.out.len();
-        let delivery = self.fill_replica(&mut connection);
-        // The core must not sleep before the send is complete. The kernel reports that in the next turn at the earliest, even
-        // if the socket accepts all data at once.
-        self.replication.has_full_replica |= connection.owed() >= WINDOW;
-        if connection.out.len() > before {
-            self.mark(&mut connection);
-        }
-        self.connections.put(connection);
-        if matches!(delivery, Delivery::Broken) {
-            self.kill(conn);
-        }
-    }
-
-    fn fill_replica(&mut self, connection: &mut Connection) -> Delivery {
-        let id = connection.replica_id();
-        loop {
-            let room = WINDOW.saturating_sub(connection.owed());
-            let Some(link) = connection.replication.replica.as_mut().filter(|_| room > 0) else {
-                return Delivery::Enough;
-            };
-            match &link.supply {
-                Supply::Unasked | Supply::Nothing => return Delivery::Enough,
-                Supply::Before(reader) => match reader.pipe.next(id) {
-                    Next::Chunk(bytes) => {
-                        connection.out.extend_from_slice(&bytes);
-                        self.statistics.counts.replica_bytes_sent += bytes.len() as u64;
-                        let mut primary = self.process.replication.primary();
-                        primary.note_progress(id, self.steady);
-                    }
-                    Next::Nothing => return Delivery::Enough,
-                    Next::Broken => return Delivery::Broken,
-                    Next::End => {
-                        let confirms = reader.pipe.needs_confirmation();
-                        link.supply = self.end_of_snapshot(id, confirms);
-                    }
-                },
-                Supply::Stream => {
-                    let state = &self.process.replication;
-                    let mut primary = state.primary();
-                    let slices = primary.take(id, room);
-                    state.note_excess(&primary);
-                    drop(primary);
-                    if slices.is_empty() {
-                        return Delivery::Enough;
-                    }
-                    for slice in slices {
-                        connection.out.extend_from_slice(slice.bytes());
-                        self.statistics.counts.replica_bytes_sent += slice.bytes().len() as u64;
-                    }
+        match &link.supply {
+            Supply::Unasked | Supply::Nothing => return Delivery::Enough,
+            Supply::Before(reader) => match reader.pipe.next(id) {
+                Next::Chunk(bytes) => {
+                    connection.out.extend_from_slice(&bytes);
+                    context.statistics.counts.replica_bytes_sent += bytes.len() as u64;
+                    let mut primary = context.process.replication.primary();
+                    primary.note_progress(id, context.steady);
+                }
+                Next::Nothing => return Delivery::Enough,
+                Next::Broken => return Delivery::Broken,
+                Next::End => {
+                    let confirms = reader.pipe.needs_confirmation();
+                    link.supply = end_of_snapshot(context, id, confirms);
+                }
+            },
+            Supply::Stream => {
+                let state = &context.process.replication;
+                let mut primary = state.primary();
+                let slices = primary.take(id, room);
+                state.note_excess(&primary);
+                drop(primary);
+                if slices.is_empty() {
+                    return Delivery::Enough;
+                }
+                for slice in slices {
+                    connection.out.extend_from_slice(slice.bytes());
+                    context.statistics.counts.replica_bytes_sent += slice.bytes().len() as u64;
                 }
             }
         }
     }
+}
 
-    fn end_of_snapshot(&self, id: ReplicaId, confirms: bool) -> Supply {
-        let mut primary = self.process.replication.primary();
-        let stage = primary.delivered(id, confirms, self.steady);
-        let replica = primary.replica(id);
-        let name = replica.map_or_else(String::new, |replica| replica.introduction.name());
-        match stage {
-            Some(Stage::Follows { .. }) => {
-                tracing::info!("Synchronization with replica {name} succeeded");
-                Supply::Stream
-            }
-            Some(Stage::Done) => {
-                tracing::info!(
-                    "RDB transfer completed, rdb only replica ({name}) should be disconnected asap"
-                );
-                Supply::Nothing
-            }
-            _ => {
-                tracing::info!(
-                    "Streamed replica {name} has its snapshot, waiting for REPLCONF ACK to enable streaming"
-                );
-                Supply::Nothing
-            }
+fn end_of_snapshot(context: &CoreContext, id: ReplicaId, confirms: bool) -> Supply {
+    let mut primary = context.process.replication.primary();
+    let stage = primary.delivered(id, confirms, context.steady);
+    let replica = primary.replica(id);
+    let name = replica.map_or_else(String::new, |replica| replica.introduction.name());
+    match stage {
+        Some(Stage::Follows { .. }) => {
+            tracing::info!("Synchronization with replica {name} succeeded");
+            Supply::Stream
         }
-    }
-
-    /// Handles REPLCONF ACK: the offset that the replica has applied, and the one that is durable there.
-    pub(crate) fn replica_acknowledges(
-        &mut self,
-        connection: &mut Connection,
-        offset: ReplicationOffset,
-        durable: Option<ReplicationOffset>,
-    ) {
-        let id = connection.replica_id();
-        let state = &self.process.replication;
-        let follows = state
-            .primary()
-            .acknowledge(id, offset, durable, self.steady);
-        if follows && let Some(link) = &mut connection.replication.replica {
+        Some(Stage::Done) => {
             tracing::info!(
-                "Synchronization with replica {} succeeded",
-                link.introduction.name()
+                "RDB transfer completed, rdb only replica ({name}) should be disconnected asap"
             );
-            link.supply = Supply::Stream;
-            state.announce(self.me());
+            Supply::Nothing
         }
-        for core in state.waiting_cores() {
-            state.announce(core);
-            self.process.wake(core);
-        }
-        self.member_acknowledges(connection, offset);
-        self.count_good_replicas();
-        let is_failing_over = self.process.replication.failover().is_under_way();
-        if is_failing_over || self.process.graceful_shutdown.is_under_way() {
-            let look = |core: &mut ServerCore| core.check_replica_progress();
-            let core_zero = std::iter::once(ShardId(0));
-            self.tell(core_zero, look);
+        _ => {
+            tracing::info!(
+                "Streamed replica {name} has its snapshot, waiting for REPLCONF ACK to enable streaming"
+            );
+            Supply::Nothing
         }
     }
+}
 
-    /// Continues with a replica after its socket has accepted data, once half of the window is free.
-    pub(crate) fn replica_has_room(&mut self, connection: &Connection) {
-        if connection.is_replica() && connection.output.unsent() < WINDOW / 2 {
-            self.process.replication.announce(self.me());
-        }
+/// Handles REPLCONF ACK: the offset that the replica has applied, and the one that is durable there.
+pub(crate) fn replica_acknowledges(
+    context: &mut CoreContext,
+    connection: &mut Connection,
+    offset: ReplicationOffset,
+    durable: Option<ReplicationOffset>,
+) {
+    let id = connection.replica_id();
+    let state = &context.process.replication;
+    let follows = state
+        .primary()
+        .acknowledge(id, offset, durable, context.steady);
+    if follows && let Some(link) = &mut connection.replication.replica {
+        tracing::info!(
+            "Synchronization with replica {} succeeded",
+            link.introduction.name()
+        );
+        link.supply = Supply::Stream;
+        state.announce(context.me());
     }
+    for core in state.waiting_cores() {
+        state.announce(core);
+        context.process.wake(core);
+    }
+    member_acknowledges(context, connection, offset);
+    count_good_replicas(context);
+    let is_failing_over = context.process.replication.failover().is_under_way();
+    if is_failing_over || context.process.graceful_shutdown.is_under_way() {
+        let look = |core: &mut ServerCore| core.check_replica_progress();
+        let core_zero = std::iter::once(ShardId(0));
+        context.tell(core_zero, look);
+    }
+}
 
-    /// Keeps up the connection to a replica that gets no data at present: sends an empty line, or restarts its timeout if it
-    /// shares a snapshot with slower replicas and waits for them.
-    pub(crate) fn show_life(&mut self, conn: ConnId) {
-        let Some(connection) = self.connections.get(conn) else {
-            return;
-        };
-        let has_all = connection.owed() == 0;
-        let id = connection.replica_id();
-        let stage = self
-            .process
-            .replication
-            .primary()
-            .replica(id)
-            .map(|it| it.stage);
-        match connection
-            .replication
-            .replica
-            .as_ref()
-            .map(|link| &link.supply)
-        {
-            // Between the snapshot and its acknowledgement, an empty line would count as a byte of the stream.
-            Some(Supply::Nothing) if matches!(stage, Some(Stage::Confirms { .. })) => {}
-            Some(Supply::Nothing) => {
-                self.visit(conn, None, |connection| {
-                    connection.out.extend_from_slice(b"\n")
-                });
-            }
-            Some(Supply::Before(reader)) if has_all && reader.pipe.is_waited_for(id) => {
-                let mut primary = self.process.replication.primary();
-                primary.note_patience(id, self.steady);
-            }
-            _ => {}
+/// Continues with a replica after its socket has accepted data, once half of the window is free.
+pub(crate) fn replica_has_room(context: &mut CoreContext, connection: &Connection) {
+    if connection.is_replica() && connection.output.unsent() < WINDOW / 2 {
+        context.process.replication.announce(context.me());
+    }
+}
+
+/// Keeps up the connection to a replica that gets no data at present: sends an empty line, or restarts its timeout if it
+/// shares a snapshot with slower replicas and waits for them.
+pub(super) fn keep_alive(context: &mut CoreContext, conn: ConnId) {
+    let Some(connection) = context.connections.get(conn) else {
+        return;
+    };
+    let has_all = connection.owed() == 0;
+    let id = connection.replica_id();
+    let stage = context
+        .process
+        .replication
+        .primary()
+        .replica(id)
+        .map(|it| it.stage);
+    match connection
+        .replication
+        .replica
+        .as_ref()
+        .map(|link| &link.supply)
+    {
+        // Between the snapshot and its acknowledgement, an empty line would count as a byte of the stream.
+        Some(Supply::Nothing) if matches!(stage, Some(Stage::Confirms { .. })) => {}
+        Some(Supply::Nothing) => {
+            context.with_connection(conn, None, |connection| {
+                connection.out.extend_from_slice(b"\n")
+            });
         }
+        Some(Supply::Before(reader)) if has_all && reader.pipe.is_waited_for(id) => {
+            let mut primary = context.process.replication.primary();
+            primary.note_patience(id, context.steady);
+        }
+        _ => {}
     }
 }

@@ -7,13 +7,25 @@
 //!
 //! Invariant: a replica receives the offset before the first byte of the snapshot.
 
-mod on_core;
-
-use super::pipe::Pipe;
-use replication::ReplicationOffset;
-use replication::primary::{Content, ReplicaId};
-use std::io::Read;
+use super::delivery::supply;
+use super::link::{Reader, Supply};
+use super::pipe::{Ending, Pipe, PipeWriter};
+use crate::aof::rewrite::may_snapshot;
+use crate::core::ServerCore;
+use crate::core::context::CoreContext;
+use crate::replication::core_state::CoreReplication;
+use crate::snapshot::job::{Destination, Ended, Job, Outcome, Purpose, record_from};
+use crate::snapshot::save::begin_save;
+use engine::effect::readers::Reader as LogReader;
+use engine::order::ShardId;
+use replication::primary::{Content, Link, Replica, ReplicaId};
+use replication::{Primary, ReplicationOffset};
+use runtime::net::ConnId;
+use std::io::{Read, Write};
 use std::sync::Arc;
+
+/// Bytes read from the file at once.
+const BLOCK: usize = 256 << 10;
 
 /// Destination of the snapshot.
 #[derive(Debug)]
@@ -49,4 +61,407 @@ pub struct FullSync {
     members: Vec<ReplicaId>,
     /// Offset at which the stream continues after the snapshot; None until the log has reached the mark.
     start: Option<ReplicationOffset>,
+}
+
+impl CoreReplication {
+    /// Starts a snapshot if replicas wait for one and none is in progress. Does nothing on other cores than core 0.
+    pub(crate) fn check_full_sync(&mut self, context: &mut CoreContext) {
+        let is_wanted = context.me() == ShardId(0) && context.process.replication.awaits_snapshot();
+        if !is_wanted {
+            return;
+        }
+        self.join_full_sync(context);
+        if self.full_sync.is_none() && may_snapshot(context) && is_full_sync_due(context) {
+            self.begin_full_sync(context);
+        }
+    }
+
+    fn begin_full_sync(&mut self, context: &mut CoreContext) {
+        let state = &context.process.replication;
+        let mut primary = state.primary();
+        let is_diskless = goes_to_sockets(context, &primary);
+        let content = primary.waited_content();
+        let wants = |replica: &Replica| replica.introduction.content == content;
+        let members = primary.waiting().filter(|(replica, _)| wants(replica));
+        let members: Vec<ReplicaId> = members.map(|(replica, _)| replica.id).collect();
+        for id in &members {
+            primary.begin_loading(*id, context.steady);
+        }
+        if primary.backlog().is_none() {
+            // Without a backlog the offset has not counted all writes, so the history needs a new replication ID.
+            let id = state.new_id();
+            state.history().begin_anew(id);
+        }
+        state.note(&primary);
+        drop(primary);
+        let target = if is_diskless {
+            "replicas sockets"
+        } else {
+            "disk"
+        };
+        tracing::info!("Starting BGSAVE for SYNC with target: {target}");
+        let mark = context.process.append_only.next_mark();
+        let (mut job, way) = match is_diskless {
+            true => job_to_sockets(context),
+            false => {
+                let job = Job::dump(Purpose::Background, &context.settings);
+                (job, Way::Disk(Stored::Not))
+            }
+        };
+        job.content = content;
+        job.at_cut = Some(record_from(mark, LogReader::Replicas));
+        let start = None;
+        self.full_sync = Some(FullSync {
+            mark,
+            way,
+            content,
+            members,
+            start,
+        });
+        let began = move |_: &mut ServerCore| {
+            let pid = std::process::id();
+            match is_diskless {
+                true => tracing::info!("Background RDB transfer started by pid {pid}"),
+                false => tracing::info!("Background saving started by pid {pid}"),
+            }
+        };
+        if !begin_save(context, job, began, |core, ended| {
+            core.replication.end_full_sync(&mut core.context, &ended)
+        }) {
+            self.postpone_full_sync(context);
+        }
+    }
+
+    /// Cancels a snapshot to a file if all replicas that it was made for have left.
+    pub(super) fn drop_unwanted_sync(&mut self, context: &mut CoreContext) {
+        let is_file = |sync: &&FullSync| matches!(sync.way, Way::Disk(Stored::Not));
+        let Some(sync) = self.full_sync.as_ref().filter(is_file) else {
+            return;
+        };
+        let primary = context.process.replication.primary();
+        let is_wanted = sync.members.iter().any(|id| primary.replica(*id).is_some());
+        // With save points configured, the file also counts as one of their snapshots.
+        if !is_wanted && context.settings.snapshot.save.0.is_empty() {
+            context
+                .process
+                .saves
+                .give_up(|it| it == Purpose::Background);
+        }
+    }
+
+    /// Lets the replicas wait again, because another snapshot started first.
+    fn postpone_full_sync(&mut self, context: &mut CoreContext) {
+        let Some(sync) = self.full_sync.take() else {
+            return;
+        };
+        let state = &context.process.replication;
+        let mut primary = state.primary();
+        for id in sync.members {
+            primary.wait_again(id, context.steady);
+        }
+        state.note(&primary);
+    }
+
+    /// Adds waiting replicas to the snapshot in progress, unless it is already being sent.
+    fn join_full_sync(&mut self, context: &mut CoreContext) {
+        let Some(sync) = &mut self.full_sync else {
+            return;
+        };
+        let state = &context.process.replication;
+        let mut primary = state.primary();
+        let is_open = match (&sync.way, sync.start) {
+            (_, None) => true,
+            // The replicas it was made for may have left, and the backlog may have dropped the bytes after the offset.
+            (Way::Disk(Stored::Not), Some(start)) => {
+                let backlog = primary.backlog();
+                backlog.is_some_and(|backlog| backlog.holds(start))
+            }
+            (Way::Disk(Stored::Whole(..)) | Way::Sockets { .. }, Some(_)) => false,
+        };
+        if !is_open {
+            return;
+        }
+        let is_diskless = matches!(sync.way, Way::Sockets { .. });
+        let content = sync.content;
+        let suits = |replica: &Replica| {
+            let introduction = &replica.introduction;
+            introduction.content == content && (!is_diskless || introduction.knows_eof)
+        };
+        let joining = primary.waiting().filter(|(replica, _)| suits(replica));
+        let joining: Vec<ReplicaId> = joining.map(|(replica, _)| replica.id).collect();
+        for id in &joining {
+            primary.begin_loading(*id, context.steady);
+        }
+        state.note(&primary);
+        drop(primary);
+        sync.members.extend(&joining);
+        if let Some(start) = sync.start {
+            tracing::info!("Waiting for end of BGSAVE for SYNC");
+            announce_full_sync(context, &joining, start);
+        }
+    }
+
+    /// True if `mark` is the position in the log at which the current snapshot was cut.
+    pub(crate) fn awaits_mark(&self, mark: u64) -> bool {
+        self.full_sync
+            .as_ref()
+            .is_some_and(|sync| sync.mark == mark)
+    }
+
+    /// True if a snapshot waits until core 0 reaches its mark in the log.
+    pub(crate) fn awaits_any_mark(&self) -> bool {
+        self.full_sync
+            .as_ref()
+            .is_some_and(|sync| sync.start.is_none())
+    }
+
+    /// Records the offset of the snapshot: the stream has reached the mark at which it was cut.
+    pub(super) fn reach_mark(&mut self, context: &mut CoreContext) {
+        let limit = context.settings.replication.backlog_size;
+        let state = &context.process.replication;
+        let start = {
+            let mut primary = state.primary();
+            let start = state.history().offset();
+            if primary.backlog().is_none() {
+                primary.open_backlog(start, limit);
+                self.heartbeat.begin(context.steady);
+            }
+            state.note(&primary);
+            start
+        };
+        let Some(sync) = &mut self.full_sync else {
+            return;
+        };
+        sync.start = Some(start);
+        let members = sync.members.clone();
+        announce_full_sync(context, &members, start);
+        self.send_snapshot(context);
+    }
+
+    /// Handles the end of writing the snapshot, successful or not.
+    fn end_full_sync(&mut self, context: &mut CoreContext, ended: &Ended) {
+        let Some(sync) = &mut self.full_sync else {
+            return;
+        };
+        let is_saved = ended.outcome == Outcome::Saved;
+        match &mut sync.way {
+            Way::Sockets { is_written, .. } => {
+                *is_written = true;
+                let primary = context.process.replication.primary();
+                let members = sync.members.iter();
+                let up = members.filter(|id| primary.replica(**id).is_some()).count();
+                drop(primary);
+                match is_saved {
+                    true => {
+                        tracing::info!(
+                            "Diskless rdb transfer, done reading from pipe, {up} replicas still up."
+                        );
+                        tracing::info!("Background RDB transfer terminated with success");
+                    }
+                    false if up > 0 => tracing::warn!("Background transfer error"),
+                    false => tracing::info!(
+                        "Diskless rdb transfer, last replica dropped, killing fork child."
+                    ),
+                }
+                match sync.start {
+                    // The readers of the pipe find its end, or the error.
+                    Some(_) => self.full_sync = None,
+                    None if is_saved => {}
+                    None => self.give_up_full_sync(context),
+                }
+            }
+            Way::Disk(stored) => {
+                let path = context.settings.snapshot.dbfilename.as_path();
+                let disk = &*context.process.disk;
+                let opened = disk
+                    .size(path)
+                    .and_then(|size| Ok((size, disk.open(path)?)));
+                match opened {
+                    Ok((size, file)) if is_saved => {
+                        if context.settings.deletes_sync_files() {
+                            // Replicas get the deleted file through its open handle.
+                            let _ = disk.remove(path);
+                        }
+                        *stored = Stored::Whole(size, file);
+                        self.send_snapshot(context);
+                    }
+                    _ => self.give_up_full_sync(context),
+                }
+            }
+        }
+    }
+
+    fn give_up_full_sync(&mut self, context: &mut CoreContext) {
+        tracing::warn!("SYNC failed. BGSAVE child returned an error");
+        let Some(sync) = self.full_sync.take() else {
+            return;
+        };
+        let primary = context.process.replication.primary();
+        let replicas = sync.members.iter().filter_map(|id| primary.replica(*id));
+        let links: Vec<Link> = replicas.map(|replica| replica.link).collect();
+        drop(primary);
+        for link in links {
+            at_replica(context, link, |core, conn| core.kill(conn));
+        }
+    }
+
+    /// Starts to send the snapshot, if its offset is known and its data is available.
+    fn send_snapshot(&mut self, context: &mut CoreContext) {
+        let is_ready = |sync: &mut FullSync| {
+            let is_there = !matches!(sync.way, Way::Disk(Stored::Not));
+            is_there && sync.start.is_some()
+        };
+        let Some(sync) = self.full_sync.take_if(is_ready) else {
+            return;
+        };
+        match sync.way {
+            Way::Sockets { pipe, is_written } => {
+                open_pipe(context, &sync.members, &pipe);
+                if !is_written {
+                    let way = Way::Sockets { pipe, is_written };
+                    self.full_sync = Some(FullSync { way, ..sync });
+                }
+            }
+            Way::Disk(Stored::Whole(size, file)) => {
+                let pipe = Arc::new(Pipe::new(context.process.clone(), Ending::Size(size)));
+                open_pipe(context, &sync.members, &pipe);
+                let copy = move |_: &_| copy_file(size, file, PipeWriter::new(pipe));
+                if let Err(error) = context.on_thread(copy, |_, ()| ()) {
+                    // The pipe is broken, so its readers' connections are closed.
+                    tracing::warn!("Can't start a thread: {error}");
+                }
+            }
+            Way::Disk(Stored::Not) => {}
+        }
+    }
+}
+
+/// True if enough replicas wait, one has waited for `repl-diskless-sync-delay`, or the snapshot goes to a file: replicas
+/// that come later can join it until it is complete.
+fn is_full_sync_due(context: &CoreContext) -> bool {
+    let wanted = &context.settings.replication;
+    let primary = context.process.replication.primary();
+    let Some(oldest) = primary.waiting().map(|(_, since)| since).min() else {
+        return false;
+    };
+    let count = primary.waiting().count();
+    let is_full = wanted.diskless_sync_max_replicas > 0
+        && count >= wanted.diskless_sync_max_replicas as usize;
+    let delay = i64::from(wanted.diskless_sync_delay) * 1000;
+    !goes_to_sockets(context, &primary) || is_full || context.steady.0 - oldest.0 >= delay
+}
+
+/// True if the snapshot is sent without a file. A partial one must be: a dump file is loaded at the next start, so it must
+/// hold all data.
+fn goes_to_sockets(context: &CoreContext, primary: &Primary) -> bool {
+    let is_partial = primary.waited_content() != Content::Everything;
+    let can = |replica: &Replica| replica.introduction.knows_eof;
+    let diskless = context.settings.replication.diskless_sync;
+    is_partial || diskless && primary.waiting().all(|(replica, _)| can(replica))
+}
+
+fn job_to_sockets(context: &CoreContext) -> (Job, Way) {
+    let mark = context.process.replication.new_id();
+    let pipe = Arc::new(Pipe::new(context.process.clone(), Ending::Mark(mark)));
+    let job = Job {
+        purpose: Purpose::Replicas,
+        destination: Destination::Replicas {
+            pipe: PipeWriter::new(pipe.clone()),
+            has_checksum: context.settings.snapshot.rdbchecksum,
+        },
+        content: Content::Everything,
+        at_cut: None,
+    };
+    let is_written = false;
+    (job, Way::Sockets { pipe, is_written })
+}
+
+/// Sends replicas the line +FULLRESYNC with the offset at which the stream continues after the snapshot.
+fn announce_full_sync(context: &mut CoreContext, members: &[ReplicaId], start: ReplicationOffset) {
+    let state = &context.process.replication;
+    let mut primary = state.primary();
+    let id = state.history().id();
+    let known = |replica: &ReplicaId| primary.start_known(*replica, start).cloned();
+    let replicas: Vec<_> = members.iter().filter_map(known).collect();
+    drop(primary);
+    let greeting = format!("+FULLRESYNC {id} {start}\r\n");
+    for replica in replicas {
+        // A replica that sent SYNC instead of PSYNC does not expect this line.
+        if !replica.introduction.is_mute {
+            let greeting = greeting.clone();
+            at_replica(context, replica.link, move |core, conn| {
+                let greet = |it: &mut crate::sessions::Connection| {
+                    it.out.extend_from_slice(greeting.as_bytes());
+                };
+                core.context.with_connection(conn, None, greet);
+            });
+        }
+    }
+}
+
+/// Runs `work` on the core of a replica, with its connection.
+pub(crate) fn at_replica(
+    context: &mut CoreContext,
+    link: Link,
+    work: impl Fn(&mut ServerCore, ConnId) + Clone + Send + 'static,
+) {
+    let conn = ConnId::from_bits(link.connection);
+    let core = std::iter::once(ShardId(link.core));
+    let task = move |core: &mut ServerCore| work(core, conn);
+    context.tell(core, task);
+}
+
+fn open_pipe(context: &mut CoreContext, members: &[ReplicaId], pipe: &Arc<Pipe>) {
+    let primary = context.process.replication.primary();
+    let replicas = members.iter().filter_map(|id| primary.replica(*id));
+    let readers: Vec<(ReplicaId, Link)> = replicas.map(|it| (it.id, it.link)).collect();
+    drop(primary);
+    pipe.open(readers.iter().map(|(id, link)| (*id, ShardId(link.core))));
+    for (id, link) in readers {
+        let pipe = pipe.clone();
+        at_replica(context, link, move |core, conn| {
+            let reader = Reader {
+                pipe: pipe.clone(),
+                id,
+            };
+            begin_snapshot(core, conn, reader);
+        });
+    }
+}
+
+/// Starts sending a snapshot to a replica of this core. If the replica has disconnected, dropping `reader` removes it from
+/// the pipe.
+fn begin_snapshot(core: &mut ServerCore, conn: ConnId, reader: Reader) {
+    if let Some(connection) = core.context.connections.get_mut(conn)
+        && connection.replica_id() == reader.id
+        && let Some(link) = &mut connection.replication.replica
+    {
+        link.supply = Supply::Before(reader);
+        supply(core, conn);
+    }
+}
+
+/// Sends a file to replicas. After an error the pipe is broken.
+fn copy_file(size: u64, file: Box<dyn Read + Send>, mut pipe: PipeWriter) {
+    let copy = || {
+        let mut block = vec![0; BLOCK];
+        let mut file = file.take(size);
+        let mut copied = 0;
+        loop {
+            let count = file.read(&mut block)?;
+            if count == 0 {
+                break;
+            }
+            copied += count as u64;
+            pipe.write_all(&block[..count])?;
+        }
+        match copied == size {
+            true => Ok(()),
+            false => Err(std::io::Error::from(std::io::ErrorKind::UnexpectedEof)),
+        }
+    };
+    let result = copy();
+    if let Err(error) = result.and_then(|()| pipe.finish()) {
+        tracing::warn!("Read error sending DB to replica: {error}");
+    }
 }

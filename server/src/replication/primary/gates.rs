@@ -44,5 +44,8 @@ fn refuse_replica(candidate: &mut Candidate<'_>) {
         candidate.connection.socket.peer
     );
     candidate.connection.hold = Hold::Closing;
-    candidate.core.act(Output::Close(candidate.connection.conn));
+    candidate
+        .core
+        .context
+        .act(Output::Close(candidate.connection.conn));
 }

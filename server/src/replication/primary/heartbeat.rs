@@ -1,9 +1,26 @@
 //! Periodic work of a primary for its replicas, on core 0: heartbeats, output limits, timeouts.
 
-mod on_core;
-
+use super::admission::count_good_replicas;
+use super::delivery::keep_alive;
+use super::feed::PING;
+use super::full_sync::at_replica;
+use crate::core::ServerCore;
+use crate::core::context::CoreContext;
+use crate::core::waiting::Waiting;
+use crate::log::shipping::merge_log;
+use crate::replication::core_state::CoreReplication;
+use crate::replication::members::held::waits_for_replicas;
+use crate::replication::members::on_primary::run_member_tasks;
+use engine::effect::readers::Reader;
+use engine::order::ShardId;
 use engine::time::SteadyMillis;
-use replication::primary::ReplicaId;
+use replication::primary::{Limit, LogStatus, ReplicaId, Stage};
+
+/// Milliseconds between two checks of the replicas.
+const PERIOD: i64 = 1000;
+
+/// Bytes of the stream after which the output buffer limits are checked without waiting for the periodic work.
+const MOST_UNCHECKED: usize = 1 << 20;
 
 /// Time of the last PING, and state of the checks of the replicas.
 #[derive(Debug, Default)]
@@ -21,4 +38,174 @@ impl Heartbeat {
     pub(super) fn begin(&mut self, now: SteadyMillis) {
         self.pinged = now;
     }
+}
+
+impl CoreReplication {
+    fn ping_replicas(&mut self, context: &mut CoreContext) {
+        // A replica passes on the PINGs of its primary, because offsets must be the same along the whole chain.
+        let is_own = !context.process.replication.following.is_replica();
+        let has_replicas = !context.process.replication.primary().replicas().is_empty();
+        // During a failover the target must acknowledge the whole stream, so the stream must not grow.
+        let is_still = context.process.replication.failover().is_under_way();
+        if is_own && has_replicas && !is_still {
+            self.feed(context, PING, LogStatus::NoData);
+        }
+    }
+
+    /// Counts bytes that were added to the stream.
+    pub(super) fn count_stream_bytes(&mut self, len: usize) {
+        self.heartbeat.unchecked += len;
+    }
+
+    /// Checks the output buffer limits if the stream has grown much. Fast writers add tens of megabytes between periodic checks.
+    #[inline]
+    pub(super) fn limit_replica_buffers(&mut self, context: &mut CoreContext) {
+        if self.heartbeat.unchecked >= MOST_UNCHECKED {
+            self.drop_overdue(context);
+        }
+    }
+
+    /// Disconnects replicas that lag by more than `client-output-buffer-limit replica`. Writers never wait for replicas.
+    fn drop_overdue(&mut self, context: &mut CoreContext) {
+        let wanted = context.settings.memory.client_output_buffer_limit.replica;
+        let backlog = context.settings.replication.backlog_size;
+        // Bytes within the size of the backlog are kept anyway, so a smaller limit would save no memory.
+        let least = |bytes: u64| if bytes == 0 { 0 } else { bytes.max(backlog) };
+        let limit = Limit {
+            hard: least(wanted.hard),
+            soft: least(wanted.soft),
+            soft_time: i64::from(wanted.soft_seconds) * 1000,
+        };
+        let mut overdue = context
+            .process
+            .replication
+            .primary()
+            .overdue(limit, context.steady);
+        let heartbeat = &mut self.heartbeat;
+        heartbeat.unchecked = 0;
+        let closing = std::mem::replace(&mut heartbeat.overdue, overdue.clone());
+        overdue.retain(|id| !closing.contains(id));
+        context.statistics.counts.output_buffer_limit_disconnections += overdue.len() as u64;
+        drop_replicas(context, &overdue, |name, _| {
+            tracing::warn!("Replica {name} closed for overcoming of output buffer limits.");
+        });
+    }
+}
+
+/// Does the periodic work for replicas. Does nothing on other cores than core 0.
+pub(crate) fn run_replica_tasks(core: &mut ServerCore) {
+    if core.context.me() != ShardId(0) {
+        return;
+    }
+    // Runs even without replicas: a failover or shutdown must not wait for one that has disconnected.
+    core.check_replica_progress();
+    run_member_tasks(core);
+    let context = &mut core.context;
+    crate::replication::restart::run_tasks(context);
+    if !context.process.replication.is_active() {
+        return;
+    }
+    core.replication.drop_unwanted_sync(context);
+    core.replication.check_full_sync(context);
+    core.replication.drop_overdue(context);
+    let period = i64::from(context.settings.replication.ping_replica_period) * 1000;
+    if context.steady.0 - core.replication.heartbeat.pinged.0 >= period {
+        core.replication.heartbeat.pinged = context.steady;
+        core.replication.ping_replicas(context);
+    }
+    if context.steady >= core.replication.heartbeat.next_look {
+        core.replication.heartbeat.next_look = SteadyMillis(context.steady.0 + PERIOD);
+        keep_waiting_alive(context);
+        drop_silent(context);
+        count_good_replicas(context);
+        forget_stream(context);
+    }
+}
+
+/// Keeps up the connections of replicas that wait for a snapshot or for its next part, as silence would count as a failure.
+/// Replicas that connected less than a period ago don't need this yet.
+fn keep_waiting_alive(context: &mut CoreContext) {
+    let primary = context.process.replication.primary();
+    let waits = primary
+        .replicas()
+        .iter()
+        .filter(|replica| match replica.stage {
+            Stage::Waits { since } => context.steady.0 - since.0 >= PERIOD,
+            Stage::Loads { .. } => true,
+            _ => false,
+        });
+    let links: Vec<_> = waits.map(|replica| replica.link).collect();
+    drop(primary);
+    for link in links {
+        at_replica(context, link, |core, conn| {
+            keep_alive(&mut core.context, conn)
+        });
+    }
+}
+
+fn drop_silent(context: &mut CoreContext) {
+    let timeout = i64::from(context.settings.replication.timeout) * 1000;
+    let silent = context
+        .process
+        .replication
+        .primary()
+        .silent(timeout, context.steady);
+    drop_replicas(context, &silent, |name, is_online| {
+        let what = if is_online {
+            "streaming sync"
+        } else {
+            "full sync"
+        };
+        tracing::warn!("Disconnecting timedout replica ({what}): {name}");
+    });
+}
+
+fn drop_replicas(context: &mut CoreContext, ids: &[ReplicaId], tell: impl Fn(&str, bool)) {
+    for id in ids {
+        let primary = context.process.replication.primary();
+        let Some(replica) = primary.replica(*id).cloned() else {
+            continue;
+        };
+        drop(primary);
+        tell(&replica.introduction.name(), replica.is_online());
+        at_replica(context, replica.link, |core, conn| core.kill(conn));
+    }
+}
+
+/// Frees the backlog after `repl-backlog-ttl` seconds without replicas.
+fn forget_stream(context: &mut CoreContext) {
+    let ttl = context.settings.replication.backlog_ttl;
+    let state = &context.process.replication;
+    // Without a backlog, writes would not count in the offset that members acknowledge.
+    if state.following.is_replica() || waits_for_replicas(context) {
+        return;
+    }
+    let mut primary = state.primary();
+    let since = primary.alone_since();
+    if ttl == 0 || since.is_none_or(|since| context.steady.0 - since.0 <= ttl * 1000) {
+        return;
+    }
+    tracing::info!("Replication backlog freed after {ttl} seconds without connected replicas.");
+    primary.drop_backlog();
+    let id = state.new_id();
+    state.history().begin_anew(id);
+    state.note(&primary);
+    drop(primary);
+    stop_stream(context);
+}
+
+/// Stops recording writes for replicas, on all cores.
+fn stop_stream(context: &mut CoreContext) {
+    let stop = |core: &mut ServerCore| {
+        core.log.ship_log(&mut core.context);
+        core.context
+            .engine
+            .shard()
+            .log
+            .set_reader(Reader::Replicas, false);
+    };
+    let cores = context.process.all_cores();
+    context.ask(cores, Waiting::NoReply, stop, |core, _, _: Vec<()>| {
+        merge_log(core);
+    });
 }

@@ -3,6 +3,7 @@
 pub mod admission;
 mod catching_up;
 pub mod delivery;
+pub mod feed;
 pub mod full_sync;
 pub(crate) mod gates;
 pub mod heartbeat;

@@ -11,17 +11,29 @@
 //!   until a snapshot has replaced the data.
 //! - For the commands applied, an expired key exists until the primary deletes it.
 
-mod on_core;
-
 use super::durable::Durable;
-use super::under_way::UnderWay;
-use crate::log::recorded::Refusal;
-use engine::command::args::OwnedArgs;
-use engine::command::table::CommandId;
+use super::link::replace_history;
+use super::under_way::{Tag, UnderWay};
+use crate::commands::listing::is_script;
+use crate::config::topic::replication::PropagationError;
+use crate::core::ServerCore;
+use crate::core::context::CoreContext;
+use crate::core::waiting::Waiting;
+use crate::log::recorded::{Admitted, Refusal, admit};
+use crate::replication::core_state::CoreReplication;
+use crate::replication::members::on_replica::learn_members;
+use crate::sessions::Connection;
+use engine::command::args::{Args, OwnedArgs};
+use engine::command::flags::Flags;
+use engine::command::spec::Run;
+use engine::command::table::{CommandId, table};
+use engine::order::ExecReply;
 use engine::order::block::Client;
-use engine::order::core::Queued;
+use engine::order::core::{Queued, Request, Submitted};
 use engine::shard::DbIndex;
-use replication::replica::Units;
+use engine::shard::context::Caller;
+use replication::replica::{Unit, Units};
+use runtime::net::{ConnId, PeerAddr};
 use std::collections::VecDeque;
 
 /// Connection number for the replies to applied units; no client has it. The place in the pipeline is a `Tag`, with the command
@@ -113,5 +125,322 @@ impl Applying {
     pub fn take_sent(&mut self) -> (Vec<u8>, bool) {
         let tells = std::mem::take(&mut self.tells) || self.is_member && !self.sent.is_empty();
         (std::mem::take(&mut self.sent), tells)
+    }
+}
+
+impl CoreReplication {
+    /// Handles the reply to a unit of the stream. `place` is the [`Tag`] of its request.
+    pub(crate) fn applied(&mut self, context: &mut CoreContext, place: u32, reply: &[u8]) {
+        let refusal = check_applied(context, Tag::from_bits(place).command.into(), reply);
+        self.end_unit(place, refusal);
+    }
+
+    /// Handles the replies to the commands of a transaction of the stream.
+    pub(crate) fn applied_pieces(
+        &mut self,
+        context: &mut CoreContext,
+        place: u32,
+        pieces: &[ExecReply],
+    ) {
+        let mut refusal = None;
+        for piece in pieces {
+            if let ExecReply::Reply(command, reply) = piece {
+                refusal = refusal.or(check_applied(context, command.index(), reply));
+            }
+        }
+        self.end_unit(place, refusal);
+    }
+
+    fn end_unit(&mut self, place: u32, refusal: Option<Refusal>) {
+        if let Some(followed) = &mut self.followed {
+            let applying = &mut followed.applying;
+            applying.under_way.end(Tag::from_bits(place));
+            applying.refusal = applying.refusal.take().or(refusal);
+        }
+    }
+}
+
+/// Submits the complete units that have arrived, up to the limit of [`UnderWay`].
+///
+/// # Errors
+/// The stream is malformed.
+pub(super) fn apply_units(core: &mut ServerCore, applying: &mut Applying) -> Result<(), String> {
+    loop {
+        let is_held = !apply_waiting(core, applying) || applying.under_way.is_full();
+        if is_held || applying.refusal.is_some() {
+            return Ok(());
+        }
+        let Applying {
+            units,
+            waiting,
+            under_way,
+            sent,
+            tells,
+            is_member,
+            last,
+            refusal,
+            durable,
+        } = applying;
+        let selected = units.db();
+        let next = units.take_next();
+        let next = next.map_err(|_| "Protocol error from the primary".to_owned())?;
+        let Some((unit, bytes)) = next else {
+            return Ok(());
+        };
+        let size = bytes.len();
+        let admitted = match unit {
+            Unit::Nothing => Ok(()),
+            Unit::Notice(notice) if *is_member => {
+                learn_members(&core.context, notice);
+                Ok(())
+            }
+            Unit::Asked | Unit::Notice(_) => {
+                *tells = true;
+                durable.request();
+                Ok(())
+            }
+            Unit::Command(db, words) => admit(&words, db, &core.context.engine.shard_ref().limits)
+                .map(|admitted| {
+                    let (id, words) = match &admitted {
+                        Admitted::Verbatim(id) => (*id, words),
+                        Admitted::Translated(id, words) => (*id, words.as_args()),
+                        Admitted::Nothing => return,
+                    };
+                    *last = Some(id);
+                    match runs_alone(id) {
+                        true => waiting.push_back(Step::Alone(id, db, OwnedArgs::copy(&words))),
+                        false => *refusal = submit_of_stream(core, under_way, db, id, &words, size),
+                    }
+                }),
+            Unit::Exec(queue) => plan_exec(&mut core.context, waiting, queue, size),
+        };
+        match admitted {
+            Ok(()) => sent.extend_from_slice(bytes),
+            Err(refused) => {
+                // Snapshots record the database at the offset, which is that before the unit.
+                units.select(selected);
+                log_failure(&mut core.context, &refused.command, refused.reason());
+                *refusal = Some(refused);
+            }
+        }
+    }
+}
+
+/// Submits all complete units that have arrived, without a limit, before the link ends.
+///
+/// # Errors
+/// The stream is malformed.
+pub(super) fn apply_rest(core: &mut ServerCore, applying: &mut Applying) -> Result<(), String> {
+    loop {
+        let (before, under_way) = (applying.units.waiting(), applying.under_way);
+        // No limit is needed: the caller then requests all locks, and so waits until these units have run.
+        applying.under_way = UnderWay::default();
+        let result = apply_units(core, applying);
+        applying.under_way.add(under_way);
+        result?;
+        if applying.units.waiting() == before {
+            return Ok(());
+        }
+    }
+}
+
+/// Submits the parts of units that waited for earlier ones. Returns false if one still has to wait.
+fn apply_waiting(core: &mut ServerCore, applying: &mut Applying) -> bool {
+    while let Some(step) = applying.waiting.pop_front() {
+        match step {
+            Step::Exec(queue, size) => {
+                let tag = Tag::new(exec(), size);
+                applying.under_way.begin(tag);
+                let request = stream_request(&core.context, tag, DbIndex(0));
+                core.context.engine.submit_exec(request, queue, None);
+            }
+            step if !applying.under_way.is_empty() => {
+                applying.waiting.push_front(step);
+                return false;
+            }
+            Step::Alone(id, db, args) if is_script(id) => {
+                let tag = Tag::new(id, 0);
+                applying.under_way.begin(tag);
+                let request = stream_request(&core.context, tag, db);
+                core.scripting.run_under_all_locks(
+                    &mut core.context,
+                    request,
+                    vec![queued(id, db, args)],
+                    false,
+                    None,
+                );
+            }
+            Step::Alone(id, db, args) => {
+                let refusal = answer_stream(core, id, db, &args);
+                applying.refusal = applying.refusal.take().or(refusal);
+            }
+        }
+    }
+    true
+}
+
+/// Splits a transaction of the stream: the commands that run on shards form one transaction, the others follow it.
+///
+/// # Errors
+/// One of its commands can't run here. None of them runs then.
+fn plan_exec(
+    context: &mut CoreContext,
+    waiting: &mut VecDeque<Step>,
+    queue: Vec<replication::replica::Queued>,
+    size: usize,
+) -> Result<(), Refusal> {
+    let (mut data, mut alone) = (Vec::new(), Vec::new());
+    for replication::replica::Queued { db, words } in queue {
+        let (id, words) = match admit(&words.as_args(), db, &context.engine.shard_ref().limits)? {
+            Admitted::Verbatim(id) => (id, words),
+            Admitted::Translated(id, words) => (id, words),
+            Admitted::Nothing => continue,
+        };
+        match runs_alone(id) {
+            true => alone.push(Step::Alone(id, db, words)),
+            false => data.push(queued(id, db, words)),
+        }
+    }
+    let commands = data.iter().filter_map(|queued| queued.command);
+    commands.for_each(|id| context.statistics.called(id));
+    if !data.is_empty() {
+        waiting.push_back(Step::Exec(data, size));
+    }
+    waiting.extend(alone);
+    Ok(())
+}
+
+/// Submits a command that runs on shards. Returns its refusal if it ran at once, and failed at a limit of this server.
+fn submit_of_stream(
+    core: &mut ServerCore,
+    under_way: &mut UnderWay,
+    db: DbIndex,
+    id: CommandId,
+    words: &Args<'_>,
+    size: usize,
+) -> Option<Refusal> {
+    let context = &mut core.context;
+    context.statistics.called(id);
+    let mut reply = Vec::new();
+    let tag = Tag::new(id, size);
+    under_way.begin(tag);
+    let request = stream_request(context, tag, db);
+    let queue = || vec![queued(id, db, OwnedArgs::copy(words))];
+    if may_wait(id) {
+        context.engine.submit_exec(request, queue(), None);
+        return None;
+    }
+    match context.engine.submit(request, id, words, &mut reply) {
+        Submitted::Done => {
+            under_way.end(tag);
+            return check_applied(context, id.index(), &reply);
+        }
+        Submitted::NeedsAllLocks | Submitted::NeedsKeyLocks => {
+            core.scripting
+                .run_under_all_locks(context, request, queue(), false, None);
+        }
+        Submitted::Pending | Submitted::Waiting(_) | Submitted::PendingAlone => {}
+    }
+    None
+}
+
+fn stream_request(context: &CoreContext, tag: Tag, db: DbIndex) -> Request {
+    let place = tag.to_bits();
+    Request {
+        client: Client {
+            connection: STREAM,
+            place,
+        },
+        caller: Caller::applying(),
+        db,
+        must_travel: true,
+        now: context.now,
+    }
+}
+
+/// Executes a command of the stream that runs outside shards, for example PUBLISH.
+fn answer_stream(
+    core: &mut ServerCore,
+    id: CommandId,
+    db: DbIndex,
+    args: &OwnedArgs,
+) -> Option<Refusal> {
+    let user = core.context.users.users.default_user().clone();
+    let nobody = ConnId::from_bits(STREAM);
+    let nowhere = || PeerAddr::Unix(std::path::Path::new("").into());
+    let (peer, local) = (nowhere(), nowhere());
+    let mut connection = Connection::new(
+        nobody,
+        core.context.me(),
+        0,
+        peer,
+        local,
+        core.context.steady,
+        user,
+    );
+    // These commands use no keys, so the stream may have selected a database that does not exist here.
+    if db.0 < core.context.settings.general.databases {
+        connection.db = db;
+    }
+    let mut reply = Vec::new();
+    let args = args.as_args();
+    core.call_session(&mut connection, id, &args, Waiting::NoReply, &mut reply);
+    check_applied(&mut core.context, id.index(), &reply)
+}
+
+/// Reports a reply that is an error. Returns a refusal if the command failed at a limit of this server.
+#[inline]
+fn check_applied(context: &mut CoreContext, command: usize, reply: &[u8]) -> Option<Refusal> {
+    let error = reply.strip_prefix(b"-")?;
+    let name = table()
+        .ids()
+        .nth(command)
+        .map_or("", |id| table().full_name(id));
+    log_failure(
+        context,
+        name,
+        &String::from_utf8_lossy(error.trim_ascii_end()),
+    );
+    let refusal = Refusal::after(name, error)?;
+    // The offset includes the command, so no server may take this data for a part of the primary's history.
+    replace_history(context, None);
+    Some(refusal)
+}
+
+/// Logs and counts that a command failed here which succeeded on the primary. Ends the process if
+/// `propagation-error-behavior` says so; as in Redis, not on a writable replica, whose clients may have caused the error.
+#[cold]
+fn log_failure(context: &mut CoreContext, name: &str, error: &str) {
+    tracing::warn!(
+        "== CRITICAL == This replica is sending an error to its master: '{error}' after processing the command '{name}'"
+    );
+    context.statistics.counts.unexpected_errors += 1;
+    let wanted = &context.settings.replication;
+    if wanted.read_only && wanted.propagation_error_behavior != PropagationError::Ignore {
+        tracing::warn!("The process ends, as propagation-error-behavior says");
+        std::process::exit(1);
+    }
+}
+
+/// Command under which a whole transaction is counted: EXEC.
+fn exec() -> CommandId {
+    table().top(b"exec").expect("EXEC is a command")
+}
+
+/// True if a command must wait until all earlier units have run.
+fn runs_alone(id: CommandId) -> bool {
+    matches!(table().row(id).run, Run::Session(_)) || is_script(id)
+}
+
+/// True if the command can block a client. Applied from the stream it must not block, so it runs as in a transaction.
+fn may_wait(id: CommandId) -> bool {
+    table().row(id).flags.contains(Flags::BLOCKING)
+}
+
+fn queued(id: CommandId, db: DbIndex, args: OwnedArgs) -> Queued {
+    Queued {
+        command: Some(id),
+        db,
+        args,
     }
 }

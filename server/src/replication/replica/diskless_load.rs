@@ -6,25 +6,26 @@
 //! Invariant: the staging areas are empty when a snapshot begins. The link requests no snapshot while another one is being
 //! loaded.
 
-use std::sync::Arc;
-
+use super::link::{replace_history, with_followed};
+use super::load::{follow_loaded, log_transfer, part_from_primary, restart_log};
+use super::store::Incoming;
+use crate::aof::rewrite::switch_log;
+use crate::aof::state::Phase;
+use crate::core::ServerCore;
+use crate::core::context::CoreContext;
+use crate::core::exclusive::NO_CLIENT;
+use crate::core::process::Process;
+use crate::core::waiting::Waiting;
+use crate::scripting::library::{Library, Restore};
+use crate::snapshot::load::{Brought, load_keys};
+use crate::snapshot::loading::{Began, Place};
 use engine::order::ShardTask;
 use engine::shard::Shard;
 use engine::shard::context::Caller;
 use persistence::snapshot::LoadFault;
 use persistence::snapshot::batch::Duplicates;
 use replication::replica::Known;
-
-use crate::aof::state::Phase;
-use crate::core::ServerCore;
-use crate::core::exclusive::NO_CLIENT;
-use crate::core::process::Process;
-use crate::core::waiting::Waiting;
-use crate::replication::replica::load::log_transfer;
-use crate::replication::replica::store::Incoming;
-use crate::scripting::library::{Library, Restore};
-use crate::snapshot::load::{Brought, load_keys};
-use crate::snapshot::loading::{Began, Place};
+use std::sync::Arc;
 
 /// Loaded snapshot, ready to replace the present data.
 struct Loaded {
@@ -32,101 +33,104 @@ struct Loaded {
     libraries: Vec<Arc<Library>>,
 }
 
-impl ServerCore {
-    /// Starts to load a snapshot that is arriving.
-    pub(super) fn load_beside(
-        &mut self,
-        attempt: u64,
-        known: Known,
-        size: Option<u64>,
-        incoming: Incoming,
-    ) {
-        log_transfer(size, "parser");
-        let serves = known.id == self.process.replication.history().id();
-        tracing::info!("MASTER <-> REPLICA sync: Loading DB in memory");
-        let began = Began::now(size.unwrap_or(0));
-        self.process.loading.begin(began, Place::Stage { serves });
-        let settings = Arc::clone(&self.settings);
-        let work = move |process: &Process| {
-            let size = size.unwrap_or(u64::MAX);
-            let source = incoming.reader(process);
-            let brought = load_keys(process, &settings, source, size, Duplicates::Replace)?;
-            let libraries = brought.libraries()?;
-            Ok(Loaded { brought, libraries })
-        };
-        let then = move |core: &mut ServerCore, result| core.loaded_beside(attempt, result);
-        if let Err(error) = self.on_thread(work, then) {
-            tracing::warn!("Can't start a thread: {error}");
-            self.clear_stages(attempt);
-        }
+/// Starts to load a snapshot that is arriving.
+pub(super) fn load_beside(
+    context: &mut CoreContext,
+    attempt: u64,
+    known: Known,
+    size: Option<u64>,
+    incoming: Incoming,
+) {
+    log_transfer(size, "parser");
+    let serves = known.id == context.process.replication.history().id();
+    tracing::info!("MASTER <-> REPLICA sync: Loading DB in memory");
+    let began = Began::now(size.unwrap_or(0));
+    context
+        .process
+        .loading
+        .begin(began, Place::Stage { serves });
+    let settings = Arc::clone(&context.settings);
+    let work = move |process: &Process| {
+        let size = size.unwrap_or(u64::MAX);
+        let source = incoming.reader(process);
+        let brought = load_keys(process, &settings, source, size, Duplicates::Replace)?;
+        let libraries = brought.libraries()?;
+        Ok(Loaded { brought, libraries })
+    };
+    let then = move |core: &mut ServerCore, result| loaded_beside(core, attempt, result);
+    if let Err(error) = context.on_thread(work, then) {
+        tracing::warn!("Can't start a thread: {error}");
+        clear_stages(context, attempt);
     }
+}
 
-    fn loaded_beside(&mut self, attempt: u64, result: Result<Loaded, LoadFault>) {
-        match result {
-            Ok(loaded) => self.take_stages(attempt, loaded),
-            Err(fault) => {
-                tracing::warn!("Internal error in RDB reading from the MASTER: {fault}");
-                self.with_followed(attempt, |_, followed| followed.note_load_fault(&fault));
-                self.clear_stages(attempt);
-            }
-        }
-    }
-
-    /// Drops the data loaded so far, and keeps the present data.
-    fn clear_stages(&mut self, attempt: u64) {
-        let clear = |core: &mut ServerCore| core.engine.shard().clear_stage();
-        let cores = self.process.all_cores();
-        self.ask(
-            cores,
-            Waiting::NoReply,
-            clear,
-            move |core, _, _: Vec<()>| {
-                core.process.loading.end();
-                core.with_followed(attempt, |core, followed| {
-                    followed.arriving = None;
-                    core.part_from_primary(followed, "The MASTER's data can't be loaded");
-                });
-            },
-        );
-    }
-
-    fn take_stages(&mut self, attempt: u64, loaded: Loaded) {
-        if self.process.append_only.phase() != Phase::Off {
-            // The log belongs to the old history. It restarts with a base file of the loaded data.
-            self.turn_log(false);
-        }
-        self.lock_everything(NO_CLIENT, Caller::default(), move |core, locks, _| {
-            let followed = core
-                .replication
-                .followed
-                .as_mut()
-                .filter(|it| it.attempt == attempt);
-            let Some(known) = followed.and_then(|followed| followed.arriving.take()) else {
-                // The link was closed or the role changed meanwhile, so this snapshot is obsolete.
-                return core.unlock_everything(
-                    locks,
-                    |_| None,
-                    move |core| {
-                        core.restart_log();
-                        core.clear_stages(attempt);
-                    },
-                );
-            };
-            let libraries = &core.process.libraries;
-            if let Err(error) = libraries.restore(loaded.libraries, Restore::Flush) {
-                tracing::warn!("Failed creating the functions library: {}", error.line());
-            }
-            core.replace_history(Some(known));
-            let take = |_| {
-                Some(ShardTask::new(|shard: &mut Shard, now| {
-                    shard.take_stage(now)
-                }))
-            };
-            core.unlock_everything(locks, take, move |core| {
-                core.process.loading.end();
-                core.restart_log();
-                core.follow_loaded(true, true, loaded.brought.position.db());
+fn loaded_beside(core: &mut ServerCore, attempt: u64, result: Result<Loaded, LoadFault>) {
+    match result {
+        Ok(loaded) => take_stages(&mut core.context, attempt, loaded),
+        Err(fault) => {
+            tracing::warn!("Internal error in RDB reading from the MASTER: {fault}");
+            with_followed(core, attempt, |_, followed| {
+                followed.note_load_fault(&fault)
             });
-        });
+            clear_stages(&mut core.context, attempt);
+        }
     }
+}
+
+/// Drops the data loaded so far, and keeps the present data.
+fn clear_stages(context: &mut CoreContext, attempt: u64) {
+    let clear = |core: &mut ServerCore| core.context.engine.shard().clear_stage();
+    let cores = context.process.all_cores();
+    context.ask(
+        cores,
+        Waiting::NoReply,
+        clear,
+        move |core, _, _: Vec<()>| {
+            core.context.process.loading.end();
+            with_followed(core, attempt, |core, followed| {
+                followed.arriving = None;
+                part_from_primary(core, followed, "The MASTER's data can't be loaded");
+            });
+        },
+    );
+}
+
+fn take_stages(context: &mut CoreContext, attempt: u64, loaded: Loaded) {
+    if context.process.append_only.phase() != Phase::Off {
+        // The log belongs to the old history. It restarts with a base file of the loaded data.
+        switch_log(context, false);
+    }
+    context.lock_everything(NO_CLIENT, Caller::default(), move |core, locks, _| {
+        let followed = core
+            .replication
+            .followed
+            .as_mut()
+            .filter(|it| it.attempt == attempt);
+        let Some(known) = followed.and_then(|followed| followed.arriving.take()) else {
+            // The link was closed or the role changed meanwhile, so this snapshot is obsolete.
+            return core.context.unlock_everything(
+                locks,
+                |_| None,
+                move |core| {
+                    restart_log(&mut core.context);
+                    clear_stages(&mut core.context, attempt);
+                },
+            );
+        };
+        let libraries = &core.context.process.libraries;
+        if let Err(error) = libraries.restore(loaded.libraries, Restore::Flush) {
+            tracing::warn!("Failed creating the functions library: {}", error.line());
+        }
+        replace_history(&mut core.context, Some(known));
+        let take = |_| {
+            Some(ShardTask::new(|shard: &mut Shard, now| {
+                shard.take_stage(now)
+            }))
+        };
+        core.context.unlock_everything(locks, take, move |core| {
+            core.context.process.loading.end();
+            restart_log(&mut core.context);
+            follow_loaded(core, true, true, loaded.brought.position.db());
+        });
+    });
 }

@@ -4,12 +4,13 @@
 //! transit. It accepts no more writes and sends its final offset with PSYNC FAILOVER. This replica waits until the stream
 //! reaches that offset, or until no more data arrives.
 
+use crate::core::ServerCore;
+use crate::core::context::CoreContext;
+use crate::replication::core_state::CoreReplication;
 use engine::order::ShardId;
 use engine::time::SteadyMillis;
 use replication::ReplicationOffset;
 use replication::replica::LinkState;
-
-use crate::core::ServerCore;
 
 /// Milliseconds without new data after which the missing bytes count as lost.
 const PATIENCE: i64 = 1000;
@@ -21,51 +22,52 @@ pub(crate) struct PendingTakeover {
     then: Box<dyn FnOnce(&mut ServerCore)>,
 }
 
-impl ServerCore {
-    /// Runs `then` on this core as soon as the stream of the current primary has reached the offset `up_to`, or has stopped.
-    pub(crate) fn await_stream_end(
-        &mut self,
-        up_to: ReplicationOffset,
-        then: impl Fn(&mut ServerCore) + Clone + Send + 'static,
-    ) {
-        let here = self.me();
-        let listen = move |core: &mut ServerCore| {
-            let then = then.clone();
-            let tell = move |core: &mut ServerCore| {
-                let here = std::iter::once(here);
-                core.tell(here, then);
-            };
-            core.replication.draining.push(PendingTakeover {
-                up_to,
-                asked: core.steady,
-                then: Box::new(tell),
-            });
-        };
-        let core_zero = std::iter::once(ShardId(0));
-        self.tell(core_zero, listen);
-    }
-
-    /// Runs the takeovers that need not wait any longer. Called at the end of each tick.
-    pub(crate) fn finish_takeovers(&mut self) {
-        if self.replication.draining.is_empty() {
-            return;
-        }
-        for takeover in std::mem::take(&mut self.replication.draining) {
-            match self.has_arrived(&takeover) {
-                true => (takeover.then)(self),
-                false => self.replication.draining.push(takeover),
-            }
-        }
-    }
-
-    fn has_arrived(&self, takeover: &PendingTakeover) -> bool {
-        let followed = self.replication.followed.as_ref();
+impl CoreReplication {
+    fn has_arrived(&self, context: &CoreContext, takeover: &PendingTakeover) -> bool {
+        let followed = self.followed.as_ref();
         let Some(followed) = followed.filter(|it| it.link.state() == LinkState::Connected) else {
             return true;
         };
         let applying = &followed.applying;
         let come = applying.sent_bytes() + applying.waiting_bytes();
-        let silent = self.steady.0 - followed.link.heard().0.max(takeover.asked.0);
-        self.process.replication.history().offset() + come >= takeover.up_to || silent >= PATIENCE
+        let silent = context.steady.0 - followed.link.heard().0.max(takeover.asked.0);
+        context.process.replication.history().offset() + come >= takeover.up_to
+            || silent >= PATIENCE
+    }
+}
+
+/// Runs `then` on this core as soon as the stream of the current primary has reached the offset `up_to`, or has stopped.
+pub(crate) fn await_stream_end(
+    context: &mut CoreContext,
+    up_to: ReplicationOffset,
+    then: impl Fn(&mut ServerCore) + Clone + Send + 'static,
+) {
+    let here = context.me();
+    let listen = move |core: &mut ServerCore| {
+        let then = then.clone();
+        let tell = move |core: &mut ServerCore| {
+            let here = std::iter::once(here);
+            core.context.tell(here, then);
+        };
+        core.replication.draining.push(PendingTakeover {
+            up_to,
+            asked: core.context.steady,
+            then: Box::new(tell),
+        });
+    };
+    let core_zero = std::iter::once(ShardId(0));
+    context.tell(core_zero, listen);
+}
+
+/// Runs the takeovers that need not wait any longer. Called at the end of each tick.
+pub(crate) fn finish_takeovers(core: &mut ServerCore) {
+    if core.replication.draining.is_empty() {
+        return;
+    }
+    for takeover in std::mem::take(&mut core.replication.draining) {
+        match core.replication.has_arrived(&core.context, &takeover) {
+            true => (takeover.then)(core),
+            false => core.replication.draining.push(takeover),
+        }
     }
 }

@@ -1,18 +1,39 @@
 //! Link of a replica to its primary, on core 0: the socket and the timers for the state machine [`Link`].
 
-mod on_core;
-
-use super::apply::Applying;
+use super::apply::{Applying, apply_units};
+use super::as_client::as_client;
+use super::durable::{Durable, Need, SyncWait};
+use super::following::{ReplicationRole, Report};
+use super::load::{begin_store, part_from_primary};
 use super::store::Store;
+use crate::aof::state::Phase;
+use crate::cluster::source::check_source;
 use crate::config::topic::replication::Primary;
+use crate::core::ServerCore;
+use crate::core::context::CoreContext;
+use crate::core::output::Output;
+use crate::core::waiting::Waiting;
 use crate::log::recorded::Refusal;
-use crate::peers::links::PeerId;
+use crate::peers::links::{Ends, Owner, PeerEvent, PeerId, Route};
+use crate::replication::core_state::CoreReplication;
+use crate::replication::failover::end_failover;
+use crate::replication::members::on_replica::{
+    accept_copy, continue_as_member, join_members, member_hello,
+};
+use crate::replication::position::Position;
+use crate::replication::primary::full_sync::at_replica;
 use crate::sessions::Connection;
+use engine::command::args::OwnedArgs;
+use engine::effect::stream::encode;
+use engine::order::ShardId;
 use engine::time::SteadyMillis;
 use persistence::snapshot::LoadFault;
-use replication::members::{MemberId, Welcome};
-use replication::replica::{Known, Link, LinkState};
+use replication::ReplicationOffset;
+use replication::members::{self, Hello, MemberId, Welcome};
+use replication::primary::LogStatus;
+use replication::replica::{Action, Introduction, Known, Link, LinkState};
 use runtime::net::ConnId;
+use std::time::Duration;
 
 /// Bytes of the stream that may wait to be applied before core 0 stops reading from the primary.
 const MOST_WAITING: usize = 8 << 20;
@@ -103,6 +124,555 @@ impl Followed {
         let is_held_up = self.is_held || self.applying.is_full();
         is_storing || is_loading || is_held_up && self.applying.waiting_bytes() > most
     }
+}
+
+impl CoreReplication {
+    fn hold_here(&mut self, context: &mut CoreContext) -> Option<Position> {
+        let followed = self.followed.as_mut()?;
+        followed.holds += 1;
+        let history = context.process.replication.history();
+        Some(Position {
+            id: history.id(),
+            offset: history.offset() + followed.applying.sent_bytes(),
+            db: followed.applying.db(),
+        })
+    }
+
+    /// Adds the units submitted in this tick to the replication offset, after the flush of its messages. Sends an
+    /// acknowledgement if one is due.
+    pub(crate) fn note_applied(&mut self, context: &mut CoreContext) {
+        let Some(followed) = &mut self.followed else {
+            return;
+        };
+        let (sent, tells) = followed.applying.take_sent();
+        // No acknowledgement during a sync: the primary would take the offset for one of its own history.
+        let is_joined = followed.link.state() == LinkState::Connected;
+        let conn = followed.conn.filter(|_| is_joined);
+        let durable = followed.applying.durable.offset();
+        self.advance_history(context, &sent);
+        if tells && let Some(conn) = conn {
+            let offset = context.process.replication.history().offset();
+            context.act(Output::Send(conn, acknowledgement(offset, durable)));
+        }
+    }
+
+    fn advance_history(&mut self, context: &mut CoreContext, sent: &[u8]) {
+        let state = &context.process.replication;
+        let has_backlog = state.primary().backlog().is_some();
+        if has_backlog {
+            self.feed(context, sent, LogStatus::Unlogged);
+        } else {
+            state.history().advance(sent.len());
+        }
+    }
+}
+
+/// Advances the link to the primary: timers, reconnecting, applying the stream. Called at the end of each tick of core 0.
+pub(crate) fn follow_primary(core: &mut ServerCore) {
+    let Some(mut followed) = core.replication.followed.take() else {
+        return;
+    };
+    let mut actions = Vec::new();
+    let context = &mut core.context;
+    let timeout = i64::from(context.settings.replication.timeout) * 1000;
+    let is_loading =
+        context.process.loading.is_under_way() && followed.link.state() == LinkState::Connect;
+    let is_starting = is_loading || context.process.replication.following.is_starting();
+    if followed.is_paused {
+        followed.link.noise(context.steady);
+    }
+    if !is_starting {
+        take_restored(context, &mut followed);
+        followed.link.tick(context.steady, timeout, &mut actions);
+    }
+    carry_out(core, &mut followed, actions);
+    followed.is_held = core.context.outgoing.is_flush_blocked
+        || core.replication.awaits_any_mark()
+        || followed.holds > 0
+        || core.sessions.pause.what(core.context.steady).is_some()
+        || core.context.process.append_only.pressure.is_full();
+    if !followed.is_held && followed.link.state() == LinkState::Connected {
+        apply_received(core, &mut followed);
+    }
+    if followed.link.state() == LinkState::Connected {
+        match followed.applying.refusal.is_some() {
+            true => halt_stream(core, &mut followed),
+            false => track_durable(&mut core.context, &mut followed),
+        }
+    }
+    pace_stream(&mut core.context, &mut followed);
+    report_link(&mut core.context, &mut followed);
+    core.replication.followed = Some(followed);
+}
+
+fn apply_received(core: &mut ServerCore, followed: &mut Followed) {
+    if let Err(why) = apply_units(core, &mut followed.applying) {
+        let mut actions = Vec::new();
+        followed.link.part(core.context.steady, &why, &mut actions);
+        carry_out(core, followed, actions);
+    }
+}
+
+/// Ends the connection because of a command that can't run here.
+fn halt_stream(core: &mut ServerCore, followed: &mut Followed) {
+    let mut actions = Vec::new();
+    followed.link.halt(core.context.steady, &mut actions);
+    carry_out(core, followed, actions);
+    // Sentinels and the cluster must learn of it in this tick.
+    followed.reported = None;
+}
+
+/// Follows the progress of the stream in the append-only file, and sets the next mark if one is needed.
+fn track_durable(context: &mut CoreContext, followed: &mut Followed) {
+    let (applying, state) = (&mut followed.applying, &context.process.append_only);
+    if applying.durable.is_idle() {
+        return;
+    }
+    if state.phase() != Phase::On {
+        applying.durable = Durable::default();
+        return;
+    }
+    if applying.durable.advance(state.progress.reach().safe) {
+        applying.tell();
+    }
+    let need = match applying.has_submitted_all() {
+        true => applying.durable.take_need(),
+        false => Need::None,
+    };
+    if need == Need::None {
+        return;
+    }
+    let wait = (need == Need::Requested).then(|| SyncWait::begin(&context.process));
+    let offset = context.process.replication.history().offset() + applying.sent_bytes();
+    let (attempt, core_zero) = (followed.attempt, std::iter::once(ShardId(0)));
+    let place = |core: &mut ServerCore| core.log.announce_log_end(&mut core.context);
+    context.ask(
+        core_zero,
+        Waiting::NoReply,
+        place,
+        move |core, _, mut places| {
+            with_followed(core, attempt, |_, followed| {
+                if let Some(below) = places.pop() {
+                    followed.applying.durable.mark(offset, below, wait);
+                }
+            });
+        },
+    );
+}
+
+/// Takes over the position of the data loaded at the start, from which the link can request a partial resync.
+fn take_restored(context: &mut CoreContext, followed: &mut Followed) {
+    let state = &context.process.replication;
+    if let Some(Position { id, offset, db }) = state.following.take_restored() {
+        state.history().replace(id, offset);
+        followed.applying.select(db);
+        followed.is_resumable = true;
+        keep_stream_from(context, offset);
+    }
+}
+
+/// Stops applying the stream until [`resume_stream`]. Passes `then` the position after all submitted units:
+/// locks that are requested now are granted at exactly that position.
+pub(crate) fn pause_stream(
+    context: &mut CoreContext,
+    then: impl FnOnce(&mut ServerCore, Option<Position>) + 'static,
+) {
+    let core_zero = std::iter::once(ShardId(0));
+    let hold = |core: &mut ServerCore| core.replication.hold_here(&mut core.context);
+    context.ask(
+        core_zero,
+        Waiting::NoReply,
+        hold,
+        |core, _, mut positions| {
+            then(core, positions.pop().flatten());
+        },
+    );
+}
+
+/// Applies the stream again after the snapshot was cut.
+pub(crate) fn resume_stream(context: &mut CoreContext) {
+    let core_zero = std::iter::once(ShardId(0));
+    let go = |core: &mut ServerCore| {
+        if let Some(followed) = &mut core.replication.followed {
+            followed.holds = followed.holds.saturating_sub(1);
+        }
+    };
+    context.tell(core_zero, go);
+}
+
+/// Stops or resumes reading from the primary (back-pressure).
+fn pace_stream(context: &mut CoreContext, followed: &mut Followed) {
+    let Some(conn) = followed.conn else { return };
+    let is_choked = followed.is_choked();
+    if is_choked != followed.is_paused {
+        followed.is_paused = is_choked;
+        context.act(match is_choked {
+            true => Output::PauseReceive(conn),
+            false => Output::ResumeReceive(conn),
+        });
+    }
+}
+
+/// Publishes the state of the link to all cores.
+fn report_link(context: &mut CoreContext, followed: &mut Followed) {
+    let state = followed.link.state();
+    if followed.reported == Some((context.steady, state)) {
+        return;
+    }
+    let is_joined = state == LinkState::Connected;
+    if is_joined {
+        (followed.was_joined, followed.lost) = (true, None);
+    } else {
+        followed.lost.get_or_insert(context.steady);
+    }
+    followed.reported = Some((context.steady, state));
+    let report = Report {
+        primary: followed.primary.clone(),
+        state,
+        heard: followed.link.heard(),
+        lost: followed.lost,
+        arriving: followed.link.arriving(),
+        was_joined: followed.was_joined,
+        is_unrelated: followed.is_unrelated,
+        refusal: followed.applying.refusal.clone(),
+        unapplied: followed.applying.waiting_bytes() as u64,
+    };
+    let role = match is_joined {
+        true => ReplicationRole::Connected,
+        false => ReplicationRole::Disconnected,
+    };
+    context
+        .process
+        .replication
+        .following
+        .set(role, Some(report));
+}
+
+/// Carries out the actions that the state machine of the link returned.
+pub(super) fn carry_out(core: &mut ServerCore, followed: &mut Followed, actions: Vec<Action>) {
+    for action in actions {
+        match action {
+            Action::Connect => connect(core, followed),
+            Action::Send(bytes) => {
+                if let Some(conn) = followed.conn {
+                    core.context.act(Output::Send(conn, bytes));
+                }
+            }
+            Action::Disconnect => disconnect(core, followed),
+            Action::Welcomed(welcome) => match join_members(&core.context, welcome.as_ref()) {
+                Ok(()) => {
+                    (followed.welcome, followed.applying.is_member) = (welcome, welcome.is_some());
+                }
+                Err(refusal) => return refuse_primary(core, followed, refusal),
+            },
+            Action::Replace(Known { id, .. }) if is_stranger(&core.context, followed, id) => {
+                let why =
+                    "The MASTER is not followed: a server outside of the group has its address";
+                return part_from_primary(core, followed, why);
+            }
+            Action::Replace(Known { offset, .. }) => {
+                match accept_copy(
+                    &core.context,
+                    followed.welcome.as_ref(),
+                    offset,
+                    followed.spare,
+                ) {
+                    Ok(()) => followed.is_unrelated = true,
+                    Err(refusal) => return refuse_primary(core, followed, refusal),
+                }
+            }
+            Action::Check(answers) => {
+                if let Err(why) = check_source(&mut core.context, followed.attempt, answers) {
+                    let why = format!("The MASTER is not followed: {why}");
+                    return part_from_primary(core, followed, &why);
+                }
+            }
+            Action::Begin { known, size } => begin_store(&mut core.context, followed, known, size),
+            Action::Store(bytes) => {
+                if let Some(store) = &followed.store {
+                    store.put(bytes);
+                }
+            }
+            Action::Load(known) => {
+                followed.arriving = Some(known);
+                if let Some(store) = followed.store.take() {
+                    store.end();
+                }
+            }
+            Action::GiveUp => followed.store = None,
+            Action::Resume(id) => resume_history(&mut core.context, followed, id),
+            Action::Apply(bytes) => followed.applying.put(&bytes),
+            Action::Acknowledge => {
+                followed.applying.tell();
+                followed.applying.durable.refresh();
+            }
+            Action::TookOver(takes) => end_failover(&mut core.context, takes),
+            Action::Note(line) => tracing::info!("{line}"),
+            Action::Warn(line) => tracing::warn!("{line}"),
+        }
+    }
+}
+
+/// True if the history `id` comes from a stranger at the address of the primary.
+fn is_stranger(context: &CoreContext, followed: &Followed, id: replication::ReplicationId) -> bool {
+    let state = &context.process.replication;
+    let own = state.history().id();
+    state
+        .guard
+        .is_foreign(followed.was_joined.then_some(own), id)
+}
+
+fn refuse_primary(core: &mut ServerCore, followed: &mut Followed, refusal: members::Refusal) {
+    part_from_primary(
+        core,
+        followed,
+        &format!("The MASTER is not followed: {refusal}"),
+    );
+}
+
+fn resume_history(
+    context: &mut CoreContext,
+    followed: &mut Followed,
+    id: Option<replication::ReplicationId>,
+) {
+    continue_as_member(context, followed.welcome.as_ref());
+    followed.applying.tell();
+    followed.is_unrelated = false;
+    let state = &context.process.replication;
+    let mut history = state.history();
+    let is_renamed = id.is_some_and(|id| id != history.id());
+    if let Some(id) = id {
+        history.renamed(id);
+    }
+    let offset = history.offset();
+    drop(history);
+    if state.primary().backlog().is_none() {
+        keep_stream_from(context, offset);
+    }
+    if is_renamed {
+        // The replicas reconnect, and get the new replication ID with a partial resync.
+        dismiss_replicas(context);
+    }
+}
+
+/// Starts a backlog at `offset` for replicas of this replica.
+pub(super) fn keep_stream_from(context: &mut CoreContext, offset: ReplicationOffset) {
+    let state = &context.process.replication;
+    let mut primary = state.primary();
+    primary.open_backlog(offset, context.settings.replication.backlog_size);
+    state.note(&primary);
+}
+
+/// Replaces the history after a snapshot was loaded. `known` is its history and offset; None starts a history under a new
+/// ID.
+pub(super) fn replace_history(context: &mut CoreContext, known: Option<Known>) {
+    // No replica may continue from the old stream under the new replication ID.
+    let state = &context.process.replication;
+    let mut primary = state.primary();
+    let links = primary.dismiss_all();
+    primary.drop_backlog();
+    state.note(&primary);
+    let mut history = state.history();
+    match known {
+        Some(known) => history.replace(known.id, known.offset),
+        None => history.begin_anew(state.new_id()),
+    }
+    let offset = history.offset();
+    drop((history, primary));
+    // A primary starts its backlog only with the snapshot for its first replica.
+    if state.following.is_replica() {
+        keep_stream_from(context, offset);
+    }
+    close_replicas(context, links);
+}
+
+/// Closes the connections of all replicas of this server, so that they request a resync. They get no more of the old
+/// stream.
+pub(in crate::replication) fn dismiss_replicas(context: &mut CoreContext) {
+    let links = context.process.replication.primary().dismiss_all();
+    close_replicas(context, links);
+}
+
+fn close_replicas(context: &mut CoreContext, links: Vec<replication::primary::Link>) {
+    for link in links {
+        at_replica(context, link, |core, conn| core.kill(conn));
+    }
+}
+
+fn connect(core: &mut ServerCore, followed: &mut Followed) {
+    followed.attempt = core.context.process.replication.next_attempt();
+    let primary = &followed.primary;
+    let host = String::from_utf8_lossy(primary.host.as_bytes()).into_owned();
+    tracing::info!("Connecting to MASTER {host}:{}", primary.port);
+    tracing::info!("MASTER <-> REPLICA sync started");
+    let source = core.context.settings.network.bind_source_addr.as_ref();
+    let source = source.map(|source| source.to_string().parse());
+    let Ok(source) = source.transpose() else {
+        let mut actions = Vec::new();
+        let why = "bind-source-addr is no address";
+        followed.link.failed(core.context.steady, why, &mut actions);
+        return carry_out(core, followed, actions);
+    };
+    let route = Route {
+        host,
+        port: primary.port,
+        source,
+        patience: Duration::from_secs(u64::from(core.context.settings.replication.timeout)),
+    };
+    followed.peer = Some(
+        core.peers
+            .connect_to(&mut core.context, Owner::Replica, route),
+    );
+}
+
+/// Handles an event of the connection to the primary.
+pub(crate) fn primary_event(core: &mut ServerCore, peer: PeerId, event: PeerEvent<'_>) {
+    let context = &mut core.context;
+    let Some(mut followed) = core.replication.followed.take() else {
+        return core.peers.hang_up(context, peer);
+    };
+    debug_assert_eq!(followed.peer, Some(peer), "former connections are ended");
+    let mut actions = Vec::new();
+    match event {
+        PeerEvent::Opened { .. } => {}
+        PeerEvent::Connected(ends) => greet_primary(context, &mut followed, ends, &mut actions),
+        PeerEvent::Received(bytes) => {
+            context.statistics.counts.primary_bytes_received += bytes.len() as u64;
+            if let Some(client) = &mut followed.client {
+                client.socket.last_active = context.steady;
+            }
+            followed.link.receive(context.steady, bytes, &mut actions);
+        }
+        PeerEvent::Closed(why) => link_lost(context, &mut followed, &why, &mut actions),
+    }
+    carry_out(core, &mut followed, actions);
+    pace_stream(&mut core.context, &mut followed);
+    core.replication.followed = Some(followed);
+}
+
+/// Runs `work` with the link, unless it has started another attempt to connect since.
+pub(super) fn with_followed(
+    core: &mut ServerCore,
+    attempt: u64,
+    work: impl FnOnce(&mut ServerCore, &mut Followed),
+) {
+    if let Some(mut followed) = core.replication.followed.take() {
+        if followed.attempt == attempt {
+            work(core, &mut followed);
+        }
+        core.replication.followed = Some(followed);
+    }
+}
+
+/// Continues or ends the connection with the number `attempt`, which the cluster has checked.
+pub(crate) fn take_verdict(core: &mut ServerCore, attempt: u64, verdict: Result<(), String>) {
+    with_followed(core, attempt, |core, followed| {
+        let (link, mut actions) = (&mut followed.link, Vec::new());
+        match verdict {
+            Ok(()) => link.approve(core.context.steady, &mut actions),
+            Err(why) => {
+                let why = format!("The MASTER is not followed: {why}");
+                link.part(core.context.steady, &why, &mut actions);
+            }
+        }
+        carry_out(core, followed, actions);
+    });
+}
+
+/// Starts the handshake with the primary.
+fn greet_primary(
+    context: &mut CoreContext,
+    followed: &mut Followed,
+    ends: Ends,
+    actions: &mut Vec<Action>,
+) {
+    followed.conn = Some(ends.conn);
+    followed.client = Some(as_client(context, ends));
+    followed.is_paused = false;
+    let known = followed.is_resumable.then(|| {
+        let history = context.process.replication.history();
+        // Submitted units count, even before the flush of their tick.
+        let offset = history.offset() + followed.applying.sent_bytes();
+        let id = history.id();
+        Known { id, offset }
+    });
+    let end = known.map(|known| known.offset).unwrap_or_default();
+    let member = member_hello(context, &followed.primary, end);
+    followed.spare = member.as_ref().map(|hello| hello.spare).unwrap_or_default();
+    (followed.welcome, followed.applying.is_member) = (None, false);
+    let introduction = own_introduction(context, member);
+    if context.process.cluster.is_some() {
+        followed.link.require_approval();
+    }
+    // A partial resync would bring the refused command again.
+    let known = known.filter(|_| followed.applying.refusal.is_none());
+    followed
+        .link
+        .connected(context.steady, introduction, known, actions);
+}
+
+fn link_lost(
+    context: &mut CoreContext,
+    followed: &mut Followed,
+    why: &str,
+    actions: &mut Vec<Action>,
+) {
+    followed.peer = None;
+    if followed.conn.take().is_none() {
+        return followed.link.failed(context.steady, why, actions);
+    }
+    followed.client = None;
+    followed.applying.forget_rest();
+    followed.link.closed(context.steady, actions);
+}
+
+fn own_introduction(context: &CoreContext, member: Option<Hello>) -> Introduction {
+    let wanted = &context.settings.replication;
+    let bytes = |text: &crate::config::value::Text| text.as_bytes().to_vec();
+    Introduction {
+        user: wanted.masteruser.as_ref().map(bytes),
+        password: wanted.masterauth.as_ref().map(bytes),
+        port: match wanted.announce_port {
+            0 => context.settings.network.port,
+            port => port,
+        },
+        address: wanted.announce_ip.as_ref().map(bytes),
+        hands_over: context.process.replication.failover().is_under_way(),
+        member,
+        holding: context.process.replication.guard.holding(),
+    }
+}
+
+/// Closes the connection to the primary as if it were lost. Returns false if there was none.
+pub(crate) fn kill_link(core: &mut ServerCore) -> bool {
+    let followed = core.replication.followed.as_ref();
+    let Some(peer) = followed.and_then(|it| it.peer.filter(|_| it.conn.is_some())) else {
+        return false;
+    };
+    core.peers.hang_up(&mut core.context, peer);
+    primary_event(core, peer, PeerEvent::Closed("killed".to_owned()));
+    true
+}
+
+/// Closes the connection to the primary, if there is one. Later events of that connection are ignored.
+pub(super) fn disconnect(core: &mut ServerCore, followed: &mut Followed) {
+    followed.attempt = core.context.process.replication.next_attempt();
+    (followed.conn, followed.client) = (None, None);
+    (followed.store, followed.arriving) = (None, None);
+    followed.applying.forget_rest();
+    if let Some(peer) = followed.peer.take() {
+        core.peers.hang_up(&mut core.context, peer);
+    }
+}
+
+/// `REPLCONF ACK offset [FACK durable]`.
+fn acknowledgement(offset: ReplicationOffset, durable: Option<ReplicationOffset>) -> Vec<u8> {
+    let (offset, durable) = (offset.to_string(), durable.map(|it| it.to_string()));
+    let durable = durable.iter().flat_map(|durable| ["FACK", durable]);
+    let words = ["REPLCONF", "ACK", &offset].into_iter().chain(durable);
+    let (words, mut bytes): (OwnedArgs, _) = (words.map(str::as_bytes).collect(), Vec::new());
+    encode(&words.as_args(), &mut bytes);
+    bytes
 }
 
 #[cfg(test)]

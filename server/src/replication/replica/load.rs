@@ -5,29 +5,30 @@
 //!                   └─> staging areas of all cores (diskless_load.rs) ─> all locks: they replace the data ──────────┘
 //! ```
 
-use std::path::PathBuf;
-use std::sync::Arc;
-
+use super::diskless_load::load_beside;
+use super::durable::Durable;
+use super::link::{Followed, carry_out, replace_history, with_followed};
+use super::store::{Incoming, Store, Stored};
+use crate::aof::rebase::{self, NextBase};
+use crate::aof::rewrite::switch_log;
+use crate::aof::state::Phase;
+use crate::config::Settings;
+use crate::config::topic::replication::DisklessLoad;
+use crate::core::ServerCore;
+use crate::core::context::CoreContext;
+use crate::core::exclusive::NO_CLIENT;
+use crate::core::process::Process;
+use crate::core::waiting::Waiting;
+use crate::snapshot::load::{Brought, load_front};
+use crate::snapshot::loading::{Began, Place};
 use engine::order::ShardTask;
 use engine::shard::context::Caller;
 use engine::shard::{DbIndex, Shard};
 use persistence::snapshot::LoadFault;
 use persistence::snapshot::batch::Duplicates;
 use replication::replica::Known;
-
-use super::durable::Durable;
-use super::link::Followed;
-use super::store::{Incoming, Store, Stored};
-use crate::aof::rebase::{self, NextBase};
-use crate::aof::state::Phase;
-use crate::config::Settings;
-use crate::config::topic::replication::DisklessLoad;
-use crate::core::ServerCore;
-use crate::core::exclusive::NO_CLIENT;
-use crate::core::process::Process;
-use crate::core::waiting::Waiting;
-use crate::snapshot::load::{Brought, load_front};
-use crate::snapshot::loading::{Began, Place};
+use std::path::PathBuf;
+use std::sync::Arc;
 
 impl Settings {
     /// True if snapshots made for replication are deleted after use: `rdb-del-sync-files` is on, and nothing else is stored on
@@ -38,188 +39,201 @@ impl Settings {
     }
 }
 
-impl ServerCore {
-    /// Starts to receive a snapshot. `repl-diskless-load` decides whether it goes to a file or directly to memory.
-    pub(super) fn begin_store(&mut self, followed: &mut Followed, known: Known, size: Option<u64>) {
-        let (store, incoming) = Store::begin();
-        followed.store = Some(store);
-        let attempt = followed.attempt;
-        let wanted = self.settings.replication.diskless_load;
-        if wanted == DisklessLoad::Swapdb {
-            return self.load_beside(attempt, known, size, incoming);
+/// Starts to receive a snapshot. `repl-diskless-load` decides whether it goes to a file or directly to memory.
+pub(super) fn begin_store(
+    context: &mut CoreContext,
+    followed: &mut Followed,
+    known: Known,
+    size: Option<u64>,
+) {
+    let (store, incoming) = Store::begin();
+    followed.store = Some(store);
+    let attempt = followed.attempt;
+    let wanted = context.settings.replication.diskless_load;
+    if wanted == DisklessLoad::Swapdb {
+        return load_beside(context, attempt, known, size, incoming);
+    }
+    let is_empty = |core: &mut ServerCore| {
+        let mut databases = core.context.engine.shard_ref().databases();
+        databases.all(|(_, database)| database.is_empty())
+    };
+    let cores = context.process.all_cores();
+    context.ask(cores, Waiting::NoReply, is_empty, move |core, _, are| {
+        let is_empty = are.iter().all(|is_empty| *is_empty);
+        match is_empty && wanted == DisklessLoad::OnEmptyDb {
+            true => load_beside(&mut core.context, attempt, known, size, incoming),
+            false => load_from_file(core, attempt, size, incoming, !is_empty),
         }
-        let is_empty = |core: &mut ServerCore| {
-            let mut databases = core.engine.shard_ref().databases();
-            databases.all(|(_, database)| database.is_empty())
+    });
+}
+
+/// Receives a snapshot into a file, to load it from there. `has_data` is true if this server has data, which must stay if
+/// the snapshot is invalid.
+fn load_from_file(
+    core: &mut ServerCore,
+    attempt: u64,
+    size: Option<u64>,
+    incoming: Incoming,
+    has_data: bool,
+) {
+    log_transfer(size, "disk");
+    let path = PathBuf::from(core.context.settings.snapshot.dbfilename.as_path());
+    let databases = core.context.settings.general.databases;
+    let work = move |process: &Process| incoming.write_to(process, &path, databases, has_data);
+    let then = move |core: &mut ServerCore, stored| snapshot_stored(core, attempt, stored);
+    if let Err(error) = core.context.on_thread(work, then) {
+        snapshot_stored(core, attempt, Stored::Failed(error));
+    }
+}
+
+pub(super) fn part_from_primary(core: &mut ServerCore, followed: &mut Followed, why: &str) {
+    let mut actions = Vec::new();
+    followed.link.part(core.context.steady, why, &mut actions);
+    carry_out(core, followed, actions);
+}
+
+fn snapshot_stored(core: &mut ServerCore, attempt: u64, stored: Stored) {
+    with_followed(core, attempt, |core, followed| match stored {
+        Stored::Whole(path) => empty_and_follow(&mut core.context, attempt, path),
+        Stored::GivenUp => {}
+        Stored::Foreign(fault) => {
+            followed.note_load_fault(&fault);
+            let why =
+                format!("The MASTER's snapshot can't be loaded, so the data here stays: {fault}");
+            part_from_primary(core, followed, &why);
+        }
+        Stored::Failed(error) => {
+            let why = format!(
+                "Write error or short write writing to the DB dump file needed for MASTER <-> REPLICA \
+                 synchronization: {error}"
+            );
+            part_from_primary(core, followed, &why);
+        }
+    });
+}
+
+fn empty_and_follow(context: &mut CoreContext, attempt: u64, path: PathBuf) {
+    if context.process.append_only.phase() != Phase::Off {
+        // The log belongs to the old history. It restarts with a base file of the loaded data.
+        switch_log(context, false);
+    }
+    context.lock_everything(NO_CLIENT, Caller::default(), move |core, locks, _| {
+        let followed = core.replication.followed.as_mut();
+        let Some(followed) = followed.filter(|followed| followed.attempt == attempt) else {
+            // The link was closed or the role changed meanwhile, so this snapshot is obsolete.
+            return core.context.unlock_everything(
+                locks,
+                |_| None,
+                |core| restart_log(&mut core.context),
+            );
         };
-        let cores = self.process.all_cores();
-        self.ask(cores, Waiting::NoReply, is_empty, move |core, _, are| {
-            let is_empty = are.iter().all(|is_empty| *is_empty);
-            match is_empty && wanted == DisklessLoad::OnEmptyDb {
-                true => core.load_beside(attempt, known, size, incoming),
-                false => core.load_from_file(attempt, size, incoming, !is_empty),
+        followed.is_resumable = false;
+        // Clients wait from now on, so that none sees partly loaded data.
+        core.context.process.loading.announce();
+        core.context.process.libraries.flush();
+        tracing::info!("MASTER <-> REPLICA sync: Flushing old data");
+        let empty = |_| {
+            Some(ShardTask::new(|shard: &mut Shard, now| {
+                shard.log.suspend();
+                shard.flush_all(now);
+            }))
+        };
+        core.context.unlock_everything(locks, empty, move |core| {
+            load_of_primary(core, attempt, path)
+        });
+    });
+}
+
+fn load_of_primary(core: &mut ServerCore, attempt: u64, path: PathBuf) {
+    tracing::info!("MASTER <-> REPLICA sync: Loading DB in memory");
+    let settings = Arc::clone(&core.context.settings);
+    let work = move |process: &Process| {
+        let size = process.disk.size(&path).unwrap_or(0);
+        process.loading.begin(Began::now(size), Place::Data);
+        let base = NextBase::of(process, &settings, &path);
+        let loaded = load_front(process, &settings, &path, Duplicates::Replace);
+        if loaded.is_ok() && settings.deletes_sync_files() {
+            // If the deletion fails, the remaining file does no harm.
+            let _ = process.disk.remove(&path);
+        }
+        let is_base = base.is_some_and(|base| match loaded {
+            Ok(_) => base.adopt(process),
+            Err(_) => {
+                base.discard(process);
+                false
             }
         });
+        (loaded, is_base)
+    };
+    let then = move |core: &mut ServerCore, (result, is_base)| match is_base {
+        true => rebase::resume(&mut core.context, move |core| {
+            loaded_of_primary(core, attempt, result)
+        }),
+        false => end_load_of_primary(core, attempt, result),
+    };
+    if let Err(error) = core.context.on_thread(work, then) {
+        end_load_of_primary(core, attempt, Err(LoadFault::Disk(error)));
     }
+}
 
-    /// Receives a snapshot into a file, to load it from there. `has_data` is true if this server has data, which must stay if
-    /// the snapshot is invalid.
-    fn load_from_file(
-        &mut self,
-        attempt: u64,
-        size: Option<u64>,
-        incoming: Incoming,
-        has_data: bool,
-    ) {
-        log_transfer(size, "disk");
-        let path = PathBuf::from(self.settings.snapshot.dbfilename.as_path());
-        let databases = self.settings.general.databases;
-        let work = move |process: &Process| incoming.write_to(process, &path, databases, has_data);
-        let then = move |core: &mut ServerCore, stored| core.snapshot_stored(attempt, stored);
-        if let Err(error) = self.on_thread(work, then) {
-            self.snapshot_stored(attempt, Stored::Failed(error));
-        }
+pub(super) fn restart_log(context: &mut CoreContext) {
+    if context.settings.append_only.appendonly {
+        switch_log(context, true);
     }
+}
 
-    pub(super) fn part_from_primary(&mut self, followed: &mut Followed, why: &str) {
-        let mut actions = Vec::new();
-        followed.link.part(self.steady, why, &mut actions);
-        self.carry_out(followed, actions);
-    }
+/// Ends a load whose snapshot has not become the base of an append-only file.
+fn end_load_of_primary(core: &mut ServerCore, attempt: u64, result: Result<Brought, LoadFault>) {
+    let context = &mut core.context;
+    context.process.loading.end();
+    let resume = |core: &mut ServerCore| core.context.engine.shard().log.resume();
+    let cores = context.process.all_cores();
+    context.ask(cores, Waiting::NoReply, resume, |core, _, _: Vec<()>| {
+        restart_log(&mut core.context);
+    });
+    loaded_of_primary(core, attempt, result);
+}
 
-    fn snapshot_stored(&mut self, attempt: u64, stored: Stored) {
-        self.with_followed(attempt, |core, followed| match stored {
-            Stored::Whole(path) => core.empty_and_follow(attempt, path),
-            Stored::GivenUp => {}
-            Stored::Foreign(fault) => {
-                followed.note_load_fault(&fault);
-                let why = format!(
-                    "The MASTER's snapshot can't be loaded, so the data here stays: {fault}"
-                );
-                core.part_from_primary(followed, &why);
-            }
-            Stored::Failed(error) => {
-                let why = format!(
-                    "Write error or short write writing to the DB dump file needed for MASTER <-> REPLICA \
-                     synchronization: {error}"
-                );
-                core.part_from_primary(followed, &why);
-            }
-        });
-    }
-
-    fn empty_and_follow(&mut self, attempt: u64, path: PathBuf) {
-        if self.process.append_only.phase() != Phase::Off {
-            // The log belongs to the old history. It restarts with a base file of the loaded data.
-            self.turn_log(false);
-        }
-        self.lock_everything(NO_CLIENT, Caller::default(), move |core, locks, _| {
-            let followed = core.replication.followed.as_mut();
-            let Some(followed) = followed.filter(|followed| followed.attempt == attempt) else {
-                // The link was closed or the role changed meanwhile, so this snapshot is obsolete.
-                return core.unlock_everything(locks, |_| None, Self::restart_log);
-            };
-            followed.is_resumable = false;
-            // Clients wait from now on, so that none sees partly loaded data.
-            core.process.loading.announce();
-            core.process.libraries.flush();
-            tracing::info!("MASTER <-> REPLICA sync: Flushing old data");
-            let empty = |_| {
-                Some(ShardTask::new(|shard: &mut Shard, now| {
-                    shard.log.suspend();
-                    shard.flush_all(now);
-                }))
-            };
-            core.unlock_everything(locks, empty, move |core| {
-                core.load_of_primary(attempt, path)
+fn loaded_of_primary(core: &mut ServerCore, attempt: u64, result: Result<Brought, LoadFault>) {
+    let is_good = result.is_ok();
+    let db = match result {
+        Ok(brought) => brought.position.db(),
+        Err(fault) => {
+            tracing::warn!("{fault}");
+            with_followed(core, attempt, |_, followed| {
+                followed.note_load_fault(&fault)
             });
-        });
-    }
-
-    fn load_of_primary(&mut self, attempt: u64, path: PathBuf) {
-        tracing::info!("MASTER <-> REPLICA sync: Loading DB in memory");
-        let settings = Arc::clone(&self.settings);
-        let work = move |process: &Process| {
-            let size = process.disk.size(&path).unwrap_or(0);
-            process.loading.begin(Began::now(size), Place::Data);
-            let base = NextBase::of(process, &settings, &path);
-            let loaded = load_front(process, &settings, &path, Duplicates::Replace);
-            if loaded.is_ok() && settings.deletes_sync_files() {
-                // If the deletion fails, the remaining file does no harm.
-                let _ = process.disk.remove(&path);
-            }
-            let is_base = base.is_some_and(|base| match loaded {
-                Ok(_) => base.adopt(process),
-                Err(_) => {
-                    base.discard(process);
-                    false
-                }
-            });
-            (loaded, is_base)
-        };
-        let then = move |core: &mut ServerCore, (result, is_base)| match is_base {
-            true => rebase::resume(core, move |core| core.loaded_of_primary(attempt, result)),
-            false => core.end_load_of_primary(attempt, result),
-        };
-        if let Err(error) = self.on_thread(work, then) {
-            self.end_load_of_primary(attempt, Err(LoadFault::Disk(error)));
+            DbIndex(0)
         }
-    }
+    };
+    let followed = core
+        .replication
+        .followed
+        .as_mut()
+        .filter(|it| it.attempt == attempt);
+    let arriving = followed.and_then(|followed| followed.arriving.take());
+    // Data without a known history cannot be continued: the next attempt requests a full resync.
+    let known = arriving.filter(|_| is_good);
+    replace_history(&mut core.context, known);
+    follow_loaded(core, known.is_some(), is_good, db);
+}
 
-    pub(super) fn restart_log(&mut self) {
-        if self.settings.append_only.appendonly {
-            self.turn_log(true);
-        }
-    }
-
-    /// Ends a load whose snapshot has not become the base of an append-only file.
-    fn end_load_of_primary(&mut self, attempt: u64, result: Result<Brought, LoadFault>) {
-        self.process.loading.end();
-        let resume = |core: &mut ServerCore| core.engine.shard().log.resume();
-        let cores = self.process.all_cores();
-        self.ask(cores, Waiting::NoReply, resume, |core, _, _: Vec<()>| {
-            core.restart_log();
-        });
-        self.loaded_of_primary(attempt, result);
-    }
-
-    fn loaded_of_primary(&mut self, attempt: u64, result: Result<Brought, LoadFault>) {
-        let is_good = result.is_ok();
-        let db = match result {
-            Ok(brought) => brought.position.db(),
-            Err(fault) => {
-                tracing::warn!("{fault}");
-                self.with_followed(attempt, |_, followed| followed.note_load_fault(&fault));
-                DbIndex(0)
-            }
-        };
-        let followed = self
-            .replication
-            .followed
-            .as_mut()
-            .filter(|it| it.attempt == attempt);
-        let arriving = followed.and_then(|followed| followed.arriving.take());
-        // Data without a known history cannot be continued: the next attempt requests a full resync.
-        let known = arriving.filter(|_| is_good);
-        self.replace_history(known);
-        self.follow_loaded(known.is_some(), is_good, db);
-    }
-
-    /// Continues with the stream after the loaded snapshot, with `db` selected.
-    pub(super) fn follow_loaded(&mut self, is_resumable: bool, is_good: bool, db: DbIndex) {
-        let Some(mut followed) = self.replication.followed.take() else {
-            return;
-        };
-        followed.is_resumable = is_resumable;
-        followed.is_unrelated &= !is_good;
-        followed.applying.refusal.take_if(|_| is_good);
-        followed.applying.durable = Durable::default();
-        followed.applying.select(db);
-        let mut actions = Vec::new();
-        followed.link.loaded(self.steady, is_good, &mut actions);
-        self.carry_out(&mut followed, actions);
-        self.replication.followed = Some(followed);
-    }
+/// Continues with the stream after the loaded snapshot, with `db` selected.
+pub(super) fn follow_loaded(core: &mut ServerCore, is_resumable: bool, is_good: bool, db: DbIndex) {
+    let Some(mut followed) = core.replication.followed.take() else {
+        return;
+    };
+    followed.is_resumable = is_resumable;
+    followed.is_unrelated &= !is_good;
+    followed.applying.refusal.take_if(|_| is_good);
+    followed.applying.durable = Durable::default();
+    followed.applying.select(db);
+    let mut actions = Vec::new();
+    followed
+        .link
+        .loaded(core.context.steady, is_good, &mut actions);
+    carry_out(core, &mut followed, actions);
+    core.replication.followed = Some(followed);
 }
 
 /// Logs that a snapshot begins to arrive.

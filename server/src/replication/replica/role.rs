@@ -8,9 +8,343 @@
 //!     ─> all cores take the role ─> the locks are released ─> the client gets its reply
 //! ```
 
-mod on_core;
-
-use engine::time::UnixMillis;
+use super::apply::{Applying, apply_rest};
+use super::following::{ReplicationRole, Report};
+use super::link::{Followed, disconnect, dismiss_replicas};
+use crate::config::topic::replication::Primary;
+use crate::core::ServerCore;
+use crate::core::context::CoreContext;
+use crate::core::exclusive::NO_CLIENT;
+use crate::core::reconfigure::Change;
+use crate::core::waiting::Waiting;
+use crate::launch::logging::{self, Role};
+use crate::log::shipping::complete_log;
+use crate::replication::core_state::CoreReplication;
+use crate::replication::members::on_primary::{begin_membership, lead_members, resign_as_member};
+use crate::snapshot::job::{AtCut, record_from};
+use engine::command::error::CommandError;
+use engine::effect::readers::Reader;
+use engine::order::{Exclusive, ShardId, ShardTask};
+use engine::shard::Shard;
+use engine::shard::context::Caller;
+use engine::time::{SteadyMillis, UnixMillis};
+use std::sync::Arc;
 
 /// Value of `keep_expired_until` that keeps expired keys without a time limit: on replicas, and during a pause.
 pub(crate) const ALWAYS: UnixMillis = UnixMillis(i64::MAX);
+
+const UNBLOCKED: CommandError = CommandError::new(
+    "UNBLOCKED force unblock from blocking operation, instance state changed (master -> replica?)",
+);
+
+/// Continuation after all cores have taken the new role.
+type Then = Box<dyn FnOnce(&mut ServerCore, Waiting)>;
+
+/// Result of a request for another role.
+enum Turn {
+    /// Nothing to do: this server already follows that primary.
+    Already,
+    /// This replica lacks a write of its primary, so it does not become a primary.
+    Refused(CommandError),
+    /// The role is changing. All cores must adopt these parameters.
+    Begun(Change),
+}
+
+impl CoreReplication {
+    /// On core 0, while all locks are held and nothing else runs: starts the new role.
+    fn begin_role(&mut self, context: &mut CoreContext) {
+        let former = self.followed.take();
+        match context.settings.replication.replicaof.clone() {
+            Some(primary) => self.begin_to_follow(context, primary, former),
+            // There may be no link to a primary yet, if REPLICAOF NO ONE came right after another REPLICAOF.
+            None if context.process.replication.following.is_replica() => {
+                begin_own_history(context)
+            }
+            None => {}
+        }
+    }
+
+    fn begin_to_follow(
+        &mut self,
+        context: &mut CoreContext,
+        primary: Primary,
+        former: Option<Box<Followed>>,
+    ) {
+        let (applying, is_resumable, is_unrelated) = match former {
+            Some(former) => (former.applying, former.is_resumable, former.is_unrelated),
+            None => {
+                tracing::info!(
+                    "Before turning into a replica, using my own master parameters to synthesize a cached master: I may be \
+                     able to synchronize with the new master with just a partial transfer."
+                );
+                (Applying::default(), true, false)
+            }
+        };
+        logging::set_role(Role::Replica);
+        resign_as_member(context);
+        let mut followed = Followed::new(primary, applying, is_resumable);
+        followed.is_unrelated = is_unrelated;
+        self.followed = Some(Box::new(followed));
+    }
+
+    /// Sets the role at the start of the process. Called on each core.
+    pub(crate) fn start_role(&mut self, context: &mut CoreContext) {
+        let wanted = &context.settings.replication;
+        begin_membership(context, wanted.replicaof.is_none());
+        let Some(primary) = wanted.replicaof.clone() else {
+            let state = &context.process.replication;
+            state.following.set_read_only(wanted.read_only);
+            let has_backlog = state.primary().backlog().is_some();
+            let log = &mut context.engine.shard().log;
+            return log.set_reader(Reader::Replicas, has_backlog);
+        };
+        if context.me() == ShardId(0) {
+            let report = Report::begun(primary.clone(), SteadyMillis(0));
+            let following = &context.process.replication.following;
+            following.set(ReplicationRole::Disconnected, Some(report));
+            following.set_read_only(context.settings.replication.read_only);
+            let followed = Followed::new(primary, Applying::default(), false);
+            self.followed = Some(Box::new(followed));
+        }
+        // This core may start before core 0 has set the role of the process.
+        let shard = context.engine.shard();
+        shard.keep_expired_until = ALWAYS;
+        shard.own_expiries.keep(true);
+    }
+}
+
+/// REPLICAOF: follows the primary `wanted`, or becomes a primary if None. `from` names the requesting client in the log.
+pub(crate) fn change_role(
+    context: &mut CoreContext,
+    wanted: Option<Primary>,
+    from: String,
+    waiting: Waiting,
+) {
+    change_role_then(context, wanted, from, waiting, |core, waiting| {
+        core.reply_to(waiting, |_, reply| {
+            reply.ok();
+            Ok(())
+        });
+    });
+}
+
+/// Like [`change_role`], but runs `then` after the change instead of replying OK.
+pub(crate) fn change_role_then(
+    context: &mut CoreContext,
+    wanted: Option<Primary>,
+    from: String,
+    waiting: Waiting,
+    then: impl FnOnce(&mut ServerCore, Waiting) + 'static,
+) {
+    let core_zero = std::iter::once(ShardId(0));
+    let begin = move |core: &mut ServerCore| begin_requested_change(core, wanted.clone(), &from);
+    context.ask(
+        core_zero,
+        waiting,
+        begin,
+        |core, waiting, mut turns| match turns.pop() {
+            Some(Turn::Begun(change)) => {
+                spread_role(&mut core.context, change, waiting, Box::new(then))
+            }
+            Some(Turn::Refused(error)) => core.reply_to(waiting, |_, _| Err(error)),
+            Some(Turn::Already) | None => core.reply_to(waiting, |_, reply| {
+                reply.simple("OK Already connected to specified master");
+                Ok(())
+            }),
+        },
+    );
+}
+
+fn begin_requested_change(core: &mut ServerCore, wanted: Option<Primary>, from: &str) -> Turn {
+    if wanted.is_none()
+        && let Err(error) = check_promotion(core)
+    {
+        tracing::warn!("{}", error.line());
+        return Turn::Refused(error);
+    }
+    let followed = core.replication.followed.as_ref();
+    let is_halted = followed.is_some_and(|followed| followed.applying.refusal.is_some());
+    let present = &core.context.settings.replication.replicaof;
+    if wanted.is_some() && *present == wanted && !is_halted {
+        tracing::info!(
+            "REPLICAOF would result into synchronization with the master we are already connected with. No operation \
+             performed."
+        );
+        return Turn::Already;
+    }
+    match &wanted {
+        Some(primary) => {
+            let host = String::from_utf8_lossy(primary.host.as_bytes());
+            let port = primary.port;
+            tracing::info!("REPLICAOF {host}:{port} enabled (user request from '{from}')");
+        }
+        None if present.is_some() => {
+            tracing::info!("MASTER MODE enabled (user request from '{from}')");
+        }
+        None => {}
+    }
+    Turn::Begun(begin_role_change(core, wanted))
+}
+
+/// Applies the commands that have arrived, and checks that none of them was refused. A node of a cluster has won its
+/// election by now, for which it stands only with complete data.
+fn check_promotion(core: &mut ServerCore) -> Result<(), CommandError> {
+    let Some(mut followed) = core.replication.followed.take() else {
+        return Ok(());
+    };
+    if let Err(why) = apply_rest(core, &mut followed.applying) {
+        tracing::warn!("{why}");
+    }
+    let is_allowed = core.context.settings.replication.promote_incomplete
+        || core.context.settings.cluster.enabled;
+    let refusal = followed.applying.refusal.as_ref().filter(|_| !is_allowed);
+    let error = refusal.map(|refusal| {
+        CommandError::with(format!(
+            "ERR This replica lacks writes of its master, as it could not {}. Set replica-promote-incomplete to \
+             yes to promote it anyway",
+            refusal.failed_step()
+        ))
+    });
+    core.replication.followed = Some(followed);
+    error.map_or(Ok(()), Err)
+}
+
+/// On core 0: starts to follow `wanted`, or to become a primary if None. The caller passes the result to
+/// [`spread_role`].
+pub(in crate::replication) fn begin_role_change(
+    core: &mut ServerCore,
+    wanted: Option<Primary>,
+) -> Change {
+    if let Some(primary) = &wanted {
+        let mut report = Report::begun(primary.clone(), core.context.steady);
+        let followed = core.replication.followed.as_ref();
+        report.is_unrelated = followed.is_some_and(|followed| followed.is_unrelated);
+        report.refusal = followed.and_then(|followed| followed.applying.refusal.clone());
+        let following = &core.context.process.replication.following;
+        following.set(ReplicationRole::Disconnected, Some(report));
+    }
+    leave_primary(core);
+    let mut settings = (*core.context.settings).clone();
+    settings.replication.replicaof = wanted;
+    replace_settings(core, settings)
+}
+
+/// Closes the link to the primary. Complete commands that have already arrived are still applied.
+fn leave_primary(core: &mut ServerCore) {
+    let Some(mut followed) = core.replication.followed.take() else {
+        return;
+    };
+    if let Err(why) = apply_rest(core, &mut followed.applying) {
+        tracing::warn!("{why}");
+    }
+    disconnect(core, &mut followed);
+    followed.link.stop();
+    core.replication.followed = Some(followed);
+}
+
+/// Completes on all cores the change of role that [`begin_role_change`] started, and runs `then`.
+pub(in crate::replication) fn spread_role(
+    context: &mut CoreContext,
+    change: Change,
+    waiting: Waiting,
+    then: Then,
+) {
+    let adopt = move |core: &mut ServerCore| {
+        core.adopt(&change);
+        take_role(core);
+    };
+    let cores = context.process.all_cores();
+    context.ask(cores, waiting, adopt, |core, waiting, _: Vec<()>| {
+        core.context
+            .lock_everything(NO_CLIENT, Caller::default(), move |core, locks, _| {
+                complete_log(&mut core.context, move |core| {
+                    end_role_change(&mut core.context, locks, waiting, then)
+                });
+            });
+    });
+}
+
+fn end_role_change(context: &mut CoreContext, locks: Exclusive, waiting: Waiting, then: Then) {
+    let core_zero = std::iter::once(ShardId(0));
+    let begin = |core: &mut ServerCore| core.replication.begin_role(&mut core.context);
+    context.ask(
+        core_zero,
+        waiting,
+        begin,
+        move |core, waiting, _: Vec<()>| {
+            let cores = core.context.process.all_cores();
+            let take = |core: &mut ServerCore| take_role(core);
+            core.context
+                .ask(cores, waiting, take, move |core, waiting, _: Vec<()>| {
+                    resume_in_role(&mut core.context, locks, waiting, then);
+                });
+        },
+    );
+}
+
+fn resume_in_role(context: &mut CoreContext, locks: Exclusive, waiting: Waiting, then: Then) {
+    let record = recording_task(context);
+    let task = move |shard| {
+        let record = record.clone()?;
+        Some(ShardTask::new(move |on: &mut Shard, _| record(on, shard)))
+    };
+    context.unlock_everything(locks, task, move |core| then(core, waiting));
+}
+
+/// Recording of writes in the new role, set on each shard. A primary with a backlog records for its stream, and selects the
+/// database again at the start. A replica records nothing for replicas, as it passes on the stream of its primary.
+fn recording_task(context: &CoreContext) -> Option<AtCut> {
+    let state = &context.process.replication;
+    if state.following.is_replica() {
+        return Some(Arc::new(|shard: &mut Shard, _| {
+            shard.log.set_reader(Reader::Replicas, false);
+        }));
+    }
+    let has_backlog = state.primary().backlog().is_some();
+    has_backlog.then(|| record_from(context.process.append_only.next_mark(), Reader::Replicas))
+}
+
+fn begin_own_history(context: &mut CoreContext) {
+    lead_members(context);
+    let state = &context.process.replication;
+    let id = state.new_id();
+    let mut history = state.history();
+    tracing::warn!(
+        "Setting secondary replication ID to {}, valid up to offset: {}. New replication ID is {id}",
+        history.id(),
+        history.offset().next_byte()
+    );
+    history.branch(id);
+    drop(history);
+    state.primary().begin(context.steady);
+    state.following.set(ReplicationRole::Primary, None);
+    logging::set_role(Role::Primary);
+    // The replicas reconnect, and get the new replication ID with a partial resync.
+    dismiss_replicas(context);
+}
+
+/// Takes the current role on this core. A replica hides expired keys until its primary deletes them. Blocked clients get an
+/// error when the server becomes a replica; they stay blocked when it becomes a primary.
+fn take_role(core: &mut ServerCore) {
+    core.sessions.keep_expired(&mut core.context);
+    if core.context.settings.replication.replicaof.is_none() {
+        return core.check_waits_again();
+    }
+    let context = &mut core.context;
+    let waiting = context.connections.iter().filter(|it| it.blocked.is_some());
+    let is_planned = context.process.replication.failover().is_under_way();
+    for conn in waiting.map(|it| it.conn).collect::<Vec<_>>() {
+        match is_planned {
+            // Workers of Celery end at the error, but reconnect after a closed connection, as in any other switch of Sentinel.
+            true => core.drop_wait(conn),
+            false => core.refuse_any_wait(conn, UNBLOCKED),
+        }
+    }
+}
+
+/// On core 0: replaces parameters that CONFIG SET does not change. The caller passes the result to the other cores.
+fn replace_settings(core: &mut ServerCore, settings: crate::config::Settings) -> Change {
+    let change = core.reconfigured.next_change(Arc::new(settings));
+    core.adopt(&change);
+    change
+}

@@ -29,8 +29,8 @@ fn check(candidate: &mut Candidate<'_>) -> Result<(), Stop> {
     // Messages are no data, and Sentinels publish on the connection that carries their PINGs.
     let uses_data = candidate.has_any(KEYSPACE) && !row.flags.contains(Flags::PUBSUB);
     let standing = match uses_data && candidate.has_any(WRITES) {
-        true => accept_write(candidate.core),
-        false => candidate.core.process.replication.guard.standing(),
+        true => accept_write(&mut candidate.core.context),
+        false => candidate.core.context.process.replication.guard.standing(),
     };
     match standing {
         Standing::Outdated if uses_data || row.name == "ping" => Err(OUTDATED.into()),

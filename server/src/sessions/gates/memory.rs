@@ -1,20 +1,20 @@
 //! The memory limit `maxmemory`.
 
-use engine::command::flags::Flags;
-
 use super::{Candidate, Gate, Stop, When};
 use crate::core::budget::OUT_OF_MEMORY;
+use crate::tracking::invalidation::notify_readers;
+use engine::command::flags::Flags;
 
 /// Evicts keys if memory use exceeds `maxmemory`. Refuses commands that need memory if that is not enough.
 pub(super) const MEMORY: Gate = Gate {
-    when: When::Core(|core| core.engine.shard_ref().has_memory_limit()),
+    when: When::Core(|core| core.context.engine.shard_ref().has_memory_limit()),
     check,
 };
 
 fn check(candidate: &mut Candidate<'_>) -> Result<(), Stop> {
-    let has_room = candidate.core.make_room();
+    let has_room = candidate.core.cron.make_room(&mut candidate.core.context);
     // If this client has cached an evicted key, the invalidation has to come before the reply to this command.
-    candidate.core.notify_readers(Some(candidate.connection));
+    notify_readers(&mut candidate.core.context, Some(candidate.connection));
     match has_room || !needs_memory(candidate) {
         true => Ok(()),
         false => Err(OUT_OF_MEMORY.into()),

@@ -23,17 +23,12 @@ mod set;
 mod tests;
 mod transaction;
 
-pub(crate) use candidate::Candidate;
-
-use engine::command::args::Args;
-use engine::command::error::CommandError;
-use engine::command::flags::Flags;
-use engine::command::table::{CommandId, table};
-use engine::key::slot::Slot;
-
+use super::core_state::CoreSessions;
+use super::gate_set::GateSet;
+use super::{Connection, Hold};
 use crate::acl::check::Refusal;
 use crate::aof::gates::LOG_FAILED;
-use crate::cluster::gates::CLUSTER;
+use crate::cluster::gates::{CLUSTER, serves_plainly};
 use crate::config::Settings;
 use crate::core::ServerCore;
 use crate::core::hanging::gates::HANGING_CORE;
@@ -46,10 +41,16 @@ use crate::replication::members::gates::REPLICAS_BEFORE_REPLY;
 use crate::replication::primary::gates::{FROM_REPLICA, TOO_FEW_REPLICAS};
 use crate::replication::replica::gates::{READ_ONLY, STALE_DATA};
 use crate::replication::restart::gates::RESTARTED_PRIMARY;
-use crate::scripting::gates::{self as scripts, SLOW_SCRIPT, ScriptCall};
-use crate::sessions::gate_set::GateSet;
-use crate::sessions::{Connection, Hold};
+use crate::scripting::gates as scripts;
+use crate::scripting::gates::{SLOW_SCRIPT, ScriptCall};
 use crate::snapshot::gates::{LOADING, SNAPSHOT_FAILED};
+use engine::command::args::Args;
+use engine::command::error::CommandError;
+use engine::command::flags::Flags;
+use engine::command::table::{CommandId, table};
+use engine::key::slot::Slot;
+
+pub(crate) use candidate::Candidate;
 
 /// All gates, in the order in which a command passes them. Clients see this order: the first gate that refuses a command
 /// decides the error.
@@ -149,6 +150,14 @@ pub(crate) fn pass_script_gates(call: &ScriptCall<'_>) -> Result<(), Box<Refusal
     scripts::local_keys(call)
 }
 
+impl CoreSessions {
+    /// Notes that the state of this core may have changed, and with it the active gates.
+    #[inline]
+    pub(crate) fn forget_gates(&mut self) {
+        self.gates = GateSet::UNKNOWN;
+    }
+}
+
 impl ServerCore {
     /// Checks whether a command of `connection` may run now, or may be queued by MULTI. `slot` is that of its first key, if it is
     /// known.
@@ -167,7 +176,7 @@ impl ServerCore {
         let active = self.sessions.gates | connection.gates;
         let is_open = !table().row(command).flags.intersects(ALWAYS_CHECKED)
             && (active.is_empty()
-                || active == ONLY_CLUSTER && self.serves_plainly(connection, command, args, slot));
+                || active == ONLY_CLUSTER && serves_plainly(self, connection, command, args, slot));
         match is_open {
             true => Ok(()),
             false => self.check_gates(connection, command, args),
@@ -202,7 +211,7 @@ impl ServerCore {
         command: CommandId,
         args: &Args<'_>,
     ) -> Result<(), Stop> {
-        let (process, settings) = (self.process.clone(), self.settings.clone());
+        let (process, settings) = (self.context.process.clone(), self.context.settings.clone());
         let is_active =
             |gate: &&&Gate| matches!(gate.when, When::Server(is_so) if is_so(&process, &settings));
         let mut candidate = Candidate {
@@ -213,12 +222,6 @@ impl ServerCore {
         };
         let mut gates = GATES_OF_ROLE.iter().filter(is_active);
         gates.try_for_each(|gate| (gate.check)(&mut candidate))
-    }
-
-    /// Notes that the state of this core may have changed, and with it the active gates.
-    #[inline]
-    pub(crate) fn forget_gates(&mut self) {
-        self.sessions.gates = GateSet::UNKNOWN;
     }
 
     /// True if no active gate is missing in the stored sets, except for changes by other threads.

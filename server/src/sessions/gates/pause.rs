@@ -7,13 +7,13 @@ use crate::sessions::pause::Paused;
 
 /// Holds the commands that a pause stops.
 pub(super) const PAUSE: Gate = Gate {
-    when: When::Core(|core| core.sessions.pause.what(core.steady).is_some()),
+    when: When::Core(|core| core.sessions.pause.what(core.context.steady).is_some()),
     check,
 };
 
 fn check(candidate: &mut Candidate<'_>) -> Result<(), Stop> {
     let core = &candidate.core;
-    let is_held = match core.sessions.pause.what(core.steady) {
+    let is_held = match core.sessions.pause.what(core.context.steady) {
         None => false,
         Some(Paused::All) => true,
         // Within MULTI, a write is held although it would only be queued.

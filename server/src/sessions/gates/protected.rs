@@ -12,7 +12,7 @@ pub(super) const PROTECTED: Gate = Gate {
 };
 
 fn check(candidate: &mut Candidate<'_>) -> Result<(), Stop> {
-    let security = &candidate.core.settings.security;
+    let security = &candidate.core.context.settings.security;
     let (name, parameter, allowed) = match candidate.row().docs.group {
         "module" => (
             "MODULE",

@@ -24,7 +24,7 @@ impl GateSet {
 
     /// Gates that the state of a core activates, or that of the whole server.
     pub(super) fn of_core(core: &ServerCore) -> GateSet {
-        let (process, settings) = (&*core.process, &*core.settings);
+        let (process, settings) = (&*core.context.process, &*core.context.settings);
         let of_server =
             |when: &When| matches!(when, When::Server(is_so) if is_so(process, settings));
         GateSet::of_core_alone(core) | GateSet::of(of_server)

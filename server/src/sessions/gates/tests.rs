@@ -1,38 +1,24 @@
 //! Tests of the list of gates on a core without sockets.
 
-use std::sync::Arc;
-
-use engine::command::args::{Args, OwnedArgs};
-use engine::command::flags::Flags;
-use engine::command::table::table;
-use engine::keyspace::key::HashSeed;
-use engine::order::{ShardId, Stamp};
-use engine::time::{SteadyMillis, UnixMillis};
-use runtime::net::{ConnId, PeerAddr};
-
 use super::flags::gate_flags;
 use super::{Candidate, GATES, GateSet, Stop};
 use crate::config::Settings;
-use crate::config::load::Source;
 use crate::core::ServerCore;
-use crate::core::process::Process;
+use crate::core::testing::{client, process};
 use crate::pubsub::Kind;
 use crate::sessions::pause::{Paused, Reason};
 use crate::sessions::{Connection, Hold};
+use engine::command::args::{Args, OwnedArgs};
+use engine::command::flags::Flags;
+use engine::command::table::table;
+use engine::order::{ShardId, Stamp};
+use engine::time::{SteadyMillis, UnixMillis};
+use std::sync::Arc;
 
 fn core(settings: Settings) -> ServerCore {
-    crate::commands::register();
-    let process = Process::new(1, HashSeed(1), "0".repeat(40), Source::Nowhere);
-    let mut core = ServerCore::new(ShardId(0), Arc::new(process), Arc::new(settings));
+    let mut core = ServerCore::new(ShardId(0), process(), Arc::new(settings));
     core.begin_tick(Stamp(1), UnixMillis(1), SteadyMillis(1));
     core
-}
-
-fn client(core: &ServerCore) -> Connection {
-    let address = || PeerAddr::Inet(([127, 0, 0, 1], 6379).into());
-    let user = core.users.users.default_user().clone();
-    let conn = ConnId::from_bits(0);
-    Connection::new(conn, ShardId(0), 1, address(), address(), core.steady, user)
 }
 
 fn words(line: &str) -> OwnedArgs {
@@ -56,14 +42,14 @@ fn queue(core: &ServerCore, client: &mut Connection, line: &str) {
     let words = words(line);
     let args = words.as_args();
     let command = table().resolve(&args).expect("the command exists");
-    let flags = gate_flags(&core.process, command, &args);
+    let flags = gate_flags(&core.context.process, command, &args);
     client.transaction.push(command, flags, &args);
 }
 
 #[test]
 fn no_gate_is_active_without_a_reason() {
     let mut core = core(Settings::default());
-    let mut client = client(&core);
+    let mut client = client(&core.context, 0);
     assert_eq!(passes(&mut core, &mut client, "set a b"), "ok");
     let none = GateSet::of(|_| false);
     assert_eq!((core.sessions.gates, client.gates), (none, none));
@@ -92,9 +78,14 @@ fn active_gates_are_in_the_order_of_the_list() {
 #[test]
 fn exec_stands_for_the_commands_of_its_transaction() {
     let mut core = core(Settings::default());
-    let mut client = client(&core);
-    core.begin_pause(Reason::Client, SteadyMillis(100), Paused::Writes);
-    core.forget_gates();
+    let mut client = client(&core.context, 0);
+    core.sessions.begin_pause(
+        &mut core.context,
+        Reason::Client,
+        SteadyMillis(100),
+        Paused::Writes,
+    );
+    core.sessions.forget_gates();
     assert_eq!(passes(&mut core, &mut client, "get a"), "ok");
     assert_eq!(passes(&mut core, &mut client, "set a b"), "hold");
     client.begin_queue();
@@ -119,9 +110,9 @@ fn exec_stands_for_the_commands_of_its_transaction() {
 #[test]
 fn exec_during_a_load_needs_commands_that_use_no_data() {
     let mut core = core(Settings::default());
-    let mut client = client(&core);
-    core.process.loading.announce();
-    core.forget_gates();
+    let mut client = client(&core.context, 0);
+    core.context.process.loading.announce();
+    core.sessions.forget_gates();
     client.begin_queue();
     queue(&core, &mut client, "time");
     assert_eq!(passes(&mut core, &mut client, "exec"), "ok");
@@ -134,15 +125,16 @@ fn the_first_gate_decides_the_error() {
     let mut settings = Settings::default();
     settings.security.requirepass = Some("secret".into());
     let mut core = core(settings);
-    let mut client = client(&core);
+    let mut client = client(&core.context, 0);
     client.begin_queue();
     let reply = |core: &mut _, client: &mut _| passes(core, client, "psync ? -1");
     assert_eq!(reply(&mut core, &mut client), "ERR", "NO_MULTI comes first");
     client.end_queue();
     assert_eq!(reply(&mut core, &mut client), "NOAUTH");
-    let user = core.users.users.default_user().clone();
+    let user = core.context.users.users.default_user().clone();
     client.set_user(user, true);
-    core.subscribe(&mut client, Kind::Channel, b"news");
+    core.pubsub
+        .subscribe(&mut core.context, &mut client, Kind::Channel, b"news");
     assert_eq!(reply(&mut core, &mut client), "ERR", "only for subscribers");
     assert_eq!(passes(&mut core, &mut client, "ping"), "ok");
 }

@@ -1,7 +1,18 @@
 //! EXEC: checks the permissions again, and divides the transaction between shards and the connection's core.
 
-use std::sync::Arc;
-
+use super::assembly::{Assembly, ShardsPart};
+use super::queue::QueuedCommand;
+use super::replies::begin_to_fill_in;
+use super::watch::end_watch;
+use crate::acl::check::may_run;
+use crate::commands::call::Answered;
+use crate::commands::connection::auth::login;
+use crate::commands::listing::is_script;
+use crate::core::ServerCore;
+use crate::core::context::CoreContext;
+use crate::sessions::Connection;
+use crate::sessions::database_number::database_number;
+use crate::sessions::users::admit_queued_as;
 use engine::command::args::{Args, OwnedArgs};
 use engine::command::error::CommandError;
 use engine::command::flags::Flags;
@@ -10,16 +21,7 @@ use engine::command::table::{CommandId, table};
 use engine::order::core::{Queued, Request, Watching};
 use engine::shard::DbIndex;
 use engine::shard::context::UserTicket;
-
-use super::assembly::{Assembly, ShardsPart};
-use super::queue::QueuedCommand;
-use crate::acl::check::may_run;
-use crate::commands::connection::auth::login;
-use crate::commands::context::Answered;
-use crate::commands::listing::is_script;
-use crate::core::ServerCore;
-use crate::sessions::Connection;
-use crate::sessions::database_number::database_number;
+use std::sync::Arc;
 
 impl ServerCore {
     /// Runs the transaction of `connection`. `args` are the arguments of EXEC.
@@ -31,21 +33,22 @@ impl ServerCore {
         let mut queue = connection
             .end_queue()
             .ok_or(CommandError::new("ERR EXEC without MULTI"))?;
+        let context = &mut self.context;
         if queue.has_failed {
-            self.end_watch(connection);
+            end_watch(context, connection);
             return Err(CommandError::new(
                 "EXECABORT Transaction discarded because of previous errors.",
             ));
         }
-        let mut request = self.request_of(connection);
+        let mut request = request_of(context, connection);
         // CLIENT TRACKING and CLIENT CACHING change which reads are tracked from their position on. Tracking the reads before
         // them, too, causes unnecessary invalidations, but misses none.
         request.caller.tracks |= queue.commands.iter().any(changes_tracking);
         let watching = connection.transaction.state().watching.take();
-        check_again(self, connection, &mut queue.commands);
-        count_calls(self, &queue.commands);
+        check_again(context, connection, &mut queue.commands);
+        count_calls(context, &queue.commands);
         let users = scripts_run_as(&queue.commands);
-        let databases = self.settings.general.databases;
+        let databases = context.settings.general.databases;
         let (units, is_mixed) = plan(&queue.commands, connection.db, databases);
         let waits = watching.is_none() && begins_with_administration(&queue.commands);
         let place = request.client.place;
@@ -68,24 +71,13 @@ impl ServerCore {
         }
         match part {
             Some(part) => self.submit_part(part, watching),
-            None => self.begin_to_fill_in(connection.conn),
+            None => begin_to_fill_in(&mut self.context, connection.conn),
         }
         // Session commands may change the state of the connection, so its next requests wait until they have run.
         Ok(match is_mixed {
             true => Answered::Later,
             false => Answered::InTurn,
         })
-    }
-
-    /// Creates the request for a command of `connection` that is submitted now.
-    pub(crate) fn request_of(&self, connection: &mut Connection) -> Request {
-        Request {
-            client: connection.next_client(),
-            caller: connection.caller(&self.settings.memory.client_output_buffer_limit),
-            db: connection.db,
-            must_travel: connection.pipeline.must_travel(self.clock.logical),
-            now: self.now,
-        }
     }
 
     pub(super) fn submit_part(&mut self, part: ShardsPart, watching: Option<Watching>) {
@@ -96,9 +88,26 @@ impl ServerCore {
         } = part;
         let has_scripts = units.iter().any(|unit| unit.command.is_some_and(is_script));
         match has_scripts {
-            true => self.run_exec_under_all_locks(request, units, users, watching),
-            false => self.engine.submit_exec(request, units, watching),
+            true => self.scripting.run_exec_under_all_locks(
+                &mut self.context,
+                request,
+                units,
+                users,
+                watching,
+            ),
+            false => self.context.engine.submit_exec(request, units, watching),
         }
+    }
+}
+
+/// Creates the request for a command of `connection` that is submitted now.
+pub(super) fn request_of(context: &CoreContext, connection: &mut Connection) -> Request {
+    Request {
+        client: connection.next_client(),
+        caller: connection.caller(&context.settings.memory.client_output_buffer_limit),
+        db: connection.db,
+        must_travel: connection.pipeline.must_travel(context.clock.logical),
+        now: context.now,
     }
 }
 
@@ -111,19 +120,23 @@ fn changes_tracking(queued: &QueuedCommand) -> bool {
 
 /// Checks the permissions for the shards' commands again, as earlier commands of the transaction may authenticate as another
 /// user or change the user's rules. Commands of this core are checked when they run.
-fn check_again(core: &mut ServerCore, connection: &mut Connection, commands: &mut [QueuedCommand]) {
+fn check_again(
+    context: &mut CoreContext,
+    connection: &mut Connection,
+    commands: &mut [QueuedCommand],
+) {
     let changes = |queued: &QueuedCommand| {
         changes_users(queued.command) || login(queued.command, &queued.args.as_args()).is_some()
     };
     if !connection.login.is_checked() && !commands.iter().any(changes) {
         return;
     }
-    let (mut user, mut users) = (connection.login.user().clone(), core.users.users.clone());
+    let (mut user, mut users) = (connection.login.user().clone(), context.users.users.clone());
     for queued in commands {
         let args = queued.args.as_args();
         if changes_users(queued.command) {
             if may_run(&user, queued.command, &args).is_ok() {
-                let channels = core.settings.new_channels();
+                let channels = context.settings.new_channels();
                 let users = Arc::make_mut(&mut users);
                 // An invalid ACL SETUSER changes nothing, neither here nor when it runs.
                 let _ = users.set(
@@ -140,7 +153,7 @@ fn check_again(core: &mut ServerCore, connection: &mut Connection, commands: &mu
             });
             user = next.unwrap_or(user);
         } else if !user.is_unrestricted() {
-            let admitted = core.admit_queued_as(&user, connection, queued.command, &args);
+            let admitted = admit_queued_as(context, &user, connection, queued.command, &args);
             queued.refusal = admitted.err();
             queued.user = user.ticket();
         }
@@ -179,9 +192,9 @@ fn is_answered_here(queued: &QueuedCommand) -> bool {
 }
 
 /// Counts the calls of commands that run on shards. Calls on this core are counted when they run.
-fn count_calls(core: &mut ServerCore, commands: &[QueuedCommand]) {
+fn count_calls(context: &mut CoreContext, commands: &[QueuedCommand]) {
     for queued in commands.iter().filter(|queued| !is_answered_here(queued)) {
-        core.statistics.called(queued.command);
+        context.statistics.called(queued.command);
     }
 }
 

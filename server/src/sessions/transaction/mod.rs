@@ -11,7 +11,7 @@ mod assembly;
 mod exec;
 mod queue;
 mod replies;
-mod watch;
+pub(crate) mod watch;
 
 pub(crate) use queue::{Queue, leaves_queue};
 

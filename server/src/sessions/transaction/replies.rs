@@ -1,5 +1,15 @@
 //! The reply of EXEC: runs the commands that the connection's core answers, and joins all replies.
 
+use super::assembly::Assembly;
+use super::exec::is_administration;
+use crate::commands::call::Answered;
+use crate::core::ServerCore;
+use crate::core::context::CoreContext;
+use crate::core::waiting::Waiting;
+use crate::log::replay::is_replay;
+use crate::monitoring::note_time;
+use crate::sessions::users::admit_queued;
+use crate::sessions::{Connection, Hold};
 use engine::command::error::CommandError;
 use engine::command::table::table;
 use engine::order::ExecReply;
@@ -7,41 +17,20 @@ use engine::order::block::Client;
 use engine::resp::reply::ReplyWriter;
 use runtime::net::ConnId;
 
-use super::assembly::Assembly;
-use super::exec::is_administration;
-use crate::commands::context::Answered;
-use crate::core::ServerCore;
-use crate::core::waiting::Waiting;
-use crate::log::replay::is_replay;
-use crate::sessions::{Connection, Hold};
-
 impl ServerCore {
-    /// Starts to answer the commands of this core. This is sent as a message to the core itself, so that the connection is
-    /// already waiting when they run.
-    pub(super) fn begin_to_fill_in(&mut self, conn: ConnId) {
-        let here = std::iter::once(self.me());
-        let begin = move |core: &mut ServerCore, _, _: Vec<()>| {
-            if let Some(mut connection) = core.connections.take(conn) {
-                core.fill_in(&mut connection);
-                core.connections.put(connection);
-            }
-        };
-        self.ask(here, Waiting::NoReply, |_| (), begin);
-    }
-
     /// Receives the replies of the shards' part of an EXEC. The client gets its reply when the commands of this core are
     /// answered, too.
     pub(crate) fn assemble(&mut self, client: Client, pieces: Vec<ExecReply>) {
         if is_replay(client) {
-            return self.replayed_pieces(&pieces);
+            return self.log.replayed_pieces(&mut self.context, &pieces);
         }
         let conn = ConnId::from_bits(client.connection);
         for piece in &pieces {
             if let ExecReply::Reply(command, reply) = piece {
-                self.statistics.check_reply(*command, reply);
+                self.context.statistics.check_reply(*command, reply);
             }
         }
-        let Some(mut connection) = self.connections.take(conn) else {
+        let Some(mut connection) = self.context.connections.take(conn) else {
             return;
         };
         match connection.transaction.assembly() {
@@ -50,10 +39,10 @@ impl ServerCore {
                     *place = place.take().or_else(|| piece_reply(piece));
                 }
                 self.fill_in(&mut connection);
-                self.connections.put(connection);
+                self.context.connections.put(connection);
             }
             _ => {
-                self.connections.put(connection);
+                self.context.connections.put(connection);
                 let replies = pieces.into_iter().filter_map(piece_reply).collect();
                 self.answer(client, joined(replies));
             }
@@ -64,9 +53,9 @@ impl ServerCore {
     pub(crate) fn abort_exec(&mut self, client: Client) {
         let conn = ConnId::from_bits(client.connection);
         let mut bytes = Vec::new();
-        ReplyWriter::new(&mut bytes, self.protocol_of(client)).null_array();
+        ReplyWriter::new(&mut bytes, self.context.protocol_of(client)).null_array();
         self.answer(client, &bytes);
-        let Some(mut connection) = self.connections.take(conn) else {
+        let Some(mut connection) = self.context.connections.take(conn) else {
             return;
         };
         let state = connection.transaction.state();
@@ -75,24 +64,26 @@ impl ServerCore {
         if let Some(assembly) = &assembly {
             self.show_exec(&mut connection, assembly);
         }
-        self.connections.put(connection);
+        self.context.connections.put(connection);
         if assembly.is_some() {
-            self.release(conn, Hold::Answer);
+            self.context.release(conn, Hold::Answer);
         }
     }
 
     /// Receives the reply of a queued command for which other cores had to be asked.
     pub(crate) fn take_piece(&mut self, conn: ConnId, piece: usize, reply: Vec<u8>) {
-        let Some(mut connection) = self.connections.take(conn) else {
+        let context = &mut self.context;
+        let Some(mut connection) = context.connections.take(conn) else {
             return;
         };
         if let Some(assembly) = connection.transaction.assembly() {
-            self.statistics
+            context
+                .statistics
                 .check_reply(assembly.queue[piece].command, &reply);
             assembly.pieces[piece] = Some(reply);
         }
         self.fill_in(&mut connection);
-        self.connections.put(connection);
+        self.context.connections.put(connection);
     }
 
     /// Runs the unanswered commands of this core in their order, until one has to wait for other cores. Sends the reply of EXEC
@@ -113,13 +104,13 @@ impl ServerCore {
                     .pipeline
                     .answer(assembly.place, reply, &mut connection.out);
                 self.show_exec(connection, &assembly);
-                self.make_ready(connection.conn);
-                return self.mark(connection);
+                self.context.make_ready(connection.conn);
+                return self.context.mark(connection);
             };
             self.show_queued(connection, &mut assembly, missing);
             let queued = &assembly.queue[missing];
             if let Some(mut part) = assembly.later.take_if(|_| !is_administration(queued)) {
-                part.request.now = self.now;
+                part.request.now = self.context.now;
                 connection.transaction.state().assembly = Some(assembly);
                 return self.submit_part(part, None);
             }
@@ -127,17 +118,16 @@ impl ServerCore {
             let refusal = queued.refusal.clone();
             connection.transaction.state().assembly = Some(assembly);
             let refusal = refusal.or_else(|| {
-                self.admit_queued(connection, command, &args.as_args())
-                    .err()
+                admit_queued(&mut self.context, connection, command, &args.as_args()).err()
             });
             if let Some(refusal) = refusal {
-                self.refuse_piece(connection, missing, &refusal);
+                refuse_piece(&mut self.context, connection, missing, &refusal);
                 continue;
             }
             let mut bytes = Vec::new();
             let waiting = Waiting::Piece(connection.conn, missing);
-            self.engine.shard().meter.start();
-            let began = self.engine.shard_ref().meter.now();
+            self.context.engine.shard().meter.start();
+            let began = self.context.engine.shard_ref().meter.now();
             let answered =
                 self.call_session(connection, command, &args.as_args(), waiting, &mut bytes);
             let behind = connection.pipeline.next_place();
@@ -148,10 +138,16 @@ impl ServerCore {
                     return;
                 }
                 _ => {
-                    self.statistics.called(command);
-                    let took = self.engine.shard().meter.lap(command);
-                    self.note_time(connection, command, took, &args.as_args());
-                    self.statistics.check_reply(command, &bytes);
+                    self.context.statistics.called(command);
+                    let took = self.context.engine.shard().meter.lap(command);
+                    note_time(
+                        &mut self.context,
+                        connection,
+                        command,
+                        took,
+                        &args.as_args(),
+                    );
+                    self.context.statistics.check_reply(command, &bytes);
                     if let Some(assembly) = connection.transaction.assembly() {
                         assembly.pieces[missing] = Some(bytes);
                     }
@@ -167,7 +163,12 @@ impl ServerCore {
             return;
         }
         for queued in assembly.queue.get(begin..end).unwrap_or_default() {
-            self.show_command(connection, queued.command, &queued.args.as_args());
+            self.monitoring.show_command(
+                &mut self.context,
+                connection,
+                queued.command,
+                &queued.args.as_args(),
+            );
         }
     }
 
@@ -176,18 +177,41 @@ impl ServerCore {
         if self.monitoring.is_active
             && let Some(exec) = table().top(b"exec")
         {
-            self.show_command(connection, exec, &assembly.exec.as_args());
+            self.monitoring.show_command(
+                &mut self.context,
+                connection,
+                exec,
+                &assembly.exec.as_args(),
+            );
         }
     }
+}
 
-    /// Records a refused command's error as its reply.
-    fn refuse_piece(&mut self, connection: &mut Connection, piece: usize, refusal: &CommandError) {
-        let mut bytes = Vec::new();
-        ReplyWriter::new(&mut bytes, connection.protocol).error(refusal.line());
-        self.statistics.rejected(None, refusal);
-        if let Some(assembly) = connection.transaction.assembly() {
-            assembly.pieces[piece] = Some(bytes);
+/// Starts to answer the commands of this core. This is sent as a message to the core itself, so that the connection is
+/// already waiting when they run.
+pub(super) fn begin_to_fill_in(context: &mut CoreContext, conn: ConnId) {
+    let here = std::iter::once(context.me());
+    let begin = move |core: &mut ServerCore, _, _: Vec<()>| {
+        if let Some(mut connection) = core.context.connections.take(conn) {
+            core.fill_in(&mut connection);
+            core.context.connections.put(connection);
         }
+    };
+    context.ask(here, Waiting::NoReply, |_| (), begin);
+}
+
+/// Records a refused command's error as its reply.
+fn refuse_piece(
+    context: &mut CoreContext,
+    connection: &mut Connection,
+    piece: usize,
+    refusal: &CommandError,
+) {
+    let mut bytes = Vec::new();
+    ReplyWriter::new(&mut bytes, connection.protocol).error(refusal.line());
+    context.statistics.rejected(None, refusal);
+    if let Some(assembly) = connection.transaction.assembly() {
+        assembly.pieces[piece] = Some(bytes);
     }
 }
 

@@ -28,8 +28,8 @@ pub enum Answered {
 }
 
 /// Context of a session handler.
-pub struct SessionContext<'a> {
-    /// Core of the connection. `core.connections` does not contain the connection while its command runs.
+pub struct Call<'a> {
+    /// Core of the connection. `core.context.connections` does not contain the connection while its command runs.
     pub core: &'a mut ServerCore,
     /// The connection.
     pub connection: &'a mut Connection,
@@ -37,7 +37,7 @@ pub struct SessionContext<'a> {
     pub waiting: Waiting,
 }
 
-impl SessionContext<'_> {
+impl Call<'_> {
     /// Runs `task` on every core, then replies with the result of `join`. The handler has to return the returned value.
     pub fn ask_all<T: Send + 'static>(
         &mut self,
@@ -45,7 +45,7 @@ impl SessionContext<'_> {
         join: impl FnOnce(&mut ServerCore, Vec<T>, &mut ReplyWriter<'_>) -> Result<(), CommandError>
         + 'static,
     ) -> Answered {
-        self.core.ask_all(self.waiting, task, join);
+        self.core.context.ask_all(self.waiting, task, join);
         Answered::Later
     }
 }
@@ -54,7 +54,7 @@ impl SessionContext<'_> {
 pub struct Handler(pub Function);
 
 type Function =
-    fn(&mut SessionContext<'_>, &Args<'_>, &mut ReplyWriter<'_>) -> Result<Answered, CommandError>;
+    fn(&mut Call<'_>, &Args<'_>, &mut ReplyWriter<'_>) -> Result<Answered, CommandError>;
 
 impl SessionHandler for Handler {}
 
@@ -76,10 +76,10 @@ impl Handler {
     /// The error that becomes the reply.
     pub fn run(
         &self,
-        context: &mut SessionContext<'_>,
+        call: &mut Call<'_>,
         args: &Args<'_>,
         reply: &mut ReplyWriter<'_>,
     ) -> Result<Answered, CommandError> {
-        (self.0)(context, args, reply)
+        (self.0)(call, args, reply)
     }
 }

@@ -1,22 +1,46 @@
-//! Appends the merged log and other bytes to the replication stream. `feed.rs` has the invariants.
+//! Appends to the replication stream, on core 0: merged batches of the log, and messages of the primary itself such as PING.
+//!
+//! Invariants:
+//! - Every addition ends between two units of the log, so a heartbeat never stands inside a transaction.
+//! - The offset of the replication history counts all bytes that are appended while there is a backlog, and no others.
 
-use super::Fed;
-use crate::core::ServerCore;
+use crate::core::context::CoreContext;
 use crate::log::excerpt::Excerpt;
+use crate::replication::core_state::CoreReplication;
 use engine::effect::readers::Reader;
 use engine::order::ShardId;
 use persistence::log::{Batch, Partial};
+use replication::ReplicationOffset;
 use replication::primary::LogStatus;
+use replication::trail::TrailNumber;
 use std::ops::Range;
 
-impl ServerCore {
+/// Heartbeat that a primary sends to its replicas.
+pub(crate) const PING: &[u8] = b"*1\r\n$4\r\nPING\r\n";
+
+/// Request to all replicas to report their offset.
+pub(crate) const GET_ACK: &[u8] = b"*3\r\n$8\r\nREPLCONF\r\n$6\r\nGETACK\r\n$1\r\n*\r\n";
+
+/// Position of bytes that were appended to the replication stream.
+pub(crate) struct Fed {
+    start: ReplicationOffset,
+    /// Generation of the trail, the index of the stream in log files. None if no file stores these bytes.
+    trail: Option<TrailNumber>,
+}
+
+impl CoreReplication {
     /// Appends `bytes` to the replication stream: to the backlog, and to the output for all replicas. Does nothing without a
     /// backlog.
-    pub(crate) fn feed(&mut self, bytes: &[u8], status: LogStatus) -> Option<Fed> {
-        if bytes.is_empty() || !self.process.replication.is_active() {
+    pub(crate) fn feed(
+        &mut self,
+        context: &mut CoreContext,
+        bytes: &[u8],
+        status: LogStatus,
+    ) -> Option<Fed> {
+        if bytes.is_empty() || !context.process.replication.is_active() {
             return None;
         }
-        let state = &self.process.replication;
+        let state = &context.process.replication;
         let mut primary = state.primary();
         if primary.backlog().is_none() || state.has_ended() {
             return None;
@@ -27,13 +51,13 @@ impl ServerCore {
         drop(history);
         let trail = primary.push(bytes, status);
         state.note_excess(&primary);
-        let cores = 0..self.process.cores;
+        let cores = 0..context.process.cores;
         let has_replica = |core: &u16| primary.replicas().iter().any(|it| it.link.core == *core);
         let cores: Vec<ShardId> = cores.filter(has_replica).map(ShardId).collect();
         drop(primary);
         for core in cores {
             state.announce(core);
-            self.process.wake(core);
+            context.process.wake(core);
         }
         self.count_stream_bytes(bytes.len());
         Some(Fed { start, trail })
@@ -41,47 +65,59 @@ impl ServerCore {
 
     /// Appends a merged batch of the log to the replication stream. On a replica it only handles the marks, as the stream there
     /// consists of the primary's bytes. Returns the parts of the stream that the batch contains, for the file that stores it.
-    pub(crate) fn feed_log(&mut self, batch: &Batch) -> Option<Excerpt> {
-        let is_stream = !self.replication.is_following();
+    pub(crate) fn feed_log(&mut self, context: &mut CoreContext, batch: &Batch) -> Option<Excerpt> {
+        let is_stream = !self.is_following();
         let len = if is_stream { batch.bytes.len() } else { 0 };
         let place = |at: usize| at.min(len);
         let (mut from, mut excerpt) = (0, None);
         for (mark, at) in &batch.marks {
-            self.feed_part(batch, from..place(*at), &mut excerpt);
+            self.feed_part(context, batch, from..place(*at), &mut excerpt);
             from = place(*at);
             if self.awaits_mark(*mark) {
-                self.reach_mark();
+                self.reach_mark(context);
             }
         }
-        self.feed_part(batch, from..len, &mut excerpt);
-        self.grant_offsets(batch.below);
+        self.feed_part(context, batch, from..len, &mut excerpt);
+        self.grant_offsets(context, batch.below);
         excerpt
     }
 
     /// Appends a part of a batch, without writes that only the append-only file gets. Writes that only replicas get are fed
     /// separately, as [`LogStatus::Unlogged`].
-    fn feed_part(&mut self, batch: &Batch, part: Range<usize>, excerpt: &mut Option<Excerpt>) {
+    fn feed_part(
+        &mut self,
+        context: &mut CoreContext,
+        batch: &Batch,
+        part: Range<usize>,
+        excerpt: &mut Option<Excerpt>,
+    ) {
         let mut from = part.start;
         let is_within = |of_one: &&Partial| {
             part.start <= of_one.bytes.start && of_one.bytes.end <= part.end && of_one.changes_data
         };
         for Partial { bytes, reader, .. } in batch.partial.iter().filter(is_within) {
-            self.feed_shared(&batch.bytes, from..bytes.start, excerpt);
+            self.feed_shared(context, &batch.bytes, from..bytes.start, excerpt);
             if *reader == Reader::Replicas {
-                self.feed(&batch.bytes[bytes.clone()], LogStatus::Unlogged);
+                self.feed(context, &batch.bytes[bytes.clone()], LogStatus::Unlogged);
             }
             from = bytes.end;
         }
-        self.feed_shared(&batch.bytes, from..part.end, excerpt);
+        self.feed_shared(context, &batch.bytes, from..part.end, excerpt);
     }
 
     /// Appends bytes that the append-only file also gets, if it is on.
-    fn feed_shared(&mut self, bytes: &[u8], part: Range<usize>, excerpt: &mut Option<Excerpt>) {
-        let status = match self.process.append_only.takes_log() {
+    fn feed_shared(
+        &mut self,
+        context: &mut CoreContext,
+        bytes: &[u8],
+        part: Range<usize>,
+        excerpt: &mut Option<Excerpt>,
+    ) {
+        let status = match context.process.append_only.takes_log() {
             true => LogStatus::Logged,
             false => LogStatus::Unlogged,
         };
-        let fed = self.feed(&bytes[part.clone()], status);
+        let fed = self.feed(context, &bytes[part.clone()], status);
         if let Some(Fed {
             start,
             trail: Some(trail),

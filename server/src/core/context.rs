@@ -1,0 +1,195 @@
+//! The part of a core that every module may use: shard, clients, configuration, time, and the ways to send output.
+//!
+//! No method of the context runs code of a module. It only stores continuations, which receive the whole core later. So a function
+//! that takes a context changes no module's state on this core except the one that it is given, and is never re-entered.
+
+use super::clock::clock;
+use super::limits::limits;
+use super::mail::Mail;
+use super::outgoing::Outgoing;
+use super::output::Output;
+use super::process::Process;
+use super::tasks::Tasks;
+use super::tick_time::TickTime;
+use crate::acl::published::Version;
+use crate::config::Settings;
+use crate::info::statistics::Statistics;
+use crate::sessions::Connection;
+use crate::sessions::registry::Registry;
+use engine::order::ShardId;
+use engine::order::block::Client;
+use engine::order::borrowing::Intake;
+use engine::order::core::Core;
+use engine::resp::reply::Protocol;
+use engine::shard::Shard;
+use engine::shard::meter::Meter;
+use engine::shard::stats::ShardStats;
+use engine::time::{SteadyMillis, UnixMillis};
+use runtime::allocator::Retention;
+use runtime::net::ConnId;
+use std::sync::Arc;
+
+/// State of a core that belongs to no module.
+pub struct CoreContext {
+    /// This core's shard and its transactions.
+    pub engine: Core,
+    /// This core's clients.
+    pub connections: Registry,
+    /// State shared by all cores.
+    pub process: Arc<Process>,
+    /// The current configuration.
+    pub settings: Arc<Settings>,
+    /// The current ACL users.
+    pub users: Version,
+    /// This core's counters.
+    pub statistics: Statistics,
+    /// Wall-clock time of this tick, used for expiry and for the times that clients see.
+    pub now: UnixMillis,
+    /// Monotonic time of this tick, used for periodic work, timeouts and deadlines.
+    pub steady: SteadyMillis,
+    pub(crate) clock: TickTime,
+    pub(crate) outgoing: Outgoing,
+    pub(crate) tasks: Tasks,
+    /// Time for which the allocator keeps the memory that this core frees.
+    pub(super) retention: Retention,
+}
+
+impl CoreContext {
+    /// Creates the context of shard `me`.
+    pub(super) fn new(me: ShardId, process: Arc<Process>, settings: Arc<Settings>) -> Self {
+        let seed = process.seed.0 ^ u64::from(me.0).wrapping_mul(0x9e37);
+        let mut shard = Shard::new(process.seed, seed, limits(&settings));
+        let shared = process.clone();
+        shard.set_gauge(Box::new(move |kept| {
+            shared.saves.memory().set_kept(me, kept);
+            let used = shared.budget.used(me);
+            used.saturating_sub(shared.not_counted_for_eviction())
+        }));
+        shard.meter = Meter::new(clock(), settings.slow_log.latency_tracking);
+        CoreContext {
+            engine: Core::new(me, process.placement(), shard),
+            connections: Registry::default(),
+            users: process.users(&settings).newest(),
+            process,
+            settings,
+            statistics: Statistics::new(),
+            now: UnixMillis(0),
+            steady: SteadyMillis(0),
+            clock: TickTime::default(),
+            outgoing: Outgoing::default(),
+            tasks: Tasks::default(),
+            retention: Retention::default(),
+        }
+    }
+
+    /// This core's number.
+    pub fn me(&self) -> ShardId {
+        self.engine.me()
+    }
+
+    /// Time at which commands run: the time of this tick, or 0 while a log is replayed (see [`Process::data_time`]).
+    pub(crate) fn data_now(&self) -> UnixMillis {
+        self.process.data_time(self.now)
+    }
+
+    #[inline]
+    pub(super) fn count_tick_time(&mut self) {
+        if let Some(began) = self.clock.tick_began.take() {
+            self.statistics.counts.tick_time +=
+                self.engine.shard_ref().meter.now().wrapping_sub(began);
+        }
+    }
+
+    /// Resets all counters of this core to zero (CONFIG RESETSTAT).
+    pub fn reset_statistics(&mut self) {
+        self.statistics.reset();
+        if self.me() == ShardId(0) {
+            self.process.replication.primary().counts = Default::default();
+            self.process.defrag.reset_time();
+        }
+        let shard = self.engine.shard();
+        shard.stats = ShardStats::default();
+        shard.meter.reset();
+    }
+
+    /// True if there are pending messages for other cores.
+    pub fn has_mail_to_send(&self) -> bool {
+        !self.outgoing.mail.is_empty() || self.engine.has_outgoing()
+    }
+
+    /// Takes back a buffer that was sent, for reuse.
+    pub fn reuse(&mut self, buffer: Vec<u8>) {
+        let has_limit = self.settings.memory.maxmemory > 0;
+        self.outgoing
+            .buffers
+            .give_back(buffer, self.steady, has_limit);
+    }
+
+    /// Records whether messages wait for room in the mesh. No client is served meanwhile.
+    pub fn set_flush_blocked(&mut self, blocked: bool) {
+        self.outgoing.is_flush_blocked = blocked;
+    }
+
+    /// Schedules output for `connection`, which has something to send or is to be closed.
+    pub(crate) fn mark(&mut self, connection: &mut Connection) {
+        mark_dirty(&mut self.outgoing.dirty, connection);
+    }
+
+    /// Applies `work` to a connection of this core and schedules its output. Returns None if the connection does not exist.
+    /// `served` is the connection that runs the current command, if any; it is outside the registry meanwhile.
+    pub(crate) fn with_connection<T>(
+        &mut self,
+        conn: ConnId,
+        served: Option<&mut Connection>,
+        work: impl FnOnce(&mut Connection) -> T,
+    ) -> Option<T> {
+        let connection = match served.filter(|served| served.conn == conn) {
+            Some(served) => served,
+            None => self.connections.get_mut(conn)?,
+        };
+        let result = work(connection);
+        mark_dirty(&mut self.outgoing.dirty, connection);
+        Some(result)
+    }
+
+    pub(crate) fn act(&mut self, output: Output) {
+        self.outgoing.output.push(output);
+    }
+
+    pub(crate) fn send_mail(&mut self, to: ShardId, mail: Mail) {
+        self.outgoing.mail.push_back((to, mail));
+    }
+
+    pub(crate) fn make_ready(&mut self, conn: ConnId) {
+        self.outgoing.ready.push_back(conn);
+    }
+
+    /// Number of connections that may continue.
+    pub(crate) fn ready_count(&self) -> usize {
+        self.outgoing.ready.len()
+    }
+
+    pub(crate) fn next_ready(&mut self) -> Option<ConnId> {
+        self.outgoing.ready.pop_front()
+    }
+
+    /// True while no client is served, as requests to other cores have to leave first.
+    #[inline]
+    pub(crate) fn is_input_stopped(&self) -> bool {
+        self.outgoing.is_flush_blocked || self.engine.intake() == Intake::Stopped
+    }
+
+    /// Protocol version of a client; RESP2 if it has disconnected.
+    pub fn protocol_of(&self, client: Client) -> Protocol {
+        self.connections
+            .get(ConnId::from_bits(client.connection))
+            .map_or(Protocol::Resp2, |c| c.protocol)
+    }
+}
+
+/// Adds `connection` to those whose output the end of the tick collects.
+pub(super) fn mark_dirty(dirty: &mut Vec<ConnId>, connection: &mut Connection) {
+    if !crate::pubsub::batching::is_awaited(connection) && connection.output.enlist() {
+        dirty.push(connection.conn);
+    }
+}

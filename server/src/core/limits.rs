@@ -1,0 +1,68 @@
+//! The part of the configuration that the engine's commands use.
+
+use crate::config::Settings;
+use crate::config::topic::memory::EvictionPolicy;
+use engine::limits::{AccessPolicy, Limits};
+use engine::shard::eviction::{Among, Policy};
+
+/// Extracts the limits that commands use from the configuration.
+pub(crate) fn limits(settings: &Settings) -> Limits {
+    let policy = settings.memory.maxmemory_policy;
+    let sizes = &settings.advanced;
+    let replica = &settings.replication;
+    let is_spared = replica.replicaof.is_some() && replica.ignore_maxmemory;
+    Limits {
+        databases: settings.general.databases,
+        max_bulk: settings.memory.proto_max_bulk_len,
+        access: if policy.counts_frequency() {
+            AccessPolicy::Frequency
+        } else {
+            AccessPolicy::Recency
+        },
+        lfu_log_factor: settings.memory.lfu_log_factor,
+        lfu_decay_minutes: settings.memory.lfu_decay_time,
+        lazy_expire: settings.lazy_free.expire,
+        lazy_eviction: settings.lazy_free.eviction,
+        lazy_server_del: settings.lazy_free.server_del,
+        lazy_user_flush: settings.lazy_free.user_flush,
+        shared_integers: settings.memory.maxmemory == 0 || !policy.looks_at_use(),
+        max_memory: match is_spared {
+            true => 0,
+            false => settings.memory.maxmemory,
+        },
+        eviction: eviction(policy),
+        max_memory_samples: settings.memory.maxmemory_samples,
+        notify: settings.events.notify_keyspace_events.mask(),
+        values: data::limits::Limits {
+            list_max_listpack_size: sizes.list_max_listpack_size,
+            list_packed_threshold: 0,
+            list_compress_depth: sizes.list_compress_depth,
+            hash_max_listpack_entries: sizes.hash_max_listpack_entries,
+            hash_max_listpack_value: sizes.hash_max_listpack_value,
+            set_max_intset_entries: sizes.set_max_intset_entries,
+            set_max_listpack_entries: sizes.set_max_listpack_entries,
+            set_max_listpack_value: sizes.set_max_listpack_value,
+            zset_max_listpack_entries: sizes.zset_max_listpack_entries,
+            zset_max_listpack_value: sizes.zset_max_listpack_value,
+            hll_sparse_max_bytes: sizes.hll_sparse_max_bytes,
+            stream_node_max_bytes: sizes.stream_node_max_bytes,
+            stream_node_max_entries: sizes.stream_node_max_entries,
+        },
+        rdb_version: settings.snapshot.rdb_version,
+        rdb_compression: settings.snapshot.rdbcompression,
+        skips_checksums: false,
+    }
+}
+
+fn eviction(policy: EvictionPolicy) -> Policy {
+    match policy {
+        EvictionPolicy::VolatileLru => Policy::Recency(Among::Volatile),
+        EvictionPolicy::VolatileLfu => Policy::Frequency(Among::Volatile),
+        EvictionPolicy::VolatileRandom => Policy::Random(Among::Volatile),
+        EvictionPolicy::VolatileTtl => Policy::SoonestExpiry,
+        EvictionPolicy::AllkeysLru => Policy::Recency(Among::All),
+        EvictionPolicy::AllkeysLfu => Policy::Frequency(Among::All),
+        EvictionPolicy::AllkeysRandom => Policy::Random(Among::All),
+        EvictionPolicy::Noeviction => Policy::Never,
+    }
+}

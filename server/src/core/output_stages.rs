@@ -1,0 +1,118 @@
+//! The way of a tick's output to the sockets. Four stages may delay it, each for a reason of its own:
+//!
+//! | Stage | Delays | Until |
+//! |---|---|---|
+//! | 1. coalescing | replies of a pipeline | other cores have computed the rest |
+//! | 2. batching | messages to subscribers | more of them can be sent at once |
+//! | 3. replicas | the output of clients that have written | enough replicas have their writes |
+//! | 4. disk | all output | the writes that it may report are journaled, or synced |
+//!
+//! In the first two the bytes stay in their connection. The last two hold finished actions.
+//!
+//! Invariant: no stage changes the order of a connection's output.
+
+use super::ServerCore;
+use super::context::{CoreContext, mark_dirty};
+use super::output::Output;
+use crate::pubsub::batching::Batching;
+use runtime::net::ConnId;
+use std::time::Duration;
+
+impl ServerCore {
+    /// Passes all actions on sockets that may happen now to `act`. The messages of this tick must have been sent before.
+    pub fn take_output(&mut self, mut act: impl FnMut(Output)) {
+        self.replication.note_applied(&mut self.context);
+        let disk_wait = self.log.disk_wait(&self.context);
+        let awaits_replicas = self.replication.holds_output(&self.context);
+        if disk_wait.is_none() && !awaits_replicas {
+            return self.collect_output(act);
+        }
+        let mut outputs = Vec::new();
+        self.collect_output(|output| outputs.push(output));
+        if awaits_replicas {
+            let context = &mut self.context;
+            for conn in self.replication.hold_unconfirmed(context, &mut outputs) {
+                self.closed(conn);
+            }
+        }
+        match disk_wait {
+            Some(wait) => self.log.hold_until(&self.context, wait, outputs, act),
+            None => outputs.into_iter().for_each(&mut act),
+        }
+    }
+
+    /// Passes the output that leaves stages 1 and 2 to `act`, and closes the clients that exceed their output limit.
+    fn collect_output(&mut self, mut act: impl FnMut(Output)) {
+        let (context, batching) = (&mut self.context, &mut self.pubsub.batching);
+        context.outgoing.output.drain(..).for_each(&mut act);
+        end_delays(context, batching);
+        for conn in take_replies(context, batching, &mut act) {
+            self.closed(conn);
+            act(Output::Close(conn));
+        }
+    }
+}
+
+/// Schedules the connections whose delay in stage 1 or 2 is over.
+#[inline]
+fn end_delays(context: &mut CoreContext, batching: &mut Batching) {
+    let outgoing = &mut context.outgoing;
+    while let Some((since, conn)) = outgoing.coalescing.next_overdue(context.steady) {
+        let connection = context.connections.get_mut(conn);
+        if let Some(waiting) = connection.filter(|it| it.output.is_delayed_since(since)) {
+            mark_dirty(&mut outgoing.dirty, waiting);
+        }
+    }
+    let longest = Duration::from_millis(context.settings.events.pubsub_gather_ms.into());
+    for conn in batching.begin(context.clock.moment, longest) {
+        if let Some(connection) = context.connections.get_mut(conn) {
+            connection.pubsub.end_delay();
+            mark_dirty(&mut outgoing.dirty, connection);
+        }
+    }
+}
+
+/// Takes the bytes of the scheduled connections, unless stage 1 or 2 delays them. Returns the clients above their output limit.
+fn take_replies(
+    context: &mut CoreContext,
+    batching: &mut Batching,
+    act: &mut impl FnMut(Output),
+) -> Vec<ConnId> {
+    let (outgoing, counts) = (&mut context.outgoing, &mut context.statistics.counts);
+    let limits = &context.settings.memory.client_output_buffer_limit;
+    let (mut over_limit, mut subscribers) = (Vec::new(), 0);
+    for conn in outgoing.dirty.drain(..) {
+        let Some(connection) = context.connections.get_mut(conn) else {
+            continue;
+        };
+        connection.output.unlist();
+        if outgoing.coalescing.holds(connection, context.steady) || batching.holds(connection) {
+            continue;
+        }
+        if !connection.out.is_empty() {
+            subscribers += usize::from(connection.pubsub.note_sent());
+            let len = connection.out.len();
+            let full = connection.out.take_full();
+            let bytes = std::mem::replace(&mut connection.out.tail, outgoing.buffers.take());
+            connection.output.note_sending(len);
+            counts.bytes_sent += len as u64;
+            counts.writes += 1;
+            if connection.owes_too_much(limits, context.steady) {
+                counts.output_buffer_limit_disconnections += 1;
+                over_limit.push(conn);
+                continue;
+            }
+            if !full.is_empty() {
+                let boxed = full.into_iter().map(Box::new);
+                boxed.for_each(|large| act(Output::SendSpliced(conn, large)));
+            }
+            act(Output::Send(conn, bytes));
+        }
+        if connection.output.closes() && connection.pipeline.is_idle() {
+            act(Output::CloseAfterSend(conn));
+        }
+    }
+    outgoing.coalescing.forget_sent(&context.connections);
+    batching.end(subscribers, context.clock.moment);
+    over_limit
+}

@@ -1,0 +1,126 @@
+//! Collection of a core's figures for INFO, and the report about all cores.
+
+use super::Report;
+use super::cpu::CpuTime;
+use super::metrics::{CommandMetrics, DatabaseMetrics, Gauges, Metrics};
+use super::statistics::CommandCount;
+use super::usage::Usage;
+use crate::core::context::CoreContext;
+use crate::core::{ServerCore, working_memory};
+use crate::listeners;
+use crate::sessions::pause::blocked_clients;
+use engine::command::table::table;
+use engine::random::Random;
+use engine::shard::DbIndex;
+
+/// Number of random keys examined for the mean time to live.
+const TTL_SAMPLES: usize = 64;
+
+/// Creates a report from the figures of all cores.
+pub(crate) fn info_report(core: &ServerCore, cores: Vec<Metrics>) -> Report {
+    let sum = Metrics::sum(&cores);
+    let context = &core.context;
+    let usage = Usage::measure(&context.process, &sum);
+    Report {
+        process: context.process.clone(),
+        settings: context.settings.clone(),
+        now: context.now,
+        steady: context.steady,
+        listeners: listeners::describe(&context.settings),
+        cores,
+        sum,
+        usage,
+        sentinel: core.sentinel.as_ref().map(|sentinel| sentinel.info()),
+    }
+}
+
+/// Collects the current figures of this core. Those of single commands are copied only if `with_commands` is true.
+pub(crate) fn core_metrics(core: &mut ServerCore, with_commands: bool) -> Metrics {
+    working_memory::publish(&mut core.context);
+    core.context.process.budget.note(core.context.me());
+    let databases = 0..core.context.settings.general.databases;
+    let databases = databases.map(|db| database_metrics(&mut core.context, DbIndex(db)));
+    let databases = databases.collect();
+    let statistics = &core.context.statistics;
+    let shard = core.context.engine.shard_ref();
+    let connections = core.context.connections.iter();
+    let outputs = connections.map(|connection| connection.owed());
+    let (largest_input, largest_output) = core.sessions.peaks.recent(core.context.steady);
+    Metrics {
+        databases,
+        commands: match with_commands {
+            true => command_metrics(&core.context),
+            false => Vec::new(),
+        },
+        errors: statistics.errors.clone(),
+        shard: shard.stats,
+        counts: statistics.counts,
+        rates: statistics.rates.per_second(),
+        gauges: core_gauges(core),
+        largest_input,
+        largest_output: largest_output.max(outputs.max().unwrap_or(0)),
+        tracked_prefixes: shard.tracking.prefixes(),
+        over_limit: statistics.over_limit,
+        cpu: CpuTime::of_thread(),
+    }
+}
+
+fn core_gauges(core: &ServerCore) -> Gauges {
+    let shard = core.context.engine.shard_ref();
+    let (waited_keys, keys_awaiting_deletion) = shard.waiting.keys();
+    let connections = core.context.connections.iter();
+    let client_bytes: usize = connections.map(|connection| connection.memory()).sum();
+    Gauges {
+        changes: shard.changed_elements(),
+        changes_at_flush: shard.changes_at_flush,
+        retired: shard.retired() as u64,
+        clients: core.context.connections.len() as u64,
+        blocked: blocked_clients(&core.context) as u64,
+        deadlines: core.sessions.deadlines.len() as u64,
+        waited_keys: waited_keys as u64,
+        keys_awaiting_deletion: keys_awaiting_deletion as u64,
+        client_bytes: client_bytes as u64,
+        lua_bytes: core.scripting.pool.borrow().used_memory() as u64,
+        tracked_keys: shard.tracking.keys() as u64,
+        tracked_items: shard.tracking.items() as u64,
+        command_time: shard.meter.times().iter().map(|time| time.total).sum(),
+    }
+}
+
+fn command_metrics(context: &CoreContext) -> Vec<CommandMetrics> {
+    let times = context.engine.shard_ref().meter.times();
+    let metrics = |(index, count): (usize, &CommandCount)| CommandMetrics {
+        count: *count,
+        time: times.get(index).cloned().unwrap_or_default(),
+    };
+    let counts = context.statistics.by_command.iter().enumerate();
+    counts.take(table().len()).map(metrics).collect()
+}
+
+fn database_metrics(context: &mut CoreContext, db: DbIndex) -> DatabaseMetrics {
+    let (shard, now) = (context.engine.shard(), context.now);
+    let database = shard.database(db);
+    if database.is_empty() {
+        return DatabaseMetrics::default();
+    }
+    let mut metrics = DatabaseMetrics {
+        keys: database.len() as u64,
+        expiring: database.expiring_len() as u64,
+        table_bytes: database.table_bytes() as u64,
+        ..DatabaseMetrics::default()
+    };
+    if metrics.expiring > 0 {
+        // The samples are random keys of any kind. If few keys have an expiry, there may be no sample.
+        let mut random = Random::new(now.0 as u64);
+        for _ in 0..TTL_SAMPLES {
+            let entry = shard.database(db).random(|| random.next_u64());
+            if let Some(expiry) = entry.and_then(|entry| entry.expiry()) {
+                let left = u64::try_from(expiry.0 - now.0).unwrap_or(0);
+                metrics.ttl_sum = metrics.ttl_sum.saturating_add(left);
+                metrics.ttl_samples += 1;
+                metrics.overdue_samples += u64::from(expiry <= now);
+            }
+        }
+    }
+    metrics
+}
