@@ -23,6 +23,7 @@ use crate::snapshot::job::unfinished_name;
 use crate::snapshot::recovery::Recovery;
 use engine::keyspace::key::HashSeed;
 use engine::order::ShardId;
+use parking_lot::Mutex;
 use runtime::event_loop::{Backend, CoreSpec, run_cores};
 use runtime::mesh::{MonotonicClock, mesh};
 use runtime::net::NetDriver;
@@ -30,7 +31,7 @@ use runtime::park::Waker;
 use runtime::{allocator, code};
 use std::ffi::CString;
 use std::process::ExitCode;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 
 /// Largest number of flushes in transit between two cores. The next flush waits for the receiver.
@@ -101,10 +102,7 @@ fn run(launched: &mut Launched) -> Result<(), String> {
     let sentinel = Arc::new(Mutex::new(sentinel));
     let (for_cores, for_core_settings) = (process.clone(), settings.clone());
     let handles = run_cores(spec, move |core| {
-        let part = parts
-            .lock()
-            .ok()
-            .and_then(|mut parts| parts[usize::from(core.0)].take());
+        let part = parts.lock()[usize::from(core.0)].take();
         let (port, opened) = part.expect("each core takes its listeners once");
         let mut server = ServerCore::new(
             ShardId(core.0),
@@ -112,7 +110,7 @@ fn run(launched: &mut Launched) -> Result<(), String> {
             for_core_settings.clone(),
         );
         // There is one core in Sentinel mode.
-        if let Some(sentinel) = sentinel.lock().ok().and_then(|mut it| it.take()) {
+        if let Some(sentinel) = sentinel.lock().take() {
             begin_sentinel(&mut server, sentinel);
         }
         Driver::new(server, port, opened)

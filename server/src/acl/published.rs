@@ -1,7 +1,8 @@
 //! The current version of all users, shared by the cores. Changes create a new version under a lock. The caller then makes
 //! every core adopt it; until then a core uses the previous version.
 
-use std::sync::{Arc, Mutex};
+use parking_lot::Mutex;
+use std::sync::Arc;
 
 use super::users::Users;
 
@@ -29,13 +30,12 @@ impl Published {
 
     /// The latest version.
     pub fn newest(&self) -> Version {
-        let newest = self.0.lock();
-        newest.unwrap_or_else(|broken| broken.into_inner()).clone()
+        self.0.lock().clone()
     }
 
     /// Passes the latest users to `look`, holding the lock.
     pub fn look<T>(&self, look: impl FnOnce(&Users) -> T) -> T {
-        let newest = self.0.lock().unwrap_or_else(|broken| broken.into_inner());
+        let newest = self.0.lock();
         look(&newest.users)
     }
 
@@ -59,7 +59,7 @@ impl Published {
         &self,
         change: impl FnOnce(&mut Users) -> Result<T, E>,
     ) -> Result<(T, Version), E> {
-        let mut newest = self.0.lock().unwrap_or_else(|broken| broken.into_inner());
+        let mut newest = self.0.lock();
         let mut users = Users::clone(&newest.users);
         let result = change(&mut users)?;
         *newest = Version {

@@ -3,8 +3,9 @@
 //! Entries that don't get into the journal form a **gap**: there is no journal, or it has no room for them. Output then waits
 //! until the writer thread has passed them to the kernel, which is slower but as safe.
 
+use parking_lot::Mutex;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use engine::order::{LogPosition, Stamp};
 use persistence::aof::folder::Folder;
@@ -30,18 +31,14 @@ struct State {
 }
 
 impl SharedJournal {
-    fn state(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// The journal in which cores may begin their lanes.
     pub(crate) fn current(&self) -> Option<Arc<Journal>> {
-        self.state().current.clone()
+        self.state.lock().current.clone()
     }
 
     /// Closes the current journal, and makes `next` the current one.
     pub(super) fn replace(&self, next: Option<Arc<Journal>>) {
-        let former = std::mem::replace(&mut self.state().current, next);
+        let former = std::mem::replace(&mut self.state.lock().current, next);
         former.iter().for_each(|journal| journal.close());
     }
 
@@ -53,20 +50,20 @@ impl SharedJournal {
 
     /// Records that entries up to the position `last` are not in the journal. They must not be shipped yet.
     pub(crate) fn note_gap(&self, last: Option<LogPosition>) {
-        let mut state = self.state();
+        let mut state = self.state.lock();
         state.gap = state.gap.max(last);
         self.has_gap.store(state.gap.is_some(), Ordering::Release);
     }
 
     /// The position below which the file has all writes.
     pub(crate) fn written(&self) -> LogPosition {
-        self.state().written
+        self.state.lock().written
     }
 
     /// Advances [`SharedJournal::written`]. Returns true if cores may wait for that.
     #[must_use]
     pub(super) fn note_written(&self, below: LogPosition) -> bool {
-        let mut state = self.state();
+        let mut state = self.state.lock();
         state.written = state.written.max(below);
         let had_gap = state.gap.is_some();
         if state.gap.take_if(|last| *last < below).is_some() {
@@ -77,7 +74,7 @@ impl SharedJournal {
 
     /// Forgets the gap, as the file is closed and will not get its entries.
     pub(super) fn forget_gap(&self) {
-        let last = self.state().gap;
+        let last = self.state.lock().gap;
         let _ = self.note_written(last.map_or_else(LogPosition::default, LogPosition::past));
     }
 

@@ -1,8 +1,9 @@
 //! State of the append-only file that all threads share: its phase, its progress, and the figures that INFO reports.
 
+use parking_lot::{Condvar, Mutex, MutexGuard};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::sync::mpsc::Sender;
-use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use engine::effect::readers::Reader;
@@ -175,7 +176,7 @@ impl AppendOnlyState {
 
     /// Locks the report. Callers must release it quickly, as all threads use it.
     pub fn report(&self) -> MutexGuard<'_, Report> {
-        self.report.lock().unwrap_or_else(PoisonError::into_inner)
+        self.report.lock()
     }
 
     /// Returns the state of the file: off, on, or waiting for its first base.
@@ -212,24 +213,20 @@ impl AppendOnlyState {
         self.report().error = error;
     }
 
-    fn orders(&self) -> MutexGuard<'_, Option<Sender<Order>>> {
-        self.orders.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Sets the channel to the writer thread. Setting None ends the thread.
     pub(super) fn set_writer(&self, orders: Option<Sender<Order>>) {
-        *self.orders() = orders;
+        *self.orders.lock() = orders;
     }
 
     /// True if there is a writer thread.
     pub(super) fn has_writer(&self) -> bool {
-        self.orders().is_some()
+        self.orders.lock().is_some()
     }
 
     /// Locks the folder's files against other servers, unless they are locked already or the folder does not exist yet. Errors:
     /// another server appends to them.
     pub(crate) fn hold_folder(&self, disk: &dyn Disk, folder: &Folder) -> Result<(), String> {
-        let mut lock = self.lock.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut lock = self.lock.lock();
         let is_held = |lock: &FilesLock| !lock.is_lost(folder.path());
         if lock.as_ref().is_some_and(is_held) {
             return Ok(());
@@ -257,7 +254,7 @@ impl AppendOnlyState {
 
     /// Releases the lock of the folder, so that other servers may use its files.
     pub(crate) fn release_folder(&self) {
-        *self.lock.lock().unwrap_or_else(PoisonError::into_inner) = None;
+        *self.lock.lock() = None;
     }
 
     /// Sends an order to the writer thread. Orders are carried out one after the other.
@@ -267,7 +264,7 @@ impl AppendOnlyState {
             Order::Close => self.take_log(false),
             _ => {}
         }
-        if let Some(orders) = &*self.orders() {
+        if let Some(orders) = &*self.orders.lock() {
             // A writer thread that has ended has logged the reason.
             let _ = orders.send(order);
         }
@@ -299,13 +296,12 @@ impl AppendOnlyState {
 
     /// Returns the parameters in force, for the writer thread.
     pub(super) fn settings(&self) -> Arc<Settings> {
-        let settings = self.settings.lock().unwrap_or_else(PoisonError::into_inner);
-        settings.clone().unwrap_or_default()
+        self.settings.lock().clone().unwrap_or_default()
     }
 
     /// Sets the parameters in force.
     pub fn set_settings(&self, settings: &Arc<Settings>) {
-        let mut known = self.settings.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut known = self.settings.lock();
         *known = Some(settings.clone());
         drop(known);
         self.order(Order::Adapt);
@@ -316,26 +312,19 @@ impl AppendOnlyState {
         self.marks.fetch_add(1, Ordering::Relaxed)
     }
 
-    fn start(&self) -> MutexGuard<'_, Start> {
-        self.start.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Asks core 0 to record changes, and blocks until it does. `wake` wakes core 0.
     pub(super) fn begin_and_wait(&self, wake: impl FnOnce()) {
-        *self.start() = Start::Asked;
+        *self.start.lock() = Start::Asked;
         wake();
-        let mut start = self.start();
+        let mut start = self.start.lock();
         while !matches!(*start, Start::Done) {
-            start = self
-                .started
-                .wait(start)
-                .unwrap_or_else(PoisonError::into_inner);
+            self.started.wait(&mut start);
         }
     }
 
     /// True if core 0 has to begin to record changes. Returns true only once for each request.
     pub(super) fn take_start(&self) -> bool {
-        let mut start = self.start();
+        let mut start = self.start.lock();
         let is_asked = matches!(*start, Start::Asked);
         if is_asked {
             *start = Start::Begun;
@@ -345,7 +334,7 @@ impl AppendOnlyState {
 
     /// Releases the thread that waits for core 0: changes are recorded, or the process is shutting down.
     pub fn note_started(&self) {
-        *self.start() = Start::Done;
+        *self.start.lock() = Start::Done;
         self.started.notify_all();
     }
 

@@ -1,11 +1,12 @@
 //! The queues between the cores and the bus thread, and the few values that both read.
 
+use parking_lot::Mutex;
 use std::io;
 use std::net::SocketAddr;
 use std::os::fd::{AsFd, BorrowedFd, OwnedFd};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicUsize, Ordering};
 use std::sync::mpsc::Sender;
-use std::sync::{Arc, Mutex, PoisonError};
 
 use cluster::bus::{LinkId, Publication};
 use cluster::machine::{Facts, Order, SaveId, Source, Stored};
@@ -122,7 +123,7 @@ impl<T> Queue<T> {
 
     /// Adds messages, which the receiver takes together. Returns true if the receiver has to be woken.
     fn put(&self, more: impl IntoIterator<Item = T>, published: usize) -> bool {
-        let mut messages = self.messages.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut messages = self.messages.lock();
         messages.extend(more);
         self.published.fetch_add(published, Ordering::Relaxed);
         !self.has_any.swap(true, Ordering::AcqRel)
@@ -132,7 +133,7 @@ impl<T> Queue<T> {
         if !self.has_any.load(Ordering::Acquire) {
             return Vec::new();
         }
-        let mut messages = self.messages.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut messages = self.messages.lock();
         self.has_any.store(false, Ordering::Release);
         self.published.store(0, Ordering::Relaxed);
         std::mem::take(&mut messages)

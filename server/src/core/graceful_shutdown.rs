@@ -10,9 +10,9 @@ use crate::replication::failover::check_failover;
 use crate::replication::pause_writes::pause_writes;
 use crate::sessions::pause::Reason;
 use engine::time::SteadyMillis;
+use parking_lot::{Mutex, MutexGuard};
 use replication::primary::Replica;
 use replication::{Primary, ReplicationOffset};
-use std::sync::{Mutex, MutexGuard, PoisonError};
 
 /// The shutdown that waits for replicas, if there is one.
 #[derive(Debug, Default)]
@@ -33,7 +33,7 @@ struct Wait {
 
 impl GracefulShutdown {
     fn lock(&self) -> MutexGuard<'_, Option<Wait>> {
-        self.waiting.lock().unwrap_or_else(PoisonError::into_inner)
+        self.waiting.lock()
     }
 
     /// True if a shutdown waits for replicas.

@@ -1,7 +1,8 @@
 //! State shared by all cores: constants of the process, shared counters, and the shared state of the server's features.
 
+use parking_lot::{Mutex, MutexGuard};
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock};
+use std::sync::{Arc, OnceLock};
 use std::time::Instant;
 
 use engine::key::placement::Placement;
@@ -209,23 +210,17 @@ impl Process {
 
     /// Locks the entries of SLOWLOG. Callers keep the lock only briefly.
     pub fn slow_log(&self) -> MutexGuard<'_, SlowLog> {
-        self.slow_log
-            .lock()
-            .unwrap_or_else(|broken| broken.into_inner())
+        self.slow_log.lock()
     }
 
     /// Locks the entries of ACL LOG. Callers keep the lock only briefly.
     pub fn acl_log(&self) -> MutexGuard<'_, AclLog> {
-        self.acl_log
-            .lock()
-            .unwrap_or_else(|broken| broken.into_inner())
+        self.acl_log.lock()
     }
 
     /// Locks the events of LATENCY. Callers keep the lock only briefly.
     pub fn latency(&self) -> MutexGuard<'_, Latency> {
-        self.latency
-            .lock()
-            .unwrap_or_else(|broken| broken.into_inner())
+        self.latency.lock()
     }
 
     /// Number of clients connected to all cores.

@@ -23,7 +23,8 @@ use crate::replication::primary::admission::count_good_replicas;
 use crate::sessions::users::published_users;
 use engine::limits::Limits;
 use engine::order::ShardId;
-use std::sync::{Arc, Mutex};
+use parking_lot::Mutex;
+use std::sync::Arc;
 use std::time::Duration;
 
 /// New listening sockets, by core.
@@ -71,7 +72,7 @@ impl Reconfigured {
     ) {
         if revision > self.listeners_revision {
             self.listeners_revision = revision;
-            let mut lists = lists.lock().unwrap_or_else(|broken| broken.into_inner());
+            let mut lists = lists.lock();
             self.listeners = lists.get_mut(context.me().index()).map(std::mem::take);
         }
     }

@@ -3,9 +3,10 @@
 //! A thread that has finished its job waits for the next one until the process ends. Deliberately no thread ends earlier:
 //! memory that it frees while it ends would not be counted, see [`super::budget`].
 
+use parking_lot::Mutex;
 use std::io;
 use std::sync::mpsc::{SendError, Sender, channel};
-use std::sync::{Arc, Mutex, PoisonError, Weak};
+use std::sync::{Arc, Weak};
 
 use super::budget;
 use runtime::processors;
@@ -55,7 +56,7 @@ impl Workers {
 }
 
 fn pop(idle: &Idle) -> Option<Sender<Job>> {
-    idle.lock().unwrap_or_else(PoisonError::into_inner).pop()
+    idle.lock().pop()
 }
 
 fn work(mut job: Job, idle: &Weak<Idle>) {
@@ -64,9 +65,7 @@ fn work(mut job: Job, idle: &Weak<Idle>) {
         budget::publish_again();
         let (sender, jobs) = channel();
         let Some(idle) = idle.upgrade() else { return };
-        idle.lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .push(sender);
+        idle.lock().push(sender);
         drop(idle);
         // The channel closes when the process ends and drops the list of idle threads.
         let Ok(next) = jobs.recv() else { return };
@@ -90,7 +89,7 @@ mod tests {
     fn a_thread_does_one_job_after_the_other() {
         let workers = Workers::default();
         let first = thread_of_a_job(&workers);
-        while workers.idle.lock().expect("nobody panics").is_empty() {
+        while workers.idle.lock().is_empty() {
             std::thread::yield_now();
         }
         assert_eq!(thread_of_a_job(&workers), first);

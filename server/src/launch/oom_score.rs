@@ -1,8 +1,8 @@
 //! The kernel's out-of-memory score of this process, as set by `oom-score-adj`.
 
+use parking_lot::Mutex;
 use std::fs;
 use std::io;
-use std::sync::{Mutex, PoisonError};
 
 use crate::config::Settings;
 use crate::config::topic::memory::OomScoreAdj;
@@ -18,7 +18,7 @@ static BEFORE: Mutex<Option<i32>> = Mutex::new(None);
 /// The system refuses the score: only privileged processes may go below their original one.
 pub fn apply(settings: &Settings) -> io::Result<()> {
     let memory = &settings.memory;
-    let mut before = BEFORE.lock().unwrap_or_else(PoisonError::into_inner);
+    let mut before = BEFORE.lock();
     let [primary, replica, _] = memory.oom_score_adj_values.0;
     let wanted = match settings.replication.replicaof {
         Some(_) => replica,

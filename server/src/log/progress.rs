@@ -4,8 +4,8 @@
 //! leaves only after all shards have recorded the command's writes (see `ShardLog::is_awaited` of the engine). So every write
 //! that a client knows of is at [`Reach::told`] or below.
 
+use parking_lot::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use engine::order::{LogPosition, ShardId};
@@ -56,12 +56,12 @@ impl Progress {
     }
 
     fn change(&self, change: impl FnOnce(&mut Reach)) {
-        change(&mut locked(&self.reach));
+        change(&mut self.reach.lock());
     }
 
     /// Returns the current positions.
     pub fn reach(&self) -> Reach {
-        *locked(&self.reach)
+        *self.reach.lock()
     }
 
     /// Records that a core has reported writes, the highest of them at position `last`.
@@ -100,10 +100,10 @@ impl Progress {
     /// it sleeps. Returns true if the core has to notify the writer thread, which delays its sync until a core needs it.
     #[must_use]
     pub(super) fn await_disk(&self, core: ShardId, place: Option<LogPosition>) -> bool {
-        *locked(&self.awaited[core.index()]) = place;
+        *self.awaited[core.index()].lock() = place;
         // Read after the position was stored above. So either the writer thread sees the position, or this core sees that it
         // has to notify the thread.
-        let mut offered = locked(&self.offered);
+        let mut offered = self.offered.lock();
         let is_wanted = place.is_some_and(|place| Some(place) < *offered);
         if is_wanted {
             *offered = None;
@@ -114,13 +114,13 @@ impl Progress {
     /// True if a core waits for a position below this one. Until [`Progress::end_offer`], the next core that begins to wait for
     /// one is told to notify the writer thread.
     pub(crate) fn is_awaited(&self, below: LogPosition) -> bool {
-        *locked(&self.offered) = Some(below);
+        *self.offered.lock() = Some(below);
         self.waiting(below).next().is_some()
     }
 
     /// Ends the request of [`Progress::is_awaited`]: no core has to notify the writer thread any more.
     pub(crate) fn end_offer(&self) {
-        *locked(&self.offered) = None;
+        *self.offered.lock() = None;
     }
 
     /// Cores with held output that can leave when all writes below this position are durable. Must be called after
@@ -128,16 +128,12 @@ impl Progress {
     pub(crate) fn waiting(&self, below: LogPosition) -> impl Iterator<Item = ShardId> {
         let cores = self.awaited.iter().zip((0..).map(ShardId));
         let waits = move |awaited: &Mutex<Option<LogPosition>>| {
-            locked(awaited).is_some_and(|place| place < below)
+            awaited.lock().is_some_and(|place| place < below)
         };
         cores
             .filter(move |(awaited, _)| waits(awaited))
             .map(|(_, core)| core)
     }
-}
-
-fn locked<T>(it: &Mutex<T>) -> MutexGuard<'_, T> {
-    it.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 #[cfg(test)]

@@ -19,10 +19,10 @@ use engine::order::core::{Queued, Request, Submitted};
 use engine::order::{ExecReply, ShardId};
 use engine::shard::DbIndex;
 use engine::shard::context::Caller;
+use parking_lot::{Condvar, Mutex, MutexGuard};
 use std::collections::VecDeque;
 use std::iter::Peekable;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 /// Connection number of replayed commands; no connection has it. The place in the pipeline is the number of the command.
@@ -83,7 +83,7 @@ impl Replay {
     }
 
     fn queue(&self) -> MutexGuard<'_, VecDeque<Vec<Step>>> {
-        self.queue.lock().unwrap_or_else(PoisonError::into_inner)
+        self.queue.lock()
     }
 
     /// Queues steps for core 0, after waiting for room. Returns false if the process is shutting down.
@@ -104,7 +104,7 @@ impl Replay {
     }
 
     fn failure(&self) -> MutexGuard<'_, Option<Refusal>> {
-        self.failure.lock().unwrap_or_else(PoisonError::into_inner)
+        self.failure.lock()
     }
 
     /// Returns the first command that has failed and must end the load, if there is one.
@@ -129,8 +129,7 @@ impl Replay {
             if is_enough(&queue, self.left()) {
                 return Some(queue);
             }
-            let woken = self.progress.wait_timeout(queue, LOOK_AGAIN);
-            queue = woken.unwrap_or_else(PoisonError::into_inner).0;
+            self.progress.wait_for(&mut queue, LOOK_AGAIN);
         }
     }
 

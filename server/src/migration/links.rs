@@ -1,6 +1,6 @@
 //! Pool of idle connections to other servers. Reuse makes it faster to move many keys with one MIGRATE each.
 
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use parking_lot::Mutex;
 use std::time::{Duration, Instant};
 
 use super::target::Link;
@@ -29,24 +29,20 @@ pub(crate) struct Links {
 }
 
 impl Links {
-    fn idle(&self) -> MutexGuard<'_, Vec<Idle>> {
-        self.idle.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Number of idle connections.
     pub(crate) fn len(&self) -> usize {
-        self.idle().len()
+        self.idle.lock().len()
     }
 
     pub(super) fn take(&self, options: &MigrateOptions) -> Option<Link> {
-        let mut idle = self.idle();
+        let mut idle = self.idle.lock();
         let suits = |idle: &Idle| idle.address == options.address && idle.login == options.login;
         let at = idle.iter().rposition(suits)?;
         Some(idle.remove(at).link)
     }
 
     pub(super) fn keep(&self, options: &MigrateOptions, link: Link) {
-        let mut idle = self.idle();
+        let mut idle = self.idle.lock();
         if idle.len() == MOST {
             idle.remove(0);
         }
@@ -60,6 +56,6 @@ impl Links {
 
     /// Closes connections that have been idle for too long.
     pub(crate) fn close_unused(&self) {
-        self.idle().retain(|idle| idle.since.elapsed() < KEPT);
+        self.idle.lock().retain(|idle| idle.since.elapsed() < KEPT);
     }
 }

@@ -4,8 +4,9 @@
 //! Invariant: a core enters a subscription here before the client gets its confirmation. A message published because of that
 //! confirmation therefore reaches the client.
 
+use parking_lot::{RwLock, RwLockReadGuard, RwLockWriteGuard};
 use std::collections::HashMap;
-use std::sync::{Arc, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
+use std::sync::Arc;
 
 use engine::key::glob::{self, Case};
 use engine::order::ShardId;
@@ -156,13 +157,11 @@ impl Directory {
     }
 
     fn read(&self, kind: Kind) -> RwLockReadGuard<'_, Names> {
-        let names = self.names(kind);
-        names.read().unwrap_or_else(PoisonError::into_inner)
+        self.names(kind).read()
     }
 
     fn write(&self, kind: Kind) -> RwLockWriteGuard<'_, Names> {
-        let names = self.names(kind);
-        names.write().unwrap_or_else(PoisonError::into_inner)
+        self.names(kind).write()
     }
 }
 

@@ -18,14 +18,15 @@ use crate::core::waiting::Waiting;
 use crate::sessions::Hold;
 use engine::command::error::CommandError;
 use engine::order::ShardId;
+use parking_lot::{Mutex, MutexGuard};
 use replication::history::Former;
 use replication::id::GroupMark;
 use replication::primary::{Introduction, ResyncRequest};
 use replication::replica::LinkState;
 use replication::restart::{Gap, Holding, ReplicaAddress, Restart, Standing};
 use replication::{ReplicationId, ReplicationOffset};
+use std::sync::OnceLock;
 use std::sync::atomic::{AtomicU8, Ordering};
-use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
 
 /// Time in milliseconds after the loss of its link in which a replica is taken to be newer than a snapshot of another history.
 /// Later, the primary may have dropped its backlog, and its offset with it.
@@ -99,7 +100,7 @@ impl Guard {
     }
 
     fn lock(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        self.state.lock()
     }
 
     /// Name of the group; None on a server without Sentinels.

@@ -2,8 +2,8 @@
 //!
 //! Invariant: code that needs several of the locks takes them in this order: failover, members, guard, primary, history.
 
+use parking_lot::{Mutex, MutexGuard};
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
-use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use engine::order::ShardId;
 use engine::random::Random;
@@ -80,17 +80,17 @@ impl ReplicationState {
 
     /// Replication ID and offset of the data. Callers hold the lock only briefly.
     pub fn history(&self) -> MutexGuard<'_, History> {
-        self.history.lock().unwrap_or_else(PoisonError::into_inner)
+        self.history.lock()
     }
 
     /// The replicas, and the part of the stream kept for them. Callers hold the lock only briefly.
     pub fn primary(&self) -> MutexGuard<'_, Primary> {
-        self.primary.lock().unwrap_or_else(PoisonError::into_inner)
+        self.primary.lock()
     }
 
     /// State of FAILOVER. Callers hold the lock only briefly.
     pub fn failover(&self) -> MutexGuard<'_, Failover> {
-        self.failover.lock().unwrap_or_else(PoisonError::into_inner)
+        self.failover.lock()
     }
 
     /// Returns a number for an attempt (connection to a primary, failover, shutdown), unique in this process. Late results of
@@ -101,7 +101,7 @@ impl ReplicationState {
 
     /// Returns a new random replication ID.
     pub fn new_id(&self) -> ReplicationId {
-        let mut names = self.names.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut names = self.names.lock();
         let mut bits = [0; 20];
         for part in bits.chunks_mut(8) {
             part.copy_from_slice(&names.next_u64().to_le_bytes()[..part.len()]);
@@ -119,7 +119,7 @@ impl ReplicationState {
 
     /// Returns a new random number for this server as a member.
     pub fn new_member(&self) -> MemberId {
-        let mut names = self.names.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut names = self.names.lock();
         MemberId(names.next_u64())
     }
 

@@ -3,7 +3,7 @@
 //! Each core publishes the state of its slow script in an atomic byte. Any core can set the flag there that asks for its
 //! termination.
 
-use std::sync::Mutex;
+use parking_lot::Mutex;
 use std::sync::atomic::{AtomicBool, AtomicU8, AtomicUsize, Ordering};
 use std::time::Instant;
 
@@ -128,19 +128,13 @@ impl Busy {
 
     /// The slow function, if one is running.
     pub fn running(&self) -> Option<RunningFunction> {
-        let running = self
-            .running
-            .lock()
-            .unwrap_or_else(|broken| broken.into_inner());
+        let running = self.running.lock();
         running.clone()
     }
 
     /// Sets the function that FUNCTION STATS reports.
     pub fn set_running(&self, running: Option<RunningFunction>) {
-        *self
-            .running
-            .lock()
-            .unwrap_or_else(|broken| broken.into_inner()) = running;
+        *self.running.lock() = running;
     }
 
     /// Clears the state of `core` when its script has ended.

@@ -2,9 +2,10 @@
 //!
 //! SCRIPT FLUSH starts a new generation. Lua machines of an older generation are discarded with their compiled scripts.
 
+use parking_lot::Mutex;
 use std::collections::HashMap;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard};
 
 use super::script::{Script, Sha};
 
@@ -16,25 +17,19 @@ pub struct ScriptCache {
 }
 
 impl ScriptCache {
-    fn scripts(&self) -> MutexGuard<'_, HashMap<Sha, Arc<Script>>> {
-        self.scripts
-            .lock()
-            .unwrap_or_else(|broken| broken.into_inner())
-    }
-
     /// Returns the script with this digest.
     pub fn get(&self, sha: Sha) -> Option<Arc<Script>> {
-        self.scripts().get(&sha).cloned()
+        self.scripts.lock().get(&sha).cloned()
     }
 
     /// Adds a script.
     pub fn add(&self, sha: Sha, script: Arc<Script>) {
-        self.scripts().insert(sha, script);
+        self.scripts.lock().insert(sha, script);
     }
 
     /// Removes all scripts and starts a new generation.
     pub fn flush(&self) {
-        let former = std::mem::take(&mut *self.scripts());
+        let former = std::mem::take(&mut *self.scripts.lock());
         self.generation.fetch_add(1, Ordering::Release);
         drop(former);
     }
@@ -46,7 +41,7 @@ impl ScriptCache {
 
     /// Number of scripts, and total bytes of their sources.
     pub fn size(&self) -> (usize, usize) {
-        let scripts = self.scripts();
+        let scripts = self.scripts.lock();
         let bytes = scripts.values().map(|script| script.text.len());
         (scripts.len(), bytes.sum())
     }

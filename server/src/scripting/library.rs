@@ -2,8 +2,9 @@
 //!
 //! Invariant: function names are unique across all libraries, ignoring case.
 
+use parking_lot::Mutex;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard};
 
 use engine::command::error::{CommandError, printed};
 
@@ -138,10 +139,6 @@ pub struct Libraries {
 }
 
 impl Libraries {
-    fn all(&self) -> MutexGuard<'_, Vec<Arc<Library>>> {
-        self.all.lock().unwrap_or_else(|broken| broken.into_inner())
-    }
-
     /// Current generation; it increases whenever a library is added or deleted.
     pub fn generation(&self) -> u64 {
         self.generation.load(Ordering::Acquire)
@@ -149,12 +146,13 @@ impl Libraries {
 
     /// All libraries, in the order in which they were added.
     pub fn list(&self) -> Vec<Arc<Library>> {
-        self.all().clone()
+        self.all.lock().clone()
     }
 
     /// Sources of all libraries.
     pub fn sources(&self) -> Vec<Vec<u8>> {
-        self.all()
+        self.all
+            .lock()
             .iter()
             .map(|library| library.source.to_vec())
             .collect()
@@ -162,7 +160,7 @@ impl Libraries {
 
     /// Finds a function, ignoring case, and its library.
     pub fn find(&self, name: &[u8]) -> Option<(Arc<Library>, Function)> {
-        let all = self.all();
+        let all = self.all.lock();
         all.iter().find_map(|library| {
             let mut functions = library.functions.iter();
             let function = functions.find(|function| function.name.eq_ignore_ascii_case(name))?;
@@ -199,7 +197,7 @@ impl Libraries {
         policy: Restore,
         exists: fn(&str) -> CommandError,
     ) -> Result<(), CommandError> {
-        let mut all = self.all();
+        let mut all = self.all.lock();
         let mut next = match policy {
             Restore::Flush => Vec::new(),
             Restore::Append | Restore::Replace => all.clone(),
@@ -226,7 +224,7 @@ impl Libraries {
 
     /// Deletes a library. Returns true if it existed.
     pub fn delete(&self, name: &[u8]) -> bool {
-        let mut all = self.all();
+        let mut all = self.all.lock();
         let before = all.len();
         all.retain(|library| library.name != name);
         self.generation.fetch_add(1, Ordering::Release);
@@ -235,18 +233,22 @@ impl Libraries {
 
     /// Deletes all libraries.
     pub fn flush(&self) {
-        self.all().clear();
+        self.all.lock().clear();
         self.generation.fetch_add(1, Ordering::Release);
     }
 
     /// Total bytes of all sources.
     pub fn bytes(&self) -> usize {
-        self.all().iter().map(|library| library.source.len()).sum()
+        self.all
+            .lock()
+            .iter()
+            .map(|library| library.source.len())
+            .sum()
     }
 
     /// Number of libraries, and number of functions.
     pub fn size(&self) -> (usize, usize) {
-        let all = self.all();
+        let all = self.all.lock();
         (
             all.len(),
             all.iter().map(|library| library.functions.len()).sum(),

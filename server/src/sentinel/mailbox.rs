@@ -1,6 +1,6 @@
 //! Events that threads report to the core.
 
-use std::sync::{Mutex, PoisonError};
+use parking_lot::Mutex;
 
 use cluster::sentinel::Event;
 
@@ -10,12 +10,12 @@ pub(super) struct Mailbox(Mutex<Vec<Event>>);
 
 impl Mailbox {
     pub(super) fn put(&self, event: Event) {
-        let mut events = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut events = self.0.lock();
         events.push(event);
     }
 
     pub(super) fn take(&self) -> Vec<Event> {
-        let mut events = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut events = self.0.lock();
         std::mem::take(&mut events)
     }
 }

@@ -2,9 +2,9 @@
 //!
 //! Invariant: a process that was started by [`spawn`] is left to the thread that waits for it.
 
+use parking_lot::{Mutex, MutexGuard};
 use std::io;
 use std::process::{Child, Command};
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use rustix::process::{Pid, WaitOptions, getpid, waitpid};
@@ -16,7 +16,7 @@ const PAUSE: Duration = Duration::from_millis(500);
 static OWN: Mutex<Vec<Pid>> = Mutex::new(Vec::new());
 
 fn own() -> MutexGuard<'static, Vec<Pid>> {
-    OWN.lock().unwrap_or_else(PoisonError::into_inner)
+    OWN.lock()
 }
 
 /// Marks a process as no orphan until it is dropped.

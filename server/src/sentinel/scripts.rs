@@ -4,11 +4,12 @@
 //! closed. Its standard error goes to a file in memory, which can't fill up like a pipe, and which a process that outlives the
 //! script may keep open. It is copied to the Sentinel's standard error afterwards.
 
+use parking_lot::Mutex;
 use std::fs::File;
 use std::io::{self, Read, Seek, SeekFrom, Write};
 use std::os::unix::process::{CommandExt, ExitStatusExt};
 use std::process::{Child, Command};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
 use cluster::sentinel::ScriptEnd;
 use rustix::fs::{MemfdFlags, memfd_create};
@@ -39,7 +40,7 @@ enum State {
 impl Running {
     /// Sends SIGKILL to the script.
     pub(super) fn kill(&self) {
-        let mut state = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut state = self.0.lock();
         match *state {
             State::Starting => *state = State::Doomed,
             // It may have ended a moment ago.
@@ -51,7 +52,7 @@ impl Running {
     }
 
     fn begin(&self, pid: Pid) {
-        let mut state = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut state = self.0.lock();
         if matches!(*state, State::Doomed) {
             let _ = kill_process(pid, Signal::KILL);
         }
@@ -59,7 +60,7 @@ impl Running {
     }
 
     fn end(&self) {
-        *self.0.lock().unwrap_or_else(PoisonError::into_inner) = State::Ended;
+        *self.0.lock() = State::Ended;
     }
 }
 

@@ -3,9 +3,9 @@
 //! Containers often mount the configuration file alone, or read-only. Then what the Sentinel has learned is saved in a
 //! separate file ([`overlay`]) in the folder `dir` ([`Place`]).
 
+use parking_lot::Mutex;
 use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
-use std::sync::{Mutex, PoisonError};
 
 use rustix::fs::{Access, access};
 
@@ -78,7 +78,7 @@ impl StateFile {
 
     /// True if a part of the state is in a separate file.
     pub(super) fn has_separate_state(&self) -> bool {
-        let saved = self.saved.lock().unwrap_or_else(PoisonError::into_inner);
+        let saved = self.saved.lock();
         saved.place.is_some()
     }
 
@@ -93,7 +93,7 @@ impl StateFile {
         users: Vec<Vec<u8>>,
         lines: &[String],
     ) -> io::Result<()> {
-        let mut saved = self.saved.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut saved = self.saved.lock();
         if !saved.is_apart {
             match self.save_in_configuration(settings, users, lines) {
                 Ok(()) => {
@@ -205,7 +205,7 @@ mod tests {
         std::fs::write(&path, "# mine\n").expect("the file can be written");
         let start = |port| {
             let (file, lines) = open(&path, &folder.0.join("data"), port).expect("it is writable");
-            file.saved.lock().expect("no panic").is_apart = true;
+            file.saved.lock().is_apart = true;
             (file, lines.first().map(|line| line.words[1].clone()))
         };
         let running = [(1, "myid a"), (1, "myid b"), (2, "myid c")].map(|(port, line)| {

@@ -14,11 +14,11 @@ use crate::core::clock::steady_now;
 use crate::core::context::CoreContext;
 use engine::order::ShardId;
 use engine::time::SteadyMillis;
+use parking_lot::Mutex;
 use policy::{Load, PERIOD, Policy};
 use runtime::event_loop::{Demand, available_cores};
 use runtime::load::{OwnProcessors, ThreadTimes};
 use std::sync::atomic::{AtomicU16, AtomicU32, Ordering};
-use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
 /// State shared by all cores.
@@ -59,7 +59,7 @@ impl Balance {
     }
 
     fn report(&self, core: ShardId, load: Load) -> Demand {
-        let mut policy = self.policy.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut policy = self.policy.lock();
         policy.report(core, load, || self.processors.time_left());
         self.serving.store(policy.serving(), Ordering::Relaxed);
         policy.demand(core, load)

@@ -11,10 +11,10 @@ use super::Connection;
 use super::core_state::CoreSessions;
 use crate::core::ServerCore;
 use engine::order::ShardId;
+use parking_lot::{Mutex, MutexGuard};
 use runtime::net::ConnId;
 use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicU8, AtomicUsize, Ordering};
-use std::sync::{Mutex, MutexGuard};
 
 /// Size class of a client: the binary logarithm of its memory use in bytes, or 0 if it must not be evicted.
 type Class = u8;
@@ -100,9 +100,7 @@ impl SharedClientSizes {
     }
 
     fn turn(&self) -> MutexGuard<'_, ()> {
-        self.turn
-            .lock()
-            .unwrap_or_else(|broken| broken.into_inner())
+        self.turn.lock()
     }
 }
 

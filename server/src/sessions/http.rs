@@ -4,7 +4,7 @@
 use super::Connection;
 use crate::core::context::CoreContext;
 use engine::command::args::Args;
-use std::sync::{Mutex, PoisonError};
+use parking_lot::Mutex;
 use std::time::{Duration, Instant};
 
 /// Minimum time between two log messages about such connections, as a web page may open thousands of them.
@@ -27,7 +27,7 @@ fn may_report(last: &mut Option<Instant>, now: Instant) -> bool {
 /// Closes a connection that sends HTTP, without a reply. Its further input is ignored.
 pub(super) fn refuse_http(context: &mut CoreContext, connection: &mut Connection) {
     static REPORTED: Mutex<Option<Instant>> = Mutex::new(None);
-    let mut reported = REPORTED.lock().unwrap_or_else(PoisonError::into_inner);
+    let mut reported = REPORTED.lock();
     if may_report(&mut reported, Instant::now()) {
         tracing::warn!(
             "Possible SECURITY ATTACK detected: {} sent a POST or Host: line, as a browser does when a web page makes it \

@@ -3,9 +3,9 @@
 //! One thread reads the file. Every core decodes the batches of its own shard in between the work for its clients. Most
 //! commands are refused meanwhile, unless clients are served from the old data.
 
+use parking_lot::{Condvar, Mutex, MutexGuard};
 use std::collections::VecDeque;
 use std::sync::atomic::{AtomicBool, AtomicU8, AtomicU64, AtomicUsize, Ordering};
-use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use engine::order::ShardId;
@@ -146,12 +146,12 @@ impl Loading {
 
     /// True if the load has taken `time` or longer so far.
     pub fn has_lasted(&self, time: Duration) -> bool {
-        let since = *self.since.lock().unwrap_or_else(PoisonError::into_inner);
+        let since = *self.since.lock();
         since.is_some_and(|since| since.elapsed() >= time)
     }
 
     fn enter(&self, phase: Phase) {
-        let mut since = self.since.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut since = self.since.lock();
         *since = match phase {
             Phase::Idle => None,
             Phase::Alone | Phase::Beside => since.or_else(|| Some(Instant::now())),
@@ -167,7 +167,7 @@ impl Loading {
 
     /// Start and size of the running load.
     pub fn began(&self) -> Option<Began> {
-        *self.began.lock().unwrap_or_else(PoisonError::into_inner)
+        *self.began.lock()
     }
 
     /// Number of bytes read so far, of all files of the load.
@@ -189,7 +189,7 @@ impl Loading {
     pub(crate) fn begin(&self, began: Began, place: Place) {
         let is_staged = place != Place::Data;
         self.is_staged.store(is_staged, Ordering::Release);
-        *self.began.lock().unwrap_or_else(PoisonError::into_inner) = Some(began);
+        *self.began.lock() = Some(began);
         for count in [&self.before, &self.progress] {
             count.store(0, Ordering::Relaxed);
         }
@@ -220,7 +220,7 @@ impl Loading {
 
     /// Ends the load. Clients are served again.
     pub fn end(&self) {
-        *self.began.lock().unwrap_or_else(PoisonError::into_inner) = None;
+        *self.began.lock() = None;
         self.is_staged.store(false, Ordering::Release);
         self.enter(Phase::Idle);
     }
@@ -229,7 +229,7 @@ impl Loading {
     pub(crate) fn note_progress(&self, bytes: u64) {
         let bytes = self.before.load(Ordering::Relaxed) + bytes;
         self.progress.store(bytes, Ordering::Relaxed);
-        let mut began = self.began.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut began = self.began.lock();
         let Some(began) = began.as_mut().filter(|it| it.told.elapsed() >= TELL_EVERY) else {
             return;
         };
@@ -255,8 +255,7 @@ impl Loading {
     }
 
     fn queue(&self, core: ShardId) -> MutexGuard<'_, VecDeque<Batch>> {
-        let queue = self.queues[core.index()].lock();
-        queue.unwrap_or_else(PoisonError::into_inner)
+        self.queues[core.index()].lock()
     }
 
     /// Queues a batch for a core. Blocks while too many batches wait. Errors: the first fault that a core has found.
@@ -274,7 +273,7 @@ impl Loading {
 
     /// Waits until fewer than `most` batches are queued or being decoded.
     fn wait_until(&self, most: usize) -> Result<(), LoadFault> {
-        let mut fault = self.fault.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut fault = self.fault.lock();
         loop {
             if let Some(fault) = fault.take() {
                 return Err(fault);
@@ -282,8 +281,7 @@ impl Loading {
             if self.waiting.load(Ordering::Acquire) < most {
                 return Ok(());
             }
-            let woken = self.decoded.wait_timeout(fault, LOOK_AGAIN);
-            fault = woken.unwrap_or_else(PoisonError::into_inner).0;
+            self.decoded.wait_for(&mut fault, LOOK_AGAIN);
         }
     }
 
@@ -304,7 +302,7 @@ impl Loading {
     /// Notes that a core has decoded a batch, or has failed to.
     pub(super) fn decoded(&self, result: Result<(), LoadFault>) {
         if let Err(fault) = result {
-            let mut first = self.fault.lock().unwrap_or_else(PoisonError::into_inner);
+            let mut first = self.fault.lock();
             first.get_or_insert(fault);
         }
         self.waiting.fetch_sub(1, Ordering::AcqRel);
@@ -315,7 +313,7 @@ impl Loading {
     pub fn stop(&self) {
         self.is_stopped.store(true, Ordering::Release);
         if self.is_under_way() {
-            let mut fault = self.fault.lock().unwrap_or_else(PoisonError::into_inner);
+            let mut fault = self.fault.lock();
             *fault = Some(LoadFault::Disk(std::io::ErrorKind::Interrupted.into()));
             self.decoded.notify_one();
         }

@@ -1,7 +1,8 @@
 //! The process's record of its snapshots: the running one, and results of earlier ones.
 
+use parking_lot::Mutex;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use engine::order::ShardId;
@@ -78,18 +79,14 @@ impl Saves {
         }
     }
 
-    fn state(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Returns the running snapshot.
     pub fn running(&self) -> Option<Running> {
-        self.state().running.clone()
+        self.state.lock().running.clone()
     }
 
     /// Returns the results of earlier snapshots.
     pub fn last(&self) -> Last {
-        self.state().last
+        self.state.lock().last
     }
 
     /// True while a snapshot is running.
@@ -112,7 +109,7 @@ impl Saves {
         now: SteadyMillis,
         most: u64,
     ) -> Option<Arc<Transfer>> {
-        let mut state = self.state();
+        let mut state = self.state.lock();
         if state.running.is_some() {
             return None;
         }
@@ -138,14 +135,14 @@ impl Saves {
 
     /// Sets the number of keys after all shards were cut.
     pub(super) fn was_cut(&self, keys: u64) {
-        if let Some(running) = &mut self.state().running {
+        if let Some(running) = &mut self.state.lock().running {
             running.keys = keys;
         }
     }
 
     /// Records the outcome of the running snapshot.
     pub(super) fn ended(&self, outcome: Outcome, now: UnixMillis, steady: SteadyMillis) {
-        let mut state = self.state();
+        let mut state = self.state.lock();
         let Some(running) = state.running.take() else {
             return;
         };
@@ -183,7 +180,7 @@ impl Saves {
 
     /// Cancels the running snapshot if `is_unwanted` returns true for its purpose. Returns true if it did.
     pub fn give_up(&self, is_unwanted: impl Fn(Purpose) -> bool) -> bool {
-        let state = self.state();
+        let state = self.state.lock();
         let running = state.running.as_ref();
         let unwanted = running.filter(|running| is_unwanted(running.purpose));
         unwanted.inspect(|it| it.transfer.give_up()).is_some()
@@ -191,7 +188,7 @@ impl Saves {
 
     /// True while a cancelled snapshot has not ended yet.
     pub fn is_given_up(&self) -> bool {
-        let state = self.state();
+        let state = self.state.lock();
         let running = state.running.as_ref();
         running.is_some_and(|it| it.transfer.is_given_up())
     }
@@ -199,7 +196,7 @@ impl Saves {
     /// Ends the running snapshot as if the disk had failed, if `is_failing` returns true for its purpose. Returns true if it
     /// did.
     pub fn fail(&self, is_failing: impl Fn(Purpose) -> bool) -> bool {
-        let state = self.state();
+        let state = self.state.lock();
         let running = state.running.as_ref();
         let failing = running.filter(|running| is_failing(running.purpose));
         failing.inspect(|it| it.transfer.fail()).is_some()
@@ -207,18 +204,18 @@ impl Saves {
 
     /// Schedules a snapshot for when none is running.
     pub fn schedule(&self) {
-        self.state().is_scheduled = true;
+        self.state.lock().is_scheduled = true;
     }
 
     /// True if a snapshot is scheduled and can start.
     pub(super) fn is_due(&self) -> bool {
-        let state = self.state();
+        let state = self.state.lock();
         state.is_scheduled && state.running.is_none()
     }
 
     /// True if a save point may start a snapshot at `now`: none is running, and the last failure is long enough ago.
     pub(super) fn may_try(&self, now: SteadyMillis) -> bool {
-        let state = self.state();
+        let state = self.state.lock();
         let tried = state.last.tried.filter(|_| state.last.has_failed);
         state.running.is_none() && tried.is_none_or(|at| now.0 - at.0 > RETRY_AFTER)
     }
@@ -237,6 +234,6 @@ impl Saves {
 
     /// Sets the number of changes since the start that count as saved, after the data was reloaded from a file.
     pub fn set_unchanged(&self, changes: u64) {
-        self.state().last.changes = changes;
+        self.state.lock().last.changes = changes;
     }
 }

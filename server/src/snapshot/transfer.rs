@@ -2,10 +2,11 @@
 //!
 //! Invariant: `walkers` counts each shard from its cut to the end of its walk, even if the snapshot is cancelled.
 
+use parking_lot::Mutex;
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU32, AtomicU64, AtomicUsize, Ordering};
 use std::sync::mpsc::Sender;
-use std::sync::{Arc, Mutex, PoisonError};
 
 use engine::order::ShardId;
 use engine::shard::Shard;
@@ -143,7 +144,7 @@ impl Transfer {
         encoding: Encoding,
         chunks: &Sender<Chunk>,
     ) {
-        let mut cut = self.cut.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut cut = self.cut.lock();
         cut.add(shard);
         shard.begin_snapshot(|db| {
             let pipe = Pipe {
@@ -164,8 +165,7 @@ impl Transfer {
     }
 
     pub(super) fn cut(&self) -> Cut {
-        let cut = self.cut.lock();
-        cut.unwrap_or_else(PoisonError::into_inner).clone()
+        self.cut.lock().clone()
     }
 
     /// True if the core may continue its walk. `is_within_entry` selects the limit for parts of a long entry.
@@ -214,8 +214,7 @@ impl Transfer {
             of_entry.fetch_sub(bytes as u64, Ordering::Relaxed);
         }
         let capacity = chunk.bytes.capacity();
-        let spare = self.spare[usize::from(chunk.source.shard)].lock();
-        let mut spare = spare.unwrap_or_else(PoisonError::into_inner);
+        let mut spare = self.spare[usize::from(chunk.source.shard)].lock();
         if spare.len() < MOST_SPARE && capacity <= LARGEST_SPARE {
             return spare.push(chunk.bytes);
         }
@@ -229,7 +228,7 @@ impl Transfer {
 
     /// Returns an empty buffer for reuse, if there is one. Does not wait for the lock.
     fn take_spare(&self, core: usize) -> Option<Vec<u8>> {
-        let mut bytes = self.spare[core].try_lock().ok()?.pop()?;
+        let mut bytes = self.spare[core].try_lock()?.pop()?;
         bytes.clear();
         self.add_buffers(-(bytes.capacity() as i64));
         Some(bytes)
@@ -289,12 +288,12 @@ impl Transfer {
     }
 
     pub(super) fn end(&self, outcome: Outcome) {
-        *self.outcome.lock().unwrap_or_else(PoisonError::into_inner) = Some(outcome);
+        *self.outcome.lock() = Some(outcome);
     }
 
     /// Returns the outcome, or `None` until the writer thread and all walks have ended.
     pub(super) fn outcome(&self) -> Option<Outcome> {
-        let outcome = *self.outcome.lock().unwrap_or_else(PoisonError::into_inner);
+        let outcome = *self.outcome.lock();
         outcome.filter(|_| self.walkers.load(Ordering::Relaxed) == 0)
     }
 }

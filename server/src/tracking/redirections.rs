@@ -5,9 +5,9 @@
 //! Invariant: an entry matches the connection's [`Tracked`] before the client gets the reply to CLIENT TRACKING. Clients that
 //! track prefixes have no entry.
 
+use parking_lot::RwLock;
 use std::collections::HashMap;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{PoisonError, RwLock};
 
 use engine::shard::tracking::Origin;
 
@@ -48,10 +48,7 @@ impl Redirections {
         if wish.is_none() && self.is_empty() {
             return;
         }
-        let mut by_reader = self
-            .by_reader
-            .write()
-            .unwrap_or_else(PoisonError::into_inner);
+        let mut by_reader = self.by_reader.write();
         match wish {
             Some(wish) => by_reader.insert(reader, wish),
             None => by_reader.remove(&reader),
@@ -64,10 +61,7 @@ impl Redirections {
         if self.is_empty() {
             return None;
         }
-        let by_reader = self
-            .by_reader
-            .read()
-            .unwrap_or_else(PoisonError::into_inner);
+        let by_reader = self.by_reader.read();
         by_reader.get(&reader).copied()
     }
 

@@ -2,7 +2,6 @@
 
 use std::io;
 use std::net::SocketAddr;
-use std::sync::PoisonError;
 
 use cluster::bus::LinkId;
 use cluster::machine::{Action, ClientId, Level, SaveId};
@@ -114,7 +113,7 @@ impl Bus<'_> {
     fn save(&mut self, save: SaveId, text: String) {
         let file = self.file.clone();
         let work = move || {
-            let mut file = file.lock().unwrap_or_else(PoisonError::into_inner);
+            let mut file = file.lock();
             ToBus::Saved(save, file.save(&text))
         };
         if let Err(error) = self.on_thread(work) {

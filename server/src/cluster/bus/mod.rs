@@ -5,10 +5,11 @@ mod link;
 mod role;
 pub(super) mod sockets;
 
+use parking_lot::Mutex;
 use std::collections::{HashMap, HashSet};
 use std::net::SocketAddr;
+use std::sync::Arc;
 use std::sync::mpsc::Sender;
-use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use cluster::bus::LinkId;

@@ -3,9 +3,9 @@
 //! Invariant: [`Members::reign`] names a period from before the first write that a primary admits until after the last one has
 //! run, because roles change while all locks are held.
 
+use parking_lot::{Mutex, MutexGuard};
 use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
-use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use engine::order::ShardId;
 use engine::time::SteadyMillis;
@@ -46,7 +46,7 @@ pub(crate) struct State {
 impl Members {
     /// The state. Callers hold the lock only briefly.
     pub(crate) fn lock(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        self.state.lock()
     }
 
     /// The current period, if this server is a primary whose replies wait for replicas.

@@ -6,9 +6,10 @@
 //!             first                    each with its own next chunk; chunks that all have taken are freed
 //! ```
 
+use parking_lot::{Condvar, Mutex, MutexGuard};
 use std::collections::VecDeque;
 use std::io::{self, Write};
-use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use engine::order::ShardId;
@@ -106,13 +107,9 @@ impl Pipe {
         matches!(self.ending, Ending::Mark(_))
     }
 
-    fn state(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Registers the readers, each at the first chunk. Called once.
     pub fn open(&self, readers: impl Iterator<Item = (ReplicaId, ShardId)>) {
-        let mut state = self.state();
+        let mut state = self.state.lock();
         let place = |(id, core)| Place { id, core, next: 0 };
         state.readers = readers.map(place).collect();
         state.is_read = true;
@@ -122,7 +119,7 @@ impl Pipe {
 
     /// Removes a reader.
     pub fn leave(&self, id: ReplicaId) {
-        let mut state = self.state();
+        let mut state = self.state.lock();
         state.readers.retain(|place| place.id != id);
         state.free_taken();
         drop(state);
@@ -131,7 +128,7 @@ impl Pipe {
 
     /// Returns the next chunk for a reader.
     pub fn next(&self, id: ReplicaId) -> Next {
-        let mut state = self.state();
+        let mut state = self.state.lock();
         let State {
             chunks,
             readers,
@@ -158,7 +155,7 @@ impl Pipe {
 
     /// True if the reader has taken all chunks there are, so that it waits for the thread or for slower readers.
     pub fn is_waited_for(&self, id: ReplicaId) -> bool {
-        let state = self.state();
+        let state = self.state.lock();
         let all = state.first + state.chunks.len() as u64;
         let mut readers = state.readers.iter();
         readers.any(|place| place.id == id && place.next == all)
@@ -174,7 +171,7 @@ impl Pipe {
     }
 
     fn push(&self, bytes: &[u8]) -> io::Result<()> {
-        let mut state = self.state();
+        let mut state = self.state.lock();
         loop {
             if self.is_unwanted(&state) {
                 return Err(io::ErrorKind::BrokenPipe.into());
@@ -182,8 +179,7 @@ impl Pipe {
             if state.bytes < MOST {
                 break;
             }
-            let woken = self.room.wait_timeout(state, LOOK_AGAIN);
-            state = woken.unwrap_or_else(PoisonError::into_inner).0;
+            self.room.wait_for(&mut state, LOOK_AGAIN);
         }
         state.bytes += bytes.len();
         state.chunks.push_back(Arc::from(bytes));
@@ -192,7 +188,7 @@ impl Pipe {
     }
 
     fn end(&self, end: End) {
-        let mut state = self.state();
+        let mut state = self.state.lock();
         state.end.get_or_insert(end);
         self.announce(state);
     }

@@ -1,7 +1,7 @@
 //! State of the link to the primary, which all cores share.
 
+use parking_lot::{Mutex, MutexGuard};
 use std::sync::atomic::{AtomicBool, AtomicU8, Ordering};
-use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use engine::time::SteadyMillis;
 use replication::replica::LinkState;
@@ -127,13 +127,11 @@ impl Following {
 
     /// Records the position of the data that a replica has loaded at its start.
     pub fn restore(&self, position: Option<Position>) {
-        let restored = self.restored.lock();
-        *restored.unwrap_or_else(PoisonError::into_inner) = position;
+        *self.restored.lock() = position;
     }
 
     pub(super) fn take_restored(&self) -> Option<Position> {
-        let restored = self.restored.lock();
-        restored.unwrap_or_else(PoisonError::into_inner).take()
+        self.restored.lock().take()
     }
 
     /// State of the link for INFO and ROLE; None on a primary.
@@ -142,7 +140,7 @@ impl Following {
     }
 
     pub(super) fn lock(&self) -> MutexGuard<'_, Option<Report>> {
-        self.report.lock().unwrap_or_else(PoisonError::into_inner)
+        self.report.lock()
     }
 
     /// Sets the role and the state of the link.
