@@ -347,3 +347,35 @@ fn a_long_script_on_any_shard_takes_effect_once() {
             .contains("cmdstat_incr:calls=8,")
     );
 }
+
+/// The listeners are on all cores, and the script's key is on each shard in turn.
+#[test]
+#[ignore = "starts the server"]
+fn a_command_on_a_borrowed_shard_overtakes_no_message() {
+    let server = Server::with_options(4, &["--local-client-shards", "0"]);
+    let listen = |command| {
+        let mut listener = connect(server.address());
+        ask(&mut listener, command);
+        listener
+    };
+    let mut client = connect(server.address());
+    let mut subscribers = ["SUBSCRIBE news"; 8].map(listen);
+    let mut monitors = ["MONITOR"; 8].map(listen);
+    let expect = |listeners: &mut [Client], parts: &[&str]| {
+        for listener in listeners {
+            for part in parts {
+                let line = listener.read().expect("a message arrives").to_string();
+                assert!(line.contains(part), "{part} was overtaken by {line}");
+            }
+        }
+    };
+    for key in (0..50).map(|key| format!("k{key}")) {
+        let script = "redis.call('PUBLISH', 'news', 'second')";
+        client.queue("PUBLISH news first");
+        flush(client.queue_words(&["EVAL", script, "1", &key]));
+        expect(&mut subscribers, &["first", "second"]);
+        expect(&mut monitors, &["first", "EVAL", "lua"]);
+        flush(client.queue_words(&["EVAL", "redis.call('GET', KEYS[1])", "1", &key]));
+        expect(&mut monitors, &["EVAL", "lua"]);
+    }
+}

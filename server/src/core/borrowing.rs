@@ -32,6 +32,19 @@ pub(crate) fn is_possible(context: &CoreContext) -> bool {
     !context.outgoing.is_flush_blocked && !context.process.is_shutting_down()
 }
 
+/// The kind of the collected requests, if they may be delivered now.
+#[inline]
+pub(crate) fn errand(context: &CoreContext) -> Option<Errand> {
+    context.engine.errand().filter(|_| !has_message(context))
+}
+
+/// True if a request other than a block waits for the flush, such as a published message or a line for MONITOR. Lenders flush
+/// before their borrower, so the effects of a delivered command would overtake it.
+fn has_message(context: &CoreContext) -> bool {
+    let mut mail = context.outgoing.mail.iter();
+    mail.any(|(_, mail)| matches!(mail, Mail::Request(_)))
+}
+
 /// True if the requests of `core` are worth the wait for busy cores. `recent` is the number of hops in its last loan.
 pub(crate) fn is_urgent(core: &ServerCore, recent: usize) -> bool {
     core.context.engine.open_transactions() + recent >= MANY_TRANSACTIONS || needs_all_locks(core)
@@ -80,12 +93,7 @@ pub(crate) fn deliver(core: &mut ServerCore, errand: Errand, borrowed: &mut dyn 
 /// Resumes the scripts that a delivery has answered, and serves waiting clients if `takes_commands`.
 pub(crate) fn resume(core: &mut ServerCore, borrowed: &mut dyn Borrowed, takes_commands: bool) {
     resume_cross_shard_runs(core, borrowed);
-    // Messages other than blocks are not delivered, and a client's later commands must not overtake them.
-    let has_message = |core: &ServerCore| {
-        let mut mail = core.context.outgoing.mail.iter();
-        mail.any(|(_, mail)| matches!(mail, Mail::Request(_)))
-    };
-    if takes_commands && !core.context.engine.has_further_hops() && !has_message(core) {
+    if takes_commands && !core.context.engine.has_further_hops() && !has_message(&core.context) {
         core.serve_ready();
     }
     core.take_own_answers();

@@ -45,7 +45,7 @@ struct Lender<'p> {
 /// Delivers the requests of this tick, and those that follow from their answers, as far as their receivers can be borrowed.
 #[inline]
 pub(super) fn deliver(driver: &mut Driver, ops: &mut NetOps, peers: &Peers<Driver>) {
-    if let Some(errand) = driver.core.context.engine.errand()
+    if let Some(errand) = borrowing::errand(&driver.core.context)
         && borrowing::is_possible(&driver.core.context)
     {
         let mut loans = Loans {
@@ -81,7 +81,7 @@ impl Loans<'_> {
                 self.hops += usize::from(errand == Errand::Locks);
                 self.resume(driver);
             }
-            match driver.core.context.engine.errand() {
+            match borrowing::errand(&driver.core.context) {
                 Some(next) => errand = next,
                 None => return,
             }
