@@ -144,6 +144,7 @@ fn run(launched: &mut Launched) -> Result<(), String> {
     let ended = handles.join().map_err(|error| error.to_string());
     process.append_only.finish();
     node::stop(&process);
+    crate::config::rewrite::end_replacements();
     sockets::close_unix(&settings);
     if !is_sentinel {
         remove_unfinished(&process, &settings);

@@ -422,3 +422,22 @@ fn as_process_one_a_sentinel_reaps_the_orphans_of_its_scripts() {
         fs::exists(scene.path("reaped")).expect("the folder exists")
     });
 }
+
+#[test]
+#[ignore = "starts processes"]
+fn a_shutdown_during_a_save_leaves_no_temporary_file() {
+    let (scene, server) = (Scene::new("sentinel-saving"), Server::start(1));
+    let file = configure(&scene, &server);
+    for _ in 0..10 {
+        let mut sentinel = Watcher::Darter.start(&file);
+        let (mut saver, mut client) = (connect(sentinel.address()), connect(sentinel.address()));
+        for _ in 0..1000 {
+            saver.queue("SENTINEL FLUSHCONFIG");
+        }
+        saver.send().expect("the Sentinel reads");
+        assert!(saver.read().expect("the first save ends").is_ok());
+        let _ = client.ask("SHUTDOWN");
+        until("the process has ended", || !sentinel.is_alive());
+        assert_eq!(scene.names(""), ["sentinel.conf"]);
+    }
+}
