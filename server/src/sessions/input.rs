@@ -27,9 +27,6 @@ use runtime::net::ConnId;
 /// unless the client has just sent an argument of about this length.
 const RESERVED_PER_BYTE: usize = 8;
 
-/// Capacity in bytes that the buffer keeps when a large argument moves out of it.
-const KEPT_BESIDE_LARGE: usize = 64 << 10;
-
 /// Back-pressure: with this many bytes of unsent replies, a client's next commands wait.
 const MOST_OWED: usize = 32 << 20;
 
@@ -148,8 +145,7 @@ impl ClientInput {
         self.begin_large(len).fill(&bytes[start..]);
         self.bytes = bytes;
         self.replace_by_empty_argument();
-        self.bytes
-            .shrink_to(KEPT_BESIDE_LARGE.max(2 * self.bytes.len()));
+        self.bytes.shrink_to(2 * self.bytes.len());
     }
 
     fn begin_large(&mut self, len: usize) -> &mut LargeArguments {
