@@ -263,3 +263,21 @@ fn time_advances_in_a_slow_script_and_its_whole_duration_is_reported() {
         assert!(micros >= Some(90_000), "{keys:?}: {stats}");
     }
 }
+
+#[test]
+#[ignore = "starts the server"]
+fn a_command_after_the_clients_own_slow_script_waits_for_it() {
+    let server = Server::with_options(4, &["--busy-reply-threshold", "10"]);
+    let (mut client, mut other) = (connect(&server), connect(&server));
+    for key in (0..8).map(|key| format!("k{key}")) {
+        client.queue_words(&["EVAL", "while true do end", "1", &key]);
+        client.send().expect("the server reads");
+        until_busy(&mut other);
+        client.queue("PING").send().expect("the server reads");
+        assert!(client.is_silent_for(Duration::from_millis(20)));
+        assert_eq!(ask(&mut other, "SCRIPT KILL"), "+OK");
+        let mut read = || client.read().expect("the server answers").to_string();
+        assert!(read().contains("killed by user"));
+        assert_eq!(read(), "+PONG");
+    }
+}

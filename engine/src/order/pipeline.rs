@@ -128,6 +128,11 @@ impl Pipeline {
         }
     }
 
+    /// The commands that are not answered yet.
+    pub fn unanswered(&self) -> impl Iterator<Item = CommandId> {
+        (0..self.depth() as u32).filter_map(|index| self.command(self.first.wrapping_add(index)))
+    }
+
     /// Takes the reply of a command that was answered at once. It is sent after the replies of all earlier commands.
     pub fn answer_now(&mut self, reply: Cow<'_, [u8]>, out: &mut Outgoing) {
         if self.places.is_empty() {

@@ -1,29 +1,38 @@
 //! Gate that refuses commands while a slow script runs, and the gates for commands that scripts call.
 
+use super::call_context::CallContext;
+use super::script::ScriptFlags;
+use crate::acl::check::Refusal;
+use crate::commands::listing::is_script;
+use crate::core::budget::OUT_OF_MEMORY;
+use crate::replication::refusals::NO_WRITES;
+use crate::sessions::gates::flags::WRITES;
+use crate::sessions::gates::{Gate, Stop, When};
+use crate::sessions::{Connection, Hold};
 use engine::command::args::Args;
 use engine::command::error::CommandError;
 use engine::command::flags::Flags;
 use engine::command::spec::Command;
 use engine::command::table::CommandId;
 
-use super::call_context::CallContext;
-use super::script::ScriptFlags;
-use crate::acl::check::Refusal;
-use crate::core::budget::OUT_OF_MEMORY;
-use crate::replication::refusals::NO_WRITES;
-use crate::sessions::gates::flags::WRITES;
-use crate::sessions::gates::{Gate, When};
-
 /// Refuses most commands while a script runs that has exceeded `busy-reply-threshold`.
 pub(crate) const SLOW_SCRIPT: Gate = Gate {
     when: When::Server(|process, _| process.busy.origin().is_some()),
     check: |candidate| match candidate.core.context.process.busy.origin() {
         Some(origin) if !candidate.row().flags.contains(Flags::ALLOW_BUSY) => {
-            Err(CommandError::new(origin.busy()).into())
+            match awaits_script(candidate.connection) {
+                true => Err(Stop::Hold(Hold::Earlier)),
+                false => Err(CommandError::new(origin.busy()).into()),
+            }
         }
         _ => Ok(()),
     },
 };
+
+/// True if a script of the client's pipeline has not ended. It may be the slow one, which only other clients are told about.
+fn awaits_script(client: &Connection) -> bool {
+    client.pipeline.unanswered().any(is_script)
+}
 
 /// A command that a script is about to call.
 pub(crate) struct ScriptCall<'a> {
