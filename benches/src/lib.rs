@@ -2,6 +2,7 @@
 
 pub mod activity;
 pub mod arrivals;
+pub mod chart;
 pub mod client;
 pub mod closed_loop;
 pub mod contestant;

@@ -13,7 +13,7 @@ use darter_benches::table::Table;
 
 const USAGE: &str = "usage: load [--server NAME=PATH[ ARGS]].. [--scenario NAME].. [--row NAME].. [--command NAME].. [--seconds N] \
                      [--rounds N] [--keys N] [--growth-keys N] [--pipeline N].. [--shards N].. [--connections N] [--io-threads N] \
-                     [--processors N] [--format text|markdown]";
+                     [--processors N] [--format text|markdown] [--chart FILE.svg]";
 
 /// The command line.
 struct Options {
@@ -67,6 +67,7 @@ fn read(mut words: impl Iterator<Item = String>) -> Result<Options, Failure> {
         connections: CONNECTIONS as usize,
         io_threads: None,
         processors: None,
+        chart: None,
     };
     let mut scenarios = Vec::new();
     let mut format: fn(&Table) -> String = Table::to_string;
@@ -89,6 +90,7 @@ fn read(mut words: impl Iterator<Item = String>) -> Result<Options, Failure> {
             "--connections" => plan.connections = number(&value)?,
             "--io-threads" => plan.io_threads = Some(number(&value)?),
             "--processors" => plan.processors = Some(number(&value)?),
+            "--chart" => plan.chart = Some(value.into()),
             "--format" if value == "text" => format = Table::to_string,
             "--format" if value == "markdown" => format = Table::markdown,
             _ => return Err(usage()),

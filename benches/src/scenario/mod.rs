@@ -64,6 +64,8 @@ pub struct Plan {
     pub io_threads: Option<usize>,
     /// Number of processors that are reserved for a server with remote clients; None if both share all processors.
     pub processors: Option<usize>,
+    /// File into which the scenario `applications` draws its ratios.
+    pub chart: Option<std::path::PathBuf>,
 }
 
 /// Size of a value in bytes.

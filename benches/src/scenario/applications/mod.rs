@@ -14,6 +14,7 @@ use testbed::{Column, Group, Testbed, Turn, Writes};
 
 use super::Plan;
 use crate::Failure;
+use crate::chart::Chart;
 use crate::machine;
 use crate::network::Network;
 use crate::sample::{median, paired};
@@ -24,7 +25,12 @@ const SHARDS: [u16; 3] = [1, 2, 8];
 /// The scenario `applications`.
 pub(super) fn run(plan: &Plan) -> Result<Table, Failure> {
     remotely(plan, "applications", |testbed| {
-        costs(testbed, "applications", APPLICATIONS, Writes::InMemory)
+        let (table, chart) = costs(testbed, "applications", APPLICATIONS, Writes::InMemory)?;
+        if let Some(path) = &plan.chart {
+            std::fs::write(path, chart.svg())
+                .map_err(|why| format!("{}: {why}", path.display()))?;
+        }
+        Ok(table)
     })
 }
 
@@ -32,14 +38,14 @@ pub(super) fn run(plan: &Plan) -> Result<Table, Failure> {
 pub(super) fn run_logged(plan: &Plan) -> Result<Table, Failure> {
     let title = "logged (appendonly yes and a replica)";
     remotely(plan, "logged", |testbed| {
-        costs(testbed, title, APPLICATIONS, Writes::Logged)
+        Ok(costs(testbed, title, APPLICATIONS, Writes::Logged)?.0)
     })
 }
 
 /// The scenario `memtier`.
 pub(super) fn run_memtier(plan: &Plan) -> Result<Table, Failure> {
     remotely(plan, "memtier", |testbed| {
-        costs(testbed, "memtier", MEMTIER, Writes::InMemory)
+        Ok(costs(testbed, "memtier", MEMTIER, Writes::InMemory)?.0)
     })
 }
 
@@ -116,11 +122,18 @@ fn costs(
     name: &str,
     rows: &[Row],
     writes: Writes,
-) -> Result<Table, Failure> {
+) -> Result<(Table, Chart), Failure> {
     let columns = testbed.columns(shards(testbed.plan));
     let title = format!("{name}: server CPU per request in us (against the best peer)");
     let mut cpu = table_of(&columns, &title);
     let mut rates = table_of(&columns, &format!("{name}: requests per second"));
+    let ours = columns.iter().filter(|it| it.contestant.has_shards());
+    let mut chart = Chart {
+        title: "Server CPU per request with remote clients; less is better".to_owned(),
+        reference: "best peer".to_owned(),
+        series: ours.map(|it| it.contestant.name.clone()).collect(),
+        groups: Vec::new(),
+    };
     let mut conditions = Conditions::begin()?;
     for row in conditions.runnable(testbed.plan, rows, &mut cpu) {
         let turns = conditions.measure(testbed, row, &columns, writes)?;
@@ -128,17 +141,19 @@ fn costs(
         // A whole table takes minutes.
         writeln!(std::io::stderr(), "{}", cells.join(" | "))?;
         cpu.row(cells);
+        let ratios = cost_ratios(&columns, &turns).into_iter().flatten();
+        chart.groups.push((row.title.to_owned(), ratios.collect()));
         let cells = turns
             .iter()
             .map(|turns| figure(median_of(turns, |turn| turn.rate)));
         rates.row([row.title.to_owned()].into_iter().chain(cells).collect());
     }
     rates.note(conditions.describe(testbed)?);
-    Ok(cpu.followed_by(rates))
+    Ok((cpu.followed_by(rates), chart))
 }
 
-/// The median time of each column. Darter's has the ratio to the peer with the lowest one, round by round.
-fn cost_cells(columns: &[Column], turns: &[Vec<Turn>]) -> Vec<String> {
+/// For Darter's columns, the ratio of the time to that of the peer with the lowest median, round by round.
+fn cost_ratios(columns: &[Column], turns: &[Vec<Turn>]) -> Vec<Option<f64>> {
     let cpu = |turns: &[Turn]| median_of(turns, |turn| turn.cpu);
     let all = columns
         .iter()
@@ -146,11 +161,23 @@ fn cost_cells(columns: &[Column], turns: &[Vec<Turn>]) -> Vec<String> {
         .zip(turns);
     let peers = all.clone().filter(|(is_darter, _)| !is_darter);
     let best = peers.min_by(|one, other| cpu(one.1).total_cmp(&cpu(other.1)));
-    let cell = |(is_darter, turns): (bool, &Vec<Turn>)| match best {
-        Some((_, best)) if is_darter => with_ratio(turns, best, |turn| turn.cpu),
-        _ => figure(cpu(turns)),
+    let ratio = |(is_darter, turns): (bool, &Vec<Turn>)| {
+        let (_, best) = best.filter(|_| is_darter)?;
+        Some(paired(turns, best, |turn| turn.cpu))
     };
-    all.map(cell).collect()
+    all.map(ratio).collect()
+}
+
+/// The median time of each column, with its ratio.
+fn cost_cells(columns: &[Column], turns: &[Vec<Turn>]) -> Vec<String> {
+    let times = turns
+        .iter()
+        .map(|it| figure(median_of(it, |turn| turn.cpu)));
+    let cell = |(time, ratio)| match ratio {
+        Some(ratio) => format!("{time} ({ratio:.2})"),
+        None => time,
+    };
+    times.zip(cost_ratios(columns, turns)).map(cell).collect()
 }
 
 /// Requests per second with their ratio to one shard, and then the processor time of server and client.
