@@ -68,7 +68,7 @@ pub struct Driver {
     busy: bool,
     /// Number of receptions since the receivers of this core's messages were woken.
     since_wake: u32,
-    /// Time at which [`ServerCore::steady`] was read, on the core's meter.
+    /// Time at which the tick's monotonic time was read, on the core's meter.
     times_read: u64,
     /// Time at which the port next frees unused memory.
     next_release: SteadyMillis,

@@ -7,7 +7,7 @@
 //!   +------ User ..
 //! ```
 //! Everything here is data without sockets: [`check::may_run`] checks if a user may run a command, [`log`] records denials,
-//! [`file`] and [`start`] load users. [`published`] distributes changes to all cores, and [`crate::sessions::users`] applies them
+//! [`mod@file`] and [`start`] load users. [`published`] distributes changes to all cores, and [`crate::sessions::users`] applies them
 //! there.
 //!
 //! Invariant: a user object never changes. A change creates a new version, to which clients are moved.

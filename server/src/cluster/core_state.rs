@@ -27,7 +27,7 @@ use std::collections::VecDeque;
 use std::rc::Rc;
 use std::sync::Arc;
 
-/// See the module comment.
+/// The view of one core, and the work that follows from it.
 pub(crate) struct CoreCluster {
     /// The view by which this core admits commands.
     pub(super) view: LocalView,

@@ -149,7 +149,7 @@ impl<T> Queue<T> {
 #[repr(align(64))]
 struct Lease(AtomicI64);
 
-/// See the module comment.
+/// Messages and shared state between the cores and the bus thread.
 #[derive(Debug)]
 pub(crate) struct Exchange {
     to_bus: Queue<ToBus>,

@@ -1,4 +1,4 @@
-//! MIGRATE: see [`crate::migration`].
+//! MIGRATE: see `crate::migration`.
 
 use engine::command::args::Args;
 use engine::command::error::CommandError;
@@ -15,7 +15,7 @@ const MOVED: KeyFlags = KeyFlags::RW.union(KeyFlags::ACCESS).union(KeyFlags::DEL
 
 const PASSWORD: Argument = Argument::new("password", ArgumentKind::String);
 
-/// MIGRATE host port key|"" destination-db timeout [COPY] [REPLACE] [AUTH password | AUTH2 username password] [KEYS key ..]
+/// `MIGRATE host port key|"" destination-db timeout [COPY] [REPLACE] [AUTH password | AUTH2 username password] [KEYS key ..]`
 pub(super) const MIGRATE: Command = Command {
     name: "migrate",
     arity: Arity::AtLeast(6),

@@ -9,7 +9,7 @@ use engine::command::flags::{Acl, Flags};
 use engine::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Run};
 use engine::resp::reply::ReplyWriter;
 
-/// SHUTDOWN [NOSAVE | SAVE] [NOW] [FORCE] [ABORT]
+/// `SHUTDOWN [NOSAVE | SAVE] [NOW] [FORCE] [ABORT]`
 pub(super) const SHUTDOWN: Command = Command {
     name: "shutdown",
     arity: Arity::AtLeast(1),

@@ -1,5 +1,5 @@
 //! Parser of the `redis.conf` format: one directive per line, comments start with `#`, and words are split and quoted as in
-//! [`words`](super::words).
+//! [`words`].
 
 use super::directive::{Directive, Fatal, Origin, Place};
 use super::words;

@@ -34,7 +34,7 @@ pub struct Budget {
     shares: Box<[Share]>,
     /// Bytes held by threads that are not cores, including threads that have ended.
     rest: Arc<AtomicI64>,
-    /// Bytes of [`super::working_memory`] of all cores.
+    /// Bytes of `super::working_memory` of all cores.
     working: AtomicUsize,
     /// Number of MIGRATEs whose payloads are being made, or are on their way to the core of their client.
     packing: AtomicUsize,
@@ -111,7 +111,7 @@ impl Budget {
         });
     }
 
-    /// Bytes in use for commands that are under way, see [`super::working_memory`].
+    /// Bytes in use for commands that are under way, see `super::working_memory`.
     pub fn working(&self) -> u64 {
         self.working.load(Ordering::Acquire) as u64
     }

@@ -227,7 +227,7 @@ impl ServerCore {
         self.conclude_tick();
     }
 
-    /// The first half of [`ServerCore::end_tick`], after which no client is served. [Deliveries](borrowing) may follow.
+    /// The first half of [`ServerCore::end_tick`], after which no client is served. Deliveries may follow.
     #[inline]
     pub fn work_on(&mut self) {
         self.run_cron();

@@ -1,4 +1,4 @@
-//! Holds the output of a tick until the writes that it may report are safe: in the [journal](super::journaling), and with
+//! Holds the output of a tick until the writes that it may report are safe: in the journal, and with
 //! `appendfsync always` durable. Later ticks run meanwhile, so one sync serves many ticks.
 //!
 //! If the next sync waits for the clients that the last one released (group commit), the core sleeps until all of them have

@@ -23,7 +23,7 @@ pub(crate) struct Manner {
     pub(crate) limits: ValueLimits,
 }
 
-/// See the module comment.
+/// A connection whose reads and writes block the thread.
 #[derive(Debug)]
 pub(crate) struct BlockingPeer {
     socket: BufReader<Socket>,

@@ -8,7 +8,7 @@ use super::replica::drain_old_primary::PendingTakeover;
 use super::replica::link::Followed;
 use runtime::net::ConnId;
 
-/// See the module comment.
+/// The replicas and waiting clients of one core; on core 0 also the link to the primary.
 #[derive(Default)]
 pub(crate) struct CoreReplication {
     /// Connections of replicas that this core serves.

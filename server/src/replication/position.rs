@@ -8,7 +8,7 @@ use crate::core::ServerCore;
 use engine::shard::DbIndex;
 use replication::{ReplicationId, ReplicationOffset};
 
-/// See the module comment.
+/// A point in a replication history.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Position {
     /// Replication ID.

@@ -17,7 +17,7 @@ use super::position::Position;
 use super::replica::following::Following;
 use super::restart::Guard;
 
-/// See the module comment.
+/// State of replication that all cores share.
 #[derive(Debug)]
 pub struct ReplicationState {
     history: Mutex<History>,

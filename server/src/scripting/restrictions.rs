@@ -12,7 +12,7 @@ use crate::replication::refusals::{
 };
 use crate::snapshot::refusal::{CANNOT_SAVE, cannot_save};
 
-/// See the module comment. Without any restriction by default.
+/// The restrictions of one script; none by default.
 #[derive(Clone, Debug, Default)]
 pub struct Restrictions {
     /// True if writes are refused because this server is a replica.

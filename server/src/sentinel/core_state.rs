@@ -39,7 +39,7 @@ const REPLY_LIMITS: ValueLimits = ValueLimits {
     bytes: 4 << 20,
 };
 
-/// See the module comment.
+/// The state machine of a Sentinel, with its links, scripts and file.
 pub(crate) struct CoreSentinel {
     machine: Sentinel,
     /// Events that the state machine has not received yet.

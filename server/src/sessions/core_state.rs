@@ -11,7 +11,7 @@ use super::handover::Departures;
 use super::pause::Pause;
 use crate::info::statistics::Peaks;
 
-/// See the module comment.
+/// Pauses, timeouts and buffers that the clients of a core share.
 #[derive(Default)]
 pub(crate) struct CoreSessions {
     /// Gates that are active because of the state of this core or of the server.

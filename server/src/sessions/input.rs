@@ -49,7 +49,7 @@ pub enum Awaited {
     LargeArgument,
 }
 
-/// See the module comment.
+/// Received bytes of one client, and the state of their parser.
 pub(crate) struct ClientInput {
     parser: RequestParser,
     /// Received bytes that are not parsed yet.

@@ -154,7 +154,7 @@ pub struct Connection {
     pub(crate) socket: ClientSocket,
     /// ACL user. Changed by [`Connection::set_user`].
     pub(crate) login: Login,
-    /// Protocol version chosen by HELLO. Changed by [`Connection::set_protocol`].
+    /// Protocol version chosen by HELLO. Changed by `Connection::set_protocol`.
     pub protocol: Protocol,
     /// Database chosen by SELECT.
     pub db: DbIndex,

@@ -13,7 +13,7 @@ use runtime::net::ConnId;
 /// Maximum size in bytes of the unread replies of a client that has not authenticated: a 16 KiB buffer and a little more.
 const MOST_OWED_TO_STRANGERS: u64 = 17 << 10;
 
-/// See the module comment.
+/// Unsent bytes, delays and limits of one client.
 #[derive(Debug, Default)]
 pub(crate) struct ClientOutput {
     /// Number of bytes in buffers that the runtime has not sent completely.

@@ -2,7 +2,7 @@
 
 use engine::command::args::{Args, OwnedArgs};
 
-/// See the module comment.
+/// The command that a client waits for.
 #[derive(Debug, Default)]
 pub(crate) struct PendingCommand {
     args: OwnedArgs,

@@ -213,7 +213,7 @@ impl Loading {
         self.replaces.store(replaces, Ordering::Relaxed);
     }
 
-    /// Makes clients wait from now on, before [`Loading::begin`] describes the load. At a start this precedes the first client.
+    /// Makes clients wait from now on, before `Loading::begin` describes the load. At a start this precedes the first client.
     pub fn announce(&self) {
         self.enter(Phase::Alone);
     }

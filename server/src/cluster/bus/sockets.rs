@@ -61,7 +61,7 @@ pub(super) enum News {
     Closed,
 }
 
-/// See the module comment.
+/// The listeners and connections of the bus thread.
 pub(in crate::cluster) struct Sockets {
     epoll: OwnedFd,
     listeners: Vec<TcpListener>,

@@ -12,7 +12,7 @@ use crate::acl::command_rules::category_named;
 use crate::commands::call::{Answered, Call, Handler};
 use crate::commands::listing::is_listed;
 
-/// ACL CAT [category]
+/// `ACL CAT [category]`
 pub(super) const CAT: Command = row(
     "cat",
     &Handler(cat),

@@ -10,7 +10,7 @@ use super::{ANYTIME, Done, row};
 use crate::commands::call::{Answered, Call, Handler};
 use crate::core::random::random_bytes;
 
-/// ACL GENPASS [bits]
+/// `ACL GENPASS [bits]`
 pub(super) const GENPASS: Command = row(
     "genpass",
     &Handler(generate),

@@ -15,7 +15,7 @@ use engine::resp::reply::ReplyWriter;
 use runtime::net::ConnId;
 use std::collections::BTreeSet;
 
-/// CLIENT TRACKING ON | OFF [REDIRECT id] [PREFIX prefix ..] [BCAST] [OPTIN] [OPTOUT] [NOLOOP]
+/// `CLIENT TRACKING ON | OFF [REDIRECT id] [PREFIX prefix ..] [BCAST] [OPTIN] [OPTOUT] [NOLOOP]`
 pub(super) const TRACKING: Command = row(
     "tracking",
     &Handler(tracking),

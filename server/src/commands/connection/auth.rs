@@ -10,7 +10,7 @@ use engine::command::spec::{Argument, ArgumentKind, Arity, Command, Docs};
 use engine::command::table::{CommandId, table};
 use engine::resp::reply::ReplyWriter;
 
-/// AUTH [username] password
+/// `AUTH [username] password`
 pub(super) const AUTH: Command = row(
     "auth",
     &Handler(auth),

@@ -11,7 +11,7 @@ use crate::commands::call::{Answered, Call, Handler};
 
 const MESSAGE: Argument = Argument::new("message", ArgumentKind::String);
 
-/// PING [message]
+/// `PING [message]`
 pub(super) const PING: Command = Command {
     tips: &["request_policy:all_shards", "response_policy:all_succeeded"],
     ..row(

@@ -24,7 +24,7 @@ pub(super) fn fail_snapshot(
     Ok(Answered::Now)
 }
 
-/// DEBUG RELOAD [NOSAVE] [NOFLUSH] [MERGE]
+/// `DEBUG RELOAD [NOSAVE] [NOFLUSH] [MERGE]`
 pub(super) fn reload(call: &mut Call<'_>, args: &Args<'_>, _: &mut ReplyWriter<'_>) -> Done {
     let mut reload = Reload {
         saves: true,

@@ -35,7 +35,7 @@ pub(super) const SAVE: Command = Command {
     subcommands: &[],
 };
 
-/// BGSAVE [SCHEDULE]
+/// `BGSAVE [SCHEDULE]`
 pub(super) const BGSAVE: Command = Command {
     name: "bgsave",
     arity: Arity::AtLeast(1),

@@ -13,7 +13,7 @@ use engine::resp::reply::ReplyWriter;
 use engine::time::SteadyMillis;
 use replication::failover::{Order, Target};
 
-/// FAILOVER [TO host port [FORCE]] [ABORT] [TIMEOUT milliseconds]
+/// `FAILOVER [TO host port [FORCE]] [ABORT] [TIMEOUT milliseconds]`
 pub(super) const FAILOVER: Command = row(
     "failover",
     &Handler(failover),

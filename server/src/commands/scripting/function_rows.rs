@@ -78,7 +78,7 @@ const KILL: Command = Command {
     )
 };
 
-/// FUNCTION LIST [LIBRARYNAME pattern] [WITHCODE]
+/// `FUNCTION LIST [LIBRARYNAME pattern] [WITHCODE]`
 const LIST: Command = Command {
     tips: &["nondeterministic_output_order"],
     ..row(
@@ -99,7 +99,7 @@ const LIST: Command = Command {
     )
 };
 
-/// FUNCTION LOAD [REPLACE] function-code
+/// `FUNCTION LOAD [REPLACE] function-code`
 const LOAD: Command = Command {
     tips: ON_ALL,
     ..row(

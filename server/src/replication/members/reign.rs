@@ -26,7 +26,7 @@ pub(super) enum Fate {
     Failed,
 }
 
-/// See the module comment.
+/// A period in which this server is the primary of its members.
 #[derive(Debug)]
 pub(super) struct Reign {
     pub(super) number: ReignNumber,

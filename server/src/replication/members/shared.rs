@@ -1,6 +1,6 @@
 //! State of this server as a member, which all cores share.
 //!
-//! Invariant: [`Members::reign`] names a period from before the first write that a primary admits until after the last one has
+//! Invariant: `Members::reign` names a period from before the first write that a primary admits until after the last one has
 //! run, because roles change while all locks are held.
 
 use parking_lot::{Mutex, MutexGuard};
@@ -14,7 +14,7 @@ use replication::members::Membership;
 
 use super::reign::{Fate, Reign, ReignNumber};
 
-/// See the module comment.
+/// State of the membership that all cores share.
 #[derive(Debug, Default)]
 pub struct Members {
     state: Mutex<State>,

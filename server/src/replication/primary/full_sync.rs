@@ -52,7 +52,7 @@ impl std::fmt::Debug for Stored {
     }
 }
 
-/// See the module comment.
+/// A snapshot that is being taken for replicas.
 #[derive(Debug)]
 pub struct FullSync {
     mark: u64,

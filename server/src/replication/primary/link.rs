@@ -22,7 +22,7 @@ pub enum Supply {
     Stream,
 }
 
-/// See the module comment.
+/// State of a replica's connection.
 #[derive(Debug, Default)]
 pub struct ReplicaLink {
     /// Capabilities and address that the replica reported by REPLCONF.

@@ -76,7 +76,7 @@ struct State {
     is_read: bool,
 }
 
-/// See the module comment.
+/// Carries one snapshot from its writer thread to several replicas.
 pub struct Pipe {
     process: Arc<Process>,
     ending: Ending,

@@ -54,7 +54,7 @@ enum Step {
     Exec(Vec<Queued>, usize),
 }
 
-/// See the module comment.
+/// Progress in running the primary's stream.
 #[derive(Default)]
 pub struct Applying {
     units: Units,

@@ -22,7 +22,7 @@ pub enum ReplicationRole {
     Connected,
 }
 
-/// See the module comment.
+/// The role of this server and the state of its link, for all cores.
 #[derive(Debug)]
 pub struct Following {
     role: AtomicU8,

@@ -55,7 +55,7 @@ pub(super) struct Load {
     pub(super) serial: f64,
 }
 
-/// See the module comment.
+/// Chooses the number of serving cores.
 #[derive(Debug)]
 pub(super) struct Policy {
     processors: usize,

@@ -14,7 +14,7 @@ use engine::command::args::SharedWords;
 
 use crate::sessions::batch::Batch;
 
-/// See the module comment.
+/// The large arguments that have arrived so far.
 #[derive(Default)]
 pub(super) struct LargeArguments {
     /// Each argument with its index in the request.
