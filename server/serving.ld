@@ -15,7 +15,7 @@ SECTIONS {
         *(.text.*run_sentinel* .text.*publish_script_trace* .text.*end_tracking*)
         /* Threads that wait */
         *(.text.*obey_signals* .text.*6server5serve3run* .text.*3std6thread* .text.*catch_unwind*)
-        *(.text.*4sync4mpmc*4recv* .text.*4sync4mpmc5waker* .text.*5uring7Reactor*)
+        *(.text.*4sync4mpmc*4recv* .text.*4sync4mpmc5waker*)
         /* INFO */
         *(.text.*6server4info* .text.*6server8commands4info* .text.*EvictionPolicy*)
         /* The standard library */

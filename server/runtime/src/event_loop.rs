@@ -1,4 +1,4 @@
-//! Cores: one thread per shard, with its executor, its sockets and its event loop.
+//! Cores: one thread per shard, with its sockets and its event loop.
 //!
 //! Each iteration of the loop is a turn of the sockets (submit, reap, events) followed by the task's tick. A core whose task
 //! parks sleeps until an event of a socket, a message of another core, or the task's deadline.
@@ -9,7 +9,7 @@ use super::lending::{Owner, Peers, Visit};
 use super::net::{Net, NetConfig, NetDriver, NetEvent, NetOps, Wait};
 use super::park::Waker;
 use super::polling::Polling;
-use super::probe::{self, Footprint, SMALL_ENTRIES, StartError};
+use super::probe::{self, SHORT_RING, StartError};
 use super::processors;
 use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
@@ -17,14 +17,6 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc;
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
-
-/// Bytes the executor registers for direct file I/O: the minimum it accepts, because each of its three rings locks that much.
-const FILE_MEMORY: usize = 64 * 1024;
-
-/// The executor's period for preempting its tasks to check files. If it expires before the first task runs, which is likely
-/// with a short period on a busy machine, the executor sleeps although a task is waiting. The executor has no task but the
-/// core's loop, so the period never needs to expire.
-const NEVER: Duration = Duration::from_secs(365 * 24 * 3600);
 
 /// Period in which the sockets free unused memory.
 const RELEASE_PERIOD: Duration = Duration::from_millis(500);
@@ -238,10 +230,9 @@ pub fn run_cores<T: CoreTask>(
     mut spec: CoreSpec,
     make: impl Fn(CoreId) -> T + Send + Clone + 'static,
 ) -> Result<CoreHandles, StartError> {
-    let (footprint, mut refused) = find_room(&spec)?;
-    if footprint == Some(Footprint::Small) {
-        spec.net.entries = spec.net.entries.min(SMALL_ENTRIES);
-    }
+    let (entries, mut refused) = find_room(&spec)?;
+    spec.net.driver = entries.map_or(NetDriver::Epoll, |_| NetDriver::IoUring);
+    spec.net.entries = entries.unwrap_or(spec.net.entries);
     let sharing = spec.cores_per_processor();
     let mut processors = spec.processors.iter().copied().cycle();
     let peers = Arc::new(Peers::new(spec.wakers()));
@@ -261,7 +252,6 @@ pub fn run_cores<T: CoreTask>(
             core: CoreId(index as u16),
             processor: processors.next(),
             sharing,
-            footprint,
             spec: spec.clone(),
             stop: handles.stopper.stop.clone(),
             news: sender.clone(),
@@ -307,18 +297,20 @@ pub fn run_cores<T: CoreTask>(
     Ok(handles)
 }
 
-/// Chooses the locked memory for the cores' rings. None if no core gets a ring, with the reason unless epoll was requested.
+/// Chooses the number of entries of each ring. None if no core gets a ring, with the reason unless epoll was requested.
 ///
 /// # Errors
 /// io_uring is required, but not available.
-fn find_room(spec: &CoreSpec) -> Result<(Option<Footprint>, Option<String>), StartError> {
-    match (spec.backend, || probe::check(spec.cores())) {
+fn find_room(spec: &CoreSpec) -> Result<(Option<u32>, Option<String>), StartError> {
+    match (spec.backend, || {
+        probe::check(spec.cores(), spec.net.entries)
+    }) {
         (Backend::Only(NetDriver::Epoll), _) => Ok((None, None)),
         (Backend::Only(NetDriver::IoUring), check) => Ok((Some(check()?), None)),
         (Backend::Auto, check) => match check() {
-            Ok(footprint) => Ok((Some(footprint), None)),
+            Ok(entries) => Ok((Some(entries), None)),
             // The limit suffices for the rings of some cores.
-            Err(StartError::Memlock { .. }) => Ok((Some(Footprint::Small), None)),
+            Err(StartError::Memlock { .. }) => Ok((Some(spec.net.entries.min(SHORT_RING)), None)),
             Err(why) => Ok((None, Some(why.to_string()))),
         },
     }
@@ -362,8 +354,6 @@ struct CoreThread {
     processor: Option<usize>,
     /// Number of cores on each processor.
     sharing: usize,
-    /// None if the core gets no ring.
-    footprint: Option<Footprint>,
     spec: CoreSpec,
     stop: Arc<AtomicBool>,
     news: mpsc::Sender<News>,
@@ -387,34 +377,11 @@ impl CoreThread {
         let _ = self.news.send(News::Ended(ended));
     }
 
-    fn run<T: CoreTask>(
-        &self,
-        make: impl Fn(CoreId) -> T,
-        peers: &Peers<T>,
-    ) -> std::io::Result<()> {
-        // The loop is the executor's only task, and also runs without an executor.
-        let executor = match self.footprint {
-            Some(Footprint::Full) => match probe::patiently(executor) {
-                Err(error) if self.spec.backend != Backend::Auto => {
-                    return Err(self.explain(error));
-                }
-                attempt => attempt.ok(),
-            },
-            _ => None,
-        };
-        // Pin the thread after the executor has started its helper thread, which would inherit the setting.
-        self.use_processor_and_arena();
-        match executor {
-            Some(executor) => executor.run(async { self.serve(make, peers) }),
-            None => self.serve(make, peers),
-        }
-    }
-
     /// Creates the sockets, on io_uring if possible.
     fn net(&self) -> std::io::Result<(Net, Sockets)> {
         let mut config = self.spec.net.clone();
         let mut refused = None;
-        if self.footprint.is_some() {
+        if config.driver == NetDriver::IoUring {
             match probe::patiently(|| Net::new(&config)) {
                 Ok(net) => return Ok((net, Sockets::OnRing)),
                 Err(error) if self.spec.backend == Backend::Auto => {
@@ -427,11 +394,12 @@ impl CoreThread {
         Ok((Net::new(&config)?, Sockets::OnEpoll(refused)))
     }
 
-    fn serve<T: CoreTask>(
+    fn run<T: CoreTask>(
         &self,
         make: impl Fn(CoreId) -> T,
         peers: &Peers<T>,
     ) -> std::io::Result<()> {
+        self.use_processor_and_arena();
         let (mut net, sockets) = self.net()?;
         let waker = self.spec.wakers[usize::from(self.core.0)].clone();
         net.ops().watch(waker.eventfd());
@@ -475,15 +443,6 @@ impl CoreThread {
         }
         allocator::use_own_arena();
     }
-}
-
-fn executor() -> std::io::Result<glommio::LocalExecutor> {
-    let builder = glommio::LocalExecutorBuilder::new(glommio::Placement::Unbound);
-    let builder = builder
-        .name("darter")
-        .io_memory(FILE_MEMORY)
-        .preempt_timer(NEVER);
-    Ok(builder.make()?)
 }
 
 struct Driver<'a, T> {

@@ -1,4 +1,4 @@
-//! Runtime of a core: its thread, sockets, sleep and memory. No other module uses io_uring or glommio directly.
+//! Runtime of a core: its thread, sockets, sleep and memory. No other crate uses io_uring.
 //!
 //! - [`event_loop`]: one thread per shard, and its event loop.
 //! - [`net`]: the sockets of a core.

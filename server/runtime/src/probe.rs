@@ -7,27 +7,15 @@ use rustix::process::{Resource, Rlimit};
 use rustix::thread::CapabilitySet;
 use std::time::Duration;
 
-/// Locked memory of one core in bytes: its ring and buffer ring, the executor's three rings, and the file memory these
-/// register. Measured: 0.37 MiB on Linux 6.18 with the default [`NetConfig`].
-const LOCKED_PER_CORE: u64 = 448 * 1024;
+/// Locked memory of one core in bytes, with the default [`NetConfig`]: 64 KiB each for submissions and completions, 16 KiB for
+/// the buffer ring, and headers.
+const LOCKED_PER_CORE: u64 = 192 * 1024;
 
-/// Locked memory of a core with [`Footprint::Small`]: a short ring and its buffer ring.
+/// Locked memory of a core with a short ring.
 const LOCKED_PER_SMALL_CORE: u64 = 64 * 1024;
 
-/// Minimum limit of locked memory with which the executor starts, for any number of cores.
-const LOCKED_LEAST: u64 = 512 * 1024;
-
-/// Number of operations in the ring of a core with [`Footprint::Small`].
-pub(super) const SMALL_ENTRIES: u32 = 256;
-
-/// Amount of locked memory for each core.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Footprint {
-    /// Full-sized rings and an executor.
-    Full,
-    /// A short ring and no executor.
-    Small,
-}
+/// Number of entries of a ring if locked memory is scarce.
+pub(super) const SHORT_RING: u32 = 256;
 
 /// Reasons why the server or io_uring can't start.
 #[derive(Debug)]
@@ -94,13 +82,13 @@ impl std::fmt::Display for StartError {
 
 impl std::error::Error for StartError {}
 
-/// Tries what `cores` cores will need. Raises the soft limit of locked memory as far as allowed. Returns how much of it they may
-/// take.
+/// Tries what `cores` cores will need. Raises the soft limit of locked memory as far as allowed. Returns the number of entries
+/// that each ring may have, at most `entries`.
 ///
 /// # Errors
 /// The first thing that stands in the way.
-pub fn check(cores: usize) -> Result<Footprint, StartError> {
-    let footprint = find_room(cores)?;
+pub fn check(cores: usize, entries: u32) -> Result<u32, StartError> {
+    let entries = find_room(cores, entries)?;
     // A small ring, because the kernel accounts for its memory until some time after it is closed.
     let trial = NetConfig {
         entries: 8,
@@ -109,7 +97,7 @@ pub fn check(cores: usize) -> Result<Footprint, StartError> {
         ..NetConfig::default()
     };
     match patiently(|| Net::new(&trial)) {
-        Ok(_) => Ok(footprint),
+        Ok(_) => Ok(entries),
         Err(error) => Err(explain(error, cores)),
     }
 }
@@ -161,23 +149,20 @@ fn disabled_level() -> Option<u32> {
         .ok()
 }
 
-/// Chooses the footprint that the limit of locked memory allows.
+/// Chooses the number of entries that the limit of locked memory allows.
 ///
 /// # Errors
-/// The limit is too low even for small cores.
-fn find_room(cores: usize) -> Result<Footprint, StartError> {
-    // Processes with CAP_IPC_LOCK are exempt from accounting, but the executor checks the limit anyway.
+/// The limit is too low even for short rings.
+fn find_room(cores: usize, entries: u32) -> Result<u32, StartError> {
+    // Processes with CAP_IPC_LOCK are exempt from accounting, but not in a user namespace: a very low limit counts anyway.
     let is_charged = !may_lock_without_limit();
     // The limit applies to the user: half of it is left to another server, such as the one that this one replaces.
-    let full = match is_charged {
-        true => LOCKED_LEAST.max(2 * cores as u64 * LOCKED_PER_CORE),
-        false => LOCKED_LEAST,
-    };
+    let full = 2 * LOCKED_PER_CORE * if is_charged { cores as u64 } else { 1 };
     let limit = raise_memlock(full);
     let needed = least_locked_by(cores);
     match (covers(limit, full), is_charged && !covers(limit, needed)) {
-        (true, _) => Ok(Footprint::Full),
-        (false, false) => Ok(Footprint::Small),
+        (true, _) => Ok(entries),
+        (false, false) => Ok(entries.min(SHORT_RING)),
         (false, true) => Err(StartError::Memlock { limit, needed }),
     }
 }
@@ -226,7 +211,7 @@ mod tests {
 
     #[test]
     fn this_machine_can_run_a_core() {
-        check(1).unwrap();
+        assert_eq!(check(1, 8).unwrap(), 8);
     }
 
     #[test]
