@@ -1,12 +1,12 @@
 //! Sleeping and waking of cores, without losing messages.
 //!
 //! ```text
-//! sleeper                       waker
 //! sleeping core                 other core
 //! asleep = true                 put the message into the ring
-//! look for messages             read asleep
+//! fence                         fence
 //! check for messages            read asleep
 //! sleep in the kernel           write to the eventfd, if it was true
+//! ```
 //!
 //! In any interleaving one side sees what the other did: the core finds the message, or the sender finds the core asleep and
 //! ends its sleep through the eventfd. The core's own ring polls the eventfd, so that there is a single place to wait.

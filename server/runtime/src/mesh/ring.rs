@@ -1,10 +1,11 @@
 //! Lock-free ring buffer from one core to another, with a single producer and a single consumer. Neither side ever blocks.
 //!
 //! ```text
-//!   slots    [ free ][ full ][ full ][ free ] ..      a power of two of them
 //!   slots    [ free ][ full ][ full ][ free ] ..      their number is a power of two
+//!                    ^ head          ^ tail
 //!   head     number of values taken, written by the receiver
 //!   tail     number of values sent, written by the sender
+//! ```
 //!
 //! Both counters wrap at the size of `usize`. A counter's slot is its remainder modulo the number of slots.
 //!
