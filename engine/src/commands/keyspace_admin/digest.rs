@@ -18,7 +18,7 @@
 //!
 //! Scores are formatted with 17 digits as in Redis 7.0; 7.2 uses the shortest form.
 
-use sha1_smol::Sha1;
+use sha1::{Digest as _, Sha1};
 
 use crate::keyspace::entry::Entry;
 use crate::packed::element::Element;
@@ -114,13 +114,13 @@ impl Digest {
 
     /// Adds bytes, independent of order.
     pub(super) fn add(&mut self, bytes: &[u8]) {
-        self.combine(Digest(Sha1::from(bytes).digest().bytes()));
+        self.combine(Digest(Sha1::digest(bytes).into()));
     }
 
     /// Mixes bytes in; their order matters.
     pub(super) fn mix(&mut self, bytes: &[u8]) {
         self.add(bytes);
-        self.0 = Sha1::from(self.0).digest().bytes();
+        self.0 = Sha1::digest(self.0).into();
     }
 
     /// Merges two digests that were built with [`Digest::add`] alone, as if one digest had received all their bytes.
