@@ -7,6 +7,7 @@ pub mod command;
 pub mod commands;
 pub mod counters;
 pub mod effect;
+pub mod id;
 pub mod limits;
 pub mod order;
 pub mod shard;

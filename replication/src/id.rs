@@ -5,14 +5,14 @@
 
 use std::fmt;
 
-/// Digits of an ID.
-const DIGITS: usize = 40;
+use engine::id::Id;
+
 /// Digits of a [`GroupMark`]. The others still hold 128 random bits.
 const MARK_DIGITS: usize = 8;
 
 /// Random name of a history of data.
-#[derive(Clone, Copy, PartialEq, Eq, Hash)]
-pub struct ReplicationId([u8; DIGITS]);
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub struct ReplicationId(Id);
 
 /// First digits of the IDs that the servers of a Sentinel's group create. They tell its data from that of strangers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -31,52 +31,36 @@ impl GroupMark {
 
 impl ReplicationId {
     /// ID shown when there is no history: 40 zeros.
-    pub const NONE: ReplicationId = ReplicationId([b'0'; DIGITS]);
+    pub const NONE: ReplicationId = ReplicationId(Id([b'0'; 40]));
 
     /// Makes an ID of 160 random bits.
-    pub fn from_random(bits: [u8; DIGITS / 2]) -> Self {
-        let digit = |nibble: u8| b"0123456789abcdef"[usize::from(nibble & 15)];
-        let mut digits = [0; DIGITS];
-        for (pair, byte) in digits.chunks_exact_mut(2).zip(bits) {
-            pair.copy_from_slice(&[digit(byte >> 4), digit(byte)]);
-        }
-        ReplicationId(digits)
+    pub fn from_random(bits: [u8; 20]) -> Self {
+        ReplicationId(Id::from_bits(bits))
     }
 
     /// Parses an ID received from a peer. None unless it is 40 ASCII letters and digits.
     pub fn parse(text: &[u8]) -> Option<Self> {
-        let digits: [u8; DIGITS] = text.try_into().ok()?;
-        digits
-            .iter()
-            .all(u8::is_ascii_alphanumeric)
-            .then_some(ReplicationId(digits))
+        Id::parse(text).map(ReplicationId)
     }
 
     /// This ID with the mark as its first digits.
     pub fn with_mark(mut self, mark: GroupMark) -> Self {
-        self.0[..MARK_DIGITS].copy_from_slice(&mark.0);
+        self.0.0[..MARK_DIGITS].copy_from_slice(&mark.0);
         self
     }
 
     /// True if a server of this group has created the ID.
     pub fn has_mark(&self, mark: GroupMark) -> bool {
-        self.0.starts_with(&mark.0)
+        self.0.0.starts_with(&mark.0)
     }
 
     /// The digits as text.
     pub fn as_str(&self) -> &str {
-        // Never empty: every constructor ensures ASCII.
-        std::str::from_utf8(&self.0).unwrap_or_default()
+        self.0.as_str()
     }
 }
 
 impl fmt::Display for ReplicationId {
-    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        formatter.write_str(self.as_str())
-    }
-}
-
-impl fmt::Debug for ReplicationId {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         formatter.write_str(self.as_str())
     }

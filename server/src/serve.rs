@@ -21,6 +21,7 @@ use crate::sentinel::core_state::begin_sentinel;
 use crate::sentinel::{self, ChildSentinel};
 use crate::snapshot::job::unfinished_name;
 use crate::snapshot::recovery::Recovery;
+use engine::id::Id;
 use engine::keyspace::key::HashSeed;
 use engine::order::ShardId;
 use parking_lot::Mutex;
@@ -158,7 +159,8 @@ fn new_process(
     launched: &Launched,
 ) -> Result<Arc<Process>, String> {
     let source = launched.loaded.source.clone();
-    let mut process = Process::new(cores, HashSeed(random_u64()?), random_hex()?, source);
+    let run_id = Id::from_bits(random_bytes()?).as_str().to_owned();
+    let mut process = Process::new(cores, HashSeed(random_u64()?), run_id, source);
     process.cluster = exchange;
     Ok(Arc::new(process))
 }
@@ -227,9 +229,4 @@ fn obey_signals(
 
 fn random_u64() -> Result<u64, String> {
     random_bytes().map(u64::from_ne_bytes)
-}
-
-fn random_hex() -> Result<String, String> {
-    let bytes: [u8; 20] = random_bytes()?;
-    Ok(bytes.iter().map(|byte| format!("{byte:02x}")).collect())
 }

@@ -3,11 +3,12 @@
 
 use std::fmt;
 
+use engine::id::Id;
 use engine::random::Random;
 
 /// Id of a node.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct NodeId([u8; NodeId::LEN]);
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct NodeId(Id);
 
 /// Id of a group, which is a primary with its replicas. Redis calls it shard id. It has the form of a node's id.
 pub type GroupId = NodeId;
@@ -19,35 +20,27 @@ impl NodeId {
     /// Makes a new id.
     pub fn draw(random: &mut Random) -> Self {
         let digit = |_| b"0123456789abcdef"[random.below(16) as usize];
-        NodeId([0; NodeId::LEN].map(digit))
+        NodeId(Id([0; NodeId::LEN].map(digit)))
     }
 
     /// Parses an id. None unless it has 40 characters of 0-9 and a-z.
     pub fn parse(text: &[u8]) -> Option<Self> {
-        let is_valid = |byte: &u8| byte.is_ascii_digit() || byte.is_ascii_lowercase();
-        let text: [u8; NodeId::LEN] = text.try_into().ok()?;
-        text.iter().all(is_valid).then_some(NodeId(text))
+        let id = NodeId(Id::parse(text)?);
+        (!text.iter().any(u8::is_ascii_uppercase)).then_some(id)
     }
 
     /// The characters as bytes.
     pub fn as_bytes(&self) -> &[u8; NodeId::LEN] {
-        &self.0
+        &self.0.0
     }
 
     /// The characters as text.
     pub fn as_str(&self) -> &str {
-        // Never empty: every constructor ensures ASCII.
-        std::str::from_utf8(&self.0).unwrap_or_default()
+        self.0.as_str()
     }
 }
 
 impl fmt::Display for NodeId {
-    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        formatter.write_str(self.as_str())
-    }
-}
-
-impl fmt::Debug for NodeId {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         formatter.write_str(self.as_str())
     }

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use engine::command::error::{CommandError, printed};
+use engine::id::Id;
 use sha1::{Digest, Sha1};
 
 bitflags::bitflags! {
@@ -50,13 +51,7 @@ pub struct Sha([u8; 40]);
 impl Sha {
     /// Digest of `text`.
     pub fn of(text: &[u8]) -> Sha {
-        const DIGITS: &[u8; 16] = b"0123456789abcdef";
-        let mut sha = [0; 40];
-        for (pair, byte) in sha.chunks_mut(2).zip(Sha1::digest(text)) {
-            pair[0] = DIGITS[usize::from(byte >> 4)];
-            pair[1] = DIGITS[usize::from(byte & 15)];
-        }
-        Sha(sha)
+        Sha(Id::from_bits(Sha1::digest(text).into()).0)
     }
 
     /// Parses a digest from a client, in upper or lower case. None if its length is wrong.
