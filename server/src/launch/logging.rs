@@ -9,13 +9,15 @@
 
 use super::syslog;
 use crate::config::topic::general::{General, LogLevel};
+use jiff::Timestamp;
+use jiff::tz::TimeZone;
 use std::fmt::{self, Write as _};
 use std::fs::OpenOptions;
 use std::io::{self, Write as _};
 use std::path::PathBuf;
-use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, AtomicU8, Ordering};
-use std::time::{SystemTime, UNIX_EPOCH};
+use std::sync::{LazyLock, OnceLock};
+use std::time::SystemTime;
 use tracing::field::{Field, Visit};
 use tracing::level_filters::LevelFilter;
 use tracing::span::{Attributes, Id, Record};
@@ -73,6 +75,13 @@ static ROLE: AtomicU8 = AtomicU8::new(Role::Child as u8);
 /// Index of the current level in [`FILTERS`].
 static LEVEL: AtomicU8 = AtomicU8::new(LogLevel::Notice as u8);
 static TARGET: OnceLock<Target> = OnceLock::new();
+/// Time zone of the process, or UTC if it is unknown. It is read at the start, so that no core waits for its files.
+static ZONE: LazyLock<TimeZone> = LazyLock::new(|| {
+    let zone = TimeZone::system();
+    // Frees the names of all other zones.
+    jiff::tz::db().reset();
+    zone
+});
 /// True if lines are also sent to syslog.
 static SYSLOG: AtomicBool = AtomicBool::new(false);
 
@@ -87,6 +96,7 @@ const FILTERS: [LevelFilter; 5] = [
 
 /// Starts logging. Later calls only change the level; the destination can't change.
 pub fn install(level: LogLevel, target: Target) {
+    LazyLock::force(&ZONE);
     if TARGET.set(target).is_ok() {
         // Fails only if a test has set its own subscriber, which then receives the events.
         let _ = tracing::subscriber::set_global_default(RedisLines);
@@ -204,35 +214,15 @@ fn line(pid: u32, role: char, now: SystemTime, level: Level, text: &EventText) -
 }
 
 /// Formats the time as `21 Nov 2026 11:28:00.123` in the time zone of the process.
-fn local_time(now: SystemTime) -> String {
-    const MONTHS: [&str; 12] = [
-        "Jan", "Feb", "Mar", "Apr", "May", "Jun", "Jul", "Aug", "Sep", "Oct", "Nov", "Dec",
-    ];
-    let since = now.duration_since(UNIX_EPOCH).unwrap_or_default();
-    let seconds = libc::time_t::try_from(since.as_secs()).unwrap_or(libc::time_t::MAX);
-    // SAFETY: `tm` is plain integers and a pointer that may be null, so zeros are a valid value.
-    let mut parts: libc::tm = unsafe { std::mem::zeroed() };
-    // SAFETY: both pointers refer to live locals of the right types, and the call stores neither.
-    unsafe { libc::localtime_r(&raw const seconds, &raw mut parts) };
-    let month = usize::try_from(parts.tm_mon)
-        .ok()
-        .and_then(|month| MONTHS.get(month))
-        .unwrap_or(&"???");
-    format!(
-        "{:02} {month} {} {:02}:{:02}:{:02}.{:03}",
-        parts.tm_mday,
-        i64::from(parts.tm_year) + 1900,
-        parts.tm_hour,
-        parts.tm_min,
-        parts.tm_sec,
-        since.subsec_millis()
-    )
+fn local_time(now: SystemTime) -> impl fmt::Display {
+    let now = Timestamp::try_from(now).unwrap_or_default();
+    ZONE.to_datetime(now).strftime("%d %b %Y %H:%M:%S%.3f")
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use std::time::Duration;
+    use std::time::{Duration, UNIX_EPOCH};
 
     fn text(message: &str) -> EventText {
         EventText {
