@@ -20,7 +20,7 @@ use std::fmt;
 use std::io::{self, Read};
 use std::path::{Component, Path};
 
-use toml_edit::{ArrayOfTables, DocumentMut, Item, Table, Value, value};
+use serde::{Deserialize, Serialize};
 
 use super::INVENTORY;
 use super::checksum::{Checksum, Summing, blocks};
@@ -33,39 +33,47 @@ const FORMAT: i64 = 1;
 const LONGEST: u64 = 16 << 20;
 
 /// Contents of an inventory.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Inventory {
     /// Time of the state; with a log, the time of its end.
+    #[serde(with = "as_text")]
     pub made: Moment,
     /// Server from which the data comes.
+    #[serde(flatten)]
     pub origin: Origin,
     /// Files of the backup.
+    #[serde(rename = "file")]
     pub files: Vec<Kept>,
 }
 
 /// Description of the server from which the data comes.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
 pub struct Origin {
+    /// True if the server keeps an append-only file.
+    #[serde(default)]
+    pub appendonly: bool,
     /// Address of the server.
     pub source: String,
     /// Version that the server reports.
     pub version: String,
     /// Number of shards, if the server reports it.
     pub shards: Option<u16>,
-    /// True if the server keeps an append-only file.
-    pub appendonly: bool,
-    /// Id of the replication stream, and the offset of the data in it.
-    pub history: Option<(String, u64)>,
+    /// ID of the replication stream, if known.
+    pub replication_id: Option<String>,
+    /// Offset of the data in that stream.
+    pub replication_offset: Option<u64>,
 }
 
 /// A file of a backup.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Kept {
     /// Path within the backup.
     pub name: String,
     /// Size in bytes.
     pub bytes: u64,
     /// Checksum of the content.
+    #[serde(rename = "sha256", with = "as_text")]
     pub checksum: Checksum,
 }
 
@@ -111,72 +119,28 @@ impl Inventory {
 
     /// Parses an inventory. Errors: a description of what is missing or invalid.
     pub fn parse(text: &str) -> Result<Inventory, String> {
-        let document: DocumentMut = text.parse().map_err(|error: toml_edit::TomlError| {
-            error
-                .message()
-                .lines()
-                .next()
-                .unwrap_or_default()
-                .to_owned()
-        })?;
-        let table = document.as_table();
-        let format = number(table, "format")?;
-        if format != FORMAT as u64 {
+        // A later format may have other fields, so its number is read first.
+        let Header { format } = from_toml(text)?;
+        if format != FORMAT {
             return Err(format!("format {format} is a later version's"));
         }
-        let history = match (
-            text_of(table, "replication-id"),
-            number(table, "replication-offset"),
-        ) {
-            (Ok(id), Ok(offset)) => Some((id, offset)),
-            _ => None,
-        };
-        let made = text_of(table, "made")?.parse();
-        let shards = number(table, "shards").ok();
-        let files = document.get("file").and_then(Item::as_array_of_tables);
-        let files = files.ok_or("it lists no files")?.iter().map(kept);
-        Ok(Inventory {
-            made: made.map_err(|_| "made is not a time")?,
-            origin: Origin {
-                source: text_of(table, "source")?,
-                version: text_of(table, "version")?,
-                shards: shards.and_then(|shards| shards.try_into().ok()),
-                appendonly: table
-                    .get("appendonly")
-                    .and_then(Item::as_bool)
-                    .unwrap_or(false),
-                history,
-            },
-            files: files.collect::<Result<_, String>>()?,
-        })
+        let inventory: Inventory = from_toml(text)?;
+        if inventory.files.is_empty() {
+            return Err("it lists no files".to_owned());
+        }
+        let is_inside = |part| matches!(part, Component::Normal(_));
+        for Kept { name, .. } in &inventory.files {
+            if name.is_empty() || !Path::new(name).components().all(is_inside) {
+                return Err(format!("{name:?} is no name of a file inside it"));
+            }
+        }
+        Ok(inventory)
     }
 
-    /// Formats the inventory.
-    pub fn text(&self) -> String {
-        let mut document = DocumentMut::new();
-        let origin = &self.origin;
-        document["format"] = value(FORMAT);
-        document["made"] = value(self.made.to_string());
-        document["appendonly"] = value(origin.appendonly);
-        document["source"] = value(&origin.source);
-        document["version"] = value(&origin.version);
-        if let Some(shards) = origin.shards {
-            document["shards"] = value(i64::from(shards));
-        }
-        if let Some((id, offset)) = &origin.history {
-            document["replication-id"] = value(id);
-            document["replication-offset"] = value(*offset as i64);
-        }
-        let mut files = ArrayOfTables::new();
-        for file in &self.files {
-            let mut table = Table::new();
-            table["name"] = value(&file.name);
-            table["bytes"] = value(file.bytes as i64);
-            table["sha256"] = value(file.checksum.to_string());
-            files.push(table);
-        }
-        document["file"] = Item::ArrayOfTables(files);
-        document.to_string()
+    /// Formats the inventory. Errors: a number is too large for TOML.
+    pub fn text(&self) -> io::Result<String> {
+        let fields = toml_edit::ser::to_string_pretty(self).map_err(io::Error::other)?;
+        Ok(format!("format = {FORMAT}\n{fields}"))
     }
 
     /// Reads all files of the backup and compares them with the inventory. Calls `progress` with the current file and the
@@ -216,34 +180,30 @@ impl Inventory {
     }
 }
 
-fn kept(table: &Table) -> Result<Kept, String> {
-    let name = text_of(table, "name")?;
-    let is_inside = |part| matches!(part, Component::Normal(_));
-    if name.is_empty() || !Path::new(&name).components().all(is_inside) {
-        return Err(format!("{name:?} is no name of a file inside it"));
+/// The part of an inventory that all formats have.
+#[derive(Deserialize)]
+struct Header {
+    format: i64,
+}
+
+fn from_toml<T: serde::de::DeserializeOwned>(text: &str) -> Result<T, String> {
+    toml_edit::de::from_str(text).map_err(|error| error.message().replace('\n', ": "))
+}
+
+/// Stores a field as the text that it displays and parses.
+mod as_text {
+    use serde::{Deserialize, Deserializer, Serializer, de::Error};
+    use std::{fmt::Display, str::FromStr};
+
+    pub(super) fn serialize<S: Serializer>(field: &impl Display, to: S) -> Result<S::Ok, S::Error> {
+        to.collect_str(field)
     }
-    let checksum = text_of(table, "sha256")?.parse();
-    Ok(Kept {
-        bytes: number(table, "bytes")?,
-        checksum: checksum.map_err(|_| format!("the sha256 of {name} is not a checksum"))?,
-        name,
-    })
-}
 
-fn text_of(table: &Table, name: &str) -> Result<String, String> {
-    let found = table.get(name).and_then(Item::as_str);
-    found
-        .map(str::to_owned)
-        .ok_or_else(|| format!("{name} is missing"))
-}
-
-fn number(table: &Table, name: &str) -> Result<u64, String> {
-    let found = table
-        .get(name)
-        .and_then(Item::as_value)
-        .and_then(Value::as_integer);
-    let found = found.and_then(|number| number.try_into().ok());
-    found.ok_or_else(|| format!("{name} is missing"))
+    pub(super) fn deserialize<'d, D: Deserializer<'d>, T: FromStr>(from: D) -> Result<T, D::Error> {
+        let text = String::deserialize(from)?;
+        text.parse()
+            .map_err(|_| Error::custom(format_args!("invalid value {text:?}")))
+    }
 }
 
 #[cfg(test)]
@@ -261,7 +221,8 @@ mod tests {
                 version: "7.2.4".to_owned(),
                 shards: Some(2),
                 appendonly: true,
-                history: Some(("8a4f".to_owned(), 12)),
+                replication_id: Some("8a4f".to_owned()),
+                replication_offset: Some(12),
             },
             files: vec![Kept {
                 name: "log/a.1.base.rdb".to_owned(),
@@ -274,14 +235,43 @@ mod tests {
     #[test]
     fn inventories_survive_a_round_trip() {
         let mut inventory = inventory(b"data");
-        assert_eq!(Inventory::parse(&inventory.text()), Ok(inventory.clone()));
+        assert_eq!(
+            Inventory::parse(&inventory.text().expect("it is valid")),
+            Ok(inventory.clone())
+        );
         inventory.origin = Origin::default();
-        assert_eq!(Inventory::parse(&inventory.text()), Ok(inventory));
+        assert_eq!(
+            Inventory::parse(&inventory.text().expect("it is valid")),
+            Ok(inventory)
+        );
+    }
+
+    #[test]
+    fn format_1_stays_the_same() {
+        let text = r#"format = 1
+made = "2026-12-26T17:02:13Z"
+appendonly = true
+source = "127.0.0.1:17950"
+version = "Darter 0.1.0"
+shards = 2
+replication-id = "31e01c34567cdab1817bb2824dfe7adeb3992d98"
+replication-offset = 0
+
+[[file]]
+name = "dump.rdb"
+bytes = 68166
+sha256 = "d78da3de5f4c65609c4f1b0877147798fb450eae51bd8a0a3e2af868e240d0ca"
+"#;
+        let inventory = Inventory::parse(text).expect("an earlier release wrote it");
+        assert_eq!(inventory.text().expect("it is valid"), text);
+        assert_eq!(Inventory::parse(&format!("new = 1\n{text}")), Ok(inventory));
+        let later = Inventory::parse("format = 2").expect_err("it is unknown");
+        assert!(later.contains("later version"), "{later}");
     }
 
     #[test]
     fn invalid_inventories_are_refused() {
-        let good = inventory(b"data").text();
+        let good = inventory(b"data").text().expect("it is valid");
         for (from, to) in [
             ("format = 1", "format = 2"),
             ("format = 1", ""),

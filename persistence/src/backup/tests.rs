@@ -22,7 +22,7 @@ fn backup(disk: &MemoryDisk, files: &[(&str, &[u8])]) -> Inventory {
         origin: Origin::default(),
         files: draft.files().to_vec(),
     };
-    let text = inventory.text();
+    let text = inventory.text().expect("it is valid");
     draft
         .write(super::INVENTORY, text.as_bytes())
         .expect("the disk has space");
@@ -74,7 +74,10 @@ fn a_draft_gets_its_name_when_it_is_complete() {
     drop(draft);
     assert!(disk.names().is_empty());
     let inventory = logged(&disk);
-    assert_eq!(read(&disk, "b/one/backup.toml"), Some(inventory.text()));
+    assert_eq!(
+        read(&disk, "b/one/backup.toml"),
+        Some(inventory.text().expect("it is valid"))
+    );
     assert!(Draft::begin(&disk, Path::new("b/one")).is_err());
     assert_eq!(
         backups(&disk, Path::new("b")).expect("it exists"),

@@ -60,7 +60,7 @@ impl Inspector<'_> {
         });
         let verdict = match verified {
             Ok(inventory) => Verdict::Whole {
-                bytes: inventory.text().len() as u64,
+                bytes: inventory.text().map_or(0, |text| text.len() as u64),
                 contents: Contents::Backup(Box::new(inventory)),
             },
             Err(fault) => Verdict::Broken(Finding::new(0, Cause::Backup(fault))),

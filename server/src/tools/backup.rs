@@ -134,9 +134,8 @@ fn write(
     });
     verified.map_err(|fault| format!("it can't be read back: {fault}"))?;
     look_at(draft.folder(), progress)?;
-    draft
-        .write(INVENTORY, inventory.text().as_bytes())
-        .map_err(cannot)?;
+    let text = inventory.text().map_err(cannot)?;
+    draft.write(INVENTORY, text.as_bytes()).map_err(cannot)?;
     let path = draft.finish().map_err(cannot)?;
     match refusal {
         None => Ok(path),

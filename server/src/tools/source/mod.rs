@@ -62,10 +62,9 @@ fn origin(client: &mut Client) -> Result<Origin, String> {
     let version = info("server", "redis_version")?.map(|version| format!("Redis {version}"));
     let shards = info("server", "darter_cores")?;
     Ok(Origin {
-        source: String::new(),
         version: darter.or(version).unwrap_or_else(|| "unknown".to_owned()),
         shards: shards.and_then(|shards| shards.parse().ok()),
         appendonly: info("persistence", "aof_enabled")?.as_deref() == Some("1"),
-        history: None,
+        ..Origin::default()
     })
 }

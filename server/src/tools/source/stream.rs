@@ -68,7 +68,7 @@ impl Source for Stream {
         client.ask(&["REPLCONF", "capa", "eof", "capa", "psync2"])?;
         let (id, offset) = full_sync(client)?;
         let made = now();
-        origin.history = Some((id, offset));
+        (origin.replication_id, origin.replication_offset) = (Some(id), Some(offset));
         if self.follow.is_zero() {
             receive(client, draft, &names.snapshot, progress)?;
             return Ok(Brought {
@@ -105,7 +105,7 @@ impl Source for Stream {
         draft
             .write(&path, manifest.text().as_bytes())
             .map_err(unwritten)?;
-        origin.history = origin.history.map(|(id, _)| (id, end));
+        origin.replication_offset = Some(end);
         // The data can only be restored for a server that reads logs.
         origin.appendonly = true;
         Ok(Brought {
