@@ -8,8 +8,9 @@
 //!
 //! Options with their default value are omitted, unless the file had a line for them.
 
-use std::borrow::Cow;
 use std::collections::BTreeSet;
+
+use data::resp::words::quote_if_needed;
 
 use super::address::Address;
 use super::context::Context;
@@ -27,7 +28,10 @@ struct Lines<'s> {
 
 impl Lines<'_> {
     fn add<W: AsRef<[u8]>>(&mut self, words: &[W]) {
-        let words: Vec<Cow<'_, str>> = words.iter().map(|word| quoted(word.as_ref())).collect();
+        let words: Vec<String> = words
+            .iter()
+            .map(|word| quote_if_needed(word.as_ref(), b"#"))
+            .collect();
         self.lines.push(words.join(" "));
     }
 
@@ -175,51 +179,4 @@ fn place(address: &Address, cx: &Context) -> (String, String) {
         cx.shown(address)
     };
     (host, address.port().to_string())
-}
-
-/// A word as the file needs it: in quotes, if it contains anything but plain characters.
-fn quoted(word: &[u8]) -> Cow<'_, str> {
-    let is_plain = |byte: &u8| byte.is_ascii_graphic() && !b"\"'\\#".contains(byte);
-    if !word.is_empty()
-        && word.iter().all(is_plain)
-        && let Ok(word) = std::str::from_utf8(word)
-    {
-        return word.into();
-    }
-    let mut quoted = String::from("\"");
-    for &byte in word {
-        match byte {
-            b'"' | b'\\' => quoted.extend(['\\', char::from(byte)]),
-            b' '..=b'~' => quoted.push(char::from(byte)),
-            _ => quoted.push_str(&format!("\\x{byte:02x}")),
-        }
-    }
-    quoted.push('"');
-    quoted.into()
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use data::resp::inline::split;
-    use proptest::prelude::*;
-
-    proptest! {
-        #[test]
-        fn a_quoted_word_is_read_back(word: Vec<u8>) {
-            let text = quoted(&word).into_owned();
-            prop_assert!(text.bytes().all(|byte| byte == b' ' || byte.is_ascii_graphic()));
-            let mut spans = Vec::new();
-            let words = split(text.as_bytes(), &mut spans).expect("balanced quotes");
-            prop_assert_eq!(spans.len(), 1);
-            prop_assert_eq!(&*words, &word[..]);
-        }
-    }
-
-    #[test]
-    fn plain_words_have_no_quotes() {
-        assert_eq!(quoted(b"10.0.0.1"), "10.0.0.1");
-        assert_eq!(quoted(b"a b"), "\"a b\"");
-        assert_eq!(quoted(b""), "\"\"");
-    }
 }

@@ -8,7 +8,7 @@
 
 use std::fmt::Write;
 
-use engine::resp::inline;
+use engine::resp::words::{quote_if_needed, split};
 
 /// Maximum length of a line in bytes.
 const LONGEST_LINE: usize = 1024;
@@ -79,7 +79,8 @@ impl Manifest {
         if line.len() > LONGEST_LINE || !line.ends_with(b"\n") {
             return Err("The AOF manifest file contains too long line");
         }
-        let words = split(line).filter(|words| words.len() >= 6 && words.len() % 2 == 0);
+        let words = split(line.trim_ascii()).ok();
+        let words = words.filter(|words| words.len() >= 6 && words.len() % 2 == 0);
         let words = words.ok_or(FORMAT)?;
         let (mut name, mut number, mut role) = (None, None, None);
         for pair in words.chunks(2) {
@@ -135,7 +136,7 @@ impl Manifest {
         let history = self.history.iter().map(|file| (file, 'h'));
         let increments = self.increments.iter().map(|file| (file, 'i'));
         for (Listed { name, number }, role) in base.chain(history).chain(increments) {
-            let name = quoted(name);
+            let name = quote_if_needed(name.as_bytes(), b"");
             // Writing to a string can't fail.
             let _ = writeln!(text, "file {name} seq {number} type {role}");
         }
@@ -186,25 +187,6 @@ fn file_name(word: &[u8]) -> Result<String, &'static str> {
         return Err("File can't be a path, just a filename");
     }
     String::from_utf8(word.to_vec()).map_err(|_| "Invalid AOF manifest file format")
-}
-
-/// Splits a line into words, which may be quoted.
-fn split(line: &[u8]) -> Option<Vec<Vec<u8>>> {
-    let mut spans = Vec::new();
-    let line = inline::split(line.trim_ascii(), &mut spans).ok()?;
-    Some(spans.iter().map(|span| span.of(&line).to_vec()).collect())
-}
-
-/// Quotes a name if necessary.
-fn quoted(name: &str) -> String {
-    let is_plain =
-        |char: char| char.is_ascii_graphic() && char != '"' && char != '\'' && char != '\\';
-    if name.chars().all(is_plain) {
-        return name.to_owned();
-    }
-    let escaped = name.replace('\\', "\\\\").replace('"', "\\\"");
-    let escaped = escaped.replace('\n', "\\n").replace('\r', "\\r");
-    format!("\"{}\"", escaped.replace('\t', "\\t"))
 }
 
 #[cfg(test)]

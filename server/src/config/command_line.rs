@@ -5,7 +5,7 @@
 //!
 //! `--sentinel` selects the mode at any position. With an option and its values after it, it is a directive, too.
 
-use super::words::{quote, split};
+use data::resp::words::{quote, split};
 use std::ffi::OsString;
 use std::os::unix::ffi::{OsStrExt, OsStringExt};
 use std::path::PathBuf;

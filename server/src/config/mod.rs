@@ -31,6 +31,5 @@ pub mod toml_file;
 pub mod toml_rewrite;
 pub mod topic;
 pub mod value;
-pub mod words;
 
 pub use settings::Settings;

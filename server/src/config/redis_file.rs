@@ -2,7 +2,7 @@
 //! [`words`].
 
 use super::directive::{Directive, Fatal, Origin, Place};
-use super::words;
+use data::resp::words;
 
 /// Directives of a text in order. A line with unbalanced quotes yields an error.
 pub fn directives(text: &[u8], origin: Origin) -> impl Iterator<Item = Result<Directive, Fatal>> {

@@ -15,7 +15,7 @@
 use super::catalogue;
 use super::directive::{Directive, Fatal, Origin, Place};
 use super::parameter::Marks;
-use super::words;
+use data::resp::words;
 use toml_edit::{Document, Item, TableLike, Value};
 
 /// Directives that are no parameters. Each element of an array is a separate directive.

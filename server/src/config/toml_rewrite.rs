@@ -8,7 +8,7 @@ use super::rewrite::{Extras, HEADER};
 use super::settings::Settings;
 use super::toml_file;
 use super::value::{Kind, Reason};
-use super::words;
+use data::resp::words;
 use toml_edit::{Array, DocumentMut, Item, Table, TableLike, Value};
 
 /// New text of the file.

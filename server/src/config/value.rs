@@ -4,7 +4,7 @@
 //! Invariant: `assign(show(x))` leaves x unchanged, so that CONFIG SET with the text of CONFIG GET changes nothing.
 
 use super::memory_size;
-use super::words::quote;
+use data::resp::words::quote;
 use std::borrow::Cow;
 use std::fmt;
 use std::path::Path;

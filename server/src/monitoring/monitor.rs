@@ -67,30 +67,11 @@ fn line_of(DbIndex(db): DbIndex, from: fmt::Arguments<'_>, args: &Args<'_>) -> V
         now.subsec_micros(),
     );
     for word in shown(*args) {
-        line.push_str(" \"");
-        push_escaped(&mut line, word);
-        line.push('"');
+        line.push(' ');
+        data::resp::words::push_quoted(&mut line, word);
     }
     line.push_str("\r\n");
     line.into_bytes()
-}
-
-fn push_escaped(line: &mut String, word: &[u8]) {
-    for byte in word {
-        match byte {
-            b'\\' => line.push_str("\\\\"),
-            b'"' => line.push_str("\\\""),
-            b'\n' => line.push_str("\\n"),
-            b'\r' => line.push_str("\\r"),
-            b'\t' => line.push_str("\\t"),
-            0x07 => line.push_str("\\a"),
-            0x08 => line.push_str("\\b"),
-            b' '..=b'~' => line.push(char::from(*byte)),
-            _ => {
-                let _ = write!(line, "\\x{byte:02x}");
-            }
-        }
-    }
 }
 
 impl CoreMonitoring {
@@ -203,13 +184,6 @@ fn line_of_client(connection: &Connection, args: &Args<'_>) -> Vec<u8> {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn arguments_are_escaped() {
-        let mut line = String::new();
-        push_escaped(&mut line, b"a \"\\\n\r\t\x07\x08\x00\x7f\xff~");
-        assert_eq!(line, "a \\\"\\\\\\n\\r\\t\\a\\b\\x00\\x7f\\xff~");
-    }
 
     #[test]
     fn clients_are_counted_by_core() {

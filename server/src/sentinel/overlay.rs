@@ -16,7 +16,7 @@ use sha2::{Digest, Sha256};
 
 use crate::config::directive::{Directive, Origin};
 use crate::config::rewrite::{OF_SENTINEL, sentinel_option};
-use crate::config::words;
+use data::resp::words;
 
 type Words = Vec<Vec<u8>>;
 /// Values by their keys. A key is an option with its group, if it has one. `monitor` has two: `monitor` and `quorum`.

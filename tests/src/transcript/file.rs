@@ -132,7 +132,7 @@ fn passing(line: &str) -> Option<i64> {
 }
 
 fn split(words: &str) -> Result<Vec<Vec<u8>>, String> {
-    server::config::words::split(words.as_bytes()).map_err(|_| "unbalanced quotes".to_owned())
+    data::resp::words::split(words.as_bytes()).map_err(|_| "unbalanced quotes".to_owned())
 }
 
 /// Reads all transcripts under `folder`, ordered by name.

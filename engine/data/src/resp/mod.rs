@@ -12,3 +12,4 @@ pub mod request;
 pub mod spliced;
 pub mod value;
 pub mod value_reader;
+pub mod words;

@@ -1,7 +1,7 @@
 //! Keyspace notifications and Pub/Sub.
 
 use crate::config::value::{Kind, Reason, Value, ValueLine, single};
-use crate::config::words::quote;
+use data::resp::words::quote;
 use engine::effect::event::EventClass;
 use engine::effect::notice::EventMask;
 

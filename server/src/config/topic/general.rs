@@ -2,7 +2,7 @@
 
 use super::{NATURAL, POSITIVE};
 use crate::config::value::{Kind, Reason, Text, Value, ValueLine, choice, not_a_choice, single};
-use crate::config::words::quote;
+use data::resp::words::quote;
 use std::os::unix::ffi::{OsStrExt, OsStringExt};
 use std::path::{Path, PathBuf};
 

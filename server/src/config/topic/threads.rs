@@ -3,7 +3,7 @@
 use rustix::thread::CpuSet;
 
 use crate::config::value::{Kind, Reason, Text, Value, ValueLine, choice, single};
-use crate::config::words::quote;
+use data::resp::words::quote;
 
 choice! {
     /// Kernel interface for sockets.
