@@ -23,6 +23,8 @@ impl fmt::Display for NoMoment {
     }
 }
 
+impl std::error::Error for NoMoment {}
+
 impl Moment {
     /// Text for file names. Contains no colons, because some tools interpret them as the end of a host name.
     pub fn as_name(self) -> String {

@@ -39,6 +39,7 @@ If the first argument names a tool, that runs instead of the server; `darter TOO
   darter backup DIR       writes a dated, verified copy of a running server's data
   darter restore BACKUP   creates a data folder from a backup, also for a point in time
   darter check FILE..     checks snapshots, append-only files and data folders for damage
+  darter completions bash prints the completions of these tools for a shell
 
 Parameters, with their defaults:
 ",

@@ -1,8 +1,6 @@
 //! `darter backup`: a dated, verified copy of a running server's data.
 
-use std::ffi::OsString;
 use std::path::{Path, PathBuf};
-use std::process::ExitCode;
 use std::time::Duration;
 
 use persistence::backup::INVENTORY;
@@ -11,42 +9,51 @@ use persistence::backup::inventory::Inventory;
 use persistence::disk::RealDisk;
 
 use super::client::{Address, Client, Credentials};
-use super::options::{Flag, Options};
 use super::progress::ProgressLine;
 use super::source::{BackupOptions, Brought, source};
-use super::{UNKNOWN_COMMAND, ended, look_at, now, say};
+use super::{UNKNOWN_COMMAND, look_at, now, say};
 
-pub(super) const USAGE: &str = "\
-Usage: darter backup DIR [--from HOST:PORT|SOCKET] [--user NAME] [--password-file FILE] [--files] [--for SECONDS]
+const DETAILS: &str = "\
+Writes to DIR/DATE-TIME/ a snapshot, or a base file with the log after it, and backup.toml with sizes and checksums.
+Everything is synced and verified value by value before the folder gets its final name.
 
-Writes the data of a running server to DIR/DATE-TIME/: a snapshot, or a base file with the log after it, and backup.toml with
-sizes and checksums. Everything is synced and verified value by value before the folder gets its final name.
+Without --files, the data is received as by a replica, from any host. A server that does not support replication is always
+copied by its files.
 
-  --from           address of the server; 127.0.0.1:6379 by default
-  --user           user name; the password is read from FILE or from the environment variable DARTER_PASSWORD
-  --files          copies the files of a server on this machine, including the history in its append-only folder;
-                   without it, the data is received as by a replica, from any host
-  --for SECONDS    also records writes for this time, with timestamps: restore --to can return to any second. Ctrl-C ends it early
-
-A server that does not support replication is always copied by its files.
 Exit status: 0 the backup is complete, 1 it failed.";
 
-const FLAGS: [Flag; 5] = [
-    Flag::Value("from"),
-    Flag::Value("user"),
-    Flag::Value("password-file"),
-    Flag::Switch("files"),
-    Flag::Value("for"),
-];
-
-pub(super) fn run(arguments: &[OsString]) -> ExitCode {
-    ended(back_up(arguments))
+#[derive(Debug, clap::Args)]
+#[command(after_help = DETAILS)]
+pub(super) struct Arguments {
+    /// Folder for the backups
+    dir: PathBuf,
+    /// Address of the server: HOST, HOST:PORT, or the path of a socket
+    #[arg(long, value_name = "ADDRESS", default_value_t)]
+    from: Address,
+    /// User name
+    #[arg(long, value_name = "NAME", allow_hyphen_values = true)]
+    user: Option<String>,
+    /// File with the password; without it, the environment variable DARTER_PASSWORD is read
+    #[arg(long, value_name = "FILE", allow_hyphen_values = true)]
+    password_file: Option<PathBuf>,
+    /// Copies the files of a server on this machine, including the history in its append-only folder
+    #[arg(long)]
+    files: bool,
+    /// Also records writes for this time, for restore --to. Ctrl-C ends it early
+    #[arg(long = "for", default_value_t)]
+    seconds: u64,
 }
 
-fn back_up(arguments: &[OsString]) -> Result<(), String> {
-    let options = Options::parse(arguments, &FLAGS)?;
-    let folder = options.only_word("folder for the backups")?;
-    let (wanted, credentials) = (wanted(&options)?, credentials(&options)?);
+pub(super) fn run(arguments: &Arguments) -> Result<(), String> {
+    if arguments.files && arguments.seconds > 0 {
+        return Err("--files and --for don't go together".to_owned());
+    }
+    let wanted = BackupOptions {
+        address: arguments.from.clone(),
+        from_files: arguments.files,
+        follow: Duration::from_secs(arguments.seconds),
+    };
+    let (folder, credentials) = (&arguments.dir, credentials(arguments)?);
     let mut progress = ProgressLine::new();
     let path = match write(folder, &wanted, &credentials, &mut progress) {
         Err(why) if why == UNKNOWN_COMMAND && wanted.follow.is_zero() => {
@@ -74,27 +81,9 @@ fn back_up(arguments: &[OsString]) -> Result<(), String> {
     Ok(())
 }
 
-fn wanted(options: &Options) -> Result<BackupOptions, String> {
-    let from = options
-        .text("from")?
-        .map_or(Ok(Address::default()), str::parse)?;
-    let seconds = options.text("for")?.map_or(Ok(0), str::parse);
-    let seconds: u64 = seconds.map_err(|_| "--for takes a number of seconds")?;
-    let from_files = options.has("files");
-    if from_files && seconds > 0 {
-        return Err("--files and --for don't go together".to_owned());
-    }
-    Ok(BackupOptions {
-        address: from,
-        from_files,
-        follow: Duration::from_secs(seconds),
-    })
-}
-
-fn credentials(options: &Options) -> Result<Credentials, String> {
-    let password = match options.get("password-file") {
+fn credentials(arguments: &Arguments) -> Result<Credentials, String> {
+    let password = match &arguments.password_file {
         Some(path) => {
-            let path = Path::new(path);
             let read = std::fs::read(path);
             let bytes = read.map_err(|error| format!("can't read {}: {error}", path.display()))?;
             Some(bytes.trim_ascii_end().to_vec())
@@ -103,7 +92,7 @@ fn credentials(options: &Options) -> Result<Credentials, String> {
             .ok()
             .map(String::into_bytes),
     };
-    let user = options.text("user")?.map(str::to_owned);
+    let user = arguments.user.clone();
     match user.is_some() && password.is_none() {
         true => Err(
             "--user needs a password: --password-file, or DARTER_PASSWORD in the environment"

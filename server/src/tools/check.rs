@@ -1,10 +1,10 @@
 //! `darter check`: reports one line for each file.
 
 use std::cell::RefCell;
-use std::ffi::{OsStr, OsString};
+use std::ffi::OsStr;
 use std::fmt::{self, Write};
 use std::io;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 use engine::command::args::Args;
@@ -20,18 +20,22 @@ use super::{complain, say};
 use crate::commands;
 use crate::log::recorded::{Refusal, admit_anywhere};
 
-pub(super) const USAGE: &str = "\
-Usage: darter check [--fix] FILE..
-
-  FILE   a snapshot (dump.rdb), an append-only file, the manifest of an append-only folder with the files that it lists, or a
-         folder: all of these files in it, and the checksums of a backup
-
+const DETAILS: &str = "\
 Reports for each file whether it is intact and what it contains, or the first error with its position in bytes and a remedy.
 Needs no server, changes nothing without --fix, and holds one value at a time in memory.
 
-  --fix  truncates an append-only file after its last complete command. It asks before, and refuses a file that a server uses
-
 Exit status: 0 all files are intact, 1 an error was found, 2 a file can't be read.";
+
+#[derive(Debug, clap::Args)]
+#[command(after_help = DETAILS)]
+pub(super) struct Arguments {
+    /// A snapshot, an append-only file, a manifest with the files that it lists, a folder of these, or a backup
+    #[arg(value_name = "FILE", required = true)]
+    paths: Vec<PathBuf>,
+    /// Truncates an append-only file after its last complete command. Asks before, and refuses a file that a server uses
+    #[arg(long)]
+    fix: bool,
+}
 
 /// Result of a check, from best to worst.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -41,16 +45,8 @@ enum Outcome {
     Unreadable = 2,
 }
 
-pub(super) fn run(arguments: &[OsString]) -> ExitCode {
-    let (fixes, paths) = match arguments.split_first() {
-        Some((first, paths)) if first == "--fix" => (true, paths),
-        _ => (false, arguments),
-    };
-    if paths.is_empty() {
-        complain(USAGE);
-        return ExitCode::from(Outcome::Unreadable as u8);
-    }
-    let outcomes = paths.iter().map(|path| check(Path::new(path), fixes));
+pub(super) fn run(Arguments { paths, fix }: &Arguments) -> ExitCode {
+    let outcomes = paths.iter().map(|path| check(path, *fix));
     ExitCode::from(outcomes.max().unwrap_or(Outcome::Whole) as u8)
 }
 

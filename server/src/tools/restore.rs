@@ -1,9 +1,7 @@
 //! `darter restore`: creates a data folder from a backup.
 
-use std::ffi::OsString;
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
-use std::process::ExitCode;
 
 use persistence::backup::draft::Draft;
 use persistence::backup::inventory::Inventory;
@@ -13,57 +11,49 @@ use persistence::moment::Moment;
 use persistence::snapshot::LoadFault;
 use persistence::snapshot::reader::SnapshotReader;
 
-use super::options::{Flag, Options};
 use super::progress::ProgressLine;
 use super::replay::add_snapshot;
-use super::{ended, look_at, say};
+use super::{look_at, say};
 
-pub(super) const USAGE: &str = "\
-Usage: darter restore BACKUP [--to TIME] [--into FOLDER] [--appendonly yes|no]
+const DETAILS: &str = "\
+Checksums are verified first. Nothing is overwritten.
 
-Creates a data folder from a backup. BACKUP is a backup, or a folder of backups, of which the latest that covers TIME is used.
-Checksums are verified first. Nothing is overwritten: FOLDER must be new or empty; its default is ./restored-DATE-TIME.
-
-  --to TIME        restores the state at the end of this second, from a backup whose log has timestamps (backup --for, or
-                   backup --files of a server with aof-timestamp-enabled yes): 2026-11-21T21:06:43Z, or seconds since 1970
-  --appendonly     prepares the data only for a server with or without an append-only file; by default it is for both. To make
-                   the snapshot from a log, the data is loaded into memory
+--to needs a backup whose log has timestamps: backup --for, or backup --files of a server with aof-timestamp-enabled yes.
+To make the snapshot from a log, the data is loaded into memory; --appendonly yes avoids that.
 
 Exit status: 0 the data was restored, 1 it was not.";
 
-const FLAGS: [Flag; 3] = [
-    Flag::Value("to"),
-    Flag::Value("into"),
-    Flag::Value("appendonly"),
-];
+#[derive(Debug, clap::Args)]
+#[command(after_help = DETAILS)]
+pub(super) struct Arguments {
+    /// A backup, or a folder of backups, of which the latest that covers TIME is used
+    backup: PathBuf,
+    /// Restores the state at the end of this second: 2026-11-21T21:06:43Z, or seconds since 1970
+    #[arg(long, value_name = "TIME")]
+    to: Option<Moment>,
+    /// A new or empty folder; ./restored-DATE-TIME by default
+    #[arg(long, value_name = "FOLDER", allow_hyphen_values = true)]
+    into: Option<PathBuf>,
+    /// Prepares the data only for a server with or without an append-only file; by default for both
+    #[arg(long, value_name = "yes|no", value_parser = ["yes", "no"], hide_possible_values = true)]
+    appendonly: Option<String>,
+}
 
 /// Newest version of snapshots that Redis 7.0 loads.
 const NEWEST_OF_REDIS_7_0: u32 = 10;
 
-pub(super) fn run(arguments: &[OsString]) -> ExitCode {
-    ended(restore(arguments))
-}
-
-fn restore(arguments: &[OsString]) -> Result<(), String> {
-    let options = Options::parse(arguments, &FLAGS)?;
-    let folder = options.only_word("backup, or folder of backups")?;
-    let until = options.text("to")?.map(str::parse::<Moment>).transpose();
-    let until = until.map_err(|fault| format!("--to: {fault}"))?;
-    let appendonly = match options.text("appendonly")? {
-        None => None,
-        Some("yes") => Some(true),
-        Some("no") => Some(false),
-        Some(_) => return Err("--appendonly is yes or no".to_owned()),
-    };
+pub(super) fn run(arguments: &Arguments) -> Result<(), String> {
+    let folder = &arguments.backup;
+    let appendonly = arguments.appendonly.as_ref().map(|word| word == "yes");
     let found = backups(&RealDisk, folder);
     let found = found.map_err(|error| format!("can't read {}: {error}", folder.display()))?;
     let mut last = Err(format!("{}: there is no backup here", folder.display()));
     for backup in found {
-        let target = match options.get("into") {
-            Some(target) => PathBuf::from(target),
+        let target = match &arguments.into {
+            Some(target) => target.clone(),
             None => default_target(&backup),
         };
-        match rebuild(&backup, &target, until, appendonly) {
+        match rebuild(&backup, &target, arguments.to, appendonly) {
             Ok(restored) => {
                 tell(&target, &restored);
                 return Ok(());
