@@ -8,8 +8,7 @@
 //! Parsing, addition and formatting compute the exact result and round it once, to nearest, ties to even. Denormal numbers are
 //! left out on purpose: printed with 17 decimals they are all 0.
 
-use super::natural::Natural;
-use std::cmp::Ordering;
+use num_bigint::BigUint;
 
 /// Maximum length of a number's text, as in Redis.
 const TEXT_MAX: usize = 5 * 1024 - 1;
@@ -96,22 +95,18 @@ impl LongDouble {
         } else {
             ((x - y) as u32, b)
         };
-        let (mut high, low) = (Natural::from(a), Natural::from(low));
-        high.shift_left(distance);
-        let mut negative = self.negative;
-        if self.negative == other.negative {
-            high.add(&low);
-        } else if high.cmp(&low) == Ordering::Less {
-            let mut flipped = low;
-            flipped.subtract(&high);
-            (high, negative) = (flipped, other.negative);
+        let (high, low) = (BigUint::from(a) << distance, BigUint::from(low));
+        let (sum, negative) = if self.negative == other.negative {
+            (high + low, self.negative)
+        } else if high < low {
+            (low - high, other.negative)
         } else {
-            high.subtract(&low);
-        }
-        if high.is_zero() {
+            (high - low, self.negative)
+        };
+        if sum == BigUint::ZERO {
             return Some(LongDouble::ZERO);
         }
-        let size = round(high, x - distance as i32, false)?;
+        let size = round(sum, x - distance as i32, false)?;
         Some(LongDouble { negative, size })
     }
 
@@ -120,17 +115,15 @@ impl LongDouble {
         let Size::Finite { mantissa, exponent } = self.size else {
             return if self.negative { "-inf" } else { "inf" }.to_owned();
         };
-        let mut scaled = Natural::from(mantissa);
-        scaled.multiply_power(10, DECIMALS as u32);
-        if exponent >= 0 {
-            scaled.shift_left(exponent as u32);
-        } else {
-            scaled.shift_right_rounded(exponent.unsigned_abs(), false);
-        }
-        if scaled.is_zero() {
+        let scaled = BigUint::from(u128::from(mantissa) * 10_u128.pow(DECIMALS as u32));
+        let scaled = match exponent {
+            0.. => scaled << exponent,
+            _ => shift_right_rounded(scaled, exponent.unsigned_abs().into(), false),
+        };
+        if scaled == BigUint::ZERO {
             return "0".to_owned();
         }
-        let mut text = scaled.decimal(DECIMALS + 1);
+        let mut text = format!("{scaled:0width$}", width = DECIMALS + 1);
         text.insert(text.len() - DECIMALS, '.');
         text.truncate(text.trim_end_matches('0').trim_end_matches('.').len());
         if self.negative {
@@ -142,7 +135,7 @@ impl LongDouble {
 
 /// A parsed number: `digits * 10 ^ scale * 2 ^ binary`. `scale` is 0 for hexadecimal numbers.
 struct Literal {
-    digits: Natural,
+    digits: BigUint,
     /// Powers of ten.
     scale: i64,
     /// Powers of two.
@@ -152,7 +145,7 @@ struct Literal {
 impl Literal {
     fn parse(text: &[u8], base: u32) -> Option<Literal> {
         let mut literal = Literal {
-            digits: Natural::default(),
+            digits: BigUint::ZERO,
             scale: 0,
             binary: 0,
         };
@@ -160,7 +153,7 @@ impl Literal {
         let mut rest = text;
         while let [byte, tail @ ..] = rest {
             if let Some(digit) = char::from(*byte).to_digit(base) {
-                literal.digits.multiply_add(base, digit);
+                literal.digits = literal.digits * base + digit;
                 seen = true;
                 decimals += i64::from(behind_point);
             } else if *byte == b'.' && !behind_point {
@@ -185,28 +178,24 @@ impl Literal {
     }
 
     fn round(self) -> Option<Size> {
-        if self.digits.is_zero() {
+        if self.digits == BigUint::ZERO {
             return Some(Size::Finite {
                 mantissa: 0,
                 exponent: 0,
             });
         }
         // Estimates the size (3.32 bits a digit) before it computes numbers of that size.
-        let bits =
-            i64::from(self.digits.bits()) + self.binary + self.scale.saturating_mul(332) / 100;
+        let bits = self.digits.bits() as i64 + self.binary + self.scale.saturating_mul(332) / 100;
         if !(-20_000..20_000).contains(&bits) {
             return None;
         }
-        let binary = self.binary as i32;
-        if self.scale >= 0 {
-            let mut digits = self.digits;
-            digits.multiply_power(10, self.scale as u32);
-            return round(digits, binary, false);
+        // A power of ten is one of five times one of two.
+        let fives = BigUint::from(5_u32).pow(self.scale.unsigned_abs() as u32);
+        let exponent = (self.binary + self.scale) as i32;
+        match self.scale {
+            0.. => round(self.digits * fives, exponent, false),
+            _ => quotient(self.digits, &fives, exponent),
         }
-        let scale = self.scale.unsigned_abs() as u32;
-        let mut divisor = Natural::from(1);
-        divisor.multiply_power(5, scale);
-        quotient(self.digits, divisor, binary - scale as i32)
     }
 }
 
@@ -225,44 +214,41 @@ fn exponent_of(text: &[u8]) -> Option<i64> {
     Some(if negative { -size } else { size })
 }
 
-/// Computes `numerator / divisor * 2 ^ exponent` by binary long division.
-fn quotient(mut numerator: Natural, mut divisor: Natural, mut exponent: i32) -> Option<Size> {
-    let (top, bottom) = (numerator.bits(), divisor.bits());
-    numerator.shift_left(bottom.saturating_sub(top));
-    divisor.shift_left(top.saturating_sub(bottom));
-    exponent += top as i32 - bottom as i32;
-    // 64 bits of mantissa, one for a leading zero and one for rounding.
-    const BITS: i32 = 66;
-    let mut digits = Natural::default();
-    for _ in 0..BITS {
-        let fits = numerator >= divisor;
-        digits.multiply_add(2, u32::from(fits));
-        if fits {
-            numerator.subtract(&divisor);
-        }
-        numerator.shift_left(1);
-    }
-    round(digits, exponent - (BITS - 1), !numerator.is_zero())
+/// Computes `numerator / divisor * 2 ^ exponent`.
+fn quotient(numerator: BigUint, divisor: &BigUint, exponent: i32) -> Option<Size> {
+    // The quotient needs 64 bits of mantissa and one for rounding.
+    let shift = (divisor.bits() + 65).saturating_sub(numerator.bits());
+    let numerator = numerator << shift;
+    let whole = &numerator / divisor;
+    let more = &whole * divisor != numerator;
+    round(whole, exponent - shift as i32, more)
+}
+
+/// Divides by `2 ^ bits`, at least 2, and rounds to nearest, ties to even. `more` means that the exact value is slightly larger.
+fn shift_right_rounded(value: BigUint, bits: u64, more: bool) -> BigUint {
+    let is_tie = !more && value.trailing_zeros() == Some(bits - 1);
+    let rounds_up = value.bit(if is_tie { bits } else { bits - 1 });
+    (value >> bits) + u32::from(rounds_up)
 }
 
 /// Rounds `value * 2 ^ exponent` to 64 bits. `more` means that the exact value is slightly larger.
-fn round(mut value: Natural, mut exponent: i32, more: bool) -> Option<Size> {
+fn round(mut value: BigUint, mut exponent: i32, more: bool) -> Option<Size> {
     let bits = value.bits();
     if bits > 64 {
-        value.shift_right_rounded(bits - 64, more);
+        value = shift_right_rounded(value, bits - 64, more);
         exponent += bits as i32 - 64;
         if value.bits() > 64 {
-            value.shift_right_rounded(1, false);
+            value >>= 1;
             exponent += 1;
         }
     } else {
         debug_assert!(!more, "quotients have bits to spare");
-        value.shift_left(64 - bits);
+        value <<= 64 - bits;
         exponent -= 64 - bits as i32;
     }
     let above = exponent + 64;
     (above <= EXPONENT_LIMIT && above > EXPONENT_UNDERFLOW).then(|| Size::Finite {
-        mantissa: value.low(),
+        mantissa: value.iter_u64_digits().next().unwrap_or(0),
         exponent,
     })
 }
@@ -297,6 +283,19 @@ mod tests {
         }
         assert_eq!(sum("inf", "1"), None);
         assert_eq!(sum("1.1e4932", "1.1e4932"), None);
+    }
+
+    /// Beyond 2 ^ 64 only even numbers exist.
+    #[test]
+    fn ties_are_rounded_to_even() {
+        for (text, rounded) in [
+            ("18446744073709551615.5", "18446744073709551616"),
+            ("18446744073709551617", "18446744073709551616"),
+            ("18446744073709551617.0001", "18446744073709551618"),
+            ("18446744073709551619", "18446744073709551620"),
+        ] {
+            assert_eq!(sum(text, "0").as_deref(), Some(rounded), "{text}");
+        }
     }
 
     #[test]

@@ -11,7 +11,6 @@ pub mod keys;
 pub mod long_double;
 pub mod look;
 pub mod manner;
-mod natural;
 pub mod number;
 pub mod payload;
 pub mod spec;
