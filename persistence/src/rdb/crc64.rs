@@ -1,55 +1,16 @@
 //! Checksum of the RDB format: CRC-64 with the polynomial 0xad93d23594c935a9, reflected, initial value 0, no final inversion.
-//!
-//! Processes eight bytes per step (slicing-by-8): table `n` contains the CRC of each byte followed by `n` zero bytes.
 
-const POLYNOMIAL: u64 = 0xad93_d235_94c9_35a9_u64.reverse_bits();
+use crc::{CRC_64_REDIS, Crc, Table};
 
-static TABLES: [[u64; 256]; 8] = tables();
-
-const fn tables() -> [[u64; 256]; 8] {
-    let mut tables = [[0; 256]; 8];
-    let mut byte = 0;
-    while byte < 256 {
-        let (mut crc, mut bit) = (byte as u64, 0);
-        while bit < 8 {
-            crc = if crc & 1 == 1 {
-                (crc >> 1) ^ POLYNOMIAL
-            } else {
-                crc >> 1
-            };
-            bit += 1;
-        }
-        tables[0][byte] = crc;
-        byte += 1;
-    }
-    let mut behind = 1;
-    while behind < 8 {
-        let mut byte = 0;
-        while byte < 256 {
-            let crc = tables[behind - 1][byte];
-            tables[behind][byte] = (crc >> 8) ^ tables[0][(crc & 0xff) as usize];
-            byte += 1;
-        }
-        behind += 1;
-    }
-    tables
-}
+/// Processes 16 bytes in a step.
+static CRC: Crc<u64, Table<16>> = Crc::<u64, Table<16>>::new(&CRC_64_REDIS);
 
 /// Continues the checksum `crc` with `bytes`. Start with 0.
 pub fn crc64(crc: u64, bytes: &[u8]) -> u64 {
-    let (chunks, rest) = bytes.as_chunks::<8>();
-    let mut crc = crc;
-    for chunk in chunks {
-        let word = (crc ^ u64::from_le_bytes(*chunk)).to_le_bytes();
-        crc = 0;
-        for (index, byte) in word.iter().enumerate() {
-            crc ^= TABLES[7 - index][usize::from(*byte)];
-        }
-    }
-    for byte in rest {
-        crc = (crc >> 8) ^ TABLES[0][usize::from(crc as u8 ^ *byte)];
-    }
-    crc
+    // The crate reflects an initial value, and `crc` is reflected already.
+    let mut digest = CRC.digest_with_initial(crc.reverse_bits());
+    digest.update(bytes);
+    digest.finalize()
 }
 
 #[cfg(test)]
