@@ -98,7 +98,10 @@ impl Disk for RealDisk {
     }
 
     fn open(&self, path: &Path) -> io::Result<Box<dyn Read + Send>> {
-        Ok(Box::new(File::open(path)?))
+        let file = File::open(path)?;
+        // Doubles the kernel's read-ahead. A file that refuses the hint, such as a pipe, is read all the same.
+        let _ = rustix::fs::fadvise(&file, 0, None, rustix::fs::Advice::Sequential);
+        Ok(Box::new(file))
     }
 
     fn open_at(&self, path: &Path, at: u64) -> io::Result<Box<dyn Read + Send>> {
