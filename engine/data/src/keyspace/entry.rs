@@ -18,6 +18,7 @@ mod body;
 mod defrag;
 mod edit;
 mod header;
+mod kind;
 
 pub use edit::{EntryMut, Place};
 pub(super) use header::WheelMark;
@@ -30,12 +31,12 @@ use crate::table::item::Item;
 use crate::table::past::PastReads;
 use crate::table::size_class::size_class;
 use crate::time::UnixMillis;
-use crate::value::string::StringRef;
 use crate::value::string::long::LongString;
 use crate::value::string::shared::SharedBytes;
 use crate::value::{NewValue, Value, ValueRef};
 use body::{Body, LONG, Writer, length_len};
-use header::{Header, Kind};
+use header::Header;
+use kind::Kind;
 use std::marker::PhantomData;
 use std::mem::{self, MaybeUninit};
 use std::ptr::{self, NonNull};
@@ -234,32 +235,6 @@ impl<'a> Entry<'a> {
         self.bytes_at(start, length)
     }
 
-    /// Returns the value.
-    #[inline]
-    pub fn value(&self) -> ValueRef<'a> {
-        let at = self.value_at();
-        if let Some(length) = self.header().embedded_len() {
-            return ValueRef::String(StringRef::Embedded(self.bytes_at(at, length)));
-        }
-        // SAFETY: the kind determines the type of the box. The entry owns the box and is not changed during 'a.
-        unsafe {
-            match self.header().kind() {
-                Kind::Int => ValueRef::String(StringRef::Int(self.read_u64(at) as i64)),
-                Kind::Embedded => unreachable!("it has a length"),
-                Kind::InlineRaw => ValueRef::String(StringRef::Raw(self.inline_at(at))),
-                Kind::HeapRaw => {
-                    let string: &LongString = self.boxed_at(at);
-                    ValueRef::String(StringRef::Raw(string.bytes()))
-                }
-                Kind::List => ValueRef::List(self.boxed_at(at)),
-                Kind::Hash => ValueRef::Hash(self.boxed_at(at)),
-                Kind::Set => ValueRef::Set(self.boxed_at(at)),
-                Kind::SortedSet => ValueRef::SortedSet(self.boxed_at(at)),
-                Kind::Stream => ValueRef::Stream(self.boxed_at(at)),
-            }
-        }
-    }
-
     /// Returns the expiry time, if the key expires.
     #[inline]
     pub fn expiry(&self) -> Option<UnixMillis> {
@@ -419,29 +394,6 @@ impl<'a> Entry<'a> {
         let address = self.read_u64(at) as usize;
         // SAFETY: `Body::boxed` exposed the address. The caller guarantees the rest.
         unsafe { &*ptr::with_exposed_provenance::<T>(address) }
-    }
-
-    /// Takes ownership of the value of a boxed kind.
-    ///
-    /// # Safety
-    /// The caller owns the entry and frees it without freeing the box again.
-    unsafe fn take_boxed(&self) -> Value {
-        let address = self.read_u64(self.value_at()) as usize;
-        // SAFETY: `Body::boxed` exposed the address of a box of this type, which only this entry owns.
-        unsafe {
-            match self.header().kind() {
-                Kind::HeapRaw => {
-                    let string: Box<LongString> = reboxed(address);
-                    Value::String(string.into_value())
-                }
-                Kind::List => Value::List(reboxed(address)),
-                Kind::Hash => Value::Hash(reboxed(address)),
-                Kind::Set => Value::Set(reboxed(address)),
-                Kind::SortedSet => Value::SortedSet(reboxed(address)),
-                Kind::Stream => Value::Stream(reboxed(address)),
-                kind => unreachable!("{kind:?} has no box"),
-            }
-        }
     }
 
     #[inline]

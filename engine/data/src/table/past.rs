@@ -12,7 +12,7 @@ use super::member::Member;
 use super::segment::order;
 
 /// Collection that supports point-in-time reads.
-pub(crate) trait PastReads {
+pub trait PastReads {
     /// Starts a point-in-time read of the current contents. Until it ends, changes cost memory for copies.
     fn begin_past_read(&mut self);
 

@@ -1,11 +1,8 @@
-//! Common interface of lists, hashes, sets, sorted sets and streams for the keyspace.
+//! Common interface of all value types except strings.
 
-use super::hash::Hash;
-use super::list::List;
-use super::set::Set;
-use super::sorted_set::SortedSet;
-use super::stream::Stream;
 use super::{Value, ValueMut, ValueRef};
+use crate::defrag::Mover;
+use crate::table::past::PastReads;
 use crate::time::UnixMillis;
 use std::fmt::Debug;
 
@@ -41,6 +38,16 @@ pub trait Collection: Variant + Clone + Default + Debug {
     /// Frees about `elements` elements in any order. Returns true when the rest is small enough to be dropped at once.
     /// After the first call the value must not be used for anything else.
     fn release_some(&mut self, elements: usize) -> bool;
+
+    /// Takes a step of defragmentation, and returns the next cursor; see [`crate::defrag`].
+    fn defrag(&mut self, cursor: u64, mover: &mut Mover<'_>) -> u64;
+
+    /// Returns the part of the value that supports point-in-time reads, with which a snapshot saves it in pieces. None if the
+    /// encoding has no such part: then the value is saved at once.
+    fn past_reads(&self) -> Option<&dyn PastReads>;
+
+    /// Like [`Collection::past_reads`], for changes.
+    fn past_reads_mut(&mut self) -> Option<&mut dyn PastReads>;
 }
 
 /// Type that is a variant of [`Value`].
@@ -54,31 +61,3 @@ pub trait Variant: Sized {
     /// Wraps the value in the enum of all types.
     fn into_value(self: Box<Self>) -> Value;
 }
-
-macro_rules! variant {
-    ($($type:ident),*) => {$(
-        impl Variant for $type {
-            #[inline]
-            fn of(value: ValueRef<'_>) -> Option<&Self> {
-                match value {
-                    ValueRef::$type(this) => Some(this),
-                    _ => None,
-                }
-            }
-
-            #[inline]
-            fn of_mut(value: ValueMut<'_>) -> Option<&mut Self> {
-                match value {
-                    ValueMut::$type(this) => Some(this),
-                    _ => None,
-                }
-            }
-
-            fn into_value(self: Box<Self>) -> Value {
-                Value::$type(self)
-            }
-        }
-    )*};
-}
-
-variant!(List, Hash, Set, SortedSet, Stream);

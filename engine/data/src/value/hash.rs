@@ -25,6 +25,7 @@ use crate::packed::listpack::Listpack;
 use crate::random::Random;
 use crate::table::HashSeed;
 use crate::table::iter;
+use crate::table::past::PastReads;
 use crate::table::size_class::size_class;
 use crate::time::UnixMillis;
 use field::{Field, FieldRef};
@@ -349,23 +350,6 @@ impl Hash {
         }
         self.form = Form::Table(Box::new(table));
     }
-
-    /// Takes a step of defragmentation; see [`crate::defrag`].
-    pub(crate) fn defrag(&mut self, cursor: u64, mover: &mut Mover<'_>) -> u64 {
-        match &mut self.form {
-            Form::Packed(pack) => pack.defrag(mover),
-            Form::Timed(timed) => {
-                mover.boxed(timed);
-                timed.pack.defrag(mover)
-            }
-            Form::Table(table) => {
-                if cursor == 0 {
-                    mover.boxed(table);
-                }
-                table.defrag(cursor, mover)
-            }
-        }
-    }
 }
 
 impl Collection for Hash {
@@ -416,6 +400,36 @@ impl Collection for Hash {
         match &mut self.form {
             Form::Table(table) => table.release_some(elements),
             _ => true,
+        }
+    }
+
+    fn defrag(&mut self, cursor: u64, mover: &mut Mover<'_>) -> u64 {
+        match &mut self.form {
+            Form::Packed(pack) => pack.defrag(mover),
+            Form::Timed(timed) => {
+                mover.boxed(timed);
+                timed.pack.defrag(mover)
+            }
+            Form::Table(table) => {
+                if cursor == 0 {
+                    mover.boxed(table);
+                }
+                table.defrag(cursor, mover)
+            }
+        }
+    }
+
+    fn past_reads(&self) -> Option<&dyn PastReads> {
+        match &self.form {
+            Form::Table(table) => Some(&**table),
+            _ => None,
+        }
+    }
+
+    fn past_reads_mut(&mut self) -> Option<&mut dyn PastReads> {
+        match &mut self.form {
+            Form::Table(table) => Some(&mut **table),
+            _ => None,
         }
     }
 }

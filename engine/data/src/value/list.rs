@@ -230,19 +230,6 @@ impl List {
             Encoding::Quick(quick) => quick.remove_equal(from, &wanted, max),
         }
     }
-
-    /// Takes a step of defragmentation; see [`crate::defrag`].
-    pub(crate) fn defrag(&mut self, cursor: u64, mover: &mut Mover<'_>) -> u64 {
-        match &mut self.0 {
-            Encoding::Packed(pack) => pack.defrag(mover),
-            Encoding::Quick(quick) => {
-                if cursor == 0 {
-                    mover.boxed(quick);
-                }
-                quick.nodes.defrag(cursor, mover)
-            }
-        }
-    }
 }
 
 impl Collection for List {
@@ -272,6 +259,32 @@ impl Collection for List {
         match &mut self.0 {
             Encoding::Packed(_) => true,
             Encoding::Quick(quick) => quick.release_some(elements),
+        }
+    }
+
+    fn defrag(&mut self, cursor: u64, mover: &mut Mover<'_>) -> u64 {
+        match &mut self.0 {
+            Encoding::Packed(pack) => pack.defrag(mover),
+            Encoding::Quick(quick) => {
+                if cursor == 0 {
+                    mover.boxed(quick);
+                }
+                quick.nodes.defrag(cursor, mover)
+            }
+        }
+    }
+
+    fn past_reads(&self) -> Option<&dyn PastReads> {
+        match &self.0 {
+            Encoding::Quick(quick) => Some(&quick.nodes),
+            Encoding::Packed(_) => None,
+        }
+    }
+
+    fn past_reads_mut(&mut self) -> Option<&mut dyn PastReads> {
+        match &mut self.0 {
+            Encoding::Quick(quick) => Some(&mut quick.nodes),
+            Encoding::Packed(_) => None,
         }
     }
 }

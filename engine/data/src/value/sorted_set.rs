@@ -26,6 +26,7 @@ use crate::packed::element::Element;
 use crate::packed::listpack::Listpack;
 use crate::random::Random;
 use crate::table::HashSeed;
+use crate::table::past::PastReads;
 use indexed::Indexed;
 use packed::Packed;
 use std::fmt;
@@ -214,19 +215,6 @@ impl SortedSet {
             self.0 = Form::Indexed(Box::new(Indexed::from_sorted(members, seed)));
         }
     }
-
-    /// Takes a step of defragmentation; see [`crate::defrag`].
-    pub(crate) fn defrag(&mut self, cursor: u64, mover: &mut Mover<'_>) -> u64 {
-        match &mut self.0 {
-            Form::Packed(packed) => packed.defrag(mover),
-            Form::Indexed(indexed) => {
-                if cursor == 0 {
-                    mover.boxed(indexed);
-                }
-                indexed.defrag(cursor, mover)
-            }
-        }
-    }
 }
 
 impl Default for SortedSet {
@@ -263,6 +251,32 @@ impl Collection for SortedSet {
         match &mut self.0 {
             Form::Packed(_) => true,
             Form::Indexed(indexed) => indexed.release_some(elements),
+        }
+    }
+
+    fn defrag(&mut self, cursor: u64, mover: &mut Mover<'_>) -> u64 {
+        match &mut self.0 {
+            Form::Packed(packed) => packed.defrag(mover),
+            Form::Indexed(indexed) => {
+                if cursor == 0 {
+                    mover.boxed(indexed);
+                }
+                indexed.defrag(cursor, mover)
+            }
+        }
+    }
+
+    fn past_reads(&self) -> Option<&dyn PastReads> {
+        match &self.0 {
+            Form::Indexed(indexed) => Some(&**indexed),
+            Form::Packed(_) => None,
+        }
+    }
+
+    fn past_reads_mut(&mut self) -> Option<&mut dyn PastReads> {
+        match &mut self.0 {
+            Form::Indexed(indexed) => Some(&mut **indexed),
+            Form::Packed(_) => None,
         }
     }
 }

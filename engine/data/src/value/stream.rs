@@ -304,12 +304,6 @@ impl Stream {
             Err(_) => false,
         }
     }
-
-    /// Takes a step of defragmentation; see [`crate::defrag`].
-    /// Consumer groups stay in place.
-    pub(crate) fn defrag(&mut self, cursor: u64, mover: &mut Mover<'_>) -> u64 {
-        self.nodes.defrag(cursor, mover, Node::defrag)
-    }
 }
 
 impl Collection for Stream {
@@ -340,5 +334,18 @@ impl Collection for Stream {
         self.groups.pop();
         let nodes = elements.div_ceil(64);
         self.nodes.release_some(nodes) && self.groups.is_empty()
+    }
+
+    /// Consumer groups stay in place.
+    fn defrag(&mut self, cursor: u64, mover: &mut Mover<'_>) -> u64 {
+        self.nodes.defrag(cursor, mover, Node::defrag)
+    }
+
+    fn past_reads(&self) -> Option<&dyn PastReads> {
+        Some(self)
+    }
+
+    fn past_reads_mut(&mut self) -> Option<&mut dyn PastReads> {
+        Some(self)
     }
 }

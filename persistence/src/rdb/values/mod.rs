@@ -36,7 +36,14 @@ pub struct Maker<'a> {
 /// Format version in which to write a value when `wished` is requested: an earlier one if the value needs nothing newer, or the
 /// first one that can represent it.
 pub fn version_for(value: ValueRef<'_>, wished: Version) -> Version {
-    let expires = matches!(value, ValueRef::Hash(hash) if hash.has_expiries());
+    let expires = match value {
+        ValueRef::Hash(hash) => hash.has_expiries(),
+        ValueRef::String(_)
+        | ValueRef::List(_)
+        | ValueRef::Set(_)
+        | ValueRef::SortedSet(_)
+        | ValueRef::Stream(_) => false,
+    };
     wished.where_fields_expire(expires)
 }
 

@@ -41,7 +41,11 @@ impl Pieces {
     pub fn layout(entry: Entry<'_>, version: Version) -> ValueType {
         match entry.value() {
             ValueRef::Hash(hash) => hash::table_layout(hash.past_expiry()),
-            value => layout(value, version),
+            ValueRef::String(_)
+            | ValueRef::List(_)
+            | ValueRef::Set(_)
+            | ValueRef::SortedSet(_)
+            | ValueRef::Stream(_) => layout(entry.value(), version),
         }
     }
 
@@ -49,7 +53,11 @@ impl Pieces {
     pub fn begin(entry: Entry<'_>, writer: &mut Writer<'_>) -> Pieces {
         let least = match entry.value() {
             ValueRef::Hash(hash) => hash::write_least(hash.past_expiry(), writer),
-            _ => None,
+            ValueRef::String(_)
+            | ValueRef::List(_)
+            | ValueRef::Set(_)
+            | ValueRef::SortedSet(_)
+            | ValueRef::Stream(_) => None,
         };
         writer.number(entry.past_read_left().unwrap_or(0) as u64);
         Pieces {

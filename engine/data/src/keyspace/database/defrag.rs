@@ -5,7 +5,6 @@ use crate::defrag::Mover;
 use crate::key::slot::Slot;
 use crate::keyspace::entry::EntryMut;
 use crate::keyspace::key::Key;
-use crate::value::ValueMut;
 
 /// Position of a pass in a database.
 #[derive(Debug, Default)]
@@ -55,14 +54,7 @@ fn defrag_value(entry: EntryMut<'_>, mut cursor: u64, most: u64, mover: &mut Mov
     };
     let end = mover.blocks.total().saturating_add(most);
     loop {
-        cursor = match &mut value {
-            ValueMut::String(string) => string.defrag(mover),
-            ValueMut::List(list) => list.defrag(cursor, mover),
-            ValueMut::Hash(hash) => hash.defrag(cursor, mover),
-            ValueMut::Set(set) => set.defrag(cursor, mover),
-            ValueMut::SortedSet(sorted_set) => sorted_set.defrag(cursor, mover),
-            ValueMut::Stream(stream) => stream.defrag(cursor, mover),
-        };
+        cursor = value.defrag(cursor, mover);
         if cursor == 0 || mover.blocks.total() >= end {
             return cursor;
         }

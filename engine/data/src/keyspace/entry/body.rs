@@ -3,7 +3,8 @@
 use std::mem;
 use std::ptr::NonNull;
 
-use super::header::{Header, Kind};
+use super::header::Header;
+use super::kind::Kind;
 use crate::value::string::StringValue;
 use crate::value::string::long::LongString;
 use crate::value::{NewValue, Value};
@@ -50,17 +51,6 @@ impl<'a> Body<'a> {
         }
     }
 
-    fn collection(value: Value) -> Body<'a> {
-        match value {
-            Value::String(_) => unreachable!("strings are stored in their own ways"),
-            Value::List(list) => Body::boxed(Kind::List, list),
-            Value::Hash(hash) => Body::boxed(Kind::Hash, hash),
-            Value::Set(set) => Body::boxed(Kind::Set, set),
-            Value::SortedSet(sorted_set) => Body::boxed(Kind::SortedSet, sorted_set),
-            Value::Stream(stream) => Body::boxed(Kind::Stream, stream),
-        }
-    }
-
     pub(super) fn int(number: i64) -> Body<'a> {
         Body::Word(Kind::Int, number.to_le_bytes())
     }
@@ -69,7 +59,7 @@ impl<'a> Body<'a> {
         Body::boxed(Kind::HeapRaw, Box::<LongString>::new(bytes.into()))
     }
 
-    fn boxed<T>(kind: Kind, value: Box<T>) -> Body<'a> {
+    pub(super) fn boxed<T>(kind: Kind, value: Box<T>) -> Body<'a> {
         let address = Box::into_raw(value).expose_provenance() as u64;
         Body::Word(kind, address.to_le_bytes())
     }

@@ -2,31 +2,14 @@
 
 use std::mem::ManuallyDrop;
 
-use super::{EntryMut, Kind, reboxed};
+use super::{EntryMut, reboxed};
 use crate::defrag::Mover;
 use crate::keyspace::slabs::{self, Slabs};
-use crate::value::hash::Hash;
-use crate::value::list::List;
-use crate::value::set::Set;
-use crate::value::sorted_set::SortedSet;
-use crate::value::stream::Stream;
-use crate::value::string::long::LongString;
 
 impl EntryMut<'_> {
     /// Moves the entry and the box of its value, but not the allocations that the value owns.
     pub(in crate::keyspace) fn defrag(&mut self, slabs: &Slabs, mover: &mut Mover<'_>) {
-        // SAFETY: the kind determines the type of the box.
-        unsafe {
-            match self.entry().header().kind() {
-                Kind::Int | Kind::Embedded | Kind::InlineRaw => {}
-                Kind::HeapRaw => self.move_box::<LongString>(mover),
-                Kind::List => self.move_box::<List>(mover),
-                Kind::Hash => self.move_box::<Hash>(mover),
-                Kind::Set => self.move_box::<Set>(mover),
-                Kind::SortedSet => self.move_box::<SortedSet>(mover),
-                Kind::Stream => self.move_box::<Stream>(mover),
-            }
-        }
+        self.defrag_box(mover);
         let entry = self.entry();
         // SAFETY: an entry is the start of its block, and the header tells where that is from.
         let is_sparse = unsafe {
@@ -47,7 +30,7 @@ impl EntryMut<'_> {
 
     /// # Safety
     /// The entry's kind is boxed and its box is of type `T`.
-    unsafe fn move_box<T>(&mut self, mover: &mut Mover<'_>) {
+    pub(super) unsafe fn move_box<T>(&mut self, mover: &mut Mover<'_>) {
         let at = self.entry().value_at();
         let address = self.entry().read_u64(at) as usize;
         // SAFETY: the entry owns the box. `ManuallyDrop` keeps it alive until the entry has its address again.

@@ -5,14 +5,15 @@ use std::ops::Range;
 use std::ptr::{self, NonNull};
 
 use super::body::{Body, Writer};
-use super::header::{Header, Kind, WheelMark};
+use super::header::{Header, WheelMark};
+use super::kind::Kind;
 use super::{ACCESS_AT, Entry, EntryBox, FIXED, block_size};
 use crate::keyspace::slabs::{Slabs, prefetch_to_free};
 use crate::table::cell::Cell;
 use crate::table::item::Item;
 use crate::time::UnixMillis;
 use crate::value::string::long::LongString;
-use crate::value::{NewValue, Value, ValueMut, ValueRef};
+use crate::value::{NewValue, Value, ValueRef};
 
 /// Borrowed entry for changes. A change that needs another allocation moves the entry and updates the table.
 pub struct EntryMut<'a> {
@@ -53,14 +54,14 @@ impl<'a> EntryMut<'a> {
         EntryMut { cell: self.cell }
     }
 
-    /// Calls [`ValueMut::begin_past_read`] if the value supports it.
+    /// Starts a point-in-time read if the value supports it.
     pub fn begin_past_read(&mut self) {
         if let Some(value) = self.reborrow().into_value_mut() {
             value.begin_past_read();
         }
     }
 
-    /// Calls [`ValueMut::end_past_read`] if the value supports it.
+    /// Ends the point-in-time read, if one is active.
     pub fn end_past_read(&mut self) {
         if let Some(value) = self.reborrow().into_value_mut() {
             value.end_past_read();
@@ -158,28 +159,10 @@ impl<'a> EntryMut<'a> {
         string.change(some)
     }
 
-    /// Returns the value for changes in place, for as long as the table is borrowed. Returns None for a string that is
-    /// stored inside the entry.
-    #[inline]
-    pub fn into_value_mut(self) -> Option<ValueMut<'a>> {
-        // SAFETY: the kind determines the type of the box.
-        unsafe {
-            Some(match self.entry().header().kind() {
-                Kind::Int | Kind::Embedded | Kind::InlineRaw => return None,
-                Kind::HeapRaw => ValueMut::String(self.into_boxed_mut()),
-                Kind::List => ValueMut::List(self.into_boxed_mut()),
-                Kind::Hash => ValueMut::Hash(self.into_boxed_mut()),
-                Kind::Set => ValueMut::Set(self.into_boxed_mut()),
-                Kind::SortedSet => ValueMut::SortedSet(self.into_boxed_mut()),
-                Kind::Stream => ValueMut::Stream(self.into_boxed_mut()),
-            })
-        }
-    }
-
     /// # Safety
     /// The entry's kind is boxed and its box is of type `T`.
     #[inline]
-    unsafe fn into_boxed_mut<T>(self) -> &'a mut T {
+    pub(super) unsafe fn into_boxed_mut<T>(self) -> &'a mut T {
         let entry = self.entry();
         debug_assert!(entry.header().kind().is_boxed());
         let address = entry.read_u64(entry.value_at()) as usize;

@@ -8,28 +8,7 @@
 //! key length   63 if the key has a length field
 //! ```
 
-/// Storage form of the value. From `HeapRaw` to `Stream`, the entry stores the address of a box, which contains a long string or
-/// a collection.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-#[repr(u8)]
-pub(super) enum Kind {
-    Int = 0,
-    InlineRaw = 1,
-    HeapRaw = 2,
-    List = 3,
-    Hash = 4,
-    Set = 5,
-    SortedSet = 6,
-    Stream = 7,
-    Embedded = 8,
-}
-
-impl Kind {
-    #[inline]
-    pub(super) fn is_boxed(self) -> bool {
-        (Kind::HeapRaw..=Kind::Stream).contains(&self)
-    }
-}
+use super::kind::Kind;
 
 /// Relation between an entry and its position in the expiry wheel.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -72,17 +51,7 @@ impl Header {
 
     #[inline]
     pub(super) fn kind(self) -> Kind {
-        match self.get(Header::FORM) {
-            0 => Kind::Int,
-            1 => Kind::InlineRaw,
-            2 => Kind::HeapRaw,
-            3 => Kind::List,
-            4 => Kind::Hash,
-            5 => Kind::Set,
-            6 => Kind::SortedSet,
-            7 => Kind::Stream,
-            _ => Kind::Embedded,
-        }
+        Kind::of_form(self.get(Header::FORM))
     }
 
     /// Length of the value if it is an embedded string.

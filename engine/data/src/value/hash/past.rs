@@ -2,24 +2,9 @@
 
 use super::{Form, Hash, pair};
 use crate::packed::element::Element;
-use crate::table::past::PastReads;
 use crate::time::UnixMillis;
 
 impl Hash {
-    pub(in crate::value) fn past_reads(&self) -> Option<&dyn PastReads> {
-        match &self.form {
-            Form::Table(table) => Some(&**table),
-            _ => None,
-        }
-    }
-
-    pub(in crate::value) fn past_reads_mut(&mut self) -> Option<&mut dyn PastReads> {
-        match &mut self.form {
-            Form::Table(table) => Some(&mut **table),
-            _ => None,
-        }
-    }
-
     /// Earliest field expiry at the moment of the point-in-time read, if any field had one.
     pub fn past_expiry(&self) -> Option<UnixMillis> {
         match &self.form {

@@ -1,23 +1,8 @@
 //! Point-in-time reads of large lists, from front to back; see [`super::nodes`].
 
 use super::{Encoding, List, NodeRef};
-use crate::table::past::PastReads;
 
 impl List {
-    pub(in crate::value) fn past_reads(&self) -> Option<&dyn PastReads> {
-        match &self.0 {
-            Encoding::Quick(quick) => Some(&quick.nodes),
-            Encoding::Packed(_) => None,
-        }
-    }
-
-    pub(in crate::value) fn past_reads_mut(&mut self) -> Option<&mut dyn PastReads> {
-        match &mut self.0 {
-            Encoding::Quick(quick) => Some(&mut quick.nodes),
-            Encoding::Packed(_) => None,
-        }
-    }
-
     /// Passes the next node of the point-in-time read to `tell`. Returns true if there are more; otherwise the read has
     /// ended.
     pub fn tell_past(&mut self, tell: &mut dyn FnMut(NodeRef<'_>)) -> bool {

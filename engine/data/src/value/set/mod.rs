@@ -30,6 +30,7 @@ use crate::packed::element::Element;
 use crate::packed::intset::Intset;
 use crate::packed::listpack::Listpack;
 use crate::table::member::Member;
+use crate::table::past::PastReads;
 use crate::table::{HashSeed, Table};
 
 /// Maximum number of members of an intset, as in Redis. Its header counts them in 32 bits.
@@ -291,16 +292,6 @@ impl Set {
         }
         set
     }
-
-    /// Takes a step of defragmentation; see [`crate::defrag`].
-    pub(crate) fn defrag(&mut self, cursor: u64, mover: &mut Mover<'_>) -> u64 {
-        match &mut self.form {
-            Form::Empty => 0,
-            Form::Intset(intset) => intset.defrag(mover),
-            Form::Listpack(pack) => pack.defrag(mover),
-            Form::Table(table) => table.defrag(cursor, mover, &mut |_| true),
-        }
-    }
 }
 
 #[inline]
@@ -343,6 +334,29 @@ impl Collection for Set {
         match &mut self.form {
             Form::Table(table) => table.release_some(elements),
             _ => true,
+        }
+    }
+
+    fn defrag(&mut self, cursor: u64, mover: &mut Mover<'_>) -> u64 {
+        match &mut self.form {
+            Form::Empty => 0,
+            Form::Intset(intset) => intset.defrag(mover),
+            Form::Listpack(pack) => pack.defrag(mover),
+            Form::Table(table) => table.defrag(cursor, mover, &mut |_| true),
+        }
+    }
+
+    fn past_reads(&self) -> Option<&dyn PastReads> {
+        match &self.form {
+            Form::Table(table) => Some(table),
+            _ => None,
+        }
+    }
+
+    fn past_reads_mut(&mut self) -> Option<&mut dyn PastReads> {
+        match &mut self.form {
+            Form::Table(table) => Some(table),
+            _ => None,
         }
     }
 }

@@ -2,23 +2,8 @@
 
 use super::{Form, Set};
 use crate::packed::element::Element;
-use crate::table::past::PastReads;
 
 impl Set {
-    pub(in crate::value) fn past_reads(&self) -> Option<&dyn PastReads> {
-        match &self.form {
-            Form::Table(table) => Some(table),
-            _ => None,
-        }
-    }
-
-    pub(in crate::value) fn past_reads_mut(&mut self) -> Option<&mut dyn PastReads> {
-        match &mut self.form {
-            Form::Table(table) => Some(table),
-            _ => None,
-        }
-    }
-
     /// Passes some members of the point-in-time read to `tell`, in no particular order. Returns true if there are more;
     /// otherwise the read has ended.
     pub fn tell_past(&mut self, tell: &mut dyn FnMut(Element<'_>)) -> bool {

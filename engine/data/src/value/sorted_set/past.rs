@@ -9,7 +9,7 @@ use crate::packed::element::Element;
 use crate::ranked::member::MemberBox;
 use crate::ranked::{Key, Tree};
 use crate::table::HashSeed;
-use crate::table::past::{Former, PastReads};
+use crate::table::past::Former;
 
 /// Maximum number of members that one call passes to the reader, besides saved copies.
 const BATCH: usize = 64;
@@ -89,20 +89,6 @@ impl Past {
 }
 
 impl SortedSet {
-    pub(in crate::value) fn past_reads(&self) -> Option<&dyn PastReads> {
-        match &self.0 {
-            Form::Indexed(indexed) => Some(&**indexed),
-            Form::Packed(_) => None,
-        }
-    }
-
-    pub(in crate::value) fn past_reads_mut(&mut self) -> Option<&mut dyn PastReads> {
-        match &mut self.0 {
-            Form::Indexed(indexed) => Some(&mut **indexed),
-            Form::Packed(_) => None,
-        }
-    }
-
     /// Passes some members of the point-in-time read to `tell`. The order is descending, except for members that have
     /// changed since the read began. Returns true if there are more; otherwise the read has ended.
     pub fn tell_past(&mut self, tell: &mut dyn FnMut(Element<'_>, f64)) -> bool {

@@ -51,7 +51,9 @@ pub(super) fn elements(
             let (skip, count) = window(set.len());
             copied(set.iter().skip(skip).take(count))
         }
-        _ => return Err(CommandError::WRONG_TYPE),
+        ValueRef::String(_) | ValueRef::Hash(_) | ValueRef::Stream(_) => {
+            return Err(CommandError::WRONG_TYPE);
+        }
     })
 }
 

@@ -1,0 +1,130 @@
+//! The ways in which an entry stores its value, and all conversions between a kind and the type of its box. They follow from the
+//! list of collections in `value/types.rs`.
+
+use super::body::Body;
+use super::{Entry, EntryMut, reboxed};
+use crate::defrag::Mover;
+use crate::value::string::StringRef;
+use crate::value::string::long::LongString;
+use crate::value::{Value, ValueMut, ValueRef, with_collections};
+
+macro_rules! kinds {
+    ($($variant:ident($type:ty), $name:literal, $form:literal;)*) => {
+        /// Storage form of the value.
+        #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+        #[repr(u8)]
+        pub(super) enum Kind {
+            Int = 0,
+            InlineRaw = 1,
+            HeapRaw = 2,
+            $($variant = $form,)*
+            /// Comes last: all remaining forms are its lengths.
+            Embedded,
+        }
+
+        impl Kind {
+            #[inline]
+            pub(super) const fn of_form(form: usize) -> Kind {
+                const EMBEDDED: usize = Kind::Embedded as usize;
+                match form {
+                    0 => Kind::Int,
+                    1 => Kind::InlineRaw,
+                    2 => Kind::HeapRaw,
+                    $($form => Kind::$variant,)*
+                    EMBEDDED.. => Kind::Embedded,
+                }
+            }
+
+            /// True if the entry stores the address of a box, which contains a long string or a collection.
+            #[inline]
+            pub(super) fn is_boxed(self) -> bool {
+                match self {
+                    Kind::Int | Kind::InlineRaw | Kind::Embedded => false,
+                    Kind::HeapRaw $(| Kind::$variant)* => true,
+                }
+            }
+        }
+
+        impl<'a> Body<'a> {
+            pub(super) fn collection(value: Value) -> Body<'a> {
+                match value {
+                    Value::String(_) => unreachable!("strings are stored in their own ways"),
+                    $(Value::$variant(collection) => Body::boxed(Kind::$variant, collection),)*
+                }
+            }
+        }
+
+        impl<'a> Entry<'a> {
+            /// Returns the value.
+            #[inline]
+            pub fn value(&self) -> ValueRef<'a> {
+                let at = self.value_at();
+                if let Some(length) = self.header().embedded_len() {
+                    return ValueRef::String(StringRef::Embedded(self.bytes_at(at, length)));
+                }
+                // SAFETY: the kind determines the type of the box. The entry owns the box and is not changed during 'a.
+                unsafe {
+                    match self.header().kind() {
+                        Kind::Int => ValueRef::String(StringRef::Int(self.read_u64(at) as i64)),
+                        Kind::Embedded => unreachable!("it has a length"),
+                        Kind::InlineRaw => ValueRef::String(StringRef::Raw(self.inline_at(at))),
+                        Kind::HeapRaw => {
+                            let string: &LongString = self.boxed_at(at);
+                            ValueRef::String(StringRef::Raw(string.bytes()))
+                        }
+                        $(Kind::$variant => ValueRef::$variant(self.boxed_at(at)),)*
+                    }
+                }
+            }
+
+            /// Takes ownership of the value of a boxed kind.
+            ///
+            /// # Safety
+            /// The caller owns the entry and frees it without freeing the box again.
+            pub(super) unsafe fn take_boxed(&self) -> Value {
+                let address = self.read_u64(self.value_at()) as usize;
+                // SAFETY: `Body::boxed` exposed the address of a box of this type, which only this entry owns.
+                unsafe {
+                    match self.header().kind() {
+                        Kind::HeapRaw => {
+                            let string: Box<LongString> = reboxed(address);
+                            Value::String(string.into_value())
+                        }
+                        $(Kind::$variant => Value::$variant(reboxed(address)),)*
+                        Kind::Int | Kind::InlineRaw | Kind::Embedded => unreachable!("the value has no box"),
+                    }
+                }
+            }
+        }
+
+        impl<'a> EntryMut<'a> {
+            /// Returns the value for changes in place, for as long as the table is borrowed. Returns None for a string that is
+            /// stored inside the entry.
+            #[inline]
+            pub fn into_value_mut(self) -> Option<ValueMut<'a>> {
+                // SAFETY: the kind determines the type of the box.
+                unsafe {
+                    Some(match self.entry().header().kind() {
+                        Kind::Int | Kind::Embedded | Kind::InlineRaw => return None,
+                        Kind::HeapRaw => ValueMut::String(self.into_boxed_mut()),
+                        $(Kind::$variant => ValueMut::$variant(self.into_boxed_mut()),)*
+                    })
+                }
+            }
+
+            /// Moves the box of the value, if there is one.
+            pub(super) fn defrag_box(&mut self, mover: &mut Mover<'_>) {
+                // SAFETY: the kind determines the type of the box.
+                unsafe {
+                    match self.entry().header().kind() {
+                        Kind::Int | Kind::Embedded | Kind::InlineRaw => {}
+                        Kind::HeapRaw => self.move_box::<LongString>(mover),
+                        $(Kind::$variant => self.move_box::<$type>(mover),)*
+                    }
+                }
+            }
+        }
+    };
+}
+
+with_collections!(kinds);

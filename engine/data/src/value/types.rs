@@ -1,0 +1,165 @@
+//! The list of value types, and the enums that have a variant for each.
+//!
+//! Strings are written out, because an entry stores them in several ways. Every other type is a [`Collection`] in a box.
+
+use super::collection::{Collection, Variant};
+use super::string::long::LongString;
+use super::string::{StringRef, StringValue};
+use crate::defrag::Mover;
+use crate::table::past::PastReads;
+
+/// Calls a macro with the list of all collections: `value_enums` below, and `kinds` in `keyspace/entry/kind.rs`.
+///
+/// A row has the variant with its type, the name that TYPE reports, and the form in an entry's header. Forms are consecutive,
+/// and no file contains them.
+macro_rules! with_collections {
+    ($define:ident) => {
+        $define! {
+            List($crate::value::list::List), "list", 3;
+            Hash($crate::value::hash::Hash), "hash", 4;
+            Set($crate::value::set::Set), "set", 5;
+            SortedSet($crate::value::sorted_set::SortedSet), "zset", 6;
+            Stream($crate::value::stream::Stream), "stream", 7;
+        }
+    };
+}
+pub(crate) use with_collections;
+
+macro_rules! value_enums {
+    ($($variant:ident($type:ty), $name:literal, $form:literal;)*) => {
+        /// Value that is owned by the caller.
+        #[derive(Debug, Clone)]
+        pub enum Value {
+            /// A string.
+            String(StringValue),
+            $(#[doc = concat!("A ", $name, ".")] $variant(Box<$type>),)*
+        }
+
+        /// Value borrowed from the keyspace.
+        #[derive(Debug, Clone, Copy)]
+        pub enum ValueRef<'a> {
+            /// A string.
+            String(StringRef<'a>),
+            $(#[doc = concat!("A ", $name, ".")] $variant(&'a $type),)*
+        }
+
+        /// Value borrowed from the keyspace for changes in place. Strings that are stored inside their entry are changed
+        /// through [`crate::keyspace::entry::EntryMut`] instead.
+        #[derive(Debug)]
+        pub enum ValueMut<'a> {
+            /// A string.
+            String(&'a mut LongString),
+            $(#[doc = concat!("A ", $name, ".")] $variant(&'a mut $type),)*
+        }
+
+        impl Value {
+            /// Borrows the value.
+            pub fn as_ref(&self) -> ValueRef<'_> {
+                match self {
+                    Value::String(string) => ValueRef::String(string.as_ref()),
+                    $(Value::$variant(collection) => ValueRef::$variant(collection),)*
+                }
+            }
+
+            /// Frees about `elements` elements. Returns true when the rest is small enough to be dropped at once.
+            pub fn release_some(&mut self, elements: usize) -> bool {
+                match self {
+                    Value::String(_) => true,
+                    $(Value::$variant(collection) => collection.release_some(elements),)*
+                }
+            }
+        }
+
+        impl<'a> ValueRef<'a> {
+            /// Type name as TYPE reports it.
+            pub fn type_name(&self) -> &'static str {
+                match self {
+                    ValueRef::String(_) => "string",
+                    $(ValueRef::$variant(_) => $name,)*
+                }
+            }
+
+            /// Encoding as OBJECT ENCODING reports it.
+            pub fn encoding(&self) -> &'static str {
+                match self {
+                    ValueRef::String(string) => string.encoding(),
+                    $(ValueRef::$variant(collection) => collection.encoding(),)*
+                }
+            }
+
+            /// Number of elements of a collection; 1 for a string.
+            pub fn elements(&self) -> usize {
+                match self {
+                    ValueRef::String(_) => 1,
+                    $(ValueRef::$variant(collection) => collection.len(),)*
+                }
+            }
+
+            /// Heap memory in bytes of a collection, without its key's entry; 0 for a string.
+            pub fn collection_bytes(&self) -> usize {
+                match self {
+                    ValueRef::String(_) => 0,
+                    $(ValueRef::$variant(collection) => collection.allocated(),)*
+                }
+            }
+
+            /// Clones the value and keeps its encoding.
+            pub fn to_owned(&self) -> Value {
+                match *self {
+                    ValueRef::String(string) => Value::String(string.to_owned()),
+                    $(ValueRef::$variant(collection) => Value::$variant(Box::new(collection.clone())),)*
+                }
+            }
+
+            /// Calls [`Collection::past_reads`]. Returns None for all strings: ask their entry instead.
+            pub(crate) fn past_reads(&self) -> Option<&'a dyn PastReads> {
+                match self {
+                    ValueRef::String(_) => None,
+                    $(ValueRef::$variant(collection) => collection.past_reads(),)*
+                }
+            }
+        }
+
+        impl<'a> ValueMut<'a> {
+            /// Returns the part of the value that supports point-in-time reads, if its encoding has one.
+            pub(crate) fn past_reads(self) -> Option<&'a mut dyn PastReads> {
+                match self {
+                    ValueMut::String(string) => Some(string),
+                    $(ValueMut::$variant(collection) => collection.past_reads_mut(),)*
+                }
+            }
+
+            /// Takes a step of defragmentation, and returns the next cursor.
+            pub(crate) fn defrag(&mut self, cursor: u64, mover: &mut Mover<'_>) -> u64 {
+                match self {
+                    ValueMut::String(string) => string.defrag(mover),
+                    $(ValueMut::$variant(collection) => collection.defrag(cursor, mover),)*
+                }
+            }
+        }
+
+        $(impl Variant for $type {
+            #[inline]
+            fn of(value: ValueRef<'_>) -> Option<&Self> {
+                match value {
+                    ValueRef::$variant(this) => Some(this),
+                    _ => None,
+                }
+            }
+
+            #[inline]
+            fn of_mut(value: ValueMut<'_>) -> Option<&mut Self> {
+                match value {
+                    ValueMut::$variant(this) => Some(this),
+                    _ => None,
+                }
+            }
+
+            fn into_value(self: Box<Self>) -> Value {
+                Value::$variant(self)
+            }
+        })*
+    };
+}
+
+with_collections!(value_enums);
