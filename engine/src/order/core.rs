@@ -564,7 +564,7 @@ impl Core {
             self.finish(transaction);
         } else {
             let twice = self.transactions.insert(transaction.id, transaction);
-            debug_assert!(twice.is_none(), "a transaction is in one place");
+            assert!(twice.is_none(), "a transaction is in one place");
         }
     }
 

@@ -494,7 +494,7 @@ impl Participant {
             place: self.message_position(),
         };
         let twice = self.parked.insert(holder, parked);
-        debug_assert!(twice.is_none(), "a holder waits for one group");
+        assert!(twice.is_none(), "a holder waits for one group");
     }
 
     /// Runs the operations that waited for the locks of `holder`. Returns the receiver of the answers, the block with

@@ -11,7 +11,7 @@ use crate::keyspace::walk::Sink;
 impl Shard {
     /// Starts a snapshot of the current data. `sink` creates the receiver for each database that is not empty.
     pub fn begin_snapshot(&mut self, mut sink: impl FnMut(DbIndex) -> Box<dyn Sink>) {
-        debug_assert!(!self.is_walking, "one snapshot at a time");
+        assert!(!self.is_walking, "one snapshot at a time");
         debug_assert!(
             self.set_aside.is_empty(),
             "the last snapshot has walked all databases that were set aside"

@@ -115,7 +115,7 @@ impl UndoRecord {
 impl Shard {
     /// Records all changes from now on, after those in `record`.
     pub(crate) fn begin_recording(&mut self, record: Option<Box<UndoRecord>>) {
-        debug_assert!(self.undo.is_none(), "one script runs at a time");
+        assert!(self.undo.is_none(), "one script runs at a time");
         self.undo = Some(
             record
                 .or_else(|| self.spare_undo.take())
@@ -199,7 +199,7 @@ impl Shard {
 
     /// Restores all keys that have changed since `record` began.
     pub(crate) fn roll_back(&mut self, mut record: Box<UndoRecord>) {
-        debug_assert!(self.undo.is_none(), "a rollback is not recorded");
+        assert!(self.undo.is_none(), "a rollback is not recorded");
         while let Some(Step { db, key, former }) = record.steps.pop() {
             let key = Key::new(&record.bytes[key], self.seed);
             former.restore(self, db, key, &record.bytes);

@@ -660,7 +660,7 @@ impl Database {
 
     /// Empties the database and returns its contents. Invariant: no snapshot is running.
     pub fn take_all(&mut self) -> Retired {
-        debug_assert!(
+        assert!(
             self.walk.is_none(),
             "a database with a running snapshot is emptied by set_aside"
         );

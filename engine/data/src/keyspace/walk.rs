@@ -104,7 +104,7 @@ impl Walk {
     }
 
     pub(super) fn end(self) {
-        debug_assert!(
+        assert!(
             self.long.is_empty(),
             "long entries are handed over to their end"
         );

@@ -201,7 +201,7 @@ impl<I: Item> Directory<I> {
 
     /// Halves the directory by dropping every second position. None of them holds a segment of its own.
     fn halve(&mut self) {
-        debug_assert!(
+        assert!(
             self.positions
                 .iter()
                 .skip(1)
@@ -226,7 +226,7 @@ impl<I: Item> Directory<I> {
         if self.depth > 0 {
             return None;
         }
-        debug_assert_eq!(self.positions.len(), 1);
+        assert_eq!(self.positions.len(), 1, "no segment is lost");
         self.positions.pop()
     }
 

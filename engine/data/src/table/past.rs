@@ -128,7 +128,7 @@ impl<I: Item + Clone> Past<I> {
             });
         }
         let has_more = self.at.is_some() || !self.former.is_told();
-        debug_assert!(
+        assert!(
             has_more || self.left == 0,
             "{} items were not passed to the reader",
             self.left

@@ -464,7 +464,7 @@ impl<I: Item> Segment<I> {
 
     /// Moves all items to newly allocated memory of another shape.
     pub(crate) fn reshape(&mut self, shape: Shape, seed: HashSeed) {
-        debug_assert!(shape.limit() >= self.count);
+        assert!(shape.limit() >= self.count, "all items fit");
         let old = mem::replace(self, Segment::with_shape(shape, self.depth));
         old.move_items(seed, |_| 0, &mut [self]);
     }
@@ -480,13 +480,13 @@ impl<I: Item> Segment<I> {
         let [lower, upper] = &mut halves;
         let count = self.count;
         self.move_items(seed, |hash| (hash >> bit) as usize & 1, &mut [lower, upper]);
-        debug_assert_eq!(lower.count + upper.count, count, "no item is lost");
+        assert_eq!(lower.count + upper.count, count, "no item is lost");
         halves
     }
 
     /// Merges two sibling segments.
     pub(crate) fn merge(lower: Segment<I>, upper: Segment<I>, seed: HashSeed) -> Segment<I> {
-        debug_assert!(
+        assert!(
             lower.depth == upper.depth && lower.depth > 0,
             "siblings have one depth"
         );
@@ -494,7 +494,7 @@ impl<I: Item> Segment<I> {
         let mut whole = Segment::with_shape(Shape::for_count(count), lower.depth - 1);
         lower.move_items(seed, |_| 0, &mut [&mut whole]);
         upper.move_items(seed, |_| 0, &mut [&mut whole]);
-        debug_assert_eq!(whole.count, count, "no item is lost");
+        assert_eq!(whole.count, count, "no item is lost");
         whole
     }
 

@@ -14,7 +14,7 @@ impl Database {
     /// Starts a snapshot: the current entries are passed to `sink` step by step. Invariant: no other snapshot is
     /// running.
     pub fn begin_walk(&mut self, sink: Box<dyn Sink>) {
-        debug_assert!(self.walk.is_none(), "one walk at a time");
+        assert!(self.walk.is_none(), "one walk at a time");
         self.epoch = !self.epoch;
         debug_assert!(
             self.discarded.is_empty(),

@@ -213,7 +213,7 @@ impl Indexed {
         for (score, member) in sparse {
             self.remove(&member);
             let added = self.add(score, &member, Addition::default());
-            debug_assert!(matches!(added, Ok(Added::New(_))), "it was just removed");
+            assert!(matches!(added, Ok(Added::New(_))), "it was just removed");
         }
         if next == 0 { TREE } else { next }
     }

@@ -79,7 +79,7 @@ impl Past {
             self.at = Some((score, member.into()));
         }
         let has_more = ahead > BATCH || !self.former.is_told();
-        debug_assert!(
+        assert!(
             has_more || self.left == 0,
             "{} members were not passed to the reader",
             self.left

@@ -90,7 +90,7 @@ impl<K: Ord, V> Ahead<K, V> {
     ) where
         V: 'v,
     {
-        debug_assert!(self.left > 0, "the reader has not received everything");
+        assert!(self.left > 0, "the reader has not received everything");
         self.left -= 1;
         loop {
             let next = there(self.at.as_ref());
