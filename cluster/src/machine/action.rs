@@ -22,7 +22,7 @@ pub struct ClientId(pub u64);
 pub enum Level {
     /// Details of normal operation.
     Verbose,
-    /// Events that operators want to know about.
+    /// Events that matter to operators.
     Notice,
     /// Problems.
     Warning,

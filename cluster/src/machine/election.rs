@@ -151,7 +151,8 @@ impl Machine {
         let (primary, failed) = self.failed_primary()?;
         let node = &self.table[primary];
         // It has returned meanwhile, and this replica lacks a part of its data.
-        let is_ahead = node.contact.heard > Some(failed) && node.offset.0 > self.data_offset();
+        let is_ahead =
+            node.contact.received_at > Some(failed) && node.offset.0 > self.data_offset();
         let is_allowed = !self.settings.replica_no_failover
             && self.now.steady >= self.service.abstains_until
             && self.is_data_recent()

@@ -33,7 +33,7 @@ pub enum Sync {
     /// It has applied this primary's stream up to the offset. The connection may be lost meanwhile.
     Synced {
         /// Time of the last bytes from the primary.
-        heard: SteadyMillis,
+        received_at: SteadyMillis,
     },
 }
 

@@ -43,7 +43,7 @@ impl Machine {
     /// Suspects a node if an answer has been missing for the node timeout, and nothing else came from it.
     pub(super) fn suspect_silent(&mut self, key: NodeKey) {
         let now = self.now.steady;
-        let (node, timeout) = (&self.table[key], self.patience_with(key));
+        let (node, timeout) = (&self.table[key], self.timeout_for(key));
         let is_late = node
             .contact
             .asked
@@ -59,7 +59,7 @@ impl Machine {
     /// Time without an answer after which a node is suspected: the node timeout, with one exception. If a primary refuses
     /// connections and only replicas of Redis can replace it, their least wait overlaps with the end of the timeout. They still
     /// take over after the timeout at the earliest.
-    fn patience_with(&self, key: NodeKey) -> i64 {
+    fn timeout_for(&self, key: NodeKey) -> i64 {
         let timeout = self.settings.node_timeout;
         if !self.table[key].contact.is_refusing {
             return timeout;
@@ -135,15 +135,15 @@ impl Machine {
             return;
         }
         let oldest = SteadyMillis(self.now.steady.0 - self.settings.node_timeout);
-        let (mut heard, mut has_redis) = (0, false);
+        let (mut in_contact, mut has_redis) = (0, false);
         for (owner, _) in self.owners.iter() {
             let contact = &self.table[owner].contact;
-            if owner == NodeKey::ME || contact.heard > Some(oldest) {
-                heard += 1;
+            if owner == NodeKey::ME || contact.received_at > Some(oldest) {
+                in_contact += 1;
                 has_redis |= contact.delays_elections;
             }
         }
-        if has_redis && heard >= self.majority() && node.contact.vouched < Some(oldest) {
+        if has_redis && in_contact >= self.majority() && node.contact.vouched < Some(oldest) {
             let line = format!(
                 "Another node has the address of {}: it has failed",
                 self.label(key)

@@ -172,7 +172,7 @@ impl Machine {
             self.begin_joining();
         }
         let mut node = Node::new(header.sender, header.sender, endpoint, self.now.steady);
-        node.heard(self.now.steady);
+        node.note_message(self.now.steady);
         node.contact.link = Some(link);
         node.contact.asked = Some(self.now.steady);
         node.contact.meets_left = if handshake.is_ours { MEETS } else { 0 };

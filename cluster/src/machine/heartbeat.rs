@@ -47,11 +47,11 @@ impl Machine {
         }
     }
 
-    /// True if a node is known only by hearsay, and may still introduce itself. Its slots wait for that, because clients that are
+    /// True if a node is known only from gossip, and may still introduce itself. Its slots wait for that, because clients that are
     /// sent there need its host name.
     fn awaits_first_message(&self, id: &NodeId) -> bool {
         let node = self.table.find(id).map(|key| &self.table[key]);
-        node.is_some_and(|node| node.contact.heard.is_none() && !node.is_failed())
+        node.is_some_and(|node| node.contact.received_at.is_none() && !node.is_failed())
     }
 
     /// Finds the sender of a heartbeat, which may just have become known. None if it is no known node, or not the expected one.
@@ -95,7 +95,7 @@ impl Machine {
     }
 
     /// Records that another node answers at the address of `expected`. The address stays, because the node may return there, but
-    /// others are told not to use it.
+    /// others are asked not to use it.
     fn note_wrong_address(&mut self, expected: NodeKey, found: &NodeId) {
         let now = self.now.steady;
         if self.table[expected].contact.wrong_address_since.is_none() {
@@ -232,7 +232,7 @@ impl Machine {
         self.touch();
         // After a crash this node has to know which nodes have its data.
         if self.table[sender].primary() == Some(NodeKey::ME) {
-            self.saves.want_now(self.now.steady);
+            self.saves.request_now(self.now.steady);
         }
     }
 

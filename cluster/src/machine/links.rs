@@ -10,7 +10,7 @@ use crate::bus::{Frames, LinkId, Message};
 use crate::nodes::{Address, Endpoint, NodeId, NodeKey};
 
 /// Time in milliseconds after which an accepted link is closed if its peer sends nothing and is no known node.
-const STRANGER_PATIENCE: i64 = 60_000;
+const STRANGER_TIMEOUT: i64 = 60_000;
 
 /// Node at the other end of a link.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -40,7 +40,7 @@ pub(super) struct Link {
     /// Sender of the last message, while that is no known node.
     pub(super) stranger: Option<NodeId>,
     /// Time of the last message.
-    heard: SteadyMillis,
+    received_at: SteadyMillis,
     frames: Frames,
     /// A malformed message was logged. Later ones are not.
     has_fault: bool,
@@ -78,7 +78,7 @@ impl Machine {
             local: None,
             remote: None,
             stranger: None,
-            heard: self.now.steady,
+            received_at: self.now.steady,
             frames: Frames::default(),
             has_fault: false,
         };
@@ -146,8 +146,9 @@ impl Machine {
     /// Closes accepted links whose peers are not known and send nothing.
     pub(super) fn close_silent_strangers(&mut self) {
         let now = self.now.steady;
-        let is_silent =
-            |link: &Link| link.peer == Peer::Stranger && now.0 - link.heard.0 > STRANGER_PATIENCE;
+        let is_silent = |link: &Link| {
+            link.peer == Peer::Stranger && now.0 - link.received_at.0 > STRANGER_TIMEOUT
+        };
         let all = self.links.all.iter();
         let silent: Vec<LinkId> = all
             .filter(|(_, link)| is_silent(link))
@@ -166,7 +167,7 @@ impl Machine {
         let Some(link) = self.links.all.get_mut(&id) else {
             return;
         };
-        link.heard = self.now.steady;
+        link.received_at = self.now.steady;
         let mut frames = std::mem::take(&mut link.frames);
         frames.push(bytes);
         loop {

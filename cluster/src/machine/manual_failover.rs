@@ -127,8 +127,8 @@ impl Machine {
                 let is_over = now.0 - since.0 > TIME
                     && self.table.get(replica).is_none_or(|node| {
                         node.contact
-                            .heard
-                            .is_some_and(|heard| heard.0 > since.0 + TIME)
+                            .received_at
+                            .is_some_and(|received_at| received_at.0 > since.0 + TIME)
                     });
                 let is_unclear = !is_over && now.0 - since.0 > LONGEST_PAUSE;
                 if is_over || is_unclear {

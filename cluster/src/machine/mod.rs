@@ -212,7 +212,7 @@ impl Machine {
     /// Records that the file and the cores' view are out of date.
     fn touch(&mut self) {
         self.view_is_old = true;
-        self.saves.want_soon(self.now.steady);
+        self.saves.request_soon(self.now.steady);
     }
 
     fn log(&mut self, level: Level, line: String) {

@@ -172,7 +172,7 @@ impl Machine {
         }
         self.touch();
         // The operator takes the change for done, so a crash must not undo it a second later.
-        self.saves.want_now(self.now.steady);
+        self.saves.request_now(self.now.steady);
         ok()
     }
 

@@ -96,7 +96,7 @@ impl Machine {
         let now = self.now.steady;
         self.epochs.current = self.epochs.current.max(header.current_epoch);
         let node = &mut self.table[sender];
-        node.heard(now);
+        node.note_message(now);
         node.offset = (header.offset, now);
         node.contact.delays_elections =
             !header.message_flags.contains(MessageFlags::ELECTS_AT_ONCE);

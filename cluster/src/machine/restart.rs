@@ -15,7 +15,7 @@ use crate::nodes::{Node, NodeKey};
 /// Time in milliseconds between two FAILs of a primary about itself.
 const REMINDER: i64 = 1000;
 /// Time in node timeouts, and least time in milliseconds, that a primary with data waits for a replica that may never stand.
-const PATIENCE: (i64, i64) = (4, 10_000);
+const CANDIDATE_TIMEOUT: (i64, i64) = (4, 10_000);
 
 /// Progress of the start.
 #[derive(Clone, Copy, Debug)]
@@ -144,9 +144,9 @@ impl Machine {
                 now
             }
         };
-        let patience = (PATIENCE.0 * self.settings.node_timeout).max(PATIENCE.1);
+        let timeout = (CANDIDATE_TIMEOUT.0 * self.settings.node_timeout).max(CANDIDATE_TIMEOUT.1);
         let has_data = comparison.has_keys || comparison.is_from_log;
-        if has_data && !will_stand && now.0 - since.0 > patience {
+        if has_data && !will_stand && now.0 - since.0 > timeout {
             let line = "No replica has taken over: this node serves its older data, and the newer writes are lost";
             self.log(Level::Warning, line.to_owned());
             return self.end_restart();

@@ -24,7 +24,7 @@ pub(super) struct Data {
     /// process was stopped.
     goal: Option<u64>,
     /// Time of the last bytes from a primary of this group.
-    heard: Option<SteadyMillis>,
+    received_at: Option<SteadyMillis>,
     /// The primary whose stream was applied last.
     pub(super) synced_with: Option<NodeKey>,
     /// There were keys in the primary's slots at the last count.
@@ -64,10 +64,10 @@ impl Machine {
                 (data.is_incomplete, data.is_of_group, data.goal) = (true, false, Some(0));
                 (data.synced_with, data.has_keys) = (None, true);
             }
-            Sync::Synced { heard } => {
+            Sync::Synced { received_at } => {
                 data.is_synced = true;
                 data.is_of_group |= data.goal.is_some_and(|goal| data.offset >= goal);
-                data.heard = Some(heard);
+                data.received_at = Some(received_at);
                 data.synced_with = primary;
             }
         }
@@ -135,8 +135,8 @@ impl Machine {
         factor == 0
             || self
                 .data
-                .heard
-                .is_some_and(|heard| now.0 - heard.0 <= limit)
+                .received_at
+                .is_some_and(|received_at| now.0 - received_at.0 <= limit)
     }
 
     /// Makes this node a replica of another one.

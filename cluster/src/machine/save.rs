@@ -46,18 +46,18 @@ pub(super) struct Saves {
 
 impl Saves {
     /// Requests a save for a change that nothing waits for.
-    pub(super) fn want_soon(&mut self, now: SteadyMillis) {
+    pub(super) fn request_soon(&mut self, now: SteadyMillis) {
         self.due.get_or_insert(SteadyMillis(now.0 + DELAY));
     }
 
     /// Requests a save, and a step after it.
     pub(super) fn then(&mut self, commitment: Commitment, now: SteadyMillis) {
         self.then.push(commitment);
-        self.want_now(now);
+        self.request_now(now);
     }
 
     /// Requests a save at once. After a failure it waits for the next attempt.
-    pub(super) fn want_now(&mut self, now: SteadyMillis) {
+    pub(super) fn request_now(&mut self, now: SteadyMillis) {
         if self.fault.is_none() || self.due.is_none() {
             self.due = Some(now);
         }
@@ -78,7 +78,7 @@ impl Machine {
             let claim = self.claim();
             let running = self.saves.running.as_ref();
             if !running.is_some_and(|running| claim.is_within(&running.claim)) {
-                self.saves.want_now(now);
+                self.saves.request_now(now);
             }
         }
         if self.saves.running.is_some() || self.saves.due.is_none_or(|due| now < due) {

@@ -66,7 +66,7 @@ impl Machine {
     }
 
     /// Link on which a node gets messages: the one that this node has opened, else the accepted one. A primary that this node
-    /// replaces hears nothing until the claim is durable: it would take any message for the end of the failover, and write again.
+    /// replaces receives nothing until the claim is durable: it would take any message for the end of the failover, and write again.
     pub(super) fn link_to(&self, key: NodeKey) -> Option<LinkId> {
         if self.is_taking_over(key) {
             return None;

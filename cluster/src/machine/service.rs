@@ -108,7 +108,7 @@ impl Machine {
         }
     }
 
-    /// True if a majority has been in contact with this node for long enough to have told it of a replacement.
+    /// True if a majority has been in contact with this node for long enough to have notified it of a replacement.
     pub(super) fn is_backed(&self) -> bool {
         self.service.doubt.is_none() && self.now.steady <= self.served_until() && !self.must_wait()
     }
@@ -182,30 +182,30 @@ impl Machine {
         if !self.is_voter() {
             return SteadyMillis::NEVER;
         }
-        match self.majority_heard() {
-            Some(heard) => self.extended(heard).min(self.probation_end()),
+        match self.last_majority_contact() {
+            Some(received_at) => self.extended(received_at).min(self.probation_end()),
             None => SteadyMillis(i64::MIN),
         }
     }
 
     /// End of the time for which a message extends the service.
-    pub(super) fn extended(&self, heard: SteadyMillis) -> SteadyMillis {
+    pub(super) fn extended(&self, received_at: SteadyMillis) -> SteadyMillis {
         let extension = self.settings.node_timeout.max(LEAST_EXTENSION);
-        SteadyMillis(heard.0.saturating_add(extension))
+        SteadyMillis(received_at.0.saturating_add(extension))
     }
 
     /// Latest time since which a majority of the primaries with slots has sent something. This node counts as one of them.
-    fn majority_heard(&self) -> Option<SteadyMillis> {
+    fn last_majority_contact(&self) -> Option<SteadyMillis> {
         let Some(needed) = self.majority().checked_sub(2) else {
             return Some(SteadyMillis::NEVER);
         };
         let others = self.owners.iter().filter(|(key, _)| *key != NodeKey::ME);
-        let mut heard: Vec<Option<SteadyMillis>> = others
+        let mut times: Vec<Option<SteadyMillis>> = others
             .map(|(key, _)| &self.table[key].contact)
-            .map(|contact| contact.heard.filter(|_| !contact.is_unacknowledged))
+            .map(|contact| contact.received_at.filter(|_| !contact.is_unacknowledged))
             .collect();
-        heard.sort_unstable_by(|a, b| b.cmp(a));
-        heard.get(needed).copied().flatten()
+        times.sort_unstable_by(|a, b| b.cmp(a));
+        times.get(needed).copied().flatten()
     }
 
     /// Sends PINGs to primaries, so that a majority sends something within two thirds of the node timeout. In large clusters the regular
@@ -219,11 +219,11 @@ impl Machine {
         let (mut recent, mut old) = (1, Vec::new());
         for (key, _) in self.owners.iter().filter(|(key, _)| *key != NodeKey::ME) {
             let contact = &self.table[key].contact;
-            match contact.heard {
-                Some(heard) if now.0 - heard.0 <= limit => {
+            match contact.received_at {
+                Some(received_at) if now.0 - received_at.0 <= limit => {
                     recent += usize::from(!contact.is_unacknowledged)
                 }
-                heard if contact.asked.is_none() => old.push((heard, key)),
+                received_at if contact.asked.is_none() => old.push((received_at, key)),
                 _ => {}
             }
         }

@@ -111,8 +111,8 @@ impl Machine {
         let now = self.now.steady;
         let node = &self.table[key];
         let contact = &node.contact;
-        // A node that was heard again is connected at once.
-        let is_silent = contact.heard <= contact.tried;
+        // A node that has sent a message again is connected at once.
+        let is_silent = contact.received_at <= contact.tried;
         let is_hopeless = node.is_failed() || contact.wrong_address_since.is_some();
         let is_early = contact.tried.is_some_and(|tried| now.0 - tried.0 < RETRY);
         if is_hopeless && is_silent && is_early {

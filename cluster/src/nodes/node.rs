@@ -70,7 +70,7 @@ pub struct Contact {
     /// Number of those that were sent before this node's last change of role. Their replies may be of any age.
     pub outdated: u32,
     /// Time of the last message from it.
-    pub heard: Option<SteadyMillis>,
+    pub received_at: Option<SteadyMillis>,
     /// Latest time at which it was alive, also according to other nodes.
     pub alive: Option<SteadyMillis>,
     /// The id at its address is another one. The address is tried again from time to time.
@@ -197,12 +197,12 @@ impl Node {
 
     /// Milliseconds since the last message from it, or since it was added.
     pub fn silence(&self, now: SteadyMillis) -> i64 {
-        now.0 - self.contact.heard.unwrap_or(self.added).0
+        now.0 - self.contact.received_at.unwrap_or(self.added).0
     }
 
     /// Records a message from it.
-    pub fn heard(&mut self, now: SteadyMillis) {
-        self.contact.heard = Some(now);
+    pub fn note_message(&mut self, now: SteadyMillis) {
+        self.contact.received_at = Some(now);
         self.contact.alive = Some(now);
         self.contact.is_refusing = false;
     }

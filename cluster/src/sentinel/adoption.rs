@@ -10,7 +10,7 @@ use super::address::Address;
 use super::context::Context;
 use super::election::Delay;
 use super::event::SaveId;
-use super::failover::{Purpose, SAVE_PATIENCE};
+use super::failover::{Purpose, SAVE_TIMEOUT};
 use super::group::Group;
 use super::hello::Hello;
 use super::notice;
@@ -104,7 +104,7 @@ impl Group {
     pub(super) fn settle_adoption(&mut self, peers: &mut Peers, cx: &mut Context) {
         let is_ready = |adoption: &mut Adoption| {
             let is_pending = cx.saves.outcome(adoption.save) == Outcome::Pending;
-            !is_pending || cx.age(adoption.since) > SAVE_PATIENCE
+            !is_pending || cx.age(adoption.since) > SAVE_TIMEOUT
         };
         let Some(adoption) = self.adoption.take_if(is_ready) else {
             return;
@@ -122,10 +122,10 @@ impl Group {
         }
         if let Some(peer) = peers.get(&source) {
             let message = notice::sentinel(self, &source, &peer.address, cx);
-            self.tell(notice::CONFIG_FROM, message, cx);
+            self.emit(notice::CONFIG_FROM, message, cx);
         }
         let message = notice::switch(self, &adoption.address, cx);
-        self.tell(notice::SWITCH, message, cx);
+        self.emit(notice::SWITCH, message, cx);
         self.run_reconfig_script("observer", &adoption.address, cx);
         self.switch_to(adoption.address, cx);
     }

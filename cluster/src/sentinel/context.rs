@@ -64,7 +64,7 @@ pub(super) enum Owner {
     Peer(String),
 }
 
-/// See the module comment.
+/// Identity, options, time and pending actions of a Sentinel.
 #[derive(Debug)]
 pub(super) struct Context {
     /// Time of the current event.
@@ -92,7 +92,7 @@ pub(super) struct Context {
     pub(super) source: Option<IpAddr>,
     /// Parameter `loglevel`.
     pub(super) log_level: String,
-    /// Tells if a file can be executed.
+    /// Checks if a file can be executed.
     pub(super) is_executable: fn(&str) -> bool,
     /// Options for which the file has a line.
     pub(super) present: Present,

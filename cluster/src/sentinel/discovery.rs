@@ -24,7 +24,7 @@ impl Sentinel {
             return;
         };
         if let Some(voter) = group.voters.get_mut(&hello.id) {
-            voter.heard = self.cx.now;
+            voter.received_at = self.cx.now;
         }
         group.learn_epoch(hello.epoch, &mut self.cx);
         group.learn_config(&hello, &mut self.cx);
@@ -52,7 +52,7 @@ impl Sentinel {
         group.voters.insert(hello.id.clone(), Voter::new(cx.now));
         cx.saves.need_soon(cx.now);
         let message = notice::sentinel(group, &hello.id, &hello.sender, cx);
-        group.tell(notice::SENTINEL_FOUND, message, cx);
+        group.emit(notice::SENTINEL_FOUND, message, cx);
     }
 
     /// A known Sentinel has another address.
@@ -69,11 +69,11 @@ impl Sentinel {
         let (host, port) = (hello.sender.host(), hello.sender.port());
         let primary = notice::primary(group, cx);
         let message = format!("{primary} ip {host} port {port} for {}", hello.id);
-        group.tell(notice::SENTINEL_MOVED, message, cx);
+        group.emit(notice::SENTINEL_MOVED, message, cx);
         if others > 0 {
             let sentinel = notice::sentinel(group, &hello.id, &hello.sender, cx);
             let message = format!("{sentinel} {others} additional matching instances");
-            group.tell(notice::SENTINEL_UPDATED, message, cx);
+            group.emit(notice::SENTINEL_UPDATED, message, cx);
         }
         cx.saves.need_soon(cx.now);
     }
@@ -83,7 +83,7 @@ impl Sentinel {
         let cx = &mut self.cx;
         if let Some(group) = self.groups.get(&hello.group) {
             let message = notice::sentinel(group, old, &hello.sender, cx);
-            group.tell(notice::SENTINEL_REPLACED, message, cx);
+            group.emit(notice::SENTINEL_REPLACED, message, cx);
         }
         for group in self.groups.values_mut() {
             if group.voters.remove(old).is_some() {

@@ -51,7 +51,7 @@ impl Group {
             notice::S_UP
         };
         let address = server.address.clone();
-        self.tell(topic, notice::server(self, &address, cx), cx);
+        self.emit(topic, notice::server(self, &address, cx), cx);
     }
 
     /// True if the primary has reported the role of a replica for too long, or since its restart lacks data, is a stranger,
@@ -85,7 +85,7 @@ impl Group {
             } else {
                 notice::S_UP
             };
-            self.tell(topic, notice::sentinel(self, id, &peer.address, cx), cx);
+            self.emit(topic, notice::sentinel(self, id, &peer.address, cx), cx);
         }
     }
 
@@ -100,10 +100,10 @@ impl Group {
         let primary = notice::primary(self, cx);
         if is_down {
             let message = format!("{primary} #quorum {agreeing}/{quorum}");
-            self.tell(notice::O_DOWN, message, cx);
+            self.emit(notice::O_DOWN, message, cx);
         } else {
             self.delay.forget_losses();
-            self.tell(notice::O_UP, primary, cx);
+            self.emit(notice::O_UP, primary, cx);
         }
     }
 }

@@ -117,7 +117,7 @@ impl Group {
         if epoch > cx.epoch.current {
             cx.epoch.current = epoch;
             cx.saves.need();
-            self.tell(notice::NEW_EPOCH, epoch.to_string(), cx);
+            self.emit(notice::NEW_EPOCH, epoch.to_string(), cx);
         }
     }
 
@@ -153,7 +153,7 @@ impl Group {
             Outcome::Saved => {
                 let leader = self.ballot.leader.as_deref().unwrap_or_default();
                 let message = format!("{leader} {}", self.ballot.epoch);
-                self.tell(notice::VOTE, message, cx);
+                self.emit(notice::VOTE, message, cx);
             }
             Outcome::Failed => {
                 self.ballot.leader = None;

@@ -41,7 +41,7 @@ const REPEAT: i64 = 1000;
 /// Longest time for which a planned switch waits until the selected replica is connected to the primary, in milliseconds.
 const LONGEST_LINK: i64 = 5000;
 /// Longest time for which a new configuration waits for the disk, in milliseconds.
-pub(super) const SAVE_PATIENCE: i64 = 2000;
+pub(super) const SAVE_TIMEOUT: i64 = 2000;
 
 /// Reason of a failover.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -85,7 +85,7 @@ pub(super) enum Step {
     Reconfiguring { replica: ServerId },
 }
 
-/// See the module comment.
+/// Progress of a failover that this Sentinel leads.
 #[derive(Debug)]
 pub(super) struct Failover {
     purpose: Purpose,
@@ -172,7 +172,7 @@ impl Group {
     pub(super) fn start_failover(&mut self, purpose: Purpose, cx: &mut Context) {
         let epoch = self.stand_for_election(cx);
         if purpose != Purpose::Reclaim {
-            self.tell_primary(notice::TRY_FAILOVER, cx);
+            self.emit_about_primary(notice::TRY_FAILOVER, cx);
         }
         self.failover = Some(Failover {
             purpose,
@@ -301,11 +301,11 @@ impl Group {
             self.reclaim(epoch, cx);
             return false;
         }
-        self.tell_primary(notice::ELECTED, cx);
+        self.emit_about_primary(notice::ELECTED, cx);
         if cx.failures.after_election {
             return self.simulate_crash(cx);
         }
-        self.tell_primary(notice::SELECT_REPLICA, cx);
+        self.emit_about_primary(notice::SELECT_REPLICA, cx);
         // A primary that works reports which replicas it can hand its role to.
         for server in std::iter::once(&mut self.primary).chain(&mut self.replicas) {
             server.request_info(&self.access, cx);
@@ -346,10 +346,10 @@ impl Group {
             self.primary.request_news(&self.access, cx);
             return false;
         }
-        self.tell_replica(notice::SELECTED, replica, cx);
-        self.tell_replica(notice::PROMOTE, replica, cx);
+        self.emit_about_replica(notice::SELECTED, replica, cx);
+        self.emit_about_replica(notice::PROMOTE, replica, cx);
         let step = if is_forced && self.request_handover(replica, cx) {
-            self.tell_replica(notice::AWAIT_PROMOTION, replica, cx);
+            self.emit_about_replica(notice::AWAIT_PROMOTION, replica, cx);
             Step::HandingOver {
                 replica,
                 accepted: None,
@@ -389,7 +389,7 @@ impl Group {
         if is_sent {
             let link = replica.link.id();
             if !is_repeated {
-                self.tell_replica(notice::AWAIT_PROMOTION, id, cx);
+                self.emit_about_replica(notice::AWAIT_PROMOTION, id, cx);
             }
             if let Some(failover) = &mut self.failover {
                 failover.step = Step::Confirming { replica: id, link };
@@ -438,7 +438,7 @@ impl Group {
     pub(super) fn abort(&mut self, topic: notice::Topic, cx: &mut Context) -> bool {
         let purpose = self.failover.take().map(|failover| failover.purpose);
         if purpose != Some(Purpose::Reclaim) {
-            self.tell_primary(topic, cx);
+            self.emit_about_primary(topic, cx);
         }
         false
     }
@@ -508,7 +508,7 @@ impl Group {
             return false;
         };
         let is_pending = cx.saves.outcome(save) == Outcome::Pending;
-        if is_pending && cx.age(failover.since) <= SAVE_PATIENCE {
+        if is_pending && cx.age(failover.since) <= SAVE_TIMEOUT {
             return false;
         }
         if failover.epoch <= self.config_epoch {
@@ -519,11 +519,11 @@ impl Group {
         }
         self.config_epoch = failover.epoch;
         self.enter(Step::Reconfiguring { replica }, cx);
-        self.tell_replica(notice::PROMOTED, replica, cx);
+        self.emit_about_replica(notice::PROMOTED, replica, cx);
         if cx.failures.after_promotion {
             return self.simulate_crash(cx);
         }
-        self.tell_primary(notice::RECONFIGURE, cx);
+        self.emit_about_primary(notice::RECONFIGURE, cx);
         let to = self.current_address().clone();
         self.run_reconfig_script("leader", &to, cx);
         self.greet_again();
@@ -531,7 +531,7 @@ impl Group {
         true
     }
 
-    /// Runs the script that tells clients about a new primary.
+    /// Runs the script that notifies clients of a new primary.
     pub(super) fn run_reconfig_script(&self, role: &str, to: &Address, cx: &mut Context) {
         let Some(path) = &self.options.reconfig_script else {
             return;
@@ -567,9 +567,9 @@ impl Group {
     }
 
     /// Reports an event about a replica.
-    pub(super) fn tell_replica(&self, topic: notice::Topic, id: ServerId, cx: &mut Context) {
+    pub(super) fn emit_about_replica(&self, topic: notice::Topic, id: ServerId, cx: &mut Context) {
         if let Some(replica) = self.replica(id) {
-            self.tell(topic, notice::replica(self, &replica.address, cx), cx);
+            self.emit(topic, notice::replica(self, &replica.address, cx), cx);
         }
     }
 }

@@ -93,7 +93,7 @@ impl Group {
             }
             _ => {
                 *accepted = Some(cx.now);
-                // INFO replies from now on tell if it is over.
+                // INFO replies from now on show if it is over.
                 self.primary.hands_over = true;
             }
         }

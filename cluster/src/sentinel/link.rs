@@ -99,7 +99,7 @@ struct Connection {
     pending: VecDeque<Request>,
 }
 
-/// See the module comment.
+/// The connections to one server or Sentinel.
 #[derive(Debug)]
 pub(super) struct Link {
     commands: Option<Connection>,
@@ -117,7 +117,7 @@ pub(super) struct Link {
     /// Time of the last reply to PING.
     replied: SteadyMillis,
     /// Time of the last message on the channel.
-    heard: SteadyMillis,
+    received_at: SteadyMillis,
     /// Errors that were logged, with the time.
     complaints: Vec<(String, SteadyMillis)>,
 }
@@ -135,7 +135,7 @@ impl Link {
             pinged: None,
             valid: now,
             replied: now,
-            heard: now,
+            received_at: now,
             complaints: Vec::new(),
         }
     }
@@ -262,7 +262,7 @@ impl Link {
         if is_channel {
             connection.pending.push_back(Request::Subscribe);
             bytes.extend(access.encode(&["SUBSCRIBE", HELLO_CHANNEL]));
-            self.heard = cx.now;
+            self.received_at = cx.now;
         }
         cx.out.push(Action::Send { link, bytes });
         if !is_channel {
@@ -273,7 +273,7 @@ impl Link {
     /// Forgets a connection that has ended. If it worked, the next one is opened at once: a server that changes its role closes all
     /// connections, and must not seem down because of that.
     pub(super) fn closed(&mut self, link: LinkId) {
-        let signs = [self.valid, self.heard];
+        let signs = [self.valid, self.received_at];
         for (connection, sign) in [&mut self.commands, &mut self.channel]
             .into_iter()
             .zip(signs)
@@ -319,7 +319,7 @@ impl Link {
         if has_old_commands && self.unanswered.is_some_and(is_late) && is_late(self.replied) {
             self.close_commands(cx);
         }
-        if has_old_channel && cx.age(self.heard) > cx.periods.publish.saturating_mul(3) {
+        if has_old_channel && cx.age(self.received_at) > cx.periods.publish.saturating_mul(3) {
             self.close_channel(cx);
         }
     }
@@ -372,7 +372,7 @@ impl Link {
     /// Returns the request that a reply belongs to. None for messages of the channel, and for replies without a request.
     pub(super) fn replied_to(&mut self, link: LinkId, now: SteadyMillis) -> Option<Request> {
         if self.channel.as_ref().is_some_and(|one| one.id == link) {
-            self.heard = now;
+            self.received_at = now;
         }
         let connection = self.connection(link)?;
         connection.has_replied = true;
@@ -416,7 +416,7 @@ impl Link {
         if self.unanswered.is_some() || !self.is_connected() {
             self.unanswered = Some(now);
         }
-        self.heard = now;
+        self.received_at = now;
     }
 
     /// True if the log should get this error: each at most once in a while. `error` has few values.

@@ -116,7 +116,7 @@ impl Sentinel {
         }
         self.peers.access = cx.peer_access();
         for group in self.groups.values() {
-            group.tell_monitor(cx);
+            group.emit_monitor(cx);
         }
     }
 

@@ -11,7 +11,7 @@ use super::address::Address;
 /// Age of an answer up to which a new connection uses it, in milliseconds.
 const FRESH: i64 = 1000;
 /// Longest time for which a new connection waits for an answer, in milliseconds. Then it uses the last one.
-const PATIENCE: i64 = 2000;
+const LOOKUP_TIMEOUT: i64 = 2000;
 /// Most names that are remembered. Names come from messages, too.
 const MOST: usize = 4096;
 
@@ -89,7 +89,7 @@ impl Names {
                 out.push(Action::Resolve { name });
                 Lookup::Waiting
             }
-            Some(at) if now.0 - at.0 <= PATIENCE => Lookup::Waiting,
+            Some(at) if now.0 - at.0 <= LOOKUP_TIMEOUT => Lookup::Waiting,
             Some(_) => last,
         }
     }

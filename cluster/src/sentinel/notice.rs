@@ -94,20 +94,20 @@ impl Context {
 
 impl Group {
     /// Reports an event of this group.
-    pub(super) fn tell(&self, topic: Topic, message: String, cx: &mut Context) {
+    pub(super) fn emit(&self, topic: Topic, message: String, cx: &mut Context) {
         let script = self.options.notification_script.as_deref();
         cx.notify(topic, script, message);
     }
 
     /// Reports that this group is monitored.
-    pub(super) fn tell_monitor(&self, cx: &mut Context) {
+    pub(super) fn emit_monitor(&self, cx: &mut Context) {
         let message = format!("{} quorum {}", primary(self, cx), self.options.quorum);
-        self.tell(MONITOR, message, cx);
+        self.emit(MONITOR, message, cx);
     }
 
     /// Reports an event about the primary.
-    pub(super) fn tell_primary(&self, topic: Topic, cx: &mut Context) {
-        self.tell(topic, primary(self, cx), cx);
+    pub(super) fn emit_about_primary(&self, topic: Topic, cx: &mut Context) {
+        self.emit(topic, primary(self, cx), cx);
     }
 }
 

@@ -65,7 +65,7 @@ impl Group {
         };
         let subject = notice::server(self, &server.address, cx);
         if changes.is_rebooted {
-            self.tell(notice::REBOOT, subject.clone(), cx);
+            self.emit(notice::REBOOT, subject.clone(), cx);
             if is_primary && self.options.reboot_down_after != 0 {
                 self.primary.rebooted = Some(cx.now);
             }
@@ -78,7 +78,7 @@ impl Group {
                 notice::UNEXPECTED_ROLE
             };
             let message = format!("{subject} new reported role is {}", role.name());
-            self.tell(topic, message, cx);
+            self.emit(topic, message, cx);
         }
     }
 
@@ -90,7 +90,7 @@ impl Group {
             };
             if self.add_replica(address.clone(), cx) {
                 let message = notice::replica(self, &address, cx);
-                self.tell(notice::REPLICA_FOUND, message, cx);
+                self.emit(notice::REPLICA_FOUND, message, cx);
                 cx.saves.need_soon(cx.now);
             }
         }

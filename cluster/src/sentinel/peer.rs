@@ -109,7 +109,7 @@ pub(super) struct Voter {
     pub(super) asked_epoch: Option<u64>,
     pub(super) vote: Option<Vote>,
     /// Time of its last hello message.
-    pub(super) heard: SteadyMillis,
+    pub(super) received_at: SteadyMillis,
     /// Time of the last hello message to it.
     pub(super) greeted: Option<SteadyMillis>,
     pub(super) down: Down,
@@ -124,7 +124,7 @@ impl Voter {
             asked: None,
             asked_epoch: None,
             vote: None,
-            heard: now,
+            received_at: now,
             greeted: None,
             down: Down::default(),
         }

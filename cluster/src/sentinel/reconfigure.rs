@@ -45,7 +45,7 @@ impl Group {
                 if let Some(replica) = self.server_mut(id) {
                     replica.reconf = Reconf::Sent(cx.now);
                 }
-                self.tell_replica(notice::RECONF_SENT, id, cx);
+                self.emit_about_replica(notice::RECONF_SENT, id, cx);
             }
         }
         false
@@ -61,7 +61,7 @@ impl Group {
             late.push(replica.id);
         }
         for id in late {
-            self.tell_replica(notice::RECONF_TIMEOUT, id, cx);
+            self.emit_about_replica(notice::RECONF_TIMEOUT, id, cx);
         }
     }
 
@@ -99,26 +99,26 @@ impl Group {
             topics.push(notice::RECONF_DONE);
         }
         for topic in topics {
-            self.tell_replica(topic, id, cx);
+            self.emit_about_replica(topic, id, cx);
         }
     }
 
     /// Switches to the promoted replica.
     fn end_failover(&mut self, promoted: ServerId, is_late: bool, cx: &mut Context) {
         if is_late {
-            self.tell_primary(notice::END_BY_TIMEOUT, cx);
+            self.emit_about_primary(notice::END_BY_TIMEOUT, cx);
         }
-        self.tell_primary(notice::END, cx);
+        self.emit_about_primary(notice::END, cx);
         let is_idle = |one: &&Server| is_late && one.id != promoted && one.reconf == Reconf::None;
         let idle = self.replicas.iter().filter(is_idle);
         let idle: Vec<ServerId> = idle.map(|one| one.id).collect();
         for id in idle {
             if self.send_new_primary(id, cx) {
-                self.tell_replica(notice::RECONF_SENT_LATE, id, cx);
+                self.emit_about_replica(notice::RECONF_SENT_LATE, id, cx);
             }
         }
         let to = self.current_address().clone();
-        self.tell(notice::SWITCH, notice::switch(self, &to, cx), cx);
+        self.emit(notice::SWITCH, notice::switch(self, &to, cx), cx);
         let reported = self.replica(promoted).map(|one| (one.role, one.role_since));
         self.switch_to(to, cx);
         // If it has lost its role again, the time until it counts as down must not start anew.

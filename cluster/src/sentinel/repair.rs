@@ -38,7 +38,7 @@ impl Group {
         let is_due =
             cx.age(since) > period && replica.was_up_for(period, cx) && replica.may_be_ordered(cx);
         if is_due && self.send_new_primary(id, cx) {
-            self.tell_replica(topic, id, cx);
+            self.emit_about_replica(topic, id, cx);
         }
     }
 

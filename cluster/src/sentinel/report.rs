@@ -197,7 +197,7 @@ pub(super) fn sentinel(group: &Group, id: &str, peers: &Peers, cx: &Context) -> 
     let mut fields = common.fields(cx);
     let leader = voter.vote.as_ref().map_or("?", |vote| &vote.leader);
     let epoch = voter.vote.as_ref().map_or(0, |vote| vote.epoch);
-    fields.number("last-hello-message", cx.age(voter.heard));
+    fields.number("last-hello-message", cx.age(voter.received_at));
     fields.text("voted-leader", leader);
     fields.number("voted-leader-epoch", epoch);
     Some(Value::Map(fields.0))

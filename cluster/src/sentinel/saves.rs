@@ -35,7 +35,7 @@ pub(super) struct HeldReply {
     pub(super) client: ClientId,
 }
 
-/// See the module comment.
+/// Pending saves of the state.
 #[derive(Debug, Default)]
 pub(super) struct Saves {
     /// Number of the last save that was requested.

@@ -51,7 +51,7 @@ impl Job {
     }
 }
 
-/// See the module comment.
+/// Queued and running scripts of operators.
 #[derive(Debug, Default)]
 pub(super) struct Scripts {
     jobs: VecDeque<Job>,

@@ -73,7 +73,7 @@ pub(super) struct Changes {
     pub(super) has_new_role: bool,
 }
 
-/// See the module comment.
+/// A monitored primary or replica.
 #[derive(Debug)]
 pub(super) struct Server {
     pub(super) id: ServerId,

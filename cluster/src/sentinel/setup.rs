@@ -35,7 +35,7 @@ pub struct Setup {
     pub seed: u64,
     /// Parameter `loglevel`.
     pub log_level: String,
-    /// Tells if a path is that of an executable file. Scripts are checked when they are configured.
+    /// Checks if a path is that of an executable file. Scripts are checked when they are configured.
     pub is_executable: fn(&str) -> bool,
 }
 

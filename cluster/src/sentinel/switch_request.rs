@@ -15,9 +15,9 @@ use super::failover::Purpose;
 use super::server::Server;
 
 /// Longest time for which a request waits for reports, in milliseconds. It covers two attempts to connect.
-const PATIENCE: i64 = 2500;
+const REPORT_TIMEOUT: i64 = 2500;
 
-/// See the module comment.
+/// A `SENTINEL FAILOVER` that has no reply yet.
 #[derive(Debug)]
 pub(super) struct SwitchRequest {
     client: ClientId,
@@ -75,7 +75,7 @@ impl Sentinel {
             let lacks_reports = obstacles.iter().any(|(_, one)| is_unreported(*one))
                 || group.primary.down.is_down && replicas.any(is_older)
                 || group.primary.info.is_none() && !group.primary.down.is_down;
-            if lacks_reports && cx.age(request.since) < PATIENCE {
+            if lacks_reports && cx.age(request.since) < REPORT_TIMEOUT {
                 self.switch_requests.push(request);
                 return None;
             }

@@ -8,7 +8,7 @@ use super::notice;
 /// Shortest gap between two timers that counts as a pause, in milliseconds. Normal ones take a fifth of it.
 const PAUSE: i64 = 500;
 
-/// See the module comment.
+/// Detector of long pauses of this process.
 #[derive(Debug)]
 pub(super) struct Tilt {
     /// Time of the last timer.

@@ -67,7 +67,7 @@ impl<'p> Mover<'p> {
     ///
     /// # Safety
     /// As for [`Pages::is_sparse`].
-    pub(crate) unsafe fn wants(&mut self, block: *const u8) -> bool {
+    pub(crate) unsafe fn should_move(&mut self, block: *const u8) -> bool {
         // SAFETY: the caller guarantees it.
         let is_sparse = unsafe { self.pages.is_sparse(block) };
         self.blocks.count(is_sparse);
@@ -77,7 +77,7 @@ impl<'p> Mover<'p> {
     /// Moves the buffer of a vector if it is sparse. The capacity stays.
     pub(crate) fn vec<T>(&mut self, vec: &mut Vec<T>) {
         // SAFETY: a vector with room for some bytes points to the start of its allocation.
-        if vec.capacity() * size_of::<T>() > 0 && unsafe { self.wants(vec.as_ptr().cast()) } {
+        if vec.capacity() * size_of::<T>() > 0 && unsafe { self.should_move(vec.as_ptr().cast()) } {
             let mut moved = Vec::with_capacity(vec.capacity());
             moved.append(vec);
             *vec = moved;
@@ -96,7 +96,7 @@ impl<'p> Mover<'p> {
     /// Moves the allocation of a box if it is sparse, but not the allocations that its contents own.
     pub(crate) fn boxed<T>(&mut self, boxed: &mut Box<T>) {
         // SAFETY: a box of some bytes points to the start of its allocation.
-        if size_of::<T>() == 0 || !unsafe { self.wants(ptr::from_ref::<T>(boxed).cast()) } {
+        if size_of::<T>() == 0 || !unsafe { self.should_move(ptr::from_ref::<T>(boxed).cast()) } {
             return;
         }
         let room = Box::new_uninit();

@@ -29,7 +29,7 @@ impl<V> Reusable for Vec<V> {
     }
 }
 
-/// Free list of containers; see the module comment.
+/// Free list of containers.
 #[derive(Debug)]
 pub struct Spares<T> {
     things: Vec<T>,

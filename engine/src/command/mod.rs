@@ -1,6 +1,7 @@
 //! Commands as data: each has a row beside its handler. COMMAND, ACL categories, key extraction, arity and all checks before
 //! execution use that row.
 
+pub mod blocking_kind;
 pub mod bounded_number;
 pub mod error;
 pub mod execute;
@@ -10,7 +11,6 @@ pub mod id;
 pub mod keys;
 pub mod long_double;
 pub mod look;
-pub mod manner;
 pub mod number;
 pub mod payload;
 pub mod spec;

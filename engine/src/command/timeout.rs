@@ -6,7 +6,7 @@ use crate::value::string::float::parse_float;
 
 /// Time for which a client can be blocked.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Patience {
+pub enum Timeout {
     /// Does not block.
     None,
     /// Until data arrives.
@@ -22,7 +22,7 @@ const NEGATIVE: CommandError = CommandError::new("ERR timeout is negative");
 const OUT_OF_RANGE: CommandError = CommandError::new("ERR timeout is out of range");
 
 /// Parses a timeout in seconds, possibly with a fraction, and rounds it up to milliseconds. 0 means forever.
-pub fn seconds(word: &[u8]) -> Result<Patience, CommandError> {
+pub fn seconds(word: &[u8]) -> Result<Timeout, CommandError> {
     let wrong = CommandError::new("ERR timeout is not a float or out of range");
     let seconds = parse_float(word)
         .filter(|seconds| !seconds.is_nan())
@@ -38,7 +38,7 @@ pub fn seconds(word: &[u8]) -> Result<Patience, CommandError> {
 }
 
 /// Parses a timeout in milliseconds. 0 means forever.
-pub fn millis(word: &[u8]) -> Result<Patience, CommandError> {
+pub fn millis(word: &[u8]) -> Result<Timeout, CommandError> {
     let wrong = CommandError::new("ERR timeout is not an integer or out of range");
     match integer(word).map_err(|_| wrong)? {
         ..0 => Err(NEGATIVE),
@@ -47,10 +47,10 @@ pub fn millis(word: &[u8]) -> Result<Patience, CommandError> {
     }
 }
 
-fn of_millis(millis: i64) -> Patience {
+fn of_millis(millis: i64) -> Timeout {
     match millis {
-        0 => Patience::Forever,
-        millis => Patience::Millis(millis),
+        0 => Timeout::Forever,
+        millis => Timeout::Millis(millis),
     }
 }
 
@@ -58,16 +58,16 @@ fn of_millis(millis: i64) -> Patience {
 mod tests {
     use super::*;
 
-    fn error(result: Result<Patience, CommandError>) -> String {
+    fn error(result: Result<Timeout, CommandError>) -> String {
         result.unwrap_err().line().to_owned()
     }
 
     #[test]
     fn seconds_are_rounded_up_to_milliseconds() {
-        assert_eq!(seconds(b"0"), Ok(Patience::Forever));
-        assert_eq!(seconds(b"0.00001"), Ok(Patience::Millis(1)));
-        assert_eq!(seconds(b"1.5"), Ok(Patience::Millis(1500)));
-        assert_eq!(seconds(b"0x10"), Ok(Patience::Millis(16_000)));
+        assert_eq!(seconds(b"0"), Ok(Timeout::Forever));
+        assert_eq!(seconds(b"0.00001"), Ok(Timeout::Millis(1)));
+        assert_eq!(seconds(b"1.5"), Ok(Timeout::Millis(1500)));
+        assert_eq!(seconds(b"0x10"), Ok(Timeout::Millis(16_000)));
         assert_eq!(error(seconds(b"-1")), "ERR timeout is negative");
         assert_eq!(error(seconds(b"inf")), "ERR timeout is out of range");
         assert_eq!(
@@ -84,8 +84,8 @@ mod tests {
 
     #[test]
     fn milliseconds_are_whole() {
-        assert_eq!(millis(b"0"), Ok(Patience::Forever));
-        assert_eq!(millis(b"20"), Ok(Patience::Millis(20)));
+        assert_eq!(millis(b"0"), Ok(Timeout::Forever));
+        assert_eq!(millis(b"20"), Ok(Timeout::Millis(20)));
         assert_eq!(error(millis(b"-1")), "ERR timeout is negative");
         assert_eq!(
             error(millis(b"9223372036854775807")),

@@ -1,11 +1,11 @@
 //! Blocking commands: the part of a command's row that describes how it waits for its keys.
 
 use super::args::{Args, OwnedArgs};
+pub use super::blocking_kind::BlockingKind;
 use super::error::CommandError;
-pub use super::manner::Manner;
 use super::payload::Payload;
 use super::steps::Steps;
-use super::timeout::Patience;
+use super::timeout::Timeout;
 use crate::resp::reply::ReplyWriter;
 use crate::value::ValueRef;
 
@@ -17,9 +17,9 @@ pub struct Waits {
     /// Steps of the command when it runs.
     pub steps: Steps,
     /// Kind of blocking command.
-    pub manner: Manner,
+    pub kind: BlockingKind,
     /// Parses the timeout. Called before any shard is involved.
-    pub patience: fn(&Args<'_>) -> Result<Patience, CommandError>,
+    pub timeout: fn(&Args<'_>) -> Result<Timeout, CommandError>,
     /// True if the command at this key index can be served by the given value (`None` for a missing key). Invariant: the
     /// command then succeeds, unless another client changes the key first.
     pub ready: fn(&Args<'_>, usize, Option<ValueRef<'_>>) -> bool,

@@ -15,7 +15,7 @@ const MESSAGES: u32 = 1 << 16;
 /// Width of a turn: twice a number of 32 bits, and the position behind the last.
 const TURN_BITS: u32 = 34;
 
-/// See the module comment. Positions are ordered by timestamp. At the same timestamp, commands that cores ran locally
+/// Sort key of a write. Positions are ordered by timestamp. At the same timestamp, commands that cores ran locally
 /// at that logical time come before messages that carry it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct LogPosition {

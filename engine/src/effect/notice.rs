@@ -17,7 +17,7 @@ impl EventMask {
 
     /// True if the set contains `class`.
     #[inline]
-    pub fn wants(self, class: EventClass) -> bool {
+    pub fn contains(self, class: EventClass) -> bool {
         self.0 & 1 << class as u16 != 0
     }
 }

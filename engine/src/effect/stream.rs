@@ -56,7 +56,7 @@ const HEAD: usize = 32;
 /// Maximum number of entries and of bytes for which a new stream reserves memory.
 const MOST_ROOM: (usize, usize) = (1 << 10, 64 << 10);
 
-/// See the module comment.
+/// Log entries of a shard that are not shipped yet.
 #[derive(Clone, Debug, Default)]
 pub struct LogStream {
     entries: Vec<Entry>,
@@ -241,14 +241,14 @@ mod tests {
         ) {
             let expected = plainly(&words);
             let side_by_side: OwnedArgs = words.iter().map(Vec::as_slice).collect();
-            let mut told = Vec::new();
-            encode(&side_by_side.as_args(), &mut told);
-            prop_assert_eq!(&told, &expected);
+            let mut encoded = Vec::new();
+            encode(&side_by_side.as_args(), &mut encoded);
+            prop_assert_eq!(&encoded, &expected);
             let (mut parser, mut spans) = (RequestParser::default(), Vec::new());
             parser.parse(&expected, &RequestLimits::default(), &mut spans).expect("it is a request");
-            told.clear();
-            encode(&Args::new(&expected, &spans), &mut told);
-            prop_assert_eq!(&told, &expected);
+            encoded.clear();
+            encode(&Args::new(&expected, &spans), &mut encoded);
+            prop_assert_eq!(&encoded, &expected);
         }
     }
 }

@@ -291,7 +291,7 @@ pub(super) struct OpenGroup {
     first: usize,
 }
 
-/// See the module comment.
+/// Operations for another core, and later their answers.
 #[derive(Debug, Default)]
 pub struct Block {
     /// The operations.

@@ -117,7 +117,7 @@ pub struct Request {
     pub now: UnixMillis,
 }
 
-/// See the module comment.
+/// A shard, its requests to other cores, and the transactions that it coordinates.
 pub struct Core {
     me: ShardId,
     pub(super) placement: Placement,
@@ -593,7 +593,7 @@ impl Core {
     /// Serves clients that are blocked on changed keys. To be called after changes that no command made.
     pub fn serve_touched(&mut self, now: UnixMillis) {
         self.serve_after(now);
-        self.participant.told.clear();
+        self.participant.notified.clear();
     }
 
     /// Returns the reply, written from `start` on, at once if all consequences of the command have happened. Otherwise
@@ -607,10 +607,10 @@ impl Core {
         start: usize,
         out: &mut Vec<u8>,
     ) -> Submitted {
-        if self.participant.told.is_empty() {
+        if self.participant.notified.is_empty() {
             return Submitted::Done;
         }
-        let until = std::mem::take(&mut self.participant.told);
+        let until = std::mem::take(&mut self.participant.notified);
         let took = self.shard().meter.lap(command);
         let ended = self.shard_ref().meter.ended();
         self.note_time(client, command, took, ended, args);
@@ -795,7 +795,7 @@ impl Core {
     fn end(&mut self, transaction: Box<Transaction>) {
         if let Some(waiter) = transaction.waiter {
             match &transaction.outcome {
-                Some(_) => self.tell_waiter(
+                Some(_) => self.send_to_shards(
                     &transaction.held_at,
                     OpKind::Settled(waiter),
                     ReplyTo::Nobody,

@@ -175,7 +175,7 @@ fn is_repeatable(row: &Command) -> bool {
 
 /// True if a script may read copies: its reads cause no notifications and no client-side caching.
 pub(super) fn may_read_copies(shard: &Shard, caller: Caller) -> bool {
-    !caller.tracks && !shard.limits.notify.wants(EventClass::KeyMiss)
+    !caller.tracks && !shard.limits.notify.contains(EventClass::KeyMiss)
 }
 
 impl Participant {

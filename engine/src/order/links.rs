@@ -55,7 +55,7 @@ struct Link {
     target: PlacedLock,
 }
 
-/// See the module comment.
+/// The blocked commands that connect keys of different shards.
 #[derive(Default)]
 pub(super) struct Links {
     by_source: HashMap<LockKey, Vec<Link>, foldhash::fast::RandomState>,
@@ -185,7 +185,7 @@ impl Core {
                 transaction.linked.sources.remove(0);
                 self.ask_who_is_ready(&mut transaction)
             }
-            _ => self.tell_served(&mut transaction) && self.ask_who_is_ready(&mut transaction),
+            _ => self.reply_to_served(&mut transaction) && self.ask_who_is_ready(&mut transaction),
         };
         if goes_on {
             self.transactions.insert(transaction.id, transaction);
@@ -253,7 +253,7 @@ impl Core {
 
     /// Sends the reply to the client that was served. Returns false if the client stays blocked; the reply is empty
     /// then.
-    fn tell_served(&mut self, transaction: &mut Transaction) -> bool {
+    fn reply_to_served(&mut self, transaction: &mut Transaction) -> bool {
         let (Some(waiter), Some(unit)) = (transaction.serving.take(), transaction.units.last())
         else {
             return true;
@@ -328,7 +328,7 @@ impl Participant {
             from = arrival + 1;
             let waiter = self.shard.waiting.get_mut(id)?;
             if waiter.is_distant() {
-                if waiter.is_told {
+                if waiter.is_notified {
                     return None;
                 }
                 if waiter.is_barred {
@@ -339,10 +339,10 @@ impl Participant {
                 return Some(id);
             }
             // A client that waits on several shards needs a reservation, which is impossible while the key is locked.
-            if !waiter.is_local && waiter.manner.takes() {
+            if !waiter.is_local && waiter.kind.takes() {
                 return None;
             }
-            if !waiter.manner.needs_one_key() && self.needs_held_key(id, Some(holder)) {
+            if !waiter.kind.needs_one_key() && self.needs_held_key(id, Some(holder)) {
                 return None;
             }
             self.serve_here(id, &name.key, now);

@@ -71,7 +71,7 @@ type Map<K, V> = HashMap<K, V, foldhash::fast::RandomState>;
 #[derive(Default)]
 pub struct Candidates(Vec<Sequence>);
 
-/// See the module comment.
+/// Granted and waiting lock requests of one shard.
 #[derive(Default)]
 pub struct LockTable {
     requests: BTreeMap<Sequence, Request>,

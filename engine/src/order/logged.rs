@@ -41,8 +41,8 @@ impl Participant {
     /// Begins a tick at this logical time.
     pub(super) fn begin_tick(&mut self, logical: Stamp) {
         if logical != self.now.logical {
-            let told = self.behind_own();
-            self.now.place = self.now.place.max(told);
+            let after_own = self.behind_own();
+            self.now.place = self.now.place.max(after_own);
             self.now.logical = logical;
             self.now.own = 0;
         }

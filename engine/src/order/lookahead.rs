@@ -37,7 +37,7 @@ struct Batch {
     end: usize,
 }
 
-/// See the module comment.
+/// Progress of prefetching within a block.
 #[derive(Default)]
 pub(super) struct Lookahead {
     /// The batches, as a ring.

@@ -8,7 +8,7 @@ use crate::command::args::OwnedArgs;
 use crate::command::look::{Found, WIDTH};
 use crate::key::placement::Placement;
 
-/// See the module comment.
+/// Keys and results of one round of lookups.
 pub(super) struct Lookups {
     words: OwnedArgs,
     /// The index in `parts` for each lookup.

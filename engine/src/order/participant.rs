@@ -70,7 +70,7 @@ pub enum EvictionResult {
     NothingToEvict,
 }
 
-/// See the module comment.
+/// A shard with its locks and the operations that wait for them.
 pub struct Participant {
     /// The data.
     pub shard: Shard,
@@ -83,7 +83,7 @@ pub struct Participant {
     /// of blocked clients.
     pub(super) late: Vec<(ShardId, Block)>,
     /// Blocked clients that the last unit of work made ready, if their commands change further keys.
-    pub(super) told: Vec<WaiterId>,
+    pub(super) notified: Vec<WaiterId>,
     pub(super) held: Vec<Held>,
     pub(super) links: Links,
     pub(super) now: Now,
@@ -114,7 +114,7 @@ impl Participant {
             watched: HashMap::default(),
             next_passing: PASSING,
             late: Vec::new(),
-            told: Vec::new(),
+            notified: Vec::new(),
             held: Vec::new(),
             links: Links::default(),
             now: Now::default(),
@@ -237,8 +237,8 @@ impl Participant {
             if self.shard.waiting.has_touched() {
                 self.serve_touched(now);
             }
-            if !self.told.is_empty() {
-                let until = std::mem::take(&mut self.told);
+            if !self.notified.is_empty() {
+                let until = std::mem::take(&mut self.notified);
                 let answers = block.split_answered(index, count);
                 if let Some(answers) = answers {
                     self.hold(from, answers, until);

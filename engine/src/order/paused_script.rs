@@ -129,9 +129,9 @@ impl Participant {
         // unblocked are served.
         let at = self.late.len();
         self.end(std::iter::once(holder), now);
-        match std::mem::take(&mut self.told) {
-            told if told.is_empty() => self.late.insert(at, (from, block)),
-            told => self.hold(from, block, told),
+        match std::mem::take(&mut self.notified) {
+            notified if notified.is_empty() => self.late.insert(at, (from, block)),
+            notified => self.hold(from, block, notified),
         }
     }
 

@@ -15,12 +15,12 @@ use crate::resp::outgoing::{LARGE, Outgoing};
 use crate::resp::spliced::bulk_len;
 use crate::value::string::shared::SharedBytes;
 
-/// See the module comment.
+/// Queue that puts a connection's replies into the order of its commands.
 #[derive(Debug, Default)]
 pub struct Pipeline {
-    /// The number of the first slot in `places`.
+    /// The number of the first slot in `slots`.
     first: u32,
-    places: VecDeque<Place>,
+    slots: VecDeque<ReplySlot>,
     /// Small replies that wait for earlier ones. Some of the bytes may be sent already.
     early: Vec<u8>,
     /// Number of bytes in `early` that are not sent yet.
@@ -36,13 +36,13 @@ pub struct Pipeline {
 }
 
 /// The enum fits into the size of a `Vec`, as the other variants use the space of its pointer and length.
-const _: () = assert!(size_of::<Place>() == size_of::<Vec<u8>>());
+const _: () = assert!(size_of::<ReplySlot>() == size_of::<Vec<u8>>());
 
 #[derive(Debug)]
-enum Place {
+enum ReplySlot {
     Waiting {
         command: CommandId,
-        /// True if the client does not want the reply (CLIENT REPLY OFF).
+        /// True if the client has turned replies off (CLIENT REPLY OFF).
         muted: bool,
     },
     /// A range of `early`.
@@ -57,12 +57,12 @@ impl Pipeline {
     /// True if no command is unanswered. Then replies need not be stored.
     #[inline]
     pub fn is_idle(&self) -> bool {
-        self.places.is_empty()
+        self.slots.is_empty()
     }
 
     /// Number of commands that wait for their own reply or for an earlier one.
     pub fn depth(&self) -> usize {
-        self.places.len()
+        self.slots.len()
     }
 
     /// Number of bytes in replies and push messages that are held back.
@@ -108,22 +108,22 @@ impl Pipeline {
     /// The number of the slot that the next command gets.
     #[inline]
     pub fn next_place(&self) -> u32 {
-        self.first.wrapping_add(self.places.len() as u32)
+        self.first.wrapping_add(self.slots.len() as u32)
     }
 
     /// Assigns a slot to a command that is answered later.
     #[inline]
     pub fn wait(&mut self, command: CommandId, muted: bool) -> u32 {
         let place = self.next_place();
-        self.places.push_back(Place::Waiting { command, muted });
+        self.slots.push_back(ReplySlot::Waiting { command, muted });
         place
     }
 
     /// The command in a slot, unless it is answered.
     #[inline]
     pub fn command(&self, place: u32) -> Option<CommandId> {
-        match self.places.get(place.wrapping_sub(self.first) as usize) {
-            Some(Place::Waiting { command, .. }) => Some(*command),
+        match self.slots.get(place.wrapping_sub(self.first) as usize) {
+            Some(ReplySlot::Waiting { command, .. }) => Some(*command),
             _ => None,
         }
     }
@@ -135,31 +135,31 @@ impl Pipeline {
 
     /// Takes the reply of a command that was answered at once. It is sent after the replies of all earlier commands.
     pub fn answer_now(&mut self, reply: Cow<'_, [u8]>, out: &mut Outgoing) {
-        if self.places.is_empty() {
+        if self.slots.is_empty() {
             out.push(reply);
         } else {
             let here = self.keep(reply);
-            self.places.push_back(here);
+            self.slots.push_back(here);
         }
     }
 
     /// As [`Pipeline::answer_now`], for a bulk string that is not copied.
     pub fn answer_shared_now(&mut self, string: SharedBytes, out: &mut Outgoing) {
-        if self.places.is_empty() {
+        if self.slots.is_empty() {
             out.push_shared(string);
         } else {
             self.held += bulk_len(&string);
-            self.places.push_back(Place::Shared(string));
+            self.slots.push_back(ReplySlot::Shared(string));
         }
     }
 
     /// As [`Pipeline::answer`], for a bulk string that is not copied.
     pub fn answer_shared(&mut self, place: u32, string: SharedBytes, out: &mut Outgoing) {
         let index = place.wrapping_sub(self.first) as usize;
-        if let Some(Place::Waiting { muted: false, .. }) = self.places.get(index) {
+        if let Some(ReplySlot::Waiting { muted: false, .. }) = self.slots.get(index) {
             if index > 0 {
                 self.held += bulk_len(&string);
-                self.places[index] = Place::Shared(string);
+                self.slots[index] = ReplySlot::Shared(string);
                 return;
             }
             out.push_shared(string);
@@ -176,7 +176,7 @@ impl Pipeline {
             let first = self.first;
             let distance = |place: u32| place.wrapping_sub(first);
             debug_assert!(
-                distance(place) as usize <= self.places.len(),
+                distance(place) as usize <= self.slots.len(),
                 "a message leaves before a command that is under way, or the next one"
             );
             let behind = self.asides.iter().rev();
@@ -190,7 +190,7 @@ impl Pipeline {
     #[inline(always)]
     pub fn answer(&mut self, place: u32, reply: Cow<'_, [u8]>, out: &mut Outgoing) {
         let index = place.wrapping_sub(self.first) as usize;
-        let Some(Place::Waiting { muted, .. }) = self.places.get(index) else {
+        let Some(ReplySlot::Waiting { muted, .. }) = self.slots.get(index) else {
             debug_assert!(false, "a slot is answered once");
             return;
         };
@@ -200,24 +200,24 @@ impl Pipeline {
             reply
         };
         if index > 0 {
-            self.places[index] = self.keep(reply);
+            self.slots[index] = self.keep(reply);
             return;
         }
         out.push(reply);
         self.advance(out);
         loop {
-            match self.places.front_mut() {
-                Some(Place::Here { start, len }) => {
+            match self.slots.front_mut() {
+                Some(ReplySlot::Here { start, len }) => {
                     let (start, len) = (*start, *len);
                     out.extend_from_slice(&self.early[start..start + len]);
                     self.held -= len;
                     self.early_left -= len;
                 }
-                Some(Place::Large(reply)) => {
+                Some(ReplySlot::Large(reply)) => {
                     self.held -= reply.len();
                     out.push(Cow::Owned(std::mem::take(reply)));
                 }
-                Some(Place::Shared(string)) => {
+                Some(ReplySlot::Shared(string)) => {
                     self.held -= bulk_len(string);
                     out.push_shared(string.clone());
                 }
@@ -228,10 +228,10 @@ impl Pipeline {
     }
 
     #[inline(always)]
-    fn keep(&mut self, reply: Cow<'_, [u8]>) -> Place {
+    fn keep(&mut self, reply: Cow<'_, [u8]>) -> ReplySlot {
         self.held += reply.len();
         match reply {
-            Cow::Owned(own) if own.len() >= LARGE => Place::Large(own),
+            Cow::Owned(own) if own.len() >= LARGE => ReplySlot::Large(own),
             reply => {
                 if self.early_left == 0 {
                     self.early.clear();
@@ -239,7 +239,7 @@ impl Pipeline {
                 let start = self.early.len();
                 self.early.extend_from_slice(&reply);
                 self.early_left += reply.len();
-                Place::Here {
+                ReplySlot::Here {
                     start,
                     len: reply.len(),
                 }
@@ -250,9 +250,9 @@ impl Pipeline {
     /// Removes the first slot, whose reply is in `out`.
     #[inline(always)]
     fn advance(&mut self, out: &mut Outgoing) {
-        self.places.pop_front();
+        self.slots.pop_front();
         self.first = self.first.wrapping_add(1);
-        if !self.asides.is_empty() || self.places.is_empty() {
+        if !self.asides.is_empty() || self.slots.is_empty() {
             self.tidy(out);
         }
     }
@@ -265,7 +265,7 @@ impl Pipeline {
             self.held -= message.len();
             self.asides.pop_front();
         }
-        if self.places.is_empty() {
+        if self.slots.is_empty() {
             debug_assert!(self.asides.is_empty(), "messages leave with the replies");
             debug_assert_eq!((self.held, self.early_left), (0, 0), "nothing is held back");
             self.early.clear();
@@ -330,13 +330,13 @@ mod tests {
     fn large_replies_are_moved_not_copied() {
         let (mut pipeline, mut out) = (Pipeline::default(), Outgoing::default());
         let get = CommandId::for_tests(1);
-        let places: Vec<u32> = (0..3).map(|_| pipeline.wait(get, false)).collect();
+        let slots: Vec<u32> = (0..3).map(|_| pipeline.wait(get, false)).collect();
         let large = vec![b'x'; LARGE];
         let at = large.as_ptr();
-        pipeline.answer(places[1], large.into(), &mut out);
-        pipeline.answer(places[2], b"2".into(), &mut out);
+        pipeline.answer(slots[1], large.into(), &mut out);
+        pipeline.answer(slots[2], b"2".into(), &mut out);
         assert_eq!(pipeline.held(), LARGE + 1);
-        pipeline.answer(places[0], b"0".into(), &mut out);
+        pipeline.answer(slots[0], b"0".into(), &mut out);
         assert_eq!((pipeline.held(), out.tail.as_slice()), (0, b"2".as_slice()));
         let moved = out.take_full().remove(1).into_buffer();
         assert_eq!(moved.as_ptr(), at);

@@ -77,7 +77,7 @@ pub fn plan(
             }
         }
         Run::Blocking(waits) => {
-            (waits.patience)(args)?;
+            (waits.timeout)(args)?;
             Ok(steps(command, args, placement, here))
         }
         Run::Walk(walk) => Ok(Plan::One(cursor_owner(args.get(walk.cursor), placement))),

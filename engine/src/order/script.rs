@@ -50,7 +50,7 @@ pub enum ScriptResult {
     NeedsAllLocks,
     /// It has run for long and pauses; [`ScriptRunner::go_on`] continues it.
     Pauses,
-    /// It wanted to pause on a lender. It was stopped, and has to run again on its shard's own thread.
+    /// It had to pause on a lender. It was stopped, and has to run again on its shard's own thread.
     NeedsOwnThread,
 }
 

@@ -10,7 +10,7 @@ use crate::command::args::{Args, OwnedArgs};
 use crate::command::execute::{Attempt, Positions, attempt, key_positions};
 use crate::command::spec::{Command, Run};
 use crate::command::table::{CommandId, table};
-use crate::command::waits::{Manner, Waits};
+use crate::command::waits::{BlockingKind, Waits};
 use crate::keyspace::key::Key;
 use crate::shard::DbIndex;
 use crate::shard::context::{Caller, ShardContext};
@@ -59,7 +59,7 @@ pub(super) fn waits_of(command: CommandId) -> Option<&'static Waits> {
 /// The indices of the keys on which a command blocks.
 pub(super) fn waited_keys(command: &Command, waits: &Waits, args: &Args<'_>) -> Positions {
     let mut keys = key_positions(command.keys, args);
-    if waits.manner == Manner::Move {
+    if waits.kind == BlockingKind::Move {
         keys.truncate(1);
     }
     keys
@@ -122,14 +122,14 @@ impl Participant {
         self.shard.waiting.add(Waiter {
             id: asker.id,
             command: asker.command,
-            manner: waits.manner,
+            kind: waits.kind,
             ready: waits.ready,
             db: asker.db,
             caller: asker.caller,
             args: words,
             keys: keys.into_vec(),
             is_local,
-            is_told: false,
+            is_notified: false,
             reserved: Vec::new(),
             turn: Turn::Ahead,
             is_barred: false,
@@ -147,13 +147,13 @@ impl Participant {
             !waiter.reserved.is_empty(),
             "a client is served with a reserved key"
         );
-        waiter.is_told = false;
+        waiter.is_notified = false;
         let reserved = std::mem::take(&mut waiter.reserved);
         self.attempt_at_reserved(id, &reserved, now, out);
         self.look_again(id, !out.is_empty());
         self.end(reserved.iter().map(|reservation| reservation.holder), now);
         // The client that pushed the elements has its reply already, and no other client could see the reserved key.
-        self.told.clear();
+        self.notified.clear();
     }
 
     /// Runs a client's command on the first of its reserved keys that still has an element. The log position is that of
@@ -180,7 +180,7 @@ impl Participant {
     /// The home core ran the client's command again and found nothing. Serves the clients that are queued after it.
     pub(super) fn missed(&mut self, id: WaiterId, now: UnixMillis) {
         if let Some(waiter) = self.shard.waiting.get_mut(id) {
-            waiter.is_told = false;
+            waiter.is_notified = false;
             self.look_again(id, false);
         }
         self.serve_touched(now);
@@ -204,10 +204,10 @@ impl Participant {
     /// Makes the replies that wait for the client `id` wait for the clients that were notified since, too. With
     /// `is_settled` they no longer wait for `id` itself.
     fn hold_on(&mut self, id: WaiterId, is_settled: bool) {
-        let told = std::mem::take(&mut self.told);
+        let notified = std::mem::take(&mut self.notified);
         for held in self.held.iter_mut().filter(|held| held.until.contains(&id)) {
             held.until.retain(|other| *other != id || !is_settled);
-            held.until.extend(&told);
+            held.until.extend(&notified);
         }
         let ready = self.held.extract_if(.., |held| held.until.is_empty());
         self.late.extend(ready.map(|held| (held.to, held.block)));
@@ -225,7 +225,7 @@ impl Participant {
         let Some(waiter) = waiter else {
             return false;
         };
-        if waiter.is_told {
+        if waiter.is_notified {
             self.shard.waiting.touch_keys_of(&waiter);
         }
         self.end(
@@ -268,11 +268,11 @@ impl Participant {
             let Some(waiter) = self.shard.waiting.get(id) else {
                 return Look::Done;
             };
-            let manner = waiter.manner;
-            if !waiter.is_local && manner.takes() {
-                self.tell(id, key, manner, &name.key);
+            let kind = waiter.kind;
+            if !waiter.is_local && kind.takes() {
+                self.notify_home(id, key, kind, &name.key);
                 return Look::Done;
-            } else if !manner.needs_one_key() && self.needs_held_key(id, None) {
+            } else if !kind.needs_one_key() && self.needs_held_key(id, None) {
                 return Look::Later;
             } else {
                 self.set_position_after(self.service_position(self.lock_key(&name.key)));
@@ -357,22 +357,22 @@ impl Participant {
 
     /// Reports to the client's home core that a key is ready. If the client needs only one key, this key is reserved
     /// for it.
-    fn tell(&mut self, id: WaiterId, key: usize, manner: Manner, name: &[u8]) {
+    fn notify_home(&mut self, id: WaiterId, key: usize, kind: BlockingKind, name: &[u8]) {
         let holder = Holder(self.next_passing);
         let lock = self.lock_key(name);
         let place = self.service_position(lock);
         let Some(waiter) = self.shard.waiting.get_mut(id) else {
             return;
         };
-        if manner.needs_one_key() {
+        if kind.needs_one_key() {
             waiter.reserved.push(Reservation { key, holder });
             self.next_passing += 1;
             self.locks.reserve(holder, lock, place);
         }
-        if waiter.is_distant() && !self.told.contains(&id) {
-            self.told.push(id);
+        if waiter.is_distant() && !self.notified.contains(&id) {
+            self.notified.push(id);
         }
-        if !std::mem::replace(&mut waiter.is_told, true) {
+        if !std::mem::replace(&mut waiter.is_notified, true) {
             let here = self.shard.owned_slots().me();
             let block = Block::of_answer(OpKind::Ready(here), ReplyTo::Waiter(id), Vec::new(), 0);
             self.late.push((id.home(), block));
@@ -389,7 +389,7 @@ impl Participant {
         let Some(waiter) = self.shard.waiting.get(id) else {
             return;
         };
-        let (command, needs_one_key) = (waiter.command, waiter.manner.needs_one_key());
+        let (command, needs_one_key) = (waiter.command, waiter.kind.needs_one_key());
         let args = waiter.args.as_args();
         let open: Vec<usize> = key_positions(table().row(command).keys, &args)
             .into_iter()
@@ -463,7 +463,7 @@ impl Participant {
         let mut next = Candidates::default();
         holders.for_each(|holder| self.locks.withdraw(holder, &mut next));
         self.serve_touched(now);
-        let told = std::mem::take(&mut self.told);
+        let notified = std::mem::take(&mut self.notified);
         let mut granted = Vec::new();
         self.locks.grant_among(next, &mut granted);
         let mut at = 0;
@@ -476,12 +476,12 @@ impl Participant {
                 self.serve_touched(now);
                 self.locks.grant_among(next, &mut granted);
             }
-            match std::mem::take(&mut self.told) {
-                told if told.is_empty() => self.late.push((from, block)),
-                told => self.hold(from, block, told),
+            match std::mem::take(&mut self.notified) {
+                notified if notified.is_empty() => self.late.push((from, block)),
+                notified => self.hold(from, block, notified),
             }
         }
-        self.told = told;
+        self.notified = notified;
     }
 
     /// The lock of a key. It is the same in all databases, so MOVE and COPY need no special treatment.

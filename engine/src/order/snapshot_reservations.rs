@@ -95,7 +95,7 @@ impl Participant {
         self.next_passing += 1;
         self.locks.reserve(holder, lock, self.message_position());
         let key_in_table = Key::new(key, self.shard.seed());
-        self.shard.database_mut(db).want_walked(key_in_table);
+        self.shard.database_mut(db).prioritize_in_walk(key_in_table);
         let key = key.into();
         self.snapshot_reservations
             .push(SnapshotReservation { db, key, holder });

@@ -10,7 +10,7 @@ use crate::command::args::{Args, OwnedArgs};
 use crate::command::execute::execute_in;
 use crate::command::spec::{Command, Run};
 use crate::command::table::{CommandId, table};
-use crate::command::timeout::Patience;
+use crate::command::timeout::Timeout;
 use crate::key::slot::Slot;
 use crate::resp::reply::{Protocol, ReplyWriter};
 use crate::shard::context::ShardContext;
@@ -95,7 +95,7 @@ impl Core {
             Ok(plan) => plan,
             Err(error) => return answer_error(&error, out),
         };
-        if matches!(row.run, Run::Blocking(_)) && patience(row, args) != Patience::None {
+        if matches!(row.run, Run::Blocking(_)) && timeout(row, args) != Timeout::None {
             return self.submit_blocking(request, command, args, plan, out);
         }
         match plan {
@@ -179,9 +179,9 @@ impl Core {
 }
 
 /// The maximum time for which a command blocks. The plan has checked the timeout argument already.
-fn patience(row: &Command, args: &Args<'_>) -> Patience {
+fn timeout(row: &Command, args: &Args<'_>) -> Timeout {
     match row.run {
-        Run::Blocking(waits) => (waits.patience)(args).unwrap_or(Patience::None),
-        _ => Patience::None,
+        Run::Blocking(waits) => (waits.timeout)(args).unwrap_or(Timeout::None),
+        _ => Timeout::None,
     }
 }

@@ -263,7 +263,7 @@ pub(super) enum Stage {
     Settling,
 }
 
-/// See the module comment.
+/// The coordinator's state of work that takes several shards or hops.
 pub(super) struct Transaction {
     pub id: TransactionId,
     pub client: Client,

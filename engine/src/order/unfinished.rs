@@ -1,4 +1,4 @@
-//! Tells whether the commands that were under way on a core at some moment have ended.
+//! Determines whether the commands that were under way on a core at some moment have ended.
 
 use super::core::Core;
 

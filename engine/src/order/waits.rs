@@ -46,7 +46,7 @@ use super::stamp::ShardId;
 use super::transaction::{Outcome, Transaction, Unit};
 use crate::command::args::{Args, OwnedArgs};
 use crate::command::table::{CommandId, table};
-use crate::command::waits::Manner;
+use crate::command::waits::BlockingKind;
 use crate::resp::elements::integer;
 use crate::resp::reply::ReplyWriter;
 use crate::shard::DbIndex;
@@ -80,15 +80,15 @@ enum State {
     Announced(usize),
     /// It is in the queues of its keys.
     Waiting,
-    /// This shard was told to serve it.
+    /// This shard was asked to serve it.
     Serving(ShardId),
     /// It is running again.
     Running,
-    /// Its only shard was told to remove it, but may have served it before.
+    /// Its only shard was asked to remove it, but may have served it before.
     Leaving(UnblockReason),
 }
 
-/// See the module comment.
+/// State of a blocking command on its home core.
 pub(super) struct Wait {
     command: CommandId,
     client: Client,
@@ -174,9 +174,9 @@ impl Core {
             unreachable!("only blocking commands are submitted here")
         };
         let row = table().row(command);
-        let plan = match waits.manner {
+        let plan = match waits.kind {
             // The command may unblock another one that needs a key of another shard.
-            Manner::Move if self.is_linked(row, args) => {
+            BlockingKind::Move if self.is_linked(row, args) => {
                 Plan::Steps(placed_keys(row, args, self.placement()))
             }
             _ => plan,
@@ -266,7 +266,7 @@ impl Core {
             State::Waiting if wait.is_local || wait.is_linked => {
                 wait.state = State::Leaving(why);
                 let shards = wait.shards.clone();
-                self.tell_waiter(&shards, leave_of(id), ReplyTo::Waiter(id));
+                self.send_to_shards(&shards, leave_of(id), ReplyTo::Waiter(id));
             }
             State::Waiting => self.let_go(id, why),
             // A disconnected client needs no reply, whatever the earlier reason.
@@ -289,14 +289,14 @@ impl Core {
         // Shards do not know a client whose command still looks at its keys.
         let is_known = !matches!(wait.state, State::Asked | State::Announced(_));
         if was_barred != is_barred && is_known {
-            self.tell_barred(id);
+            self.report_barred(id);
         }
     }
 
-    fn tell_barred(&mut self, waiter: WaiterId) {
+    fn report_barred(&mut self, waiter: WaiterId) {
         if let Some(wait) = self.waits.get(&waiter) {
             let (shards, is_barred) = (wait.shards.clone(), wait.is_barred);
-            self.tell_waiter(&shards, OpKind::Bar { waiter, is_barred }, ReplyTo::Nobody);
+            self.send_to_shards(&shards, OpKind::Bar { waiter, is_barred }, ReplyTo::Nobody);
         }
     }
 
@@ -335,18 +335,18 @@ impl Core {
             (OpKind::TryBlocking { .. }, _) if !reply.is_empty() => {
                 if !wait.is_local {
                     let shards = wait.shards.clone();
-                    self.tell_waiter(&shards, leave_of(id), ReplyTo::Nobody);
+                    self.send_to_shards(&shards, leave_of(id), ReplyTo::Nobody);
                 }
                 self.served(id, reply.to_vec());
             }
             (OpKind::TryBlocking { .. }, State::Asked) => self.waits_on(id),
-            (OpKind::Link { .. } | OpKind::LinkBarrier(_), State::Announced(unheard))
-                if unheard > 0 =>
+            (OpKind::Link { .. } | OpKind::LinkBarrier(_), State::Announced(unanswered))
+                if unanswered > 0 =>
             {
-                wait.state = State::Announced(unheard - 1);
-                if unheard == 1 {
+                wait.state = State::Announced(unanswered - 1);
+                if unanswered == 1 {
                     let me = self.me();
-                    self.tell_waiter(&[me], OpKind::LinkBarrier(id), ReplyTo::Waiter(id));
+                    self.send_to_shards(&[me], OpKind::LinkBarrier(id), ReplyTo::Waiter(id));
                 }
             }
             (OpKind::LinkBarrier(_), State::Announced(_)) => match wait.leaves {
@@ -366,7 +366,7 @@ impl Core {
                     .copied()
                     .filter(|other| *other != shard)
                     .collect();
-                self.tell_waiter(&others, leave_of(id), ReplyTo::Nobody);
+                self.send_to_shards(&others, leave_of(id), ReplyTo::Nobody);
                 self.served(id, reply.to_vec());
             }
             (OpKind::Leave { .. }, State::Leaving(why)) if integer(reply) == Some(1) => {
@@ -409,7 +409,7 @@ impl Core {
                         waiter: id,
                         is_settled: !transaction.settles,
                     };
-                    self.tell_waiter(&shards, leave, ReplyTo::Nobody);
+                    self.send_to_shards(&shards, leave, ReplyTo::Nobody);
                     if transaction.settles {
                         transaction.held_at = shards;
                     }
@@ -423,7 +423,7 @@ impl Core {
                 }
                 wait.args = words;
                 let moves =
-                    waits_of(wait.command).is_some_and(|waits| waits.manner == Manner::Move);
+                    waits_of(wait.command).is_some_and(|waits| waits.kind == BlockingKind::Move);
                 if moves && !wait.is_linked {
                     self.announce(id);
                 } else {
@@ -447,7 +447,7 @@ impl Core {
         if wait.leaves.is_none() {
             // Shards that are still ready will report that again.
             wait.ready.clear();
-            self.tell_waiter(shards, OpKind::StillBlocked(id), ReplyTo::Nobody);
+            self.send_to_shards(shards, OpKind::StillBlocked(id), ReplyTo::Nobody);
         }
         self.waits_on(id);
     }
@@ -473,7 +473,7 @@ impl Core {
         };
         let is_new = std::mem::replace(&mut wait.state, State::Waiting) == State::Asked;
         if is_new && wait.is_barred {
-            self.tell_barred(id);
+            self.report_barred(id);
         }
         let Some(wait) = self.waits.get_mut(&id) else {
             return;
@@ -490,10 +490,10 @@ impl Core {
         let Some(wait) = self.waits.get_mut(&id) else {
             return;
         };
-        let one_key = waits_of(wait.command).is_some_and(|waits| waits.manner.needs_one_key());
+        let one_key = waits_of(wait.command).is_some_and(|waits| waits.kind.needs_one_key());
         if one_key {
             wait.state = State::Serving(shard);
-            return self.tell_waiter(&[shard], OpKind::Serve(id), ReplyTo::Waiter(id));
+            return self.send_to_shards(&[shard], OpKind::Serve(id), ReplyTo::Waiter(id));
         }
         if wait.is_barred {
             wait.is_refused = true;
@@ -528,7 +528,7 @@ impl Core {
     fn unlink(&mut self, id: WaiterId, wait: &Wait) {
         if wait.is_linked {
             let shards: Vec<ShardId> = ShardId::first(self.placement().shards()).collect();
-            self.tell_waiter(&shards, OpKind::Unlink(id), ReplyTo::Nobody);
+            self.send_to_shards(&shards, OpKind::Unlink(id), ReplyTo::Nobody);
         }
     }
 
@@ -548,11 +548,11 @@ impl Core {
     /// answers are needed.
     fn let_go(&mut self, id: WaiterId, why: UnblockReason) {
         let shards = self.waits.get(&id).map(|wait| wait.shards.clone());
-        self.tell_waiter(&shards.unwrap_or_default(), leave_of(id), ReplyTo::Nobody);
+        self.send_to_shards(&shards.unwrap_or_default(), leave_of(id), ReplyTo::Nobody);
         self.conclude(id, why);
     }
 
-    pub(super) fn tell_waiter(&mut self, shards: &[ShardId], kind: OpKind, reply_to: ReplyTo) {
+    pub(super) fn send_to_shards(&mut self, shards: &[ShardId], kind: OpKind, reply_to: ReplyTo) {
         self.requests.begin();
         for shard in shards {
             let words = std::iter::empty();

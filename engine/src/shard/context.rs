@@ -20,7 +20,7 @@ use crate::command::error::CommandError;
 use crate::effect::event::Event;
 use crate::effect::log_form::ShardLog;
 use crate::keyspace::database::{Database, Look};
-use crate::keyspace::entry::{Entry, EntryMut, Place};
+use crate::keyspace::entry::{Entry, EntryHandle, EntryMut};
 use crate::keyspace::key::{HashSeed, Key};
 use crate::limits::Limits;
 use crate::random::Random;
@@ -40,7 +40,7 @@ pub enum Ttl {
     At(UnixMillis),
 }
 
-/// See the module comment.
+/// A handler's access to one database, at one moment, for one client.
 pub struct ShardContext<'a> {
     shard: &'a mut Shard,
     db: DbIndex,
@@ -198,8 +198,8 @@ impl<'a> ShardContext<'a> {
     /// Prefetches the memory of up to 16 keys that will be read next.
     pub fn prefetch<'k>(&self, keys: impl Iterator<Item = &'k [u8]>) {
         let mut next = [None; 16];
-        for (place, key) in next.iter_mut().zip(keys) {
-            *place = Some((self.db, self.key(key)));
+        for (item, key) in next.iter_mut().zip(keys) {
+            *item = Some((self.db, self.key(key)));
         }
         self.shard.prefetch(next.iter().flatten().copied());
     }
@@ -439,7 +439,7 @@ impl<'a> ShardContext<'a> {
     /// Finds a key that is about to change, with one table lookup. Deletes an expired key, and updates the access bits
     /// of others.
     #[inline]
-    fn place_of(&mut self, key: Key<'_>) -> Option<Place> {
+    fn handle_of(&mut self, key: Key<'_>) -> Option<EntryHandle> {
         let Shard {
             databases,
             limits,
@@ -454,7 +454,7 @@ impl<'a> ShardContext<'a> {
         if entry.entry().has_due_fields(self.due_by) {
             self.outlives_fields(key);
             let database = self.shard.database_mut(self.db);
-            return database.get_mut(key).map(EntryMut::place);
+            return database.get_mut(key).map(EntryMut::handle);
         }
         if !self.caller.no_touch {
             let (old, new) = (
@@ -465,7 +465,7 @@ impl<'a> ShardContext<'a> {
                 entry.set_access(new);
             }
         }
-        Some(entry.place())
+        Some(entry.handle())
     }
 
     #[inline]
@@ -473,11 +473,11 @@ impl<'a> ShardContext<'a> {
         &mut self,
         key: Key<'_>,
     ) -> Result<Option<NonNull<T>>, CommandError> {
-        let Some(place) = self.place_of(key) else {
+        let Some(handle) = self.handle_of(key) else {
             return Ok(None);
         };
         // SAFETY: the place was taken just now, and the shard is borrowed exclusively.
-        let entry = unsafe { place.entry_mut() };
+        let entry = unsafe { handle.entry_mut() };
         let value = entry.into_value_mut().and_then(T::of_mut);
         value
             .map(|value| Some(NonNull::from(value)))
@@ -490,13 +490,13 @@ impl<'a> ShardContext<'a> {
         key: &'s [u8],
     ) -> Result<Option<StringGuard<'s>>, CommandError> {
         let key = self.key(key);
-        let Some(place) = self.place_of(key) else {
+        let Some(handle) = self.handle_of(key) else {
             // The handler may create the string next.
             self.shard.keep_whole(self.db, key);
             return Ok(None);
         };
         // SAFETY: the place was taken just now, and the shard is borrowed exclusively for the lifetime of the guard.
-        let string = unsafe { StringGuard::new(self.shard, self.db, key, place) };
+        let string = unsafe { StringGuard::new(self.shard, self.db, key, handle) };
         string.map(Some).ok_or(CommandError::WRONG_TYPE)
     }
 

@@ -102,7 +102,7 @@ impl Shard {
             let Some(key) = take(self) else { break };
             let at = Key::new(&key, self.seed);
             if self.is_kept_for_walk(db, at) {
-                self.database_mut(db).want_walked(at);
+                self.database_mut(db).prioritize_in_walk(at);
                 kept.push(key);
             } else if is_free(&key) {
                 gone += expire(self, at, most - gone);

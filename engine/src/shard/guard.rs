@@ -21,7 +21,7 @@ use crate::time::UnixMillis;
 use crate::value::collection::Collection;
 use data::limits::Limits;
 
-/// Tells if a key still exists after a change.
+/// Indicates whether a key still exists after a change.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Survival {
     /// The key still exists.

@@ -213,7 +213,7 @@ impl Shard {
     /// the change, and sends the notification.
     #[inline]
     pub(crate) fn commit(&mut self, db: DbIndex, key: Key<'_>, event: Event) {
-        self.commit_unheard(db, key);
+        self.commit_without_event(db, key);
         self.notify(db, key, event);
     }
 
@@ -238,7 +238,7 @@ impl Shard {
 
     /// As [`Shard::commit`], without a notification.
     #[inline]
-    pub(crate) fn commit_unheard(&mut self, db: DbIndex, key: Key<'_>) {
+    pub(crate) fn commit_without_event(&mut self, db: DbIndex, key: Key<'_>) {
         debug_assert!(
             self.owned_slots.holds(key.bytes()),
             "a shard changes keys of its own"
@@ -270,7 +270,7 @@ impl Shard {
     /// one here.
     #[inline]
     pub(crate) fn notify(&mut self, db: DbIndex, key: Key<'_>, event: Event) {
-        if self.limits.notify.wants(event.class) {
+        if self.limits.notify.contains(event.class) {
             let key = key.bytes().into();
             self.notices.push(Notice { db, key, event });
         }

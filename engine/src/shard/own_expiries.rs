@@ -10,7 +10,7 @@ use crate::keyspace::DbIndex;
 use crate::keyspace::key::Key;
 use crate::time::UnixMillis;
 
-/// See the module comment.
+/// Keys that a replica expires by itself.
 #[derive(Debug, Default)]
 pub struct OwnExpiries {
     is_kept: bool,

@@ -6,7 +6,7 @@
 use super::undo_record::Former;
 use super::{DbIndex, Shard};
 use crate::effect::event::Event;
-use crate::keyspace::entry::{Entry, EntryMut, Place};
+use crate::keyspace::entry::{Entry, EntryHandle, EntryMut};
 use crate::keyspace::key::Key;
 use crate::value::string::StringRef;
 use crate::value::{NewValue, ValueRef};
@@ -21,7 +21,7 @@ pub struct StringGuard<'s> {
     db: DbIndex,
     key: Key<'s>,
     /// Invariant: the location of the string in `shard`, which is borrowed. No key is added or removed before its last use.
-    place: Place,
+    handle: EntryHandle,
     changed: bool,
 }
 
@@ -29,32 +29,32 @@ impl<'s> StringGuard<'s> {
     /// Returns `None` if the value is no string.
     ///
     /// # Safety
-    /// `place` is that of `key` in `db` of `shard`, and no key has come or gone since it was taken.
+    /// `handle` is that of `key` in `db` of `shard`, and no key has come or gone since it was taken.
     pub(super) unsafe fn new(
         shard: &'s mut Shard,
         db: DbIndex,
         key: Key<'s>,
-        place: Place,
+        handle: EntryHandle,
     ) -> Option<Self> {
         let guard = StringGuard {
             shard,
             db,
             key,
-            place,
+            handle,
             changed: false,
         };
         matches!(guard.entry().value(), ValueRef::String(_)).then_some(guard)
     }
 
     fn entry(&self) -> Entry<'_> {
-        // SAFETY: see the invariant of `place`; `self` is borrowed, and the entry is only read.
-        unsafe { self.place.entry() }
+        // SAFETY: see the invariant of `handle`; `self` is borrowed, and the entry is only read.
+        unsafe { self.handle.entry() }
     }
 
     fn entry_mut(&mut self) -> EntryMut<'_> {
         self.changed = true;
-        // SAFETY: see the invariant of `place`; `self` is borrowed exclusively.
-        unsafe { self.place.entry_mut() }
+        // SAFETY: see the invariant of `handle`; `self` is borrowed exclusively.
+        unsafe { self.handle.entry_mut() }
     }
 
     /// The string.
@@ -86,8 +86,8 @@ impl<'s> StringGuard<'s> {
         if len <= SHORT || some.len() == len {
             return self.shard.keep_whole(db, key);
         }
-        // SAFETY: see the invariant of `place`. The record is not part of the keyspace.
-        let value = unsafe { self.place.entry() }.value();
+        // SAFETY: see the invariant of `handle`. The record is not part of the keyspace.
+        let value = unsafe { self.handle.entry() }.value();
         if let (Some(record), ValueRef::String(string)) = (self.shard.record_for(db, key), value) {
             let at = some.start;
             let old = string.with_bytes(|bytes| record.store(&bytes[some]));
@@ -100,7 +100,7 @@ impl<'s> StringGuard<'s> {
     pub fn commit_int(mut self, number: i64, event: Event) {
         self.shard.keep_whole(self.db, self.key);
         if !self.entry_mut().overwrite_int(number) {
-            // A running snapshot may still need the old text, so it is overwritten as by SET. `place` is not used again.
+            // A running snapshot may still need the old text, so it is overwritten as by SET. `handle` is not used again.
             let (value, access) = (NewValue::Int(number), self.entry().access());
             let database = self.shard.database_mut(self.db);
             database.put_with(self.key, value, |expiry| expiry, |_| access);
@@ -114,9 +114,9 @@ impl<'s> StringGuard<'s> {
     }
 
     /// Records the write without a notification.
-    pub fn commit_unheard(mut self) {
+    pub fn commit_without_event(mut self) {
         self.changed = false;
-        self.shard.commit_unheard(self.db, self.key);
+        self.shard.commit_without_event(self.db, self.key);
     }
 
     /// Counts the change as one of `elements` elements instead of one.

@@ -41,7 +41,7 @@ struct Prefix {
     listeners: usize,
 }
 
-/// See the module comment.
+/// Tracked keys and prefixes of a shard, with unsent invalidations.
 #[derive(Default)]
 pub struct TrackTable {
     /// The readers of each key, sorted and never empty.
@@ -109,10 +109,10 @@ impl TrackTable {
     fn invalidate(&mut self, key: &[u8]) {
         let writer = self.writer;
         if let Some((key, readers)) = self.readers.remove_entry(key) {
-            self.tell(key, readers, writer);
+            self.queue_invalidation(key, readers, writer);
         }
-        let is_heard = |prefix: &Prefix| key.starts_with(&prefix.bytes);
-        if self.prefixes.iter().any(is_heard) {
+        let is_match = |prefix: &Prefix| key.starts_with(&prefix.bytes);
+        if self.prefixes.iter().any(is_match) {
             // With NOLOOP a client gets no invalidations for its own changes, but still those for changes that others
             // made to the same key.
             self.broadcast
@@ -122,7 +122,7 @@ impl TrackTable {
         }
     }
 
-    fn tell(&mut self, key: Box<[u8]>, readers: Vec<Origin>, writer: Option<Origin>) {
+    fn queue_invalidation(&mut self, key: Box<[u8]>, readers: Vec<Origin>, writer: Option<Origin>) {
         debug_assert!(!readers.is_empty(), "a tracked key has readers");
         debug_assert!(readers.len() <= self.items);
         self.items -= readers.len();
@@ -146,7 +146,7 @@ impl TrackTable {
     pub fn forget_some(&mut self, most: usize) {
         let some: Vec<_> = self.readers.extract_if(|_, _| true).take(most).collect();
         for (key, readers) in some {
-            self.tell(key, readers, None);
+            self.queue_invalidation(key, readers, None);
         }
         debug_assert_eq!(self.items == 0, self.readers.is_empty());
     }
@@ -214,7 +214,7 @@ mod tests {
         driver::run_for(shard, caller, line);
     }
 
-    fn told(shard: &mut Shard) -> Vec<(String, Vec<u64>, Option<u64>)> {
+    fn invalidations(shard: &mut Shard) -> Vec<(String, Vec<u64>, Option<u64>)> {
         let name = |key: &[u8]| String::from_utf8_lossy(key).into_owned();
         let invalid = shard.tracking.take_invalid().into_iter();
         let shown = invalid.map(|invalid| match invalid {
@@ -241,10 +241,17 @@ mod tests {
         assert_eq!((shard.tracking.keys(), shard.tracking.items()), (2, 3));
         run_for(&mut shard, 9, "SET k 1");
         run_for(&mut shard, 9, "SET k 2");
-        assert_eq!(told(&mut shard), [("k".into(), vec![1, 2], Some(9))]);
+        assert_eq!(
+            invalidations(&mut shard),
+            [("k".into(), vec![1, 2], Some(9))]
+        );
         assert_eq!((shard.tracking.keys(), shard.tracking.items()), (1, 1));
         run_for(&mut shard, 1, "SET k 2");
-        assert_eq!(told(&mut shard), [], "a write does not track the key");
+        assert_eq!(
+            invalidations(&mut shard),
+            [],
+            "a write does not track the key"
+        );
     }
 
     #[test]
@@ -254,10 +261,13 @@ mod tests {
         run_for(&mut shard, 1, "GET k");
         let later = crate::time::UnixMillis(NOW.0 + 10);
         assert_eq!(shard.expire_some(later, 10), 1);
-        assert_eq!(told(&mut shard), [("k".into(), vec![1], None)]);
+        assert_eq!(invalidations(&mut shard), [("k".into(), vec![1], None)]);
         run_for(&mut shard, 1, "MGET a b c");
         shard.tracking.forget_some(2);
-        assert_eq!((told(&mut shard).len(), shard.tracking.keys()), (2, 1));
+        assert_eq!(
+            (invalidations(&mut shard).len(), shard.tracking.keys()),
+            (2, 1)
+        );
     }
 
     #[test]
@@ -279,9 +289,9 @@ mod tests {
         run_for(&mut shard, 1, "SET b:1 x");
         run_for(&mut shard, 1, "SET a:2 x");
         run_for(&mut shard, 2, "SET a:2 x");
-        let heard: Vec<_> = shard.tracking.take_broadcast().into_iter().collect();
+        let broadcast: Vec<_> = shard.tracking.take_broadcast().into_iter().collect();
         assert_eq!(
-            heard,
+            broadcast,
             [
                 (b"a:1".as_slice().into(), Some(client(1))),
                 (b"a:2".as_slice().into(), None)

@@ -20,8 +20,8 @@ use hashbrown::{Equivalent, HashMap};
 
 use super::caller::Caller;
 use crate::command::args::{Args, OwnedArgs};
+use crate::command::blocking_kind::BlockingKind;
 use crate::command::id::CommandId;
-use crate::command::manner::Manner;
 use crate::key::placement::ShardId;
 use crate::keyspace::DbIndex;
 use crate::order::lock_table::Holder;
@@ -47,7 +47,7 @@ pub struct Reservation {
     pub holder: Holder,
 }
 
-/// Tells if a transaction is serving a blocked client under its own locks.
+/// Indicates whether a transaction is serving a blocked client under its own locks.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Turn {
     /// No transaction does.
@@ -66,7 +66,7 @@ pub struct Waiter {
     /// The command.
     pub command: CommandId,
     /// Kind of blocking command.
-    pub manner: Manner,
+    pub kind: BlockingKind,
     /// Decides if a key can serve the command, see [`Waits::ready`](crate::command::waits::Waits::ready).
     pub ready: fn(&Args<'_>, usize, Option<ValueRef<'_>>) -> bool,
     /// Its database.
@@ -79,8 +79,8 @@ pub struct Waiter {
     pub keys: Vec<usize>,
     /// True if all its keys are on this shard, which can serve it without asking the home core.
     pub is_local: bool,
-    /// True if the home core was told that a key is ready, and has not decided yet.
-    pub is_told: bool,
+    /// True if the home core was notified that a key is ready, and has not decided yet.
+    pub is_notified: bool,
     /// Keys that are reserved for it.
     pub reserved: Vec<Reservation>,
     /// Progress of a transaction that serves it.
@@ -92,7 +92,7 @@ pub struct Waiter {
 impl Waiter {
     /// True if it changes keys of several shards when it is served.
     pub fn is_distant(&self) -> bool {
-        !self.is_local && self.manner.is_distant()
+        !self.is_local && self.kind.is_distant()
     }
 
     /// The keys on which it is blocked here.
@@ -139,10 +139,10 @@ struct Queue {
     waiters: BTreeMap<Arrival, WaiterId>,
     is_touched: bool,
     /// Number of waiters that have to be served even if the key is missing, because they report an error.
-    minding: usize,
+    woken_by_deletion: usize,
 }
 
-/// See the module comment.
+/// Clients that are blocked on keys of this shard, queued by key.
 #[derive(Default)]
 pub struct WaitTable {
     queues: Map<KeyName, Queue>,
@@ -175,8 +175,11 @@ impl WaitTable {
     /// Number of keys with blocked clients, and of those among them where a client has to be served if the key is
     /// missing.
     pub fn keys(&self) -> (usize, usize) {
-        let minded = self.queues.values().filter(|queue| queue.minding > 0);
-        (self.queues.len(), minded.count())
+        let woken = self
+            .queues
+            .values()
+            .filter(|queue| queue.woken_by_deletion > 0);
+        (self.queues.len(), woken.count())
     }
 
     /// Number of blocked clients.
@@ -237,7 +240,7 @@ impl WaitTable {
             let queue = self.queues.entry(name).or_default();
             let twice = queue.waiters.insert(arrival, waiter.id);
             debug_assert!(twice.is_none(), "keys are listed without duplicates");
-            queue.minding += usize::from(waiter.manner.minds_missing());
+            queue.woken_by_deletion += usize::from(waiter.kind.wakes_on_deletion());
         }
         self.distant += usize::from(waiter.is_distant());
         let twice = self.waiters.insert(waiter.id, (arrival, waiter));
@@ -255,9 +258,9 @@ impl WaitTable {
             };
             let was_there = queue.waiters.remove(&arrival).is_some();
             debug_assert!(was_there, "a blocked client is in the queues of its keys");
-            queue.minding -= usize::from(waiter.manner.minds_missing());
+            queue.woken_by_deletion -= usize::from(waiter.kind.wakes_on_deletion());
             if queue.waiters.is_empty() {
-                debug_assert_eq!(queue.minding, 0, "the queue is empty");
+                debug_assert_eq!(queue.woken_by_deletion, 0, "the queue is empty");
                 self.queues.remove(&name);
             }
         }
@@ -276,7 +279,7 @@ impl WaitTable {
     /// waiter that must be served when the key is missing.
     pub fn next_at(&self, name: &KeyName, from: u64, if_missing: bool) -> Option<(u64, WaiterId)> {
         let queue = self.queues.get(name)?;
-        if if_missing && queue.minding == 0 {
+        if if_missing && queue.woken_by_deletion == 0 {
             return None;
         }
         let (arrival, id) = queue.waiters.range(from..).next()?;
@@ -298,18 +301,18 @@ impl WaitTable {
 mod tests {
     use super::*;
 
-    fn waiter(id: u64, manner: Manner, keys: &[&str]) -> Waiter {
+    fn waiter(id: u64, kind: BlockingKind, keys: &[&str]) -> Waiter {
         Waiter {
             id: WaiterId(id),
             command: CommandId::for_tests(1),
-            manner,
+            kind,
             ready: |_, _, _| true,
             db: DbIndex(0),
             caller: Caller::default(),
             args: keys.iter().map(|key| key.as_bytes()).collect(),
             keys: (0..keys.len()).collect(),
             is_local: false,
-            is_told: false,
+            is_notified: false,
             reserved: Vec::new(),
             turn: Turn::Ahead,
             is_barred: false,
@@ -335,9 +338,9 @@ mod tests {
     #[test]
     fn waiters_queue_in_order_of_arrival_at_each_key() {
         let mut table = WaitTable::default();
-        table.add(waiter(7, Manner::Pop, &["a", "b"]));
-        table.add(waiter(3, Manner::Move, &["b"]));
-        table.add(waiter(5, Manner::GroupRead, &["a", "c"]));
+        table.add(waiter(7, BlockingKind::Pop, &["a", "b"]));
+        table.add(waiter(3, BlockingKind::Move, &["b"]));
+        table.add(waiter(5, BlockingKind::GroupRead, &["a", "c"]));
         assert_eq!(
             (line(&table, "a", false), line(&table, "b", false)),
             (vec![7, 5], vec![7, 3])
@@ -362,7 +365,7 @@ mod tests {
     #[test]
     fn only_keys_with_waiters_are_touched_and_only_once() {
         let mut table = WaitTable::default();
-        table.add(waiter(1, Manner::Pop, &["a", "b"]));
+        table.add(waiter(1, BlockingKind::Pop, &["a", "b"]));
         table.touch(DbIndex(0), b"x");
         table.touch(DbIndex(1), b"a");
         assert!(!table.has_touched());

@@ -3,7 +3,7 @@
 use std::fmt;
 use std::io;
 
-use super::Place;
+use super::ManifestPosition;
 use crate::backup::inventory::BackupFault;
 use crate::rdb::format::Version;
 use crate::rdb::{Fault, FaultKind};
@@ -33,7 +33,10 @@ pub(super) enum Cause {
     /// The bytes are not a command.
     NoCommand,
     /// The file ends within the command or transaction that begins at the position.
-    CutShort { in_transaction: bool, place: Place },
+    CutShort {
+        in_transaction: bool,
+        position: ManifestPosition,
+    },
     /// MULTI within a transaction.
     NestedMulti,
     /// EXEC without MULTI.
@@ -103,7 +106,7 @@ impl Finding {
                  or restore a backup."
             }
             Cause::CutShort {
-                place: Place::Inner,
+                position: ManifestPosition::Inner,
                 ..
             } => {
                 "Later files depend on the lost part, so no server loads the folder. Restore a backup, or truncate the file in \

@@ -5,7 +5,7 @@ use std::io::{ErrorKind, Read};
 use std::path::Path;
 
 use super::finding::{Cause, Finding};
-use super::{Checked, Contents, Inspector, Place, Verdict};
+use super::{Checked, Contents, Inspector, ManifestPosition, Verdict};
 use crate::aof::manifest::{Listed, Manifest};
 use crate::backup::INVENTORY;
 use crate::backup::inventory::Inventory;
@@ -40,7 +40,7 @@ impl Inspector<'_> {
             }
             Err(_) if has_kind(path, "manifest") => self.manifest(path, found),
             Err(_) => {
-                let verdict = self.file(path, Place::Alone);
+                let verdict = self.file(path, ManifestPosition::Alone);
                 let path = path.to_owned();
                 found(Checked { path, verdict });
             }
@@ -93,7 +93,7 @@ impl Inspector<'_> {
         }
         let snapshots = of_kind("rdb").filter(|entry| !is_temporary(entry));
         for path in snapshots.chain(logs.iter().copied()) {
-            let verdict = self.file(path, Place::Alone);
+            let verdict = self.file(path, ManifestPosition::Alone);
             let path = path.to_owned();
             found(Checked { path, verdict });
         }
@@ -150,12 +150,12 @@ impl Inspector<'_> {
             if self.is_missing(path, file) {
                 continue;
             }
-            let place = match last == Some(file) {
-                true => Place::Last,
-                false => Place::Inner,
+            let position = match last == Some(file) {
+                true => ManifestPosition::Last,
+                false => ManifestPosition::Inner,
             };
             let path = folder_of(path).join(&file.name);
-            let verdict = self.file(&path, place);
+            let verdict = self.file(&path, position);
             found(Checked { path, verdict });
         }
     }

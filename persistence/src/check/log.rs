@@ -6,7 +6,7 @@ use std::path::Path;
 use engine::command::args::Args;
 
 use super::finding::{Cause, Finding};
-use super::{Inspector, Place};
+use super::{Inspector, ManifestPosition};
 use crate::aof::commands::timestamp;
 use crate::aof::scanner::{LogFault, LogScanner, Unit};
 use crate::moment::Moment;
@@ -38,7 +38,7 @@ impl Inspector<'_> {
         source: impl Read,
         start: u64,
         bytes: u64,
-        place: Place,
+        position: ManifestPosition,
     ) -> Result<LogFacts, Finding> {
         let (mut scanner, mut facts) = (LogScanner::new(source, start), LogFacts::default());
         let mut queues = false;
@@ -55,7 +55,7 @@ impl Inspector<'_> {
                     facts.commands += 1;
                     self.command(&args, queues)
                 }
-                Err(fault) => return Err(finding(fault, &scanner, place)),
+                Err(fault) => return Err(finding(fault, &scanner, position)),
             };
             if let Some(cause) = cause {
                 return Err(Finding::new(scanner.offset(), cause));
@@ -82,19 +82,23 @@ impl Inspector<'_> {
 }
 
 /// Converts an error of the scanner to a finding with its position.
-fn finding<R: Read>(fault: LogFault, scanner: &LogScanner<R>, place: Place) -> Finding {
+fn finding<R: Read>(
+    fault: LogFault,
+    scanner: &LogScanner<R>,
+    position: ManifestPosition,
+) -> Finding {
     let cause = match fault {
         LogFault::Disk(error) => Cause::Disk(error),
         LogFault::Malformed if scanner.offset() == 0 => Cause::NeitherKind,
         LogFault::Malformed => Cause::NoCommand,
         LogFault::CutShort => Cause::CutShort {
             in_transaction: scanner.is_in_transaction(),
-            place,
+            position,
         },
     };
     let is_cut = matches!(cause, Cause::CutShort { .. });
     let can_end = is_cut || matches!(cause, Cause::NoCommand);
-    let whole = (can_end && place != Place::Inner).then_some(scanner.whole());
+    let whole = (can_end && position != ManifestPosition::Inner).then_some(scanner.whole());
     let offset = if is_cut {
         scanner.whole()
     } else {

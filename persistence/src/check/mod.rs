@@ -63,7 +63,7 @@ pub struct Checked {
 
 /// Position of a file among those that a manifest lists.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Place {
+pub enum ManifestPosition {
     /// The file is not listed.
     Alone,
     /// Other files follow.
@@ -87,7 +87,7 @@ pub struct Inspector<'i> {
 
 impl Inspector<'_> {
     /// Checks a file: a snapshot, a log, or a log that begins with a snapshot.
-    pub fn file(&mut self, path: &Path, place: Place) -> Verdict {
+    pub fn file(&mut self, path: &Path, position: ManifestPosition) -> Verdict {
         let opened = self.disk.size(path).and_then(|bytes| {
             let mut start = Vec::new();
             self.disk.open(path)?.take(5).read_to_end(&mut start)?;
@@ -99,9 +99,9 @@ impl Inspector<'_> {
         };
         let is_empty_snapshot = bytes == 0 && path.extension().is_some_and(|kind| kind == "rdb");
         let result = match is_snapshot(&start) || is_empty_snapshot {
-            true => self.snapshot(path, source, bytes, place),
+            true => self.snapshot(path, source, bytes, position),
             false => self
-                .log(path, source, 0, bytes, place)
+                .log(path, source, 0, bytes, position)
                 .map(|facts| Contents::Log(None, facts)),
         };
         match result {
@@ -119,7 +119,7 @@ impl Inspector<'_> {
         path: &Path,
         source: Box<dyn Read + Send>,
         bytes: u64,
-        place: Place,
+        position: ManifestPosition,
     ) -> Result<Contents, Finding> {
         let (facts, reader) = self.read_snapshot(path, source, bytes)?;
         let end = reader.offset();
@@ -128,7 +128,7 @@ impl Inspector<'_> {
             return Ok(Contents::Snapshot(facts));
         }
         let rest = io::Cursor::new(read).chain(source);
-        self.log(path, rest, end, bytes, place)
+        self.log(path, rest, end, bytes, position)
             .map(|log| Contents::Log(Some(facts), log))
     }
 }

@@ -65,7 +65,7 @@ fn valid_files_are_described() {
     let Verdict::Whole {
         contents: Contents::Log(Some(base), log),
         ..
-    } = inspector.file(Path::new("f"), Place::Alone)
+    } = inspector.file(Path::new("f"), ManifestPosition::Alone)
     else {
         panic!("it is a log behind a snapshot");
     };

@@ -57,7 +57,7 @@ pub struct Batch {
     /// Number of units. A unit is everything that a client wrote in one step, on all shards together; or a message, or a mark.
     pub units: u64,
     /// Size of the merged entries as [`LogStream::len`] counts them.
-    pub told: usize,
+    pub shipped_bytes: usize,
     /// The log up to the end of this batch contains all writes below this position.
     pub below: LogPosition,
     /// Value of [`Keeper::selected`] at the end of this batch.
@@ -190,8 +190,10 @@ impl Keeper {
         if count > 0 {
             let ready = &self.waiting[..count];
             // Reserves room for the ready entries only, because a batch can stay in the queue of the disk for long.
-            batch.told = ready.iter().map(|item| item.len).sum();
-            batch.bytes.reserve(batch.told + batch.told / 8);
+            batch.shipped_bytes = ready.iter().map(|item| item.len).sum();
+            batch
+                .bytes
+                .reserve(batch.shipped_bytes + batch.shipped_bytes / 8);
             self.writer.write(ready, &self.shipped, &mut batch);
             self.shipped.forget(ready);
             self.waiting.drain(..count);
@@ -354,17 +356,18 @@ mod tests {
     #[test]
     fn files_get_no_messages() {
         let mut keeper = Keeper::new(1);
-        let mut told = shipment(0, message(9, 0), &[]);
+        let mut marked = shipment(0, message(9, 0), &[]);
         let mut say = |turn, part, line: &str| {
             let place = message(5, turn);
-            told.stream
+            marked
+                .stream
                 .push(place, part, DbIndex(3), &words(line).as_args());
         };
         say(1, Part::Message(1), "PUBLISH c one");
         say(2, own(0), "SET a 1");
         say(3, Part::Message(2), "PUBLISH c two");
-        told.stream.mark(message(5, 4), 7);
-        keeper.put(told);
+        marked.stream.mark(message(5, 4), 7);
+        keeper.put(marked);
         let batch = keeper.take();
         assert_eq!(lines(&batch.bytes).len(), 3);
         let of_file = batch.for_files();
@@ -439,8 +442,8 @@ mod tests {
             prop_assert_eq!(offset, whole.len() as u64);
             let (pieces, _) = ship(&cuts);
             prop_assert_eq!(&pieces, &whole);
-            let told = lines(&whole).iter().filter(|line| line.starts_with("SET")).count();
-            prop_assert_eq!(told, writes.len());
+            let logged = lines(&whole).iter().filter(|line| line.starts_with("SET")).count();
+            prop_assert_eq!(logged, writes.len());
         }
     }
 }

@@ -40,12 +40,12 @@ pub fn compress(bytes: &[u8], most: usize, out: &mut Vec<u8>) -> bool {
 }
 
 /// Entry of the hash table: a position plus 1, or 0 for none.
-trait Place: Copy {
+trait TableEntry: Copy {
     fn behind(at: usize) -> Self;
     fn count(self) -> usize;
 }
 
-impl Place for u8 {
+impl TableEntry for u8 {
     fn behind(at: usize) -> u8 {
         at as u8 + 1
     }
@@ -55,7 +55,7 @@ impl Place for u8 {
     }
 }
 
-impl Place for u32 {
+impl TableEntry for u32 {
     fn behind(at: usize) -> u32 {
         at as u32 + 1
     }
@@ -66,7 +66,7 @@ impl Place for u32 {
 }
 
 /// `places` is the hash table: for each hash of three bytes, the last position where they occurred.
-fn pack<P: Place>(
+fn pack<P: TableEntry>(
     bytes: &[u8],
     end: usize,
     places: &mut [P],

@@ -65,7 +65,7 @@ impl<'a> Reader<'a> {
         Ok(taken)
     }
 
-    /// Skips `prefix` if it comes next. Errors: the bytes end before that can be told.
+    /// Skips `prefix` if it comes next. Errors: the bytes end before that can be decided.
     pub fn skip_prefix(&mut self, prefix: &[u8]) -> Result<bool, Fault> {
         let rest = &self.bytes[self.at..];
         let is_next = rest.iter().zip(prefix).all(|(one, other)| one == other);

@@ -40,7 +40,7 @@ struct Candidacy {
     votes: BTreeSet<MemberId>,
 }
 
-/// See the module comment.
+/// State of a member that is the primary, or awaits its election.
 #[derive(Clone, Debug)]
 pub struct Leading {
     me: MemberId,
@@ -146,13 +146,13 @@ impl Leading {
     }
 
     /// Term that replicas have to promise.
-    pub(super) fn wanted_term(&self, roster: &Roster) -> Term {
+    pub(super) fn proposed_term(&self, roster: &Roster) -> Term {
         self.candidacy
             .as_ref()
             .map_or(roster.term, |candidacy| candidacy.term)
     }
 
-    /// Answers a replica that wants to follow. Returns the term that it has to promise.
+    /// Answers a replica that asks to follow. Returns the term that it has to promise.
     ///
     /// # Errors
     /// Reason why it can't follow.
@@ -178,7 +178,7 @@ impl Leading {
                 own.address.clone_from(&hello.primary);
             }
         }
-        let wanted = self.wanted_term(roster);
+        let wanted = self.proposed_term(roster);
         if hello.promised <= wanted {
             return Ok(wanted);
         }
@@ -204,7 +204,7 @@ impl Leading {
         votes
     }
 
-    /// Takes the wanted term if there are enough votes.
+    /// Takes the proposed term if there are enough votes.
     fn end_election(&mut self, roster: &mut Roster) {
         if !self.has_won(roster) {
             return;
@@ -333,7 +333,7 @@ impl Leading {
         let members = roster.members.keys().copied();
         let lost: BTreeSet<MemberId> = members.filter(|id| self.is_lost(roster, *id)).collect();
         if !lost.is_subset(&self.outrun) {
-            let number = self.wanted_term(roster).number.saturating_add(LEAP);
+            let number = self.proposed_term(roster).number.saturating_add(LEAP);
             let (term, votes) = (
                 Term {
                     number,

@@ -288,7 +288,7 @@ impl Membership {
         (self.leading, self.is_alone) = (None, false);
     }
 
-    /// Answers a replica that wants to follow this server. None: this server has no group.
+    /// Answers a replica that asks to follow this server. None: this server has no group.
     ///
     /// # Errors
     /// Reason why it can't follow at present.
@@ -323,7 +323,7 @@ impl Membership {
         };
         let (term, data) = match &self.leading {
             Some(leading) => (
-                leading.wanted_term(roster),
+                leading.proposed_term(roster),
                 leading.data().unwrap_or_default(),
             ),
             None => (Term::default(), roster.term),

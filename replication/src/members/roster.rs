@@ -49,7 +49,7 @@ pub struct Listed {
     pub address: String,
 }
 
-/// See the module comment.
+/// One version of the list of members.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Roster {
     /// Name of the group: the number of its first member.

@@ -227,7 +227,7 @@ impl Primary {
             stage: Stage::Waits { since: now },
             acknowledged: None,
             durable: None,
-            heard: now,
+            received_at: now,
             late_since: None,
         }
     }
@@ -299,7 +299,7 @@ impl Primary {
     }
 
     /// Restarts the timeout of a replica that has received all of the snapshot written so far: the delay is not its fault.
-    pub fn note_patience(&mut self, id: ReplicaId, now: SteadyMillis) {
+    pub fn restart_timeout(&mut self, id: ReplicaId, now: SteadyMillis) {
         if let Some(Replica {
             stage: Stage::Loads { progress, .. },
             ..
@@ -321,7 +321,7 @@ impl Primary {
             Stage::Follows { .. } => return Some(replica.stage),
             _ => return None,
         };
-        replica.heard = now;
+        replica.received_at = now;
         if replica.introduction.wants_snapshot_only {
             replica.stage = Stage::Done;
         } else if confirms {
@@ -349,7 +349,7 @@ impl Primary {
         }
         replica.acknowledged = replica.acknowledged.max(Some(offset));
         replica.durable = replica.durable.max(durable);
-        replica.heard = now;
+        replica.received_at = now;
         let Stage::Confirms { start } = replica.stage else {
             return false;
         };
@@ -436,8 +436,8 @@ impl Primary {
     pub fn silent(&self, timeout: i64, now: SteadyMillis) -> Vec<ReplicaId> {
         let is_silent = |replica: &&Replica| {
             let since = match replica.stage {
-                Stage::Follows { .. } if !replica.introduction.is_mute => replica.heard,
-                Stage::Confirms { .. } | Stage::Done => replica.heard,
+                Stage::Follows { .. } if !replica.introduction.is_mute => replica.received_at,
+                Stage::Confirms { .. } | Stage::Done => replica.received_at,
                 Stage::Loads {
                     start: Some(_),
                     progress,

@@ -46,7 +46,7 @@ pub struct Introduction {
     pub knows_eof: bool,
     /// True if it accepts a new replication ID with +CONTINUE (`capa psync2`).
     pub knows_psync2: bool,
-    /// True if it wants only the snapshot and no stream (`rdb-only`).
+    /// True if it requests only the snapshot and no stream (`rdb-only`).
     pub wants_snapshot_only: bool,
     /// Content of its snapshot.
     pub content: Content,
@@ -128,7 +128,7 @@ pub struct Replica {
     /// Offset up to which its append-only file is durable, if it reports that.
     pub durable: Option<ReplicationOffset>,
     /// Time of its last message.
-    pub heard: SteadyMillis,
+    pub received_at: SteadyMillis,
     /// Time since which it has exceeded the soft limit of the output buffer.
     pub(super) late_since: Option<SteadyMillis>,
 }
@@ -156,12 +156,12 @@ impl Replica {
 
     /// Seconds since its last message.
     pub fn lag(&self, now: SteadyMillis) -> i64 {
-        (now.0 - self.heard.0).max(0) / 1000
+        (now.0 - self.received_at.0).max(0) / 1000
     }
 
     /// Starts sending the stream from `next`.
     pub(super) fn follow(&mut self, next: ReplicationOffset, now: SteadyMillis) {
         self.stage = Stage::Follows { next };
-        self.heard = now;
+        self.received_at = now;
     }
 }

@@ -157,7 +157,7 @@ pub struct Link {
     /// Incomplete reply of the handshake.
     line: Vec<u8>,
     /// Time of the last bytes received, or of the last change of state.
-    heard: SteadyMillis,
+    received_at: SteadyMillis,
     /// Time of the last acknowledgement.
     acknowledged: SteadyMillis,
     /// Length of the next pause of [`Link::halt`], in milliseconds.
@@ -184,7 +184,7 @@ impl Link {
             introduction: Introduction::default(),
             known: None,
             line: Vec::new(),
-            heard: SteadyMillis(0),
+            received_at: SteadyMillis(0),
             acknowledged: SteadyMillis(0),
             next_halt: FIRST_HALT,
             is_halted: false,
@@ -223,13 +223,13 @@ impl Link {
     }
 
     /// Time of the last bytes received.
-    pub fn heard(&self) -> SteadyMillis {
-        self.heard
+    pub fn received_at(&self) -> SteadyMillis {
+        self.received_at
     }
 
     /// Restarts the timeout while the caller does not read from the connection.
     pub fn noise(&mut self, now: SteadyMillis) {
-        self.heard = now;
+        self.received_at = now;
     }
 
     /// Ends all attempts for good.
@@ -360,7 +360,7 @@ impl Link {
 
     /// Handles timers. `timeout` is the longest silence of the primary, in milliseconds.
     pub fn tick(&mut self, now: SteadyMillis, timeout: i64, out: &mut Vec<Action>) {
-        let is_silent = now.0 - self.heard.0 > timeout;
+        let is_silent = now.0 - self.received_at.0 > timeout;
         match &self.stage {
             Stage::Resting { until } if now >= *until => {
                 self.enter(Stage::Connecting, now);
@@ -401,7 +401,7 @@ impl Link {
 
     /// Handles bytes from the primary.
     pub fn receive(&mut self, now: SteadyMillis, mut bytes: &[u8], out: &mut Vec<Action>) {
-        self.heard = now;
+        self.received_at = now;
         while !bytes.is_empty() {
             match &mut self.stage {
                 Stage::Resting { .. } | Stage::Connecting | Stage::LoadingAlone => return,
@@ -620,7 +620,7 @@ impl Link {
     }
 
     fn enter(&mut self, stage: Stage, now: SteadyMillis) {
-        self.heard = now;
+        self.received_at = now;
         self.stage = stage;
     }
 }

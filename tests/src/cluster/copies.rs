@@ -112,16 +112,16 @@ impl World {
             self.checks.fail(Failure::WrongSource(what));
         }
         let next = match (state, source.map(|source| &source.data)) {
-            (Copying::Synced { heard }, None) => Copying::Synced { heard },
+            (Copying::Synced { received_at }, None) => Copying::Synced { received_at },
             (_, None) => Copying::Waiting,
             (Copying::Loading { until }, Some(_)) if now < until => state,
             (Copying::Loading { .. }, Some(source)) => {
                 data.load(source);
-                Copying::Synced { heard: now }
+                Copying::Synced { received_at: now }
             }
             (_, Some(source)) if data.continues_in(source) => {
                 data.follow(source, most);
-                Copying::Synced { heard: now }
+                Copying::Synced { received_at: now }
             }
             (_, Some(_)) => Copying::Loading { until: now + load },
         };

@@ -11,7 +11,7 @@ use super::server::{Copying, Role};
 use super::world::World;
 
 /// Largest time in milliseconds for a step in a healthy cluster.
-const PATIENCE: i64 = 30_000;
+const STEP_TIMEOUT: i64 = 30_000;
 
 impl World {
     /// The primary that owns a slot by its own view.
@@ -34,7 +34,7 @@ impl World {
     pub(super) fn await_replicas(&mut self) -> Result<(), Failure> {
         self.servers.iter_mut().for_each(|it| it.data.flush());
         let goals: Vec<u64> = self.servers.iter().map(|it| it.data.offset()).collect();
-        self.wait_until("the replicas catch up", PATIENCE, |world| {
+        self.wait_until("the replicas catch up", STEP_TIMEOUT, |world| {
             let mut primaries = (0..goals.len()).filter(|it| world.is_up(*it));
             primaries.all(|primary| {
                 world.followers(primary).iter().all(|replica| {
@@ -130,7 +130,7 @@ impl World {
     /// Waits until a server is no primary, and all others serve without it. Replicas may migrate, so any node may be elected.
     pub(super) fn await_successor(&mut self, former: usize) -> Result<(), Failure> {
         self.run(self.mix.node_timeout)?;
-        self.wait_until("a replica takes over", PATIENCE, |world| {
+        self.wait_until("a replica takes over", STEP_TIMEOUT, |world| {
             let mut running = (0..world.servers.len()).filter(|it| world.is_up(*it));
             running.all(|server| {
                 let view = &world.servers[server].view;

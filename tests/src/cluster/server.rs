@@ -25,7 +25,7 @@ pub(super) enum Role {
 pub(super) enum Copying {
     Waiting,
     Loading { until: i64 },
-    Synced { heard: i64 },
+    Synced { received_at: i64 },
 }
 
 /// Files of a server.
@@ -140,12 +140,12 @@ impl Server {
             Role::Replica { of, state } => {
                 let sync = match state {
                     Copying::Waiting if takes_any_data => Sync::Synced {
-                        heard: SteadyMillis(i64::MAX / 2),
+                        received_at: SteadyMillis(i64::MAX / 2),
                     },
                     Copying::Waiting => Sync::Waiting,
                     Copying::Loading { .. } => Sync::Loading,
-                    Copying::Synced { heard } => Sync::Synced {
-                        heard: SteadyMillis(heard),
+                    Copying::Synced { received_at } => Sync::Synced {
+                        received_at: SteadyMillis(received_at),
                     },
                 };
                 Some((of, sync))

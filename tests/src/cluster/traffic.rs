@@ -15,7 +15,7 @@ use engine::time::{SteadyMillis, UnixMillis};
 pub struct Traffic {
     /// Messages that a node sends each second.
     pub messages: f64,
-    /// Time in milliseconds in which a primary did not hear from a majority, at worst.
+    /// Time in milliseconds in which a primary had no contact with a majority, at worst.
     pub silence: i64,
 }
 

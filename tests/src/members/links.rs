@@ -39,7 +39,7 @@ pub(super) struct Link {
     is_open_at_primary: bool,
     hello: Hello,
     /// Answer that the primary has sent.
-    told: Option<Welcome>,
+    sent_welcome: Option<Welcome>,
     /// Answer that the replica has received.
     welcome: Option<Welcome>,
     /// Next entry that the primary sends. None before it has decided on the kind of sync.
@@ -83,7 +83,7 @@ impl World {
             is_open_at_replica: true,
             is_open_at_primary: true,
             hello,
-            told: None,
+            sent_welcome: None,
             welcome: None,
             next: None,
             from_files: 0,
@@ -175,19 +175,23 @@ impl World {
                 let server = &mut self.servers[primary];
                 match server.membership.greet(&hello, now) {
                     Ok(welcome) => {
-                        link.told = welcome;
+                        link.sent_welcome = welcome;
                         link.to_replica.push_back(ToReplica::Welcome(welcome));
                     }
                     Err(_) => self.close_at_primary(index),
                 }
             }
-            ToPrimary::Sync(..) if !self.servers[primary].membership.keeps(link.told.as_ref()) => {
+            ToPrimary::Sync(..)
+                if !self.servers[primary]
+                    .membership
+                    .keeps(link.sent_welcome.as_ref()) =>
+            {
                 self.close_at_primary(index);
             }
             ToPrimary::Sync(at, last) => {
                 let log = &self.servers[primary].log;
                 let is_included = at == 0 || has(log, at, last);
-                if let Some(welcome) = &link.told {
+                if let Some(welcome) = &link.sent_welcome {
                     let server = &mut self.servers[primary];
                     let votes = is_included || self.fault == Fault::NewerVoters;
                     server.membership.accepted(&link.hello, welcome, votes);
@@ -318,9 +322,9 @@ impl World {
                 }
                 server.log.clear();
                 self.figures.copies += 1;
-                let (had, told) = (own.0, link.welcome);
+                let (had, welcome) = (own.0, link.welcome);
                 self.note(|| {
-                    format!("{replica} gives up {had} entries for {end} of {primary} {told:?}, and is {spare}")
+                    format!("{replica} gives up {had} entries for {end} of {primary} {welcome:?}, and is {spare}")
                 });
                 self.exchange(from, is_member, &copy)?;
                 self.servers[replica].loading = Some(copy);

@@ -1,7 +1,7 @@
 //! Simulation of the rules of [`replication::members`], by which a failover loses no acknowledged write.
 //!
 //! Servers write, copy, crash, freeze and lose their connections. Several Sentinels replace the primary at the same time and give
-//! up at any point, and any server is told to be a primary, or to follow any other. Clients record every acknowledged write. A later primary must have
+//! up at any point, and any server is ordered to be a primary, or to follow any other. Clients record every acknowledged write. A later primary must have
 //! it, unless all servers that had it have lost their memory.
 //!
 //! Logs are lists of entries, and an offset is a number of entries. A run is determined by its seed, its number of disturbed

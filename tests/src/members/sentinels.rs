@@ -12,7 +12,7 @@ use super::world::World;
 #[derive(Debug, Default)]
 pub(super) struct Attempt {
     reports: Vec<(usize, Report)>,
-    /// The server that was told to be the primary. Others are told to follow it.
+    /// The server that was ordered to be the primary. Others are ordered to follow it.
     primary: Option<usize>,
 }
 
@@ -47,7 +47,7 @@ impl World {
         server.membership.report(end, address(index))
     }
 
-    /// Chooses the next primary, and tells it so. None if no server could be elected.
+    /// Chooses the next primary, and promotes it. None if no server could be elected.
     pub(super) fn decide(&mut self, attempt: &mut Attempt) -> Option<usize> {
         let reports: Vec<Report> = attempt.reports.iter().map(|(_, it)| it.clone()).collect();
         let Ok(choice) = choose(&reports) else {

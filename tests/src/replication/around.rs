@@ -7,7 +7,7 @@ use engine::time::SteadyMillis;
 use replication::ReplicationId;
 use replication::primary::Limit;
 
-use super::chronicle::{Chronicle, Place};
+use super::chronicle::{Chronicle, StreamPosition};
 use super::data::Data;
 use super::failure::Failure;
 use super::fault::Fault;
@@ -109,9 +109,9 @@ impl Around {
         self.failure.take()
     }
 
-    /// Checks the claim of a server that its data is that of `place`.
-    pub(super) fn claim(&mut self, server: usize, place: Place, data: &Data) {
-        let checked = self.chronicle.check(place, data);
+    /// Checks the claim of a server that its data is that of `position`.
+    pub(super) fn claim(&mut self, server: usize, position: StreamPosition, data: &Data) {
+        let checked = self.chronicle.check(position, data);
         if let Err(Failure::Diverged(what)) = checked {
             self.fail(Failure::Diverged(format!("server {server}: {what}")));
         }

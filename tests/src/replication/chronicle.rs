@@ -2,11 +2,11 @@
 //! resulting data.
 //!
 //! ```text
-//!   id 1  ──bytes──┬───────>         a place is an ID and an offset; before its start, a history equals its parent
+//!   id 1  ──bytes──┬───────>         a position is an ID and an offset; before its start, a history equals its parent
 //!   id 2           └──bytes──>
 //! ```
 //!
-//! Invariant: each place has a single next byte and a single state of the data, whichever server reports it. States exist only
+//! Invariant: each position has a single next byte and a single state of the data, whichever server reports it. States exist only
 //! between units, so a claim within a transaction is detected.
 
 use std::collections::{HashMap, HashSet};
@@ -19,12 +19,12 @@ use super::failure::Failure;
 
 /// A replication ID and an offset.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Place {
+pub(super) struct StreamPosition {
     pub(super) id: ReplicationId,
     pub(super) offset: ReplicationOffset,
 }
 
-impl std::fmt::Display for Place {
+impl std::fmt::Display for StreamPosition {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         write!(f, "{}..:{}", &self.id.as_str()[..6], self.offset)
     }
@@ -62,19 +62,19 @@ pub(super) struct Chronicle {
 }
 
 impl Chronicle {
-    /// Starts a history at a place, as a branch of another one or with data of its own.
-    pub(super) fn begin(&mut self, place: Place, parent: Option<Former>, data: Data) {
+    /// Starts a history at a position, as a branch of another one or with data of its own.
+    pub(super) fn begin(&mut self, position: StreamPosition, parent: Option<Former>, data: Data) {
         let record = Record {
             parent,
-            start: place.offset,
+            start: position.offset,
             bytes: Vec::new(),
-            states: HashMap::from([(place.offset.0, data)]),
+            states: HashMap::from([(position.offset.0, data)]),
             silent: HashSet::new(),
         };
-        self.record.entry(place.id).or_insert(record);
+        self.record.entry(position.id).or_insert(record);
     }
 
-    /// The history to which a place belongs: `id` itself or an ancestor.
+    /// The history to which a position belongs: `id` itself or an ancestor.
     fn home(&self, mut id: ReplicationId, offset: ReplicationOffset) -> Option<&Record> {
         loop {
             let record = self.record.get(&id)?;
@@ -85,32 +85,32 @@ impl Chronicle {
         }
     }
 
-    /// Records that a primary wrote `bytes` at `place`, which resulted in `data`.
+    /// Records that a primary wrote `bytes` at `position`, which resulted in `data`.
     pub(super) fn write(
         &mut self,
-        place: Place,
+        position: StreamPosition,
         bytes: &[u8],
         data: Option<Data>,
     ) -> Result<(), Failure> {
-        let Some(record) = self.record.get_mut(&place.id) else {
-            return Err(Failure::BadStream(format!("nobody began {place}")));
+        let Some(record) = self.record.get_mut(&position.id) else {
+            return Err(Failure::BadStream(format!("nobody began {position}")));
         };
-        let from = (place.offset - record.start) as usize;
-        if place.offset < record.start || from > record.bytes.len() {
-            return Err(Failure::BadStream(format!("{place} does not join on")));
+        let from = (position.offset - record.start) as usize;
+        if position.offset < record.start || from > record.bytes.len() {
+            return Err(Failure::BadStream(format!("{position} does not join on")));
         }
         let known = (record.bytes.len() - from).min(bytes.len());
         if record.bytes[from..from + known] != bytes[..known] {
-            return Err(Failure::Diverged(format!("{place} is written twice")));
+            return Err(Failure::Diverged(format!("{position} is written twice")));
         }
         record.bytes.extend_from_slice(&bytes[known..]);
         if let Some(data) = data {
-            let end = place.offset + bytes.len();
+            let end = position.offset + bytes.len();
             record.states.entry(end.0).or_insert(data);
             return self.check(
-                Place {
+                StreamPosition {
                     offset: end,
-                    ..place
+                    ..position
                 },
                 &data,
             );
@@ -118,29 +118,29 @@ impl Chronicle {
         Ok(())
     }
 
-    /// Records that the last bytes written at `place` change no data.
-    pub(super) fn note_silence(&mut self, place: Place, len: usize) {
-        if let Some(record) = self.record.get_mut(&place.id) {
-            let from = (place.offset - record.start) as usize;
+    /// Records that the last bytes written at `position` change no data.
+    pub(super) fn note_silence(&mut self, position: StreamPosition, len: usize) {
+        if let Some(record) = self.record.get_mut(&position.id) {
+            let from = (position.offset - record.start) as usize;
             record.silent.extend(from..from + len);
         }
     }
 
-    /// Checks `bytes` that a replica passes on after receiving them at `place`.
-    pub(super) fn compare(&self, place: Place, bytes: &[u8]) -> Result<(), Failure> {
-        let (mut at, mut rest) = (place.offset, bytes);
+    /// Checks `bytes` that a replica passes on after receiving them at `position`.
+    pub(super) fn compare(&self, position: StreamPosition, bytes: &[u8]) -> Result<(), Failure> {
+        let (mut at, mut rest) = (position.offset, bytes);
         while !rest.is_empty() {
-            // The next byte belongs to the history of the place after it.
-            let Some(record) = self.home(place.id, at + 1) else {
-                return Err(Failure::BadStream(format!("nobody began {place}")));
+            // The next byte belongs to the history of the position after it.
+            let Some(record) = self.home(position.id, at + 1) else {
+                return Err(Failure::BadStream(format!("nobody began {position}")));
             };
             let from = (at - record.start) as usize;
-            let limit = self.shared_until(place.id, record).min(record.end());
+            let limit = self.shared_until(position.id, record).min(record.end());
             let count = ((limit - at) as usize).min(rest.len());
             if count == 0 || at < record.start || !record.has(from, &rest[..count]) {
                 let rest = String::from_utf8_lossy(rest);
                 return Err(Failure::BadStream(format!(
-                    "at {place} stands {rest:?}, from byte {at}"
+                    "at {position} stands {rest:?}, from byte {at}"
                 )));
             }
             at += count;
@@ -165,24 +165,24 @@ impl Chronicle {
         until
     }
 
-    /// Checks a server's claim that its data is that of `place`.
-    pub(super) fn check(&self, place: Place, data: &Data) -> Result<(), Failure> {
-        let record = self.home(place.id, place.offset);
-        match record.and_then(|record| record.states.get(&place.offset.0)) {
+    /// Checks a server's claim that its data is that of `position`.
+    pub(super) fn check(&self, position: StreamPosition, data: &Data) -> Result<(), Failure> {
+        let record = self.home(position.id, position.offset);
+        match record.and_then(|record| record.states.get(&position.offset.0)) {
             Some(known) if known == data => Ok(()),
             Some(known) => Err(Failure::Diverged(format!(
-                "at {place} is {data:?}, where another has {known:?}"
+                "at {position} is {data:?}, where another has {known:?}"
             ))),
             None => Err(Failure::Diverged(format!(
-                "{place} is claimed, which is no place between two units"
+                "{position} is claimed, which is no position between two units"
             ))),
         }
     }
 
-    /// True if a server at `at` has everything that was written up to `place`.
-    pub(super) fn has(&self, mut at: Place, place: Place) -> bool {
+    /// True if a server at `at` has everything that was written up to `position`.
+    pub(super) fn has(&self, mut at: StreamPosition, position: StreamPosition) -> bool {
         loop {
-            if at.id == place.id && place.offset <= at.offset {
+            if at.id == position.id && position.offset <= at.offset {
                 return true;
             }
             let Some(record) = self.record.get(&at.id) else {

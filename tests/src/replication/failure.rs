@@ -5,7 +5,7 @@ use std::fmt;
 /// A violated guarantee, with its details.
 #[derive(Clone, Debug)]
 pub enum Failure {
-    /// Two servers claim the same place in a history, but have different data, or one has a partial transaction.
+    /// Two servers claim the same position in a history, but have different data, or one has a partial transaction.
     Diverged(String),
     /// The stream that a server passes on differs from the one that was written.
     BadStream(String),

@@ -24,17 +24,17 @@ pub enum Fault {
     /// A replica forgets which database is selected after a snapshot.
     DatabaseForgotten,
     /// A new primary does not select the database it writes to.
-    DatabaseUntold,
+    SelectOmitted,
     /// A server that gets new data keeps its backlog and its replicas.
     ReplicasKept,
     /// Replicas are not informed about a new replication ID.
-    NameUntold,
+    NewIdUnannounced,
     /// A snapshot is taken when its offset is determined, not before.
     CutLate,
     /// Heartbeats may occur within transactions.
     HeartbeatInTransaction,
     /// A replica does not report its replication ID and offset.
-    DataUntold,
+    PositionUnreported,
     /// A primary always sends a snapshot.
     AlwaysFull,
     /// A primary ignores the output buffer limit of replicas.
@@ -69,12 +69,12 @@ impl Fault {
         Fault::RestKept,
         Fault::RestCounted,
         Fault::DatabaseForgotten,
-        Fault::DatabaseUntold,
+        Fault::SelectOmitted,
         Fault::ReplicasKept,
-        Fault::NameUntold,
+        Fault::NewIdUnannounced,
         Fault::CutLate,
         Fault::HeartbeatInTransaction,
-        Fault::DataUntold,
+        Fault::PositionUnreported,
         Fault::AlwaysFull,
         Fault::LimitIgnored,
         Fault::DismissedLate,

@@ -8,7 +8,7 @@ use replication::primary::{Introduction, Link, ReplicaId, ResyncRequest, Stage};
 use replication::{Primary, ReplicationId, ReplicationOffset};
 
 use super::around::{Around, Settings};
-use super::chronicle::Place;
+use super::chronicle::StreamPosition;
 use super::data::Image;
 use super::failure::Failure;
 use super::fault::Fault;
@@ -227,11 +227,11 @@ impl Server {
     /// Compares the decision on a partial resync with the record of all histories.
     fn judge(&self, request: Option<ResyncRequest>, is_resumed: bool, around: &mut Around) {
         let (id, offset) = (self.history.id(), self.history.offset());
-        let here = Place { id, offset };
+        let here = StreamPosition { id, offset };
         let Some(request) = request else {
             return around.fail(Failure::NeedlessResync("a replica asks for all".into()));
         };
-        let there = Place {
+        let there = StreamPosition {
             id: request.history,
             offset: request.offset,
         };
@@ -339,7 +339,7 @@ impl Server {
         if self.primary.backlog().is_none() {
             self.keeper.logged = cut;
             self.open_backlog(around);
-            self.tell_beginning(None, cut, around);
+            self.record_beginning(None, cut, around);
         }
         self.greet(&members, start, around);
     }
@@ -420,7 +420,7 @@ impl Server {
         }
         if self.next_ping <= now.0 {
             self.next_ping = now.0 + settings.ping_period;
-            self.show_life(around);
+            self.keep_alive(around);
         }
         let since = self
             .primary
@@ -440,7 +440,7 @@ impl Server {
         }
     }
 
-    fn show_life(&mut self, around: &mut Around) {
+    fn keep_alive(&mut self, around: &mut Around) {
         let has_replicas = !self.primary.replicas().is_empty();
         let is_still = self.failover.is_under_way();
         if self.following.is_none() && has_replicas && !is_still && self.primary.backlog().is_some()

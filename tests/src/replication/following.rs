@@ -9,7 +9,7 @@ use replication::primary::LogStatus;
 use replication::replica::{Action, Introduction, Known, Link, LinkState, Unit, Units};
 
 use super::around::Around;
-use super::chronicle::Place;
+use super::chronicle::StreamPosition;
 use super::data::{Data, Image, Write, command};
 use super::failure::Failure;
 use super::fault::Fault;
@@ -46,8 +46,8 @@ pub(super) struct Following {
     under_way: VecDeque<Submitted>,
     pub(super) is_dialing: bool,
     conn: Option<ConnId>,
-    /// Place of the data when the connection was opened.
-    asked: Option<Place>,
+    /// Position of the data when the connection was opened.
+    asked: Option<StreamPosition>,
     arriving: Vec<u8>,
     loading: Option<Load>,
 }
@@ -131,14 +131,14 @@ impl Server {
 
     /// Handles the result of connecting.
     pub(super) fn dialed(&mut self, conn: Option<ConnId>, around: &mut Around) {
-        let place = self.known(around);
+        let position = self.known(around);
         let Some(following) = &mut self.following else {
             return;
         };
         following.is_dialing = false;
         following.conn = conn;
         let (id, offset) = (self.history.id(), self.history.offset());
-        following.asked = Some(Place { id, offset });
+        following.asked = Some(StreamPosition { id, offset });
         match conn {
             Some(conn) => {
                 around.lives.insert(conn, self.life);
@@ -148,7 +148,7 @@ impl Server {
                     ..Introduction::default()
                 };
                 self.at_link(around, |link, now, out| {
-                    link.connected(now, introduction, place, out);
+                    link.connected(now, introduction, position, out);
                 });
             }
             None => self.at_link(around, |link, now, out| link.failed(now, "refused", out)),
@@ -161,8 +161,8 @@ impl Server {
         if around.is_broken(Fault::ByteSkipped) {
             offset += 1;
         }
-        let is_told = !around.is_broken(Fault::DataUntold);
-        is_told.then_some(Known { id, offset })
+        let is_reported = !around.is_broken(Fault::PositionUnreported);
+        is_reported.then_some(Known { id, offset })
     }
 
     pub(super) fn link_receives(&mut self, bytes: &[u8], around: &mut Around) {
@@ -205,7 +205,7 @@ impl Server {
     /// Checks that the primary's answer refers to the current data.
     fn check_answer(&self, around: &mut Around) {
         let (id, offset) = (self.history.id(), self.history.offset());
-        let here = Some(Place { id, offset });
+        let here = Some(StreamPosition { id, offset });
         if self.following.as_ref().is_some_and(|it| it.asked != here) {
             let what = format!("{} has other data than it asked for", self.number);
             around.fail(Failure::WrongResync(what));
@@ -222,7 +222,7 @@ impl Server {
         };
         match action {
             Action::Connect => following.is_dialing = true,
-            Action::Send(bytes) => self.tell_primary(&bytes, around),
+            Action::Send(bytes) => self.send_to_primary(&bytes, around),
             Action::Disconnect => {
                 following.disconnect(around);
                 self.forget_rest(around);
@@ -250,7 +250,7 @@ impl Server {
         }
     }
 
-    fn tell_primary(&mut self, bytes: &[u8], around: &mut Around) {
+    fn send_to_primary(&mut self, bytes: &[u8], around: &mut Around) {
         let following = self.following.as_ref();
         if let Some(conn) = following.and_then(|following| following.conn) {
             around.network.send(conn, End::Replica, bytes);
@@ -268,7 +268,7 @@ impl Server {
             false => following.applied,
         };
         let words = command(&["REPLCONF", "ACK", &offset.to_string()]);
-        self.tell_primary(&words, around);
+        self.send_to_primary(&words, around);
     }
 
     /// Submits complete units to the shards, and passes their bytes on to this replica's own replicas.
@@ -285,7 +285,7 @@ impl Server {
                 return;
             };
             let offset = self.history.offset();
-            let agreed = around.chronicle.compare(Place { id, offset }, raw);
+            let agreed = around.chronicle.compare(StreamPosition { id, offset }, raw);
             around.note(agreed);
             let (writes, asks) = match unit {
                 Unit::Command(db, words) => (vec![Write::parse(db.0, &words)], false),

@@ -7,7 +7,7 @@ use std::collections::VecDeque;
 use replication::primary::LogStatus;
 
 use super::around::Around;
-use super::chronicle::Place;
+use super::chronicle::StreamPosition;
 use super::data::{Data, Write, command};
 use super::fault::Fault;
 use super::server::Server;
@@ -120,25 +120,30 @@ impl Server {
             true => LogStatus::Logged,
             false => LogStatus::Unlogged,
         };
-        self.tell(bytes, status, around);
+        self.record_and_feed(bytes, status, around);
     }
 
     /// Appends a command that changes no data to the stream.
     pub(super) fn put_silence(&mut self, words: &[&str], around: &mut Around) {
         let bytes = command(words);
-        let place = self.tell(&bytes, LogStatus::NoData, around);
-        around.chronicle.note_silence(place, bytes.len());
+        let position = self.record_and_feed(&bytes, LogStatus::NoData, around);
+        around.chronicle.note_silence(position, bytes.len());
     }
 
-    fn tell(&mut self, bytes: &[u8], status: LogStatus, around: &mut Around) -> Place {
+    fn record_and_feed(
+        &mut self,
+        bytes: &[u8],
+        status: LogStatus,
+        around: &mut Around,
+    ) -> StreamPosition {
         let (id, offset) = (self.history.id(), self.history.offset());
-        let place = Place { id, offset };
-        let told = around
+        let position = StreamPosition { id, offset };
+        let result = around
             .chronicle
-            .write(place, bytes, Some(self.keeper.logged));
-        around.note(told);
+            .write(position, bytes, Some(self.keeper.logged));
+        around.note(result);
         self.feed(bytes, status);
-        place
+        position
     }
 
     /// Appends bytes to the history and to the backlog.

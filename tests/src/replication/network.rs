@@ -82,12 +82,12 @@ impl Conn {
     /// True if this end must be notified that the connection is closed.
     pub(super) fn is_hung_up(&self, end: End) -> bool {
         let half = self.half(end);
-        let is_told = match self.wire {
+        let is_noticed = match self.wire {
             Wire::Whole => !self.half(end.other()).is_open,
             Wire::Reset => true,
             Wire::Dead => false,
         };
-        half.is_open && half.incoming.is_empty() && is_told
+        half.is_open && half.incoming.is_empty() && is_noticed
     }
 }
 
@@ -173,11 +173,11 @@ impl Network {
     }
 
     /// Breaks the connection. All data in transit is lost.
-    pub(super) fn cut(&mut self, id: ConnId, is_told: bool) {
+    pub(super) fn cut(&mut self, id: ConnId, is_noticed: bool) {
         if let Some(conn) = self.conns.get_mut(&id) {
             conn.replica.incoming.clear();
             conn.primary.incoming.clear();
-            conn.wire = if is_told { Wire::Reset } else { Wire::Dead };
+            conn.wire = if is_noticed { Wire::Reset } else { Wire::Dead };
         }
     }
 }

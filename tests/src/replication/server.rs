@@ -8,7 +8,7 @@
 //! ```
 //!
 //! Invariants:
-//! - A server whose place in a history matters to others has a backlog.
+//! - A server whose position in a history matters to others has a backlog.
 //! - For a primary, `logged` is the data at the offset of its history. For a replica, `data` is the result of the applied
 //!   stream.
 
@@ -20,7 +20,7 @@ use replication::history::Former;
 use replication::{Failover, History, Primary, ReplicationOffset};
 
 use super::around::Around;
-use super::chronicle::Place;
+use super::chronicle::StreamPosition;
 use super::data::{Data, Image};
 use super::fault::Fault;
 use super::feeding::{FullSync, Session};
@@ -33,7 +33,7 @@ use super::network::{ConnId, End};
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Saved {
     pub(super) image: Image,
-    pub(super) place: Option<Place>,
+    pub(super) position: Option<StreamPosition>,
 }
 
 /// A simulated server with its data and its replication state.
@@ -99,18 +99,18 @@ impl Server {
         following.is_some_and(Following::is_loading)
     }
 
-    /// Place of the server's data, if other servers may rely on it.
-    pub(super) fn place(&self) -> Option<Place> {
+    /// Position of the server's data, if other servers may rely on it.
+    pub(super) fn position(&self) -> Option<StreamPosition> {
         self.primary.backlog()?;
         let offset = match &self.following {
             Some(following) => following.applied,
             None => self.history.offset(),
         };
         let id = self.history.id();
-        Some(Place { id, offset })
+        Some(StreamPosition { id, offset })
     }
 
-    /// Data at that place.
+    /// Data at that position.
     pub(super) fn claimed(&self) -> &Data {
         match &self.following {
             Some(_) => &self.data,
@@ -119,8 +119,8 @@ impl Server {
     }
 
     pub(super) fn check(&self, around: &mut Around) {
-        if let Some(place) = self.place().filter(|_| self.is_up && !self.is_loading()) {
-            around.claim(self.number, place, self.claimed());
+        if let Some(position) = self.position().filter(|_| self.is_up && !self.is_loading()) {
+            around.claim(self.number, position, self.claimed());
         }
     }
 
@@ -143,14 +143,16 @@ impl Server {
     }
 
     /// Records the start of a history under the current ID.
-    pub(super) fn tell_beginning(
+    pub(super) fn record_beginning(
         &mut self,
         parent: Option<Former>,
         data: Data,
         around: &mut Around,
     ) {
         let (id, offset) = (self.history.id(), self.history.offset());
-        around.chronicle.begin(Place { id, offset }, parent, data);
+        around
+            .chronicle
+            .begin(StreamPosition { id, offset }, parent, data);
     }
 
     /// REPLICAOF NO ONE. Returns true if it was possible.
@@ -168,10 +170,10 @@ impl Server {
             let id = around.new_id();
             self.history.branch(id);
             self.named_at = self.history.offset();
-            self.tell_beginning(self.history.former(), self.data, around);
+            self.record_beginning(self.history.former(), self.data, around);
         }
         self.keeper = Keeper::new(self.data);
-        if around.is_broken(Fault::DatabaseUntold) {
+        if around.is_broken(Fault::SelectOmitted) {
             self.keeper.selected = Some(0);
         }
         self.renamed(around);
@@ -208,7 +210,7 @@ impl Server {
         if self.primary.backlog().is_none() {
             self.begin_anew(around);
             self.open_backlog(around);
-            self.tell_beginning(None, self.data, around);
+            self.record_beginning(None, self.data, around);
         }
         let db = DbIndex(self.keeper.selected.unwrap_or(0));
         self.following = Some(Following::new(target, db, self.history.offset()));
@@ -216,7 +218,7 @@ impl Server {
 
     /// Dismisses the replicas, which learn the new ID when they reconnect.
     pub(super) fn renamed(&mut self, around: &mut Around) {
-        if !around.is_broken(Fault::NameUntold) {
+        if !around.is_broken(Fault::NewIdUnannounced) {
             self.dismiss_replicas(around);
         }
     }
@@ -266,27 +268,27 @@ impl Server {
             fulls,
             ..fresh
         };
-        let saved = disk.map(|saved| (saved.image, saved.place));
-        let (image, place) = saved.unwrap_or_default();
+        let saved = disk.map(|saved| (saved.image, saved.position));
+        let (image, position) = saved.unwrap_or_default();
         around.trace.say(|| {
-            let place = place.map(|place| place.to_string());
-            format!("{} starts from {place:?}", self.number)
+            let position = position.map(|position| position.to_string());
+            format!("{} starts from {position:?}", self.number)
         });
         self.data = image.data;
         self.keeper = Keeper::new(image.data);
-        match (target, place) {
-            (Some(_), Some(place)) => self.history.replace(place.id, place.offset),
-            (None, Some(place)) if around.is_broken(Fault::NameOfFileKept) => {
-                self.history.replace(place.id, place.offset);
+        match (target, position) {
+            (Some(_), Some(position)) => self.history.replace(position.id, position.offset),
+            (None, Some(position)) if around.is_broken(Fault::NameOfFileKept) => {
+                self.history.replace(position.id, position.offset);
             }
-            (None, Some(place)) => {
-                self.history.restore(place.id, place.offset);
-                self.named_at = place.offset;
-                self.tell_beginning(self.history.former(), image.data, around);
+            (None, Some(position)) => {
+                self.history.restore(position.id, position.offset);
+                self.named_at = position.offset;
+                self.record_beginning(self.history.former(), image.data, around);
             }
-            (_, None) => self.tell_beginning(None, image.data, around),
+            (_, None) => self.record_beginning(None, image.data, around),
         }
-        if target.is_some() || place.is_some() {
+        if target.is_some() || position.is_some() {
             self.open_backlog(around);
         }
         let db = image.selected(around);
@@ -306,8 +308,8 @@ impl Server {
             data: self.data,
             db: following.map_or(0, |following| following.units.db().0),
         };
-        let place = self.place();
-        self.disk = Some(Saved { image, place });
+        let position = self.position();
+        self.disk = Some(Saved { image, position });
         self.change_files(around);
     }
 

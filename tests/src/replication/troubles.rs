@@ -148,9 +148,9 @@ impl World {
 
     fn cut_some(&mut self) {
         if let Some(conn) = self.around.network.draw(&mut self.around.dice) {
-            let is_told = self.around.chance(80);
+            let is_noticed = self.around.chance(80);
             self.around.trace.say(|| format!("{conn:?} is cut"));
-            self.around.network.cut(conn, is_told);
+            self.around.network.cut(conn, is_noticed);
         }
     }
 

@@ -7,7 +7,7 @@ use engine::time::SteadyMillis;
 use replication::primary::ReplicaId;
 
 use super::around::Around;
-use super::chronicle::Place;
+use super::chronicle::StreamPosition;
 use super::failure::Failure;
 use super::network::{ConnId, End};
 use super::server::Server;
@@ -16,7 +16,7 @@ use super::server::Server;
 #[derive(Debug)]
 struct Wait {
     server: usize,
-    place: Place,
+    position: StreamPosition,
     needed: usize,
     until: SteadyMillis,
 }
@@ -24,7 +24,7 @@ struct Wait {
 /// A confirmed WAIT.
 #[derive(Debug)]
 struct Confirmed {
-    place: Place,
+    position: StreamPosition,
     /// Replicas that were counted, with the generation of their data.
     by: Vec<(usize, u32)>,
 }
@@ -37,24 +37,24 @@ pub(super) struct Waits {
 }
 
 impl Waits {
-    /// Starts a WAIT for the latest write of a primary, until `needed` replicas have it or `patience` milliseconds have passed.
+    /// Starts a WAIT for the latest write of a primary, until `needed` replicas have it or `timeout` milliseconds have passed.
     pub(super) fn begin(
         &mut self,
         server: &mut Server,
         needed: usize,
-        patience: i64,
+        timeout: i64,
         around: &mut Around,
     ) {
         server.keep(usize::MAX, around);
-        let Some(place) = server.place().filter(|_| server.following.is_none()) else {
+        let Some(position) = server.position().filter(|_| server.following.is_none()) else {
             return;
         };
         server.put_silence(&["REPLCONF", "GETACK", "*"], around);
         self.waiting.push(Wait {
             server: server.number,
-            place,
+            position,
             needed,
-            until: SteadyMillis(around.now.0 + patience),
+            until: SteadyMillis(around.now.0 + timeout),
         });
     }
 
@@ -68,12 +68,13 @@ impl Waits {
         while index < self.waiting.len() {
             let wait = &self.waiting[index];
             let server = &servers[wait.server];
-            let is_here =
-                server.is_up && server.following.is_none() && server.history.id() == wait.place.id;
-            let count = server.primary.count_acknowledged(wait.place.offset);
+            let is_here = server.is_up
+                && server.following.is_none()
+                && server.history.id() == wait.position.id;
+            let count = server.primary.count_acknowledged(wait.position.offset);
             if is_here && count >= wait.needed {
-                let place = wait.place;
-                self.confirm(place, server, servers, around);
+                let position = wait.position;
+                self.confirm(position, server, servers, around);
             } else if is_here && around.now < wait.until {
                 index += 1;
                 continue;
@@ -82,9 +83,16 @@ impl Waits {
         }
     }
 
-    fn confirm(&mut self, place: Place, primary: &Server, servers: &[Server], around: &mut Around) {
+    fn confirm(
+        &mut self,
+        position: StreamPosition,
+        primary: &Server,
+        servers: &[Server],
+        around: &mut Around,
+    ) {
         let counted = primary.primary.replicas().iter();
-        let counted = counted.filter(|it| it.is_online() && it.acknowledged >= Some(place.offset));
+        let counted =
+            counted.filter(|it| it.is_online() && it.acknowledged >= Some(position.offset));
         let named = |ReplicaId(id): ReplicaId| {
             let conn = ConnId(id);
             let server = around.network.get(conn)?.server(End::Replica);
@@ -92,7 +100,7 @@ impl Waits {
         };
         let by: Vec<(usize, u32)> = counted.filter_map(|it| named(it.id)).collect();
         around.figures.waits += 1;
-        self.confirmed.push(Confirmed { place, by });
+        self.confirmed.push(Confirmed { position, by });
         self.check(servers, around);
     }
 
@@ -102,10 +110,10 @@ impl Waits {
             for (number, life) in &confirmed.by {
                 let server = &servers[*number];
                 let is_bound = server.is_up && !server.is_loading() && server.life == *life;
-                let has = |at| around.chronicle.has(at, confirmed.place);
-                if is_bound && !server.place().is_some_and(has) {
-                    let place = confirmed.place;
-                    let what = format!("{number} was counted for {place}");
+                let has = |at| around.chronicle.has(at, confirmed.position);
+                if is_bound && !server.position().is_some_and(has) {
+                    let position = confirmed.position;
+                    let what = format!("{number} was counted for {position}");
                     around.fail(Failure::LostWait(what));
                 }
             }
@@ -124,10 +132,13 @@ impl Waits {
             candidates.contains(number) && servers[*number].life == *life
         };
         for confirmed in &self.confirmed {
-            let has = |at| around.chronicle.has(at, confirmed.place);
-            let is_of_this = confirmed.place.id == chosen.history.id();
-            if is_of_this && confirmed.by.iter().any(is_bound) && !chosen.place().is_some_and(has) {
-                let what = format!("{} has not {}", chosen.number, confirmed.place);
+            let has = |at| around.chronicle.has(at, confirmed.position);
+            let is_of_this = confirmed.position.id == chosen.history.id();
+            if is_of_this
+                && confirmed.by.iter().any(is_bound)
+                && !chosen.position().is_some_and(has)
+            {
+                let what = format!("{} has not {}", chosen.number, confirmed.position);
                 around.fail(Failure::LostWait(what));
             }
         }

@@ -76,7 +76,7 @@ impl World {
             next_cron: 0,
         };
         for server in &mut world.servers {
-            server.tell_beginning(None, server.data, &mut world.around);
+            server.record_beginning(None, server.data, &mut world.around);
         }
         world.arrange(0);
         world
@@ -205,7 +205,7 @@ impl World {
         self.servers[number].write(writes, &mut self.around);
     }
 
-    /// Ends all disturbances, and checks that all servers reach the same data and place within a limited time.
+    /// Ends all disturbances, and checks that all servers reach the same data and position within a limited time.
     pub(super) fn come_to_rest(&mut self) -> Result<Figures, Failure> {
         self.around.trace.say(|| "all is quiet from here".into());
         self.frozen_until = [SteadyMillis(0); SERVERS];
@@ -234,9 +234,9 @@ impl World {
         self.write(leader);
         let waits = self.around.figures.waits;
         // Lost connections are noticed within this time.
-        let patience = 5 * self.around.settings.timeout;
+        let timeout = 5 * self.around.settings.timeout;
         self.waits
-            .begin(&mut self.servers[leader], 2, patience, &mut self.around);
+            .begin(&mut self.servers[leader], 2, timeout, &mut self.around);
         self.flow_until("the last WAIT ends", |world| world.waits.is_idle())?;
         if self.around.figures.waits == waits {
             return Err(Failure::Restless("the last WAIT is not confirmed".into()));
@@ -255,9 +255,9 @@ impl World {
             self.pass(CRON);
         }
         let states = self.servers.iter().map(|server| {
-            let place = server.place().map(|place| place.to_string());
+            let position = server.position().map(|position| position.to_string());
             let state = server.following.as_ref().map(|it| it.link.state());
-            format!("{} at {place:?} {state:?}", server.number)
+            format!("{} at {position:?} {state:?}", server.number)
         });
         let states: Vec<String> = states.collect();
         Err(Failure::Restless(format!("{what}: {}", states.join(", "))))
@@ -297,7 +297,10 @@ impl World {
                 .as_ref()
                 .is_none_or(|it| it.is_connected() && it.is_settled());
             let is_done = server.keeper.is_done() || server.following.is_some();
-            is_connected && is_done && server.place() == first.place() && server.data == first.data
-        }) && first.place().is_some()
+            is_connected
+                && is_done
+                && server.position() == first.position()
+                && server.data == first.data
+        }) && first.position().is_some()
     }
 }

@@ -6,7 +6,7 @@ use super::message::{Answer, Message, Request};
 use super::network::SocketId;
 
 /// Time after which a client gives up a connection that does not answer, in milliseconds.
-const PATIENCE: i64 = 1500;
+const REPLY_TIMEOUT: i64 = 1500;
 
 #[derive(Debug)]
 enum State {
@@ -65,7 +65,7 @@ impl Client {
             State::Idle => self.ask(around),
             State::Connected { socket } => self.write(socket, around),
             State::Asking { since, .. } | State::Writing { since, .. } => {
-                if now - since > PATIENCE {
+                if now - since > REPLY_TIMEOUT {
                     self.give_up(around);
                 }
             }
@@ -107,8 +107,8 @@ impl Client {
                 self.give_up(around);
                 self.connect(primary, around);
             }
-            Message::Answer(Answer::Written(place)) => {
-                around.rules.acknowledged(self.group, place);
+            Message::Answer(Answer::Written(position)) => {
+                around.rules.acknowledged(self.group, position);
                 around.figures.writes += 1;
                 self.state = State::Connected { socket };
             }

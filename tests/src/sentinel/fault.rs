@@ -21,9 +21,9 @@ pub enum Fault {
     /// Every answer of another Sentinel says that the primary is down.
     DownInvented,
     /// Servers report a normal priority instead of 0.
-    PriorityUntold,
+    PriorityMisreported,
     /// Servers report random offsets.
-    OffsetUntold,
+    OffsetMisreported,
     /// Replies to PING are lost.
     RepliesLost,
     /// A server hands over before the replica has all writes.
@@ -33,7 +33,7 @@ pub enum Fault {
     /// Servers don't receive SLAVEOF, except NO ONE.
     RepairLost,
     /// Subscribers receive changes of the primary twice.
-    ToldTwice,
+    PublishedTwice,
     /// A crash while a file is written leaves a part of it.
     FileCut,
     /// Servers reply to writes before enough replicas have them.
@@ -43,7 +43,7 @@ pub enum Fault {
     /// Replicas copy a stranger.
     StrangerCopied,
     /// A stranger reports the group as its own.
-    StrangerUntold,
+    StrangerClaimsGroup,
 }
 
 impl Fault {
@@ -55,18 +55,18 @@ impl Fault {
         Fault::VotesInvented,
         Fault::EpochKept,
         Fault::DownInvented,
-        Fault::PriorityUntold,
-        Fault::OffsetUntold,
+        Fault::PriorityMisreported,
+        Fault::OffsetMisreported,
         Fault::RepliesLost,
         Fault::SwitchedEarly,
         Fault::HellosLost,
         Fault::RepairLost,
-        Fault::ToldTwice,
+        Fault::PublishedTwice,
         Fault::FileCut,
         Fault::AcknowledgedEarly,
         Fault::RestartTrusted,
         Fault::StrangerCopied,
-        Fault::StrangerUntold,
+        Fault::StrangerClaimsGroup,
     ];
 
     /// False if runs with these settings don't check the rule of this fault, so that a search can skip them.
@@ -84,15 +84,15 @@ impl Fault {
             Fault::None => None,
             Fault::SavedEarly | Fault::OldFile | Fault::VotedTwice => Some(Rule::Votes),
             Fault::VotesInvented | Fault::EpochKept => Some(Rule::Leaders),
-            Fault::DownInvented | Fault::PriorityUntold | Fault::OffsetUntold => {
+            Fault::DownInvented | Fault::PriorityMisreported | Fault::OffsetMisreported => {
                 Some(Rule::Promotion)
             }
             Fault::RepliesLost => Some(Rule::Needless),
             Fault::SwitchedEarly => Some(Rule::PlannedSwitch),
-            Fault::HellosLost | Fault::RepairLost | Fault::ToldTwice => Some(Rule::Rest),
+            Fault::HellosLost | Fault::RepairLost | Fault::PublishedTwice => Some(Rule::Rest),
             Fault::FileCut => Some(Rule::File),
             Fault::AcknowledgedEarly => Some(Rule::Acknowledged),
-            Fault::RestartTrusted | Fault::StrangerCopied | Fault::StrangerUntold => {
+            Fault::RestartTrusted | Fault::StrangerCopied | Fault::StrangerClaimsGroup => {
                 Some(Rule::Data)
             }
         }

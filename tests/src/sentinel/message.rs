@@ -5,7 +5,7 @@ use std::rc::Rc;
 use data::resp::value::Value;
 
 use super::address::Address;
-use super::histories::Place;
+use super::histories::HistoryPosition;
 use super::ids::Id;
 
 /// What a connection transports.
@@ -20,9 +20,9 @@ pub(super) enum Message {
     End,
     Ask(Request),
     Answer(Answer),
-    /// A replica requests the data after `place`.
+    /// A replica requests the data after `position`.
     Sync {
-        place: Place,
+        position: HistoryPosition,
         /// Address that the primary lists in INFO.
         listed: Address,
         /// The sender was the primary, and requests that the receiver takes over (`PSYNC .. FAILOVER`).
@@ -31,11 +31,11 @@ pub(super) enum Message {
     /// A primary continues from the replica's data.
     Continue,
     /// A primary replaces the replica's data.
-    Full(Place),
+    Full(HistoryPosition),
     /// A server has no data to offer.
     NoSync,
-    /// The replica has everything up to this place now.
-    Stream(Place),
+    /// The replica has everything up to this position now.
+    Stream(HistoryPosition),
     /// The replica has everything up to this offset.
     Ack(u64),
 }
@@ -108,8 +108,8 @@ pub(super) enum Answer {
         epoch: u64,
     },
     Address(Option<Address>),
-    /// A write was done, and resulted in this place.
-    Written(Place),
+    /// A write was done, and resulted in this position.
+    Written(HistoryPosition),
     /// Another reply of our state machine.
     Other(Box<Value>),
 }

@@ -260,8 +260,8 @@ impl Around {
         }
     }
 
-    /// Breaks the connections between two processes. Everything in transit is lost. Unless `is_told`, only one end notices.
-    pub(super) fn cut(&mut self, one: usize, other: usize, is_told: bool) {
+    /// Breaks the connections between two processes. Everything in transit is lost. Unless `is_noticed`, only one end notices.
+    pub(super) fn cut(&mut self, one: usize, other: usize, is_noticed: bool) {
         for index in (0..self.network.sockets.len()).step_by(2) {
             let opener = SocketId(index as u32);
             let process = |id: SocketId| usize::from(self.network.sockets[id.0 as usize].process);
@@ -277,7 +277,7 @@ impl Around {
             self.network.socket(first.peer()).incoming.clear();
             self.network.socket(first).incoming.clear();
             self.push(first, Message::End);
-            if is_told {
+            if is_noticed {
                 self.push(first.peer(), Message::End);
             }
         }

@@ -69,7 +69,7 @@ pub(super) enum Trouble {
     Cut {
         one: usize,
         other: usize,
-        is_told: bool,
+        is_noticed: bool,
     },
     /// Processes of which the bits are set are separated from the others.
     Partition(u32),
@@ -196,7 +196,7 @@ fn draw_network_trouble(settings: &Settings, dice: &mut Random) -> Trouble {
         0..2 => Trouble::Cut {
             one,
             other,
-            is_told: dice.below(3) > 0,
+            is_noticed: dice.below(3) > 0,
         },
         2..6 => Trouble::Partition(dice.next_u64() as u32 & ((1 << count) - 1)),
         6 => Trouble::LoseOneWay {

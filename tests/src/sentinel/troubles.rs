@@ -37,9 +37,9 @@ impl World {
         let linked = Some((around.address(node), true));
         let replicas = self.servers.iter();
         let replicas = replicas.filter(|it| it.followed() == linked && it.priority != 0);
-        let least = replicas.map(|it| it.place).min_by_key(|it| it.offset);
+        let least = replicas.map(|it| it.position).min_by_key(|it| it.offset);
         self.safe
-            .push((primary.group, least.unwrap_or(primary.place)));
+            .push((primary.group, least.unwrap_or(primary.position)));
     }
 
     fn sentinel(&mut self, node: usize) -> &mut Sentinel {
@@ -114,8 +114,8 @@ impl World {
             Trouble::Cut {
                 one,
                 other,
-                is_told,
-            } => self.around.cut(one, other, is_told),
+                is_noticed,
+            } => self.around.cut(one, other, is_noticed),
             Trouble::ChangeNames(naming) => self.around.naming = naming,
             Trouble::SlowNames => self.around.naming_time = SLOW_NAMES,
             Trouble::Switch {

@@ -7,7 +7,7 @@ use super::around::Around;
 use super::client::Client;
 use super::failure::{Failure, Rule};
 use super::fault::Fault;
-use super::histories::Place;
+use super::histories::HistoryPosition;
 use super::ids::Id;
 use super::message::Message;
 use super::ours::Ours;
@@ -49,7 +49,7 @@ pub(super) struct World {
     /// Servers that have moved, which Sentinels know only if the primary lists them.
     pub(super) hidden: Vec<bool>,
     /// Groups, and data that they must still have at the end.
-    pub(super) safe: Vec<(usize, Place)>,
+    pub(super) safe: Vec<(usize, HistoryPosition)>,
     rests_at: i64,
     agreed: usize,
 }
@@ -283,11 +283,11 @@ impl World {
             return false;
         };
         self.agreed = 0;
-        let patience = match self.around.settings.is_ours_only() {
+        let timeout = match self.around.settings.is_ours_only() {
             true => MOST_REST,
             false => MOST_REST + REDIS_REST,
         };
-        if now - self.rests_at > patience {
+        if now - self.rests_at > timeout {
             if self.needs_operator() {
                 self.around.figures.disputes += 1;
             } else {
@@ -360,20 +360,21 @@ impl World {
             let mut servers = self.servers.iter();
             let is_primary =
                 |server: &&Server| server.group == group && matches!(server.role, Role::Primary(_));
-            let Some(place) = servers.find(is_primary).map(|server| server.place) else {
+            let Some(position) = servers.find(is_primary).map(|server| server.position) else {
                 continue;
             };
             for (_, safe) in self.safe.iter().filter(|(of, _)| *of == group) {
-                if !self.around.histories.has(place, *safe) {
+                if !self.around.histories.has(position, *safe) {
                     let what =
-                        format_args!("the primary has {place:?}, but the group had {safe:?}");
+                        format_args!("the primary has {position:?}, but the group had {safe:?}");
                     self.around.fail(Rule::Data, what);
                 }
             }
-            let Some(lost) = self.around.lost_write(group, place) else {
+            let Some(lost) = self.around.lost_write(group, position) else {
                 continue;
             };
-            let what = format_args!("the primary has {place:?}, but a client was told {lost:?}");
+            let what =
+                format_args!("the primary has {position:?}, but a client got a reply for {lost:?}");
             if is_switched_only {
                 self.around.fail(Rule::PlannedSwitch, what);
             } else if is_on_all && !self.around.rules.is_data_lost {

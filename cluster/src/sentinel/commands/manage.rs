@@ -54,7 +54,7 @@ pub(super) fn monitor(sentinel: &mut Sentinel, words: &[&[u8]], client: ClientId
     group.options.failover_timeout = cx.periods.default_failover_timeout;
     // A group of this name may have been removed, after a vote in this epoch.
     group.ballot = Ballot::of_epoch(cx.epoch.current);
-    group.tell_monitor(cx);
+    group.emit_monitor(cx);
     sentinel.groups.insert(name.to_owned(), group);
     cx.saves.reply_when_saved(client);
     None
@@ -68,7 +68,7 @@ pub(super) fn remove(sentinel: &mut Sentinel, words: &[&[u8]], client: ClientId)
     let name = shown(words[0]);
     let cx = &mut sentinel.cx;
     if let Some(group) = sentinel.groups.remove(&name) {
-        group.tell_primary(notice::NO_MONITOR, cx);
+        group.emit_about_primary(notice::NO_MONITOR, cx);
         group.disband(&mut sentinel.peers, cx);
     }
     cx.present.retain(|(_, group)| *group != name);
@@ -82,7 +82,7 @@ pub(super) fn reset(sentinel: &mut Sentinel, words: &[&[u8]], _: ClientId) -> Op
     for group in sentinel.groups.values_mut() {
         if glob::matches(words[0], group.name.as_bytes(), glob::Case::Exact) {
             group.reset(&mut sentinel.peers, &mut sentinel.cx);
-            group.tell_primary(notice::RESET, &mut sentinel.cx);
+            group.emit_about_primary(notice::RESET, &mut sentinel.cx);
             count += 1;
         }
     }

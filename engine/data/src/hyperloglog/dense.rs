@@ -8,7 +8,7 @@
 //! Eight registers take 48 bits. They are converted to and from bytes eight at a time, with shifts that a compiler
 //! turns into vector code.
 
-use super::{Place, REGISTERS, Registers};
+use super::{REGISTERS, RegisterRank, Registers};
 
 /// Size of all registers in bytes.
 pub(super) const SIZE: usize = REGISTERS * BITS / 8;
@@ -16,18 +16,18 @@ pub(super) const SIZE: usize = REGISTERS * BITS / 8;
 const BITS: usize = 6;
 const MASK: u16 = (1 << BITS) - 1;
 
-/// Raises a register to the rank of `place`. Returns true if it was lower. Invariant: `bytes` has [`SIZE`] bytes.
+/// Raises a register to the given rank. Returns true if it was lower. Invariant: `bytes` has [`SIZE`] bytes.
 #[inline]
-pub(super) fn raise(bytes: &mut [u8], place: Place) -> bool {
+pub(super) fn raise(bytes: &mut [u8], register: RegisterRank) -> bool {
     debug_assert_eq!(bytes.len(), SIZE, "size of the dense registers");
-    let (byte, shift) = (place.index * BITS / 8, place.index * BITS % 8);
+    let (byte, shift) = (register.index * BITS / 8, register.index * BITS % 8);
     // The last register ends with the last byte, so the value of a second byte does not matter for it.
     let high = bytes.get(byte + 1).copied().unwrap_or(0);
     let pair = u16::from_le_bytes([bytes[byte], high]);
-    if (pair >> shift & MASK) as u8 >= place.rank {
+    if (pair >> shift & MASK) as u8 >= register.rank {
         return false;
     }
-    let [low, high] = (pair & !(MASK << shift) | u16::from(place.rank) << shift).to_le_bytes();
+    let [low, high] = (pair & !(MASK << shift) | u16::from(register.rank) << shift).to_le_bytes();
     bytes[byte] = low;
     if let Some(second) = bytes.get_mut(byte + 1) {
         *second = high;

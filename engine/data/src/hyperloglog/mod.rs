@@ -9,19 +9,19 @@
 //!              1 sparse
 //! ```
 //!
-//! Each of the 16384 registers stores the highest rank of the hashes that belong to it (`place.rs`). Dense registers
+//! Each of the 16384 registers stores the highest rank of the hashes that belong to it (`register_rank.rs`). Dense registers
 //! take 6 bits each (`dense.rs`). Sparse ones are run-length encoded (`sparse.rs`), which is shorter while few are set.
 //!
 //! Invariant: the bytes come from clients and can have any value. Every function validates them, and none panics.
 
 mod dense;
 mod estimate;
-mod place;
+mod register_rank;
 mod registers;
 mod self_test;
 mod sparse;
 
-pub use place::Place;
+pub use register_rank::RegisterRank;
 pub use registers::Registers;
 pub use self_test::self_test;
 pub use sparse::Op as SparseOp;
@@ -80,10 +80,12 @@ pub fn encoding(bytes: &[u8]) -> Result<Encoding, Problem> {
 /// Adds an element. Returns true if a register changed; the caller must then invalidate the cached cardinality. A
 /// sparse sketch becomes dense if it would exceed `sparse_max` bytes, or if a rank is too high for the sparse encoding.
 pub fn add(bytes: &mut Vec<u8>, element: &[u8], sparse_max: usize) -> Result<bool, Problem> {
-    let place = Place::of(element);
+    let register = RegisterRank::of(element);
     match encoding(bytes)? {
-        Encoding::Dense => Ok(dense::raise(&mut bytes[HEADER..], place)),
-        Encoding::Sparse => sparse::raise(bytes, place, sparse_max, &mut sparse::Hint::default()),
+        Encoding::Dense => Ok(dense::raise(&mut bytes[HEADER..], register)),
+        Encoding::Sparse => {
+            sparse::raise(bytes, register, sparse_max, &mut sparse::Hint::default())
+        }
     }
 }
 
@@ -97,11 +99,11 @@ pub fn raise_all(
     let mut hint = sparse::Hint::default();
     let mut next = 0;
     while encoding(bytes)? == Encoding::Sparse {
-        let Some(place) = registers.next_set(next) else {
+        let Some(register) = registers.next_set(next) else {
             return Ok(());
         };
-        sparse::raise(bytes, place, sparse_max, &mut hint)?;
-        next = place.index + 1;
+        sparse::raise(bytes, register, sparse_max, &mut hint)?;
+        next = register.index + 1;
     }
     let mut all = registers.clone();
     dense::merge_into(&bytes[HEADER..], &mut all);

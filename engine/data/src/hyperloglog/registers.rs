@@ -1,7 +1,7 @@
 //! Registers in one byte each, for merging sketches.
 
 use super::estimate::Histogram;
-use super::{Encoding, HEADER, Place, Problem, REGISTERS, dense, encoding, sparse};
+use super::{Encoding, HEADER, Problem, REGISTERS, RegisterRank, dense, encoding, sparse};
 
 /// Rank of every register.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -58,10 +58,10 @@ impl Registers {
     }
 
     /// Returns the first register that is not 0, starting at index `first`.
-    pub(super) fn next_set(&self, first: usize) -> Option<Place> {
+    pub(super) fn next_set(&self, first: usize) -> Option<RegisterRank> {
         let rest = self.0.get(first..)?;
         let offset = rest.iter().position(|rank| *rank > 0)?;
-        Some(Place {
+        Some(RegisterRank {
             index: first + offset,
             rank: rest[offset],
         })

@@ -1,6 +1,6 @@
 //! Implementation of PFSELFTEST, which runs the main unit tests in a live server.
 
-use super::{Place, Registers, add, dense, empty, estimate, make_dense};
+use super::{RegisterRank, Registers, add, dense, empty, estimate, make_dense};
 use crate::random::Random;
 
 /// Number of elements to count.
@@ -19,15 +19,18 @@ fn packed_registers(random: &mut Random) -> Result<(), String> {
     let mut bytes = vec![0; dense::SIZE];
     let mut expected = Registers::default();
     for _ in 0..ELEMENTS {
-        let place = Place {
+        let register = RegisterRank {
             index: random.below(expected.ranks().len() as u64) as usize,
             rank: random.below(64) as u8,
         };
-        let rank = &mut expected.ranks_mut()[place.index];
-        let lower = *rank < place.rank;
-        *rank = place.rank.max(*rank);
-        if dense::raise(&mut bytes, place) != lower {
-            return Err(format!("register {} is not what was written", place.index));
+        let rank = &mut expected.ranks_mut()[register.index];
+        let lower = *rank < register.rank;
+        *rank = register.rank.max(*rank);
+        if dense::raise(&mut bytes, register) != lower {
+            return Err(format!(
+                "register {} is not what was written",
+                register.index
+            ));
         }
     }
     let mut unpacked = Registers::default();

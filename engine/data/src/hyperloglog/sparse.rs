@@ -9,7 +9,7 @@
 //! Invariant: the runs cover all registers exactly. Runs are split and merged in the same way as in Redis, so that the
 //! bytes are identical.
 
-use super::{HEADER, Place, Problem, REGISTERS, dense, make_dense};
+use super::{HEADER, Problem, REGISTERS, RegisterRank, dense, make_dense};
 
 const SHORT_ZEROS_MAX: usize = 64;
 const VALUE_RUN_MAX: usize = 4;
@@ -137,31 +137,31 @@ const START: Position = Position {
     first: 0,
 };
 
-/// Raises a register to the rank of `place`. Returns true if it was lower. Converts the sketch to the dense encoding if
+/// Raises a register to the given rank. Returns true if it was lower. Converts the sketch to the dense encoding if
 /// necessary. Invariant: calls with the same `hint` have ascending registers. Returns an error if the runs end before
 /// the register.
 pub(super) fn raise(
     bytes: &mut Vec<u8>,
-    place: Place,
+    register: RegisterRank,
     sparse_max: usize,
     hint: &mut Hint,
 ) -> Result<bool, Problem> {
-    if place.rank > VALUE_MAX {
-        return raise_dense(bytes, place);
+    if register.rank > VALUE_MAX {
+        return raise_dense(bytes, register);
     }
-    let (mut before, mut found) = find(bytes, place.index, hint.0.unwrap_or(START))?;
+    let (mut before, mut found) = find(bytes, register.index, hint.0.unwrap_or(START))?;
     if before.is_none() && hint.0.is_some() {
-        (before, found) = find(bytes, place.index, START)?;
+        (before, found) = find(bytes, register.index, START)?;
     }
     hint.0 = before;
     let op = Op::read(&bytes[found.at..]).ok_or(Problem::Corrupted)?;
-    if matches!(op, Op::Value { rank, .. } if rank >= place.rank) {
+    if matches!(op, Op::Value { rank, .. } if rank >= register.rank) {
         return Ok(false);
     }
-    let piece = split(op, place, found.first);
+    let piece = split(op, register, found.first);
     let (old, new) = (op.size(), piece.bytes().len());
     if new > old && bytes.len() + (new - old) > sparse_max {
-        return raise_dense(bytes, place);
+        return raise_dense(bytes, register);
     }
     if new == old {
         bytes[found.at..found.at + old].copy_from_slice(piece.bytes());
@@ -172,9 +172,9 @@ pub(super) fn raise(
     Ok(true)
 }
 
-fn raise_dense(bytes: &mut Vec<u8>, place: Place) -> Result<bool, Problem> {
+fn raise_dense(bytes: &mut Vec<u8>, register: RegisterRank) -> Result<bool, Problem> {
     make_dense(bytes)?;
-    Ok(dense::raise(&mut bytes[HEADER..], place))
+    Ok(dense::raise(&mut bytes[HEADER..], register))
 }
 
 /// Returns the operation that covers the register `index`, and the operation before it. Searches from `start` on.
@@ -248,8 +248,11 @@ const SPAN: [u8; 256] = {
 };
 
 /// Returns the operations that replace `op` when one of its registers is raised. `first` is the first register of `op`.
-fn split(op: Op, place: Place, first: usize) -> Piece {
-    let (below, above) = (place.index - first, first + op.len() - 1 - place.index);
+fn split(op: Op, register: RegisterRank, first: usize) -> Piece {
+    let (below, above) = (
+        register.index - first,
+        first + op.len() - 1 - register.index,
+    );
     let mut piece = Piece::default();
     let rest = |piece: &mut Piece, len: usize| match op {
         _ if len == 0 => {}
@@ -257,7 +260,7 @@ fn split(op: Op, place: Place, first: usize) -> Piece {
         _ => piece.zeros(len),
     };
     rest(&mut piece, below);
-    piece.value(place.rank, 1);
+    piece.value(register.rank, 1);
     rest(&mut piece, above);
     piece
 }

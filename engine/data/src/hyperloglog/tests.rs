@@ -27,8 +27,8 @@ fn registers_and_ranks_match_redis() {
         ("12345678", 10_579, 3),
         ("hello world", 9399, 4),
     ] {
-        let place = Place::of(element.as_bytes());
-        assert_eq!((place.index, place.rank), (index, rank), "{element}");
+        let register = RegisterRank::of(element.as_bytes());
+        assert_eq!((register.index, register.rank), (index, rank), "{element}");
     }
 }
 
@@ -105,22 +105,22 @@ proptest! {
     /// Sparse, dense and plain registers are equal after the same changes.
     #[test]
     fn all_encodings_agree_with_a_model(
-        places in prop::collection::vec((prop_oneof![0..64_usize, 0..REGISTERS], 1..52_u8), 0..400),
+        raises in prop::collection::vec((prop_oneof![0..64_usize, 0..REGISTERS], 1..52_u8), 0..400),
         limit in 20..600_usize,
         cap in 1..52_u8,
     ) {
         let (mut bytes, mut dense, mut model) = (empty(), empty(), Registers::default());
         make_dense(&mut dense).unwrap();
-        for (index, rank) in places {
-            let place = Place { index, rank: rank.min(cap) };
-            let lower = model.ranks()[index] < place.rank;
-            model.ranks_mut()[index] = model.ranks()[index].max(place.rank);
+        for (index, rank) in raises {
+            let register = RegisterRank { index, rank: rank.min(cap) };
+            let lower = model.ranks()[index] < register.rank;
+            model.ranks_mut()[index] = model.ranks()[index].max(register.rank);
             let raised = match encoding(&bytes).unwrap() {
-                Encoding::Dense => dense::raise(&mut bytes[HEADER..], place),
-                Encoding::Sparse => sparse::raise(&mut bytes, place, limit, &mut sparse::Hint::default()).unwrap(),
+                Encoding::Dense => dense::raise(&mut bytes[HEADER..], register),
+                Encoding::Sparse => sparse::raise(&mut bytes, register, limit, &mut sparse::Hint::default()).unwrap(),
             };
             prop_assert_eq!(raised, lower);
-            prop_assert_eq!(dense::raise(&mut dense[HEADER..], place), lower);
+            prop_assert_eq!(dense::raise(&mut dense[HEADER..], register), lower);
         }
         prop_assert_eq!(ranks(&bytes).unwrap(), model.clone());
         prop_assert_eq!(ranks(&dense).unwrap(), model.clone());
@@ -137,10 +137,10 @@ proptest! {
         let (mut bulk, mut single) = (sketch(seed, one, limit), sketch(seed, one, limit));
         raise_all(&mut bulk, &registers, limit).unwrap();
         for (index, rank) in registers.ranks().iter().copied().enumerate().filter(|(_, rank)| *rank > 0) {
-            let place = Place { index, rank };
+            let register = RegisterRank { index, rank };
             match encoding(&single).unwrap() {
-                Encoding::Dense => dense::raise(&mut single[HEADER..], place),
-                Encoding::Sparse => sparse::raise(&mut single, place, limit, &mut sparse::Hint::default()).unwrap(),
+                Encoding::Dense => dense::raise(&mut single[HEADER..], register),
+                Encoding::Sparse => sparse::raise(&mut single, register, limit, &mut sparse::Hint::default()).unwrap(),
             };
         }
         prop_assert_eq!(bulk, single);

@@ -24,7 +24,7 @@ const _: () = assert!(MOST_SPARSE < SLOTS && SLOTS <= u8::MAX as usize);
 /// Number of slots by which a sparse chunk increases its capacity.
 const STEP: usize = 2;
 
-/// Tables of 64 adjacent slots; see the module comment.
+/// Tables of 64 adjacent slots.
 pub(super) struct Chunk {
     keys: usize,
     slots: Slots,

@@ -387,7 +387,7 @@ impl Database {
 
     /// Returns the next key that expires at or before `now`. The caller deletes it; the key is not returned again
     /// unless its expiry is set again. Returns None if a limited number of steps found nothing. [`Database::has_due`]
-    /// tells if there may be more.
+    /// indicates whether there may be more.
     pub fn take_due(&mut self, now: UnixMillis) -> Option<Box<[u8]>> {
         for _ in 0..MAX_STEPS {
             match self.wheel.step(now) {

@@ -20,7 +20,7 @@ mod edit;
 mod header;
 mod kind;
 
-pub use edit::{EntryMut, Place};
+pub use edit::{EntryHandle, EntryMut};
 pub(super) use header::WheelMark;
 
 use super::key::HashSeed;
@@ -78,7 +78,7 @@ impl EntryBox {
         EntryBox::pack(header, access, expiry, key, Body::take(&mut value), slabs)
     }
 
-    /// Takes epoch and wheel mark from `header`. Invariant: it tells correctly whether there is an expiry.
+    /// Takes epoch and wheel mark from `header`. Invariant: it states correctly whether there is an expiry.
     #[inline]
     fn pack(
         header: Header,

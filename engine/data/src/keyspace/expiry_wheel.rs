@@ -227,7 +227,7 @@ impl Level {
     }
 }
 
-/// Hierarchical timing wheel; see the module comment.
+/// Hierarchical timing wheel.
 ///
 /// Invariant: the level of a position is the highest byte in which its time differs from `time`. Exception: the bucket
 /// that contains `time` may still be in the process of being distributed over the lower levels.

@@ -17,7 +17,7 @@ const STALE_ALLOWED: usize = 4096;
 /// Number of insertions after which a chunk of 128 positions is swept. Thus sweeping keeps up with insertions.
 const SWEEP_EVERY: u32 = 128;
 
-/// Schedule of expiring hash fields; see the module comment.
+/// Schedule of expiring hash fields.
 #[derive(Default)]
 pub(super) struct FieldWheel {
     wheel: ExpiryWheel,

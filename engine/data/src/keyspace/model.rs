@@ -242,7 +242,7 @@ enum Action {
     Defrag,
 }
 
-/// An allocator that wants every block moved, or none.
+/// An allocator that reports every block as sparse, or none.
 struct Sparse(bool);
 
 impl Pages for Sparse {

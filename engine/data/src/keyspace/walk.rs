@@ -7,7 +7,7 @@
 //!
 //! Entries that the sink considers long are passed in pieces, one entry after the other. Meanwhile commands may change
 //! them if their value supports point-in-time reads ([`crate::value::past`]), and may delete them: a deleted entry is
-//! stored here until it has been passed. A command that needs such a value elsewhere either waits (see [`Walk::want`])
+//! stored here until it has been passed. A command that needs such a value elsewhere either waits (see [`Walk::prioritize`])
 //! or makes the entry be passed completely at once.
 //!
 //! Invariants:
@@ -54,7 +54,7 @@ impl Long {
     }
 }
 
-/// Running snapshot of a database; see the module comment.
+/// Running snapshot of a database.
 pub(super) struct Walk {
     /// Position where the walk continues, as a SCAN cursor.
     pub cursor: u64,
@@ -211,7 +211,7 @@ impl Walk {
 
     /// Moves a long entry to the front of the queue because a command waits for it. An entry that has begun is
     /// completed first.
-    pub(super) fn want(&mut self, key: &[u8]) {
+    pub(super) fn prioritize(&mut self, key: &[u8]) {
         let at = usize::from(self.has_begun).min(self.long.len());
         let is_next = |next: &Long| next.is_there_as(key);
         if !self.long.iter().take(at + 1).any(is_next) {

@@ -16,7 +16,7 @@ use crate::defrag::Mover;
 
 const HEADER: usize = 8;
 
-/// Sorted set of integers; the module comment shows its layout.
+/// Sorted set of integers.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Intset {
     bytes: Vec<u8>,

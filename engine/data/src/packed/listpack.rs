@@ -27,7 +27,7 @@ const HEADER: usize = 6;
 const END: u8 = 0xff;
 const UNKNOWN: u16 = u16::MAX;
 
-/// Sequence of strings and integers; the module comment shows its layout.
+/// Sequence of strings and integers.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Listpack {
     bytes: Vec<u8>,

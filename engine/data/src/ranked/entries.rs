@@ -9,7 +9,7 @@ use super::probe::Probe;
 use super::{MemberPtr, Ranked};
 use std::ops::Range;
 
-/// Sorted array of up to `N` members; see the module comment.
+/// Sorted array of up to `N` members.
 pub struct Entries<const N: usize> {
     len: u16,
     scores: [f64; N],

@@ -33,7 +33,7 @@ pub(super) enum Node {
 
 const _: () = assert!(size_of::<Leaf>() <= 1024 && size_of::<Inner>() <= 1280);
 
-/// Tells if a node is the first or the last of its level. Sorted insertions arrive there, and a split then leaves the
+/// Indicates whether a node is the first or the last of its level. Sorted insertions arrive there, and a split then leaves the
 /// full node full.
 #[derive(Clone, Copy)]
 pub(super) struct Edge {

@@ -7,7 +7,7 @@ use super::{MemberPtr, Ranked};
 use crate::defrag::Mover;
 use std::ops::Range;
 
-/// Order statistic tree; see the module comment of [`ranked`](super).
+/// Order statistic tree.
 #[derive(Default)]
 pub struct Tree {
     pub(super) root: Option<Node>,

@@ -10,7 +10,7 @@ use std::ops::Index;
 pub use super::request::Span;
 use crate::value::string::shared::{SHARED_FROM, SharedBytes};
 
-/// Arguments with allocations of their own; see the module comment.
+/// Arguments with allocations of their own.
 #[derive(Debug, Default)]
 pub struct SharedWords(Vec<SharedBytes>);
 

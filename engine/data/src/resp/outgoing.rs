@@ -14,7 +14,7 @@ pub const LARGE: usize = 64 << 10;
 /// sent, and one system call takes a limited number of them.
 const SPLICED_MOST: usize = 1 << 20;
 
-/// Output buffer of a client; see the module comment.
+/// Output buffer of a client.
 #[derive(Debug, Default)]
 pub struct Outgoing {
     /// Last buffer, to which commands append their replies.

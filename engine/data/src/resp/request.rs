@@ -183,13 +183,13 @@ fn expected_bulk(got: u8) -> Vec<u8> {
 /// Incremental parser. It finds one request at a time, and continues an incomplete one when more bytes have arrived.
 #[derive(Debug, Default)]
 pub struct RequestParser {
-    place: Place,
+    state: ParseState,
 }
 
 /// State of an incomplete request. Offsets are relative to the start of the request. `scanned` is the offset up to
 /// which the current line is known to have no end.
 #[derive(Clone, Copy, Debug, Default)]
-enum Place {
+enum ParseState {
     #[default]
     Start,
     Line {
@@ -223,8 +223,8 @@ impl RequestParser {
         limits: &RequestLimits,
         args: &mut Vec<Span>,
     ) -> Result<Parsed, ProtocolError> {
-        match std::mem::take(&mut self.place) {
-            Place::Start => {
+        match std::mem::take(&mut self.state) {
+            ParseState::Start => {
                 args.clear();
                 match input.first() {
                     None => Ok(Parsed::Incomplete { need: 0 }),
@@ -232,9 +232,9 @@ impl RequestParser {
                     Some(_) => self.line(input, 0, limits, args),
                 }
             }
-            Place::Line { scanned } => self.line(input, scanned, limits, args),
-            Place::Count { scanned } => self.array(input, scanned, limits, args),
-            Place::Bulk {
+            ParseState::Line { scanned } => self.line(input, scanned, limits, args),
+            ParseState::Count { scanned } => self.array(input, scanned, limits, args),
+            ParseState::Bulk {
                 at, left, scanned, ..
             } => self.bulks(input, (at, left, scanned), limits, args),
         }
@@ -243,18 +243,18 @@ impl RequestParser {
     /// Number of bytes of an incomplete request that are already parsed: all complete arguments and the length of the
     /// next one.
     pub fn consumed(&self) -> usize {
-        match self.place {
-            Place::Bulk { body, .. } => body,
-            Place::Start | Place::Line { .. } | Place::Count { .. } => 0,
+        match self.state {
+            ParseState::Bulk { body, .. } => body,
+            ParseState::Start | ParseState::Line { .. } | ParseState::Count { .. } => 0,
         }
     }
 
     /// Forgets the length of the incomplete argument, so that the caller can replace it. Returns the offset of its `$`,
     /// or `None` if the parser waits for no argument.
     pub fn rewind_argument(&mut self) -> Option<usize> {
-        let Place::Bulk {
+        let ParseState::Bulk {
             at, body, scanned, ..
-        } = &mut self.place
+        } = &mut self.state
         else {
             return None;
         };
@@ -264,7 +264,7 @@ impl RequestParser {
 
     /// Discards the state of an incomplete request. The next call parses it again from its first byte, with any `args`.
     pub fn restart(&mut self) {
-        self.place = Place::Start;
+        self.state = ParseState::Start;
     }
 
     fn array(
@@ -278,7 +278,7 @@ impl RequestParser {
             return match line_end(input, 0, scanned, limits.max_inline) {
                 LineEnd::Here => Err(ProtocolError::InvalidArrayLength),
                 LineEnd::TooFar => Err(ProtocolError::ArrayLengthTooLong),
-                LineEnd::Behind { scanned } => self.pause(Place::Count { scanned }, 0),
+                LineEnd::Behind { scanned } => self.pause(ParseState::Count { scanned }, 0),
             };
         };
         if count > limits.max_args {
@@ -311,7 +311,7 @@ impl RequestParser {
             let (len, end) = (len as usize, end as usize);
             if end > input.len() {
                 return self.pause(
-                    Place::Bulk {
+                    ParseState::Bulk {
                         at,
                         body: start,
                         left,
@@ -341,13 +341,13 @@ impl RequestParser {
             LineEnd::TooFar => Err(ProtocolError::BulkLengthTooLong),
             LineEnd::Behind { scanned } => {
                 let body = at;
-                let place = Place::Bulk {
+                let state = ParseState::Bulk {
                     at,
                     body,
                     left,
                     scanned,
                 };
-                self.pause(place, 0)
+                self.pause(state, 0)
             }
         }
     }
@@ -370,7 +370,7 @@ impl RequestParser {
         }
         let Some(end) = end else {
             return self.pause(
-                Place::Line {
+                ParseState::Line {
                     scanned: input.len(),
                 },
                 0,
@@ -387,8 +387,8 @@ impl RequestParser {
         })
     }
 
-    fn pause(&mut self, place: Place, need: usize) -> Result<Parsed, ProtocolError> {
-        self.place = place;
+    fn pause(&mut self, state: ParseState, need: usize) -> Result<Parsed, ProtocolError> {
+        self.state = state;
         Ok(Parsed::Incomplete { need })
     }
 }
@@ -713,13 +713,13 @@ mod tests {
     fn the_size_of_a_large_argument_is_reported_early() {
         let (mut parser, mut args) = (RequestParser::default(), Vec::new());
         let limits = RequestLimits::default();
-        let mut tell = |input: &[u8]| parser.parse(input, &limits, &mut args).unwrap();
+        let mut parse = |input: &[u8]| parser.parse(input, &limits, &mut args).unwrap();
         assert_eq!(
-            tell(b"*2\r\n$1\r\na\r\n$100"),
+            parse(b"*2\r\n$1\r\na\r\n$100"),
             Parsed::Incomplete { need: 0 }
         );
         assert_eq!(
-            tell(b"*2\r\n$1\r\na\r\n$1000000\r\n"),
+            parse(b"*2\r\n$1\r\na\r\n$1000000\r\n"),
             Parsed::Incomplete {
                 need: 21 + 1_000_000 + 2
             }

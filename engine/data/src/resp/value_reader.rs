@@ -61,7 +61,7 @@ impl fmt::Display for ReadFault {
 
 impl std::error::Error for ReadFault {}
 
-/// See the module comment.
+/// Parser for replies that arrive in pieces.
 #[derive(Debug, Default)]
 pub struct ValueReader {
     limits: ValueLimits,

@@ -5,7 +5,7 @@ use super::directory::Directory;
 use super::hash::{HashSeed, Probe};
 use super::item::Item;
 use super::iter::Iter;
-use super::segment::{Place, Segment, order};
+use super::segment::{CellIndex, Segment, order};
 use super::shape::Shape;
 use crate::defrag::Mover;
 
@@ -75,7 +75,7 @@ impl<I: Item> BareTable<I> {
     #[inline]
     pub(crate) fn get_mut(&mut self, probe: Probe<'_>) -> Option<I::Mut<'_>> {
         let segment = self.segment_mut(probe.hash());
-        let place: Place = segment.find(probe)?;
+        let place: CellIndex = segment.find(probe)?;
         Some(segment.item_mut(place))
     }
 

@@ -66,15 +66,15 @@ impl<I: Item> Former<I> {
         !is_noted
     }
 
-    /// Passes some saved copies to `tell` and frees them. Returns their number.
-    pub(crate) fn tell_some(&mut self, tell: &mut dyn FnMut(I::Ref<'_>)) -> usize {
+    /// Passes some saved copies to `reader` and frees them. Returns their number.
+    pub(crate) fn read_some(&mut self, reader: &mut dyn FnMut(I::Ref<'_>)) -> usize {
         let some = self.copies.len().saturating_sub(BATCH)..;
-        let told = self.copies.drain(some).map(|copy| look(copy, &mut *tell));
-        told.count()
+        let passed = self.copies.drain(some).map(|copy| look(copy, &mut *reader));
+        passed.count()
     }
 
     /// True if the reader has received all saved copies.
-    pub(crate) fn is_told(&self) -> bool {
+    pub(crate) fn is_drained(&self) -> bool {
         self.copies.is_empty()
     }
 }
@@ -110,24 +110,24 @@ impl<I: Item + Clone> Past<I> {
         }
     }
 
-    /// Passes some items to `tell`. Returns true if there are more.
-    pub(super) fn tell_some(
+    /// Passes some items to `reader`. Returns true if there are more.
+    pub(super) fn read_some(
         &mut self,
         table: &BareTable<I>,
         seed: HashSeed,
-        tell: &mut dyn FnMut(I::Ref<'_>),
+        reader: &mut dyn FnMut(I::Ref<'_>),
     ) -> bool {
-        self.left -= self.former.tell_some(tell);
+        self.left -= self.former.read_some(reader);
         if let Some(at) = self.at {
             let (left, former) = (&mut self.left, &mut self.former);
             self.at = table.scan_step(at, seed, &mut |item| {
                 if former.pass(I::key(&item)) {
                     *left -= 1;
-                    tell(item);
+                    reader(item);
                 }
             });
         }
-        let has_more = self.at.is_some() || !self.former.is_told();
+        let has_more = self.at.is_some() || !self.former.is_drained();
         assert!(
             has_more || self.left == 0,
             "{} items were not passed to the reader",

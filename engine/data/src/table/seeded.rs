@@ -117,11 +117,11 @@ impl<I: Item + Clone> Table<I> {
         self.bare.remove(probe, self.seed)
     }
 
-    /// Passes some items of the point-in-time read to `tell`, in no particular order. Returns true if there are more;
+    /// Passes some items of the point-in-time read to `reader`, in no particular order. Returns true if there are more;
     /// otherwise the read has ended.
-    pub fn tell_past(&mut self, tell: &mut dyn FnMut(I::Ref<'_>)) -> bool {
+    pub fn read_past(&mut self, reader: &mut dyn FnMut(I::Ref<'_>)) -> bool {
         let past = self.past.as_mut();
-        let has_more = past.is_some_and(|past| past.tell_some(&self.bare, self.seed, tell));
+        let has_more = past.is_some_and(|past| past.read_some(&self.bare, self.seed, reader));
         if !has_more {
             self.end_past_read();
         }

@@ -97,7 +97,7 @@ impl Iterator for Candidates {
 
 /// Position of an item in a segment.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Place {
+pub(crate) struct CellIndex {
     bucket: usize,
     cell: usize,
 }
@@ -274,7 +274,7 @@ impl<I: Item> Segment<I> {
     }
 
     #[inline]
-    pub(crate) fn find(&self, probe: Probe<'_>) -> Option<Place> {
+    pub(crate) fn find(&self, probe: Probe<'_>) -> Option<CellIndex> {
         if self.count == 0 {
             return None;
         }
@@ -284,7 +284,7 @@ impl<I: Item> Segment<I> {
             let (tags, cells) = self.used(home);
             let is_it = |cell: &usize| tags[*cell] == tag && self.is(cells[*cell], probe);
             let cell = (0..tags.len()).find(is_it)?;
-            return Some(Place { bucket: home, cell });
+            return Some(CellIndex { bucket: home, cell });
         }
         let buckets = self.buckets();
         for distance in 0..=self.reach(home) {
@@ -292,7 +292,7 @@ impl<I: Item> Segment<I> {
             let candidates = buckets[bucket].candidates(tag);
             for cell in candidates {
                 if self.is(buckets[bucket].cells[cell], probe) {
-                    return Some(Place { bucket, cell });
+                    return Some(CellIndex { bucket, cell });
                 }
             }
         }
@@ -339,14 +339,14 @@ impl<I: Item> Segment<I> {
     }
 
     #[inline]
-    pub(crate) fn item(&self, place: Place) -> I::Ref<'_> {
+    pub(crate) fn item(&self, place: CellIndex) -> I::Ref<'_> {
         let (_, cells) = self.used(place.bucket);
         // SAFETY: a cell in use owns a live item, and `self` is borrowed.
         unsafe { I::view(cells[place.cell]) }
     }
 
     #[inline]
-    pub(crate) fn item_mut(&mut self, place: Place) -> I::Mut<'_> {
+    pub(crate) fn item_mut(&mut self, place: CellIndex) -> I::Mut<'_> {
         // SAFETY: a cell in use owns a live item, and `self` is borrowed exclusively.
         unsafe { I::view_mut(&mut self.used_mut(place.bucket)[place.cell]) }
     }
@@ -409,7 +409,7 @@ impl<I: Item> Segment<I> {
     }
 
     /// Removes an item and returns it.
-    pub(crate) fn remove(&mut self, place: Place, hash: u64, seed: HashSeed) -> I {
+    pub(crate) fn remove(&mut self, place: CellIndex, hash: u64, seed: HashSeed) -> I {
         let pointer = self.unplace(place);
         let home = if self.shape.short_cells().is_some() {
             place.bucket
@@ -423,7 +423,7 @@ impl<I: Item> Segment<I> {
         unsafe { I::from_cell(pointer) }
     }
 
-    fn unplace(&mut self, place: Place) -> Cell {
+    fn unplace(&mut self, place: CellIndex) -> Cell {
         self.count -= 1;
         let last = self.count as usize;
         let (tags, pointers, last) = match self.shape.short_cells() {
@@ -585,7 +585,7 @@ impl<I: Item> Segment<I> {
     pub(crate) fn for_each_mut(&mut self, visit: &mut dyn FnMut(I::Mut<'_>)) {
         for bucket in 0..self.shape.buckets() as usize {
             for cell in 0..self.used(bucket).0.len() {
-                visit(self.item_mut(Place { bucket, cell }));
+                visit(self.item_mut(CellIndex { bucket, cell }));
             }
         }
     }
@@ -628,7 +628,7 @@ impl<I: Item> Segment<I> {
         for distance in 0..=self.reach(home) {
             let bucket = self.bucket_after(home, distance);
             for cell in 0..self.used(bucket).1.len() {
-                let place = Place { bucket, cell };
+                let place = CellIndex { bucket, cell };
                 let hash = I::hash(&self.item(place), seed);
                 if self.home(hash) == home {
                     visit(self.item_mut(place), hash);
@@ -644,7 +644,7 @@ impl<I: Item> Segment<I> {
             let bucket = self.bucket_after(home, distance);
             for cell in 0..self.used(bucket).0.len() {
                 if self.used(bucket).0[cell] == tag {
-                    visit(self.item_mut(Place { bucket, cell }));
+                    visit(self.item_mut(CellIndex { bucket, cell }));
                 }
             }
         }
@@ -669,7 +669,7 @@ impl<I: Item> Segment<I> {
 
 impl<I: Item + Clone> Segment<I> {
     /// Clones an item.
-    pub(crate) fn copy(&self, place: Place) -> I {
+    pub(crate) fn copy(&self, place: CellIndex) -> I {
         let (_, cells) = self.used(place.bucket);
         // SAFETY: a cell in use owns a live item, and `self` is borrowed.
         unsafe { copy(cells[place.cell]) }

@@ -33,7 +33,7 @@ use field_table::FieldTable;
 use packed::Pairs;
 use timed::{Timed, Triples};
 
-/// Hash value; see the module comment.
+/// Hash value.
 #[derive(Clone, Debug, Default)]
 pub struct Hash {
     form: Form,

@@ -42,7 +42,7 @@ pub enum Side {
     After,
 }
 
-/// List value; see the module comment.
+/// List value.
 #[derive(Debug, Clone, Default)]
 pub struct List(Encoding);
 

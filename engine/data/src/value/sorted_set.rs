@@ -37,7 +37,7 @@ pub use draft::Draft;
 pub use range::{LexEnd, LexRange, ScoreRange};
 pub use walk::Walk;
 
-/// Sorted set value; see the module comment.
+/// Sorted set value.
 #[derive(Clone)]
 pub struct SortedSet(Form);
 

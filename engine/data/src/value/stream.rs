@@ -42,7 +42,7 @@ use past::KeptPast;
 /// Maximum size in bytes of a node and of a single entry.
 const LARGEST_NODE: u64 = 1 << 30;
 
-/// Stream value; see the module comment.
+/// Stream value.
 #[derive(Clone, Debug, Default)]
 pub struct Stream {
     nodes: IdMap<Node>,
@@ -166,7 +166,7 @@ impl Stream {
     }
 
     /// Returns the last node if an entry of `bytes` bytes fits into it. Otherwise frees the node's unused capacity.
-    fn open_node(&mut self, bytes: u64, limits: &Limits) -> Option<id_map::Place> {
+    fn open_node(&mut self, bytes: u64, limits: &Limits) -> Option<id_map::PairIndex> {
         let place = self.nodes.last()?;
         let node = self.nodes.at_mut(place);
         let most_bytes = match limits.stream_node_max_bytes {

@@ -100,8 +100,8 @@ fn walk(
                 found.seen += 1;
                 if entry.expiry().is_some_and(|at| at <= now) {
                     found.expired.push(entry.key().into());
-                } else if options.wants(entry.key())
-                    && options.wants_type(entry.value().type_name())
+                } else if options.matches(entry.key())
+                    && options.matches_type(entry.value().type_name())
                 {
                     found.keys.push(entry.key().into());
                 }

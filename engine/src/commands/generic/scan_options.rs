@@ -119,13 +119,13 @@ impl<'a> ScanOptions<'a> {
     }
 
     /// True if `element` matches the pattern.
-    pub fn wants(&self, element: &[u8]) -> bool {
+    pub fn matches(&self, element: &[u8]) -> bool {
         self.pattern
             .is_none_or(|pattern| matches(pattern, element, Case::Exact))
     }
 
     /// True if values of this type are selected.
-    pub fn wants_type(&self, type_name: &str) -> bool {
+    pub fn matches_type(&self, type_name: &str) -> bool {
         self.type_name
             .is_none_or(|wanted| wanted.eq_ignore_ascii_case(type_name.as_bytes()))
     }

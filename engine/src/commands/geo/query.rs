@@ -193,7 +193,7 @@ impl Query {
     ) -> Result<usize, CommandError> {
         let left = args.len() - at - 1;
         let is = |word: &str, values: usize| args.is(at, word) && left >= values;
-        if is("frommember", 1) && *origin != Origin::Place {
+        if is("frommember", 1) && *origin != Origin::Coordinates {
             if let Some(set) = source {
                 self.center = Some(position_of(set, args.at(at + 1)).ok_or(NO_MEMBER)?);
             }
@@ -202,7 +202,7 @@ impl Query {
         }
         if is("fromlonlat", 2) && *origin != Origin::Member {
             self.center = Some(position(args, at + 1)?);
-            *origin = Origin::Place;
+            *origin = Origin::Coordinates;
             return Ok(3);
         }
         let is_box = matches!(self.shape, Some(Shape::Box { .. }));
@@ -257,7 +257,7 @@ impl Query {
 enum Origin {
     Open,
     Member,
-    Place,
+    Coordinates,
 }
 
 pub(super) const SEARCH_SYNTAX: Syntax = (&["geosearchstore"], |args, _| {

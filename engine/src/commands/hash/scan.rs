@@ -52,7 +52,7 @@ fn hscan(
     for _ in 0..options.count.saturating_mul(STEPS_PER_FIELD) {
         next = hash.scan_step(next, now, &mut |name, value| {
             seen += 1;
-            if name.with_bytes(|name| options.wants(name)) {
+            if name.with_bytes(|name| options.matches(name)) {
                 fields += 1;
                 append(&mut found, name);
                 if with_values {

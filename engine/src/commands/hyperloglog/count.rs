@@ -72,7 +72,7 @@ fn count_one(context: &mut ShardContext<'_>, key: &[u8]) -> Result<u64, CommandE
     let (count, is_remembered) = known?;
     if !is_remembered && let Some(mut string) = context.edit_string(key)? {
         hyperloglog::remember(string.bytes_mut(), count);
-        string.commit_unheard();
+        string.commit_without_event();
     }
     Ok(count)
 }

@@ -98,7 +98,7 @@ fn pfdebug(
 fn make_dense(mut sketch: StringGuard<'_>) -> Result<bool, CommandError> {
     let made = hyperloglog::make_dense(sketch.bytes_mut());
     match made {
-        Ok(true) => sketch.commit_unheard(),
+        Ok(true) => sketch.commit_without_event(),
         _ => sketch.leave(),
     }
     Ok(made?)

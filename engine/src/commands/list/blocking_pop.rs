@@ -10,7 +10,7 @@ use crate::command::keys::{KeyFlags, KeySpec};
 use crate::command::payload::Payload;
 use crate::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Run, Steps};
 use crate::command::timeout::seconds;
-use crate::command::waits::{Manner, Waits, same_words};
+use crate::command::waits::{BlockingKind, Waits, same_words};
 use crate::resp::reply::ReplyWriter;
 use crate::shard::context::ShardContext;
 use crate::value::ValueRef;
@@ -47,8 +47,8 @@ const FIRST: Waits = Waits {
         decide,
         apply: |context, args, key, payload| apply(context, args, key, payload, End::Front),
     },
-    manner: Manner::Pop,
-    patience: |args| seconds(args.at(args.len() - 1)),
+    kind: BlockingKind::Pop,
+    timeout: |args| seconds(args.at(args.len() - 1)),
     ready,
     nothing: |reply| reply.null_array(),
     words: same_words,
@@ -109,9 +109,9 @@ pub(super) const BLMPOP: Command = Command {
                 pop_many::apply(context, args, key, payload, PopMany::parse(args, 2))
             },
         },
-        patience: |args| {
-            let patience = seconds(args.at(1))?;
-            PopMany::parse(args, 2).map(|_| patience)
+        timeout: |args| {
+            let timeout = seconds(args.at(1))?;
+            PopMany::parse(args, 2).map(|_| timeout)
         },
         ..FIRST
     }),

@@ -6,7 +6,7 @@ use super::transfer::{BACK_TO_FRONT, BY_WORDS, KEYS, Route, decide};
 use crate::command::flags::{Acl, Flags};
 use crate::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Run, Steps};
 use crate::command::timeout::seconds;
-use crate::command::waits::{Manner, Waits, same_words};
+use crate::command::waits::{BlockingKind, Waits, same_words};
 
 const FLAGS: Flags = Flags::WRITE.union(Flags::DENYOOM).union(Flags::BLOCKING);
 const NAMES: [Argument; 2] = [
@@ -42,8 +42,8 @@ pub(super) const BLMOVE: Command = Command {
             },
             ..BY_WORDS
         },
-        manner: Manner::Move,
-        patience: |args| {
+        kind: BlockingKind::Move,
+        timeout: |args| {
             Route::by_words(args)?;
             seconds(args.at(5))
         },
@@ -77,8 +77,8 @@ pub(super) const BRPOPLPUSH: Command = Command {
             },
             ..BACK_TO_FRONT
         },
-        manner: Manner::Move,
-        patience: |args| seconds(args.at(3)),
+        kind: BlockingKind::Move,
+        timeout: |args| seconds(args.at(3)),
         ready,
         nothing: |reply| reply.null(),
         words: same_words,

@@ -240,10 +240,10 @@ fn the_push_event_precedes_the_pop_event() {
         .with(EventClass::List)
         .with(EventClass::Generic);
     run(&mut shard, "LMOVE k m LEFT RIGHT");
-    let told: Vec<&str> = shard
+    let events: Vec<&str> = shard
         .take_notices()
         .iter()
         .map(|notice| notice.event.name)
         .collect();
-    assert_eq!(told, ["rpush", "lpop", "del"]);
+    assert_eq!(events, ["rpush", "lpop", "del"]);
 }

@@ -38,7 +38,7 @@ fn scan(
     if let Some(set) = context.read_as::<Set>(args.at(1))? {
         let options = ScanOptions::parse(args, 3, false)?;
         next = set.scan(from, options.count, &mut |member| {
-            if member.with_bytes(|member| options.wants(member)) {
+            if member.with_bytes(|member| options.matches(member)) {
                 found.push(member);
             }
         });

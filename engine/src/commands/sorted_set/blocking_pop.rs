@@ -10,7 +10,7 @@ use crate::command::keys::{KeyFlags, KeySpec};
 use crate::command::payload::Payload;
 use crate::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Run, Steps};
 use crate::command::timeout::seconds;
-use crate::command::waits::{Manner, Waits, same_words};
+use crate::command::waits::{BlockingKind, Waits, same_words};
 use crate::resp::reply::ReplyWriter;
 use crate::value::ValueRef;
 
@@ -47,8 +47,8 @@ const LOWEST: Waits = Waits {
             take(context, args.at(key), End::Min, payload, PopLog::One)
         },
     },
-    manner: Manner::Pop,
-    patience: |args| seconds(args.at(args.len() - 1)),
+    kind: BlockingKind::Pop,
+    timeout: |args| seconds(args.at(args.len() - 1)),
     ready,
     nothing: |reply| reply.null_array(),
     words: same_words,
@@ -121,9 +121,9 @@ pub(super) const BZMPOP: Command = Command {
                 }
             },
         },
-        patience: |args| {
-            let patience = seconds(args.at(1))?;
-            MultiPop::parse(args, COUNT_AT).map(|_| patience)
+        timeout: |args| {
+            let timeout = seconds(args.at(1))?;
+            MultiPop::parse(args, COUNT_AT).map(|_| timeout)
         },
         ..LOWEST
     }),

@@ -61,7 +61,7 @@ fn walk_some(set: &SortedSet, from: u64, options: &ScanOptions<'_>, found: &mut 
         next = set.scan_step(next, &mut |member, score| {
             seen += 1;
             member.with_bytes(|bytes| {
-                if options.wants(bytes) {
+                if options.matches(bytes) {
                     found.push(score, bytes);
                 }
             });

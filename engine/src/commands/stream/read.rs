@@ -7,8 +7,8 @@ use crate::command::error::CommandError;
 use crate::command::flags::{Acl, Flags};
 use crate::command::payload::Payload;
 use crate::command::spec::{Arity, Command, Docs, Run, Steps};
-use crate::command::timeout::Patience;
-use crate::command::waits::{Manner, Waits};
+use crate::command::timeout::Timeout;
+use crate::command::waits::{BlockingKind, Waits};
 use crate::resp::reply::{Protocol, ReplyWriter};
 use crate::shard::context::ShardContext;
 use crate::value::ValueRef;
@@ -41,15 +41,15 @@ const WAITS: Waits = Waits {
         decide,
         apply: |_, _, _, _| {},
     },
-    manner: Manner::Read,
-    patience,
+    kind: BlockingKind::Read,
+    timeout,
     ready,
     nothing: |reply| reply.null_array(),
     words,
 };
 
-fn patience(args: &Args<'_>) -> Result<Patience, CommandError> {
-    ReadOptions::parse(args, Reader::Anybody).map(|options| options.patience)
+fn timeout(args: &Args<'_>) -> Result<Timeout, CommandError> {
+    ReadOptions::parse(args, Reader::Anybody).map(|options| options.timeout)
 }
 
 /// Gather step: the encoded entries of a stream, or [`Payload::After`] with the id after which there are none.

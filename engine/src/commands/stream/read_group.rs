@@ -13,8 +13,8 @@ use crate::command::error::{CommandError, printed};
 use crate::command::flags::{Acl, Flags};
 use crate::command::payload::Payload;
 use crate::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Run, Steps};
-use crate::command::timeout::Patience;
-use crate::command::waits::{Manner, Waits, same_words};
+use crate::command::timeout::Timeout;
+use crate::command::waits::{BlockingKind, Waits, same_words};
 use crate::effect::log_form::ShardLog;
 use crate::resp::reply::ReplyWriter;
 use crate::shard::context::ShardContext;
@@ -64,15 +64,15 @@ const WAITS: Waits = Waits {
         decide,
         apply,
     },
-    manner: Manner::GroupRead,
-    patience,
+    kind: BlockingKind::GroupRead,
+    timeout,
     ready,
     nothing: |reply| reply.null_array(),
     words: same_words,
 };
 
-fn patience(args: &Args<'_>) -> Result<Patience, CommandError> {
-    ReadOptions::parse(args, Reader::Member).map(|options| options.patience)
+fn timeout(args: &Args<'_>) -> Result<Timeout, CommandError> {
+    ReadOptions::parse(args, Reader::Member).map(|options| options.timeout)
 }
 
 fn no_group(key: &[u8], group: &[u8]) -> CommandError {

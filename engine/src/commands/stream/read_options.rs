@@ -6,7 +6,7 @@ use crate::command::error::CommandError;
 use crate::command::keys::{Begin, Find, KeyFlags, KeySpec};
 use crate::command::number::integer;
 use crate::command::spec::{Argument, ArgumentKind};
-use crate::command::timeout::{Patience, millis};
+use crate::command::timeout::{Timeout, millis};
 use crate::value::stream::id::StreamId;
 
 const GROUP_OF_READ: CommandError = CommandError::new(
@@ -84,7 +84,7 @@ pub(super) enum Position {
 pub(super) struct ReadOptions<'a> {
     /// `COUNT`: maximum number of entries of each stream.
     pub most: usize,
-    pub patience: Patience,
+    pub timeout: Timeout,
     pub group: &'a [u8],
     pub consumer: &'a [u8],
     /// `NOACK`: delivered entries do not become pending.
@@ -102,7 +102,7 @@ impl<'a> ReadOptions<'a> {
         let is_member = reader == Reader::Member;
         let mut options = ReadOptions {
             most: usize::MAX,
-            patience: Patience::None,
+            timeout: Timeout::None,
             group: &[],
             consumer: &[],
             no_ack: false,
@@ -114,7 +114,7 @@ impl<'a> ReadOptions<'a> {
             let more = args.len() - 1 - at;
             if more >= 1 && args.is(at, "BLOCK") {
                 at += 1;
-                options.patience = millis(args.at(at))?;
+                options.timeout = millis(args.at(at))?;
             } else if more >= 1 && args.is(at, "COUNT") {
                 at += 1;
                 options.most = match integer(args.at(at))? {

@@ -85,16 +85,16 @@ fn copy_some(value: ValueMut<'_>, copy: &mut Value) -> bool {
     let (limits, mut random) = (data::limits::Limits::default(), Random::new(1));
     match (value, copy) {
         (ValueMut::String(string), Value::String(StringValue::Raw(copy))) => {
-            string.tell_past(&mut |bytes| copy.extend_from_slice(bytes))
+            string.read_past(&mut |bytes| copy.extend_from_slice(bytes))
         }
-        (ValueMut::List(list), Value::List(copy)) => list.tell_past(&mut |node| {
-            let told: Vec<NodeRef<'_>> = copy.nodes().chain([node]).collect();
-            **copy = List::from_nodes(told, NodeLimit::of(&limits));
+        (ValueMut::List(list), Value::List(copy)) => list.read_past(&mut |node| {
+            let nodes: Vec<NodeRef<'_>> = copy.nodes().chain([node]).collect();
+            **copy = List::from_nodes(nodes, NodeLimit::of(&limits));
         }),
         (ValueMut::Stream(stream), Value::Stream(copy)) => {
-            stream.tell_past(&mut |part| add_part(part, copy))
+            stream.read_past(&mut |part| add_part(part, copy))
         }
-        (ValueMut::Hash(hash), Value::Hash(copy)) => hash.tell_past(&mut |name, value, expiry| {
+        (ValueMut::Hash(hash), Value::Hash(copy)) => hash.read_past(&mut |name, value, expiry| {
             let mut rules = Rules {
                 now: UnixMillis(0),
                 limits: &limits,
@@ -104,7 +104,7 @@ fn copy_some(value: ValueMut<'_>, copy: &mut Value) -> bool {
             let (name, value) = (name.to_vec(), value.to_vec());
             assert!(copy.set(&name, &value, expiry, &mut rules));
         }),
-        (ValueMut::Set(set), Value::Set(copy)) => set.tell_past(&mut |member| {
+        (ValueMut::Set(set), Value::Set(copy)) => set.read_past(&mut |member| {
             assert!(copy.add(&member.to_vec(), &limits, HashSeed(1)));
         }),
         (ValueMut::SortedSet(set), Value::SortedSet(copy)) => {
@@ -113,7 +113,7 @@ fn copy_some(value: ValueMut<'_>, copy: &mut Value) -> bool {
                 zset_max_listpack_entries: 0,
                 ..limits
             };
-            set.tell_past(&mut |member, score| {
+            set.read_past(&mut |member, score| {
                 assert_eq!(copy.score(&member.to_vec()), None);
                 copy.insert(score, &member.to_vec(), &limits, &mut random);
             })

@@ -75,7 +75,7 @@ fn read_one(times: &mut Reader<'_>, stream: &mut Stream) -> Option<()> {
 mod tests {
     use super::*;
 
-    /// The reader of a file parses again with more bytes after such an error, and fails if it wants more than the file has.
+    /// The reader of a file parses again with more bytes after such an error, and fails if it needs more than the file has.
     #[test]
     fn bytes_that_may_begin_an_appendix_ask_for_one_more() {
         for length in 0..HEAD.len() {

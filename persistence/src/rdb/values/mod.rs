@@ -33,9 +33,9 @@ pub struct Maker<'a> {
     pub now: UnixMillis,
 }
 
-/// Format version in which to write a value when `wished` is requested: an earlier one if the value needs nothing newer, or the
+/// Format version in which to write a value: the `requested` one, an earlier one if the value needs nothing newer, or the
 /// first one that can represent it.
-pub fn version_for(value: ValueRef<'_>, wished: Version) -> Version {
+pub fn version_for(value: ValueRef<'_>, requested: Version) -> Version {
     let expires = match value {
         ValueRef::Hash(hash) => hash.has_expiries(),
         ValueRef::String(_)
@@ -44,7 +44,7 @@ pub fn version_for(value: ValueRef<'_>, wished: Version) -> Version {
         | ValueRef::SortedSet(_)
         | ValueRef::Stream(_) => false,
     };
-    wished.where_fields_expire(expires)
+    requested.where_fields_expire(expires)
 }
 
 /// Layout in which a value is written in `version`.

@@ -87,15 +87,15 @@ impl Pieces {
 fn write_some(value: &mut ValueMut<'_>, pieces: &mut Pieces, writer: &mut Writer<'_>) -> bool {
     let (least, times) = (pieces.least, &mut pieces.times);
     match value {
-        ValueMut::String(string) => string.tell_past(&mut |bytes| writer.raw(bytes)),
-        ValueMut::List(list) => list.tell_past(&mut |node| list::write_node(node, writer)),
-        ValueMut::Hash(hash) => hash.tell_past(&mut hash::field_writer(least, writer)),
-        ValueMut::Set(set) => set.tell_past(&mut |member| writer.element(member)),
+        ValueMut::String(string) => string.read_past(&mut |bytes| writer.raw(bytes)),
+        ValueMut::List(list) => list.read_past(&mut |node| list::write_node(node, writer)),
+        ValueMut::Hash(hash) => hash.read_past(&mut hash::field_writer(least, writer)),
+        ValueMut::Set(set) => set.read_past(&mut |member| writer.element(member)),
         ValueMut::SortedSet(members) => {
-            members.tell_past(&mut |member, score| sorted_set::write_member(member, score, writer))
+            members.read_past(&mut |member, score| sorted_set::write_member(member, score, writer))
         }
         ValueMut::Stream(stream) => {
-            stream.tell_past(&mut |part| stream::write_part(part, times, writer))
+            stream.read_past(&mut |part| stream::write_part(part, times, writer))
         }
     }
 }

@@ -158,7 +158,7 @@ fn replicas_of_a_primary_without_groups_are_in_one_group() {
 fn candidates_that_ask_for_the_same_epoch_are_all_elected_soon() {
     play(7, 3, |world| {
         (0..3).for_each(|server| world.freeze(server, 10 * TIMEOUT));
-        // Slow disks keep the candidates from hearing of each other's epochs.
+        // Slow disks keep the candidates from learning each other's epochs.
         (7..10).for_each(|server| world.servers[server].disk.slowness = 300);
         let frozen = world.now;
         world.run_until("all are elected", |world| {

@@ -155,7 +155,7 @@ impl Ours {
         let known = |group| known(&machine.info(), group, "sentinels");
         if let Some(change) = around.published(node, known, channel, message) {
             self.changes.push(change);
-            if around.is_broken(Fault::ToldTwice) {
+            if around.is_broken(Fault::PublishedTwice) {
                 around.published(node, known, channel, message);
             }
         }
@@ -200,9 +200,9 @@ impl Ours {
     /// Checks that clients that ask after a published change get the new primary.
     pub(super) fn check_changes(&mut self, around: &mut Around) {
         while let Some((group, primary)) = self.changes.pop() {
-            let told = self.primary(group, around);
-            if told != Some(primary) {
-                let what = format_args!("publishes a change to {primary}, but replies {told:?}");
+            let replied = self.primary(group, around);
+            if replied != Some(primary) {
+                let what = format_args!("publishes a change to {primary}, but replies {replied:?}");
                 around.fail(Rule::Protocol, what);
             }
             let state = self.probe(&["SENTINEL", "master", &format!("g{group}")], around);

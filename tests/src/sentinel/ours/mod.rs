@@ -270,7 +270,7 @@ impl Ours {
         self.feed(Event::Resolved { name, result }, around);
     }
 
-    /// Addresses of the primaries, as clients are told. None while the process does not run.
+    /// Addresses of the primaries, as reported to clients. None while the process does not run.
     pub(super) fn primary(&mut self, group: usize, around: &mut Around) -> Option<Address> {
         let reply = self.probe(
             &["SENTINEL", "get-master-addr-by-name", &format!("g{group}")],

@@ -195,10 +195,10 @@ impl Ours {
             }
             (Asked::Info, Answer::Info(text)) => {
                 around.info_received(node, from, &text);
-                if around.is_broken(Fault::PriorityUntold) {
+                if around.is_broken(Fault::PriorityMisreported) {
                     return Answer::Info(replace_line(&text, "slave_priority", "100").into());
                 }
-                if around.is_broken(Fault::OffsetUntold) {
+                if around.is_broken(Fault::OffsetMisreported) {
                     let offset = around.dice.below(1000).to_string();
                     return Answer::Info(replace_line(&text, "slave_repl_offset", &offset).into());
                 }

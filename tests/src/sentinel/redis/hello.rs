@@ -96,7 +96,7 @@ impl Redis {
         }
         group.config_epoch = hello.config_epoch;
         if hello.primary != group.servers[0].address {
-            self.publish(around, "+switch-master (told) from", hello.group);
+            self.publish(around, "+switch-master (by hello) from", hello.group);
             self.switch_to(hello.group, hello.primary, now, around);
         }
         self.save();

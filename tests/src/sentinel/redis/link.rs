@@ -33,7 +33,7 @@ pub(super) struct Link {
     commands_at: i64,
     messages_at: i64,
     /// Time of the last message of the subscription.
-    pub(super) heard_at: i64,
+    pub(super) received_at: i64,
     pinged_at: i64,
     /// Time of the first PING without a valid reply.
     pub(super) unanswered_since: Option<i64>,
@@ -52,7 +52,7 @@ impl Link {
             tried_at: i64::MIN / 2,
             commands_at: now,
             messages_at: now,
-            heard_at: now,
+            received_at: now,
             pinged_at: i64::MIN / 2,
             // Without a connection, silence counts from here.
             unanswered_since: Some(now),
@@ -91,7 +91,7 @@ impl Link {
             around.send(socket, Message::Ask(Request::Subscribe));
             self.messages = Some(socket);
             self.messages_at = now;
-            self.heard_at = now;
+            self.received_at = now;
         }
     }
 
@@ -147,7 +147,7 @@ impl Link {
                 .into_iter()
                 .for_each(|it| around.close(it));
         }
-        if now - self.messages_at > LEAST_LIFE && now - self.heard_at > 3 * PUBLISH_PERIOD {
+        if now - self.messages_at > LEAST_LIFE && now - self.received_at > 3 * PUBLISH_PERIOD {
             self.messages
                 .take()
                 .into_iter()

@@ -240,7 +240,7 @@ impl Redis {
         self.file.groups = groups.collect();
     }
 
-    /// The primary of a group, as clients are told.
+    /// The primary of a group, as reported to clients.
     pub(super) fn primary(&self, group: usize) -> Option<Address> {
         self.groups.get(group).map(Group::announced)
     }

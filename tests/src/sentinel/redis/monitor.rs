@@ -123,7 +123,7 @@ impl Redis {
     fn note_message(&mut self, socket: SocketId, now: i64) {
         let servers = self.groups.iter_mut().flat_map(|group| &mut group.servers);
         for server in servers.filter(|server| server.link.messages == Some(socket)) {
-            server.link.heard_at = now;
+            server.link.received_at = now;
         }
     }
 
@@ -171,14 +171,14 @@ impl Redis {
             && primary.down_since.is_none()
             && primary.info_at.is_some_and(|at| now - at < 2 * INFO_PERIOD);
         let server = &mut it.servers[index];
-        let (since, patience) = match server.role {
+        let (since, timeout) = match server.role {
             ReportedRole::Primary => (server.role_at, 4 * PUBLISH_PERIOD),
             ReportedRole::Replica if server.primary != Some(address) => {
                 (server.moved_at, around.settings.failover_timeout)
             }
             ReportedRole::Replica => return,
         };
-        let is_due = now - since > patience && server.down_since.is_none();
+        let is_due = now - since > timeout && server.down_since.is_none();
         if is_sane && is_due && !server.is_promoted && it.step == Step::None {
             server.follow(Some(address), around);
             let (node, server) = (self.node, server.address);
@@ -186,7 +186,7 @@ impl Redis {
         }
     }
 
-    /// Follows a replica that was told to replicate the promoted one.
+    /// Follows a replica that was ordered to replicate the promoted one.
     fn note_progress(&mut self, group: usize, index: usize) {
         let it = &mut self.groups[group];
         let promoted = it.servers.iter().find(|server| server.is_promoted);

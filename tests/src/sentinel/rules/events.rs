@@ -15,7 +15,7 @@ fn group_number(name: &str) -> Option<usize> {
 }
 
 impl Around {
-    /// One of our Sentinels publishes an event. Returns the group and address if clients are told a new primary.
+    /// One of our Sentinels publishes an event. Returns the group and address if clients are notified of a new primary.
     pub(in crate::sentinel) fn published(
         &mut self,
         sentinel: usize,

@@ -8,7 +8,7 @@ mod votes;
 
 use super::address::Address;
 use super::around::Around;
-use super::histories::Place;
+use super::histories::HistoryPosition;
 use super::ids::Id;
 use super::server::{Facts, ReportedRole};
 use super::settings::Settings;
@@ -52,7 +52,7 @@ struct GroupRecord {
     leader_epoch: u64,
     /// The primary in the last published change, or in the file at its start.
     primary: Address,
-    /// A promoted replica, which clients are told before the change is published.
+    /// A promoted replica, which is reported to clients before the change is published.
     promoted: Option<Address>,
     /// Config epoch of the last published change.
     switched_at: u64,
@@ -80,7 +80,7 @@ pub(super) struct Rules {
     /// Groups and epochs in which there may be two leaders: those of Redis, and failovers that were forced without votes.
     disputed: Vec<(usize, u64)>,
     /// The last acknowledged write of each history.
-    acknowledged: Vec<(usize, Place)>,
+    acknowledged: Vec<(usize, HistoryPosition)>,
     /// A disturbance destroyed data of servers.
     pub(super) is_data_lost: bool,
     /// Two Sentinels have one id, so their votes and opinions count as one.
@@ -148,11 +148,11 @@ impl Rules {
     }
 
     /// A client received the reply to a write.
-    pub(super) fn acknowledged(&mut self, group: usize, place: Place) {
+    pub(super) fn acknowledged(&mut self, group: usize, position: HistoryPosition) {
         let mut known = self.acknowledged.iter_mut();
-        match known.find(|(of, it)| *of == group && it.history == place.history) {
-            Some((_, last)) => last.offset = last.offset.max(place.offset),
-            None => self.acknowledged.push((group, place)),
+        match known.find(|(of, it)| *of == group && it.history == position.history) {
+            Some((_, last)) => last.offset = last.offset.max(position.offset),
+            None => self.acknowledged.push((group, position)),
         }
     }
 
@@ -231,11 +231,15 @@ impl Around {
     }
 
     /// First acknowledged write of a group that its primary lacks.
-    pub(super) fn lost_write(&self, group: usize, primary: Place) -> Option<Place> {
+    pub(super) fn lost_write(
+        &self,
+        group: usize,
+        primary: HistoryPosition,
+    ) -> Option<HistoryPosition> {
         let writes = self.rules.acknowledged.iter();
         let mut writes = writes
             .filter(|(of, _)| *of == group)
-            .map(|(_, place)| *place);
-        writes.find(|place| !self.histories.has(primary, *place))
+            .map(|(_, position)| *position);
+        writes.find(|position| !self.histories.has(primary, *position))
     }
 }

@@ -157,13 +157,13 @@ impl Server {
             return None;
         }
         self.restart = None;
-        self.place.offset += 1;
+        self.position.offset += 1;
         self.stream(around);
         let is_confirmed = around.settings.before_reply == 0;
         if is_confirmed || around.is_broken(Fault::AcknowledgedEarly) {
-            return Some(Answer::Written(self.place));
+            return Some(Answer::Written(self.position));
         }
-        self.unconfirmed.push((client, self.place.offset));
+        self.unconfirmed.push((client, self.position.offset));
         None
     }
 }

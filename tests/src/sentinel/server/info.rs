@@ -29,7 +29,7 @@ impl Server {
         write!(text, "# Server\r\nrun_id:{run_id}\r\n\r\n# Replication\r\n")?;
         // While it loads a snapshot of its primary, a replica has no offset yet.
         let is_empty = matches!(&self.role, ServerRole::Replica(it) if it.is_loading());
-        let offset = if is_empty { 1 } else { self.place.offset };
+        let offset = if is_empty { 1 } else { self.position.offset };
         match &self.role {
             ServerRole::Primary(_) => text.push_str("role:master\r\n"),
             ServerRole::Replica(following) => {

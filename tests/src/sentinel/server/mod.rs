@@ -1,4 +1,4 @@
-//! Model of a server with data: its role, its place in a history, and its replies as far as Sentinels notice them.
+//! Model of a server with data: its role, its position in a history, and its replies as far as Sentinels notice them.
 
 mod commands;
 mod guard;
@@ -12,7 +12,7 @@ use ::replication::restart::Restart;
 
 use super::address::Address;
 use super::around::Around;
-use super::histories::Place;
+use super::histories::HistoryPosition;
 use super::ids::Id;
 use super::message::{Message, Request};
 use super::network::SocketId;
@@ -73,7 +73,7 @@ pub(super) struct Server {
     pub(super) group: usize,
     pub(super) run_id: Id,
     pub(super) role: Role,
-    pub(super) place: Place,
+    pub(super) position: HistoryPosition,
     /// The primary that its file names.
     pub(super) configured: Option<Address>,
     pub(super) priority: u32,
@@ -81,7 +81,7 @@ pub(super) struct Server {
     /// Set while this server may lack data since its start.
     restart: Option<Restart>,
     /// Data in the files of this server while a stranger has its address.
-    own_place: Option<Place>,
+    own_position: Option<HistoryPosition>,
     clients: Vec<SocketId>,
     subscribers: Vec<SocketId>,
     transactions: Vec<Transaction>,
@@ -105,12 +105,12 @@ impl Server {
             group,
             run_id: around.ids.draw(&mut around.dice),
             role: Role::Primary(None),
-            place: around.histories.begin(0),
+            position: around.histories.begin(0),
             configured: primary,
             priority: around.settings.priority(node),
             mood: Mood::Normal,
             restart: None,
-            own_place: None,
+            own_position: None,
             clients: Vec::new(),
             subscribers: Vec::new(),
             transactions: Vec::new(),
@@ -123,23 +123,23 @@ impl Server {
 
     /// Starts the process with the role of its file.
     pub(super) fn start(&mut self, data: Data, around: &mut Around) {
-        let place = match data {
-            Data::Same => self.place,
-            Data::Older => Place {
-                offset: self.place.offset - around.dice.below(self.place.offset / 2 + 1),
-                ..self.place
+        let position = match data {
+            Data::Same => self.position,
+            Data::Older => HistoryPosition {
+                offset: self.position.offset - around.dice.below(self.position.offset / 2 + 1),
+                ..self.position
             },
             Data::Empty => around.histories.begin(0),
             Data::Foreign => around.histories.begin(FOREIGN_OFFSET),
         };
         self.run_id = around.ids.draw(&mut around.dice);
         self.mood = Mood::Normal;
-        self.place = around.histories.branch(place);
+        self.position = around.histories.branch(position);
         let process = &mut around.network.processes[self.node];
         process.is_up = true;
         process.is_host_up = true;
         self.loading_until = around.now + around.dice.below(around.settings.loading) as i64;
-        self.restart = guard::restart(data, place, self.loading_until, around);
+        self.restart = guard::restart(data, position, self.loading_until, around);
         self.next_check = around.now + around.dice.below(PERIOD as u64) as i64;
         self.role = match self.configured {
             Some(primary) => Role::Replica(Following::new(primary, self.loading_until)),
@@ -199,10 +199,10 @@ impl Server {
                 }
             }
             Message::Sync {
-                place,
+                position,
                 listed,
                 takes_over,
-            } => self.offer(socket, place, listed, takes_over, around),
+            } => self.offer(socket, position, listed, takes_over, around),
             Message::Ack(offset) => self.acknowledged(socket, offset, around),
             Message::End => self.forget(socket, around),
             Message::Answer(_) | Message::Open { .. } => {}

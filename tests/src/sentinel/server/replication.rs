@@ -5,7 +5,7 @@ use crate::sentinel::address::Address;
 use crate::sentinel::around::Around;
 use crate::sentinel::failure::Rule;
 use crate::sentinel::fault::Fault;
-use crate::sentinel::histories::Place;
+use crate::sentinel::histories::HistoryPosition;
 use crate::sentinel::message::{Answer, Message};
 use crate::sentinel::network::SocketId;
 
@@ -22,7 +22,7 @@ pub(super) struct Attached {
     pub(super) listed: Address,
     /// Offset that it has confirmed; None while it loads a snapshot.
     acked: Option<u64>,
-    heard_at: i64,
+    received_at: i64,
 }
 
 /// A planned switch: writes wait until a replica has everything.
@@ -45,12 +45,12 @@ enum Link {
     },
     Loading {
         socket: SocketId,
-        place: Place,
+        position: HistoryPosition,
         until: i64,
     },
     Up {
         socket: SocketId,
-        heard_at: i64,
+        received_at: i64,
     },
 }
 
@@ -99,7 +99,7 @@ impl Server {
         if self.followed().map(|(primary, _)| primary) == primary {
             return;
         }
-        if self.own_place.is_some() {
+        if self.own_position.is_some() {
             let what = format_args!("the stranger at the address of {} gets a role", self.node);
             around.fail(Rule::Data, what);
         }
@@ -146,7 +146,7 @@ impl Server {
     }
 
     fn promote(&mut self, around: &mut Around) {
-        self.place = around.histories.branch(self.place);
+        self.position = around.histories.branch(self.position);
         self.role = Role::Primary(None);
         self.report_role(around);
         around.figures.promotions += 1;
@@ -166,7 +166,7 @@ impl Server {
         let since = around.now;
         following.link = Link::Asking { socket, since };
         let sync = Message::Sync {
-            place: self.place,
+            position: self.position,
             listed: around.address(self.node),
             takes_over: following.hands_over,
         };
@@ -177,12 +177,12 @@ impl Server {
     pub(super) fn offer(
         &mut self,
         socket: SocketId,
-        place: Place,
+        position: HistoryPosition,
         listed: Address,
         takes_over: bool,
         around: &mut Around,
     ) {
-        let has_all = around.histories.has(self.place, place);
+        let has_all = around.histories.has(self.position, position);
         let is_replica = matches!(self.role, Role::Replica(_));
         if takes_over && is_replica && has_all && !self.is_loading(around) {
             self.leave_role(around);
@@ -193,7 +193,7 @@ impl Server {
             Role::Replica(following) => takes_over || !following.is_up(),
             Role::Primary(_) => takes_over && !has_all,
         };
-        if is_refused || self.is_loading(around) || !self.admits(place, listed, around) {
+        if is_refused || self.is_loading(around) || !self.admits(position, listed, around) {
             around.say(|| format!("server {} refuses a replica", self.node));
             around.send(socket, Message::NoSync);
             around.close(socket);
@@ -203,13 +203,13 @@ impl Server {
             socket,
             listed,
             acked: None,
-            heard_at: around.now,
+            received_at: around.now,
         });
         if has_all {
             around.send(socket, Message::Continue);
-            around.send(socket, Message::Stream(self.place));
+            around.send(socket, Message::Stream(self.position));
         } else {
-            around.send(socket, Message::Full(self.place));
+            around.send(socket, Message::Full(self.position));
         }
     }
 
@@ -226,35 +226,43 @@ impl Server {
         if following.socket() != Some(socket) {
             return;
         }
-        let heard_at = around.now;
+        let received_at = around.now;
         match (message, &mut following.link) {
             (Message::Continue, link) => {
                 self.restart = None;
-                *link = Link::Up { socket, heard_at };
+                *link = Link::Up {
+                    socket,
+                    received_at,
+                };
                 following.hands_over = false;
             }
-            (Message::Full(place), _) if guard::is_foreign(place, around) => {
+            (Message::Full(position), _) if guard::is_foreign(position, around) => {
                 around.close(socket);
                 self.link_closed(socket, around);
             }
-            (Message::Full(place), link) => {
+            (Message::Full(position), link) => {
                 self.restart = None;
                 let until = around.now + around.dice.below(around.settings.loading) as i64;
                 *link = Link::Loading {
                     socket,
-                    place,
+                    position,
                     until,
                 };
                 following.hands_over = false;
                 around.wake(self.node, until);
             }
-            (Message::Stream(new), Link::Loading { place, .. }) => *place = new,
-            (Message::Stream(new), Link::Up { heard_at: at, .. }) => {
-                *at = heard_at;
+            (Message::Stream(new), Link::Loading { position, .. }) => *position = new,
+            (
+                Message::Stream(new),
+                Link::Up {
+                    received_at: at, ..
+                },
+            ) => {
+                *at = received_at;
                 around.send(socket, Message::Ack(new.offset));
                 // Servers that follow each other in a circle must not pass it on forever.
-                if self.place != new {
-                    self.place = new;
+                if self.position != new {
+                    self.position = new;
                     self.stream(around);
                 }
             }
@@ -285,10 +293,10 @@ impl Server {
         around.wake(self.node, retry_at);
     }
 
-    /// Sends the current place to all replicas.
+    /// Sends the current position to all replicas.
     pub(super) fn stream(&mut self, around: &mut Around) {
         for replica in &self.replicas {
-            around.send(replica.socket, Message::Stream(self.place));
+            around.send(replica.socket, Message::Stream(self.position));
         }
     }
 
@@ -296,7 +304,7 @@ impl Server {
         let mut replicas = self.replicas.iter_mut();
         if let Some(replica) = replicas.find(|replica| replica.socket == socket) {
             replica.acked = Some(offset);
-            replica.heard_at = around.now;
+            replica.received_at = around.now;
         }
         self.confirm_writes(around);
         self.look_at_handover(around);
@@ -305,18 +313,18 @@ impl Server {
     /// Replies to writes that enough replicas have.
     fn confirm_writes(&mut self, around: &mut Around) {
         let needed = around.settings.before_reply;
-        let (replicas, place) = (&self.replicas, self.place);
+        let (replicas, position) = (&self.replicas, self.position);
         self.unconfirmed.retain(|(client, offset)| {
             let count = replicas
                 .iter()
                 .filter(|it| it.acked >= Some(*offset))
                 .count();
             if count >= needed {
-                let place = Place {
+                let position = HistoryPosition {
                     offset: *offset,
-                    ..place
+                    ..position
                 };
-                around.send(*client, Message::Answer(Answer::Written(place)));
+                around.send(*client, Message::Answer(Answer::Written(position)));
             }
             count < needed
         });
@@ -380,11 +388,11 @@ impl Server {
         let Role::Primary(Some(handover)) = &self.role else {
             return;
         };
-        let place = self.place;
+        let position = self.position;
         let is_hasty = around.is_broken(Fault::SwitchedEarly);
         let target = self.replicas.iter().find(|replica| {
             handover.to.is_none_or(|to| to == replica.listed)
-                && (is_hasty || replica.acked == Some(place.offset))
+                && (is_hasty || replica.acked == Some(position.offset))
         });
         let Some(target) = target.map(|replica| replica.listed) else {
             return;
@@ -395,7 +403,7 @@ impl Server {
         self.role = Role::Replica(following);
         self.report_role(around);
         if is_hasty {
-            self.place.offset = 0;
+            self.position.offset = 0;
         }
         around.figures.handovers += 1;
         around.say(|| format!("server {} hands over to {target}", self.node));
@@ -405,7 +413,7 @@ impl Server {
     pub(super) fn send_heartbeats(&mut self, around: &mut Around) {
         let now = around.now;
         self.replicas.retain(|replica| {
-            let is_alive = now - replica.heard_at < SILENCE;
+            let is_alive = now - replica.received_at < SILENCE;
             if !is_alive {
                 around.close(replica.socket);
             }
@@ -430,22 +438,30 @@ impl Server {
             Link::Down { retry_at } if now < retry_at => return retry_at,
             Link::Down { .. } => self.dial(around),
             Link::Loading { until, .. } if now < until => return until,
-            Link::Loading { socket, place, .. } => {
-                self.place = place;
-                let heard_at = now;
-                following.link = Link::Up { socket, heard_at };
-                around.send(socket, Message::Ack(place.offset));
+            Link::Loading {
+                socket, position, ..
+            } => {
+                self.position = position;
+                let received_at = now;
+                following.link = Link::Up {
+                    socket,
+                    received_at,
+                };
+                around.send(socket, Message::Ack(position.offset));
             }
             Link::Asking { socket, since } if now - since > SILENCE => {
                 around.close(socket);
                 self.link_closed(socket, around);
             }
-            Link::Up { socket, heard_at } if now - heard_at > SILENCE => {
+            Link::Up {
+                socket,
+                received_at,
+            } if now - received_at > SILENCE => {
                 around.close(socket);
                 self.link_closed(socket, around);
             }
             Link::Up { socket, .. } if is_check => {
-                around.send(socket, Message::Ack(self.place.offset));
+                around.send(socket, Message::Ack(self.position.offset));
             }
             Link::Asking { .. } | Link::Up { .. } => {}
         }

@@ -53,9 +53,9 @@ impl Database {
     }
 
     /// Moves an entry to the front of the snapshot's queue because a command waits for it.
-    pub fn want_walked(&mut self, key: Key<'_>) {
+    pub fn prioritize_in_walk(&mut self, key: Key<'_>) {
         if let Some(walk) = &mut self.walk {
-            walk.want(key.bytes());
+            walk.prioritize(key.bytes());
         }
     }
 

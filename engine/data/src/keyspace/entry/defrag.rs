@@ -11,14 +11,14 @@ impl EntryMut<'_> {
     pub(in crate::keyspace) fn defrag(&mut self, slabs: &Slabs, mover: &mut Mover<'_>) {
         self.defrag_box(mover);
         let entry = self.entry();
-        // SAFETY: an entry is the start of its block, and the header tells where that is from.
+        // SAFETY: an entry is the start of its block, and the header records where that is from.
         let is_sparse = unsafe {
             if entry.header().is_in_slab() {
                 let is_sparse = slabs::is_sparse(entry.0);
                 mover.blocks.count(is_sparse);
                 is_sparse
             } else {
-                mover.wants(entry.0.as_ptr())
+                mover.should_move(entry.0.as_ptr())
             }
         };
         if is_sparse {

@@ -22,9 +22,9 @@ pub struct EntryMut<'a> {
 
 /// Location of an entry in its table, with which a guard returns to the entry without a lookup.
 #[derive(Clone, Copy, Debug)]
-pub struct Place(NonNull<Cell>);
+pub struct EntryHandle(NonNull<Cell>);
 
-impl Place {
+impl EntryHandle {
     /// Returns the entry at this location.
     ///
     /// # Safety
@@ -70,8 +70,8 @@ impl<'a> EntryMut<'a> {
 
     /// Returns the location of the entry in its table.
     #[inline]
-    pub fn place(self) -> Place {
-        Place(NonNull::from(self.cell))
+    pub fn handle(self) -> EntryHandle {
+        EntryHandle(NonNull::from(self.cell))
     }
 
     /// Borrows the entry for reading.

@@ -22,7 +22,7 @@ pub(in crate::keyspace) enum WheelMark {
     Exact = 3,
 }
 
-/// See the module comment. The default is that of an integer with an empty key.
+/// Bit fields that describe an entry. The default is that of an integer with an empty key.
 #[derive(Clone, Copy, Default)]
 pub(super) struct Header(pub(super) u16);
 

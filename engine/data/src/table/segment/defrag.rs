@@ -10,7 +10,7 @@ impl<I: Item> Segment<I> {
     pub(crate) fn defrag(&mut self, from: u64, seed: HashSeed, mover: &mut Mover<'_>) {
         let is_first = self.shape.bytes() > 0 && self.home(from) == 0;
         // SAFETY: a segment with bytes points to the start of its allocation.
-        if is_first && unsafe { mover.wants(self.memory.as_ptr()) } {
+        if is_first && unsafe { mover.should_move(self.memory.as_ptr()) } {
             self.reshape(self.shape, seed);
         }
     }
@@ -29,7 +29,7 @@ impl<I: Item> Segment<I> {
             // item is freed.
             unsafe {
                 let item = I::view(*cell);
-                if mover.wants(cell.memory().as_ptr())
+                if mover.should_move(cell.memory().as_ptr())
                     && I::allocated(&item) <= LARGEST_SHARED
                     && see(item)
                 {

@@ -15,7 +15,7 @@ use crate::table::{HashSeed, Table};
 use crate::time::UnixMillis;
 use std::collections::BTreeSet;
 
-/// Table of fields; see the module comment.
+/// Table of fields.
 #[derive(Clone)]
 pub(super) struct FieldTable {
     fields: Table<Field>,
@@ -182,9 +182,9 @@ impl FieldTable {
         self.past_expiry
     }
 
-    /// Continues the point-in-time read, see [`Table::tell_past`].
-    pub(super) fn tell_past(&mut self, tell: &mut dyn FnMut(FieldRef<'_>)) -> bool {
-        self.fields.tell_past(tell)
+    /// Continues the point-in-time read, see [`Table::read_past`].
+    pub(super) fn read_past(&mut self, reader: &mut dyn FnMut(FieldRef<'_>)) -> bool {
+        self.fields.read_past(reader)
     }
 
     pub(super) fn random(&self, random: &mut Random) -> Option<FieldRef<'_>> {

@@ -13,18 +13,18 @@ impl Hash {
         }
     }
 
-    /// Passes some fields of the point-in-time read to `tell`, in no particular order and including expired ones.
+    /// Passes some fields of the point-in-time read to `reader`, in no particular order and including expired ones.
     /// Returns true if there are more; otherwise the read has ended.
-    pub fn tell_past(
+    pub fn read_past(
         &mut self,
-        tell: &mut dyn FnMut(Element<'_>, Element<'_>, Option<UnixMillis>),
+        reader: &mut dyn FnMut(Element<'_>, Element<'_>, Option<UnixMillis>),
     ) -> bool {
         let Form::Table(table) = &mut self.form else {
             return false;
         };
-        table.tell_past(&mut |field| {
+        table.read_past(&mut |field| {
             let (name, value) = pair(field);
-            tell(name, value, field.expiry());
+            reader(name, value, field.expiry());
         })
     }
 }

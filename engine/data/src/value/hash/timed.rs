@@ -14,7 +14,7 @@ use crate::time::UnixMillis;
 
 use super::{NewExpiry, is_alive};
 
-/// Small hash with expiring fields; see the module comment.
+/// Small hash with expiring fields.
 #[derive(Clone, Debug)]
 pub(super) struct Timed {
     pub(super) pack: Listpack,

@@ -16,7 +16,7 @@ use super::node::{Node, NodeRef};
 use crate::defrag::Mover;
 use crate::table::past::PastReads;
 
-/// Nodes of a quicklist; see the module comment. It dereferences to the ring buffer for reading.
+/// Nodes of a quicklist. It dereferences to the ring buffer for reading.
 #[derive(Debug, Default)]
 pub(super) struct Nodes {
     ring: VecDeque<Node>,
@@ -128,18 +128,18 @@ impl Nodes {
         }
     }
 
-    /// Passes the next node of the point-in-time read to `tell`, in order. Returns true if there are more; otherwise
+    /// Passes the next node of the point-in-time read to `reader`, in order. Returns true if there are more; otherwise
     /// the read has ended.
-    pub(super) fn tell_past(&mut self, tell: &mut dyn FnMut(NodeRef<'_>)) -> bool {
+    pub(super) fn read_past(&mut self, reader: &mut dyn FnMut(NodeRef<'_>)) -> bool {
         let Some(past) = self.past.as_mut().filter(|past| past.next <= past.last) else {
             self.end_past_read();
             return false;
         };
         if let Some(node) = past.former.remove(&past.next) {
-            tell(node.as_ref());
+            reader(node.as_ref());
         } else {
             past.found = past.find(&self.ring);
-            tell(self.ring[past.found].as_ref());
+            reader(self.ring[past.found].as_ref());
         }
         past.next += 1;
         let has_more = past.next <= past.last;

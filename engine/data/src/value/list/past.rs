@@ -3,11 +3,11 @@
 use super::{Encoding, List, NodeRef};
 
 impl List {
-    /// Passes the next node of the point-in-time read to `tell`. Returns true if there are more; otherwise the read has
+    /// Passes the next node of the point-in-time read to `reader`. Returns true if there are more; otherwise the read has
     /// ended.
-    pub fn tell_past(&mut self, tell: &mut dyn FnMut(NodeRef<'_>)) -> bool {
+    pub fn read_past(&mut self, reader: &mut dyn FnMut(NodeRef<'_>)) -> bool {
         match &mut self.0 {
-            Encoding::Quick(quick) => quick.nodes.tell_past(tell),
+            Encoding::Quick(quick) => quick.nodes.read_past(reader),
             Encoding::Packed(_) => false,
         }
     }

@@ -12,7 +12,7 @@ use super::{End, Side};
 use crate::packed::element::Wanted;
 use crate::packed::listpack::Listpack;
 
-/// Sequence of nodes; see the module comment.
+/// Sequence of nodes.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Quicklist {
     pub(super) nodes: Nodes,

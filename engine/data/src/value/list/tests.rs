@@ -245,24 +245,24 @@ proptest! {
         for (end, text) in before {
             take(&mut list, &mut model, &mut limit, Step::Push(end, text));
         }
-        let (was, mut told) = (texts(&list, End::Front), Vec::new());
+        let (was, mut received) = (texts(&list, End::Front), Vec::new());
         let keeper = list.past_reads_mut();
         prop_assert!(keeper.is_some(), "it has more elements than one node");
         keeper.into_iter().for_each(|keeper| keeper.begin_past_read());
-        let mut tell = |list: &mut List| list.tell_past(&mut |node| match node {
-            NodeRef::Packed(pack) => told.extend(pack.iter().map(|element| element.to_vec())),
-            NodeRef::Plain(bytes) => told.push(bytes.to_vec()),
+        let mut read_next = |list: &mut List| list.read_past(&mut |node| match node {
+            NodeRef::Packed(pack) => received.extend(pack.iter().map(|element| element.to_vec())),
+            NodeRef::Plain(bytes) => received.push(bytes.to_vec()),
         });
         for (step, some) in steps {
             if !matches!(step, Step::Rebuild) {
                 take(&mut list, &mut model, &mut limit, step);
             }
             for _ in 0..some {
-                tell(&mut list);
+                read_next(&mut list);
             }
         }
-        while tell(&mut list) {}
-        prop_assert_eq!(told, was);
+        while read_next(&mut list) {}
+        prop_assert_eq!(received, was);
         prop_assert_eq!(texts(&list, End::Front), Vec::from(model));
     }
 }

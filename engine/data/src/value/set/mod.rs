@@ -38,7 +38,7 @@ const INTSET_MAX: u64 = 1 << 30;
 /// Maximum number of bytes that a member takes in a listpack beyond its text.
 const PACKED_EXTRA: usize = 10;
 
-/// Set value; the module comment lists its forms.
+/// Set value.
 #[derive(Clone, Default)]
 pub struct Set {
     form: Form,

@@ -9,7 +9,7 @@
 
 use crate::packed::element::Element;
 
-/// Buffer of set members; see the module comment.
+/// Buffer of set members.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct PackedMembers {
     bytes: Vec<u8>,

@@ -4,12 +4,12 @@ use super::{Form, Set};
 use crate::packed::element::Element;
 
 impl Set {
-    /// Passes some members of the point-in-time read to `tell`, in no particular order. Returns true if there are more;
+    /// Passes some members of the point-in-time read to `reader`, in no particular order. Returns true if there are more;
     /// otherwise the read has ended.
-    pub fn tell_past(&mut self, tell: &mut dyn FnMut(Element<'_>)) -> bool {
+    pub fn read_past(&mut self, reader: &mut dyn FnMut(Element<'_>)) -> bool {
         let Form::Table(table) = &mut self.form else {
             return false;
         };
-        table.tell_past(&mut |member| tell(Element::Bytes(member.bytes())))
+        table.read_past(&mut |member| reader(Element::Bytes(member.bytes())))
     }
 }

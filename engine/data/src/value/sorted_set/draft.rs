@@ -13,7 +13,7 @@ use crate::random::Random;
 use crate::table::HashSeed;
 use std::cmp::Ordering;
 
-/// Buffer of members with scores; see the module comment.
+/// Buffer of members with scores.
 #[derive(Clone, Debug, Default)]
 pub struct Draft {
     bytes: Vec<u8>,

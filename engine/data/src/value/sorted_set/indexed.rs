@@ -167,9 +167,9 @@ impl Indexed {
         }
     }
 
-    pub(super) fn tell_past(&mut self, tell: &mut dyn FnMut(&[u8], f64)) -> bool {
+    pub(super) fn read_past(&mut self, reader: &mut dyn FnMut(&[u8], f64)) -> bool {
         let past = self.past.as_mut();
-        let has_more = past.is_some_and(|past| past.tell_some(&self.tree, tell));
+        let has_more = past.is_some_and(|past| past.read_some(&self.tree, reader));
         if !has_more {
             self.end_past_read();
         }

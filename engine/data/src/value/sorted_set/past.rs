@@ -54,11 +54,11 @@ impl Past {
         }
     }
 
-    /// Passes some members to `tell`. Returns true if there are more.
-    pub(super) fn tell_some(&mut self, tree: &Tree, tell: &mut dyn FnMut(&[u8], f64)) -> bool {
+    /// Passes some members to `reader`. Returns true if there are more.
+    pub(super) fn read_some(&mut self, tree: &Tree, reader: &mut dyn FnMut(&[u8], f64)) -> bool {
         self.left -= self
             .former
-            .tell_some(&mut |copy| tell(copy.bytes(), copy.score()));
+            .read_some(&mut |copy| reader(copy.bytes(), copy.score()));
         let ahead = self.at.as_ref().map_or(tree.len(), |(score, bytes)| {
             let (score, through) = (*score, false);
             tree.rank(&Key {
@@ -71,14 +71,14 @@ impl Past {
         for (score, member) in tree.walk_back(0..ahead).take(BATCH) {
             if self.former.pass(member) {
                 self.left -= 1;
-                tell(member, score);
+                reader(member, score);
             }
             last = Some((score, member));
         }
         if let Some((score, member)) = last {
             self.at = Some((score, member.into()));
         }
-        let has_more = ahead > BATCH || !self.former.is_told();
+        let has_more = ahead > BATCH || !self.former.is_drained();
         assert!(
             has_more || self.left == 0,
             "{} members were not passed to the reader",
@@ -89,12 +89,12 @@ impl Past {
 }
 
 impl SortedSet {
-    /// Passes some members of the point-in-time read to `tell`. The order is descending, except for members that have
+    /// Passes some members of the point-in-time read to `reader`. The order is descending, except for members that have
     /// changed since the read began. Returns true if there are more; otherwise the read has ended.
-    pub fn tell_past(&mut self, tell: &mut dyn FnMut(Element<'_>, f64)) -> bool {
+    pub fn read_past(&mut self, reader: &mut dyn FnMut(Element<'_>, f64)) -> bool {
         match &mut self.0 {
             Form::Indexed(indexed) => {
-                indexed.tell_past(&mut |member, score| tell(Element::Bytes(member), score))
+                indexed.read_past(&mut |member, score| reader(Element::Bytes(member), score))
             }
             Form::Packed(_) => false,
         }

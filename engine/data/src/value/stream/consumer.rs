@@ -22,7 +22,7 @@ pub struct Consumer {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ConsumerNumber(u32);
 
-/// All consumers of a group; see the module comment.
+/// All consumers of a group.
 #[derive(Clone, Debug, Default)]
 pub struct Consumers {
     slots: Vec<Option<Consumer>>,

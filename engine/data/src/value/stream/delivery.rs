@@ -14,7 +14,7 @@ pub enum Kind {
     Again,
 }
 
-/// Entries of one stream for a consumer; see the module comment.
+/// Entries of one stream for a consumer.
 #[derive(Debug)]
 pub struct Delivery {
     kind: Kind,

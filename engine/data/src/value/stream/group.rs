@@ -45,7 +45,7 @@ pub struct Progress {
     consumer: Option<(UnixMillis, Option<UnixMillis>)>,
 }
 
-/// Consumer group; see the module comment.
+/// Consumer group.
 #[derive(Clone, Debug)]
 pub struct Group {
     name: Box<[u8]>,

@@ -26,7 +26,7 @@ struct Chunk<V> {
     pairs: Vec<(StreamId, V)>,
 }
 
-/// Map in the order of stream ids; see the module comment.
+/// Map in the order of stream ids.
 #[derive(Clone, Debug)]
 pub struct IdMap<V> {
     chunks: VecDeque<Chunk<V>>,
@@ -35,7 +35,7 @@ pub struct IdMap<V> {
 
 /// Position of a pair. It is valid until the map changes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Place {
+pub struct PairIndex {
     chunk: usize,
     index: usize,
 }
@@ -75,22 +75,22 @@ impl<V> IdMap<V> {
     }
 
     #[inline]
-    fn find(&self, id: StreamId) -> Option<Place> {
+    fn find(&self, id: StreamId) -> Option<PairIndex> {
         let chunk = self.chunk_of(id)?;
         let index = search(&self.chunks[chunk].pairs, id).ok()?;
-        Some(Place { chunk, index })
+        Some(PairIndex { chunk, index })
     }
 
     /// Returns the pair at `place`.
     #[inline]
-    pub fn at(&self, place: Place) -> (StreamId, &V) {
+    pub fn at(&self, place: PairIndex) -> (StreamId, &V) {
         let (id, value) = &self.chunks[place.chunk].pairs[place.index];
         (*id, value)
     }
 
     /// Returns the value at `place` for changes.
     #[inline]
-    pub fn at_mut(&mut self, place: Place) -> &mut V {
+    pub fn at_mut(&mut self, place: PairIndex) -> &mut V {
         &mut self.chunks[place.chunk].pairs[place.index].1
     }
 
@@ -107,43 +107,43 @@ impl<V> IdMap<V> {
     }
 
     /// Position of the first pair.
-    pub fn first(&self) -> Option<Place> {
-        (self.len > 0).then_some(Place { chunk: 0, index: 0 })
+    pub fn first(&self) -> Option<PairIndex> {
+        (self.len > 0).then_some(PairIndex { chunk: 0, index: 0 })
     }
 
     /// Position of the last pair.
     #[inline]
-    pub fn last(&self) -> Option<Place> {
+    pub fn last(&self) -> Option<PairIndex> {
         let chunk = self.chunks.len().checked_sub(1)?;
         let index = self.chunks[chunk].pairs.len() - 1;
-        Some(Place { chunk, index })
+        Some(PairIndex { chunk, index })
     }
 
     /// Position of the first pair with an id of at least `id`.
-    pub fn at_or_after(&self, id: StreamId) -> Option<Place> {
+    pub fn at_or_after(&self, id: StreamId) -> Option<PairIndex> {
         let Some(chunk) = self.chunk_of(id) else {
             return self.first();
         };
         let index = search(&self.chunks[chunk].pairs, id).unwrap_or_else(|index| index);
         if index < self.chunks[chunk].pairs.len() {
-            return Some(Place { chunk, index });
+            return Some(PairIndex { chunk, index });
         }
-        (chunk + 1 < self.chunks.len()).then_some(Place {
+        (chunk + 1 < self.chunks.len()).then_some(PairIndex {
             chunk: chunk + 1,
             index: 0,
         })
     }
 
     /// Position of the last pair with an id of at most `id`.
-    pub fn at_or_before(&self, id: StreamId) -> Option<Place> {
+    pub fn at_or_before(&self, id: StreamId) -> Option<PairIndex> {
         let chunk = self.chunk_of(id)?;
         match search(&self.chunks[chunk].pairs, id) {
-            Ok(index) => Some(Place { chunk, index }),
-            Err(0) => chunk.checked_sub(1).map(|chunk| Place {
+            Ok(index) => Some(PairIndex { chunk, index }),
+            Err(0) => chunk.checked_sub(1).map(|chunk| PairIndex {
                 chunk,
                 index: self.chunks[chunk].pairs.len() - 1,
             }),
-            Err(index) => Some(Place {
+            Err(index) => Some(PairIndex {
                 chunk,
                 index: index - 1,
             }),
@@ -152,14 +152,14 @@ impl<V> IdMap<V> {
 
     /// Position after `place`.
     #[inline]
-    pub fn next(&self, place: Place) -> Option<Place> {
+    pub fn next(&self, place: PairIndex) -> Option<PairIndex> {
         if place.index + 1 < self.chunks[place.chunk].pairs.len() {
-            return Some(Place {
+            return Some(PairIndex {
                 index: place.index + 1,
                 ..place
             });
         }
-        (place.chunk + 1 < self.chunks.len()).then_some(Place {
+        (place.chunk + 1 < self.chunks.len()).then_some(PairIndex {
             chunk: place.chunk + 1,
             index: 0,
         })
@@ -167,12 +167,12 @@ impl<V> IdMap<V> {
 
     /// Position before `place`.
     #[inline]
-    pub fn previous(&self, place: Place) -> Option<Place> {
+    pub fn previous(&self, place: PairIndex) -> Option<PairIndex> {
         if let Some(index) = place.index.checked_sub(1) {
-            return Some(Place { index, ..place });
+            return Some(PairIndex { index, ..place });
         }
         let chunk = place.chunk.checked_sub(1)?;
-        Some(Place {
+        Some(PairIndex {
             chunk,
             index: self.chunks[chunk].pairs.len() - 1,
         })
@@ -188,7 +188,7 @@ impl<V> IdMap<V> {
         self.iter_at(self.at_or_after(id))
     }
 
-    fn iter_at(&self, first: Option<Place>) -> impl Iterator<Item = (StreamId, &V)> {
+    fn iter_at(&self, first: Option<PairIndex>) -> impl Iterator<Item = (StreamId, &V)> {
         std::iter::successors(first, |place| self.next(*place)).map(|place| self.at(place))
     }
 
@@ -251,7 +251,7 @@ impl<V> IdMap<V> {
     }
 
     /// Removes the pair at `place` and returns it.
-    pub fn remove_at(&mut self, place: Place) -> (StreamId, V) {
+    pub fn remove_at(&mut self, place: PairIndex) -> (StreamId, V) {
         let pairs = &mut self.chunks[place.chunk].pairs;
         let pair = pairs.remove(place.index);
         let left = pairs.len();

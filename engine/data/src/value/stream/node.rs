@@ -25,7 +25,7 @@ const DELETED: i64 = 1;
 /// Flag of an entry that has the same fields as the master entry.
 const SAME_FIELDS: i64 = 2;
 
-/// Node of a stream; see the module comment.
+/// Node of a stream.
 #[derive(Clone, Debug)]
 pub struct Node {
     pack: Listpack,

@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 use super::Stream;
 use super::group::Group;
 use super::id::StreamId;
-use super::id_map::Place;
+use super::id_map::PairIndex;
 use super::node::Node;
 use super::stored::Counters;
 use crate::table::past::PastReads;
@@ -38,7 +38,7 @@ pub enum Part<'a> {
     Group(&'a Group),
 }
 
-/// State of a point-in-time read; see the module comment.
+/// State of a point-in-time read.
 #[derive(Debug)]
 struct Past {
     nodes: Ahead<StreamId, Node>,
@@ -81,12 +81,12 @@ impl<K: Ord, V> Ahead<K, V> {
         }
     }
 
-    /// Passes the next item to `tell`. `there` returns the first existing item after a key, or the first of all.
+    /// Passes the next item to `reader`. `there` returns the first existing item after a key, or the first of all.
     /// Invariant: at least one item is left.
-    fn tell<'v>(
+    fn read_next<'v>(
         &mut self,
         there: impl Fn(Option<&K>) -> Option<(K, &'v V)>,
-        mut tell: impl FnMut(&K, &V),
+        mut reader: impl FnMut(&K, &V),
     ) where
         V: 'v,
     {
@@ -98,7 +98,7 @@ impl<K: Ord, V> Ahead<K, V> {
             if let Some((key, value)) = next
                 && noted.is_none_or(|noted| key < *noted)
             {
-                tell(&key, value);
+                reader(&key, value);
                 self.at = Some(key);
                 return;
             }
@@ -107,7 +107,7 @@ impl<K: Ord, V> Ahead<K, V> {
                 .pop_first()
                 .expect("an item that is not in the stream was saved");
             if let Some(value) = &former {
-                tell(&key, value);
+                reader(&key, value);
             }
             self.at = Some(key);
             if former.is_some() {
@@ -141,7 +141,7 @@ impl Stream {
     }
 
     /// Removes the node at `place`. An active point-in-time read takes it over if necessary.
-    pub(super) fn remove_node(&mut self, place: Place) {
+    pub(super) fn remove_node(&mut self, place: PairIndex) {
         let (first, node) = self.nodes.remove_at(place);
         if let Some(past) = &mut self.past.0 {
             past.nodes.note(first, || Some(node));
@@ -157,9 +157,9 @@ impl Stream {
         }
     }
 
-    /// Passes the next part of the point-in-time read to `tell`: nodes ordered by id, the summary, then groups ordered
+    /// Passes the next part of the point-in-time read to `reader`: nodes ordered by id, the summary, then groups ordered
     /// by name. Returns true if there are more; otherwise the read has ended.
-    pub fn tell_past(&mut self, tell: &mut dyn FnMut(Part<'_>)) -> bool {
+    pub fn read_past(&mut self, reader: &mut dyn FnMut(Part<'_>)) -> bool {
         let Some(past) = &mut self.past.0 else {
             return false;
         };
@@ -168,10 +168,10 @@ impl Stream {
                 let from = at.map_or(Some(StreamId::MIN), |at| at.next());
                 self.nodes.iter_from(from?).next()
             };
-            let tell = |id: &StreamId, node: &Node| tell(Part::Node(*id, node));
-            past.nodes.tell(nodes, tell);
+            let reader = |id: &StreamId, node: &Node| reader(Part::Node(*id, node));
+            past.nodes.read_next(nodes, reader);
         } else if let Some(summary) = past.summary.take() {
-            tell(Part::Summary(summary));
+            reader(Part::Summary(summary));
         } else if past.groups.left > 0 {
             let groups = |at: Option<&Box<[u8]>>| {
                 let is_passed = |group: &Group| at.is_some_and(|at| group.name() <= &**at);
@@ -181,7 +181,7 @@ impl Stream {
                     .map(|group| (group.name().into(), group))
             };
             past.groups
-                .tell(groups, |_, group| tell(Part::Group(group)));
+                .read_next(groups, |_, group| reader(Part::Group(group)));
         }
         let has_more = past.nodes.left > 0 || past.summary.is_some() || past.groups.left > 0;
         if !has_more {

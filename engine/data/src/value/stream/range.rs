@@ -2,7 +2,7 @@
 
 use super::Stream;
 use super::id::StreamId;
-use super::id_map::Place;
+use super::id_map::PairIndex;
 use super::node::{Entry, Walk, WalkBack};
 
 /// Iterator over the living entries between two ids, both included, in ascending order.
@@ -11,7 +11,7 @@ pub struct Forward<'a> {
     stream: &'a Stream,
     start: StreamId,
     end: StreamId,
-    node: Option<(Place, Walk<'a>)>,
+    node: Option<(PairIndex, Walk<'a>)>,
 }
 
 /// Like [`Forward`], in descending order.
@@ -20,7 +20,7 @@ pub struct Backward<'a> {
     stream: &'a Stream,
     start: StreamId,
     end: StreamId,
-    node: Option<(Place, WalkBack<'a>)>,
+    node: Option<(PairIndex, WalkBack<'a>)>,
 }
 
 impl Stream {
@@ -53,12 +53,12 @@ impl Stream {
         }
     }
 
-    fn walk_at(&self, place: Place) -> Walk<'_> {
+    fn walk_at(&self, place: PairIndex) -> Walk<'_> {
         let (first, node) = self.nodes.at(place);
         node.walk(first)
     }
 
-    fn walk_back_at(&self, place: Place) -> WalkBack<'_> {
+    fn walk_back_at(&self, place: PairIndex) -> WalkBack<'_> {
         let (first, node) = self.nodes.at(place);
         node.walk_back(first)
     }

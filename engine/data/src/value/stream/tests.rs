@@ -383,17 +383,17 @@ proptest! {
     ) {
         let mut stream = Stream::default();
         before.into_iter().for_each(|(step, on_group)| change(&mut stream, step, on_group));
-        let (was, told) = (parts(&stream), RefCell::new(Vec::new()));
-        let tell = |stream: &mut Stream| stream.tell_past(&mut |part| told.borrow_mut().push(format!("{part:?}")));
+        let (was, received) = (parts(&stream), RefCell::new(Vec::new()));
+        let read_next = |stream: &mut Stream| stream.read_past(&mut |part| received.borrow_mut().push(format!("{part:?}")));
         stream.begin_past_read();
         for (step, on_group, some) in after {
             change(&mut stream, step, on_group);
             for _ in 0..some {
-                tell(&mut stream);
+                read_next(&mut stream);
             }
         }
-        while tell(&mut stream) {}
-        prop_assert_eq!(told.into_inner(), was);
+        while read_next(&mut stream) {}
+        prop_assert_eq!(received.into_inner(), was);
         stream.check();
     }
 }

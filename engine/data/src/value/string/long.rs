@@ -18,7 +18,7 @@ const BLOCK: usize = if cfg!(test) { 16 } else { 4 << 10 };
 /// Maximum number of blocks that one call passes to the reader.
 const BATCH: usize = 4;
 
-/// String in an allocation of its own; see the module comment.
+/// String in an allocation of its own.
 #[derive(Debug)]
 pub struct LongString {
     content: Content,
@@ -125,16 +125,16 @@ impl LongString {
         }
     }
 
-    /// Passes some bytes of the point-in-time read to `tell`, in order. Returns true if there are more; otherwise the
+    /// Passes some bytes of the point-in-time read to `reader`, in order. Returns true if there are more; otherwise the
     /// read has ended.
-    pub fn tell_past(&mut self, tell: &mut dyn FnMut(&[u8])) -> bool {
+    pub fn read_past(&mut self, reader: &mut dyn FnMut(&[u8])) -> bool {
         let Some(past) = &mut self.past else {
             return false;
         };
         for _ in 0..BATCH {
             match past.former.remove(&past.next) {
-                Some(former) => tell(&former),
-                None => tell(&self.content.bytes()[past.block(past.next)]),
+                Some(former) => reader(&former),
+                None => reader(&self.content.bytes()[past.block(past.next)]),
             }
             past.next += 1;
         }
@@ -207,7 +207,7 @@ mod tests {
         string.change(0..1)[0] = 3;
         assert_eq!((reply[0], string.bytes()[0]), (2, 3));
         let mut saved = Vec::new();
-        while string.tell_past(&mut |bytes| saved.extend_from_slice(bytes)) {}
+        while string.read_past(&mut |bytes| saved.extend_from_slice(bytes)) {}
         assert_eq!(saved, *reply);
     }
 
@@ -217,7 +217,7 @@ mod tests {
             was in prop::collection::vec(any::<u8>(), 0..300),
             steps in prop::collection::vec((0..400_usize, 0..40_usize, any::<u8>(), 0..2_u8), 0..60),
         ) {
-            let (mut string, mut told) = (LongString::from(was.clone()), Vec::new());
+            let (mut string, mut received) = (LongString::from(was.clone()), Vec::new());
             string.begin_past_read();
             for (start, count, byte, some) in steps {
                 let end = start + count;
@@ -225,12 +225,12 @@ mod tests {
                 bytes.resize(bytes.len().max(end), 0);
                 bytes[start..end].fill(byte);
                 if some == 1 {
-                    string.tell_past(&mut |bytes| told.extend_from_slice(bytes));
+                    string.read_past(&mut |bytes| received.extend_from_slice(bytes));
                 }
-                prop_assert!(string.past_read_left().is_none_or(|left| left + told.len() == was.len()));
+                prop_assert!(string.past_read_left().is_none_or(|left| left + received.len() == was.len()));
             }
-            while string.tell_past(&mut |bytes| told.extend_from_slice(bytes)) {}
-            prop_assert_eq!(told, was);
+            while string.read_past(&mut |bytes| received.extend_from_slice(bytes)) {}
+            prop_assert_eq!(received, was);
         }
     }
 }

@@ -9,7 +9,7 @@ use std::sync::Arc;
 /// Minimum length in bytes of a string that is shared. A shorter one is cheaper to copy.
 pub const SHARED_FROM: usize = 8 << 10;
 
-/// Reference-counted bytes; see the module comment.
+/// Reference-counted bytes.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SharedBytes(Arc<Vec<u8>>);
 

@@ -13,21 +13,21 @@ const INDEX_BITS: u32 = REGISTERS.trailing_zeros();
 
 /// Register of an element, and the minimum rank that the element gives it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Place {
+pub struct RegisterRank {
     /// Index of the register.
     pub index: usize,
     /// Rank, from 1 to 51.
     pub rank: u8,
 }
 
-impl Place {
+impl RegisterRank {
     /// Computes register and rank of `element`.
     #[inline]
-    pub fn of(element: &[u8]) -> Place {
+    pub fn of(element: &[u8]) -> RegisterRank {
         let hash = murmur(element);
         // The additional bit limits the rank if all other bits are 0.
         let rest = (hash >> INDEX_BITS) | 1 << (u64::BITS - INDEX_BITS);
-        Place {
+        RegisterRank {
             index: hash as usize & (REGISTERS - 1),
             rank: rest.trailing_zeros() as u8 + 1,
         }

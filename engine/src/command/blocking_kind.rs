@@ -2,7 +2,7 @@
 
 /// Kind of blocking command: the keys it waits for, and its effect when it is served.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Manner {
+pub enum BlockingKind {
     /// Waits for all its keys and pops from the first one that gets elements. Accesses no other key.
     Pop,
     /// Waits for its first key and moves an element from there to its other key.
@@ -14,15 +14,15 @@ pub enum Manner {
     GroupRead,
 }
 
-impl Manner {
+impl BlockingKind {
     /// True if the command accesses only the key that serves it.
     pub fn needs_one_key(self) -> bool {
-        self != Manner::Move
+        self != BlockingKind::Move
     }
 
     /// True if the command takes data away, so that clients behind it in the queue must wait for its result.
     pub fn takes(self) -> bool {
-        self != Manner::Read
+        self != BlockingKind::Read
     }
 
     /// True if the command changes several keys, which may be on different shards.
@@ -31,7 +31,7 @@ impl Manner {
     }
 
     /// True if the deletion of a key must wake the command.
-    pub fn minds_missing(self) -> bool {
-        self == Manner::GroupRead
+    pub fn wakes_on_deletion(self) -> bool {
+        self == BlockingKind::GroupRead
     }
 }
