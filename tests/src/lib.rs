@@ -5,6 +5,7 @@ pub mod differential;
 pub mod fuzz;
 pub mod hand_driven;
 pub mod members;
+mod network;
 pub mod real;
 pub mod replication;
 pub mod seeds;

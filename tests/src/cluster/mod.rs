@@ -19,7 +19,6 @@ mod failure;
 mod fault;
 mod incidents;
 mod live;
-mod network;
 mod operators;
 #[cfg(test)]
 mod scenarios;

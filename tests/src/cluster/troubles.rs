@@ -176,9 +176,7 @@ impl World {
                 self.freeze(server, millis);
             }
             Trouble::Break => {
-                let conns = self.network.ids();
-                if !conns.is_empty() {
-                    let conn = conns[self.dice.below(conns.len() as u64) as usize];
+                if let Some(conn) = self.network.draw(&mut self.dice) {
                     self.break_conn(conn);
                 }
             }

@@ -20,9 +20,9 @@ use super::copies::Link;
 use super::data::Data;
 use super::failure::Failure;
 use super::fault::Fault;
-use super::network::{ConnId, Network, Packet};
 use super::server::{Role, Server};
 use super::troubles::Mix;
+use crate::network::{ConnId, Network, Queue, SocketId};
 
 /// Wall clock at the beginning, in milliseconds since 1970.
 const EPOCH: i64 = 1_700_000_000_000;
@@ -31,35 +31,25 @@ const LATE: i64 = 3000;
 /// Number of writes that [`Fault::OffsetEarly`] leaves out.
 const EARLY: u64 = 2;
 
+/// What arrives at a socket.
+#[derive(Debug)]
+pub(super) enum Packet {
+    Message(Arc<[u8]>),
+    Closed,
+}
+
 /// Something that happens at a certain time.
 #[derive(Debug)]
 enum Item {
     Tick,
     Loaded,
-    Dial {
-        link: LinkId,
-        target: Option<usize>,
-    },
-    Connected {
-        link: LinkId,
-    },
-    Refused {
-        link: LinkId,
-    },
-    Packet {
-        conn: ConnId,
-        end: usize,
-        packet: Packet,
-    },
-    Written {
-        save: SaveId,
-    },
-    SavedEarly {
-        save: SaveId,
-    },
-    Promoted {
-        epoch: u64,
-    },
+    Dial { link: LinkId, target: Option<usize> },
+    Connected { link: LinkId },
+    Refused { link: LinkId },
+    Packet { to: SocketId, packet: Packet },
+    Written { save: SaveId },
+    SavedEarly { save: SaveId },
+    Promoted { epoch: u64 },
     Paused,
     View(Arc<View>),
 }
@@ -71,14 +61,18 @@ pub(super) struct World {
     pub(super) fault: Fault,
     pub(super) mix: Mix,
     pub(super) servers: Vec<Server>,
-    pub(super) network: Network,
+    /// Its sockets hold the packets that wait for the end of a cut. Other packets in transit are in `queue`.
+    pub(super) network: Network<Packet>,
+    /// Socket of each link that its server has not closed.
+    sockets: BTreeMap<(usize, LinkId), SocketId>,
+    /// Link of each socket.
+    links: BTreeMap<SocketId, LinkId>,
     pub(super) checks: Checks,
     pub(super) clients: Clients,
     /// Largest duration of a message's way.
     pub(super) latency: u64,
     /// Server and its life for each item, in the order of time.
-    queue: BTreeMap<(i64, u64), (usize, u32, Item)>,
-    number: u64,
+    queue: Queue<(usize, u32, Item)>,
     /// Last answer to an operator, for each server.
     pub(super) answers: Vec<Option<Result<String, String>>>,
     pub(super) trace: Option<Vec<String>>,
@@ -113,12 +107,13 @@ impl World {
             now: 1_000_000,
             fault,
             mix,
-            network: Network::default(),
+            network: Network::new(),
+            sockets: BTreeMap::new(),
+            links: BTreeMap::new(),
             checks: Checks::default(),
             clients: Clients::default(),
             latency,
-            queue: BTreeMap::new(),
-            number: 0,
+            queue: Queue::new(),
             answers: vec![None; servers.len()],
             servers,
             dice,
@@ -175,10 +170,8 @@ impl World {
     }
 
     fn schedule(&mut self, delay: i64, server: usize, item: Item) {
-        self.number += 1;
         let life = self.servers[server].life;
-        self.queue
-            .insert((self.now + delay, self.number), (server, life, item));
+        self.queue.push(self.now + delay, (server, life, item));
     }
 
     fn delay(&mut self) -> i64 {
@@ -188,26 +181,16 @@ impl World {
     /// Stops a server for some time, or lets a stopped one continue at once. What waits for it keeps its order.
     pub(super) fn freeze(&mut self, server: usize, millis: i64) {
         let before = std::mem::replace(&mut self.servers[server].frozen_until, self.now + millis);
-        if before <= self.now {
-            return;
-        }
-        let waiting = self.queue.range((before, 0)..(before + 1, 0));
-        let waiting = waiting.filter(|(_, (other, ..))| *other == server);
-        let waiting: Vec<(i64, u64)> = waiting.map(|(key, _)| *key).collect();
-        for (time, number) in waiting {
-            let entry = self.queue.remove(&(time, number));
+        if before > self.now {
             self.queue
-                .extend(entry.map(|entry| ((self.now, number), entry)));
+                .reschedule(before, self.now, |(other, ..)| *other == server);
         }
     }
 
     /// Lets time pass.
     pub(super) fn run(&mut self, millis: i64) -> Result<(), Failure> {
         let end = self.now + millis;
-        while let Some(entry) = self.queue.first_entry()
-            && entry.key().0 <= end
-        {
-            let ((time, _), (server, life, item)) = entry.remove_entry();
+        while let Some((time, (server, life, item))) = self.queue.pop_until(end) {
             self.now = time.max(self.now);
             if life != self.servers[server].life {
                 continue;
@@ -234,7 +217,7 @@ impl World {
                 self.feed(server, Event::Connected { link, local });
             }
             Item::Refused { link } => self.feed(server, Event::Closed { link }),
-            Item::Packet { conn, end, packet } => self.arrive(conn, end, packet),
+            Item::Packet { to, packet } => self.arrive(to, packet),
             Item::SavedEarly { save } => self.feed(server, Event::Saved(save)),
             Item::Written { save } => match self.servers[server].finish_save(save) {
                 Some(true) if self.fault != Fault::SavedEarly => {
@@ -251,7 +234,7 @@ impl World {
                     .is_some()
                 {
                     it.role = Role::Primary;
-                    it.data.begin(self.number);
+                    it.data.begin(self.queue.added());
                     self.checks.figures.promotions += 1;
                     self.feed(server, Event::Promoted { epoch });
                 }
@@ -391,7 +374,12 @@ impl World {
         }
         self.servers[target].accepted += 1;
         let accepted = LinkId::Accepted(self.servers[target].accepted);
-        self.network.connect((server, link), (target, accepted));
+        let conn = self.network.connect(server, target);
+        for (socket, link) in [(conn.opener(), link), (conn.acceptor(), accepted)] {
+            self.sockets
+                .insert((self.network[socket].host, link), socket);
+            self.links.insert(socket, link);
+        }
         let event = Event::Accepted {
             link: accepted,
             local: self.servers[target].ip,
@@ -408,99 +396,88 @@ impl World {
             rewrite(server, &mut decoded);
             message = decoded.encode().into();
         }
-        let Some((conn, end)) = self.network.of_link(server, link) else {
+        let Some(to) = self.sockets.get(&(server, link)).map(|from| from.peer()) else {
             return;
         };
-        let other = self.network.get(conn).map(|conn| conn.ends[1 - end].server);
-        if let Some(receiver) = other {
-            self.checks
-                .see(self.now, server, receiver, &message, self.mix.is_managed);
-        }
+        let receiver = self.network[to].host;
+        self.checks
+            .see(self.now, server, receiver, &message, self.mix.is_managed);
         if let Some(message) = self.fault.pass(message) {
-            self.post(conn, 1 - end, Packet::Message(message));
+            self.post(to, Packet::Message(message));
         }
     }
 
-    /// Sends a packet to an end of a connection.
-    fn post(&mut self, id: ConnId, end: usize, packet: Packet) {
+    /// Sends a packet to a socket.
+    fn post(&mut self, to: SocketId, packet: Packet) {
         let earliest = self.now + self.delay();
-        let Some(conn) = self.network.get(id) else {
-            return;
-        };
-        let end_of = &mut conn.ends[end];
-        end_of.last = end_of.last.max(earliest);
-        let (server, delay) = (end_of.server, end_of.last - self.now);
-        let conn = id;
-        self.schedule(delay, server, Item::Packet { conn, end, packet });
+        let delay = self.network.arrival(to, earliest) - self.now;
+        self.schedule(delay, self.network[to].host, Item::Packet { to, packet });
     }
 
-    fn arrive(&mut self, id: ConnId, end: usize, packet: Packet) {
-        let Some(conn) = self.network.get(id) else {
+    fn arrive(&mut self, at: SocketId, packet: Packet) {
+        let Some(&link) = self.links.get(&at) else {
             return;
         };
-        let (server, link) = (conn.ends[end].server, conn.ends[end].link);
-        let sender = conn.ends[1 - end].server;
-        if self.network.is_cut(sender, server) {
-            if let Some(conn) = self.network.get(id) {
-                conn.ends[end].held.push_back(packet);
-            }
-            return;
+        let server = self.network[at].host;
+        if self.network.is_cut(self.network[at.peer()].host, server) {
+            return self.network[at].incoming.push_back(packet);
         }
-        if self.network.of_link(server, link) != Some((id, end)) {
+        if self.sockets.get(&(server, link)) != Some(&at) {
             return;
         }
         match packet {
-            Packet::Message(bytes) => self.feed(
-                server,
-                Event::Received {
-                    link,
-                    bytes: &bytes,
-                },
-            ),
+            Packet::Message(ref bytes) => self.feed(server, Event::Received { link, bytes }),
             Packet::Closed => {
-                self.network.remove(id);
+                self.remove(at.conn());
                 self.feed(server, Event::Closed { link });
             }
         }
     }
 
     fn close(&mut self, server: usize, link: LinkId) {
-        if let Some((conn, end)) = self.network.of_link(server, link) {
-            self.network.forget(server, link);
-            self.post(conn, 1 - end, Packet::Closed);
+        if let Some(socket) = self.sockets.remove(&(server, link)) {
+            self.post(socket.peer(), Packet::Closed);
         }
+    }
+
+    /// Removes a connection. Returns the server and the link of each end, unless it was removed before.
+    fn remove(&mut self, conn: ConnId) -> [Option<(usize, LinkId)>; 2] {
+        conn.ends().map(|socket| {
+            let end = (self.network[socket].host, self.links.remove(&socket)?);
+            self.sockets.remove(&end);
+            self.network.close(socket);
+            Some(end)
+        })
     }
 
     /// Ends all cuts. What waited on a connection arrives late, or the connection breaks.
     pub(super) fn heal(&mut self) {
         self.network.heal();
-        for id in self.network.ids() {
+        for conn in self.network.conns() {
             let is_broken = self.chance(30);
-            for end in [0, 1] {
-                let held = self
-                    .network
-                    .get(id)
-                    .map(|conn| std::mem::take(&mut conn.ends[end].held));
-                let held = held.filter(|held| !held.is_empty()).unwrap_or_default();
-                if is_broken && !held.is_empty() {
-                    self.break_conn(id);
-                    break;
+            for end in conn.ends() {
+                if is_broken && self.network.is_readable(end) {
+                    self.break_conn(conn);
                 }
-                for packet in held {
-                    self.arrive(id, end, packet);
+                for packet in self.network.receive(end, usize::MAX) {
+                    self.arrive(end, packet);
                 }
             }
         }
     }
 
     /// Breaks a connection: both ends notice it, and what was on its way is lost.
-    pub(super) fn break_conn(&mut self, id: ConnId) {
-        if let Some(conn) = self.network.remove(id) {
-            for end in conn.ends {
-                if self.is_up(end.server) {
-                    self.feed(end.server, Event::Closed { link: end.link });
-                }
+    pub(super) fn break_conn(&mut self, conn: ConnId) {
+        for (server, link) in self.remove(conn).into_iter().flatten() {
+            if self.is_up(server) {
+                self.feed(server, Event::Closed { link });
             }
+        }
+    }
+
+    fn break_conns_of(&mut self, server: usize) {
+        for socket in self.network.sockets_of(server) {
+            self.break_conn(socket.conn());
         }
     }
 
@@ -526,9 +503,7 @@ impl World {
     /// Starts a server.
     pub(super) fn start(&mut self, server: usize) {
         self.say(|_| format!("{server} starts"));
-        for conn in self.network.of_server(server) {
-            self.break_conn(conn);
-        }
+        self.break_conns_of(server);
         let state = match self.servers[server].start_state() {
             Start::File(mut file) if self.fault == Fault::VoteForgotten => {
                 file.last_vote_epoch = 0;
@@ -566,10 +541,8 @@ impl World {
         it.data.flush();
         it.life += 1;
         it.frozen_until = 0;
-        for id in self.network.of_server(server) {
-            if is_noticed {
-                self.break_conn(id);
-            }
+        if is_noticed {
+            self.break_conns_of(server);
         }
         self.checks.figures.crashes += 1;
     }

@@ -1,7 +1,7 @@
 //! Connections of replicas to their primaries. Each direction delivers its messages in order, at any time, and until its sender
 //! has closed it.
 
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::BTreeSet;
 
 use replication::ReplicationOffset;
 use replication::members::{Hello, MemberId, Membership, Welcome};
@@ -9,23 +9,28 @@ use replication::members::{Hello, MemberId, Membership, Welcome};
 use super::fault::Fault;
 use super::server::{Entry, has};
 use super::world::World;
+use crate::network::ConnId;
 
 #[derive(Debug)]
-enum ToPrimary {
+pub(super) enum Message {
+    ToPrimary(ToPrimary),
+    ToReplica(ToReplica),
+}
+
+#[derive(Debug)]
+pub(super) enum ToPrimary {
     Hello(Hello),
     /// Request for the stream, with the end of the replica's data and the number of its last entry.
     Sync(usize, u32),
     Acknowledged(usize),
-    Closed,
 }
 
 #[derive(Debug)]
-enum ToReplica {
+pub(super) enum ToReplica {
     Welcome(Option<Welcome>),
     Continue,
     Copy(Vec<Entry>),
     Entries(Vec<Entry>),
-    Closed,
 }
 
 #[derive(Debug)]
@@ -33,10 +38,7 @@ pub(super) struct Link {
     number: u64,
     pub(super) replica: usize,
     pub(super) primary: usize,
-    to_primary: VecDeque<ToPrimary>,
-    to_replica: VecDeque<ToReplica>,
-    is_open_at_replica: bool,
-    is_open_at_primary: bool,
+    conn: ConnId,
     hello: Hello,
     /// Answer that the primary has sent.
     sent_welcome: Option<Welcome>,
@@ -60,8 +62,7 @@ impl World {
         let Some(primary) = self.servers[replica].follows else {
             return;
         };
-        let mut links = self.links.iter();
-        let is_connected = links.any(|link| link.replica == replica && link.is_open_at_replica);
+        let is_connected = self.link_of(replica).is_some();
         let server = &self.servers[replica];
         if is_connected || !self.servers[primary].is_up || server.loading.is_some() {
             return;
@@ -74,14 +75,14 @@ impl World {
         let end = offset(server.log.len());
         let hello = server.membership.hello(spare, end, address(primary));
         let number = u64::from(self.next_number());
+        let conn = self.network.connect(replica, primary);
+        let greeting = Message::ToPrimary(ToPrimary::Hello(hello.clone()));
+        self.network.send(conn.opener(), [greeting]);
         self.links.push(Link {
             number,
             replica,
             primary,
-            to_primary: VecDeque::from([ToPrimary::Hello(hello.clone())]),
-            to_replica: VecDeque::new(),
-            is_open_at_replica: true,
-            is_open_at_primary: true,
+            conn,
             hello,
             sent_welcome: None,
             welcome: None,
@@ -104,44 +105,54 @@ impl World {
         }
     }
 
+    fn send_to_primary(&mut self, index: usize, message: ToPrimary) {
+        let socket = self.links[index].conn.opener();
+        self.network.send(socket, [Message::ToPrimary(message)]);
+    }
+
+    fn send_to_replica(&mut self, index: usize, message: ToReplica) {
+        let socket = self.links[index].conn.acceptor();
+        self.network.send(socket, [Message::ToReplica(message)]);
+    }
+
+    /// Index of the link that a replica has open.
+    fn link_of(&self, replica: usize) -> Option<usize> {
+        let mut links = self.links.iter();
+        links.position(|link| link.replica == replica && self.network[link.conn.opener()].is_open)
+    }
+
+    fn is_open_at_primary(&self, link: &Link) -> bool {
+        self.network[link.conn.acceptor()].is_open
+    }
+
     fn close_at_replica(&mut self, index: usize) {
-        let link = &mut self.links[index];
-        if std::mem::take(&mut link.is_open_at_replica) {
-            link.to_primary.push_back(ToPrimary::Closed);
-        }
+        self.network.close(self.links[index].conn.opener());
     }
 
     fn close_at_primary(&mut self, index: usize) {
-        let now = self.now;
-        let link = &mut self.links[index];
-        if std::mem::take(&mut link.is_open_at_primary) {
-            link.to_replica.push_back(ToReplica::Closed);
-            let number = link.number;
-            self.servers[link.primary].membership.leave(number, now);
+        let link = &self.links[index];
+        if self.is_open_at_primary(link) {
+            self.network.close(link.conn.acceptor());
+            let primary = &mut self.servers[link.primary];
+            primary.membership.leave(link.number, self.now);
         }
     }
 
-    /// Closes a connection on both sides. Messages under way still arrive.
+    /// Closes a connection on both sides.
     pub(super) fn cut(&mut self, index: usize) {
         self.close_at_replica(index);
         self.close_at_primary(index);
     }
 
     pub(super) fn drop_closed_links(&mut self) {
-        self.links.retain(|link| {
-            let is_used_by_primary = link.is_open_at_primary && !link.to_primary.is_empty();
-            let is_used_by_replica = link.is_open_at_replica && !link.to_replica.is_empty();
-            link.is_open_at_primary && link.is_open_at_replica
-                || is_used_by_primary
-                || is_used_by_replica
-        });
+        self.links.retain(|link| self.network.contains(link.conn));
     }
 
     /// Lets the primary send some entries.
     pub(super) fn send(&mut self, index: usize, most: usize) {
-        let link = &mut self.links[index];
+        let link = &self.links[index];
         let log = &self.servers[link.primary].log;
-        let Some(next) = link.next.filter(|_| link.is_open_at_primary) else {
+        let Some(next) = link.next.filter(|_| self.is_open_at_primary(link)) else {
             return;
         };
         let end = log.len().min(next + most);
@@ -154,8 +165,8 @@ impl World {
             .iter_mut()
             .take(old)
             .for_each(|entry| entry.notice = None);
-        link.next = Some(end);
-        link.to_replica.push_back(ToReplica::Entries(entries));
+        self.links[index].next = Some(end);
+        self.send_to_replica(index, ToReplica::Entries(entries));
     }
 
     /// Delivers the next message to the primary.
@@ -163,11 +174,12 @@ impl World {
         let now = self.now;
         let link = &mut self.links[index];
         let primary = link.primary;
-        let Some(message) = link
-            .to_primary
-            .pop_front()
-            .filter(|_| link.is_open_at_primary)
-        else {
+        let socket = link.conn.acceptor();
+        if self.network.is_hung_up(socket) {
+            self.close_at_primary(index);
+            return Ok(());
+        }
+        let Some(Message::ToPrimary(message)) = self.network.receive(socket, 1).pop() else {
             return Ok(());
         };
         match message {
@@ -176,7 +188,7 @@ impl World {
                 match server.membership.greet(&hello, now) {
                     Ok(welcome) => {
                         link.sent_welcome = welcome;
-                        link.to_replica.push_back(ToReplica::Welcome(welcome));
+                        self.send_to_replica(index, ToReplica::Welcome(welcome));
                     }
                     Err(_) => self.close_at_primary(index),
                 }
@@ -206,13 +218,13 @@ impl World {
                     };
                     let link = &mut self.links[index];
                     (link.next, link.from_files) = (Some(at), from_files);
-                    link.to_replica.push_back(ToReplica::Continue);
+                    self.send_to_replica(index, ToReplica::Continue);
                     self.arrive(index);
                 } else {
                     let copy = log.clone();
                     let link = &mut self.links[index];
                     (link.next, link.is_copied) = (Some(copy.len()), true);
-                    link.to_replica.push_back(ToReplica::Copy(copy));
+                    self.send_to_replica(index, ToReplica::Copy(copy));
                 }
             }
             ToPrimary::Acknowledged(at) => {
@@ -226,10 +238,6 @@ impl World {
                     self.hold(primary, member, at);
                 }
                 self.work(primary)?;
-            }
-            ToPrimary::Closed => {
-                self.servers[primary].membership.leave(link.number, now);
-                link.is_open_at_primary = false;
             }
         }
         Ok(())
@@ -260,10 +268,8 @@ impl World {
         };
         server.log = copy;
         let at = server.log.len();
-        let mut links = self.links.iter_mut();
-        let is_source = |link: &&mut Link| link.replica == replica && link.is_open_at_replica;
-        if let Some(link) = links.find(is_source) {
-            link.to_primary.push_back(ToPrimary::Acknowledged(at));
+        if let Some(index) = self.link_of(replica) {
+            self.send_to_primary(index, ToPrimary::Acknowledged(at));
         }
         self.dismiss(replica);
     }
@@ -276,11 +282,12 @@ impl World {
         if server.loading.is_some() {
             return Ok(());
         }
-        let Some(message) = link
-            .to_replica
-            .pop_front()
-            .filter(|_| link.is_open_at_replica)
-        else {
+        let socket = link.conn.opener();
+        if self.network.is_hung_up(socket) {
+            self.close_at_replica(index);
+            return Ok(());
+        }
+        let Some(Message::ToReplica(message)) = self.network.receive(socket, 1).pop() else {
             return Ok(());
         };
         match message {
@@ -297,7 +304,7 @@ impl World {
                 link.welcome = welcome;
                 let last = server.log.last().map_or(0, |entry| entry.number);
                 let sync = ToPrimary::Sync(server.log.len(), last);
-                link.to_primary.push_back(sync);
+                self.send_to_primary(index, sync);
             }
             ToReplica::Continue => {
                 if server.membership.go_on(link.welcome.as_ref()) {
@@ -337,10 +344,7 @@ impl World {
                     server.log.push(entry);
                 }
                 let at = ToPrimary::Acknowledged(server.log.len());
-                link.to_primary.push_back(at);
-            }
-            ToReplica::Closed => {
-                link.is_open_at_replica = false;
+                self.send_to_primary(index, at);
             }
         }
         Ok(())
@@ -400,7 +404,7 @@ impl World {
         let counts =
             |id: &MemberId| self.fault == Fault::UnlistedCounted || self.counts(primary, *id);
         let links = self.links.iter().filter(|link| link.primary == primary);
-        let have = links.filter(|link| link.is_open_at_primary && link.acknowledged >= at);
+        let have = links.filter(|link| self.is_open_at_primary(link) && link.acknowledged >= at);
         have.filter_map(|link| link.member).filter(counts).collect()
     }
 
@@ -408,7 +412,8 @@ impl World {
     pub(super) fn confirmed(&self, primary: usize) -> usize {
         if self.fault == Fault::UnlistedCounted {
             let links = self.links.iter();
-            let links = links.filter(|link| link.primary == primary && link.is_open_at_primary);
+            let links =
+                links.filter(|link| link.primary == primary && self.is_open_at_primary(link));
             let mut offsets: Vec<usize> = links.map(|link| link.acknowledged).collect();
             offsets.sort_unstable_by(|one, other| other.cmp(one));
             return offsets.get(self.copies - 1).copied().unwrap_or_default();

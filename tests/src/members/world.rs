@@ -9,9 +9,10 @@ use replication::members::{MemberId, Membership};
 use super::Figures;
 use super::clients::Acknowledged;
 use super::fault::Fault;
-use super::links::{Link, offset};
+use super::links::{Link, Message, offset};
 use super::sentinels::Attempt;
 use super::server::Server;
+use crate::network::Network;
 
 /// Largest number of servers.
 const MOST_SERVERS: usize = 6;
@@ -29,6 +30,7 @@ pub(super) struct World {
     /// Number of members that must have a write before its reply.
     pub(super) copies: usize,
     pub(super) servers: Vec<Server>,
+    pub(super) network: Network<Message>,
     pub(super) links: Vec<Link>,
     pub(super) attempts: Vec<Attempt>,
     pub(super) acknowledged: Vec<Acknowledged>,
@@ -55,6 +57,7 @@ impl World {
             now: SteadyMillis(100_000),
             copies,
             servers: Vec::new(),
+            network: Network::new(),
             links: Vec::new(),
             attempts: Vec::new(),
             acknowledged: Vec::new(),

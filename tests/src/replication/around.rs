@@ -12,8 +12,8 @@ use super::data::Data;
 use super::failure::Failure;
 use super::fault::Fault;
 use super::handing_over::Promise;
-use super::network::{ConnId, Network};
 use super::{Figures, Trace};
+use crate::network::{ConnId, Network};
 
 /// Settings of the servers in a run.
 #[derive(Clone, Copy, Debug)]
@@ -41,7 +41,9 @@ pub(super) struct Around {
     pub(super) now: SteadyMillis,
     pub(super) dice: Random,
     pub(super) fault: Fault,
-    pub(super) network: Network,
+    pub(super) network: Network<u8>,
+    /// Largest number of bytes in transit to a replica, without replies.
+    pub(super) window: usize,
     pub(super) chronicle: Chronicle,
     pub(super) settings: Settings,
     pub(super) figures: Figures,
@@ -59,7 +61,8 @@ impl Around {
             now: SteadyMillis(1_000_000),
             dice,
             fault,
-            network: Network::default(),
+            network: Network::new(),
+            window: 0,
             chronicle: Chronicle::default(),
             settings,
             figures: Figures::default(),

@@ -12,8 +12,8 @@ use super::chronicle::StreamPosition;
 use super::data::Image;
 use super::failure::Failure;
 use super::fault::Fault;
-use super::network::{ConnId, End};
 use super::server::Server;
+use crate::network::ConnId;
 
 /// Mark that ends a snapshot of unknown size.
 const MARK: &str = "mmmmmmmmmmmmmmmmmmmmmmmmmmmmmmmmmmmmmmmm";
@@ -149,7 +149,7 @@ impl Server {
             }
             _ => "+OK\r\n",
         };
-        around.network.send(conn, End::Primary, reply.as_bytes());
+        around.network.send(conn.acceptor(), reply.as_bytes());
     }
 
     /// True for a replica that is not connected to its primary.
@@ -199,7 +199,7 @@ impl Server {
             around.figures.from_files += usize::from(!older.is_empty());
             let rest = self.files.read(older, around);
             let answer = format!("+CONTINUE {}\r\n", self.history.id());
-            around.network.send(conn, End::Primary, answer.as_bytes());
+            around.network.send(conn.acceptor(), answer.as_bytes());
             self.supply(
                 conn,
                 Supply::Before {
@@ -349,9 +349,7 @@ impl Server {
         for conn in members {
             let known = self.primary.start_known(replica_id(*conn), start);
             if known.is_some() {
-                around
-                    .network
-                    .send(*conn, End::Primary, greeting.as_bytes());
+                around.network.send(conn.acceptor(), greeting.as_bytes());
             }
         }
     }
@@ -378,7 +376,8 @@ impl Server {
 
     /// Sends a replica as much data as its connection accepts.
     pub(super) fn pump(&mut self, conn: ConnId, around: &mut Around) {
-        let room = around.network.room(conn, End::Primary);
+        let in_transit = around.network[conn.opener()].incoming.len();
+        let room = around.window.saturating_sub(in_transit);
         let Some(session) = self.sessions.get_mut(&conn).filter(|_| room > 0) else {
             return;
         };
@@ -387,12 +386,12 @@ impl Server {
             Supply::Nothing => {}
             Supply::Stream => {
                 for slice in self.primary.take(id, room) {
-                    around.network.send(conn, End::Primary, slice.bytes());
+                    around.network.send(conn.acceptor(), slice.bytes());
                 }
             }
             Supply::Before { rest, confirms } => {
                 let chunk: Vec<u8> = rest.drain(..rest.len().min(room).min(CHUNK)).collect();
-                around.network.send(conn, End::Primary, &chunk);
+                around.network.send(conn.acceptor(), &chunk);
                 self.primary.note_progress(id, around.now);
                 if rest.is_empty() {
                     let stage = self.primary.delivered(id, *confirms, around.now);
@@ -453,7 +452,7 @@ impl Server {
             let session = self.sessions.get(&conn);
             let has_nothing = session.is_some_and(|it| matches!(it.supply, Supply::Nothing));
             if waits(replica.stage) && has_nothing {
-                around.network.send(conn, End::Primary, b"\n");
+                around.network.send(conn.acceptor(), b"\n");
             }
         }
     }

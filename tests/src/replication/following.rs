@@ -14,8 +14,8 @@ use super::data::{Data, Image, Write, command};
 use super::failure::Failure;
 use super::fault::Fault;
 use super::handing_over::port;
-use super::network::{ConnId, End};
 use super::server::Server;
+use crate::network::ConnId;
 
 /// A unit of the stream that was submitted to the shards but not run yet.
 #[derive(Debug)]
@@ -89,7 +89,7 @@ impl Following {
     pub(super) fn disconnect(&mut self, around: &mut Around) {
         self.is_dialing = false;
         if let Some(conn) = self.conn.take() {
-            around.network.close(conn, End::Replica);
+            around.network.close(conn.opener());
         }
     }
 
@@ -253,7 +253,7 @@ impl Server {
     fn send_to_primary(&mut self, bytes: &[u8], around: &mut Around) {
         let following = self.following.as_ref();
         if let Some(conn) = following.and_then(|following| following.conn) {
-            around.network.send(conn, End::Replica, bytes);
+            around.network.send(conn.opener(), bytes);
         }
     }
 

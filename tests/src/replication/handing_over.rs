@@ -10,8 +10,8 @@ use replication::primary::ResyncRequest;
 use super::around::Around;
 use super::failure::Failure;
 use super::fault::Fault;
-use super::network::{ConnId, End};
 use super::server::Server;
+use crate::network::ConnId;
 
 /// A replica that had all data when it was chosen.
 #[derive(Clone, Copy, Debug)]
@@ -136,7 +136,7 @@ impl Server {
             self.check_refusal(request, around);
             return around
                 .network
-                .send(conn, End::Primary, b"-ERR not from you\r\n");
+                .send(conn.acceptor(), b"-ERR not from you\r\n");
         }
         self.admit(conn, request, around);
     }

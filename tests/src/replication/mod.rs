@@ -20,7 +20,6 @@ mod files;
 mod following;
 mod handing_over;
 mod keeper;
-mod network;
 mod server;
 mod trace;
 mod troubles;

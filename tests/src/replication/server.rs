@@ -27,7 +27,7 @@ use super::feeding::{FullSync, Session};
 use super::files::Files;
 use super::following::Following;
 use super::keeper::Keeper;
-use super::network::{ConnId, End};
+use crate::network::ConnId;
 
 /// Contents of a server's disk.
 #[derive(Clone, Copy, Debug)]
@@ -240,7 +240,7 @@ impl Server {
 
     pub(super) fn drop_session(&mut self, conn: ConnId, around: &mut Around) {
         self.session_closed(conn, around);
-        around.network.close(conn, End::Primary);
+        around.network.close(conn.acceptor());
     }
 
     /// Crashes the process, which loses everything in memory.

@@ -5,7 +5,6 @@ use engine::time::SteadyMillis;
 use replication::ReplicationOffset;
 
 use super::following::Following;
-use super::network::End;
 use super::world::{SERVERS, World};
 
 /// Kind of event.
@@ -125,10 +124,10 @@ impl World {
     fn deliver_some(&mut self) {
         if let Some(conn) = self.around.network.draw(&mut self.around.dice) {
             let dice = &mut self.around.dice;
-            let end = [End::Replica, End::Replica, End::Primary][dice.below(3) as usize];
+            let end = [conn.opener(), conn.opener(), conn.acceptor()][dice.below(3) as usize];
             let most = [8, 100, 1000, 1000][dice.below(4) as usize];
             let most = 1 + dice.below(most) as usize;
-            self.deliver(conn, end, most);
+            self.deliver(end, most);
         }
     }
 
@@ -136,12 +135,8 @@ impl World {
         let Some(id) = self.around.network.draw(&mut self.around.dice) else {
             return;
         };
-        let primary = self
-            .around
-            .network
-            .get(id)
-            .map(|conn| conn.server(End::Primary));
-        if let Some(primary) = primary.filter(|primary| self.is_awake(*primary)) {
+        let primary = self.around.network[id.acceptor()].host;
+        if self.is_awake(primary) {
             self.servers[primary].pump(id, &mut self.around);
         }
     }
@@ -150,7 +145,7 @@ impl World {
         if let Some(conn) = self.around.network.draw(&mut self.around.dice) {
             let is_noticed = self.around.chance(80);
             self.around.trace.say(|| format!("{conn:?} is cut"));
-            self.around.network.cut(conn, is_noticed);
+            self.around.network.sever(conn, is_noticed);
         }
     }
 

@@ -9,8 +9,8 @@ use replication::primary::ReplicaId;
 use super::around::Around;
 use super::chronicle::StreamPosition;
 use super::failure::Failure;
-use super::network::{ConnId, End};
 use super::server::Server;
+use crate::network::ConnId;
 
 /// A waiting client.
 #[derive(Debug)]
@@ -95,7 +95,10 @@ impl Waits {
             counted.filter(|it| it.is_online() && it.acknowledged >= Some(position.offset));
         let named = |ReplicaId(id): ReplicaId| {
             let conn = ConnId(id);
-            let server = around.network.get(conn)?.server(End::Replica);
+            let network = &around.network;
+            let server = network
+                .contains(conn)
+                .then(|| network[conn.opener()].host)?;
             Some((server, *around.lives.get(&conn)?))
         };
         let by: Vec<(usize, u32)> = counted.filter_map(|it| named(it.id)).collect();

@@ -10,11 +10,11 @@ use super::data::Write;
 use super::failure::Failure;
 use super::fault::Fault;
 use super::feeding::Session;
-use super::network::{ConnId, End};
 use super::server::Server;
 use super::trace::Trace;
 use super::troubles::Mix;
 use super::waits::Waits;
+use crate::network::SocketId;
 
 /// Number of servers.
 pub(super) const SERVERS: usize = 4;
@@ -61,7 +61,7 @@ impl World {
         let settings = draw_settings(&mut dice);
         let mix = Mix::draw(&mut dice);
         let mut around = Around::new(dice, fault, settings, trace);
-        around.network.window = [100, 1000][around.dice.below(2) as usize];
+        around.window = [100, 1000][around.dice.below(2) as usize];
         let mut servers: Vec<Server> = Vec::new();
         for number in 0..SERVERS {
             let server = Server::new(number, &mut around);
@@ -158,37 +158,33 @@ impl World {
         self.servers[number].dialed(conn, &mut self.around);
     }
 
-    /// Delivers at most `most` bytes to an end of a connection, or its end. Returns true if something was delivered.
-    pub(super) fn deliver(&mut self, id: ConnId, end: End, most: usize) -> bool {
-        let Some(conn) = self.around.network.get(id) else {
-            return false;
-        };
-        let (number, is_hung_up) = (conn.server(end), conn.is_hung_up(end));
-        if !self.is_awake(number) || !(conn.is_readable(end) || is_hung_up) {
+    /// Delivers at most `most` bytes to a socket, or the end of its connection. Returns true if something was delivered.
+    pub(super) fn deliver(&mut self, socket: SocketId, most: usize) -> bool {
+        let (network, conn) = (&self.around.network, socket.conn());
+        let (number, is_hung_up) = (network[socket].host, network.is_hung_up(socket));
+        if !self.is_awake(number) || !(network.is_readable(socket) || is_hung_up) {
             return false;
         }
         let server = &mut self.servers[number];
-        match end {
-            End::Replica => {
-                // While a server loads a snapshot it does not read, but it notices the end of the connection.
-                if server.is_loading() && !is_hung_up {
-                    return false;
-                }
-                if !server.following.as_ref().is_some_and(|it| it.has(id)) {
-                    return false;
-                }
-                if is_hung_up {
-                    server.link_closed(&mut self.around);
-                } else {
-                    let bytes = self.around.network.receive(id, end, most);
-                    server.link_receives(&bytes, &mut self.around);
-                }
+        if socket == conn.opener() {
+            // While a server loads a snapshot it does not read, but it notices the end of the connection.
+            if server.is_loading() && !is_hung_up {
+                return false;
             }
-            End::Primary if is_hung_up => server.drop_session(id, &mut self.around),
-            End::Primary => {
-                let bytes = self.around.network.receive(id, end, most);
-                server.session_receives(id, &bytes, &mut self.around);
+            if !server.following.as_ref().is_some_and(|it| it.has(conn)) {
+                return false;
             }
+            if is_hung_up {
+                server.link_closed(&mut self.around);
+            } else {
+                let bytes = self.around.network.receive(socket, most);
+                server.link_receives(&bytes, &mut self.around);
+            }
+        } else if is_hung_up {
+            server.drop_session(conn, &mut self.around);
+        } else {
+            let bytes = self.around.network.receive(socket, most);
+            server.session_receives(conn, &bytes, &mut self.around);
         }
         true
     }
@@ -274,14 +270,11 @@ impl World {
         let mut goes_on = true;
         while goes_on {
             goes_on = false;
-            let conns = self.around.network.conns();
-            let conns: Vec<(ConnId, usize)> = conns
-                .map(|(id, conn)| (id, conn.server(End::Primary)))
-                .collect();
-            for (id, primary) in conns {
+            for id in self.around.network.conns() {
+                let primary = self.around.network[id.acceptor()].host;
                 self.servers[primary].pump(id, &mut self.around);
-                goes_on |= self.deliver(id, End::Replica, usize::MAX);
-                goes_on |= self.deliver(id, End::Primary, usize::MAX);
+                goes_on |= self.deliver(id.opener(), usize::MAX);
+                goes_on |= self.deliver(id.acceptor(), usize::MAX);
             }
             for server in &mut self.servers {
                 server.settle(&mut self.around);

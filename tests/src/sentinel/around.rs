@@ -1,20 +1,23 @@
 //! State shared by all simulated processes: clock, random numbers, network, names, and the record for the rules.
 
+use std::collections::BTreeSet;
 use std::fmt;
 
 use data::random::Random;
 
 use super::Figures;
 use super::address::{Address, Host};
+use super::event::Event;
 use super::failure::{Failure, Rule};
 use super::fault::Fault;
 use super::histories::Histories;
+use super::hosts::Process;
 use super::ids::Ids;
-use super::network::Network;
-use super::queue::{Event, Queue};
+use super::message::Message;
 use super::rules::Rules;
 use super::settings::Settings;
 use super::trace::Trace;
+use crate::network::{Network, Queue, SocketId};
 
 /// Result of name resolution during a disturbance.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -33,8 +36,12 @@ pub(super) struct Around {
     /// Milliseconds since the beginning of the run.
     pub(super) now: i64,
     pub(super) dice: Random,
-    pub(super) queue: Queue,
-    pub(super) network: Network,
+    pub(super) queue: Queue<Event>,
+    /// Carries each message with its arrival time.
+    pub(super) network: Network<(i64, Message)>,
+    /// Sockets whose messages wait for the path or the process. No event examines them meanwhile.
+    pub(super) stalled: BTreeSet<SocketId>,
+    pub(super) processes: Vec<Process>,
     pub(super) naming: Naming,
     /// Longest time for looking up a name.
     pub(super) naming_time: u64,
@@ -50,13 +57,14 @@ pub(super) struct Around {
 
 impl Around {
     pub(super) fn new(dice: Random, settings: Settings, fault: Fault, trace: Trace) -> Self {
-        let mut network = Network::default();
-        (0..settings.processes()).for_each(|_| network.add_process());
+        let processes = (0..settings.processes()).map(Process::new).collect();
         Around {
             now: 0,
             dice,
-            queue: Queue::default(),
-            network,
+            queue: Queue::new(),
+            network: Network::new(),
+            stalled: BTreeSet::new(),
+            processes,
             naming: Naming::Right,
             naming_time: 1 + settings.jitter,
             ids: Ids::default(),
@@ -102,7 +110,7 @@ impl Around {
         let host = if self.settings.has_names {
             Host::Name(node as u8)
         } else {
-            Host::Ip(self.network.processes[node].ip)
+            Host::Ip(self.processes[node].ip)
         };
         Address::of(node, host)
     }
@@ -114,7 +122,7 @@ impl Around {
             (Host::Name(_), Naming::Fails) => None,
             (Host::Name(node), Naming::Old) => Some(node + 1),
             (Host::Name(node), Naming::Right) => {
-                let process = self.network.processes.get(usize::from(node))?;
+                let process = self.processes.get(usize::from(node))?;
                 Some(process.ip)
             }
         }
@@ -124,15 +132,15 @@ impl Around {
     pub(super) fn owner(&self, address: Address) -> Option<usize> {
         let ip = match address.host {
             Host::Ip(ip) => ip,
-            Host::Name(node) => self.network.processes.get(usize::from(node))?.ip,
+            Host::Name(node) => self.processes.get(usize::from(node))?.ip,
         };
-        self.network.owner(ip, address.port)
+        self.process_at(ip, address.port)
     }
 
     /// Sets the timer of a process, unless it is set to an earlier time.
     pub(super) fn wake(&mut self, node: usize, time: i64) {
         let time = time.max(self.now);
-        let process = &mut self.network.processes[node];
+        let process = &mut self.processes[node];
         if time < process.wake {
             process.wake = time;
             self.queue.push(time, Event::Wake(node as u8));

@@ -3,7 +3,7 @@
 use super::address::Address;
 use super::around::Around;
 use super::message::{Answer, Message, Request};
-use super::network::SocketId;
+use crate::network::SocketId;
 
 /// Time after which a client gives up a connection that does not answer, in milliseconds.
 const REPLY_TIMEOUT: i64 = 1500;
@@ -76,7 +76,7 @@ impl Client {
     fn ask(&mut self, around: &mut Around) {
         let count = around.settings.sentinels.len() as u64;
         let sentinel = around.settings.first_sentinel() + around.dice.below(count) as usize;
-        let process = &around.network.processes[sentinel];
+        let process = &around.processes[sentinel];
         let (ip, port) = (process.ip, process.port);
         let socket = around.connect(self.node, ip, port);
         let request = Request::PrimaryOf(self.group as u8);

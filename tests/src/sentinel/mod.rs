@@ -12,15 +12,15 @@
 mod address;
 mod around;
 mod client;
+mod event;
 mod failure;
 mod fault;
 mod histories;
+mod hosts;
 mod ids;
 mod message;
-mod network;
 mod ours;
 mod plan;
-mod queue;
 mod redis;
 mod rules;
 mod server;

@@ -19,7 +19,7 @@ impl World {
             Who::Primary(group) => {
                 let mut servers = self.servers.iter();
                 let found = servers.find(|server| {
-                    let is_up = self.around.network.processes[server.node].is_up;
+                    let is_up = self.around.processes[server.node].is_up;
                     server.group == group && is_up && matches!(server.role, Role::Primary(_))
                 });
                 found.map_or(self.around.settings.server(group, 0), |server| server.node)
@@ -56,7 +56,7 @@ impl World {
                 who, loses_host, ..
             } => {
                 target = self.find(who);
-                if !self.around.network.processes[target].is_up {
+                if !self.around.processes[target].is_up {
                     return;
                 }
                 self.around.figures.crashes += 1;
@@ -72,7 +72,7 @@ impl World {
             }
             Trouble::PauseServer(who) => {
                 target = self.find(who);
-                self.around.network.processes[target].paused_until = ends;
+                self.around.processes[target].paused_until = ends;
             }
             Trouble::ChangeMood(who, mood) => {
                 target = self.find(who);
@@ -87,7 +87,7 @@ impl World {
                 during_save,
                 ..
             } => {
-                if !self.around.network.processes[sentinel].is_up {
+                if !self.around.processes[sentinel].is_up {
                     return;
                 }
                 match self.sentinel(sentinel) {
@@ -96,7 +96,7 @@ impl World {
                 }
             }
             Trouble::PauseSentinel(sentinel) => {
-                self.around.network.processes[sentinel].paused_until = ends;
+                self.around.processes[sentinel].paused_until = ends;
             }
             Trouble::ChangeDisk(sentinel, state) => match self.sentinel(sentinel) {
                 Sentinel::Ours(ours) => {
@@ -173,7 +173,7 @@ impl World {
 
     /// Sends a command to a Sentinel, from the host of the first client.
     fn command(&mut self, sentinel: usize, request: Request) {
-        let process = &self.around.network.processes[sentinel];
+        let process = &self.around.processes[sentinel];
         let (ip, port) = (process.ip, process.port);
         let client = self.around.settings.first_client();
         let socket = self.around.connect(client, ip, port);
@@ -182,20 +182,22 @@ impl World {
 
     /// Computes which packets are lost or late from the disturbances in progress.
     fn set_paths(&mut self) {
-        for process in &mut self.around.network.processes {
-            (process.lost_to, process.delay) = (0, 0);
+        self.around.network.heal();
+        for process in &mut self.around.processes {
+            process.delay = 0;
         }
         let active = self.plan.iter().zip(&self.active);
         for (disturbance, _) in active.filter(|(_, active)| active.is_some()) {
-            let processes = &mut self.around.network.processes;
+            let (network, processes) = (&mut self.around.network, &mut self.around.processes);
             match disturbance.trouble {
                 Trouble::Partition(inside) => {
-                    for (node, process) in processes.iter_mut().enumerate() {
-                        let is_inside = inside & 1 << node != 0;
-                        process.lost_to |= if is_inside { !inside } else { inside };
+                    let side = |node: usize| inside >> node & 1;
+                    for from in 0..processes.len() {
+                        let others = (0..processes.len()).filter(|to| side(*to) != side(from));
+                        others.for_each(|to| network.cut(from, to));
                     }
                 }
-                Trouble::LoseOneWay { from, to } => processes[from].lost_to |= 1 << to,
+                Trouble::LoseOneWay { from, to } => network.cut(from, to),
                 Trouble::Slow(node, delay) => processes[node].delay += delay,
                 _ => {}
             }
@@ -204,9 +206,9 @@ impl World {
 
     /// Gives a host an unused address.
     fn move_host(&mut self, node: usize) {
-        let ips = self.around.network.processes.iter().map(|it| it.ip);
+        let ips = self.around.processes.iter().map(|it| it.ip);
         let ip = ips.max().unwrap_or(0) + 1;
-        self.around.network.processes[node].ip = ip;
+        self.around.processes[node].ip = ip;
         self.around
             .say(|| format!("process {node} moves to {}", Host::Ip(ip)));
     }
@@ -242,7 +244,7 @@ impl World {
     }
 
     fn restart_sentinel(&mut self, node: usize, file: FileChange, moves: bool) {
-        if self.around.network.processes[node].is_up {
+        if self.around.processes[node].is_up {
             // It did not write anything, so it did not end.
             if let Sentinel::Ours(ours) = self.sentinel(node) {
                 ours.disk.is_fatal = false;

@@ -5,6 +5,7 @@ use data::random::Random;
 use super::Figures;
 use super::around::Around;
 use super::client::Client;
+use super::event::Event;
 use super::failure::{Failure, Rule};
 use super::fault::Fault;
 use super::histories::HistoryPosition;
@@ -12,7 +13,6 @@ use super::ids::Id;
 use super::message::Message;
 use super::ours::Ours;
 use super::plan::Disturbance;
-use super::queue::Event;
 use super::redis::Redis;
 use super::server::{Data, Role, Server};
 use super::settings::{Kind, Settings};
@@ -114,7 +114,7 @@ impl World {
             self.start_sentinel(node);
         }
         for client in &self.clients {
-            self.around.network.processes[client.node].is_up = true;
+            self.around.processes[client.node].is_up = true;
             self.around.wake(client.node, 1000);
         }
         for (number, disturbance) in self.plan.iter().enumerate() {
@@ -126,7 +126,7 @@ impl World {
     }
 
     pub(super) fn start_sentinel(&mut self, node: usize) {
-        let process = &mut self.around.network.processes[node];
+        let process = &mut self.around.processes[node];
         (process.is_up, process.is_host_up) = (true, true);
         self.around.release();
         self.around.sentinel_started(node);
@@ -141,7 +141,7 @@ impl World {
         self.around.say(|| format!("sentinel {node} ends"));
         self.around.figures.crashes += 1;
         self.around.close_all(node, false);
-        let process = &mut self.around.network.processes[node];
+        let process = &mut self.around.processes[node];
         process.is_up = false;
         process.life += 1;
         let index = node - self.around.settings.first_sentinel();
@@ -154,7 +154,7 @@ impl World {
     pub(super) fn run(&mut self) -> Result<Figures, Failure> {
         self.begin();
         loop {
-            let Some((time, event)) = self.around.queue.pop() else {
+            let Some((time, event)) = self.around.queue.pop_until(i64::MAX) else {
                 return Ok(self.around.figures);
             };
             self.around.now = time;
@@ -209,7 +209,7 @@ impl World {
 
     /// Our Sentinel at a process, if the process still is in this run.
     fn ours(&mut self, node: u8, life: u32) -> Option<(&mut Ours, &mut Around)> {
-        let process = &self.around.network.processes[usize::from(node)];
+        let process = &self.around.processes[usize::from(node)];
         let index = usize::from(node) - self.around.settings.first_sentinel();
         match &mut self.sentinels[index] {
             Sentinel::Ours(ours) if process.life == life && process.is_up => {
@@ -219,7 +219,7 @@ impl World {
         }
     }
 
-    fn deliver(&mut self, node: usize, socket: super::network::SocketId, message: Message) {
+    fn deliver(&mut self, node: usize, socket: crate::network::SocketId, message: Message) {
         let around = &mut self.around;
         let first = around.settings.first_sentinel();
         if node < first {
@@ -238,7 +238,7 @@ impl World {
     /// Runs the timer of a process, unless the event is outdated.
     fn wake(&mut self, node: usize) {
         let around = &mut self.around;
-        let process = &mut around.network.processes[node];
+        let process = &mut around.processes[node];
         if process.wake != around.now {
             return;
         }

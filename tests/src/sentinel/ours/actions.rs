@@ -6,13 +6,13 @@ use cluster::sentinel::{Action, ClientId, Event, LinkId, ScriptEnd};
 use data::resp::value::Value;
 
 use super::{Asked, Link, Ours, known, replies};
+use crate::network::SocketId;
 use crate::sentinel::address::{Address, Host};
 use crate::sentinel::around::Around;
+use crate::sentinel::event::Event as Due;
 use crate::sentinel::failure::Rule;
 use crate::sentinel::fault::Fault;
 use crate::sentinel::message::{Message, Request};
-use crate::sentinel::network::SocketId;
-use crate::sentinel::queue::Event as Due;
 use crate::sentinel::redis::Hello;
 use crate::sentinel::words;
 
@@ -47,7 +47,7 @@ impl Ours {
                     return;
                 };
                 let time = around.now + around.dice.below(around.naming_time) as i64;
-                let life = around.network.processes[node].life;
+                let life = around.processes[node].life;
                 let node = node as u8;
                 around.queue.push(time, Due::Resolve { node, life, name });
             }
@@ -86,7 +86,7 @@ impl Ours {
             asked: VecDeque::new(),
         });
         self.count_links(target, around);
-        let local = Host::ip_address(around.network.processes[self.node].ip);
+        let local = Host::ip_address(around.processes[self.node].ip);
         self.events.push_back(Event::Connected { link, local });
     }
 
@@ -162,7 +162,7 @@ impl Ours {
     }
 
     fn reply(&mut self, client: ClientId, reply: Value, around: &mut Around) {
-        let socket = SocketId::numbered(client.0);
+        let socket = SocketId(client.0);
         let Some(asker) = self.askers.iter_mut().find(|it| it.socket == socket) else {
             // The client is gone.
             return;

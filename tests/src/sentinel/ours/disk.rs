@@ -4,8 +4,8 @@ use cluster::sentinel::{Event, SaveId};
 
 use super::Ours;
 use crate::sentinel::around::Around;
+use crate::sentinel::event::Event as Due;
 use crate::sentinel::fault::Fault;
-use crate::sentinel::queue::Event as Due;
 
 /// Condition of a disk.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -101,7 +101,7 @@ impl Disk {
             _ => around.settings.saving,
         };
         let time = around.now + around.dice.below(longest) as i64;
-        let life = around.network.processes[node].life;
+        let life = around.processes[node].life;
         let node = node as u8;
         if std::mem::take(&mut self.is_fatal) {
             let time = around.now + around.dice.below(longest + 5) as i64;

@@ -18,8 +18,8 @@ use super::failure::Rule;
 use super::fault::Fault;
 use super::ids::Id;
 use super::message::{Message, Request};
-use super::network::SocketId;
 use super::settings::Settings;
+use crate::network::SocketId;
 
 /// Monotonic time at the beginning of a run.
 const START: i64 = 1_000_000;
@@ -163,7 +163,7 @@ impl Ours {
         }
         let setup = Setup {
             lines,
-            port: around.network.processes[self.node].port,
+            port: around.processes[self.node].port,
             seed: around.dice.next_u64(),
             ..Setup::default()
         };

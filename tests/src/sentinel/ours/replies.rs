@@ -4,12 +4,12 @@ use cluster::sentinel::{ClientId, Event};
 use data::resp::value::Value;
 
 use super::{Asked, Asker, Ours};
+use crate::network::SocketId;
 use crate::sentinel::address::Address;
 use crate::sentinel::around::Around;
 use crate::sentinel::failure::Rule;
 use crate::sentinel::fault::Fault;
 use crate::sentinel::message::{Answer, Message, Request};
-use crate::sentinel::network::SocketId;
 use crate::sentinel::words;
 
 fn text(value: &Value) -> Option<&str> {
@@ -103,7 +103,7 @@ impl Ours {
                         around.switch_requested(self.node, usize::from(group), true);
                     }
                     asker.request = Some(request);
-                    let client = ClientId(socket.number());
+                    let client = ClientId(socket.0);
                     self.events.push_back(Event::Asked { client, words });
                     return;
                 }

@@ -4,10 +4,10 @@ use std::collections::VecDeque;
 use std::rc::Rc;
 
 use super::{PING_PERIOD, PUBLISH_PERIOD};
+use crate::network::SocketId;
 use crate::sentinel::address::Address;
 use crate::sentinel::around::Around;
 use crate::sentinel::message::{Message, Request};
-use crate::sentinel::network::SocketId;
 
 /// Shortest life of a connection that is replaced because it is silent.
 const LEAST_LIFE: i64 = 15_000;

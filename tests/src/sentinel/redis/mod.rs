@@ -16,8 +16,8 @@ use super::address::Address;
 use super::around::Around;
 use super::ids::Id;
 use super::message::{Answer, Message, Request};
-use super::network::SocketId;
 use super::server::ReportedRole;
+use crate::network::SocketId;
 
 const PING_PERIOD: i64 = 1000;
 const INFO_PERIOD: i64 = 10_000;

@@ -4,10 +4,10 @@ use super::link::Asked;
 use super::{
     INFO_PERIOD, Instance, Moving, PING_PERIOD, PUBLISH_PERIOD, Redis, ReportedRole, Step,
 };
+use crate::network::SocketId;
 use crate::sentinel::address::Address;
 use crate::sentinel::around::Around;
 use crate::sentinel::message::{Answer, Request};
-use crate::sentinel::network::SocketId;
 use crate::sentinel::server::Facts;
 
 impl Redis {

@@ -5,10 +5,10 @@ use std::rc::Rc;
 use replication::restart::Standing;
 
 use super::{Mood, Role, Server, Transaction};
+use crate::network::SocketId;
 use crate::sentinel::around::Around;
 use crate::sentinel::fault::Fault;
 use crate::sentinel::message::{Answer, Message, Request};
-use crate::sentinel::network::SocketId;
 
 pub(super) const READONLY: &str = "READONLY You can't write against a read only replica.";
 const LOADING: &str = "LOADING server is loading the dataset in memory";

@@ -15,7 +15,7 @@ use super::around::Around;
 use super::histories::HistoryPosition;
 use super::ids::Id;
 use super::message::{Message, Request};
-use super::network::SocketId;
+use crate::network::SocketId;
 
 /// Period of heartbeats and checks in milliseconds.
 const PERIOD: i64 = 1000;
@@ -135,7 +135,7 @@ impl Server {
         self.run_id = around.ids.draw(&mut around.dice);
         self.mood = Mood::Normal;
         self.position = around.histories.branch(position);
-        let process = &mut around.network.processes[self.node];
+        let process = &mut around.processes[self.node];
         process.is_up = true;
         process.is_host_up = true;
         self.loading_until = around.now + around.dice.below(around.settings.loading) as i64;
@@ -153,7 +153,7 @@ impl Server {
     /// Ends the process. If the host is lost, too, no other process notices it at once.
     pub(super) fn crash(&mut self, loses_host: bool, around: &mut Around) {
         around.close_all(self.node, loses_host);
-        let process = &mut around.network.processes[self.node];
+        let process = &mut around.processes[self.node];
         process.is_up = false;
         process.is_host_up = !loses_host;
         process.life += 1;

@@ -1,13 +1,13 @@
 //! Replication between simulated servers, and planned switches with FAILOVER.
 
 use super::{Role, Server, guard};
+use crate::network::SocketId;
 use crate::sentinel::address::Address;
 use crate::sentinel::around::Around;
 use crate::sentinel::failure::Rule;
 use crate::sentinel::fault::Fault;
 use crate::sentinel::histories::HistoryPosition;
 use crate::sentinel::message::{Answer, Message};
-use crate::sentinel::network::SocketId;
 
 /// Time without data after which a link counts as lost, in milliseconds.
 const SILENCE: i64 = 10_000;
