@@ -90,11 +90,6 @@ impl<'s, T: Collection> Guard<'s, T> {
         }
     }
 
-    /// The key.
-    pub fn key(&self) -> &'s [u8] {
-        self.key.bytes()
-    }
-
     /// Fields that expire up to this time are hidden, see [`ShardContext::due_by`].
     ///
     /// [`ShardContext::due_by`]: super::context::ShardContext::due_by
@@ -105,11 +100,6 @@ impl<'s, T: Collection> Guard<'s, T> {
     /// The sizes of compact encodings.
     pub fn limits(&self) -> &Limits {
         &self.shard.limits.values
-    }
-
-    /// The random number generator.
-    pub fn random(&mut self) -> &mut Random {
-        &mut self.shard.random
     }
 
     /// The seed of hashes, for a collection that becomes a hash table.

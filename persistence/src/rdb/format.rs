@@ -53,8 +53,6 @@ pub mod opcode {
     pub const SLOT_INFO: u8 = 244;
     /// Source of a function library.
     pub const FUNCTION: u8 = 245;
-    /// Source of a function library, as release candidates of Redis 7.0 wrote it.
-    pub const FUNCTION_PRE_GA: u8 = 246;
     /// Auxiliary data of a module.
     pub const MODULE_AUX: u8 = 247;
     /// Idle time of the next key, in seconds.

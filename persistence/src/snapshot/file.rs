@@ -6,7 +6,7 @@
 //! ```
 
 use std::io;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
 use super::header::Header;
 use crate::disk::{Disk, DiskFile, folder_of};
@@ -91,11 +91,6 @@ impl<'d> SnapshotFile<'d> {
         self.disk.sync_folder(folder_of(&self.target.path))?;
         Ok(self.written + crc.len() as u64)
     }
-
-    /// Temporary name.
-    pub fn temp(&self) -> &Path {
-        &self.target.temp
-    }
 }
 
 impl Drop for SnapshotFile<'_> {
@@ -109,6 +104,8 @@ impl Drop for SnapshotFile<'_> {
 
 #[cfg(test)]
 mod tests {
+    use std::path::Path;
+
     use super::*;
     use crate::disk::{MemoryDisk, PowerCut};
     use crate::rdb::format::Version;

@@ -377,13 +377,6 @@ impl Primary {
         slices
     }
 
-    /// Bytes of the stream not yet sent to the replica.
-    pub fn owed(&self, replica: &Replica) -> u64 {
-        let end = self.backlog.as_ref().map(Backlog::end);
-        let needs = replica.needs();
-        needs.zip(end).map_or(0, |(needs, end)| end - needs)
-    }
-
     /// Bytes kept for the slowest replica beyond the size of the backlog.
     pub fn excess(&self) -> u64 {
         self.backlog.as_ref().map_or(0, Backlog::excess)

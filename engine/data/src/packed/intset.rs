@@ -67,11 +67,6 @@ impl Intset {
         &self.bytes
     }
 
-    /// Converts the set into its bytes in Redis's layout.
-    pub fn into_bytes(self) -> Vec<u8> {
-        self.bytes
-    }
-
     /// Heap memory in bytes, including the allocator's rounding.
     pub fn allocated(&self) -> usize {
         room_for(self.bytes.capacity())

@@ -74,11 +74,6 @@ impl Listpack {
         &self.bytes
     }
 
-    /// Converts the listpack into its bytes in Redis's layout.
-    pub fn into_bytes(self) -> Vec<u8> {
-        self.bytes
-    }
-
     /// Heap memory in bytes, including the allocator's rounding.
     pub fn allocated(&self) -> usize {
         room_for(self.bytes.capacity())
@@ -223,12 +218,6 @@ impl Listpack {
             front: HEADER,
             back: self.end(),
         }
-    }
-
-    /// Iterates over all elements from the last to the first.
-    #[inline]
-    pub fn iter_back(&self) -> std::iter::Rev<Iter<'_>> {
-        self.iter().rev()
     }
 
     /// Iterates from the element at `cursor` to the last.

@@ -15,11 +15,6 @@ pub struct Tree {
 }
 
 impl Tree {
-    /// Creates an empty tree.
-    pub fn new() -> Tree {
-        Tree::default()
-    }
-
     /// Number of members.
     #[inline]
     pub fn len(&self) -> usize {

@@ -30,13 +30,6 @@ pub enum NewValue<'a> {
 /// moved instead of copied where possible.
 const SMALL: usize = 64;
 
-impl Value {
-    /// Type name as TYPE reports it.
-    pub fn type_name(&self) -> &'static str {
-        self.as_ref().type_name()
-    }
-}
-
 impl ValueRef<'_> {
     /// True if freeing or copying the value takes noticeable time.
     pub fn is_large(&self) -> bool {

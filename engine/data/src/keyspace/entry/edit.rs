@@ -115,11 +115,6 @@ impl<'a> EntryMut<'a> {
         self.entry().epoch()
     }
 
-    /// Memory in bytes, see [`Entry::allocated`].
-    pub fn allocated(&self) -> usize {
-        self.entry().allocated()
-    }
-
     /// Sets the access clock. The upper 8 bits of `access` are ignored.
     #[inline]
     pub fn set_access(&mut self, access: u32) {

@@ -80,14 +80,6 @@ impl Listpack {
         removed
     }
 
-    /// Removes the first element, if any.
-    #[inline]
-    pub fn remove_first(&mut self) {
-        if let Some(first) = self.first() {
-            self.remove_range(first, 1);
-        }
-    }
-
     /// Removes the last element, if any.
     #[inline]
     pub fn remove_last(&mut self) {
@@ -95,11 +87,6 @@ impl Listpack {
             self.resize_gap(last.at(), self.end() - last.at(), 0);
             self.count_less(1);
         }
-    }
-
-    /// Removes all elements and frees their memory.
-    pub fn clear(&mut self) {
-        *self = Listpack::new();
     }
 
     /// Moves the element at `cursor` and all later ones into a new listpack.

@@ -78,7 +78,7 @@ fn capacity_follows_the_length_closely() {
 
 #[test]
 fn invalid_bytes_are_rejected() {
-    let whole = of(&[b"ab", b"300", &[b'x'; 200]]).into_bytes();
+    let whole = of(&[b"ab", b"300", &[b'x'; 200]]).bytes().to_vec();
     assert!(Listpack::from_bytes(whole.clone()).is_some());
     for len in 0..whole.len() {
         assert!(Listpack::from_bytes(whole[..len].to_vec()).is_none());
@@ -150,7 +150,9 @@ fn take(pack: &mut Listpack, model: &mut Vec<Vec<u8>>, step: Step) {
             model.insert(0, text);
         }
         Step::RemoveFirst => {
-            pack.remove_first();
+            if let Some(first) = pack.first() {
+                pack.remove_range(first, 1);
+            }
             model.drain(..len.min(1));
         }
         Step::RemoveLast => {
@@ -204,7 +206,7 @@ proptest! {
             take(&mut pack, &mut model, step);
             prop_assert_eq!(pack.len(), model.len());
             prop_assert_eq!(&texts(&pack), &model);
-            let mut back: Vec<_> = pack.iter_back().map(|element| element.to_vec()).collect();
+            let mut back: Vec<_> = pack.iter().rev().map(|element| element.to_vec()).collect();
             back.reverse();
             prop_assert_eq!(&back, &model);
             prop_assert_eq!(Listpack::from_bytes(pack.bytes().to_vec()), Some(pack.clone()));
@@ -222,13 +224,13 @@ proptest! {
         changes in prop::collection::vec((any::<prop::sample::Index>(), any::<u8>()), 0..3),
     ) {
         let elements: Vec<&[u8]> = elements.iter().map(Vec::as_slice).collect();
-        let mut bytes = of(&elements).into_bytes();
+        let mut bytes = of(&elements).bytes().to_vec();
         for (at, byte) in changes {
             let at = at.index(bytes.len());
             bytes[at] = byte;
         }
         if let Some(pack) = Listpack::from_bytes(bytes) {
-            prop_assert_eq!(pack.iter().count(), pack.iter_back().count());
+            prop_assert_eq!(pack.iter().count(), pack.iter().rev().count());
         }
     }
 }
