@@ -46,7 +46,7 @@ pub type ServerPort = Port<Request, Answer, MonotonicClock, WakeCore>;
 const GATHERED_PER_WAKE: u32 = 8;
 
 /// Longest time a core ignores its sockets while its clients wait for the disk. Most disks finish earlier.
-const DISK_PATIENCE: Duration = Duration::from_millis(1);
+const LONGEST_DOZE: Duration = Duration::from_millis(1);
 
 /// Time after which the monotonic time is read again, in units of the core's meter: at most 0.25 ms, as a unit is at most a
 /// nanosecond.
@@ -352,7 +352,7 @@ impl Driver {
         }
         match self.core.log.awaits_disk(&self.core.context) {
             // New commands would not be answered before those that already wait.
-            true => Next::Doze(until.min(now + DISK_PATIENCE)),
+            true => Next::Doze(until.min(now + LONGEST_DOZE)),
             // A client has waited for the other core already.
             false if self.awaits_answer => Next::Await(until),
             false => Next::Park(Some(until)),

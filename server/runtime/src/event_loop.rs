@@ -407,7 +407,7 @@ impl CoreThread {
         task.on_start(net.ops());
         let _ = self.news.send(News::Running(sockets));
         let (spin, now) = (self.spec.spin, Instant::now());
-        Driver {
+        EventLoop {
             gathers: !net.ops().is_on_epoll(),
             net,
             owner: Owner::new(peers, self.core, task),
@@ -445,7 +445,7 @@ impl CoreThread {
     }
 }
 
-struct Driver<'a, T> {
+struct EventLoop<'a, T> {
     net: Net,
     owner: Owner<'a, T>,
     peers: &'a Peers<T>,
@@ -468,7 +468,7 @@ struct Driver<'a, T> {
     polling: Polling,
 }
 
-impl<T: CoreTask> Driver<'_, T> {
+impl<T: CoreTask> EventLoop<'_, T> {
     fn drive(mut self) -> std::io::Result<()> {
         let mut wait = Wait::No;
         let mut next_release = self.now + RELEASE_PERIOD;
@@ -566,7 +566,7 @@ impl<T: CoreTask> Driver<'_, T> {
     }
 
     fn turn(&mut self, wait: Wait) -> std::io::Result<usize> {
-        let Driver {
+        let EventLoop {
             net,
             owner,
             waker,

@@ -50,7 +50,7 @@ pub(super) struct Gathering {
     first: Option<ConnId>,
     since: Instant,
     /// Number of receptions in the lap.
-    heard: u32,
+    receptions: u32,
     least: u32,
     window: Duration,
     /// End of the estimate, unless another lap ends before. Messages of other cores end no lap, so without this limit they
@@ -67,7 +67,7 @@ impl Gathering {
             shortest: if cores > 1 { SHORT_WINDOW } else { WINDOW },
             first: None,
             since: now,
-            heard: 0,
+            receptions: 0,
             least: 1,
             window: WINDOW,
             expiry: now,
@@ -101,18 +101,18 @@ impl Gathering {
     /// Counts a reception.
     #[inline]
     pub(super) fn count_reception(&mut self, conn: ConnId, now: Instant) {
-        self.heard += 1;
-        if self.first == Some(conn) || self.heard == LONGEST_LAP {
+        self.receptions += 1;
+        if self.first == Some(conn) || self.receptions == LONGEST_LAP {
             self.end_lap(now);
-            (self.first, self.since, self.heard) = (Some(conn), now, 0);
+            (self.first, self.since, self.receptions) = (Some(conn), now, 0);
         }
     }
 
     fn end_lap(&mut self, now: Instant) {
         let lap = now - self.since;
-        let clients = match self.heard >= TYPICAL {
-            true => self.heard * self.sharing(),
-            false => self.heard,
+        let clients = match self.receptions >= TYPICAL {
+            true => self.receptions * self.sharing(),
+            false => self.receptions,
         };
         self.least = (clients / PART).min(MOST);
         if self.least < 2 {

@@ -32,7 +32,7 @@ const PAUSE: u32 = 20;
 const LONGEST_PAUSE: Duration = Duration::from_secs(1);
 
 /// Longest wait of a borrower for the end of a tick. A longer tick runs a slow command.
-const PATIENCE: Duration = Duration::from_millis(1);
+const TIMEOUT: Duration = Duration::from_millis(1);
 
 /// The cores that a borrower takes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -66,13 +66,13 @@ pub struct Peers<T> {
 /// Aligned, so that cores lock their own seats without disturbing each other.
 #[repr(align(128))]
 struct Seat<T> {
-    place: Mutex<Place<T>>,
+    place: Mutex<Lendable<T>>,
     waker: Waker,
     /// True if a borrower has waited in vain for the end of the current tick.
     is_slow: AtomicBool,
 }
 
-struct Place<T> {
+struct Lendable<T> {
     /// None before the core's start and after its end.
     task: Option<Box<T>>,
     /// Bytes that the owner's thread had allocated when it lent the task.
@@ -89,7 +89,7 @@ impl<T: CoreTask> Peers<T> {
     /// Empty seats for the cores of these wakers.
     pub(super) fn new(wakers: &[Waker]) -> Self {
         let seat = |waker: &Waker| Seat {
-            place: Mutex::new(Place {
+            place: Mutex::new(Lendable {
                 task: None,
                 allocated: 0,
                 added: 0,
@@ -138,18 +138,18 @@ impl<T: CoreTask> Peers<T> {
     }
 
     #[cold]
-    fn wait_for<'a>(&self, seat: &'a Seat<T>) -> Option<MutexGuard<'a, Place<T>>> {
+    fn wait_for<'a>(&self, seat: &'a Seat<T>) -> Option<MutexGuard<'a, Lendable<T>>> {
         if seat.is_slow.load(Ordering::Relaxed) {
             return None;
         }
         let _only = self.waiting.try_lock()?;
-        let place = seat.place.try_lock_for(PATIENCE);
+        let place = seat.place.try_lock_for(TIMEOUT);
         seat.is_slow.store(place.is_none(), Ordering::Relaxed);
         place
     }
 }
 
-impl<T: CoreTask> Place<T> {
+impl<T: CoreTask> Lendable<T> {
     fn visit(&mut self) -> Visit {
         let began = Instant::now();
         if !self.is_resting || self.task.is_none() || began < self.paused_until {
@@ -178,7 +178,7 @@ impl<T: CoreTask> Place<T> {
 /// The task of another core, which waits for it meanwhile.
 pub struct Lent<'a, T> {
     seat: &'a Seat<T>,
-    place: MutexGuard<'a, Place<T>>,
+    place: MutexGuard<'a, Lendable<T>>,
 }
 
 impl<T: CoreTask> Lent<'_, T> {
@@ -202,7 +202,7 @@ impl<T: CoreTask> Lent<'_, T> {
 pub(super) struct Owner<'a, T> {
     seat: &'a Seat<T>,
     /// None while the task is lent.
-    held: Option<MutexGuard<'a, Place<T>>>,
+    held: Option<MutexGuard<'a, Lendable<T>>>,
 }
 
 impl<'a, T> Owner<'a, T> {
@@ -232,14 +232,14 @@ impl<'a, T> Owner<'a, T> {
     }
 
     #[inline]
-    fn place(&mut self) -> &mut Place<T> {
+    fn place(&mut self) -> &mut Lendable<T> {
         self.held.get_or_insert_with(|| self.seat.take_back())
     }
 }
 
 impl<T> Seat<T> {
     #[inline(never)]
-    fn take_back(&self) -> MutexGuard<'_, Place<T>> {
+    fn take_back(&self) -> MutexGuard<'_, Lendable<T>> {
         let mut place = self.place.lock();
         let added = std::mem::take(&mut place.added);
         if added != 0 {

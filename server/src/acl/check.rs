@@ -99,10 +99,10 @@ impl<'a> Use<'a> {
 /// # Errors
 /// The missing permission.
 pub fn may_run(user: &User, command: CommandId, args: &Args<'_>) -> Result<(), Denial> {
-    let wish = Use::new(command, args);
+    let request = Use::new(command, args);
     let mut worst = Denial::Command;
     for selector in user.selectors() {
-        match selector.check(&wish) {
+        match selector.check(&request) {
             Ok(()) => return Ok(()),
             Err(denial) => worst = worst.max(denial),
         }
@@ -151,10 +151,10 @@ fn denied_sort_option(user: &User, command: CommandId, args: &Args<'_>) -> Optio
         return None;
     }
     let option = external_key_option(args)?;
-    let wish = Use::new(command, args);
+    let request = Use::new(command, args);
     let mut selectors = user.selectors();
-    let may =
-        selectors.any(|selector| selector.check(&wish).is_ok() && selector.permits_reading_all());
+    let may = selectors
+        .any(|selector| selector.check(&request).is_ok() && selector.permits_reading_all());
     (!may).then_some(option)
 }
 

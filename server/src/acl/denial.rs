@@ -23,7 +23,7 @@ pub enum Denial {
 
 impl Denial {
     /// Detailed message, with the name of the key or channel.
-    pub fn told(self, user: &User, command: CommandId, args: &Args<'_>) -> String {
+    pub fn message(self, user: &User, command: CommandId, args: &Args<'_>) -> String {
         let user = printed(user.name());
         let word = |at: usize| printed(args.get(at).unwrap_or_default());
         match self {
@@ -143,15 +143,16 @@ mod tests {
         ] {
             assert_eq!(denial.error(&user, command, occasion).line(), text);
         }
-        let told = Denial::Key(1).error(&user, command, Occasion::Executed);
+        let message = Denial::Key(1).error(&user, command, Occasion::Executed);
         assert!(
-            told.line().starts_with("NOPERM ACLs rules changed"),
-            "{told:?}"
+            message.line().starts_with("NOPERM ACLs rules changed"),
+            "{message:?}"
         );
         assert!(
-            told.line()
+            message
+                .line()
                 .ends_with(": no permission to touch the specified keys"),
-            "{told:?}"
+            "{message:?}"
         );
     }
 

@@ -141,20 +141,20 @@ impl Selector {
     }
 
     /// Checks a command with its keys and channels.
-    pub(super) fn check(&self, wish: &Use<'_>) -> Result<(), Denial> {
-        if !wish.needs_no_login() && !self.commands.allow(wish.command, &wish.args) {
+    pub(super) fn check(&self, request: &Use<'_>) -> Result<(), Denial> {
+        if !request.needs_no_login() && !self.commands.allow(request.command, &request.args) {
             return Err(Denial::Command);
         }
         if !matches!(self.keys, Keys::All) {
-            for (at, flags) in wish.keys() {
+            for (at, flags) in request.keys() {
                 let needed = Permission::needed_for(*flags);
-                if !self.keys.permit(wish.args.at(*at), needed) {
+                if !self.keys.permit(request.args.at(*at), needed) {
                     return Err(Denial::Key(*at));
                 }
             }
         }
         if !matches!(self.channels, Channels::All) {
-            for (at, named) in wish.channels() {
+            for (at, named) in request.channels() {
                 if !self.channels.permit(named) {
                     return Err(Denial::Channel(at));
                 }

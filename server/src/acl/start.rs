@@ -185,7 +185,7 @@ mod tests {
 
     #[test]
     fn errors_in_users_are_reported_at_the_start() {
-        for (conf, told) in [
+        for (conf, message) in [
             (
                 "user foo on\nuser foo off",
                 "Error in user declaration 'foo': Duplicate user found. A user can only be defined once in config files",
@@ -217,7 +217,7 @@ mod tests {
         ] {
             let why = start(conf).expect_err(conf);
             assert!(
-                why.to_lowercase().contains(&told.to_lowercase()),
+                why.to_lowercase().contains(&message.to_lowercase()),
                 "{conf}: {why}"
             );
         }

@@ -21,7 +21,7 @@ use crate::core::process::Process;
 use crate::log::recorded::{Admitted, Refusal, admit};
 use crate::log::replay::{Step, is_session, queued, step};
 use crate::snapshot::load::load_front;
-use crate::snapshot::loading::{Began, Place};
+use crate::snapshot::loading::{Began, Destination};
 
 /// Number of steps that are passed to core 0 at once.
 const RUN: usize = 512;
@@ -119,9 +119,10 @@ pub fn load_files(
             )
         })
     });
-    process
-        .loading
-        .begin(Began::now(sizes.sum::<Result<u64, String>>()?), Place::Data);
+    process.loading.begin(
+        Began::now(sizes.sum::<Result<u64, String>>()?),
+        Destination::Data,
+    );
     process.append_only.replay.begin();
     let result = load_listed(process, settings, manifest);
     process.append_only.replay.end();

@@ -60,7 +60,7 @@ pub struct AppendOnlyState {
 
 /// Longest time for which a start waits for the lock of the append-only files: after a restart the old process may still be
 /// exiting.
-const PATIENCE: Duration = Duration::from_secs(1);
+const TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Progress of the request to core 0 to record changes after a load.
 #[derive(Debug, Default)]
@@ -123,7 +123,7 @@ struct PutOff {
     until: Instant,
     minutes: u64,
     /// True once a warning about the pause was logged, which happens when a rewrite is due.
-    is_told: bool,
+    is_logged: bool,
 }
 
 /// Number of consecutive failed rewrites from which on automatic rewrites pause.
@@ -137,7 +137,7 @@ impl Report {
         let Some(put_off) = self.put_off.as_mut().filter(|it| it.until > Instant::now()) else {
             return true;
         };
-        if !std::mem::replace(&mut put_off.is_told, true) {
+        if !std::mem::replace(&mut put_off.is_logged, true) {
             tracing::warn!(
                 "Background AOF rewrite has repeatedly failed {} times and triggered the limit, will retry in {} minutes",
                 self.failures,
@@ -158,7 +158,7 @@ impl Report {
             PutOff {
                 until: Instant::now() + Duration::from_secs(minutes * 60),
                 minutes,
-                is_told: false,
+                is_logged: false,
             }
         });
     }
@@ -231,7 +231,7 @@ impl AppendOnlyState {
         if lock.as_ref().is_some_and(is_held) {
             return Ok(());
         }
-        let end = Instant::now() + PATIENCE;
+        let end = Instant::now() + TIMEOUT;
         loop {
             match folder.lock(disk) {
                 Ok(None) if Instant::now() < end => std::thread::sleep(LOOK_AGAIN),
@@ -289,7 +289,7 @@ impl AppendOnlyState {
             return false;
         }
         self.progress.note_safe(batch.below);
-        let has_room = self.pressure.remove(batch.told);
+        let has_room = self.pressure.remove(batch.shipped_bytes);
         let had_gap = self.journal.note_written(batch.below);
         has_room || had_gap || self.progress.waiting(batch.below).next().is_some()
     }

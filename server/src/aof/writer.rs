@@ -50,7 +50,7 @@ struct Pending {
     /// Parts of the replication stream among these bytes.
     excerpt: Option<Excerpt>,
     /// Number of bytes that the back-pressure subtracts when these are written.
-    told: usize,
+    shipped_bytes: usize,
     /// Mark that follows them in the log, and the increment that begins there.
     begins: Option<(u64, Increment)>,
     below: LogPosition,
@@ -171,7 +171,7 @@ impl Writer {
             self.group_commit.meet();
             return Ok(Some(order));
         }
-        match inbox.recv_timeout(self.patience()) {
+        match inbox.recv_timeout(self.timeout()) {
             Ok(order) => Ok(Some(order)),
             Err(RecvTimeoutError::Timeout) => Ok(None),
             Err(RecvTimeoutError::Disconnected) => Err(RecvError),
@@ -182,9 +182,9 @@ impl Writer {
     /// [`Order::Finish`] if that order came.
     fn await_company(&mut self, inbox: &Receiver<Order>) -> Option<Sender<()>> {
         while self.syncs_always()
-            && let Some(patience) = self.patience_for_more()
+            && let Some(timeout) = self.delay_for_more()
         {
-            if let Ok(order) = inbox.recv_timeout(patience) {
+            if let Ok(order) = inbox.recv_timeout(timeout) {
                 let done = self.obey_all(Some(order), inbox);
                 if done.is_some() {
                     return done;
@@ -196,12 +196,12 @@ impl Writer {
     }
 
     /// Returns how long the next sync waits for more writes, or for a client that needs it. None if it begins now.
-    fn patience_for_more(&mut self) -> Option<Duration> {
+    fn delay_for_more(&mut self) -> Option<Duration> {
         let below = self.pending.back().map(|pending| pending.below);
         let is_asked_for = self.is_asked_for();
         let progress = &self.process.append_only.progress;
         let is_awaited = || is_asked_for || below.is_none_or(|below| progress.is_awaited(below));
-        self.group_commit.patience(Instant::now(), is_awaited)
+        self.group_commit.delay(Instant::now(), is_awaited)
     }
 
     /// Carries out this order and all queued ones. Returns the channel of [`Order::Finish`] if that order came.
@@ -218,7 +218,7 @@ impl Writer {
     }
 
     /// Time until a sync or a repeated write is due. The end of a sync on another thread arrives as an order.
-    fn patience(&self) -> Duration {
+    fn timeout(&self) -> Duration {
         let is_synced = self.settings().append_only.appendfsync != AppendFsync::No;
         let awaits_sync =
             is_synced && self.appender.unsynced() > 0 && self.sync_under_way.is_none();
@@ -295,7 +295,7 @@ impl Writer {
         self.appender
             .keep_history(settings.testing.aof_disable_auto_gc);
         if !self.syncs_always() {
-            self.process.append_only.progress.set_patience(None);
+            self.process.append_only.progress.set_commit_delay(None);
         }
     }
 
@@ -305,7 +305,7 @@ impl Writer {
             bytes,
             marks,
             below,
-            told,
+            shipped_bytes,
             units,
             selected,
             ..
@@ -321,7 +321,7 @@ impl Writer {
             self.pending.push_back(Pending {
                 bytes: bytes[from..at].to_vec(),
                 excerpt: std::mem::replace(&mut excerpt, behind),
-                told: 0,
+                shipped_bytes: 0,
                 begins: Some((mark, increment)),
                 below: LogPosition::default(),
                 selected: None,
@@ -334,7 +334,7 @@ impl Writer {
             bytes[from..].to_vec()
         };
         self.pending.push_back(Pending {
-            told,
+            shipped_bytes,
             bytes,
             excerpt,
             begins: None,
@@ -372,7 +372,11 @@ impl Writer {
         self.forget_trail();
         // Drops the channel, which tells core 0 that the rewrite was cancelled.
         self.ending = None;
-        let left = self.pending.drain(..).map(|pending| pending.told).sum();
+        let left = self
+            .pending
+            .drain(..)
+            .map(|pending| pending.shipped_bytes)
+            .sum();
         self.process.append_only.pressure.remove(left);
         self.marks.clear();
         self.failed_at = None;

@@ -17,7 +17,7 @@ use crate::core::process::Process;
 use crate::listeners::sockets::open_for_thread;
 
 /// Longest wait for the last save of nodes.conf. Everything that other nodes rely on is durable without it.
-const PATIENCE: Duration = Duration::from_secs(2);
+const TIMEOUT: Duration = Duration::from_secs(2);
 
 /// A node whose bus thread does not run yet.
 pub(crate) struct Node(Parts);
@@ -130,6 +130,6 @@ pub(crate) fn stop(process: &Process) {
         let (sender, done) = mpsc::channel();
         exchange.tell_bus(ToBus::Stop(sender));
         // The wait ends when the sender is dropped.
-        let _ = done.recv_timeout(PATIENCE);
+        let _ = done.recv_timeout(TIMEOUT);
     }
 }

@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 /// Position of a directive in its source.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Place {
+pub struct Location {
     /// Source.
     pub origin: Origin,
     /// Line number, from 1.
@@ -35,7 +35,7 @@ pub struct Directive {
     /// Arguments.
     pub words: Vec<Vec<u8>>,
     /// Position, for error messages.
-    pub place: Place,
+    pub place: Location,
 }
 
 impl Directive {
@@ -54,7 +54,7 @@ impl Directive {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Fatal {
     /// A directive is wrong.
-    At(Place, Reason),
+    At(Location, Reason),
     /// The directives contradict each other, or a file they name can't be used.
     Whole(Reason),
     /// A configuration file can't be read.
@@ -84,7 +84,7 @@ impl fmt::Display for Fatal {
 
 impl std::error::Error for Fatal {}
 
-impl fmt::Display for Place {
+impl fmt::Display for Location {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let line = self.line;
         match &self.origin {

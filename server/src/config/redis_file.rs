@@ -1,7 +1,7 @@
 //! Parser of the `redis.conf` format: one directive per line, comments start with `#`, and words are split and quoted as in
 //! [`words`].
 
-use super::directive::{Directive, Fatal, Origin, Place};
+use super::directive::{Directive, Fatal, Location, Origin};
 use data::resp::words;
 
 /// Directives of a text in order. A line with unbalanced quotes yields an error.
@@ -17,7 +17,7 @@ fn directive(line: &[u8], number: usize, origin: &Origin) -> Result<Option<Direc
     if line.is_empty() || line.starts_with(b"#") {
         return Ok(None);
     }
-    let place = || Place {
+    let place = || Location {
         origin: origin.clone(),
         line: number,
         text: line.to_vec(),

@@ -13,7 +13,7 @@
 //! Invariant: every value becomes one directive; for `user`, `loadmodule` and `include` every array element does.
 
 use super::catalogue;
-use super::directive::{Directive, Fatal, Origin, Place};
+use super::directive::{Directive, Fatal, Location, Origin};
 use super::parameter::Marks;
 use data::resp::words;
 use toml_edit::{Document, Item, TableLike, Value};
@@ -75,7 +75,7 @@ struct Places<'a> {
 }
 
 impl Places<'_> {
-    fn at(&self, offset: usize) -> Place {
+    fn at(&self, offset: usize) -> Location {
         let before = &self.text[..offset.min(self.text.len())];
         let line = before.iter().filter(|byte| **byte == b'\n').count();
         let text = self
@@ -83,7 +83,7 @@ impl Places<'_> {
             .split(|byte| *byte == b'\n')
             .nth(line)
             .unwrap_or_default();
-        Place {
+        Location {
             origin: self.origin.clone(),
             line: line + 1,
             text: text.trim_ascii().to_vec(),
@@ -156,7 +156,12 @@ pub(super) fn resolve(prefix: &str, key: &str) -> String {
         .unwrap_or(key)
 }
 
-fn leaves(name: &str, item: &Item, place: Place, found: &mut Vec<Directive>) -> Result<(), Fatal> {
+fn leaves(
+    name: &str,
+    item: &Item,
+    place: Location,
+    found: &mut Vec<Directive>,
+) -> Result<(), Fatal> {
     let refused = |why: &'static str| Fatal::At(place.clone(), why.into());
     let separate = OTHERS.contains(&name);
     let items: Vec<Item> = match item {

@@ -97,8 +97,8 @@ impl Page {
             words.push(Vec::new());
         }
         let slices: Vec<&[u8]> = words.iter().map(Vec::as_slice).collect();
-        let mut told = settings.clone();
-        row.assign(&mut told, &slices).is_ok() && row.same(&told, settings)
+        let mut from_file = settings.clone();
+        row.assign(&mut from_file, &slices).is_ok() && row.same(&from_file, settings)
     }
 
     /// Replaces all values of the parameter by this one; None removes them.

@@ -43,13 +43,13 @@ pub struct Budget {
 /// Published memory use of a thread that is not a core. It is dropped when the thread ends, which publishes the last changes.
 struct Teller {
     rest: Arc<AtomicI64>,
-    told: i64,
+    published: i64,
 }
 
 impl Teller {
     fn tell(&mut self) {
         let allocated = allocator::thread_allocated();
-        let news = allocated - std::mem::replace(&mut self.told, allocated);
+        let news = allocated - std::mem::replace(&mut self.published, allocated);
         self.rest.fetch_add(news, Ordering::Relaxed);
     }
 }
@@ -105,7 +105,7 @@ impl Budget {
         TELLER.with_borrow_mut(|teller| {
             let new = || Teller {
                 rest: self.rest.clone(),
-                told: 0,
+                published: 0,
             };
             teller.get_or_insert_with(new).tell();
         });

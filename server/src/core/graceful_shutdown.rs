@@ -96,11 +96,11 @@ pub(super) fn has_to_wait_for_replicas(context: &CoreContext, options: ShutdownO
 /// Waits for the replicas and then shuts down as `options` says. The wait ends when they have all data, or after
 /// `shutdown-timeout`.
 pub(super) fn await_replicas(context: &mut CoreContext, options: ShutdownOptions) {
-    let patience = i64::from(context.settings.general.shutdown_timeout) * 1000;
+    let timeout = i64::from(context.settings.general.shutdown_timeout) * 1000;
     let number = context.process.replication.next_attempt();
     *context.process.graceful_shutdown.lock() = Some(Wait {
         options,
-        deadline: SteadyMillis(context.steady.0 + patience),
+        deadline: SteadyMillis(context.steady.0 + timeout),
         number,
         is_complete: false,
     });

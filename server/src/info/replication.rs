@@ -67,7 +67,7 @@ fn member(report: &Report) -> Option<(Option<usize>, members::Report)> {
 fn replicas(report: &Report, primary: &Primary, text: &mut Text) {
     for (number, replica) in primary.replicas().iter().enumerate() {
         let introduction = &replica.introduction;
-        let lag = match is_heard(replica) {
+        let lag = match reports_lag(replica) {
             true => replica.lag(report.steady),
             false => 0,
         };
@@ -84,7 +84,7 @@ fn replicas(report: &Report, primary: &Primary, text: &mut Text) {
     }
 }
 
-fn is_heard(replica: &Replica) -> bool {
+fn reports_lag(replica: &Replica) -> bool {
     replica.is_online() && !replica.introduction.is_mute
 }
 
@@ -121,7 +121,11 @@ fn write_link(report: &Report, following: &Following, text: &mut Text) {
     text.line("master_host", host);
     text.line("master_port", following.primary.port);
     text.line("master_link_status", if is_up { "up" } else { "down" });
-    let silent = if is_up { seconds(following.heard) } else { -1 };
+    let silent = if is_up {
+        seconds(following.received_at)
+    } else {
+        -1
+    };
     text.line("master_last_io_seconds_ago", silent);
     text.switch(
         "master_sync_in_progress",
@@ -137,7 +141,10 @@ fn write_link(report: &Report, following: &Following, text: &mut Text) {
         text.line("master_sync_read_bytes", read);
         text.line("master_sync_left_bytes", left);
         text.line("master_sync_perc", format!("{percent:.2}"));
-        text.line("master_sync_last_io_seconds_ago", seconds(following.heard));
+        text.line(
+            "master_sync_last_io_seconds_ago",
+            seconds(following.received_at),
+        );
     }
     if !is_up {
         let since = following.lost.filter(|_| following.was_joined);

@@ -30,7 +30,7 @@ use super::logging::Target;
 /// Largest number of stack frames in a report.
 const MOST: usize = 100;
 /// Time limit in seconds for finding names of functions.
-const PATIENCE: u32 = 10;
+const TIMEOUT: u32 = 10;
 const SIGNALS: [c_int; 5] = [
     libc::SIGSEGV,
     libc::SIGBUS,
@@ -128,7 +128,7 @@ fn report(signal: c_int, code: c_int, address: usize) {
     // SAFETY: these calls access no memory. Without a handler the alarm ends the process.
     unsafe {
         libc::signal(libc::SIGALRM, libc::SIG_DFL);
-        libc::alarm(PATIENCE);
+        libc::alarm(TIMEOUT);
     }
     log.line(format_args!("\n------ FUNCTIONS ------"));
     let names = std::thread::Builder::new().spawn(move || name(&frames));

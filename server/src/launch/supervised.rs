@@ -104,15 +104,15 @@ mod tests {
         supervisor.ready(false);
         supervisor.status("a\nb");
         supervisor.stopping();
-        let mut heard = Vec::new();
+        let mut received = Vec::new();
         for _ in 0..4 {
             let mut bytes = [0; 200];
             let length = systemd.recv(&mut bytes).expect("a message was sent");
-            heard.push(String::from_utf8_lossy(&bytes[..length]).into_owned());
+            received.push(String::from_utf8_lossy(&bytes[..length]).into_owned());
         }
         std::fs::remove_file(&path).expect("the file exists");
-        assert!(heard[1].contains("READY=1\n"), "{heard:?}");
-        assert_eq!(heard[2..], ["STATUS=a b\n", "STOPPING=1\n"]);
+        assert!(received[1].contains("READY=1\n"), "{received:?}");
+        assert_eq!(received[2..], ["STATUS=a b\n", "STOPPING=1\n"]);
     }
 
     #[test]

@@ -14,7 +14,7 @@ use crate::config::Settings;
 
 /// Memory for the process title: that of the command line and the environment.
 #[derive(Debug)]
-struct Place {
+struct TitleArea {
     /// Address range of the arguments and variables.
     whole: Range<usize>,
     /// Address of the last byte of the arguments.
@@ -24,7 +24,7 @@ struct Place {
     is_sentinel: bool,
 }
 
-static PLACE: OnceLock<Option<Place>> = OnceLock::new();
+static PLACE: OnceLock<Option<TitleArea>> = OnceLock::new();
 
 /// Enables [`show`].
 ///
@@ -43,7 +43,7 @@ pub unsafe fn prepare(program: &str, is_sentinel: bool) {
 }
 
 /// Finds the memory for titles. None if the system does not report it.
-fn find(program: &str, is_sentinel: bool) -> Option<Place> {
+fn find(program: &str, is_sentinel: bool) -> Option<TitleArea> {
     let stat = std::fs::read_to_string("/proc/self/stat").ok()?;
     // The process name comes first and may contain any character. The fields after it are counted from 3; those of the
     // arguments are 48 and 49, those of the variables 50 and 51.
@@ -54,7 +54,7 @@ fn find(program: &str, is_sentinel: bool) -> Option<Place> {
     };
     let is_usual =
         start > 0 && start < arguments_end && arguments_end == variables && variables < end;
-    is_usual.then(|| Place {
+    is_usual.then(|| TitleArea {
         whole: start..end,
         mark: arguments_end - 1,
         program: program.to_owned(),

@@ -13,7 +13,7 @@ use runtime::net::socket::{open_own_tcp, open_tcp, open_unix};
 
 /// Longest wait for a port that is in use. After a kill the kernel frees a server's sockets only some milliseconds after the
 /// process has ended, when its rings are cleaned up, and a supervisor may restart the server earlier.
-const PATIENCE: Duration = Duration::from_secs(1);
+const TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Address of a listener.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -50,7 +50,7 @@ pub struct CannotListen(pub String);
 /// Expected state of a port before it is opened.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Port {
-    /// It must be free, now or within [`PATIENCE`].
+    /// It must be free, now or within [`TIMEOUT`].
     Awaited,
     /// It must be free.
     New,
@@ -194,9 +194,9 @@ fn set_mark(socket: &OwnedFd, mark: u32) {
     }
 }
 
-/// As [`open_tcp`], but waits up to [`PATIENCE`] for a port in use.
+/// As [`open_tcp`], but waits up to [`TIMEOUT`] for a port in use.
 fn open_awaited_tcp(at: SocketAddr, count: usize, backlog: u32) -> io::Result<Vec<OwnedFd>> {
-    let end = Instant::now() + PATIENCE;
+    let end = Instant::now() + TIMEOUT;
     loop {
         match open_tcp(at, count, backlog) {
             Err(error) if error.kind() == io::ErrorKind::AddrInUse && Instant::now() < end => {

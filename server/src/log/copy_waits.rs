@@ -14,7 +14,7 @@ use crate::core::waiting::Waiting;
 use crate::replication::primary::wait::notify_replica_waits;
 use crate::sessions::Connection;
 use engine::command::error::CommandError;
-use engine::command::timeout::Patience;
+use engine::command::timeout::Timeout;
 use engine::order::block::Client;
 use engine::order::{LogPosition, ShardId, UnblockReason};
 use engine::resp::reply::ReplyWriter;
@@ -123,7 +123,7 @@ pub(crate) fn wait_for_copies(
     core: &mut ServerCore,
     connection: &mut Connection,
     wanted: Wanted,
-    patience: Patience,
+    timeout: Timeout,
 ) -> Option<Found> {
     let context = &mut core.context;
     let found = known_copies(context, connection);
@@ -133,7 +133,7 @@ pub(crate) fn wait_for_copies(
     let client = connection.next_client();
     let below = Some(written_below(context, connection)).filter(|at| *at == LogPosition::default());
     core.sessions
-        .begin_wait_for_durable(context, connection, patience);
+        .begin_wait_for_durable(context, connection, timeout);
     let wait = CopyWait {
         client,
         wanted,

@@ -38,7 +38,7 @@ pub(crate) struct DiskWait {
 /// The output of one tick.
 struct Tick {
     /// Highest log position among the writes that must be durable first.
-    told: Option<LogPosition>,
+    shipped: Option<LogPosition>,
     /// Horizon that the journal must have first.
     horizon: Stamp,
     outputs: Vec<Output>,
@@ -101,14 +101,14 @@ impl CoreLog {
         exempt.for_each(&mut act);
         if !outputs.is_empty() {
             self.held.ticks.push_back(Tick {
-                told: wait.sync.and_then(|reach| reach.told),
+                shipped: wait.sync.and_then(|reach| reach.shipped),
                 horizon: wait.horizon,
                 outputs,
             });
         }
         let state = &context.process.append_only;
         let is_ready = |tick: &&Tick| {
-            wait.sync.is_none_or(|reach| reach.holds(tick.told))
+            wait.sync.is_none_or(|reach| reach.holds(tick.shipped))
                 && self.journaling.may_release(tick.horizon, state)
         };
         let ready = self.held.ticks.iter().take_while(is_ready).count();
@@ -127,12 +127,12 @@ impl CoreLog {
 
     /// Requests the sync for which the oldest held output waits. `clients` is the number of replies that have just left.
     fn await_sync(&mut self, context: &CoreContext, clients: u32) {
-        let awaited = self.held.ticks.front().and_then(|tick| tick.told);
+        let awaited = self.held.ticks.front().and_then(|tick| tick.shipped);
         let progress = &context.process.append_only.progress;
         if clients > 0 {
             let until = progress
-                .patience()
-                .map(|patience| context.clock.moment + patience);
+                .commit_delay()
+                .map(|commit_delay| context.clock.moment + commit_delay);
             self.held.away = Away { clients, until };
         }
         if progress.await_disk(context.me(), awaited) {
@@ -168,7 +168,7 @@ impl CoreLog {
     pub(crate) fn has_output_to_release(&self, context: &CoreContext) -> bool {
         let state = &context.process.append_only;
         self.held.ticks.front().is_some_and(|tick| {
-            (!waits_for_disk(context) || state.progress.reach().holds(tick.told))
+            (!waits_for_disk(context) || state.progress.reach().holds(tick.shipped))
                 && self.journaling.is_due_or_wait(tick.horizon, state)
         })
     }

@@ -55,7 +55,7 @@ pub struct Pressure {
     /// the thread is idle.
     busy_until: AtomicI64,
     /// Time of the last warning about a slow disk, on the steady clock.
-    told: AtomicI64,
+    logged_at: AtomicI64,
 }
 
 impl Default for Pressure {
@@ -66,7 +66,7 @@ impl Default for Pressure {
             ceiling: AtomicU64::new(MOST),
             is_full: AtomicBool::new(false),
             busy_until: AtomicI64::new(0),
-            told: AtomicI64::new(0),
+            logged_at: AtomicI64::new(0),
         }
     }
 }
@@ -86,9 +86,9 @@ impl Pressure {
     }
 
     fn tell(&self, waiting: u64, now: SteadyMillis) {
-        let told = self.told.load(Ordering::Relaxed);
-        if now.0 - told > QUIET {
-            self.told.store(now.0, Ordering::Relaxed);
+        let logged_at = self.logged_at.load(Ordering::Relaxed);
+        if now.0 - logged_at > QUIET {
+            self.logged_at.store(now.0, Ordering::Relaxed);
             tracing::warn!(
                 "The disk of the append-only file is slower than clients write: {waiting} bytes wait for it. Writes are slowed to its speed"
             );
@@ -107,10 +107,10 @@ impl Pressure {
         self.is_full.load(Ordering::Relaxed) && self.is_full.swap(false, Ordering::Relaxed)
     }
 
-    /// Records that the writer thread begins an operation or makes progress. If it makes none for longer than `patience` from
+    /// Records that the writer thread begins an operation or makes progress. If it makes none for longer than `timeout` from
     /// `now` on, clients that write are held.
-    pub(crate) fn set_busy(&self, now: SteadyMillis, patience: Duration) {
-        let until = now.0 + patience.as_millis() as i64;
+    pub(crate) fn set_busy(&self, now: SteadyMillis, timeout: Duration) {
+        let until = now.0 + timeout.as_millis() as i64;
         self.busy_until.store(until, Ordering::Relaxed);
     }
 

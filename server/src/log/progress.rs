@@ -2,7 +2,7 @@
 //!
 //! Invariant: with `appendfsync always` a core reports its writes before any reply or message about them leaves, and a reply
 //! leaves only after all shards have recorded the command's writes (see `ShardLog::is_awaited` of the engine). So every write
-//! that a client knows of is at [`Reach::told`] or below.
+//! that a client knows of is at [`Reach::shipped`] or below.
 
 use parking_lot::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -19,15 +19,15 @@ pub struct Progress {
     /// Set while the writer thread delays a sync because no core waits for a position below this one. The first core that does
     /// must notify it.
     offered: Mutex<Option<LogPosition>>,
-    /// Value of [`Progress::patience`] in nanoseconds; 0 means None.
-    patience: AtomicU64,
+    /// Value of [`Progress::commit_delay`] in nanoseconds; 0 means None.
+    commit_delay: AtomicU64,
 }
 
 /// Positions up to which the log is reported and durable.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Reach {
     /// Highest position that a core has reported. Other cores may still report writes at the same position.
-    pub told: Option<LogPosition>,
+    pub shipped: Option<LogPosition>,
     /// All writes below this position are durable.
     pub safe: LogPosition,
 }
@@ -35,12 +35,12 @@ pub struct Reach {
 impl Reach {
     /// True if all reported writes are durable.
     pub fn is_safe(self) -> bool {
-        self.holds(self.told)
+        self.holds(self.shipped)
     }
 
-    /// True if all writes up to and including position `told` are durable. None stands for an empty log.
-    pub fn holds(self, told: Option<LogPosition>) -> bool {
-        told.is_none_or(|told| told < self.safe)
+    /// True if all writes up to and including position `shipped` are durable. None stands for an empty log.
+    pub fn holds(self, shipped: Option<LogPosition>) -> bool {
+        shipped.is_none_or(|shipped| shipped < self.safe)
     }
 }
 
@@ -51,7 +51,7 @@ impl Progress {
             reach: Mutex::default(),
             awaited: (0..cores).map(|_| Mutex::default()).collect(),
             offered: Mutex::default(),
-            patience: AtomicU64::new(0),
+            commit_delay: AtomicU64::new(0),
         }
     }
 
@@ -65,8 +65,8 @@ impl Progress {
     }
 
     /// Records that a core has reported writes, the highest of them at position `last`.
-    pub(super) fn note_told(&self, last: LogPosition) {
-        self.change(|reach| reach.told = reach.told.max(Some(last)));
+    pub(super) fn note_shipped(&self, last: LogPosition) {
+        self.change(|reach| reach.shipped = reach.shipped.max(Some(last)));
     }
 
     /// Records that all writes below this position are durable.
@@ -76,23 +76,23 @@ impl Progress {
 
     /// Group commit: how long the next sync waits for the clients that the last one released. None if it does not wait for
     /// them.
-    pub fn patience(&self) -> Option<Duration> {
-        let nanos = self.patience.load(Ordering::Relaxed);
+    pub fn commit_delay(&self) -> Option<Duration> {
+        let nanos = self.commit_delay.load(Ordering::Relaxed);
         (nanos > 0).then(|| Duration::from_nanos(nanos))
     }
 
-    /// Sets [`Progress::patience`]. The writer thread must call this before it releases the clients.
-    pub(crate) fn set_patience(&self, patience: Option<Duration>) {
-        let nanos = patience.map_or(0, |patience| patience.as_nanos() as u64);
-        self.patience.store(nanos, Ordering::Relaxed);
+    /// Sets [`Progress::commit_delay`]. The writer thread must call this before it releases the clients.
+    pub(crate) fn set_commit_delay(&self, commit_delay: Option<Duration>) {
+        let nanos = commit_delay.map_or(0, |commit_delay| commit_delay.as_nanos() as u64);
+        self.commit_delay.store(nanos, Ordering::Relaxed);
     }
 
     /// Treats all reported writes as durable. Called when the file is closed, as no reply may wait for it any longer.
     pub(crate) fn forget_unsafe(&self) {
         self.change(|reach| {
             reach.safe = reach
-                .told
-                .map_or(reach.safe, |told| reach.safe.max(told.past()));
+                .shipped
+                .map_or(reach.safe, |shipped| reach.safe.max(shipped.past()));
         });
     }
 
@@ -146,18 +146,18 @@ mod tests {
     }
 
     #[test]
-    fn what_was_told_is_safe_when_the_disk_is_as_far() {
+    fn shipped_writes_are_safe_when_the_disk_reaches_them() {
         let progress = Progress::new(2);
         assert!(progress.reach().is_safe());
-        progress.note_told(place(7));
-        progress.note_told(place(5));
-        assert_eq!(progress.reach().told, Some(place(7)));
+        progress.note_shipped(place(7));
+        progress.note_shipped(place(5));
+        assert_eq!(progress.reach().shipped, Some(place(7)));
         progress.note_safe(place(7));
         assert!(!progress.reach().is_safe(), "it is durable below that");
         assert!(progress.reach().holds(Some(place(6))));
         progress.note_safe(place(8));
         assert!(progress.reach().is_safe());
-        progress.note_told(place(9));
+        progress.note_shipped(place(9));
         progress.forget_unsafe();
         assert!(progress.reach().is_safe());
     }

@@ -185,7 +185,7 @@ fn admit_as(
         Some(check) => check(args, limits)?,
         None => {
             if let Run::Blocking(waits) = row.run {
-                (waits.patience)(args)?;
+                (waits.timeout)(args)?;
             }
         }
     }

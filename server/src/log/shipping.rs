@@ -34,7 +34,7 @@ pub struct Shipping {
     /// True if core 0 has asked for this core's log position.
     is_asked: bool,
     /// Time of the last shipment to core 0.
-    told_at: SteadyMillis,
+    shipped_at: SteadyMillis,
 }
 
 /// State of core 0, which merges the log.
@@ -44,7 +44,7 @@ struct Desk {
     questions: Vec<Question>,
     asked_at: SteadyMillis,
     /// Position below which the writer thread has received all writes.
-    told_below: LogPosition,
+    passed_below: LogPosition,
     /// Position up to which clients in WAITAOF need the writer thread to receive all writes.
     wanted_below: LogPosition,
 }
@@ -63,7 +63,7 @@ impl Shipping {
             keeper: Keeper::new(cores),
             questions: vec![Question::default(); usize::from(cores)],
             asked_at: SteadyMillis(0),
-            told_below: LogPosition::default(),
+            passed_below: LogPosition::default(),
             wanted_below: LogPosition::default(),
         };
         Shipping {
@@ -99,7 +99,7 @@ impl Desk {
 
 impl CoreLog {
     pub(crate) fn ship_log(&mut self, context: &mut CoreContext) {
-        self.shipping.told_at = context.steady;
+        self.shipping.shipped_at = context.steady;
         let (log, state) = (
             &context.engine.shard_ref().log,
             &context.process.append_only,
@@ -112,7 +112,7 @@ impl CoreLog {
         };
         let places = shipment.stream.entries().iter().map(|entry| entry.place);
         if let Some(last) = places.max() {
-            state.progress.note_told(last);
+            state.progress.note_shipped(last);
         }
         state.pressure.add(shipment.stream.len(), context.steady);
         match &mut self.shipping.desk {
@@ -206,7 +206,7 @@ pub(crate) fn ship_writes(core: &mut ServerCore) {
     let is_time = || {
         is_log_awaited(&core.context)
             || log.waiting_bytes() >= MANY
-            || core.log.shipping.told_at != core.context.steady
+            || core.log.shipping.shipped_at != core.context.steady
     };
     let has_news =
         log.has_entries() && is_time() || log.is_read && core.log.shipping.desk.is_some();
@@ -229,17 +229,17 @@ pub(crate) fn merge_log(core: &mut ServerCore) {
         return;
     };
     // Only the writer thread of an append-only file and members need the position.
-    let is_awaited = desk.told_below < desk.wanted_below
+    let is_awaited = desk.passed_below < desk.wanted_below
         && (state.phase() == Phase::On || is_confirmed && context.engine.shard_ref().log.is_read);
     let wants_all = wants_all || is_awaited;
     if !desk.keeper.is_waiting() && !wants_all {
         return;
     }
     let batch = desk.keeper.take();
-    let is_further = batch.below > desk.told_below;
-    let is_told = batch.units > 0 || wants_all && is_further;
-    if is_told {
-        desk.told_below = batch.below;
+    let is_further = batch.below > desk.passed_below;
+    let is_passed_on = batch.units > 0 || wants_all && is_further;
+    if is_passed_on {
+        desk.passed_below = batch.below;
     }
     let missing = match wants_all {
         true => Some(own),
@@ -254,7 +254,7 @@ pub(crate) fn merge_log(core: &mut ServerCore) {
             context.send_mail(shard, Mail::Request(Request::TellLog));
         }
     }
-    if is_told {
+    if is_passed_on {
         let excerpt = core.replication.feed_log(context, &batch);
         record_fed(context, batch.below);
         if context.process.append_only.append(batch, excerpt) {

@@ -7,7 +7,7 @@ use engine::command::error::CommandError;
 use engine::command::number::integer;
 
 /// Timeout that is used if the client's timeout is 0 or negative.
-const PATIENCE: Duration = Duration::from_secs(1);
+const TIMEOUT: Duration = Duration::from_secs(1);
 
 const KEY_AND_KEYS: CommandError = CommandError::new(
     "ERR When using MIGRATE KEYS option, the key argument must be set to the empty string",
@@ -27,7 +27,7 @@ pub(crate) struct MigrateOptions {
     /// Database on the target server.
     pub(super) db: i64,
     /// Timeout for connecting, and for each read and write.
-    pub(super) patience: Duration,
+    pub(super) timeout: Duration,
     /// True if the keys also stay here (COPY).
     pub(super) copies: bool,
     /// True if the keys replace existing keys of the target (REPLACE).
@@ -53,7 +53,7 @@ impl MigrateOptions {
                 port: text(2).parse().unwrap_or(0),
             },
             db: 0,
-            patience: PATIENCE,
+            timeout: TIMEOUT,
             copies: false,
             replaces: false,
             is_asking: false,
@@ -85,7 +85,7 @@ impl MigrateOptions {
         }
         let timeout = integer(args.at(5))?;
         if let Ok(millis @ 1..) = u64::try_from(timeout) {
-            options.patience = Duration::from_millis(millis);
+            options.timeout = Duration::from_millis(millis);
         }
         options.db = integer(args.at(4))?;
         Ok(options)
@@ -109,7 +109,7 @@ mod tests {
         let options =
             parse("migrate h 1  2 0 replace auth2 keys copy copy keys copy b").expect("right");
         assert!(options.copies && options.replaces);
-        assert_eq!((options.db, options.patience), (2, PATIENCE));
+        assert_eq!((options.db, options.timeout), (2, TIMEOUT));
         let texts = |words: &[Box<[u8]>]| {
             let words = words.iter().map(|word| String::from_utf8_lossy(word));
             words.map(Cow::into_owned).collect::<Vec<_>>()

@@ -11,7 +11,7 @@ use engine::time::UnixMillis;
 use super::links::Links;
 use crate::core::clock::unix_now;
 use crate::migration::options::MigrateOptions;
-use crate::peers::blocking::{BlockingPeer, Manner};
+use crate::peers::blocking::{BlockingPeer, PeerOptions};
 use crate::peers::resolve::resolve;
 
 /// Limits of a reply. Every valid one is a single line.
@@ -139,14 +139,14 @@ pub(super) struct Link {
 
 impl Link {
     fn open(options: &MigrateOptions) -> Result<Link, Failure> {
-        let manner = Manner {
-            patience: options.patience,
+        let peer_options = PeerOptions {
+            timeout: options.timeout,
             buffer: 8 << 10,
             limits: LIMITS,
         };
         let addresses = resolve(&options.address.host, options.address.port);
         let addresses = addresses.map_err(lost(Act::Connecting))?;
-        let peer = BlockingPeer::connect(&addresses, manner);
+        let peer = BlockingPeer::connect(&addresses, peer_options);
         let peer = peer.map_err(|error| {
             // Redis notices a refused connection only when it writes. A refusal is reported as an error of writing, as there.
             let act = match is_timeout(error.kind()) {
@@ -160,7 +160,7 @@ impl Link {
 
     /// Sends AUTH if there are credentials, and SELECT if the connection has another database selected.
     fn greet(&mut self, options: &MigrateOptions) -> Result<(), Failure> {
-        let prepared = self.peer.set_patience(options.patience, options.patience);
+        let prepared = self.peer.set_timeout(options.timeout, options.timeout);
         prepared.map_err(lost(Act::Writing))?;
         let (mut bytes, mut replies) = (Vec::new(), 0);
         let mut writer = ReplyWriter::new(&mut bytes, Protocol::Resp2);
@@ -275,15 +275,15 @@ mod tests {
         let serve = move |(lines, says): (usize, &str)| {
             let (mut socket, _) = listener.accept().expect("a connection");
             socket.write_all(says.as_bytes()).expect("it listens");
-            let heard = BufReader::new(&socket).lines().take(lines);
-            heard.map_while(Result::ok).collect::<Vec<_>>().join(" ")
+            let received = BufReader::new(&socket).lines().take(lines);
+            received.map_while(Result::ok).collect::<Vec<_>>().join(" ")
         };
         let serve_all = || turns.into_iter().map(serve).collect();
         (port, std::thread::spawn(serve_all))
     }
 
     #[test]
-    fn what_is_taken_and_refused_is_told_key_by_key() {
+    fn stored_and_refused_keys_are_reported_singly() {
         let (port, server) = server(vec![(41, "+OK\r\n+OK\r\n+OK\r\n-BUSYKEY no\r\n+OK\r\n")]);
         let links = Links::default();
         let delivery = deliver(&links, &options(port, " auth p"), &parcels(3));
@@ -292,10 +292,10 @@ mod tests {
         let line = "ERR Target instance replied with error: BUSYKEY no";
         assert_eq!(failure.error().line(), line);
         assert_eq!(links.len(), 1);
-        let heard = server.join().expect("it ends").remove(0);
+        let received = server.join().expect("it ends").remove(0);
         let greeting =
             "*2 $4 AUTH $1 p *2 $6 SELECT $1 3 *4 $7 RESTORE $1 a $1 0 $1 x *5 $7 RESTORE";
-        assert!(heard.starts_with(greeting), "{heard}");
+        assert!(received.starts_with(greeting), "{received}");
     }
 
     #[test]

@@ -14,9 +14,9 @@ const LONGEST_LINE: u64 = 64 << 10;
 
 /// Options of a connection.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Manner {
+pub(crate) struct PeerOptions {
     /// Longest wait for the connection, for each read and for each write.
-    pub(crate) patience: Duration,
+    pub(crate) timeout: Duration,
     /// Size of the receive buffer in bytes.
     pub(crate) buffer: usize,
     /// Limits of a reply.
@@ -41,14 +41,14 @@ impl BlockingPeer {
     ///
     /// # Errors
     /// The reason why the last address failed.
-    pub(crate) fn connect(addresses: &[SocketAddr], manner: Manner) -> io::Result<Self> {
+    pub(crate) fn connect(addresses: &[SocketAddr], peer_options: PeerOptions) -> io::Result<Self> {
         let mut last = io::Error::from(ErrorKind::NotFound);
         for address in addresses {
-            match TcpStream::connect_timeout(address, manner.patience) {
+            match TcpStream::connect_timeout(address, peer_options.timeout) {
                 Ok(stream) => {
                     // Only the delay of small writes depends on it.
                     let _ = stream.set_nodelay(true);
-                    return Self::new(Socket::Tcp(stream), manner);
+                    return Self::new(Socket::Tcp(stream), peer_options);
                 }
                 Err(error) => last = error,
             }
@@ -60,15 +60,15 @@ impl BlockingPeer {
     ///
     /// # Errors
     /// There is no server at `path`.
-    pub(crate) fn connect_unix(path: &Path, manner: Manner) -> io::Result<Self> {
-        Self::new(Socket::Unix(UnixStream::connect(path)?), manner)
+    pub(crate) fn connect_unix(path: &Path, peer_options: PeerOptions) -> io::Result<Self> {
+        Self::new(Socket::Unix(UnixStream::connect(path)?), peer_options)
     }
 
-    fn new(socket: Socket, manner: Manner) -> io::Result<Self> {
-        socket.set_patience(manner.patience, manner.patience)?;
+    fn new(socket: Socket, peer_options: PeerOptions) -> io::Result<Self> {
+        socket.set_timeout(peer_options.timeout, peer_options.timeout)?;
         Ok(BlockingPeer {
-            socket: BufReader::with_capacity(manner.buffer, socket),
-            replies: ValueReader::new(manner.limits),
+            socket: BufReader::with_capacity(peer_options.buffer, socket),
+            replies: ValueReader::new(peer_options.limits),
         })
     }
 
@@ -76,8 +76,8 @@ impl BlockingPeer {
     ///
     /// # Errors
     /// A time is zero.
-    pub(crate) fn set_patience(&self, reads: Duration, writes: Duration) -> io::Result<()> {
-        self.socket.get_ref().set_patience(reads, writes)
+    pub(crate) fn set_timeout(&self, reads: Duration, writes: Duration) -> io::Result<()> {
+        self.socket.get_ref().set_timeout(reads, writes)
     }
 
     /// Reads the next reply, and no byte beyond it.
@@ -149,7 +149,7 @@ impl Read for Socket {
 }
 
 impl Socket {
-    fn set_patience(&self, reads: Duration, writes: Duration) -> io::Result<()> {
+    fn set_timeout(&self, reads: Duration, writes: Duration) -> io::Result<()> {
         let (reads, writes) = (Some(reads), Some(writes));
         match self {
             Socket::Tcp(stream) => stream

@@ -49,7 +49,7 @@ pub(crate) struct Route {
     /// Local address to use.
     pub(crate) source: Option<IpAddr>,
     /// Time in which one of the addresses should answer. If a name has several, each gets an equal part.
-    pub(crate) patience: Duration,
+    pub(crate) timeout: Duration,
 }
 
 /// Both ends of an established connection.
@@ -133,14 +133,14 @@ impl Links {
         &mut self,
         id: PeerId,
         addresses: Result<Vec<SocketAddr>, String>,
-        patience: Duration,
+        timeout: Duration,
     ) {
         let Some(link) = self.links.get_mut(&id) else {
             return;
         };
         match addresses {
             Ok(addresses) => {
-                link.share = patience / addresses.len().max(1) as u32;
+                link.share = timeout / addresses.len().max(1) as u32;
                 link.addresses = addresses.into();
             }
             Err(why) => link.why = why,
@@ -236,19 +236,19 @@ impl Links {
         let Route {
             host,
             port,
-            patience,
+            timeout,
             ..
         } = route;
         if let Some(address) = literal(&host, port) {
-            self.resolved(id, Ok(vec![address]), patience);
+            self.resolved(id, Ok(vec![address]), timeout);
             return id;
         }
         let work = move |_: &Process| resolve(&host, port).map_err(|error| error.to_string());
         let then = move |core: &mut ServerCore, addresses| {
-            core.peers.resolved(id, addresses, patience);
+            core.peers.resolved(id, addresses, timeout);
         };
         if let Err(error) = context.on_thread(work, then) {
-            self.resolved(id, Err(error.to_string()), patience);
+            self.resolved(id, Err(error.to_string()), timeout);
         }
         id
     }
@@ -375,8 +375,8 @@ mod tests {
     /// Connects a link to these addresses at time 0, and returns it with its connection.
     fn link_to(links: &mut Links, addresses: &[SocketAddr]) -> Option<(PeerId, ConnId)> {
         let id = links.add(Owner::Replica, Some([127, 0, 0, 1].into()));
-        let patience = Duration::from_millis(1000);
-        links.resolved(id, Ok(addresses.to_vec()), patience);
+        let timeout = Duration::from_millis(1000);
+        links.resolved(id, Ok(addresses.to_vec()), timeout);
         assert_eq!(std::mem::take(&mut links.due), [id]);
         let link = links.links.get_mut(&id).expect("it was added");
         let conn = ConnId::from_bits(id.0);

@@ -163,12 +163,12 @@ impl CorePubsub {
                 .directory
                 .remove(context.engine.me(), kind, name);
         }
-        let told = subscribed.confirmed_count(kind);
+        let count = subscribed.confirmed_count(kind);
         if subscribed.is_empty() {
             connection.pubsub.subscribed = None;
             connection.update_gates();
         }
-        told
+        count
     }
 
     /// Removes all subscriptions of `connection` without sending confirmations.

@@ -27,11 +27,11 @@ use engine::resp::reply::{Protocol, ReplyWriter};
 use crate::config::Settings;
 use crate::config::topic::replication::{Primary, SentinelGroup};
 use crate::config::value::Text;
-use crate::peers::blocking::{BlockingPeer, Manner};
+use crate::peers::blocking::{BlockingPeer, PeerOptions};
 use crate::peers::resolve::resolve;
 
 /// Longest wait for an answer. Sentinels may start at the same time as this server, so they are asked again until then.
-const PATIENCE: Duration = Duration::from_secs(3);
+const TIMEOUT: Duration = Duration::from_secs(3);
 /// Longest wait for a connection, and for each reply.
 const REPLY: Duration = Duration::from_secs(1);
 /// Pause before the same Sentinel is asked again.
@@ -98,7 +98,7 @@ impl Inquiry {
 }
 
 /// Sets the role with which the server starts, as the Sentinels of the parameter `sentinels` name it, or else those `known` to
-/// the server's own Sentinel. Blocks for [`PATIENCE`] if no Sentinel answers. Returns None for a server without Sentinels.
+/// the server's own Sentinel. Blocks for [`TIMEOUT`] if no Sentinel answers. Returns None for a server without Sentinels.
 pub(crate) fn choose_role(settings: &mut Settings, known: Option<Sentinels>) -> Option<Inquiry> {
     let configured = settings
         .replication
@@ -142,10 +142,10 @@ pub(crate) fn choose_role(settings: &mut Settings, known: Option<Sentinels>) -> 
     })
 }
 
-/// Asks for the primary. If that is this server and it is being replaced, asks again for at most [`PATIENCE`].
+/// Asks for the primary. If that is this server and it is being replaced, asks again for at most [`TIMEOUT`].
 fn settled_primary(sentinels: &Sentinels, settings: &Settings) -> Result<Named, String> {
     let mut named = ask_all(sentinels)?;
-    let end = Instant::now() + PATIENCE;
+    let end = Instant::now() + TIMEOUT;
     while named.is_failing && is_here(&named.primary, settings) && Instant::now() < end {
         std::thread::sleep(PAUSE);
         named = ask_all(sentinels).unwrap_or(named);
@@ -164,7 +164,7 @@ fn shown(primary: &Primary) -> String {
 /// No Sentinel has answered; the reason is that of the last one.
 fn ask_all(Sentinels { group, login }: &Sentinels) -> Result<Named, String> {
     let (sender, answers) = channel();
-    let end = Instant::now() + PATIENCE;
+    let end = Instant::now() + TIMEOUT;
     for sentinel in &group.sentinels {
         let (host, port) = sentinel.clone();
         let (sentinel, name) = (Primary { host, port }, group.name.clone());
@@ -325,13 +325,13 @@ struct Peer {
 
 impl Peer {
     fn connect(address: &Primary, login: &Login) -> io::Result<Peer> {
-        let manner = Manner {
-            patience: REPLY,
+        let peer_options = PeerOptions {
+            timeout: REPLY,
             buffer: 16 << 10,
             limits: ValueLimits::default(),
         };
         Ok(Peer {
-            link: BlockingPeer::connect(&addresses(address)?, manner)?,
+            link: BlockingPeer::connect(&addresses(address)?, peer_options)?,
             login: login.clone(),
         })
     }

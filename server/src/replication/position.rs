@@ -84,7 +84,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_was_told_is_read() {
+    fn a_written_position_is_read() {
         let position = Position {
             id: ReplicationId::from_random([7; 20]),
             offset: ReplicationOffset(4711),

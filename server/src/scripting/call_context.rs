@@ -106,7 +106,7 @@ pub struct CallContext {
     /// Start of the function.
     pub began: Instant,
     /// Time for which the script may run before it yields its core; None means no limit.
-    pub patience: Option<Duration>,
+    pub busy_threshold: Option<Duration>,
     /// Start of the current time slice.
     pub turn_began: Instant,
     /// Statistics, ACL denials and MONITOR lines of the script, published when it has ended.

@@ -15,7 +15,7 @@ use crate::scripting::lua_ref::LuaRef;
 /// Chunk name of libraries in error messages.
 const FUNCTION: &CStr = c"@user_function";
 /// Maximum time in which a library has to load.
-const PATIENCE: Duration = Duration::from_millis(500);
+const TIMEOUT: Duration = Duration::from_millis(500);
 
 /// Functions that a machine has loaded, by their lower-case names.
 #[derive(Default)]
@@ -31,7 +31,7 @@ impl Machine {
         let mut context = self.context();
         context.registered = Some(Vec::new());
         context.ends = None;
-        context.patience = Some(PATIENCE);
+        context.busy_threshold = Some(TIMEOUT);
         context.turn_began = Instant::now();
         let mut fault = Some(String::from("not enough memory"));
         let (handler, begin) = (self.handler(), self.loading());

@@ -390,7 +390,7 @@ impl CallContext {
             ends: None,
             key_recorder: None,
             began: Instant::now(),
-            patience: None,
+            busy_threshold: None,
             turn_began: Instant::now(),
             traces: Default::default(),
             memory: Default::default(),

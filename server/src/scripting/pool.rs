@@ -153,7 +153,7 @@ impl Pool {
     }
 
     /// Time after which a script counts as slow and yields its core (`busy-reply-threshold`). None means never.
-    fn patience(&self) -> Option<Duration> {
+    fn busy_threshold(&self) -> Option<Duration> {
         let threshold = u64::try_from(self.settings.scripting.busy_reply_threshold);
         let millis = threshold.ok().filter(|millis| *millis > 0);
         millis.map(Duration::from_millis)
@@ -241,9 +241,10 @@ impl Pool {
             }
             Turn::Paused(mut running, pause) => {
                 // A script yields for several reasons. It counts as slow when its total time exceeds the threshold.
-                let patience = self.patience();
+                let busy_threshold = self.busy_threshold();
                 let is_long = |context: &CallContext| {
-                    patience.is_some_and(|patience| context.began.elapsed() >= patience)
+                    busy_threshold
+                        .is_some_and(|busy_threshold| context.began.elapsed() >= busy_threshold)
                 };
                 running.context().memory.count();
                 if is_long(&running.context()) {
@@ -346,9 +347,9 @@ impl Pool {
         context.key_recorder = learns.then(|| KeyRecorder::of(&context.words));
         context.began = Instant::now();
         context.turn_began = context.began;
-        context.patience = match script_shard.delays_other_cores() {
+        context.busy_threshold = match script_shard.delays_other_cores() {
             true => Some(LOAN),
-            false => self.patience(),
+            false => self.busy_threshold(),
         };
         let Wanted {
             sha,

@@ -78,7 +78,7 @@ impl Running {
 
     /// Resumes the script. If it waits for a command, the reply has to be in the context.
     pub(super) fn go_on(mut self, script_shard: &mut ScriptShard<'_>) -> Turn {
-        self.context().patience = Some(TURN);
+        self.context().busy_threshold = Some(TURN);
         self.context().turn_began = std::time::Instant::now();
         self.turn(on(script_shard))
     }
@@ -159,7 +159,7 @@ pub(super) unsafe extern "C-unwind" fn look_at_time(
 
 impl CallContext {
     fn is_impatient(&self) -> bool {
-        let patience = self.patience;
-        patience.is_some_and(|patience| self.turn_began.elapsed() >= patience)
+        let busy_threshold = self.busy_threshold;
+        busy_threshold.is_some_and(|busy_threshold| self.turn_began.elapsed() >= busy_threshold)
     }
 }

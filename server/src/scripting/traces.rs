@@ -120,7 +120,7 @@ impl Traces {
     /// Marks the last error as repeated by the script's own reply, so that it is counted once.
     pub fn end_with_last_error(&mut self) {
         let is_error = |calls: &Calls| match &calls.outcome {
-            Outcome::Failed(told) | Outcome::Rejected(told) => *told != CountedBy::Script,
+            Outcome::Failed(counted) | Outcome::Rejected(counted) => *counted != CountedBy::Script,
             Outcome::Done => false,
         };
         let Some(at) = self.calls.iter().rposition(is_error) else {
@@ -176,11 +176,11 @@ mod tests {
         traces.called(command, b"$1\r\na\r\n");
         traces.called(command, b"-ERR a\r\n");
         traces.end_with_last_error();
-        let told = |calls: Calls| (calls.outcome, calls.times);
-        let told: Vec<_> = traces.calls.into_iter().map(told).collect();
+        let counted = |calls: Calls| (calls.outcome, calls.times);
+        let counted: Vec<_> = traces.calls.into_iter().map(counted).collect();
         let here = CountedBy::Reply((*b"-ERR a\r\n").into());
         assert_eq!(
-            told,
+            counted,
             [
                 (Outcome::Done, 2),
                 (Outcome::Failed(here), 1),

@@ -221,7 +221,7 @@ impl CoreSentinel {
             port: address.port(),
             source: source.and_then(|source| source.to_string().parse::<IpAddr>().ok()),
             // The state machine ends attempts that take too long.
-            patience: Duration::ZERO,
+            timeout: Duration::ZERO,
         };
         let peer = core
             .peers

@@ -1,7 +1,7 @@
 //! Saves the state of a Sentinel: in its configuration file, or beside its other files if that one can't be replaced.
 //!
 //! Containers often mount the configuration file alone, or read-only. Then what the Sentinel has learned is saved in a
-//! separate file ([`overlay`]) in the folder `dir` ([`Place`]).
+//! separate file ([`overlay`]) in the folder `dir` ([`ClaimedFile`]).
 
 use parking_lot::Mutex;
 use std::io::{self, ErrorKind};
@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 use rustix::fs::{Access, access};
 
 use super::overlay;
-use super::state_place::Place;
+use super::state_place::ClaimedFile;
 use crate::config::Settings;
 use crate::config::directive::Directive;
 use crate::config::rewrite::{replace, replace_private, sentinel_text};
@@ -30,7 +30,7 @@ struct Saved {
     /// Words of the `sentinel` lines in the configuration.
     written: Vec<Vec<Vec<u8>>>,
     /// The separate file, once there is one.
-    place: Option<Place>,
+    place: Option<ClaimedFile>,
     /// True if the configuration file can't be replaced.
     is_apart: bool,
 }
@@ -62,7 +62,7 @@ impl StateFile {
             }
         };
         let base = folder.join(file.file_name().unwrap_or_default());
-        let (place, state) = Place::existing(&base, settings.network.port)?.unzip();
+        let (place, state) = ClaimedFile::existing(&base, settings.network.port)?.unzip();
         let lines = match state {
             Some(state) => overlay::apply(written, &state),
             None => written.to_vec(),
@@ -99,7 +99,7 @@ impl StateFile {
                 Ok(()) => {
                     saved.written = overlay::split(lines);
                     // An older state would be applied at the next start.
-                    saved.place.as_ref().map_or(Ok(()), Place::remove)?;
+                    saved.place.as_ref().map_or(Ok(()), ClaimedFile::remove)?;
                     saved.place = None;
                     return Ok(());
                 }
@@ -111,7 +111,7 @@ impl StateFile {
         let place = match &mut saved.place {
             Some(place) => place,
             none => {
-                let place = none.insert(Place::unused(&self.base)?);
+                let place = none.insert(ClaimedFile::unused(&self.base)?);
                 let (file, apart) = (self.file.display(), place.path.display());
                 tracing::warn!("{file} can't be replaced: the state is saved in {apart}");
                 place

@@ -17,7 +17,7 @@ const MOST: usize = 64;
 
 /// A state file that no other Sentinel uses.
 #[derive(Debug)]
-pub(super) struct Place {
+pub(super) struct ClaimedFile {
     pub(super) path: PathBuf,
     /// None if the folder can't be written, or if its file system has no locks.
     _lock: Option<File>,
@@ -31,16 +31,16 @@ fn paths(first: &Path) -> impl Iterator<Item = PathBuf> {
     })
 }
 
-impl Place {
+impl ClaimedFile {
     /// Takes the file at `path`. None if another Sentinel uses it. Without locks that is assumed unless `is_likely_free`.
-    fn take(path: PathBuf, is_likely_free: bool) -> Option<Place> {
+    fn take(path: PathBuf, is_likely_free: bool) -> Option<ClaimedFile> {
         let mut options = File::options();
         let lock = options.append(true).create(true);
         let lock = lock.open(path.with_added_extension("lock")).ok();
         match lock.as_ref().map(File::try_lock) {
-            Some(Ok(())) => Some(Place { path, _lock: lock }),
+            Some(Ok(())) => Some(ClaimedFile { path, _lock: lock }),
             Some(Err(TryLockError::WouldBlock)) => None,
-            _ => is_likely_free.then_some(Place { path, _lock: None }),
+            _ => is_likely_free.then_some(ClaimedFile { path, _lock: None }),
         }
     }
 
@@ -51,7 +51,7 @@ impl Place {
     pub(super) fn existing(
         first: &Path,
         port: u16,
-    ) -> Result<Option<(Place, Vec<Directive>)>, String> {
+    ) -> Result<Option<(ClaimedFile, Vec<Directive>)>, String> {
         let mut found = Vec::new();
         for path in paths(first).filter(|path| path.exists()) {
             let is_others = overlay::port(&read(&path)?).is_some_and(|other| other != port);
@@ -59,9 +59,9 @@ impl Place {
         }
         found.sort_by_key(|(is_others, _)| *is_others);
         let mut free = found.into_iter();
-        let place = free.find_map(|(is_others, path)| Place::take(path, !is_others));
+        let place = free.find_map(|(is_others, path)| ClaimedFile::take(path, !is_others));
         // Its last owner may have saved again before it ended.
-        let with_state = |place: Place| read(&place.path).map(|state| (place, state));
+        let with_state = |place: ClaimedFile| read(&place.path).map(|state| (place, state));
         place.map(with_state).transpose()
     }
 
@@ -69,9 +69,9 @@ impl Place {
     ///
     /// # Errors
     /// All names are in use.
-    pub(super) fn unused(first: &Path) -> io::Result<Place> {
+    pub(super) fn unused(first: &Path) -> io::Result<ClaimedFile> {
         let places = paths(first).filter(|path| !path.exists());
-        let mut places = places.filter_map(|path| Place::take(path, true));
+        let mut places = places.filter_map(|path| ClaimedFile::take(path, true));
         let place = places.find(|place| !place.path.exists());
         place.ok_or_else(|| io::Error::other("too many Sentinels share the folder `dir`"))
     }

@@ -16,7 +16,7 @@ use engine::command::args::{Args, OwnedArgs};
 use engine::command::error::CommandError;
 use engine::command::spec::{Command, Run};
 use engine::command::table::CommandId;
-use engine::command::timeout::Patience;
+use engine::command::timeout::Timeout;
 use engine::order::block::Client;
 use engine::order::{REFUSED, UnblockReason};
 use engine::shard::waiting::WaiterId;
@@ -135,11 +135,11 @@ impl CoreSessions {
         row: &Command,
         args: &Args<'_>,
     ) {
-        let patience = match row.run {
-            Run::Blocking(waits) => (waits.patience)(args).ok(),
+        let timeout = match row.run {
+            Run::Blocking(waits) => (waits.timeout)(args).ok(),
             _ => None,
         };
-        let deadline = deadline_after(context, patience);
+        let deadline = deadline_after(context, timeout);
         self.hold_until(connection, Awaited::Keys(waiter), place, deadline);
         connection.pending.block(OwnedArgs::copy(args));
     }
@@ -159,9 +159,9 @@ impl CoreSessions {
         &mut self,
         context: &mut CoreContext,
         connection: &mut Connection,
-        patience: Patience,
+        timeout: Timeout,
     ) {
-        let deadline = deadline_after(context, Some(patience));
+        let deadline = deadline_after(context, Some(timeout));
         let place = connection.pipeline.next_place();
         self.hold_until(connection, Awaited::Copies, place, deadline);
     }
@@ -380,9 +380,9 @@ impl ServerCore {
     }
 }
 
-fn deadline_after(context: &CoreContext, patience: Option<Patience>) -> Option<SteadyMillis> {
-    match patience {
-        Some(Patience::Millis(millis)) => {
+fn deadline_after(context: &CoreContext, timeout: Option<Timeout>) -> Option<SteadyMillis> {
+    match timeout {
+        Some(Timeout::Millis(millis)) => {
             Some(SteadyMillis(context.steady.0.saturating_add(millis)))
         }
         _ => None,

@@ -29,7 +29,7 @@ const BYTES_PER_UNIT: usize = 256;
 /// Activity until the next attempt, for a client that did not read its replies in time.
 const AFTER_FAILURE: u32 = 1 << 14;
 /// Longest time in milliseconds for which input is held. A client may send everything before it reads a reply.
-const PATIENCE: i64 = 50;
+const LONGEST_HOLD: i64 = 50;
 /// Largest number of clients that leave a core at the same time, so that moves delay the others only briefly.
 const MOST_LEAVING: usize = 64;
 
@@ -213,7 +213,7 @@ impl ServerCore {
             connection.hold = Hold::Handover;
             let (conn, until) = (
                 connection.conn,
-                SteadyMillis(self.context.steady.0 + PATIENCE),
+                SteadyMillis(self.context.steady.0 + LONGEST_HOLD),
             );
             leaving.push(Leaving { conn, to, until });
         }

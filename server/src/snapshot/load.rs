@@ -17,7 +17,7 @@ use crate::core::process::Process;
 use crate::replication::position::{self, Position};
 use crate::scripting::library::Library;
 use crate::scripting::pool::read_library;
-use crate::snapshot::loading::{Began, Place, Summary};
+use crate::snapshot::loading::{Began, Destination, Summary};
 use crate::snapshot::long_values::LongValues;
 
 /// Contents of a snapshot besides its keys.
@@ -44,7 +44,7 @@ pub fn load(
 ) -> Result<Brought, LoadFault> {
     // If the file can't be read, `load_front` reports it, and the load ends for the clients, too.
     let size = process.disk.size(path).unwrap_or(0);
-    process.loading.begin(Began::now(size), Place::Data);
+    process.loading.begin(Began::now(size), Destination::Data);
     let result = load_front(process, settings, path, duplicates);
     process.loading.end();
     result

@@ -20,7 +20,7 @@ const MOST_WAITING: usize = 8;
 /// check and its sleep, and is lost.
 const LOOK_AGAIN: Duration = Duration::from_millis(20);
 /// Interval at which the log reports progress.
-const TELL_EVERY: Duration = Duration::from_secs(3);
+const LOG_PERIOD: Duration = Duration::from_secs(3);
 
 /// State of loading. There is one per process.
 #[derive(Debug)]
@@ -58,7 +58,7 @@ enum Phase {
 
 /// Destination of loaded keys.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum Place {
+pub enum Destination {
     /// The data that is served, where they are added.
     #[default]
     Data,
@@ -79,7 +79,7 @@ pub struct Began {
     /// Size in bytes. If the data consists of several files, their total.
     pub size: u64,
     /// Time when the log last reported progress.
-    told: Instant,
+    logged_at: Instant,
 }
 
 impl Began {
@@ -89,7 +89,7 @@ impl Began {
             since: Instant::now(),
             at: unix_now().seconds(),
             size,
-            told: Instant::now(),
+            logged_at: Instant::now(),
         }
     }
 }
@@ -186,15 +186,15 @@ impl Loading {
     }
 
     /// Starts a load.
-    pub(crate) fn begin(&self, began: Began, place: Place) {
-        let is_staged = place != Place::Data;
+    pub(crate) fn begin(&self, began: Began, place: Destination) {
+        let is_staged = place != Destination::Data;
         self.is_staged.store(is_staged, Ordering::Release);
         *self.began.lock() = Some(began);
         for count in [&self.before, &self.progress] {
             count.store(0, Ordering::Relaxed);
         }
         self.enter(match place {
-            Place::Stage { serves: true } => Phase::Beside,
+            Destination::Stage { serves: true } => Phase::Beside,
             _ => Phase::Alone,
         });
     }
@@ -230,10 +230,13 @@ impl Loading {
         let bytes = self.before.load(Ordering::Relaxed) + bytes;
         self.progress.store(bytes, Ordering::Relaxed);
         let mut began = self.began.lock();
-        let Some(began) = began.as_mut().filter(|it| it.told.elapsed() >= TELL_EVERY) else {
+        let Some(began) = began
+            .as_mut()
+            .filter(|it| it.logged_at.elapsed() >= LOG_PERIOD)
+        else {
             return;
         };
-        began.told = Instant::now();
+        began.logged_at = Instant::now();
         let (size, keys) = (began.size.max(1), self.summary().kept);
         let percent = bytes as f64 * 100.0 / size as f64;
         tracing::info!(

@@ -227,8 +227,10 @@ impl Saves {
 
     /// Number of changes since the last successful snapshot, as last reported by the cores.
     pub(super) fn changes(&self) -> u64 {
-        let told = self.changes.iter();
-        let all: u64 = told.map(|changes| changes.load(Ordering::Relaxed)).sum();
+        let published = self.changes.iter();
+        let all: u64 = published
+            .map(|changes| changes.load(Ordering::Relaxed))
+            .sum();
         all.saturating_sub(self.last().changes)
     }
 

@@ -58,9 +58,9 @@ impl Cut {
         self.sizes.values().map(|(keys, _)| keys).sum()
     }
 
-    /// Returns the format version to write if `wished` is requested. It depends on whether hashes have fields that expire.
-    pub fn version(&self, wished: u16) -> Version {
-        Version(wished).where_fields_expire(self.fields_expire)
+    /// Returns the format version to write if `requested` is requested. It depends on whether hashes have fields that expire.
+    pub fn version(&self, requested: u16) -> Version {
+        Version(requested).where_fields_expire(self.fields_expire)
     }
 
     fn add(&mut self, shard: &mut Shard) {

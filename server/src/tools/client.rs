@@ -10,16 +10,16 @@ use data::resp::value::Value;
 use data::resp::value_reader::ValueLimits;
 use engine::resp::reply::{Protocol, ReplyWriter};
 
-use crate::peers::blocking::{BlockingPeer, Manner};
+use crate::peers::blocking::{BlockingPeer, PeerOptions};
 use crate::peers::resolve::resolve;
 
 /// Time without data after which a server is given up.
-const PATIENCE: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 /// Default port.
 const PORT: u16 = 6379;
 /// The buffer is large because snapshots are received through it.
-const MANNER: Manner = Manner {
-    patience: PATIENCE,
+const PEER_OPTIONS: PeerOptions = PeerOptions {
+    timeout: TIMEOUT,
     buffer: 256 << 10,
     limits: ValueLimits::DEFAULT,
 };
@@ -105,10 +105,9 @@ impl Client {
     /// The final message for the user.
     pub(super) fn connect(address: &Address, credentials: &Credentials) -> Result<Client, String> {
         let peer = match address {
-            Address::Unix(path) => BlockingPeer::connect_unix(path, MANNER),
-            Address::Tcp(host, port) => {
-                resolve(host, *port).and_then(|addresses| BlockingPeer::connect(&addresses, MANNER))
-            }
+            Address::Unix(path) => BlockingPeer::connect_unix(path, PEER_OPTIONS),
+            Address::Tcp(host, port) => resolve(host, *port)
+                .and_then(|addresses| BlockingPeer::connect(&addresses, PEER_OPTIONS)),
         };
         let peer = peer.map_err(|error| format!("can't connect to {address}: {error}"))?;
         let mut client = Client { peer };
@@ -174,8 +173,8 @@ impl Client {
     }
 
     /// Sets the time without data after which reads fail.
-    pub(super) fn set_patience(&self, patience: Duration) -> io::Result<()> {
-        self.peer.set_patience(patience, PATIENCE)
+    pub(super) fn set_timeout(&self, timeout: Duration) -> io::Result<()> {
+        self.peer.set_timeout(timeout, TIMEOUT)
     }
 }
 

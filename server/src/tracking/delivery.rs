@@ -190,7 +190,7 @@ fn invalidate(
     cause: Cause,
     wants: impl Fn(&Tracked) -> bool,
 ) {
-    let told = context.with_connection(conn, served.as_deref_mut(), |connection| {
+    let redirection = context.with_connection(conn, served.as_deref_mut(), |connection| {
         let tracked = connection.tracked.as_ref().filter(|own| wants(own))?;
         let redirect = tracked.redirect;
         if redirect.is_none() && connection.protocol == Protocol::Resp3 {
@@ -198,7 +198,7 @@ fn invalidate(
         }
         redirect
     });
-    if let Some(redirect) = told.flatten() {
+    if let Some(redirect) = redirection.flatten() {
         send_redirected(context, origin_of(context, conn), redirect, served, stale);
     }
 }

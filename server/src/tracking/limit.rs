@@ -10,7 +10,7 @@ const MOST: usize = 1000;
 #[derive(Default)]
 pub struct Share {
     /// Number of this shard's keys that are included in the total.
-    told: usize,
+    published: usize,
     /// True if the limit is still exceeded after dropping `MOST` keys.
     is_over: bool,
 }
@@ -29,9 +29,9 @@ impl CoreTracking {
         let keys = context.engine.shard_ref().tracking.keys();
         let share = &mut self.share;
         let shared = &context.process.tracking;
-        if keys != share.told {
-            shared.update_keys(share.told, keys);
-            share.told = keys;
+        if keys != share.published {
+            shared.update_keys(share.published, keys);
+            share.published = keys;
         }
         let limit = context.settings.memory.tracking_table_max_keys;
         share.is_over = false;
@@ -40,7 +40,7 @@ impl CoreTracking {
         }
         let excess = shared.claim_excess(limit as usize, keys.min(MOST));
         if excess > 0 {
-            share.told -= excess;
+            share.published -= excess;
             share.is_over = excess == MOST;
             context.engine.shard().tracking.forget_some(excess);
         }

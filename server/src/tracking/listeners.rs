@@ -35,19 +35,19 @@ impl Listeners {
 }
 
 impl CoreTracking {
-    /// Starts tracking for `connection`, or changes its options to `wish`. `new` are its additional prefixes; all shards have
+    /// Starts tracking for `connection`, or changes its options to `options`. `new` are its additional prefixes; all shards have
     /// to know them before the client gets its reply.
     pub(crate) fn track(
         &mut self,
         context: &mut CoreContext,
         connection: &mut Connection,
-        wish: Tracked,
+        options: Tracked,
         new: &[Box<[u8]>],
     ) {
-        let listens = wish.is_broadcast();
+        let listens = options.is_broadcast();
         let shared = &context.process.tracking;
-        shared.redirections.set(connection.origin(), Some(&wish));
-        if connection.tracked.replace(Box::new(wish)).is_none() {
+        shared.redirections.set(connection.origin(), Some(&options));
+        if connection.tracked.replace(Box::new(options)).is_none() {
             shared.add(context.me(), listens);
         }
         for prefix in new {

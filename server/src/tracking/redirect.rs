@@ -92,7 +92,7 @@ fn notify_target(
     served: Option<&mut Connection>,
     stale: &Stale,
 ) -> bool {
-    let told = context.with_connection(to.conn, served, |connection| {
+    let is_notified = context.with_connection(to.conn, served, |connection| {
         // A client that has sent QUIT receives nothing after its last reply.
         if connection.hold == Hold::Closing {
             return false;
@@ -103,7 +103,7 @@ fn notify_target(
         }
         true
     });
-    told.unwrap_or(false)
+    is_notified.unwrap_or(false)
 }
 
 /// Marks the redirection of `reader` as broken: its target is disconnected and has missed an invalidation.

@@ -40,17 +40,17 @@ pub struct Redirections {
 impl Redirections {
     /// Sets or removes the redirection of `reader`.
     pub(super) fn set(&self, reader: Origin, tracked: Option<&Tracked>) {
-        let wish = tracked.filter(|tracked| !tracked.is_broadcast());
-        let wish = wish.and_then(|tracked| {
+        let redirection = tracked.filter(|tracked| !tracked.is_broadcast());
+        let redirection = redirection.and_then(|tracked| {
             let no_loop = tracked.no_loop;
             tracked.redirect.map(|to| Redirection { to, no_loop })
         });
-        if wish.is_none() && self.is_empty() {
+        if redirection.is_none() && self.is_empty() {
             return;
         }
         let mut by_reader = self.by_reader.write();
-        match wish {
-            Some(wish) => by_reader.insert(reader, wish),
+        match redirection {
+            Some(redirection) => by_reader.insert(reader, redirection),
             None => by_reader.remove(&reader),
         };
         self.len.store(by_reader.len(), Ordering::SeqCst);

@@ -5,8 +5,8 @@ use engine::command::flags::{Acl, Flags};
 use engine::command::keys::{KeyFlags, KeySpec};
 use engine::command::payload::Payload;
 use engine::command::spec::{Arity, Command, Docs, Run, Steps};
-use engine::command::timeout::Patience;
-use engine::command::waits::{Manner, Waits, same_words};
+use engine::command::timeout::Timeout;
+use engine::command::waits::{BlockingKind, Waits, same_words};
 use engine::effect::event::Event;
 use engine::resp::reply::ReplyWriter;
 use engine::shard::context::{ShardContext, Ttl};
@@ -33,8 +33,8 @@ pub(super) static TAKE: Command = Command {
                 apply(context, args, key, payload);
             },
         },
-        manner: Manner::Pop,
-        patience: |_| Ok(Patience::Forever),
+        kind: BlockingKind::Pop,
+        timeout: |_| Ok(Timeout::Forever),
         ready: |_, _, value| value.is_some(),
         nothing: |reply| reply.null_array(),
         words: same_words,
@@ -57,8 +57,8 @@ pub(super) static LOOK: Command = Command {
             },
             apply: |_, _, _, _| {},
         },
-        manner: Manner::Read,
-        patience: |_| Ok(Patience::Forever),
+        kind: BlockingKind::Read,
+        timeout: |_| Ok(Timeout::Forever),
         ready: |_, _, value| value.is_some(),
         nothing: |reply| reply.null_array(),
         words: same_words,
@@ -88,8 +88,8 @@ pub(super) static SHIFT: Command = Command {
             },
             apply,
         },
-        manner: Manner::Move,
-        patience: |_| Ok(Patience::Forever),
+        kind: BlockingKind::Move,
+        timeout: |_| Ok(Timeout::Forever),
         ready: |_, _, value| value.is_some(),
         nothing: |reply| reply.null(),
         words: same_words,

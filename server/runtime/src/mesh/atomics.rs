@@ -54,11 +54,11 @@ impl<T> Deref for Padded<T> {
 
 /// Back-off while waiting for another core: first spins, then yields the processor, as the other core is probably not running.
 #[derive(Default)]
-pub(super) struct Patience {
+pub(super) struct Timeout {
     rounds: u32,
 }
 
-impl Patience {
+impl Timeout {
     /// Number of spins, about a microsecond.
     #[cfg(not(loom))]
     const ROUNDS: u32 = 64;

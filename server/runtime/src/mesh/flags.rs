@@ -7,7 +7,7 @@
 //!   the flag down has read its clock before the sender reads the stamp, which is therefore later than the receiver's time.
 //! - Every store is a Release and every load an Acquire: a core that sees the end of a flush sees what it published.
 
-use super::atomics::{AtomicU32, Ordering, Padded, Patience, fence};
+use super::atomics::{AtomicU32, Ordering, Padded, Timeout, fence};
 use engine::order::ShardId;
 
 /// A counter for each core, in cache lines of its own.
@@ -53,9 +53,9 @@ impl Flags {
                 continue;
             }
             let seen = flag.load(Ordering::Acquire);
-            let mut patience = Patience::default();
+            let mut timeout = Timeout::default();
             while seen & 1 == 1 && flag.load(Ordering::Acquire) == seen {
-                patience.wait();
+                timeout.wait();
             }
         }
     }

@@ -4,7 +4,7 @@ use std::fmt;
 
 use engine::order::{Inbox, LogicalTime, ShardId, Stamp, Tag};
 
-use super::atomics::{Arc, Ordering, Patience, fence};
+use super::atomics::{Arc, Ordering, Timeout, fence};
 use super::clock::Clock;
 use super::flags::Flags;
 use super::outbox::{Block, Outbox};
@@ -289,13 +289,13 @@ impl<T: Send, R: Send, C: Clock, W: Fn(ShardId)> Port<T, R, C, W> {
 
     /// Reads the clock, and waits until all messages with lower stamps are in the rings.
     fn wait_for_flushes(&mut self) -> Visible {
-        let mut patience = Patience::default();
+        let mut timeout = Timeout::default();
         let reading = loop {
             let reading = self.clock.now();
             if self.time.may_take(reading) {
                 break reading;
             }
-            patience.wait();
+            timeout.wait();
         };
         self.flags.wait_for_others(self.me);
         Visible(reading)

@@ -17,7 +17,7 @@ use rustix::io::Errno;
 use rustix::net::{RecvFlags, SendFlags, SocketFlags};
 
 use super::buffers::Buffers;
-use super::kernel::{Completion, Operation, Patience, Span};
+use super::kernel::{Completion, Operation, Span, Timeout};
 use super::token::Token;
 
 /// Largest number of events taken by one call; the rest follow with the next.
@@ -174,19 +174,15 @@ impl Poll {
     ///
     /// # Errors
     /// epoll itself fails.
-    pub(super) fn enter(
-        &mut self,
-        patience: Patience,
-        buffers: &mut Buffers,
-    ) -> std::io::Result<()> {
+    pub(super) fn enter(&mut self, timeout: Timeout, buffers: &mut Buffers) -> std::io::Result<()> {
         self.submit();
         let is_idle = self.completions.is_empty() && self.ready.is_empty();
-        let timeout = match patience {
+        let timeout = match timeout {
             _ if !is_idle => Some(Duration::ZERO),
-            Patience::None => Some(Duration::ZERO),
+            Timeout::Zero => Some(Duration::ZERO),
             // epoll can't wait for several events: the first one ends the wait.
-            Patience::Bounded(_, span) => Some(span),
-            Patience::Endless => None,
+            Timeout::Bounded(_, span) => Some(span),
+            Timeout::Endless => None,
         };
         for at in 0..self.wait(timeout)? {
             let event = self.events[at];

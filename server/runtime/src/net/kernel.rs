@@ -76,8 +76,8 @@ impl Completion {
 
 /// Time to wait in the kernel for completions.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Patience {
-    None,
+pub(super) enum Timeout {
+    Zero,
     /// Until there are this many completions, or for this long.
     Bounded(u32, Duration),
     /// Until there is a completion.
@@ -128,7 +128,7 @@ impl Kernel {
     /// The sockets are unusable.
     pub(super) fn submit(&mut self) -> std::io::Result<()> {
         match self {
-            Kernel::Ring(ring) => ring.enter(Patience::None),
+            Kernel::Ring(ring) => ring.enter(Timeout::Zero),
             Kernel::Poll(poll) => {
                 poll.submit();
                 Ok(())
@@ -136,19 +136,15 @@ impl Kernel {
         }
     }
 
-    /// Submits all queued operations and waits for completions as `patience` says.
+    /// Submits all queued operations and waits for completions as `timeout` says.
     ///
     /// # Errors
     /// The sockets are unusable.
     #[inline]
-    pub(super) fn enter(
-        &mut self,
-        patience: Patience,
-        buffers: &mut Buffers,
-    ) -> std::io::Result<()> {
+    pub(super) fn enter(&mut self, timeout: Timeout, buffers: &mut Buffers) -> std::io::Result<()> {
         match self {
-            Kernel::Ring(ring) => ring.enter(patience),
-            Kernel::Poll(poll) => poll.enter(patience, buffers),
+            Kernel::Ring(ring) => ring.enter(timeout),
+            Kernel::Poll(poll) => poll.enter(timeout, buffers),
         }
     }
 

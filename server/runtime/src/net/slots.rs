@@ -4,11 +4,11 @@ use super::ConnId;
 
 /// Slots for values of `T`. A free slot is reused with the next generation.
 pub(super) struct Slots<T> {
-    places: Vec<Place<T>>,
+    places: Vec<Slot<T>>,
     free: Vec<u32>,
 }
 
-struct Place<T> {
+struct Slot<T> {
     generation: u32,
     tenant: Option<T>,
 }
@@ -27,7 +27,7 @@ impl<T> Slots<T> {
     /// With more than 2^32 values, for which no process has enough descriptors.
     pub(super) fn insert(&mut self, tenant: T) -> ConnId {
         let index = self.free.pop().unwrap_or_else(|| {
-            self.places.push(Place {
+            self.places.push(Slot {
                 generation: 0,
                 tenant: None,
             });

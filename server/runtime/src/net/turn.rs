@@ -3,7 +3,7 @@
 use super::buffers::Buffers;
 use super::connection::Stage;
 use super::epoll::Poll;
-use super::kernel::{Completion, Kernel, Patience};
+use super::kernel::{Completion, Kernel, Timeout};
 use super::listener;
 use super::outbox::Progress;
 use super::receive::Receive;
@@ -67,7 +67,7 @@ pub enum Wait {
     Gather(u32, Duration),
 }
 
-/// Sockets of one core. See the module's documentation.
+/// Sockets of one core.
 pub struct Net {
     ops: NetOps,
     buffers: Buffers,
@@ -134,12 +134,12 @@ impl Net {
     pub fn turn(&mut self, wait: Wait, on: &mut Listener<'_>) -> std::io::Result<usize> {
         let retry = self.ops.revive_listeners();
         let in_haste = std::mem::take(&mut self.ops.in_haste);
-        let patience = if self.ops.gone.is_empty() && !in_haste {
-            patience(wait, retry)
+        let timeout = if self.ops.gone.is_empty() && !in_haste {
+            timeout(wait, retry)
         } else {
-            Patience::None
+            Timeout::Zero
         };
-        self.ops.kernel.enter(patience, &mut self.buffers)?;
+        self.ops.kernel.enter(timeout, &mut self.buffers)?;
         let mut completions = std::mem::take(&mut self.completions);
         self.ops.kernel.reap(&mut completions);
         let mut happened = completions.len();
@@ -413,19 +413,19 @@ fn addresses(fd: &OwnedFd, kind: &ListenerKind) -> std::io::Result<(PeerAddr, Pe
     }
 }
 
-fn patience(wait: Wait, retry: Option<Instant>) -> Patience {
+fn timeout(wait: Wait, retry: Option<Instant>) -> Timeout {
     let until = match (wait, retry) {
-        (Wait::No, _) => return Patience::None,
-        (Wait::Gather(least, span), _) => return Patience::Bounded(least, span),
-        (Wait::Until(None), None) => return Patience::Endless,
+        (Wait::No, _) => return Timeout::Zero,
+        (Wait::Gather(least, span), _) => return Timeout::Bounded(least, span),
+        (Wait::Until(None), None) => return Timeout::Endless,
         (Wait::Until(Some(until)), Some(retry)) => until.min(retry),
         (Wait::Until(until), retry) => match until.or(retry) {
             Some(until) => until,
-            None => return Patience::Endless,
+            None => return Timeout::Endless,
         },
     };
     match until.saturating_duration_since(Instant::now()) {
-        Duration::ZERO => Patience::None,
-        left => Patience::Bounded(1, left),
+        Duration::ZERO => Timeout::Zero,
+        left => Timeout::Bounded(1, left),
     }
 }

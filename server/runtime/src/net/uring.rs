@@ -4,7 +4,7 @@
 //! thread's system calls, without interrupting it. TASKRUN_FLAG lets a turn skip the system call if there is nothing to do.
 
 use super::buffers::GROUP;
-use super::kernel::{Completion, Operation, Patience, Span};
+use super::kernel::{Completion, Operation, Span, Timeout};
 use super::token::Token;
 use io_uring::types::{Fd, SubmitArgs, Timespec};
 use io_uring::{EnterFlags, IoUring, opcode, squeue};
@@ -76,15 +76,15 @@ impl Ring {
     ///
     /// # Errors
     /// The ring is unusable.
-    pub(super) fn enter(&mut self, patience: Patience) -> std::io::Result<()> {
+    pub(super) fn enter(&mut self, timeout: Timeout) -> std::io::Result<()> {
         while !self.overflow.is_empty() {
-            self.call(Patience::None)?;
+            self.call(Timeout::Zero)?;
             if !self.refill() {
                 // The kernel accepts no operation until its completions are reaped.
                 return Ok(());
             }
         }
-        self.call(patience)
+        self.call(timeout)
     }
 
     fn refill(&mut self) -> bool {
@@ -100,21 +100,21 @@ impl Ring {
         moved
     }
 
-    fn call(&mut self, patience: Patience) -> std::io::Result<()> {
+    fn call(&mut self, timeout: Timeout) -> std::io::Result<()> {
         let (queued, idle) = {
             let queue = self.ring.submission();
             (queue.len() as u32, !queue.taskrun() && !queue.cq_overflow())
         };
-        let patience = if self.ring.completion().is_empty() {
-            patience
+        let timeout = if self.ring.completion().is_empty() {
+            timeout
         } else {
-            Patience::None
+            Timeout::Zero
         };
-        if patience == Patience::None && queued == 0 && idle {
+        if timeout == Timeout::Zero && queued == 0 && idle {
             return Ok(());
         }
-        let span = match patience {
-            Patience::Bounded(_, span) => Some(
+        let span = match timeout {
+            Timeout::Bounded(_, span) => Some(
                 Timespec::new()
                     .sec(span.as_secs())
                     .nsec(span.subsec_nanos()),
@@ -124,10 +124,10 @@ impl Ring {
         let args = span
             .as_ref()
             .map_or(SubmitArgs::new(), |span| SubmitArgs::new().timespec(span));
-        let least = match patience {
-            Patience::None => 0,
-            Patience::Bounded(least, _) => least,
-            Patience::Endless => 1,
+        let least = match timeout {
+            Timeout::Zero => 0,
+            Timeout::Bounded(least, _) => least,
+            Timeout::Endless => 1,
         };
         // SAFETY: `args` matches EXT_ARG. It outlives the call, as does the time it points to.
         let entered = unsafe {

@@ -86,7 +86,7 @@ impl GroupCommit {
 
     /// Returns how long the next sync waits for more writes. None if it begins now. A sync that no client needs yet is delayed,
     /// too, as it would only hold up clients that write during it.
-    pub(super) fn patience(
+    pub(super) fn delay(
         &mut self,
         now: Instant,
         is_awaited: impl FnOnce() -> bool,
@@ -98,7 +98,7 @@ impl GroupCommit {
             return None;
         }
         let left = |since: Instant| {
-            let left = (since + self.most_patience()).saturating_duration_since(now);
+            let left = (since + self.longest_delay()).saturating_duration_since(now);
             (!left.is_zero()).then_some(left)
         };
         let is_lonely = self.here < self.expected && self.trial.waits();
@@ -112,11 +112,11 @@ impl GroupCommit {
     }
 
     /// Returns how long the next sync waits for the clients that the last one releases. None if it does not wait for them.
-    pub(super) fn patience_for_last(&self) -> Option<Duration> {
-        (self.trial.waits() && self.last > 1).then(|| self.most_patience())
+    pub(super) fn delay_for_last(&self) -> Option<Duration> {
+        (self.trial.waits() && self.last > 1).then(|| self.longest_delay())
     }
 
-    fn most_patience(&self) -> Duration {
+    fn longest_delay(&self) -> Duration {
         self.length.min(LONGEST)
     }
 
@@ -207,11 +207,11 @@ mod tests {
                 coming.retain(|at| *at > now);
                 here += (before - coming.len()) as u32;
                 group_commit.come((before - coming.len()) as u64, now);
-                let Some(patience) = group_commit.patience(now, || true) else {
+                let Some(delay) = group_commit.delay(now, || true) else {
                     break;
                 };
                 let next = coming.iter().copied().min();
-                now = next.map_or(now + patience, |next| next.min(now + patience));
+                now = next.map_or(now + delay, |next| next.min(now + delay));
             }
             group_commit.begin(now);
             now += SYNC;
@@ -243,9 +243,9 @@ mod tests {
         group_commit.sync(start + SYNC);
         let later = start + SYNC * 10;
         group_commit.come(1, later);
-        assert_eq!(group_commit.patience(later, || true), None);
-        assert_eq!(group_commit.patience(later, || false), Some(SYNC));
-        assert_eq!(group_commit.patience(later + SYNC, || false), None);
+        assert_eq!(group_commit.delay(later, || true), None);
+        assert_eq!(group_commit.delay(later, || false), Some(SYNC));
+        assert_eq!(group_commit.delay(later + SYNC, || false), None);
     }
 
     #[test]

@@ -18,12 +18,12 @@ pub(super) enum Step {
 impl Writer {
     /// Handles a failed operation. Logs only the first failure, as the operation is repeated until it succeeds.
     pub(super) fn refused(&self, step: Step, is_first: bool, error: &io::Error) {
-        let (told, name) = match step {
+        let (message, name) = match step {
             Step::Write => ("Error writing to", "write"),
             Step::Sync => ("Fail to fsync", "fsync"),
         };
         if is_first {
-            tracing::warn!("{told} the AOF file {}: {error}", self.file());
+            tracing::warn!("{message} the AOF file {}: {error}", self.file());
         }
         if self.settings().append_only.appendfsync == AppendFsync::Always {
             tracing::warn!(

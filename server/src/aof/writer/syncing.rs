@@ -171,12 +171,15 @@ impl Writer {
 
     /// Announces to the cores whether the next sync waits for the clients that this one releases.
     fn announce_group_commit(&mut self) {
-        let mut patience = None;
+        let mut commit_delay = None;
         if self.syncs_always() {
             self.group_commit.sync(self.synced_at);
-            patience = self.group_commit.patience_for_last();
+            commit_delay = self.group_commit.delay_for_last();
         }
-        self.process.append_only.progress.set_patience(patience);
+        self.process
+            .append_only
+            .progress
+            .set_commit_delay(commit_delay);
     }
 
     fn sync_again(&mut self) {

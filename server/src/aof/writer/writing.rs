@@ -49,12 +49,12 @@ impl Writer {
                     (self.written_below, self.selected) = (pending.below, pending.selected);
                     self.set_checkpoint();
                 }
-                let told = pending.told;
+                let shipped_bytes = pending.shipped_bytes;
                 drop(pending);
                 // Updates the memory budget first: clients that continue must find the memory of the written bytes released.
                 self.process.budget.note_thread();
                 self.note_progress();
-                if self.process.append_only.pressure.remove(told) {
+                if self.process.append_only.pressure.remove(shipped_bytes) {
                     self.process.wake_all();
                 }
             }

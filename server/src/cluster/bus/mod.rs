@@ -123,11 +123,11 @@ pub(super) fn now() -> Now {
 impl Bus<'_> {
     fn turn(&mut self, buffer: &mut [u8]) {
         let before = steady_now();
-        let mut patience = self.next_tick.0 - before.0;
+        let mut timeout = self.next_tick.0 - before.0;
         if before < self.watches_offset_until {
-            patience = patience.min(WATCH_PERIOD);
+            timeout = timeout.min(WATCH_PERIOD);
         }
-        let ready = self.sockets.wait(patience);
+        let ready = self.sockets.wait(timeout);
         if self.is_silent() {
             return std::thread::sleep(NAP);
         }

@@ -63,14 +63,14 @@ fn sync_of(report: &Report, is_replacing: bool) -> Sync {
     } else if report.is_unrelated || !report.was_joined {
         Sync::Waiting
     } else if report.state == LinkState::Connected {
-        let heard = report.heard;
-        Sync::Synced { heard }
+        let received_at = report.received_at;
+        Sync::Synced { received_at }
     } else {
         // Bytes of a new handshake don't make the data any newer.
-        let heard = report
+        let received_at = report
             .lost
-            .map_or(report.heard, |lost| lost.min(report.heard));
-        Sync::Synced { heard }
+            .map_or(report.received_at, |lost| lost.min(report.received_at));
+        Sync::Synced { received_at }
     }
 }
 

@@ -52,7 +52,7 @@ fn dry_run(call: &mut Call<'_>, args: &Args<'_>, reply: &mut ReplyWriter<'_>) ->
     }
     match may_run(user, command, &words) {
         Ok(()) => reply.ok(),
-        Err(denial) => reply.bulk(denial.told(user, command, &words).as_bytes()),
+        Err(denial) => reply.bulk(denial.message(user, command, &words).as_bytes()),
     }
     Ok(Answered::Now)
 }

@@ -58,7 +58,7 @@ fn wait_aof(
     let replicas = integer(args.at(2)).ok();
     let replicas = replicas.and_then(|number| u64::try_from(number).ok());
     let replicas = replicas.ok_or(REPLICAS_RANGE)?;
-    let patience = millis(args.at(3))?;
+    let timeout = millis(args.at(3))?;
     let (core, connection) = (&mut *call.core, &mut *call.connection);
     if core.context.process.replication.following.role() != ReplicationRole::Primary {
         return Err(ON_REPLICA);
@@ -68,7 +68,7 @@ fn wait_aof(
     }
     let wanted = Wanted { local, replicas };
     let found = match call.waiting {
-        Waiting::Client(_) => wait_for_copies(core, connection, wanted, patience),
+        Waiting::Client(_) => wait_for_copies(core, connection, wanted, timeout),
         // Within a transaction or script the command returns the current numbers without waiting.
         _ => Some(known_copies(&core.context, connection)),
     };

@@ -60,7 +60,7 @@ fn publish(
         // Other Sentinels send their hello messages by this command.
         return sentinel::ask(call, args, reply);
     }
-    Ok(say(call, args, reply, Scope::Global))
+    Ok(publish_in(call, args, reply, Scope::Global))
 }
 
 fn spublish(
@@ -68,10 +68,10 @@ fn spublish(
     args: &Args<'_>,
     reply: &mut ReplyWriter<'_>,
 ) -> Result<Answered, CommandError> {
-    Ok(say(call, args, reply, Scope::Shard))
+    Ok(publish_in(call, args, reply, Scope::Shard))
 }
 
-fn say(
+fn publish_in(
     call: &mut Call<'_>,
     args: &Args<'_>,
     reply: &mut ReplyWriter<'_>,

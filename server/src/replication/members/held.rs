@@ -32,7 +32,7 @@ struct Held {
     output: Output,
     reign: ReignNumber,
     /// Highest log position of the writes that it may report.
-    told: Option<LogPosition>,
+    shipped: Option<LogPosition>,
     since: SteadyMillis,
 }
 
@@ -96,7 +96,7 @@ impl CoreReplication {
         context: &mut CoreContext,
         outputs: &mut Vec<Output>,
     ) -> BTreeSet<ConnId> {
-        let told = context.process.append_only.progress.reach().told;
+        let shipped = context.process.append_only.progress.reach().shipped;
         for output in std::mem::take(outputs) {
             let conn = output.conn();
             let reign = match output {
@@ -111,7 +111,7 @@ impl CoreReplication {
                     conn,
                     output,
                     reign,
-                    told,
+                    shipped,
                     since: context.steady,
                 }),
             }
@@ -156,7 +156,7 @@ impl CoreReplication {
         let mut state = context.process.replication.members.lock();
         let fate = |held: &Held| {
             let reign = state.reign.as_ref();
-            match reign.map_or(Fate::Failed, |it| it.fate(held.reign, held.told)) {
+            match reign.map_or(Fate::Failed, |it| it.fate(held.reign, held.shipped)) {
                 Fate::Open if now.0 - held.since.0 >= timeout => Fate::Failed,
                 fate => fate,
             }
@@ -190,7 +190,7 @@ mod tests {
                 conn,
                 output: Output::Send(conn, vec![index]),
                 reign: ReignNumber::MIN,
-                told: None,
+                shipped: None,
                 since: SteadyMillis(index.into()),
             });
         }

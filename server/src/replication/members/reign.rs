@@ -77,11 +77,11 @@ impl Reign {
         count > 0
     }
 
-    /// Fate of a reply about writes of the period `number`, up to and including the position `told`.
-    pub(super) fn fate(&self, number: ReignNumber, told: Option<LogPosition>) -> Fate {
+    /// Fate of a reply about writes of the period `number`, up to and including the position `shipped`.
+    pub(super) fn fate(&self, number: ReignNumber, shipped: Option<LogPosition>) -> Fate {
         match self.confirmed {
             _ if number != self.number => Fate::Failed,
-            Some(below) if told < Some(below) => Fate::Confirmed,
+            Some(below) if shipped < Some(below) => Fate::Confirmed,
             _ => self.rest,
         }
     }
@@ -99,7 +99,7 @@ mod tests {
     #[test]
     fn replies_wait_for_the_offset_of_their_batch() {
         let mut reign = Reign::after(None);
-        let fate = |reign: &Reign, told| reign.fate(reign.number, Some(position(told)));
+        let fate = |reign: &Reign, shipped| reign.fate(reign.number, Some(position(shipped)));
         reign.record(ReplicationOffset(10), position(5));
         reign.record(ReplicationOffset(20), position(8));
         assert!(!reign.confirm(ReplicationOffset(9)));

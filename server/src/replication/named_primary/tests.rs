@@ -113,7 +113,7 @@ fn without_an_answer_the_role_is_as_configured() {
     let began = Instant::now();
     choose_role(&mut settings, None);
     assert_eq!(settings.replication.replicaof, configured);
-    assert!(began.elapsed() < PATIENCE + REPLY * 2);
+    assert!(began.elapsed() < TIMEOUT + REPLY * 2);
 }
 
 #[test]

@@ -211,7 +211,7 @@ pub(super) fn keep_alive(context: &mut CoreContext, conn: ConnId) {
         }
         Some(Supply::Before(reader)) if has_all && reader.pipe.is_waited_for(id) => {
             let mut primary = context.process.replication.primary();
-            primary.note_patience(id, context.steady);
+            primary.restart_timeout(id, context.steady);
         }
         _ => {}
     }

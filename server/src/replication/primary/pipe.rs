@@ -57,7 +57,7 @@ pub enum Next {
 }
 
 #[derive(Debug)]
-struct Place {
+struct ReadPosition {
     id: ReplicaId,
     core: ShardId,
     /// Number of the chunk that the reader takes next.
@@ -71,7 +71,7 @@ struct State {
     first: u64,
     bytes: usize,
     end: Option<End>,
-    readers: Vec<Place>,
+    readers: Vec<ReadPosition>,
     /// True once there have been readers. When all of them have left, the thread stops.
     is_read: bool,
 }
@@ -110,7 +110,7 @@ impl Pipe {
     /// Registers the readers, each at the first chunk. Called once.
     pub fn open(&self, readers: impl Iterator<Item = (ReplicaId, ShardId)>) {
         let mut state = self.state.lock();
-        let place = |(id, core)| Place { id, core, next: 0 };
+        let place = |(id, core)| ReadPosition { id, core, next: 0 };
         state.readers = readers.map(place).collect();
         state.is_read = true;
         drop(state);

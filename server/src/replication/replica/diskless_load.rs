@@ -18,7 +18,7 @@ use crate::core::process::Process;
 use crate::core::waiting::Waiting;
 use crate::scripting::library::{Library, Restore};
 use crate::snapshot::load::{Brought, load_keys};
-use crate::snapshot::loading::{Began, Place};
+use crate::snapshot::loading::{Began, Destination};
 use engine::order::ShardTask;
 use engine::shard::Shard;
 use engine::shard::context::Caller;
@@ -48,7 +48,7 @@ pub(super) fn load_beside(
     context
         .process
         .loading
-        .begin(began, Place::Stage { serves });
+        .begin(began, Destination::Stage { serves });
     let settings = Arc::clone(&context.settings);
     let work = move |process: &Process| {
         let size = size.unwrap_or(u64::MAX);

@@ -13,7 +13,7 @@ use replication::ReplicationOffset;
 use replication::replica::LinkState;
 
 /// Milliseconds without new data after which the missing bytes count as lost.
-const PATIENCE: i64 = 1000;
+const TIMEOUT: i64 = 1000;
 
 /// A takeover that waits for the rest of the old primary's stream.
 pub(crate) struct PendingTakeover {
@@ -30,9 +30,8 @@ impl CoreReplication {
         };
         let applying = &followed.applying;
         let come = applying.sent_bytes() + applying.waiting_bytes();
-        let silent = context.steady.0 - followed.link.heard().0.max(takeover.asked.0);
-        context.process.replication.history().offset() + come >= takeover.up_to
-            || silent >= PATIENCE
+        let silent = context.steady.0 - followed.link.received_at().0.max(takeover.asked.0);
+        context.process.replication.history().offset() + come >= takeover.up_to || silent >= TIMEOUT
     }
 }
 

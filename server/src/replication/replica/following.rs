@@ -55,7 +55,7 @@ pub struct Report {
     /// State of the link.
     pub state: LinkState,
     /// Time at which the last data arrived from the primary.
-    pub heard: SteadyMillis,
+    pub received_at: SteadyMillis,
     /// Time since which the stream has not arrived. None while it arrives.
     pub lost: Option<SteadyMillis>,
     /// Progress of the snapshot that is being received: bytes received, and its size if known.
@@ -76,7 +76,7 @@ impl Report {
         Report {
             primary,
             state: LinkState::Connect,
-            heard: now,
+            received_at: now,
             lost: None,
             arriving: None,
             was_joined: false,

@@ -329,7 +329,7 @@ fn report_link(context: &mut CoreContext, followed: &mut Followed) {
     let report = Report {
         primary: followed.primary.clone(),
         state,
-        heard: followed.link.heard(),
+        received_at: followed.link.received_at(),
         lost: followed.lost,
         arriving: followed.link.arriving(),
         was_joined: followed.was_joined,
@@ -517,7 +517,7 @@ fn connect(core: &mut ServerCore, followed: &mut Followed) {
         host,
         port: primary.port,
         source,
-        patience: Duration::from_secs(u64::from(core.context.settings.replication.timeout)),
+        timeout: Duration::from_secs(u64::from(core.context.settings.replication.timeout)),
     };
     followed.peer = Some(
         core.peers

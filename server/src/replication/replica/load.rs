@@ -20,7 +20,7 @@ use crate::core::exclusive::NO_CLIENT;
 use crate::core::process::Process;
 use crate::core::waiting::Waiting;
 use crate::snapshot::load::{Brought, load_front};
-use crate::snapshot::loading::{Began, Place};
+use crate::snapshot::loading::{Began, Destination};
 use engine::order::ShardTask;
 use engine::shard::context::Caller;
 use engine::shard::{DbIndex, Shard};
@@ -149,7 +149,7 @@ fn load_of_primary(core: &mut ServerCore, attempt: u64, path: PathBuf) {
     let settings = Arc::clone(&core.context.settings);
     let work = move |process: &Process| {
         let size = process.disk.size(&path).unwrap_or(0);
-        process.loading.begin(Began::now(size), Place::Data);
+        process.loading.begin(Began::now(size), Destination::Data);
         let base = NextBase::of(process, &settings, &path);
         let loaded = load_front(process, &settings, &path, Duplicates::Replace);
         if loaded.is_ok() && settings.deletes_sync_files() {

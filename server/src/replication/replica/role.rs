@@ -41,7 +41,7 @@ const UNBLOCKED: CommandError = CommandError::new(
 type Then = Box<dyn FnOnce(&mut ServerCore, Waiting)>;
 
 /// Result of a request for another role.
-enum Turn {
+enum RoleChange {
     /// Nothing to do: this server already follows that primary.
     Already,
     /// This replica lacks a write of its primary, so it does not become a primary.
@@ -142,12 +142,12 @@ pub(crate) fn change_role_then(
         core_zero,
         waiting,
         begin,
-        |core, waiting, mut turns| match turns.pop() {
-            Some(Turn::Begun(change)) => {
+        |core, waiting, mut results| match results.pop() {
+            Some(RoleChange::Begun(change)) => {
                 spread_role(&mut core.context, change, waiting, Box::new(then))
             }
-            Some(Turn::Refused(error)) => core.reply_to(waiting, |_, _| Err(error)),
-            Some(Turn::Already) | None => core.reply_to(waiting, |_, reply| {
+            Some(RoleChange::Refused(error)) => core.reply_to(waiting, |_, _| Err(error)),
+            Some(RoleChange::Already) | None => core.reply_to(waiting, |_, reply| {
                 reply.simple("OK Already connected to specified master");
                 Ok(())
             }),
@@ -155,12 +155,16 @@ pub(crate) fn change_role_then(
     );
 }
 
-fn begin_requested_change(core: &mut ServerCore, wanted: Option<Primary>, from: &str) -> Turn {
+fn begin_requested_change(
+    core: &mut ServerCore,
+    wanted: Option<Primary>,
+    from: &str,
+) -> RoleChange {
     if wanted.is_none()
         && let Err(error) = check_promotion(core)
     {
         tracing::warn!("{}", error.line());
-        return Turn::Refused(error);
+        return RoleChange::Refused(error);
     }
     let followed = core.replication.followed.as_ref();
     let is_halted = followed.is_some_and(|followed| followed.applying.refusal.is_some());
@@ -170,7 +174,7 @@ fn begin_requested_change(core: &mut ServerCore, wanted: Option<Primary>, from: 
             "REPLICAOF would result into synchronization with the master we are already connected with. No operation \
              performed."
         );
-        return Turn::Already;
+        return RoleChange::Already;
     }
     match &wanted {
         Some(primary) => {
@@ -183,7 +187,7 @@ fn begin_requested_change(core: &mut ServerCore, wanted: Option<Primary>, from: 
         }
         None => {}
     }
-    Turn::Begun(begin_role_change(core, wanted))
+    RoleChange::Begun(begin_role_change(core, wanted))
 }
 
 /// Applies the commands that have arrived, and checks that none of them was refused. A node of a cluster has won its

@@ -112,9 +112,9 @@ fn sparse_array(stack: &Stack, context: &mut ContextPtr) -> Done {
     Ok(3)
 }
 
-type Place<T> = fn(&mut Settings) -> &mut T;
+type Setting<T> = fn(&mut Settings) -> &mut T;
 
-fn depth(stack: &Stack, context: &mut ContextPtr, place: Place<u32>) -> Done {
+fn depth(stack: &Stack, context: &mut ContextPtr, place: Setting<u32>) -> Done {
     if let Some(depth) = chosen(stack, context, 1, 1..=i32::MAX as u32)? {
         *place(&mut context.json) = depth;
     }
@@ -136,7 +136,7 @@ fn keep_buffer(stack: &Stack, _: &mut ContextPtr) -> Done {
     Ok(1)
 }
 
-fn invalid_numbers(stack: &Stack, context: &mut ContextPtr, place: Place<bool>) -> Done {
+fn invalid_numbers(stack: &Stack, context: &mut ContextPtr, place: Setting<bool>) -> Done {
     if stack.kind(1) == Kind::Boolean {
         *place(&mut context.json) = stack.boolean(1);
     }

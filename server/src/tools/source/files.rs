@@ -25,9 +25,9 @@ use super::{Brought, Source, origin};
 /// Interval of polling the server.
 const ASK_AGAIN: Duration = Duration::from_millis(100);
 /// Time limit for a snapshot or a rewrite.
-const PATIENCE: Duration = Duration::from_secs(3600);
+const TIMEOUT: Duration = Duration::from_secs(3600);
 /// Time limit for written commands to reach the file.
-const PATIENCE_WITH_LOG: Duration = Duration::from_secs(5);
+const LOG_TIMEOUT: Duration = Duration::from_secs(5);
 /// Number of attempts to open files that the server is changing.
 const TRIES: usize = 20;
 
@@ -99,10 +99,10 @@ impl Source for Files {
 /// It takes too long, or the connection is lost.
 fn wait(
     client: &mut Client,
-    patience: Duration,
+    timeout: Duration,
     is_done: impl Fn(&mut Client) -> Result<bool, String>,
 ) -> Result<(), String> {
-    let end = Instant::now() + patience;
+    let end = Instant::now() + timeout;
     while !is_done(client)? {
         if Instant::now() > end {
             return Err("the server takes too long".to_owned());
@@ -126,14 +126,12 @@ fn copy_snapshot(
 ) -> Result<persistence::moment::Moment, String> {
     let name = client.parameter("dbfilename")?;
     progress.show("the server writes a snapshot", 0, 1);
-    wait(client, PATIENCE, |client| {
-        match client.ask(&["BGSAVE"])? {
-            Value::Error(why) if String::from_utf8_lossy(&why).contains("in progress") => Ok(false),
-            reply => text_of(reply).map(|_| true),
-        }
+    wait(client, TIMEOUT, |client| match client.ask(&["BGSAVE"])? {
+        Value::Error(why) if String::from_utf8_lossy(&why).contains("in progress") => Ok(false),
+        reply => text_of(reply).map(|_| true),
     })?;
     let made = now();
-    wait(client, PATIENCE, |client| {
+    wait(client, TIMEOUT, |client| {
         is_zero(client, "rdb_bgsave_in_progress")
     })?;
     let status = client.info("persistence", "rdb_last_bgsave_status")?;
@@ -158,10 +156,10 @@ fn copy_log(
     progress.show("the server rewrites its log", 0, 1);
     // Until the first rewrite has ended, the manifest lists no files or outdated ones.
     for field in ["aof_rewrite_scheduled", "aof_rewrite_in_progress"] {
-        wait(client, PATIENCE, |client| is_zero(client, field))?;
+        wait(client, TIMEOUT, |client| is_zero(client, field))?;
     }
     // Commands answered before now should be in the file, unless the disk is too slow.
-    let _ = wait(client, PATIENCE_WITH_LOG, |client| {
+    let _ = wait(client, LOG_TIMEOUT, |client| {
         is_zero(client, "aof_buffer_length")
     });
     let (made, aof) = (now(), Folder::new(folder.join(&inner), &name));

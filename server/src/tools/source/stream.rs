@@ -280,7 +280,7 @@ impl Recorder {
     ) -> Result<(), String> {
         crate::commands::register();
         ShutdownSignals::install().map_err(|error| format!("can't handle signals: {error}"))?;
-        client.set_patience(LOOK_UP).map_err(lost)?;
+        client.set_timeout(LOOK_UP).map_err(lost)?;
         let began = Instant::now();
         let mut acknowledged: Option<Instant> = None;
         while began.elapsed() < time && shutdown_signals::pending().is_none() {
