@@ -1,6 +1,7 @@
 //! Shared code of Darter's integration tests.
 
 pub mod cluster;
+pub mod command_table;
 pub mod differential;
 pub mod fuzz;
 pub mod hand_driven;

@@ -19,7 +19,7 @@ from server_process import BUS_OFFSET, ServerProcess, StartError
 
 
 # Tag of tests that never run: those of active defragmentation need DEBUG MALLCTL, and expect the sizes of Redis's
-# allocations. tests/tests/defrag.rs replaces them.
+# allocations. tests/tests/process/defrag.rs replaces them.
 DENIED = "-defrag"
 
 # Units that run although they are tagged slow. They take only a few seconds.

@@ -4,6 +4,7 @@
 mod bytes;
 mod episode;
 mod lines;
+pub mod recorded;
 mod scripts;
 
 pub use bytes::same_in_pieces;

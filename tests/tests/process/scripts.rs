@@ -1,5 +1,5 @@
 //! Scripts among other clients, on the real binary with 4 shards, however few processors the machine has. Each script is
-//! atomic, whatever keys it declares. `DARTER`, `REAL_SECONDS` and `REAL_SHARDS` are those of `real_order.rs`.
+//! atomic, whatever keys it declares. `DARTER`, `REAL_SECONDS` and `REAL_SHARDS` are those of `order.rs`.
 
 #![allow(
     clippy::print_stdout,

@@ -8,9 +8,7 @@ use std::net::{Shutdown, SocketAddr, TcpStream};
 use std::path::PathBuf;
 use std::time::Duration;
 
-use darter_tests::hand_driven::HandDriven;
 use darter_tests::real::{Client, Server, run_to_end};
-use server::config::settings::Settings;
 
 /// Number of connections of each kind, because the order of events varies.
 const ROUNDS: usize = 10;
@@ -189,21 +187,6 @@ fn only_a_blocked_command_is_dropped() {
         let mut client = Client::connect(server.address()).expect("the server accepts connections");
         let exists = client.ask("EXISTS never").expect("the server answers");
         assert_eq!(exists.number(), Some(0));
-    }
-}
-
-#[test]
-fn a_worker_that_leaves_during_a_pause_takes_no_job() {
-    for (take, waited) in [("BLPOP jobs 0", 0), ("LPOP jobs", 1000)] {
-        let mut server = HandDriven::new(2, Settings::default());
-        let (operator, worker) = (server.connect(), server.connect());
-        server.ask(operator, "RPUSH jobs 1\r\nCLIENT PAUSE 5000 WRITE");
-        assert_eq!(server.ask(worker, take), "");
-        server.pass(waited);
-        server.end_input(worker);
-        server.ask(operator, "CLIENT UNPAUSE");
-        assert!(!server.is_open(worker), "{take}");
-        assert_eq!(server.ask(operator, "LLEN jobs"), ":1\r\n", "{take}");
     }
 }
 

@@ -7,39 +7,16 @@ use std::net::{Ipv4Addr, TcpListener, TcpStream};
 use std::time::Duration;
 
 use darter_tests::fuzz::Lines;
-use darter_tests::hand_driven::HandDriven;
+use darter_tests::fuzz::recorded::{encoded, limits, random_command, stream};
 use darter_tests::real::crowd::{ask, connect, number};
 use darter_tests::real::replicas::{count, follow, info, until, until_linked};
 use darter_tests::real::{Client, Reply, Scene, Server, run_to_end, tool};
-use engine::command::args::OwnedArgs;
-use engine::command::flags::Flags;
-use engine::command::table::table;
-use engine::effect::stream::encode;
-use engine::limits::Limits;
 use engine::random::Random;
 use engine::shard::DbIndex;
-use server::config::settings::Settings;
 use server::log::recorded::admit;
 
 /// A snapshot without keys and without a checksum.
 const EMPTY: &[u8] = b"REDIS0010\xff\0\0\0\0\0\0\0\0";
-/// `proto-max-bulk-len` for random commands, which keeps their values small.
-const MAX_BULK: u64 = 1 << 20;
-
-fn encoded(words: &OwnedArgs) -> Vec<u8> {
-    let mut bytes = Vec::new();
-    encode(&words.as_args(), &mut bytes);
-    bytes
-}
-
-/// Encodes commands that `;` separates.
-fn stream(lines: &str) -> Vec<u8> {
-    let words = |line: &str| line.split_whitespace().map(str::as_bytes).collect();
-    lines
-        .split(';')
-        .flat_map(|line| encoded(&words(line)))
-        .collect()
-}
 
 /// A primary that sends what the test says.
 struct Primary {
@@ -373,58 +350,6 @@ fn waitaof_counts_a_replica_only_when_it_has_synced_its_file() {
     }
     ask(&mut at_replica, "CONFIG SET appendfsync no");
     assert_eq!(copies(100), Some(0), "it never syncs");
-}
-
-fn limits() -> Limits {
-    Limits {
-        max_bulk: MAX_BULK,
-        ..Limits::default()
-    }
-}
-
-fn random_command(lines: &Lines, random: &mut Random) -> OwnedArgs {
-    lines.line(random).iter().map(Vec::as_slice).collect()
-}
-
-#[test]
-fn the_checks_of_writes_agree_with_their_handlers() {
-    let mut settings = Settings::default();
-    settings.memory.proto_max_bulk_len = MAX_BULK;
-    let mut server = HandDriven::new(1, settings);
-    let (client, lines) = (server.connect(), Lines::new());
-    let (mut random, mut refusals) = (Random::new(number("FUZZ_SEED", 1)), 0);
-    for _ in 0..number("FUZZ_ITERATIONS", 40_000) {
-        let words = random_command(&lines, &mut random);
-        let row = table()
-            .resolve(&words.as_args())
-            .map(|id| table().row(id).flags);
-        if !row.is_ok_and(|flags| flags.contains(Flags::WRITE) && !flags.contains(Flags::PROTECTED))
-        {
-            continue;
-        }
-        let is_refused = admit(&words.as_args(), DbIndex(0), &limits()).is_err();
-        // A transaction, so that no command blocks.
-        server.send(
-            client,
-            &[stream("MULTI"), encoded(&words), stream("EXEC")].concat(),
-        );
-        server.settle();
-        let reply = server.take_received(client);
-        let reply = String::from_utf8_lossy(&reply[b"+OK\r\n+QUEUED\r\n*1\r\n".len()..]);
-        let line = encoded(&words).escape_ascii().to_string();
-        // XACK and XDEL look at their ids only if the stream exists.
-        let has_no_effect = reply.starts_with('-') || reply == ":0\r\n";
-        assert!(
-            !is_refused || has_no_effect,
-            "{line} is refused, but gives {reply}"
-        );
-        assert!(
-            is_refused || !reply.starts_with("-ERR syntax"),
-            "{line} is admitted"
-        );
-        refusals += u64::from(is_refused);
-    }
-    assert!(refusals > 100, "{refusals}");
 }
 
 /// Commands that a server admits, in all databases. Then a database that does not exist, any command, and an unknown one.

@@ -1,0 +1,90 @@
+//! Compares COMMAND DOCS with that of Redis 7.2.11, which is stored in `data/command_table/documents.tsv`.
+
+use std::collections::BTreeMap;
+
+use darter_tests::command_table::{Value, ask_ours};
+
+const DOCUMENTS: &str = include_str!("../../data/command_table/documents.tsv");
+/// Arguments that newer versions of Redis have added.
+const ADDED: [&str; 2] = [
+    ", maxage integer token=MAXAGE since=7.4.0 flags=[optional]",
+    ", novalues pure-token token=NOVALUES flags=[optional]",
+];
+
+/// Fields of a map with their values.
+fn fields(map: &Value) -> Vec<(String, &Value)> {
+    let Value::List(words) = map else {
+        panic!("not a map: {map}")
+    };
+    let pairs = words.chunks_exact(2);
+    pairs.map(|pair| (pair[0].to_string(), &pair[1])).collect()
+}
+
+fn elements(list: &Value) -> &[Value] {
+    match list {
+        Value::List(elements) => elements,
+        _ => panic!("not a list: {list}"),
+    }
+}
+
+/// All arguments in the form `name type field=value ..`, with nested ones in parentheses.
+fn arguments(list: &Value) -> String {
+    let argument = |map: &Value| {
+        let fields = fields(map);
+        let name = fields[0].1;
+        let told = fields
+            .iter()
+            .filter(|(field, value)| field != "display_text" || *value != name);
+        let words = told.map(|(field, value)| match field.as_str() {
+            "name" | "type" => value.to_string(),
+            "arguments" => arguments(value),
+            _ => format!("{field}={value}"),
+        });
+        words.collect::<Vec<_>>().join(" ")
+    };
+    let arguments: Vec<String> = elements(list).iter().map(argument).collect();
+    format!("({})", arguments.join(", "))
+}
+
+/// COMMAND DOCS of each command and subcommand, without the descriptions, which are our own.
+fn documents(commands: &Value, found: &mut BTreeMap<String, String>) {
+    for (command, docs) in fields(commands) {
+        let mut facts = Vec::new();
+        for (field, value) in fields(docs) {
+            match field.as_str() {
+                "summary" | "complexity" | "replaced_by" => {}
+                "subcommands" => documents(value, found),
+                "history" => {
+                    let changes = elements(value).iter();
+                    let versions = changes.map(|change| elements(change)[0].to_string());
+                    let versions: Vec<String> = versions.collect();
+                    facts.push(format!("history={}", versions.join(",")));
+                }
+                "arguments" => facts.push(format!("arguments={}", arguments(value))),
+                _ => facts.push(format!("{field}={value}")),
+            }
+        }
+        found.insert(command, facts.join(" "));
+    }
+}
+
+#[test]
+fn documented_arguments_are_those_of_redis() {
+    server::commands::register();
+    let mut ours = BTreeMap::new();
+    documents(&ask_ours(&["COMMAND", "DOCS"]), &mut ours);
+    let mut wrong = String::new();
+    for line in DOCUMENTS.lines().filter(|line| !line.starts_with('#')) {
+        let (command, theirs) = line
+            .split_once('\t')
+            .expect("a line is a command, a tab and its facts");
+        let mut mine = ours.remove(command).unwrap_or_default();
+        for added in ADDED {
+            mine = mine.replace(added, "");
+        }
+        if mine != theirs {
+            wrong += &format!("{command}\n  ours   {mine}\n  theirs {theirs}\n");
+        }
+    }
+    assert!(wrong.is_empty(), "{wrong}");
+}

@@ -1,0 +1,16 @@
+//! Tests of a whole server inside the test's process. The test steps its cores and its clock, so they need no sockets, no
+//! sleeps and no other program.
+
+mod acl;
+mod client_and_config;
+mod command_docs;
+mod fuzz;
+mod half_closed;
+mod handover;
+mod hanging_core;
+mod info;
+mod periodic;
+mod recorded_commands;
+mod served_under_locks;
+mod transcripts;
+mod visits;

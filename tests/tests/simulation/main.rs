@@ -1,0 +1,7 @@
+//! Simulations of protocols, with random schedules and faults. They need only processor time, and a seed repeats a run.
+
+mod cluster;
+mod members;
+mod order;
+mod replication;
+mod sentinel;
