@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use super::server::free_address;
+use super::free_address;
 
 /// Pause between two looks at a cut cable.
 const A_MOMENT: Duration = Duration::from_millis(2);

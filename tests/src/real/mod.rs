@@ -5,6 +5,7 @@ mod client;
 pub mod crowd;
 pub mod filling;
 pub mod harm;
+mod ports;
 mod program;
 pub mod replicas;
 mod scene;
@@ -14,6 +15,7 @@ pub mod writers;
 
 pub use cable::Cable;
 pub use client::{Client, Reply};
+pub use ports::free_address;
 pub use program::{named, run_to_end, run_to_end_by, run_words, tool, tool_by};
 pub use scene::Scene;
-pub use server::{Server, free_address};
+pub use server::Server;

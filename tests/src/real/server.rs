@@ -1,19 +1,15 @@
-//! A running `darter` or `redis-server`. It is stopped when it is dropped.
+//! The launcher of all servers in Rust tests: Darter, redis-server and their Sentinels. A server is killed when it is dropped.
 
 use std::fs;
-use std::net::{Ipv4Addr, SocketAddr, TcpStream};
-use std::ops::Range;
+use std::net::{SocketAddr, TcpStream};
 use std::path::PathBuf;
 use std::process::{Child, Command, Stdio};
-use std::sync::atomic::{AtomicU16, Ordering};
 use std::time::{Duration, Instant};
 
 use rustix::process::{Pid, Signal, kill_process};
 
+use super::free_address;
 use super::program::binary;
-
-/// Range of ports for servers, below those that the system assigns to outgoing connections.
-const PORTS: Range<u16> = 10_000..30_000;
 
 /// Time limit for the start of a server.
 const START: Duration = Duration::from_secs(20);
@@ -260,23 +256,4 @@ impl Drop for Server {
 fn spawn(command: &mut Command) -> Child {
     let spawned = command.spawn();
     spawned.unwrap_or_else(|error| panic!("{command:?}: {error}"))
-}
-
-/// An address that no other test uses. A port chosen by the system would not do: the system could assign it to another test
-/// before this server listens, and both would use the same server. Testing a port by listening on it would not do either: a
-/// process started by another thread meanwhile inherits the socket until it runs its program, and accepts connections.
-///
-/// # Panics
-/// If all ports are in use.
-pub fn free_address() -> SocketAddr {
-    static TAKEN: AtomicU16 = AtomicU16::new(0);
-    let first = std::process::id() as u16 % PORTS.len() as u16;
-    let mut ports = std::iter::repeat_with(|| {
-        let taken = TAKEN.fetch_add(1, Ordering::Relaxed);
-        PORTS.start + first.wrapping_add(taken) % PORTS.len() as u16
-    });
-    let is_free = |port: &u16| TcpStream::connect((Ipv4Addr::LOCALHOST, *port)).is_err();
-    let port = ports.by_ref().take(PORTS.len()).find(is_free);
-    let port = port.expect("the loopback interface has a free port");
-    SocketAddr::from((Ipv4Addr::LOCALHOST, port))
 }

@@ -2,32 +2,20 @@
 //! other's nodes.conf.
 //!
 //! `CLUSTER_PEERS="redis-server /opt/redis-7.2/redis-server"` names the programs, one server each (default: redis-server twice).
-//! `CLUSTER_PORTS=24500` is the first of a hundred ports (default: by process id).
 
 use std::fs;
-use std::net::{Ipv4Addr, SocketAddr, TcpStream};
-use std::path::PathBuf;
-use std::process::{Child, Command, Stdio};
-use std::time::{Duration, Instant};
+use std::process::Command;
+use std::time::Duration;
 
 use cluster::describe;
 use cluster::file::NodesFile;
 use cluster::machine::{Order, Settings};
 use cluster::nodes::{Address, Endpoint};
 use darter_tests::cluster::LiveNode;
-use darter_tests::real::{Client, Reply};
+use darter_tests::real::{Client, Reply, Scene, Server, free_address};
 
 const PATIENCE: Duration = Duration::from_secs(30);
 const NODE_TIMEOUT: i64 = 2000;
-/// Distance of the bus ports from the client ports.
-const BUS: u16 = 50;
-
-fn first_port() -> u16 {
-    let given = std::env::var("CLUSTER_PORTS")
-        .ok()
-        .and_then(|port| port.parse().ok());
-    given.unwrap_or(12_000 + std::process::id() as u16 % 100 * 100)
-}
 
 fn programs() -> Vec<String> {
     let given = std::env::var("CLUSTER_PEERS").unwrap_or_default();
@@ -40,42 +28,44 @@ fn programs() -> Vec<String> {
 
 /// A redis-server with cluster mode.
 struct Peer {
-    process: Child,
-    address: SocketAddr,
-    folder: PathBuf,
+    server: Server,
+    bus_port: u16,
+    scene: Scene,
 }
 
 impl Peer {
-    fn start(program: &str, port: u16, file: Option<&str>) -> Self {
-        let folder = std::env::temp_dir().join(format!("darter-peer-{port}"));
-        let _ = fs::remove_dir_all(&folder);
-        fs::create_dir_all(&folder).expect("the folder can be created");
+    /// Starts `program`, with `file` as its nodes.conf if there is one.
+    fn start(program: &str, file: Option<&str>) -> Self {
+        let bus_port = free_address().port();
+        let scene = Scene::new(&format!("peer-{bus_port}"));
         if let Some(file) = file {
-            fs::write(folder.join("nodes.conf"), file).expect("the file can be written");
+            fs::write(scene.path("nodes.conf"), file).expect("the file can be written");
         }
-        let address = SocketAddr::from((Ipv4Addr::LOCALHOST, port));
-        let process = spawn(program, port, &folder);
-        let mut peer = Peer {
-            process,
-            address,
-            folder,
-        };
-        peer.wait();
-        peer
+        let mut command = Command::new(program);
+        command.args(["--cluster-enabled", "yes", "--dir", &scene.path("")]);
+        command.args(["--cluster-port", &bus_port.to_string()]);
+        command.args(["--cluster-node-timeout", &NODE_TIMEOUT.to_string()]);
+        let server = Server::run(command, &["--cluster-require-full-coverage", "no"]);
+        Peer {
+            server,
+            bus_port,
+            scene,
+        }
     }
 
-    fn wait(&mut self) {
-        let end = Instant::now() + PATIENCE;
-        while TcpStream::connect(self.address).is_err() {
-            let ended = self.process.try_wait().ok().flatten();
-            let log = fs::read_to_string(self.folder.join("log")).unwrap_or_default();
-            assert!(ended.is_none() && Instant::now() < end, "{ended:?}: {log}");
-            std::thread::sleep(Duration::from_millis(20));
-        }
+    /// The order that introduces our node to this server.
+    fn meet(&self) -> Order {
+        Order::Meet(Endpoint {
+            address: Address::parse(b"127.0.0.1"),
+            port: self.server.address().port(),
+            tls_port: 0,
+            bus_port: self.bus_port,
+        })
     }
 
     fn ask(&self, command: &str) -> String {
-        let reply = Client::connect(self.address).and_then(|mut client| client.ask(command));
+        let reply =
+            Client::connect(self.server.address()).and_then(|mut client| client.ask(command));
         match reply.expect("the server replies") {
             Reply::Bulk(Some(text)) => String::from_utf8_lossy(&text).into_owned(),
             reply => reply.to_string(),
@@ -88,46 +78,23 @@ impl Peer {
     }
 
     fn stored(&self) -> NodesFile {
-        let text = fs::read(self.folder.join("nodes.conf")).expect("the file exists");
+        let text = fs::read(self.scene.path("nodes.conf")).expect("the file exists");
         NodesFile::parse(&text, false).expect("the file is good")
     }
 }
 
-impl Drop for Peer {
-    fn drop(&mut self) {
-        let _ = self.process.kill();
-        let _ = self.process.wait();
-        let _ = fs::remove_dir_all(&self.folder);
-    }
+fn start_peers() -> Vec<Peer> {
+    programs()
+        .iter()
+        .map(|program| Peer::start(program, None))
+        .collect()
 }
 
-fn spawn(program: &str, port: u16, folder: &PathBuf) -> Child {
-    let log = fs::File::create(folder.join("log")).expect("the log can be written");
-    let mut command = Command::new(program);
-    command.args([
-        "--bind",
-        "127.0.0.1",
-        "--port",
-        &port.to_string(),
-        "--save",
-        "",
-    ]);
-    command.args([
-        "--cluster-enabled",
-        "yes",
-        "--cluster-port",
-        &(port + BUS).to_string(),
-    ]);
-    command.args(["--cluster-node-timeout", &NODE_TIMEOUT.to_string()]);
-    command.args(["--cluster-require-full-coverage", "no"]);
-    command
-        .current_dir(folder)
-        .stdin(Stdio::null())
-        .stdout(log)
-        .stderr(Stdio::null());
-    command
-        .spawn()
-        .unwrap_or_else(|error| panic!("{program}: {error}"))
+fn start_node() -> LiveNode {
+    let mut settings = Settings::of_port(free_address().port());
+    settings.node_timeout = NODE_TIMEOUT;
+    settings.require_full_coverage = false;
+    LiveNode::start(settings, free_address().port())
 }
 
 /// Removes what differs from node to node: the flag "myself", times, and the state of links. Sorts the lines.
@@ -170,31 +137,16 @@ fn wait_for_agreement(
 #[test]
 #[ignore = "starts redis-servers"]
 fn a_node_and_redis_servers_agree() {
-    let (first, programs) = (first_port(), programs());
-    let mut peers: Vec<Peer> = Vec::new();
-    for (number, program) in programs.iter().enumerate() {
-        peers.push(Peer::start(program, first + number as u16, None));
-    }
+    let (mut node, peers) = (start_node(), start_peers());
     let count = peers.len();
-    let port = first + count as u16;
-    let mut settings = Settings::of_port(port);
-    settings.node_timeout = NODE_TIMEOUT;
-    settings.require_full_coverage = false;
-    let mut node = LiveNode::start(settings, port + BUS);
 
     // Our node introduces itself to one server, and is introduced to the others by gossip.
     for peer in &peers[1..] {
-        let (to, bus_port) = (peer.address.port(), peer.address.port() + BUS);
+        let (to, bus_port) = (peer.server.address().port(), peer.bus_port);
         let reply = peers[0].ask(&format!("CLUSTER MEET 127.0.0.1 {to} {bus_port}"));
         assert_eq!(reply, "+OK");
     }
-    let endpoint = Endpoint {
-        address: Address::parse(b"127.0.0.1"),
-        port: first,
-        tls_port: 0,
-        bus_port: first + BUS,
-    };
-    assert_eq!(node.order(Order::Meet(endpoint)), Ok("OK".to_owned()));
+    assert_eq!(node.order(peers[0].meet()), Ok("OK".to_owned()));
     wait_for_agreement(&mut node, &peers, |lines| lines.len() == count + 1);
 
     // Slots of a server, and then of our node.
@@ -219,8 +171,8 @@ fn a_node_and_redis_servers_agree() {
     }
     assert_eq!(node.order(Order::SaveConfig), Ok("OK".to_owned()));
     let file = node.file.clone();
-    for (number, program) in programs.iter().enumerate() {
-        let twin = Peer::start(program, first + 20 + number as u16, Some(&file));
+    for program in &programs() {
+        let twin = Peer::start(program, Some(&file));
         let text = twin.ask("CLUSTER NODES");
         assert!(
             text.contains("myself,master") && text.contains(" 10000-16383"),
@@ -234,25 +186,10 @@ fn a_node_and_redis_servers_agree() {
 #[test]
 #[ignore = "starts redis-servers"]
 fn a_killed_server_fails_and_returns() {
-    let first = first_port() + 10;
-    let programs = programs();
-    let mut peers: Vec<Peer> = Vec::new();
-    for (number, program) in programs.iter().enumerate() {
-        peers.push(Peer::start(program, first + number as u16, None));
-    }
-    let (count, port) = (peers.len(), first + programs.len() as u16);
-    let mut settings = Settings::of_port(port);
-    settings.node_timeout = NODE_TIMEOUT;
-    settings.require_full_coverage = false;
-    let mut node = LiveNode::start(settings, port + BUS);
+    let (mut node, mut peers) = (start_node(), start_peers());
+    let count = peers.len();
     for (number, peer) in peers.iter().enumerate() {
-        let endpoint = Endpoint {
-            address: Address::parse(b"127.0.0.1"),
-            port: peer.address.port(),
-            tls_port: 0,
-            bus_port: peer.address.port() + BUS,
-        };
-        assert_eq!(node.order(Order::Meet(endpoint)), Ok("OK".to_owned()));
+        assert_eq!(node.order(peer.meet()), Ok("OK".to_owned()));
         let start = 4000 * number;
         let reply = peer.ask(&format!("CLUSTER ADDSLOTSRANGE {start} {}", start + 3999));
         assert_eq!(reply, "+OK");
@@ -267,8 +204,7 @@ fn a_killed_server_fails_and_returns() {
     });
 
     let mut last = peers.pop().expect("there are two servers");
-    last.process.kill().expect("the server runs");
-    last.process.wait().expect("the server ends");
+    last.server.kill();
     // The majority consists of our node and the servers that are left.
     wait_for_agreement(&mut node, &peers, |lines| {
         lines
@@ -277,9 +213,7 @@ fn a_killed_server_fails_and_returns() {
             .count()
             == 1
     });
-    let program = programs.last().expect("there are two servers");
-    last.process = spawn(program, last.address.port(), &last.folder);
-    last.wait();
+    last.server.restart();
     peers.push(last);
     wait_for_agreement(&mut node, &peers, |lines| {
         lines.iter().all(|line| !line.contains("fail"))

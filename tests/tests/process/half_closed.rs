@@ -230,8 +230,10 @@ fn a_unix_socket_leaves_no_file() {
     let path: PathBuf = std::env::temp_dir().join(format!("darter-{}.socket", std::process::id()));
     let name = path.to_str().expect("the path is UTF-8");
     let mut server = Server::with_options(1, &["--unixsocket", name]);
-    assert!(path.exists());
     let mut client = Client::connect(server.address()).expect("the server accepts connections");
+    // The port may accept connections before the file exists. A reply comes only after all listeners are open.
+    client.ask("PING").expect("the server answers");
+    assert!(path.exists());
     // The server closes the connection without a reply.
     let _ = client.ask("SHUTDOWN NOSAVE");
     while server.is_alive() {

@@ -127,6 +127,8 @@ fn clients_of_the_unix_socket_use_several_cores() {
     let path = std::env::temp_dir().join(format!("darter-handover-{}.sock", std::process::id()));
     let path = path.to_str().unwrap();
     let server = Server::with_options(4, &["--unixsocket", path, "--local-client-shards", "3"]);
+    // The port may accept connections before the file exists. A reply comes only after all listeners are open.
+    ask(&mut connect(server.address()), "PING");
     for _ in 0..3 {
         let mut socket = UnixStream::connect(path).unwrap();
         for _ in 0..2 * ACTIVE {
