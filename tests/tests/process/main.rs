@@ -25,6 +25,7 @@ mod migrate;
 mod order;
 mod recorded_commands;
 mod recovery;
+mod releases;
 mod replica;
 mod replica_pairs;
 mod replication;
