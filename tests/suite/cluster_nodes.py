@@ -4,21 +4,17 @@ import contextlib
 import os
 import pathlib
 import shutil
-import signal
-import socket
 import subprocess
 import time
 from collections.abc import Callable, Iterable
 from typing import Any, TypeVar
 
 from resp_link import SLOTS, Link, ReplyError
-from server_process import BUS_OFFSET, own_options
+from server_process import BUS_OFFSET, PATIENCE, ServerProcess, is_free, own_options
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 TARGET = pathlib.Path(os.environ.get("CARGO_TARGET_DIR", ROOT / "target")).resolve()
 DARTER = os.path.abspath(os.environ.get("DARTER", TARGET / "release/darter"))
-# Time limit for each condition, in seconds.
-PATIENCE = 90
 FIRST_PORT = 12000
 
 T = TypeVar("T")
@@ -39,51 +35,14 @@ def until(what: str, probe: Callable[[], T]) -> T:
     raise AssertionError(f"timeout while waiting for {what}") from error
 
 
-def is_free(port: int) -> bool:
-    """True if a server could listen on this port."""
-    with socket.socket() as probe, contextlib.suppress(OSError):
-        probe.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
-        probe.bind(("127.0.0.1", port))
-        return True
-    return False
+class Node(ServerProcess):
+    """A server that tests send commands to. It may restart with another program."""
 
-
-class Node:
-    """A server with its folder. It keeps its port and its files through restarts, also with another program."""
-
-    def __init__(self, program: str, folder: pathlib.Path, port: int, options: Iterable[str]):
-        self.program, self.folder, self.port, self.options = program, folder, port, list(options)
-        self.address, self.log = f"127.0.0.1:{port}", folder / "log"
-        folder.mkdir(parents=True)
-        self.spawn()
-
-    def __str__(self) -> str:
-        return f"{self.program} on port {self.port}"
-
-    def spawn(self) -> None:
-        """Starts the process without waiting for it."""
-        command = [self.program, "--bind", "127.0.0.1", "--port", str(self.port), "--save", "", "--enable-debug-command", "yes"]
-        command += ["--repl-diskless-sync-delay", "0", *self.options]
-        if pathlib.Path(self.program).name.startswith("darter"):
-            # Nodes of one cluster may have different numbers of shards.
-            command += own_options(self.program, 1 + self.port % 3)
-        with open(self.log, "ab") as log:
-            self.process = subprocess.Popen(command, cwd=self.folder, stdin=subprocess.DEVNULL, stdout=log, stderr=log)
-
-    def await_ready(self) -> None:
-        """Waits until the server answers PING."""
-        until(f"the start of {self}", lambda: self.process.poll() is not None or self.ask("PING"))
-        assert self.process.poll() is None, f"{self} has ended:\n{self.log.read_text(errors='replace')[-1000:]}"
-
-    def start(self) -> None:
-        """Starts the server again."""
-        self.spawn()
-        self.await_ready()
-
-    def stop(self, how: signal.Signals = signal.SIGKILL) -> None:
-        """Sends the signal, and waits for the end of the process."""
-        self.process.send_signal(how)
-        self.process.wait(PATIENCE)
+    def arguments(self) -> list[str]:
+        # Nodes of one cluster may have different numbers of shards.
+        shards = 1 + self.port % 3 if pathlib.Path(self.program).name.startswith("darter") else 0
+        fixed = ["--save", "", "--enable-debug-command", "yes", "--repl-diskless-sync-delay", "0"]
+        return [*fixed, *self.options, *own_options(self.program, shards)]
 
     def ask(self, *words: object) -> Any:
         """Reply to one command on a new connection."""

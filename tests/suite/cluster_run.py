@@ -16,6 +16,15 @@ from server_process import BUS_OFFSET
 # moved to a domain that never resolves.
 PUBLIC_NAMES = ("27-endpoints.tcl", "28-cluster-shards.tcl")
 
+# The harness sends CLUSTER NODES to a new replica at once, and ends if it gets LOADING. So it must wait for the end of the copy.
+NEW_REPLICA = "R $slave_id cluster replicate [dict get $master_myself id]"
+AWAITED_REPLICA = """%s
+        wait_for_condition 1000 50 {
+            [RI $slave_id master_link_status] eq {up} && [RI $slave_id loading] == 0
+        } else {
+            fail "Node $slave_id does not synchronize with its primary"
+        }""" % NEW_REPLICA
+
 
 class ClusterRun(InstancesRun):
     """A run of units in one mode."""
@@ -29,6 +38,11 @@ class ClusterRun(InstancesRun):
     def adapt(self, units: pathlib.Path) -> None:
         for name in PUBLIC_NAMES:
             replace(units / name, [(".com", ".invalid")])
+        procedures = self.folder / "cluster.tcl"
+        text = tree.replaced(procedures, [(NEW_REPLICA, AWAITED_REPLICA)])
+        # It is a link into the cache.
+        procedures.unlink()
+        procedures.write_text(text, encoding="utf-8")
         (self.root / "src/redis-cli").symlink_to(shutil.which("redis-cli"))
         reference = shutil.which("redis-server") if self.mode == "nodes-mix" else None
         server = self.root / "src/redis-server"

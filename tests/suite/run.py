@@ -8,7 +8,7 @@ a wrapper in place of redis-server. `mix`: as `own`, but every second server is 
 Redis's Sentinel and cluster suites; see sentinel_run.py and cluster_run.py. They run only if --units or --mode selects them.
 
 The status is 1 if a test fails, or if skips.tsv names a test that does not exist. The last line is
-`N passed, N failed`.
+`N passed, N failed, N skipped`. Everything runs in a network namespace of its own.
 """
 
 import argparse
@@ -16,6 +16,7 @@ import os
 import pathlib
 import queue
 import shutil
+import signal
 import sys
 from collections import Counter
 from concurrent.futures import ThreadPoolExecutor, as_completed
@@ -25,11 +26,13 @@ import lists
 from cluster_run import ClusterRun
 from harness_log import OUTSIDE, Failure
 from sentinel_run import SentinelRun
-from server_process import ServerProcess, StartError
+from server_process import StartError, SuiteServer, enter_own_network
 from unit_run import Outcome, Setup, UnitRun
 
 HERE = pathlib.Path(__file__).resolve().parent
 REPOSITORY = HERE.parent.parent
+# Each job uses 1000 ports. All are below the range from which the kernel takes ports for outgoing connections.
+FIRST_PORT = 20111
 
 
 def target():
@@ -45,8 +48,8 @@ def options():
     parser.add_argument("--suite", type=pathlib.Path, help="sources of Redis (default: those cached by tests/suite/fetch)")
     parser.add_argument("--units", help="units or folders to run, separated by commas; units that are not in units.tsv need --mode")
     parser.add_argument("--mode", choices=lists.MODES, help="mode to run (default: ext, own and mix)")
+    parser.add_argument("--quick", action="store_true", help="omit the slow units, and most repeats in the mode mix")
     parser.add_argument("--jobs", type=int, default=2, help="number of units that run at the same time (default: 2)")
-    parser.add_argument("--port", type=int, help="first port; each job uses 1000 (default: by process ID)")
     parser.add_argument("--timeout", type=int, default=120, help="seconds without progress that count as a hang (default: 120)")
     parser.add_argument("--wall", type=int, default=480, help="seconds for all attempts of a unit (default: 480)")
     parser.add_argument("--attempts", type=int, default=3, help="runs of a unit if tests hang; each omits those (default: 3)")
@@ -59,8 +62,11 @@ def options():
 
 # Units that run only if --units names them: they take four minutes each, and need an idle machine.
 BY_HAND = ("integration/replication", "integration/replication-psync")
-# Slow units that by default run only in the mode `own`. `--mode mix` repeats them with redis-server.
-SLOW_REPEATS = [("mix", f"integration/{name}") for name in ("psync2", "psync2-reg", "block-repl", "replication-4", "replication-buffer")]
+# Units that --quick omits. Most repeat random commands, or write for a fixed time.
+SLOW = ["unit/type/list-3", "unit/geo", "unit/hyperloglog", "unit/dump", "unit/aofrw"]
+SLOW += [f"integration/{name}" for name in ("block-repl", "psync2", "psync2-reg", "psync2-pingoff", "replication-4")]
+# The only units that --quick repeats with redis-server.
+QUICK_MIX = ("integration/failover", "integration/replication-2", "unit/cluster/misc")
 
 
 def selected(chosen, listed):
@@ -68,7 +74,8 @@ def selected(chosen, listed):
     pairs = [(mode, unit) for mode, unit in listed if mode == chosen.mode or not (chosen.mode or mode == "one-node")]
     if not chosen.units:
         by_default = [chosen.mode] if chosen.mode else lists.DEFAULT_MODES
-        pairs = [pair for pair in pairs if chosen.mode or pair not in SLOW_REPEATS]
+        if chosen.quick:
+            pairs = [(mode, unit) for mode, unit in pairs if unit not in SLOW and (mode != "mix" or unit in QUICK_MIX)]
         return [(mode, unit) for mode, unit in pairs if mode in by_default and unit not in BY_HAND]
     wanted = chosen.units.replace(",", " ").split()
     result = []
@@ -111,11 +118,7 @@ def setup(chosen):
         raise SystemExit(f"no Redis test suite in {suite}")
     work = (target() / "suite" / f"run.{os.getpid()}").absolute()
     forget_old_runs(work.parent)
-    # Simultaneous runs on one machine look for free ports in different ranges. All are below the range from which the
-    # kernel takes ports for outgoing connections.
-    first_port = 20111 + os.getpid() % 5 * 2000 if chosen.jobs <= 2 else 20111
-    first_port = chosen.port or first_port
-    return Setup(suite, server, shards, work, chosen.timeout, chosen.wall, chosen.attempts, first_port)
+    return Setup(suite, server, shards, work, chosen.timeout, chosen.wall, chosen.attempts, FIRST_PORT)
 
 
 def forget_old_runs(folder):
@@ -131,11 +134,12 @@ def trial_start(shared, mode):
     The harness recognises a started server by its log. Without the expected lines it would wait two minutes for each.
     """
     try:
-        server = ServerProcess(shared.server, shared.shards, shared.work / "trial", shared.first_port)
+        server = SuiteServer(shared.server, shared.shards, shared.work / "trial", shared.first_port)
         server.await_ready()
     except StartError as error:
         return str(error)
-    server.stop()
+    # A regular end, so that the log is complete.
+    server.stop(signal.SIGTERM)
     log = server.log.read_text(errors="replace")
     expected = [f" PID: {server.process.pid}", "Ready to accept"] if mode not in ("ext", "one-node") else []
     missing = [text for text in expected if text not in log]
@@ -189,7 +193,7 @@ def show_unit(outcome):
 def show_failures(outcome, lines):
     """Prints the failures. Long messages are shortened; the unit's log has the whole text."""
     for failure in outcome.failures:
-        print(f"\n{outcome.mode} {outcome.unit}: {failure.test} [{failure.kind}]")
+        print(f"\nFAIL: {outcome.mode} {outcome.unit}: {failure.test} [{failure.kind}]")
         message = [line for line in failure.message.splitlines() if line.strip()]
         # The important part of a harness message is at its start, that of a server log at its end.
         left_out = max(0, len(message) - lines)
@@ -197,7 +201,7 @@ def show_failures(outcome, lines):
         shown = message if not left_out else [*message[:start], f".. {left_out} more lines", *message[start + left_out :]]
         print("\n".join("    " + line[:300] for line in shown))
     for test in outcome.stale:
-        print(f"\n{outcome.mode} {outcome.unit}: {test} [stale]\n    skips.tsv names it, the unit has no such test")
+        print(f"\nFAIL: {outcome.mode} {outcome.unit}: {test} [stale]\n    skips.tsv names it, the unit has no such test")
 
 
 def write_results(outcomes, path):
@@ -228,6 +232,7 @@ def main():
     if chosen.list_skips:
         list_skips(skips)
         return 0
+    enter_own_network()
     shared = setup(chosen)
     pairs = selected(chosen, listed)
     print(f"server {shared.server}, shards {shared.shards or 'not given'}, suite {shared.suite}")
@@ -252,7 +257,7 @@ def main():
     passed = sum(len(outcome.passed) for outcome in outcomes)
     failed = sum(len(outcome.failures) + len(outcome.stale) for outcome in outcomes)
     print(f"\nresults: {results}, harness output: {shared.work / 'logs'}")
-    print(f"{passed} passed, {failed} failed")
+    print(f"{passed} passed, {failed} failed, {sum(len(outcome.skipped) for outcome in outcomes)} skipped")
     return 1 if failed or not passed else 0
 
 

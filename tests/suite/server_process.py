@@ -1,12 +1,17 @@
-"""A server process for tests, with a free port and a directory of its own."""
+"""The launcher of all servers that test scripts start."""
 
+import contextlib
 import os
 import pathlib
 import shutil
 import signal
 import socket
 import subprocess
+import sys
 import time
+
+# Time limit for each condition, in seconds.
+PATIENCE = 90
 
 SETTINGS = [
     "--save", "",
@@ -44,60 +49,83 @@ def reply(port, command):
         return b""
 
 
-def answers(port):
-    """True if a server on this port of the loopback interface answers PING."""
-    return reply(port, b"PING")[:1] in (b"+", b"-")
+def is_free(port):
+    """True if a server could listen on this port of the loopback interface."""
+    with socket.socket() as probe, contextlib.suppress(OSError):
+        probe.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+        probe.bind(("127.0.0.1", port))
+        return True
+    return False
 
 
 def free_port(first):
     """First free port of the loopback interface from `first` on."""
-    for port in range(first, first + 300):
-        with socket.socket() as probe:
-            probe.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
-            try:
-                probe.bind(("127.0.0.1", port))
-                return port
-            except OSError:
-                continue
+    for port in filter(is_free, range(first, first + 300)):
+        return port
     raise StartError(f"no free port from {first} on")
 
 
-class ServerProcess:
-    """A running server with its directory and its log. With `is_node` it is the only node of a cluster."""
+def enter_own_network():
+    """Starts this program again in a network namespace of its own, unless it runs in one."""
+    if not os.environ.get("DARTER_OWN_NETWORK"):
+        program = pathlib.Path(__file__).with_name("own_network")
+        sys.stdout.flush()
+        os.execv(program, [program, sys.executable, *sys.argv])
 
-    def __init__(self, server, shards, folder, first_port, is_node=False):
-        self.folder = pathlib.Path(folder)
-        shutil.rmtree(self.folder, ignore_errors=True)
-        self.folder.mkdir(parents=True)
-        self.log = self.folder / "log"
-        self.port, self.is_node = free_port(first_port), is_node
-        command = [str(server), "--port", str(self.port), "--bind", "127.0.0.1", "--dir", str(self.folder), *SETTINGS]
-        command += own_options(server, shards)
-        if is_node:
-            command += ["--cluster-enabled", "yes", "--cluster-port", str(free_port(self.port + 1))]
-        with open(self.log, "wb") as out:
-            self.process = subprocess.Popen(
-                command, cwd=self.folder, stdin=subprocess.DEVNULL, stdout=out, stderr=subprocess.STDOUT
-            )
 
-    def await_ready(self, seconds=20):
+class ServerProcess(contextlib.AbstractContextManager):
+    """A server or Sentinel on 127.0.0.1. It keeps its port, its folder and its log through restarts.
+
+    `options` may begin with a configuration file. `typed` is configuration for its standard input, and `popen` has further
+    arguments for subprocess.Popen. The end of a `with` block stops the server.
+    """
+
+    def __init__(self, program, folder, port, options=(), typed="", **popen):
+        self.program, self.folder, self.port, self.options = program, folder, port, list(options)
+        self.typed, self.popen = typed, popen
+        self.address, self.log = f"127.0.0.1:{port}", folder / "log"
+        folder.mkdir(parents=True, exist_ok=True)
+        self.spawn()
+
+    def __str__(self):
+        return f"{self.program} on port {self.port}"
+
+    def __exit__(self, *_):
+        self.stop()
+
+    def arguments(self):
+        """Arguments for the next start, without the address."""
+        return self.options
+
+    def spawn(self):
+        """Starts the process without waiting for it."""
+        command = [self.program, *self.arguments(), "--bind", "127.0.0.1", "--port", str(self.port), *(["-"] if self.typed else [])]
+        with open(self.log, "ab") as log:
+            self.process = subprocess.Popen(command, cwd=self.folder, stdin=subprocess.PIPE, stdout=log, stderr=log, **self.popen)
+        with self.process.stdin as pipe:
+            pipe.write(self.typed.encode())
+
+    def start(self):
+        """Starts the server again."""
+        self.spawn()
+        self.await_ready()
+
+    def is_ready(self):
+        """True if the server answers, and has loaded its data."""
+        answer = reply(self.port, b"PING")
+        return bool(answer) and not answer.startswith(b"-LOADING")
+
+    def await_ready(self):
         """Waits until the server serves. On a timeout it stops the server, and raises StartError with the end of its log."""
-        end = time.monotonic() + seconds
+        end = time.monotonic() + PATIENCE
         while time.monotonic() < end and self.process.poll() is None:
-            if answers(self.port) and (not self.is_node or self.serves_all_slots()):
+            if self.is_ready():
                 return
             time.sleep(0.05)
         status = self.process.poll()
         self.stop()
         what = "did not become ready" if status is None else f"ended with status {status}"
-        raise StartError(f"the server {what}\n{self.last_words()}")
-
-    def serves_all_slots(self):
-        """Gives all slots to the node, unless it has them. True once it serves them."""
-        state = reply(self.port, b"CLUSTER INFO")
-        if b"cluster_slots_assigned:0" in state:
-            reply(self.port, b"CLUSTER ADDSLOTSRANGE 0 16383")
-        return b"cluster_state:ok" in state
+        raise StartError(f"{self} {what}\n{self.last_words()}")
 
     def last_words(self, lines=15):
         """Last lines of the log."""
@@ -111,12 +139,29 @@ class ServerProcess:
         how = f"signal {signal.Signals(-status).name}" if status < 0 else f"status {status}"
         return f"the server ended by itself with {how}\n{self.last_words()}"
 
-    def stop(self):
-        """Stops the server, and kills it if it has not ended within ten seconds."""
-        if self.process.poll() is None:
-            self.process.terminate()
-            try:
-                self.process.wait(10)
-            except subprocess.TimeoutExpired:
-                self.process.kill()
-        self.process.wait()
+    def stop(self, how=signal.SIGKILL):
+        """Sends the signal, and waits for the end of the process."""
+        self.process.send_signal(how)
+        self.process.wait(PATIENCE)
+
+
+class SuiteServer(ServerProcess):
+    """A server in an empty folder, as the test suites of others expect it. With `is_node` it is the only node of a cluster."""
+
+    def __init__(self, program, shards, folder, first_port, is_node=False):
+        shutil.rmtree(folder, ignore_errors=True)
+        port, self.is_node = free_port(first_port), is_node
+        options = [*SETTINGS, *own_options(program, shards)]
+        if is_node:
+            options += ["--cluster-enabled", "yes", "--cluster-port", str(free_port(port + 1))]
+        super().__init__(program, folder, port, options)
+
+    def is_ready(self):
+        return super().is_ready() and (not self.is_node or self.serves_all_slots())
+
+    def serves_all_slots(self):
+        """Gives all slots to the node, unless it has them. True once it serves them."""
+        state = reply(self.port, b"CLUSTER INFO")
+        if b"cluster_slots_assigned:0" in state:
+            reply(self.port, b"CLUSTER ADDSLOTSRANGE 0 16383")
+        return b"cluster_state:ok" in state

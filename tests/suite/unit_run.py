@@ -15,7 +15,7 @@ from dataclasses import dataclass, field
 import harness_log
 import tree
 from harness_log import OUTSIDE, Failure
-from server_process import BUS_OFFSET, ServerProcess, StartError
+from server_process import BUS_OFFSET, StartError, SuiteServer
 
 
 # Tag of tests that never run: those of active defragmentation need DEBUG MALLCTL, and expect the sizes of Redis's
@@ -93,7 +93,7 @@ class UnitRun:
         server = None
         try:
             if self.mode in ("ext", "one-node"):
-                server = ServerProcess(setup.server, setup.shards, self.folder / "server", self.port, self.mode == "one-node")
+                server = SuiteServer(setup.server, setup.shards, self.folder / "server", self.port, self.mode == "one-node")
                 server.await_ready()
             text, in_time = self.harness(root, aside, seconds, server)
             death = server.death() if server else None

@@ -2,11 +2,11 @@
 // Lua script with several keys for each operation.
 
 import assert from "node:assert/strict";
-import { after, afterEach, test } from "node:test";
+import { after, afterEach, describe, test } from "node:test";
 import { FlowProducer, Queue, QueueEvents, UnrecoverableError, Worker } from "bullmq";
-import { numbers, onEachServer, until } from "./server.js";
+import { numbers, server, until } from "./common.js";
 
-onEachServer("bullmq", 20951, (server) => {
+describe("bullmq", () => {
   const opened = [];
   let number = 0;
 

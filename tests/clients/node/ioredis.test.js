@@ -3,11 +3,11 @@
 
 import assert from "node:assert/strict";
 import { once } from "node:events";
-import { after, before, beforeEach, test } from "node:test";
+import { after, before, beforeEach, describe, test } from "node:test";
 import Redis from "ioredis";
-import { numbers, onEachServer, until } from "./server.js";
+import { numbers, server, until } from "./common.js";
 
-onEachServer("ioredis", 20931, (server) => {
+describe("ioredis", () => {
   const opened = [];
   let redis;
 

@@ -1,9 +1,9 @@
 // Program with node-redis and RESP3: typed replies, push messages between replies, and a client-side cache with invalidations.
 
 import assert from "node:assert/strict";
-import { after, before, beforeEach, test } from "node:test";
+import { after, before, beforeEach, describe, test } from "node:test";
 import { createClient, createClientPool, defineScript } from "redis";
-import { numbers, onEachServer, until } from "./server.js";
+import { numbers, server, until } from "./common.js";
 
 const SUM = defineScript({
   NUMBER_OF_KEYS: 2,
@@ -15,7 +15,7 @@ const SUM = defineScript({
   transformReply: (reply) => reply,
 });
 
-onEachServer("node-redis", 20941, (server) => {
+describe("node-redis", () => {
   const opened = [];
   let redis;
 
