@@ -2,11 +2,12 @@
 //! the current permissions of its user: commands and ACL DRYRUN agree, no client has a deleted user, and no client keeps a
 //! subscription that is no longer allowed.
 //!
-//! `ACL_SEEDS=1000` runs more seeds.
+//! `ACL_SEEDS=1000` runs more seeds, and `FUZZ_SEED` sets the first.
 
 use std::collections::BTreeMap;
 
 use darter_tests::hand_driven::{ClientId, HandDriven};
+use darter_tests::real::crowd::number;
 use engine::random::Random;
 use server::config::settings::Settings;
 
@@ -177,10 +178,9 @@ impl Game {
 
 #[test]
 fn clients_have_the_current_permissions_of_their_users() {
-    let seeds = std::env::var("ACL_SEEDS").ok();
-    let seeds = seeds.map_or(20, |seeds| seeds.parse().expect("ACL_SEEDS is a number"));
+    let (first, seeds) = (number("FUZZ_SEED", 1), number("ACL_SEEDS", 20));
     let (mut closed, mut denied) = (0, 0);
-    for seed in 1..=seeds {
+    for seed in first..first + seeds {
         let mut game = Game::new(seed);
         for _ in 0..STEPS {
             game.step();

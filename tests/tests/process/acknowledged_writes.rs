@@ -1,6 +1,6 @@
 //! `replicas-before-reply`: replies wait for replicas, and no change of roles loses an acknowledged write.
 //!
-//! `SENTINEL_FAULTS` is the number of random faults under Sentinels, and `SIM_SEED` chooses them.
+//! `SENTINEL_FAULTS` is the number of random faults under Sentinels, and `FUZZ_SEED` chooses them.
 
 #![allow(
     clippy::print_stdout,
@@ -324,7 +324,7 @@ fn random_faults_under_sentinels_lose_no_acknowledged_write() {
         order(sentinel, "SENTINEL DEBUG publish-period 250");
     }
     let writers = [(); 2].map(|()| Writer::without_wait(group.sentinels()));
-    let mut dice = Random::new(number("SIM_SEED", 1));
+    let mut dice = Random::new(number("FUZZ_SEED", 1));
     let (rounds, mut switches) = (number("SENTINEL_FAULTS", 8), 0);
     for round in 0..rounds {
         let primary = group.primary();

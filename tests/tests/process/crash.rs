@@ -5,7 +5,7 @@
 //! any `appendfsync`, no write may be missing that was acknowledged, or that another client has read. Base files are written at
 //! random times meanwhile.
 //!
-//! `CRASH_ROUNDS` sets the number of kills for each policy, `DARTER` names the binary (default: the one beside this test).
+//! `CRASH_ROUNDS` sets the number of kills for each policy, and `FUZZ_SEED` their times.
 
 #![allow(
     clippy::print_stdout,
@@ -15,7 +15,7 @@
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
-use darter_tests::real::crowd::connect;
+use darter_tests::real::crowd::{connect, number};
 use darter_tests::real::replicas::{assert_same, count, follow, until, until_linked};
 use darter_tests::real::{Client, Reply, Scene, Server, tool};
 use engine::random::Random;
@@ -235,7 +235,7 @@ fn check(server: &Server) -> Vec<i64> {
 /// Kills a server this many times.
 fn kill_many_times(setup: Setup, rounds: u64) {
     let scene = Scene::new(&format!("crash-{rounds}-{setup:?}").replace(['(', '"', ')'], ""));
-    let mut dice = Random::new(u64::from(std::process::id()));
+    let mut dice = Random::new(number("FUZZ_SEED", 1));
     let mut written = vec![Written::default(); WRITERS];
     for round in 0..rounds {
         let server = start([2, 4][round as usize % 2], setup, scene.folder());

@@ -2,8 +2,6 @@
 //!
 //! `SIM_SEED=7` runs one seed and prints the shortest failing run, if there is one. `SIM_SEEDS=100000` runs this number of
 //! seeds (from `SIM_FIRST`, default 0) and prints statistics. It also limits the search for injected faults.
-//!
-//! The traffic of 200 nodes is only measured with `--profile quick` or `SIM_SEEDS`.
 
 #![allow(
     clippy::print_stdout,
@@ -78,11 +76,7 @@ fn every_injected_fault_is_detected() {
 
 #[test]
 fn a_cluster_sends_no_more_than_redis() {
-    let sizes: &[usize] = match cfg!(debug_assertions) && number("SIM_SEEDS").is_none() {
-        true => &[20],
-        false => &[200, 20],
-    };
-    for &nodes in sizes {
+    for nodes in [20, 200] {
         let (node_timeout, seconds) = (15_000, 40);
         let (ours, theirs) = (
             of_darter(nodes, node_timeout, seconds),

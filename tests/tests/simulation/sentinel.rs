@@ -9,15 +9,12 @@
 )]
 
 use std::ops::Range;
-use std::time::{Duration, Instant};
 
 use darter_tests::seeds::{self, number};
 use darter_tests::sentinel::{Failure, Fault, Figures, GUARDED_SEEDS, log, run, shortest};
 
-/// Time for seeds if no variable sets their number.
-const USUAL: Duration = Duration::from_secs(30);
-/// Number of seeds that run between two looks at the clock.
-const BATCH: u64 = 50;
+/// Default number of seeds.
+const SEEDS: u64 = 200;
 /// Number of seeds within which an injected fault must be detected.
 const ENOUGH: u64 = 20_000;
 
@@ -25,31 +22,11 @@ fn search(seeds: Range<u64>, fault: Fault) -> (Option<(u64, Failure)>, Figures) 
     seeds::search(seeds, |seed| run(seed, fault), Figures::add)
 }
 
-/// Runs as many seeds as fit into the usual time.
-fn search_for_a_while() -> (Option<(u64, Failure)>, Figures, u64) {
-    let started = Instant::now();
-    let (mut total, mut first) = (Figures::default(), 0);
-    loop {
-        let (failed, figures) = search(first..first + BATCH, Fault::None);
-        total.add(figures);
-        first += BATCH;
-        if failed.is_some() || started.elapsed() > USUAL {
-            return (failed, total, first);
-        }
-    }
-}
-
 #[test]
 fn all_sentinels_agree() {
-    let is_chosen = number("SIM_SEED").or(number("SIM_SEEDS")).is_some();
-    let (failed, figures, count) = if is_chosen {
-        let seeds = seeds::seeds(0);
-        let count = seeds.end - seeds.start;
-        let (failed, figures) = search(seeds, Fault::None);
-        (failed, figures, count)
-    } else {
-        search_for_a_while()
-    };
+    let seeds = seeds::seeds(SEEDS);
+    let count = seeds.end - seeds.start;
+    let (failed, figures) = search(seeds, Fault::None);
     println!("{count} seeds: {figures:?}");
     if let Some((seed, failure)) = failed {
         let text = match shortest(seed, Fault::None) {
