@@ -161,10 +161,21 @@ fn suffer(group: &mut Group, writer: &Writer, fault: &Fault) -> (Duration, Lost)
 
 /// Lets all faults happen to a group that these Sentinels monitor.
 fn suffer_all(name: &str, watchers: &[Watcher]) {
+    suffer_some(
+        name,
+        watchers,
+        &[&std::env::var("SENTINEL_FAULT").unwrap_or_default()],
+    );
+}
+
+/// As [`suffer_all`], with the faults whose names contain one of these texts.
+fn suffer_some(name: &str, watchers: &[Watcher], texts: &[&str]) {
     let mut group = Group::start(name, watchers);
     let writer = Writer::start(group.sentinels());
-    let only = std::env::var("SENTINEL_FAULT").unwrap_or_default();
-    for fault in FAULTS.iter().filter(|fault| fault.name.contains(&only)) {
+    let is_chosen = |fault: &&Fault| texts.iter().any(|text| fault.name.contains(text));
+    let faults: Vec<&Fault> = FAULTS.iter().filter(is_chosen).collect();
+    assert!(faults.len() >= texts.len(), "unknown fault in {texts:?}");
+    for fault in faults {
         let before = group.primary();
         let (gap, lost) = suffer(&mut group, &writer, fault);
         println!(
@@ -470,13 +481,20 @@ fn soak_writes_continue_under_redis_sentinels() {
 
 #[test]
 #[ignore = "starts processes"]
-fn writes_continue_under_our_sentinels() {
+fn writes_continue_after_a_kill_a_hanging_core_and_a_cut() {
+    let faults = ["restarted later", "hangs", "disconnected"];
+    suffer_some("three-faults", &[Watcher::Darter; 3], &faults);
+}
+
+#[test]
+#[ignore = "starts processes"]
+fn soak_writes_continue_under_our_sentinels() {
     suffer_all("our-sentinels", &[Watcher::Darter; 3]);
 }
 
 #[test]
 #[ignore = "starts processes"]
-fn writes_continue_under_a_mixed_quorum() {
+fn soak_writes_continue_under_a_mixed_quorum() {
     let watchers = [Watcher::Darter, Watcher::Redis, Watcher::Darter];
     suffer_all("mixed-sentinels", &watchers);
 }
