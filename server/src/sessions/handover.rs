@@ -207,7 +207,9 @@ impl ServerCore {
             return;
         }
         let leaving = &mut self.sessions.departures.leaving;
-        let is_free = connection.hold == Hold::None && connection.output.unsent() == 0;
+        let is_free = connection.hold == Hold::None
+            && connection.output.unsent() == 0
+            && !connection.input.ends_in_long_argument();
         let has_room = leaving.len() < MOST_LEAVING && self.checks.hanging() != Some(to);
         if is_free && has_room && connection.is_self_contained() {
             connection.hold = Hold::Handover;

@@ -105,6 +105,13 @@ impl ClientInput {
         self.bytes.is_empty()
     }
 
+    /// True if the buffer ends with a long piece of an argument, which may still get an allocation of its own. That needs the
+    /// parser, so during a hold the buffer would take the whole argument, with up to twice its size.
+    pub(super) fn ends_in_long_argument(&self) -> bool {
+        const LONG: usize = 1 << 10;
+        self.bytes.len() >= self.parser.consumed() + LONG
+    }
+
     /// Drops all bytes that have not run, before the connection is closed.
     pub(super) fn discard(&mut self) {
         self.bytes = Vec::new();
@@ -121,7 +128,7 @@ impl ClientInput {
         let arrived = have - start;
         let is_credible = len <= (arrived * RESERVED_PER_BYTE).max(2 * self.longest as usize);
         let is_full = self.large.as_ref().is_some_and(|large| large.is_full());
-        (arrived < len && is_credible && !is_full).then_some(len)
+        (arrived <= len && is_credible && !is_full).then_some(len)
     }
 
     /// Keeps the bytes that have not run, while the buffer is empty. `need` is as for [`ClientInput::large_argument`].
@@ -529,6 +536,10 @@ impl ServerCore {
             if let Some(mut connection) = self.context.connections.take(conn) {
                 connection.input.is_ready = false;
                 self.serve_input(&mut connection);
+                if connection.input.large.is_some() {
+                    // The buffer may have shrunk, without a reply that leads to a new measurement.
+                    self.sessions.measure_memory(&mut connection);
+                }
                 if connection.output.delayed_since.is_some() {
                     self.context.mark(&mut connection);
                 }

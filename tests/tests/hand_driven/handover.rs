@@ -202,3 +202,30 @@ fn no_client_moves_to_a_hanging_core() {
     (0..20).for_each(|_| server.pass(100));
     assert_eq!(server.ask(mover, "SET a 1"), "+OK\r\n");
 }
+
+#[test]
+fn a_large_argument_takes_only_its_own_size_however_it_arrives() {
+    const LEN: usize = 300_000;
+    let request = [format!("*2\r\n${LEN}\r\n").as_bytes(), &[b'v'; LEN]].concat();
+    for piece in [4096, 20_000, 100_000, request.len()] {
+        let Scene {
+            mut server,
+            observer,
+            ..
+        } = Scene::after(&[]);
+        server.connect();
+        let sender = server.connect_movable();
+        let memory = |server: &mut HandDriven| -> usize {
+            let line = server.ask(observer, "CLIENT LIST ID 5");
+            let field = line.split(' ').find_map(|it| it.strip_prefix("tot-mem="));
+            field.and_then(|it| it.parse().ok()).expect(&line)
+        };
+        let before = memory(&mut server);
+        for bytes in request.chunks(piece) {
+            server.send(sender, bytes);
+            server.settle();
+        }
+        let grown = memory(&mut server) - before;
+        assert!((LEN..LEN + 100).contains(&grown), "{piece}: {grown}");
+    }
+}
