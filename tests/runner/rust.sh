@@ -103,7 +103,7 @@ choose_reference() {
 # Only long runs repay the time for an optimized build of the tests.
 many_seeds_steps() {
     local run=(timeout 3600 cargo test --no-fail-fast --workspace --profile quick)
-    step "simulations with many seeds" env SIM_SEEDS="${SIM_SEEDS:-20000}" "${run[@]}" --test simulation
+    step "simulations with many seeds" env SIM_SEEDS="${SIM_SEEDS:-20000}" "${run[@]}" --test simulation -- --include-ignored
     step "fuzzing" env FUZZ_ITERATIONS=1000000 ACL_SEEDS=1000 "${run[@]}" --test hand_driven --test broken_files
     step "fuzzing of requests" timeout 3600 cargo test --workspace --lib -- --ignored fuzz_request
 }

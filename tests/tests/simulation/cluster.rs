@@ -76,14 +76,22 @@ fn every_injected_fault_is_detected() {
 
 #[test]
 fn a_cluster_sends_no_more_than_redis() {
-    for nodes in [20, 200] {
-        let (node_timeout, seconds) = (15_000, 40);
-        let (ours, theirs) = (
-            of_darter(nodes, node_timeout, seconds),
-            of_redis(nodes, node_timeout, seconds),
-        );
-        println!("{nodes} nodes: {ours:?}, Redis {theirs:?}");
-        assert!(ours.messages <= theirs.messages, "{nodes} nodes");
-        assert!(ours.silence < node_timeout, "{nodes} nodes: {ours:?}");
-    }
+    compare_traffic(20);
+}
+
+#[test]
+#[ignore = "takes long without optimization"]
+fn soak_a_large_cluster_sends_no_more_than_redis() {
+    compare_traffic(200);
+}
+
+fn compare_traffic(nodes: usize) {
+    let (node_timeout, seconds) = (15_000, 40);
+    let (ours, theirs) = (
+        of_darter(nodes, node_timeout, seconds),
+        of_redis(nodes, node_timeout, seconds),
+    );
+    println!("{nodes} nodes: {ours:?}, Redis {theirs:?}");
+    assert!(ours.messages <= theirs.messages, "{nodes} nodes");
+    assert!(ours.silence < node_timeout, "{nodes} nodes: {ours:?}");
 }

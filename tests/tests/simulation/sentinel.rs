@@ -14,7 +14,7 @@ use darter_tests::seeds::{self, number};
 use darter_tests::sentinel::{Failure, Fault, Figures, GUARDED_SEEDS, log, run, shortest};
 
 /// Default number of seeds.
-const SEEDS: u64 = 200;
+const SEEDS: u64 = 1000;
 /// Number of seeds within which an injected fault must be detected.
 const ENOUGH: u64 = 20_000;
 
