@@ -142,7 +142,7 @@ impl Trail {
     /// returns them with that offset. A gap between stretches can't be divided, as the stream may only be split between
     /// commands. None if a part is unknown.
     ///
-    /// `least` must not exceed the offset that [`Trail::needs`] returns.
+    /// `least` must not exceed the offset that `Trail::needs` returns.
     pub fn lead(
         &self,
         from: ReplicationOffset,

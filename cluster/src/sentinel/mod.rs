@@ -8,7 +8,7 @@
 //! ```
 //!
 //! Invariants:
-//! - Votes, epochs and addresses are on disk before another process sees them; see [`saves`].
+//! - Votes, epochs and addresses are on disk before another process sees them; see `saves`.
 //! - Each command of a client gets one reply.
 
 mod access;

@@ -6,7 +6,7 @@
 //!
 //! Invariants:
 //! - The kept buffers hold at most `limit` bytes in total.
-//! - `release_unused` frees the buffers that were not needed since its last call, except for the last [`NEVER_RELEASED`] bytes.
+//! - `release_unused` frees the buffers that were not needed since its last call, except for the last `NEVER_RELEASED` bytes.
 
 /// Number of bytes that are never released. Without them, the first command after an idle period would raise the memory
 /// use, and keys that just fit below `maxmemory` would be evicted.

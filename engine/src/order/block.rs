@@ -55,7 +55,7 @@ pub struct Client {
     pub place: u32,
 }
 
-/// The id of a command that several shards run in one hop, see [`super::scattered`].
+/// The id of a command that several shards run in one hop, see `super::scattered`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ScatteredId(pub(super) u32);
 
@@ -149,7 +149,7 @@ pub enum OpKind {
         waiter: WaiterId,
     },
     /// Register a command that is about to block on a key of one shard and writes to a key of another, see
-    /// [`super::links`].
+    /// `super::links`.
     Link {
         /// The command.
         command: CommandId,
@@ -575,7 +575,7 @@ impl Block {
         &mut self.done[op]
     }
 
-    /// The reply of an operation; empty until there is one, and if it is a [`Block::shared_reply`].
+    /// The reply of an operation; empty until there is one, and if it is a `Block::shared_reply`.
     #[inline]
     pub fn reply(&self, op: usize) -> &[u8] {
         match self.done(op).answer {

@@ -6,7 +6,7 @@
 //! ```
 //!
 //! A script that declares all its keys locks only those, and other clients go on meanwhile. If it turns out to need
-//! anything else, its writes are undone ([`super::undo`]) and it runs again under all locks.
+//! anything else, its writes are undone (`super::undo`) and it runs again under all locks.
 //!
 //! Invariants:
 //! - Between grant and release no shard runs any other command on these keys. No command is half done, and no value is

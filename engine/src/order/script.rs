@@ -15,7 +15,7 @@
 //! - A script that has to wait for its keys waits for the whole shard, so no later request has started when it runs.
 //! - No other client sees its writes before it has ended. It runs without interruption, or locks the whole shard while
 //!   it pauses.
-//! - A script that needs more than its shard is undone completely, see [`super::undo`].
+//! - A script that needs more than its shard is undone completely, see `super::undo`.
 
 use std::sync::Arc;
 

@@ -2,7 +2,7 @@
 //!
 //! Invariants:
 //! - A handler never sees an expired key. Access to such a key deletes it first, unless CLIENT PAUSE prevents that.
-//! - Every change ends in [`Shard::commit`], which the methods here call. A handler has no other way to write.
+//! - Every change ends in `Shard::commit`, which the methods here call. A handler has no other way to write.
 //! - All keys of a command belong to this shard, as the planner has checked.
 
 use std::ptr::NonNull;

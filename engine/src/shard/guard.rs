@@ -5,7 +5,7 @@
 //! - No key is left with an empty collection, except for types that allow it. `commit` deletes such a key. A guard that
 //!   was created with a new key deletes it again if nothing is committed.
 //! - While a script's writes are recorded, the first change copies the whole collection, unless the handler has named
-//!   the parts that it changes: see [`parts`].
+//!   the parts that it changes: see `parts`.
 
 mod parts;
 

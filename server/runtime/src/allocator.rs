@@ -3,7 +3,7 @@
 //! The classes result from LG_QUANTUM=3, set in `.cargo/config.toml` when jemalloc is built. With it, plain allocations are
 //! aligned to 8 bytes only, so larger alignments are requested explicitly.
 //!
-//! Each core allocates from an arena of its own ([`use_own_arena`]); all other threads share the one automatic arena.
+//! Each core allocates from an arena of its own (`use_own_arena`); all other threads share the one automatic arena.
 
 mod compaction;
 

@@ -1,10 +1,10 @@
 //! Differential test: sends the same random commands to Darter with several shards and to redis-server, and compares all
 //! replies.
 //!
-//! A run consists of [`Episode`]s, which start with empty servers. Their commands, keys, values and settings are determined by
+//! A run consists of `Episode`s, which start with empty servers. Their commands, keys, values and settings are determined by
 //! the seed, not by replies. The first mismatch ends an episode, because the data differs from then on.
 //!
-//! - [`repertoire`] lists the commands with all their options, and the comparison of their replies.
+//! - `repertoire` lists the commands with all their options, and the comparison of their replies.
 //! - [`Duel`] runs them and compares the replies.
 //! - The redis-server is the one that the variable `REDIS_SERVER` names, or else the installed one: 7.2, or 7.0, whose replies
 //!   `known` converts to those of 7.2.

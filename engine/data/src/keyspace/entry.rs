@@ -12,7 +12,7 @@
 //! Invariants:
 //! - The block is from a slab and as long as the contents, or from the global allocator and as long as their size class. So
 //!   its size follows from the contents, and no capacity is stored.
-//! - An entry has exactly one owner: an [`EntryBox`] or a [`Cell`] of a table.
+//! - An entry has exactly one owner: an `EntryBox` or a [`Cell`] of a table.
 
 mod body;
 mod defrag;

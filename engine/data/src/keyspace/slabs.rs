@@ -10,7 +10,7 @@
 //! Invariants:
 //! - Each slab has a block in use; it is freed with its last one.
 //! - A slab is in the list of its size exactly if it has room.
-//! - A [`Slabs`] and its blocks are used by one thread at a time: they all belong to one database, or to its retired
+//! - A `Slabs` and its blocks are used by one thread at a time: they all belong to one database, or to its retired
 //!   contents.
 
 use std::alloc::{self, Layout};

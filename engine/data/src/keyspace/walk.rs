@@ -7,7 +7,7 @@
 //!
 //! Entries that the sink considers long are passed in pieces, one entry after the other. Meanwhile commands may change
 //! them if their value supports point-in-time reads ([`crate::value::past`]), and may delete them: a deleted entry is
-//! stored here until it has been passed. A command that needs such a value elsewhere either waits (see [`Walk::prioritize`])
+//! stored here until it has been passed. A command that needs such a value elsewhere either waits (see `Walk::prioritize`)
 //! or makes the entry be passed completely at once.
 //!
 //! Invariants:

@@ -13,7 +13,7 @@
 //!   does not need to store a capacity;
 //! - `Mut`, a mutable view that can update the cell. If changed contents no longer fit the allocation, create a new
 //!   item, put its cell in place of the old one, and drop the old item. If items never change, `Mut` is `Ref`;
-//! - `Clone`, for copies of the table and for point-in-time readers ([`past`]).
+//! - `Clone`, for copies of the table and for point-in-time readers (`past`).
 //!
 //! A table is created with the server's hash seed, which `Guard::seed` and `ShardContext::seed` return. It stores the
 //! seed, so a value can move to any shard. An item's destructor runs only when the table drops the item or returns it

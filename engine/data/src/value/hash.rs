@@ -1,7 +1,7 @@
 //! A hash: fields with values, some of which expire.
 //!
-//! There are three forms. Small hashes are listpacks of pairs ([`packed`]) or, after a field was given an expiry, of
-//! triples ([`timed`]). Large ones are tables ([`field_table`]). A hash becomes large by the rules of
+//! There are three forms. Small hashes are listpacks of pairs (`packed`) or, after a field was given an expiry, of
+//! triples (`timed`). Large ones are tables (`field_table`). A hash becomes large by the rules of
 //! `hash-max-listpack-entries` and `hash-max-listpack-value`, and never becomes small again.
 //!
 //! Invariant: a read at the time `now` returns no field whose expiry is at or before `now`. Expired fields stay in

@@ -1,4 +1,4 @@
-//! Point-in-time reads of long values while commands change them, see [`crate::table::past`].
+//! Point-in-time reads of long values while commands change them, see `crate::table::past`.
 //!
 //! Supported are strings that are too long for their key's entry, and collections that are not packed into a single
 //! listpack or intset.

@@ -8,7 +8,7 @@
 //! ```
 //!
 //! Each core copies its entries into its [`Lane`], without a system call. After each batch the writer thread sets the
-//! [`Checkpoint`], which makes the space of older entries free. [`format`] has the layout, [`recovery`] the reader.
+//! [`Checkpoint`], which makes the space of older entries free. [`format`] has the layout, `recovery` the reader.
 //!
 //! Invariants:
 //! - A lane's committed bytes contain all its entries at or above the checkpoint, unless it is marked as having a gap.

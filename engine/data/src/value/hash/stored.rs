@@ -28,7 +28,7 @@ impl Hash {
         Some(hash)
     }
 
-    /// Creates a hash from a listpack of names, values and expiries in the format of [`super::timed`]. Returns None if
+    /// Creates a hash from a listpack of names, values and expiries in the format of `super::timed`. Returns None if
     /// it is invalid.
     pub fn from_timed_listpack(pack: Listpack, rules: &mut Rules<'_>) -> Option<Hash> {
         if !pack.len().is_multiple_of(3) || !pack.is_distinct(3) {
