@@ -12,7 +12,10 @@ SECTIONS {
         *(.text.*4data3key* .text.*4data4resp* .text.*4data5table* .text.*4data8keyspace* .text.*8ValueRef*)
         /* Checks of other features that run even if these are not in use */
         *(.text.*check_failover* .text.*check_full_sync* .text.*run_member_* .text.*7members4held* .text.*may_snapshot*)
-        *(.text.*run_sentinel* .text.*publish_script_trace* .text.*end_tracking*)
+        *(.text.*publish_script_trace* .text.*end_tracking* .text.*broadcast_invalid* .text.*publish_notices*)
+        *(.text.*resume_cross_shard_runs* .text.*11replication8refusals* .text.*8snapshot7refusal*)
+        /* The allocator */
+        *(.text._rjem_malloc* .text._rjem_sdallocx .text._rjem_realloc .text._rjem_rallocx .text.do_rallocx* .text.*_arena_ralloc*)
         /* Threads that wait */
         *(.text.*obey_signals* .text.*6server5serve3run* .text.*3std6thread* .text.*catch_unwind*)
         *(.text.*4sync4mpmc*4recv* .text.*4sync4mpmc5waker*)
