@@ -75,9 +75,9 @@ static ROLE: AtomicU8 = AtomicU8::new(Role::Child as u8);
 /// Index of the current level in [`FILTERS`].
 static LEVEL: AtomicU8 = AtomicU8::new(LogLevel::Notice as u8);
 static TARGET: OnceLock<Target> = OnceLock::new();
-/// Time zone of the process, or UTC if it is unknown. It is read at the start, so that no core waits for its files.
-static ZONE: LazyLock<TimeZone> = LazyLock::new(|| {
-    let zone = TimeZone::system();
+/// Time zone of the process, if it is known. It is read at the start, so that no core waits for its files.
+static ZONE: LazyLock<Option<TimeZone>> = LazyLock::new(|| {
+    let zone = TimeZone::try_system().ok();
     // Frees the names of all other zones.
     jiff::tz::db().reset();
     zone
@@ -100,6 +100,9 @@ pub fn install(level: LogLevel, target: Target) {
     if TARGET.set(target).is_ok() {
         // Fails only if a test has set its own subscriber, which then receives the events.
         let _ = tracing::subscriber::set_global_default(RedisLines);
+        if let (None, Some(name)) = (&*ZONE, std::env::var_os("TZ")) {
+            tracing::warn!("The time zone TZ={name:?} is unknown, so this log is in UTC");
+        }
     }
     set_level(level);
 }
@@ -216,7 +219,8 @@ fn line(pid: u32, role: char, now: SystemTime, level: Level, text: &EventText) -
 /// Formats the time as `21 Nov 2026 11:28:00.123` in the time zone of the process.
 fn local_time(now: SystemTime) -> impl fmt::Display {
     let now = Timestamp::try_from(now).unwrap_or_default();
-    ZONE.to_datetime(now).strftime("%d %b %Y %H:%M:%S%.3f")
+    let zone = ZONE.clone().unwrap_or(TimeZone::UTC);
+    zone.to_datetime(now).strftime("%d %b %Y %H:%M:%S%.3f")
 }
 
 #[cfg(test)]
