@@ -33,19 +33,13 @@ pub(crate) fn reload_log(core: &mut ServerCore, waiting: Waiting) {
 /// Prevents further rewrites: during a reload they would contain no data, but replace the files that are being read. Core 0
 /// sets the flag itself, as it is the core that begins rewrites.
 fn reload_without_rewrites(context: &mut CoreContext, waiting: Waiting) {
-    let keeper = std::iter::once(ShardId(0));
     let announce = |core: &mut ServerCore| core.context.process.loading.announce();
-    context.ask(
-        keeper,
-        Waiting::NoReply,
-        announce,
-        move |core, _, _: Vec<()>| {
-            let wait = |process: &Process| process.append_only.wait_for_rewrite();
-            on_thread_for(core, waiting, wait, move |core| {
-                reload_whole_log(&mut core.context, waiting)
-            });
-        },
-    );
+    context.ask_one(ShardId(0), announce, move |core, _| {
+        let wait = |process: &Process| process.append_only.wait_for_rewrite();
+        on_thread_for(core, waiting, wait, move |core| {
+            reload_whole_log(&mut core.context, waiting)
+        });
+    });
 }
 
 fn on_thread_for(

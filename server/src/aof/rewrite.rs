@@ -11,7 +11,6 @@ use super::state::{Phase, Report};
 use crate::core::ServerCore;
 use crate::core::context::CoreContext;
 use crate::core::process::Process;
-use crate::core::waiting::Waiting;
 use crate::log::shipping::merge_log;
 use crate::snapshot::job::{Destination, Job, Outcome, Purpose, record_from};
 use crate::snapshot::save::begin_save;
@@ -340,8 +339,7 @@ fn switch_log_off(context: &mut CoreContext) {
         let log = &mut core.context.engine.shard().log;
         log.set_reader(Reader::AppendOnlyFile, false);
     };
-    let cores = context.process.all_cores();
-    context.ask(cores, Waiting::NoReply, stop, |core, _, _: Vec<()>| {
+    context.ask_each(stop, |core, _| {
         merge_log(core);
         if !core.context.engine.shard_ref().log.is_read {
             core.log.forget_log(&mut core.context);

@@ -78,15 +78,10 @@ impl CoreCluster {
     fn spread_view(&mut self, context: &mut CoreContext, view: Arc<View>) {
         self.spreading += 1;
         let take = move |core: &mut ServerCore| take_view(core, view.clone());
-        context.ask(
-            context.process.all_cores(),
-            Waiting::NoReply,
-            take,
-            |core, _, _: Vec<()>| {
-                node(&mut core.cluster).spreading -= 1;
-                node(&mut core.cluster).grant_turns(&mut core.context);
-            },
-        );
+        context.ask_each(take, |core, _| {
+            node(&mut core.cluster).spreading -= 1;
+            node(&mut core.cluster).grant_turns(&mut core.context);
+        });
     }
 }
 
@@ -150,14 +145,9 @@ pub(crate) fn order_cluster(core: &mut ServerCore, order: Order, waiting: Waitin
                     .database(DbIndex(0))
                     .is_empty()
             };
-            core.context.ask(
-                core.context.process.all_cores(),
-                waiting,
-                has_keys,
-                |core, waiting, found| {
-                    send(core, waiting, found.contains(&true));
-                },
-            );
+            core.context.ask_each(has_keys, move |core, found| {
+                send(core, waiting, found.contains(&true));
+            });
         }
     }
 }

@@ -5,7 +5,6 @@ use super::core_state::node;
 use super::slot_keys::keys_in;
 use crate::core::ServerCore;
 use crate::core::own_units::own_command;
-use crate::core::waiting::Waiting;
 use cluster::slots::{Slot, SlotSet};
 use engine::shard::DbIndex;
 
@@ -35,14 +34,9 @@ pub(super) fn delete_lost_keys(core: &mut ServerCore) {
         }
         keys
     };
-    core.context.ask(
-        core.context.process.all_cores(),
-        Waiting::NoReply,
-        find,
-        move |core, _, found| {
-            delete_found(core, &searched, &found.concat());
-        },
-    );
+    core.context.ask_each(find, move |core, found| {
+        delete_found(core, &searched, &found.concat());
+    });
 }
 
 /// The slots whose keys may be deleted now. None while there are none, or while this node must not write.

@@ -34,8 +34,7 @@ pub(super) fn find_used_slots(
         let slots = (0..Slot::COUNT).filter_map(Slot::new);
         slots.filter(|slot| database.slot_len(*slot) > 0).collect()
     };
-    let cores = context.process.all_cores();
-    context.ask(cores, Waiting::NoReply, used, |core, _, sets| {
+    context.ask_each(used, |core, sets| {
         then(core, sets.iter().flat_map(SlotSet::iter).collect());
     });
 }
@@ -70,7 +69,7 @@ pub(crate) fn list_slot(core: &mut ServerCore, slot: Slot, most: usize, waiting:
 
 /// Runs `read` on the core of a slot. A slot that is found empty during its move stays empty: no command that was admitted
 /// before can still create a key in it.
-fn read_slot<T: Default + Send + 'static>(
+fn read_slot<T: Send + 'static>(
     core: &mut ServerCore,
     slot: Slot,
     waiting: Waiting,
@@ -80,12 +79,10 @@ fn read_slot<T: Default + Send + 'static>(
     // A script holds all locks, so the command whose turn it is may be waiting for the script.
     let turn = Some(slot).filter(|_| !matches!(waiting, Waiting::Script(..)));
     between_commands_on(core, turn, move |core| {
-        let home = std::iter::once(core.context.engine.placement().of_slot(slot));
         let task =
             move |core: &mut ServerCore| read(core.context.engine.shard_ref().database(DbIndex(0)));
+        let home = core.context.engine.placement().of_slot(slot);
         core.context
-            .ask(home, waiting, task, |core, waiting, mut results| {
-                then(core, waiting, results.pop().unwrap_or_default());
-            });
+            .ask_one(home, task, move |core, found| then(core, waiting, found));
     });
 }

@@ -48,6 +48,16 @@ impl Call<'_> {
         self.core.context.ask_all(self.waiting, task, join);
         Answered::Later
     }
+
+    /// Runs `task` on every core, then replies OK. The handler has to return the returned value.
+    pub fn on_all_cores(
+        &mut self,
+        task: impl Fn(&mut ServerCore) + Clone + Send + 'static,
+    ) -> Answered {
+        let (context, waiting) = (&mut self.core.context, self.waiting);
+        context.ask_each(task, move |core, _| core.reply_ok(waiting));
+        Answered::Later
+    }
 }
 
 /// Handler of a session command, as its row names it: `Run::Session(&Handler(ping))`.

@@ -13,13 +13,12 @@ use engine::command::error::CommandError;
 use engine::order::ShardId;
 use engine::resp::reply::ReplyWriter;
 use runtime::net::ConnId;
-use std::any::Any;
 use std::collections::HashMap;
+use std::collections::hash_map::Entry;
 
-type Then = Box<dyn FnOnce(&mut ServerCore, Waiting, Vec<TaskResult>)>;
+type Then = Box<dyn FnOnce(&mut ServerCore, Vec<TaskResult>)>;
 
 struct Ask {
-    waiting: Waiting,
     /// Answers by core; None for cores that were not asked or have not answered yet.
     results: Vec<Option<TaskResult>>,
     missing: usize,
@@ -42,8 +41,7 @@ impl CoreContext {
         join: impl FnOnce(&mut ServerCore, Vec<T>, &mut ReplyWriter<'_>) -> Result<(), CommandError>
         + 'static,
     ) {
-        let cores = self.process.all_cores();
-        self.ask(cores, waiting, task, |core, waiting, results| {
+        self.ask_each(task, move |core, results| {
             core.reply_to(waiting, |core, reply| join(core, results, reply));
         });
     }
@@ -61,6 +59,11 @@ impl CoreContext {
         }
     }
 
+    /// Runs `task` on every core, without an answer.
+    pub(crate) fn tell_all(&mut self, task: impl Fn(&mut ServerCore) + Clone + Send + 'static) {
+        self.tell(self.process.all_cores(), task);
+    }
+
     /// Runs `task` on one core, without an answer.
     pub(crate) fn tell_one(
         &mut self,
@@ -71,29 +74,44 @@ impl CoreContext {
         self.send_mail(core, Mail::Request(Request::Tell { submission, word }));
     }
 
-    /// Runs `task` on `cores`. After the last answer, `then` is called with the results, in the order of the cores. It either
-    /// asks another question for `waiting`, or ends with [`ServerCore::reply_to`].
-    pub fn ask<T: Send + 'static>(
+    /// Runs `task` on every core, then calls `then` with the results, in the order of the cores.
+    pub(crate) fn ask_each<T: Send + 'static>(
+        &mut self,
+        task: impl Fn(&mut ServerCore) -> T + Clone + Send + 'static,
+        then: impl FnOnce(&mut ServerCore, Vec<T>) + 'static,
+    ) {
+        self.ask(self.process.all_cores(), task, then);
+    }
+
+    /// Runs `task` on one core, which may be this one, then calls `then` with the result.
+    pub(crate) fn ask_one<T: Send + 'static>(
+        &mut self,
+        core: ShardId,
+        task: impl Fn(&mut ServerCore) -> T + Clone + Send + 'static,
+        then: impl FnOnce(&mut ServerCore, T) + 'static,
+    ) {
+        self.ask(std::iter::once(core), task, |core, mut results| {
+            then(core, results.pop().expect("the core has answered"))
+        });
+    }
+
+    fn ask<T: Send + 'static>(
         &mut self,
         cores: impl Iterator<Item = ShardId>,
-        waiting: Waiting,
         task: impl Fn(&mut ServerCore) -> T + Clone + Send + 'static,
-        then: impl FnOnce(&mut ServerCore, Waiting, Vec<T>) + 'static,
+        then: impl FnOnce(&mut ServerCore, Vec<T>) + 'static,
     ) {
         let ask = self.tasks.asks.next;
         self.tasks.asks.next += 1;
-        let then: Then = Box::new(move |core, waiting, results| {
-            let results = results
-                .into_iter()
-                .filter_map(|result| (result as Box<dyn Any>).downcast().ok());
-            then(
-                core,
-                waiting,
-                results.map(|result: Box<T>| *result).collect(),
-            );
-        });
+        let typed = |result: TaskResult| Some(*result.downcast::<T>().ok()?);
+        let mut open = Ask {
+            results: self.process.all_cores().map(|_| None).collect(),
+            missing: 0,
+            then: Box::new(move |core, all| {
+                then(core, all.into_iter().filter_map(typed).collect())
+            }),
+        };
         let submission = self.engine.begin_question();
-        let mut missing = 0;
         for core in cores {
             let task = task.clone();
             let task = Box::new(move |core: &mut ServerCore| Box::new(task(core)) as TaskResult);
@@ -103,43 +121,31 @@ impl CoreContext {
                 task,
             };
             self.send_mail(core, Mail::Request(request));
-            missing += 1;
+            open.missing += 1;
         }
-        let results = std::iter::repeat_with(|| None)
-            .take(self.process.cores as usize)
-            .collect();
-        self.tasks.asks.open.insert(
-            ask,
-            Ask {
-                waiting,
-                results,
-                missing,
-                then,
-            },
-        );
+        self.tasks.asks.open.insert(ask, open);
     }
 }
 
 impl ServerCore {
     pub(super) fn take_ask_answer(&mut self, ask: u64, from: ShardId, result: TaskResult) {
-        let Some(open) = self.context.tasks.asks.open.get_mut(&ask) else {
+        let Entry::Occupied(mut open) = self.context.tasks.asks.open.entry(ask) else {
             return;
         };
-        open.results[from.index()] = Some(result);
-        open.missing -= 1;
-        if open.missing > 0 {
-            return;
+        open.get_mut().results[from.index()] = Some(result);
+        open.get_mut().missing -= 1;
+        if open.get().missing == 0 {
+            let Ask { results, then, .. } = open.remove();
+            then(self, results.into_iter().flatten().collect());
         }
-        let Some(Ask {
-            waiting,
-            results,
-            then,
-            ..
-        }) = self.context.tasks.asks.open.remove(&ask)
-        else {
-            return;
-        };
-        then(self, waiting, results.into_iter().flatten().collect());
+    }
+
+    /// Replies OK to `waiting`.
+    pub(crate) fn reply_ok(&mut self, waiting: Waiting) {
+        self.reply_to(waiting, |_, reply| {
+            reply.ok();
+            Ok(())
+        });
     }
 
     /// Sends the reply that `write` creates to `waiting`. An error of `write` becomes the reply.

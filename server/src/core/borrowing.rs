@@ -68,11 +68,7 @@ pub(crate) fn may_run(request: &Request) -> bool {
 /// Begins the part of `core` in a loan. It precedes the reading of the loan's time.
 pub(crate) fn begin(core: &mut ServerCore, loan: LoanRole) {
     core.context.engine.set_loan(loan);
-    let (log, state) = (
-        &core.context.engine.shard_ref().log,
-        &core.context.process.append_only,
-    );
-    core.log.journaling.hold_horizon(log, state);
+    core.log.journaling.hold_horizon(&core.context);
 }
 
 /// Delivers the collected requests, and handles their answers. Returns false if they have to be sent as messages.
@@ -120,7 +116,7 @@ pub(super) fn note_flush(context: &mut CoreContext) {
 /// Ends the deliveries of a tick, after all lenders were given back.
 pub(crate) fn end(core: &mut ServerCore) {
     core.context.engine.set_loan(LoanRole::None);
-    core.learn_writes();
+    core.log.journaling.learn(&core.context);
     publish_script_traces(core, None);
     core.publish_effects();
     core.limit_clients();

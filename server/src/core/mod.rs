@@ -154,21 +154,11 @@ impl ServerCore {
     pub fn continue_tick(&mut self, logical: Stamp, had_messages: bool) {
         if had_messages {
             self.begin_tick(logical, self.context.now, self.context.steady);
-            self.learn_writes();
+            self.log.journaling.learn(&self.context);
         } else {
             self.context.clock.logical = logical;
             self.context.engine.begin_tick(logical);
         }
-    }
-
-    /// Notes that output may report the writes of other cores from now on.
-    #[inline]
-    pub(crate) fn learn_writes(&mut self) {
-        let (log, state) = (
-            &self.context.engine.shard_ref().log,
-            &self.context.process.append_only,
-        );
-        self.log.journaling.learn(log, state);
     }
 
     /// Handles the next request of a core in the global order. This core sends requests to itself, too. `adopt` takes over the

@@ -347,11 +347,6 @@ impl MemoryMarks {
         self.peak.fetch_max(used, Ordering::Relaxed);
     }
 
-    /// Resets the peak to the current memory use.
-    pub fn reset_peak(&self, used: usize) {
-        self.peak.store(used, Ordering::Relaxed);
-    }
-
     /// Memory use after the start, and its peak.
     pub fn start_and_peak(&self) -> (usize, usize) {
         (

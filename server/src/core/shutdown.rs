@@ -6,7 +6,6 @@ use super::ServerCore;
 use super::context::CoreContext;
 use super::exclusive::NO_CLIENT;
 use super::graceful_shutdown::{await_replicas, has_to_wait_for_replicas, log_lagging};
-use super::waiting::Waiting;
 use crate::aof::state::Phase;
 use crate::config::topic::general::{SaveOnSignal, SignalShutdown};
 use crate::launch::shutdown_signals::{self, Signal};
@@ -117,8 +116,7 @@ fn refuse_end(context: &mut CoreContext) {
         core.end_pause(Reason::Shutdown);
         core.refuse_waits_for_end(&CANNOT);
     };
-    let cores = context.process.all_cores();
-    context.tell(cores, go_on);
+    context.tell_all(go_on);
 }
 
 /// Cancels a shutdown (SHUTDOWN ABORT). Returns true if there was one.
@@ -155,5 +153,5 @@ pub(crate) fn end_under_all_locks(context: &mut CoreContext) {
 fn stop_cores(context: &mut CoreContext) {
     context.process.shut_down();
     // This question only wakes the other cores.
-    context.ask_all(Waiting::NoReply, |_| (), |_, _, _| Ok(()));
+    context.ask_each(|_| (), |_, _| ());
 }

@@ -12,7 +12,6 @@
 
 use super::ServerCore;
 use super::context::CoreContext;
-use super::waiting::Waiting;
 use engine::order::unfinished::Begun;
 use engine::time::SteadyMillis;
 use runtime::allocator;
@@ -144,7 +143,7 @@ fn withdraw(context: &mut CoreContext, bytes: usize, deadline: SteadyMillis) {
         core.context.process.budget.note(core.context.me());
         core.context.engine.shard_ref().retired() > 0
     };
-    let then = move |core: &mut ServerCore, _, are_freeing: Vec<bool>| match are_freeing
+    let then = move |core: &mut ServerCore, are_freeing: Vec<bool>| match are_freeing
         .contains(&true)
         && core.context.steady < deadline
     {
@@ -155,10 +154,5 @@ fn withdraw(context: &mut CoreContext, bytes: usize, deadline: SteadyMillis) {
         }),
         false => core.context.tasks.working.jumped -= bytes,
     };
-    context.ask(
-        context.process.all_cores(),
-        Waiting::NoReply,
-        is_freeing,
-        then,
-    );
+    context.ask_each(is_freeing, then);
 }

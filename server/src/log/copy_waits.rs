@@ -10,7 +10,6 @@
 use crate::aof::state::Phase;
 use crate::core::ServerCore;
 use crate::core::context::CoreContext;
-use crate::core::waiting::Waiting;
 use crate::replication::primary::wait::notify_replica_waits;
 use crate::sessions::Connection;
 use engine::command::error::CommandError;
@@ -163,7 +162,6 @@ fn ask_for_position(
     written: Option<ReplicationOffset>,
 ) {
     let (me, replicas) = (context.me(), wanted.replicas as usize);
-    let keeper = std::iter::once(ShardId(0));
     let place = move |core: &mut ServerCore| {
         match written {
             _ if replicas == 0 => {}
@@ -174,10 +172,10 @@ fn ask_for_position(
         }
         core.log.announce_log_end(&mut core.context)
     };
-    context.ask(keeper, Waiting::NoReply, place, move |core, _, places| {
+    context.ask_one(ShardId(0), place, move |core, below| {
         let wait = core.log.copy_waits.0.get_mut(&client.connection);
         if let Some(wait) = wait.filter(|wait| wait.client == client) {
-            wait.below = wait.below.or(places.first().copied());
+            wait.below = wait.below.or(Some(below));
         }
     });
 }

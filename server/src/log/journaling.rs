@@ -8,6 +8,10 @@
 //! Invariant: a block is counted for the horizon unless a start may leave out its writes without any others. That is so for whole
 //! commands whose clients wait for them before they send more. A client that does send more is held until the answer.
 
+use super::horizon::Report;
+use crate::aof::state::AppendOnlyState;
+use crate::core::context::CoreContext;
+use crate::core::process::Process;
 use engine::effect::log_form::ShardLog;
 use engine::effect::readers::Reader;
 use engine::effect::stream::Entry;
@@ -16,10 +20,6 @@ use engine::order::core::Core;
 use engine::order::pipeline::Pipeline;
 use engine::order::{LogPosition, ShardId, Stamp};
 use persistence::aof::journal::Lane;
-
-use super::horizon::Report;
-use crate::aof::state::AppendOnlyState;
-use crate::core::process::Process;
 
 /// State of the journal on one core.
 #[derive(Debug)]
@@ -104,18 +104,20 @@ impl Journaling {
     /// Holds the horizon back until this core's next report, as a counted block does. A loan begins with this, before its time is
     /// read: its writes on several cores belong together.
     #[inline]
-    pub(crate) fn hold_horizon(&mut self, log: &ShardLog, state: &AppendOnlyState) {
-        if is_on(log) {
-            state.horizon.count_block(self.me);
+    pub(crate) fn hold_horizon(&mut self, context: &CoreContext) {
+        if is_on(&context.engine.shard_ref().log) {
+            context.process.append_only.horizon.count_block(self.me);
             self.blocks.0 += 1;
         }
     }
 
     /// Notes that output may now report the writes of other cores.
     #[inline]
-    pub(crate) fn learn(&mut self, log: &ShardLog, state: &AppendOnlyState) {
-        if is_on(log) {
-            self.needed = self.needed.max(state.horizon.needed());
+    pub(crate) fn learn(&mut self, context: &CoreContext) {
+        if is_on(&context.engine.shard_ref().log) {
+            self.needed = self
+                .needed
+                .max(context.process.append_only.horizon.needed());
         }
     }
 

@@ -269,15 +269,10 @@ pub(crate) fn complete_log(
     context: &mut CoreContext,
     then: impl FnOnce(&mut ServerCore) + 'static,
 ) {
-    let cores = context.process.all_cores();
     let ship = |core: &mut ServerCore| core.log.ship_log(&mut core.context);
-    context.ask(cores, Waiting::NoReply, ship, |core, _, _: Vec<()>| {
+    context.ask_each(ship, |core, _| {
         let keep = |core: &mut ServerCore| merge_log(core);
-        let keeper = std::iter::once(ShardId(0));
-        core.context
-            .ask(keeper, Waiting::NoReply, keep, |core, _, _: Vec<()>| {
-                then(core)
-            });
+        core.context.ask_one(ShardId(0), keep, |core, _| then(core));
     });
 }
 
@@ -300,20 +295,13 @@ pub(crate) fn ask_all_and_merge_log<T: Send + 'static>(
         core.log.request_shipment();
         task(core)
     };
-    context.ask(
-        context.process.all_cores(),
-        waiting,
-        ship,
-        |core, waiting, results| {
-            let keeper = std::iter::once(ShardId(0));
-            core.context.ask(
-                keeper,
-                waiting,
-                |_| (),
-                |core, waiting, _| {
-                    core.reply_to(waiting, |core, reply| join(core, results, reply));
-                },
-            );
-        },
-    );
+    context.ask_each(ship, move |core, results| {
+        core.context.ask_one(
+            ShardId(0),
+            |_| (),
+            move |core, _| {
+                core.reply_to(waiting, |core, reply| join(core, results, reply));
+            },
+        );
+    });
 }

@@ -103,16 +103,12 @@ impl CoreMigration {
             keys: moving.options.keys.as_slice().into(),
         };
         let close = move |core: &mut ServerCore| core.migration.add_write_block(block.clone());
-        let cores = context.process.all_cores();
-        context.ask(
-            cores,
-            Waiting::NoReply,
-            close,
-            |core, _, _: Vec<()>| match core.migration.blocks.is_first(moving.mover) {
+        context.ask_each(close, |core, _| {
+            match core.migration.blocks.is_first(moving.mover) {
                 true => dump_keys(&mut core.context, moving),
                 false => core.migration.moves.at_blocks.push(moving),
-            },
-        );
+            }
+        });
     }
 
     /// Starts the MIGRATEs that waited for a write block which was removed.
@@ -265,8 +261,7 @@ fn end_moving(
         let open = move |core: &mut ServerCore| {
             core.migration.remove_write_block(&mut core.context, mover)
         };
-        let cores = core.context.process.all_cores();
-        core.context.tell(cores, open);
+        core.context.tell_all(open);
     }
     core.reply_to(moving.waiting, |_, reply| {
         reply.simple(result?);

@@ -56,25 +56,17 @@ impl CoreReplication {
 pub(crate) fn begin_failover(context: &mut CoreContext, order: Order, waiting: Waiting) {
     let accept =
         move |core: &mut ServerCore| core.replication.accept_failover(&mut core.context, &order);
-    let core_zero = std::iter::once(ShardId(0));
-    context.ask(core_zero, waiting, accept, |core, waiting, mut results| {
-        let attempt = match results.pop() {
-            Some(Ok(attempt)) => attempt,
-            Some(Err(why)) => return core.reply_to(waiting, |_, _| Err(why)),
-            None => return,
-        };
-        let begun = |core: &mut ServerCore, waiting| {
-            core.reply_to(waiting, |_, reply| {
-                reply.ok();
-                Ok(())
-            });
+    context.ask_one(ShardId(0), accept, move |core, result| {
+        let attempt = match result {
+            Ok(attempt) => attempt,
+            Err(why) => return core.reply_to(waiting, |_, _| Err(why)),
         };
         let complete = move |core: &mut ServerCore| writes_paused(core, attempt);
         pause_writes(
             &mut core.context,
             Reason::Failover,
             waiting,
-            begun,
+            ServerCore::reply_ok,
             complete,
         );
     });
@@ -135,26 +127,23 @@ pub(super) fn end_failover(context: &mut CoreContext, has_taken_over: bool) {
         return resume_writes(context, Reason::Failover);
     }
     // Aborts in a later task, as the caller is still using the link to the replica.
-    let core_zero = std::iter::once(ShardId(0));
     let abort = |core: &mut ServerCore| {
         abort_failover(core, "Failover target rejected psync request");
     };
-    context.tell(core_zero, abort);
+    context.tell_one(ShardId(0), abort);
 }
 
 /// FAILOVER ABORT: this server stays the primary, or becomes it again.
 pub(crate) fn abort_failover_for(context: &mut CoreContext, waiting: Waiting) {
     let abort = |core: &mut ServerCore| abort_failover(core, "Failover manually aborted");
-    let core_zero = std::iter::once(ShardId(0));
-    context.ask(core_zero, waiting, abort, |core, waiting, was_under_way| {
-        core.reply_to(waiting, move |_, reply| {
-            if was_under_way != [true] {
-                return Err(NONE);
-            }
-            reply.ok();
-            Ok(())
-        });
-    });
+    context.ask_one(
+        ShardId(0),
+        abort,
+        move |core, was_under_way| match was_under_way {
+            true => core.reply_ok(waiting),
+            false => core.reply_to(waiting, |_, _| Err(NONE)),
+        },
+    );
 }
 
 /// Returns false if no failover was in progress.

@@ -40,8 +40,7 @@ pub(crate) fn pause_writes(
             Paused::Writes,
         )
     };
-    let cores = context.process.all_cores();
-    context.ask(cores, waiting, pause, |core, waiting, _: Vec<()>| {
+    context.ask_each(pause, move |core, _| {
         then(core, waiting);
         core.context
             .lock_everything(NO_CLIENT, Caller::default(), |core, locks, _| {
@@ -50,8 +49,7 @@ pub(crate) fn pause_writes(
                         locks,
                         |_| None,
                         |core| {
-                            let core_zero = std::iter::once(ShardId(0));
-                            core.context.tell(core_zero, complete);
+                            core.context.tell_one(ShardId(0), complete);
                         },
                     );
                 });
@@ -62,6 +60,5 @@ pub(crate) fn pause_writes(
 /// Ends the pause for `reason`. Another reason may still pause writes.
 pub(crate) fn resume_writes(context: &mut CoreContext, reason: Reason) {
     let go = move |core: &mut ServerCore| core.end_pause(reason);
-    let cores = context.process.all_cores();
-    context.tell(cores, go);
+    context.tell_all(go);
 }

@@ -14,7 +14,6 @@ use super::replica::link::dismiss_replicas;
 use crate::config::value::Text;
 use crate::core::ServerCore;
 use crate::core::context::CoreContext;
-use crate::core::waiting::Waiting;
 use crate::sessions::Hold;
 use engine::command::error::CommandError;
 use engine::order::ShardId;
@@ -186,8 +185,7 @@ fn change<T>(context: &mut CoreContext, work: impl FnOnce(&mut State) -> T) -> T
 
 /// Lets the commands that wait for the replicas pass the gates again.
 fn release_clients(context: &mut CoreContext) {
-    let cores = context.process.all_cores();
-    context.tell(cores, |core| core.context.release_all(Hold::Load));
+    context.tell_all(|core| core.context.release_all(Hold::Load));
 }
 
 /// Records that a client or a Sentinel sets the role. The data of a server that is told to be the primary counts, whatever its
@@ -332,8 +330,7 @@ fn count_keys(context: &mut CoreContext, then: fn(&mut ServerCore, bool)) {
         let mut databases = core.context.engine.shard_ref().databases();
         databases.any(|(_, database)| !database.is_empty())
     };
-    let cores = context.process.all_cores();
-    context.ask(cores, Waiting::NoReply, has_keys, move |core, _, found| {
+    context.ask_each(has_keys, move |core, found| {
         then(core, found.contains(&true));
     });
 }

@@ -43,8 +43,7 @@ fn record_denial(
         let task = move |core: &mut ServerCore| {
             record_denial(&mut core.context, None, denied.clone(), times)
         };
-        let home = std::iter::once(ShardId(origin.core));
-        return context.tell(home, task);
+        return context.tell_one(ShardId(origin.core), task);
     }
     match served.filter(|served| served.conn == conn) {
         Some(served) => note_denied(context, served, denied.what, times),

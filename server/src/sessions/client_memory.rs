@@ -160,7 +160,7 @@ impl ServerCore {
                 (Some(core), Some((_, conn))) if core == me => self.evict_client(conn),
                 (Some(core), _) if core != me => {
                     // An empty message is enough: the other core processes it and checks its clients afterwards.
-                    return self.context.tell(std::iter::once(core), |_| ());
+                    return self.context.tell_one(core, |_| ());
                 }
                 _ => return,
             }

@@ -332,7 +332,7 @@ pub(super) fn kill_departed(context: &mut CoreContext, conn: ConnId) {
         return;
     };
     let id = stand_in.id;
-    context.tell(context.process.all_cores(), move |core| {
+    context.tell_all(move |core| {
         if let Some(conn) = core.context.connections.find(id).map(|it| it.conn) {
             core.kill(conn);
         }

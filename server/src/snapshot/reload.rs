@@ -58,14 +58,13 @@ fn save_and_load(context: &mut CoreContext, reload: Reload, waiting: Waiting) {
 }
 
 fn empty_and_load(context: &mut CoreContext, reload: Reload, locks: Exclusive, waiting: Waiting) {
-    let cores = context.process.all_cores();
     let empty = move |core: &mut ServerCore| {
         if reload.flushes {
             core.context.process.libraries.flush();
             core.context.engine.shard().flush_all(core.context.now);
         }
     };
-    context.ask(cores, Waiting::NoReply, empty, move |core, _, _| {
+    context.ask_each(empty, move |core, _| {
         load_again(core, reload, locks, waiting);
     });
 }

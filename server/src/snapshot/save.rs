@@ -8,7 +8,6 @@ use crate::core::ServerCore;
 use crate::core::clock::since_epoch;
 use crate::core::context::CoreContext;
 use crate::core::exclusive::NO_CLIENT;
-use crate::core::waiting::Waiting;
 use crate::identity;
 use crate::log::shipping::complete_log;
 use crate::replication::position::{Position, own_position};
@@ -88,16 +87,11 @@ fn lock_and_cut_history(context: &mut CoreContext, mut beginning: Beginning) {
         complete_log(&mut core.context, move |core| {
             let is_last = beginning.job.purpose == Purpose::Final;
             let position = move |core: &mut ServerCore| own_position(core, is_last);
-            let core_zero = std::iter::once(ShardId(0));
-            core.context.ask(
-                core_zero,
-                Waiting::NoReply,
-                position,
-                move |core, _, found| {
-                    beginning.position = found.first().copied();
+            core.context
+                .ask_one(ShardId(0), position, move |core, found| {
+                    beginning.position = Some(found);
                     cut_snapshot(&mut core.context, exclusive, beginning);
-                },
-            );
+                });
         });
     });
 }
@@ -120,12 +114,11 @@ fn cut_snapshot(context: &mut CoreContext, exclusive: Exclusive, mut beginning: 
         sender,
     };
     if beginning.job.purpose.keeps_locks() {
-        let cores = context.process.all_cores();
         let task = move |core: &mut ServerCore| {
             let me = core.context.me();
             cut.clone().run(core.context.engine.shard(), me);
         };
-        context.ask(cores, Waiting::NoReply, task, move |core, _, _| {
+        context.ask_each(task, move |core, _| {
             start_writer(core, beginning, chunks, Some(exclusive));
         });
     } else {

@@ -78,7 +78,7 @@ impl CoreTracking {
         }
         for core in listening.into_iter().filter(|core| *core != me) {
             let changed = changed.clone();
-            context.tell(std::iter::once(core), move |core| {
+            context.tell_one(core, move |core| {
                 core.tracking.notify_listeners(&mut core.context, &changed)
             });
         }

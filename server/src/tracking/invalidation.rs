@@ -9,7 +9,6 @@ use engine::order::ShardId;
 use engine::shard::tracking::{Invalidation, Origin};
 use runtime::net::ConnId;
 use std::collections::BTreeMap;
-use std::sync::Arc;
 
 /// An invalidation for clients of one core.
 #[derive(Clone)]
@@ -48,8 +47,7 @@ fn send_invalidations(context: &mut CoreContext, served: Option<&mut Connection>
     let own = invalidations.remove(&context.me()).unwrap_or_default();
     deliver_invalidations(context, &own, served);
     for (core, invalidations) in invalidations {
-        let invalidations: Arc<[CoreInvalidation]> = invalidations.into();
-        context.tell(std::iter::once(core), move |core| {
+        context.tell_one(core, move |core| {
             deliver_invalidations(&mut core.context, &invalidations, None)
         });
     }

@@ -74,7 +74,6 @@ impl CoreTracking {
             let table = &mut core.context.engine.shard().tracking;
             prefixes.iter().for_each(|prefix| table.unlisten(prefix));
         };
-        let cores = context.process.all_cores();
-        context.tell(cores, forget);
+        context.tell_all(forget);
     }
 }

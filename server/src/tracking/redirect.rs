@@ -38,16 +38,13 @@ pub(crate) fn look_up_target(
     then: impl FnOnce(&mut ServerCore, Waiting, Option<Redirect>) + 'static,
 ) {
     let find = move |core: &mut ServerCore| find_target(&mut core.context, id);
-    context.ask(
-        context.process.all_cores(),
-        waiting,
-        find,
-        move |core, waiting, found| match found.into_iter().flatten().next() {
+    context.ask_each(find, move |core, found| {
+        match found.into_iter().flatten().next() {
             Some(Target::Moving) => look_up_target(&mut core.context, id, waiting, then),
             Some(Target::Here(redirect)) => then(core, waiting, Some(redirect)),
             None => then(core, waiting, None),
-        },
-    );
+        }
+    });
 }
 
 fn find_target(context: &mut CoreContext, id: u64) -> Option<Target> {
@@ -69,7 +66,7 @@ pub(super) fn send_redirected(
 ) {
     if to.core != context.me() {
         let stale = stale.clone();
-        return context.tell(std::iter::once(to.core), move |core| {
+        return context.tell_one(to.core, move |core| {
             send_redirected(&mut core.context, reader, to, None, &stale)
         });
     }
@@ -79,9 +76,7 @@ pub(super) fn send_redirected(
     let (core, conn) = (ShardId(reader.core), ConnId::from_bits(reader.connection));
     match core == context.me() {
         true => note_broken(context, conn, served),
-        false => context.tell(std::iter::once(core), move |core| {
-            note_broken(&mut core.context, conn, None)
-        }),
+        false => context.tell_one(core, move |core| note_broken(&mut core.context, conn, None)),
     }
 }
 

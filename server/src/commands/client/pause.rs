@@ -68,15 +68,13 @@ fn pause(call: &mut Call<'_>, args: &Args<'_>, _: &mut ReplyWriter<'_>) -> Done 
         _ => return Err(CommandError::subcommand_syntax("CLIENT", args.at(1))),
     };
     let until = moment(args.at(2), call.core.context.steady)?;
-    let cores = call.core.context.process.all_cores();
-    call.core.context.ask(
-        cores,
-        call.waiting,
+    let (context, waiting) = (&mut call.core.context, call.waiting);
+    context.ask_each(
         move |core| {
             core.sessions
                 .begin_pause(&mut core.context, Reason::Client, until, what)
         },
-        |core, waiting, _| {
+        move |core, _| {
             // A core may have sent a write to another core just before it started the pause. That write arrives before the
             // message of this second round. The reply therefore guarantees that no more writes are applied.
             core.context.ask_all(
@@ -103,11 +101,5 @@ fn moment(word: &[u8], now: SteadyMillis) -> Result<SteadyMillis, CommandError> 
 }
 
 fn unpause(call: &mut Call<'_>, _: &Args<'_>, _: &mut ReplyWriter<'_>) -> Done {
-    Ok(call.ask_all(
-        |core| core.end_pause(Reason::Client),
-        |_, _, reply| {
-            reply.ok();
-            Ok(())
-        },
-    ))
+    Ok(call.on_all_cores(|core| core.end_pause(Reason::Client)))
 }

@@ -266,10 +266,7 @@ fn switch_later(
 /// Registers new prefixes on all shards, then replies.
 fn spread_prefixes(core: &mut ServerCore, waiting: Waiting, new: Result<Prefixes, CommandError>) {
     match new {
-        Ok(new) if new.is_empty() => core.reply_to(waiting, |_, reply| {
-            reply.ok();
-            Ok(())
-        }),
+        Ok(new) if new.is_empty() => core.reply_ok(waiting),
         Ok(new) => core.context.ask_all(
             waiting,
             move |core| {

@@ -21,11 +21,5 @@ pub(super) const RESETSTAT: Command = Command {
 };
 
 fn reset_stat(call: &mut Call<'_>, _: &Args<'_>, _: &mut ReplyWriter<'_>) -> Done {
-    Ok(call.ask_all(
-        |core| core.context.reset_statistics(),
-        |_, _, reply| {
-            reply.ok();
-            Ok(())
-        },
-    ))
+    Ok(call.on_all_cores(|core| core.context.reset_statistics()))
 }

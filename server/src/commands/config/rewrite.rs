@@ -38,22 +38,12 @@ pub(super) fn rewrite(call: &mut Call<'_>, _: &Args<'_>, _: &mut ReplyWriter<'_>
 
 /// Asks core 0 to write the file, see [`rewrite_configuration`].
 pub(in crate::commands) fn rewrite_file(call: &mut Call<'_>, everything: bool) -> Done {
-    let core_zero = std::iter::once(ShardId(0));
     let write = move |core: &mut ServerCore| rewrite_configuration(&core.context, everything);
-    call.core.context.ask(
-        core_zero,
-        call.waiting,
-        write,
-        |core, waiting, mut written| {
-            core.reply_to(waiting, |_, reply| match written.pop() {
-                Some(Err(fault)) => Err(CommandError::with(fault.to_string())),
-                _ => {
-                    reply.ok();
-                    Ok(())
-                }
-            });
-        },
-    );
+    let (context, waiting) = (&mut call.core.context, call.waiting);
+    context.ask_one(ShardId(0), write, move |core, written| match written {
+        Ok(()) => core.reply_ok(waiting),
+        Err(fault) => core.reply_to(waiting, |_, _| Err(CommandError::with(fault.to_string()))),
+    });
     Ok(Answered::Later)
 }
 

@@ -8,10 +8,8 @@ use engine::resp::reply::ReplyWriter;
 
 use super::{ADMIN, Done, row};
 use crate::commands::call::{Answered, Call, Handler};
-use crate::config::change::{Access, Fault};
+use crate::config::change::Access;
 use crate::core::ServerCore;
-use crate::core::reconfigure::Change;
-use crate::core::waiting::Waiting;
 
 /// CONFIG SET parameter value ..
 pub(super) const SET: Command = Command {
@@ -48,29 +46,14 @@ fn set(call: &mut Call<'_>, args: &Args<'_>, _: &mut ReplyWriter<'_>) -> Done {
         loading: call.core.context.process.loading.is_under_way(),
     };
     let arguments: Vec<Vec<u8>> = args.skip(2).iter().map(<[u8]>::to_vec).collect();
-    let core_zero = std::iter::once(ShardId(0));
-    call.core.context.ask(
-        core_zero,
-        call.waiting,
-        move |core| core.reconfigure(&arguments, access),
-        spread,
-    );
-    Ok(Answered::Later)
-}
-
-fn spread(core: &mut ServerCore, waiting: Waiting, mut made: Vec<Result<Change, Fault>>) {
-    match made.pop() {
-        Some(Ok(change)) => core.context.ask_all(
-            waiting,
+    let (context, waiting) = (&mut call.core.context, call.waiting);
+    let reconfigure = move |core: &mut ServerCore| core.reconfigure(&arguments, access);
+    context.ask_one(ShardId(0), reconfigure, move |core, made| match made {
+        Ok(change) => core.context.ask_each(
             move |core| core.adopt(&change),
-            |_, _, reply| {
-                reply.ok();
-                Ok(())
-            },
+            move |core, _| core.reply_ok(waiting),
         ),
-        Some(Err(fault)) => {
-            core.reply_to(waiting, |_, _| Err(CommandError::with(fault.to_string())))
-        }
-        None => {}
-    }
+        Err(fault) => core.reply_to(waiting, |_, _| Err(CommandError::with(fault.to_string()))),
+    });
+    Ok(Answered::Later)
 }

@@ -29,18 +29,14 @@ pub(super) fn replicate(call: &mut Call<'_>, args: &Args<'_>, _: &mut ReplyWrite
     let mut writer = ReplyWriter::new(&mut bytes, Protocol::Resp2);
     writer.array(words.len());
     words.iter().for_each(|word| writer.bulk(word));
-    let core_zero = std::iter::once(ShardId(0));
+    let waiting = call.waiting;
     let feed = move |core: &mut ServerCore| {
         core.replication
             .feed(&mut core.context, &bytes, LogStatus::Unlogged);
     };
     let core = &mut *call.core;
-    core.context
-        .ask(core_zero, call.waiting, feed, |core, waiting, _| {
-            core.reply_to(waiting, |_, reply| {
-                reply.ok();
-                Ok(())
-            });
-        });
+    core.context.ask_one(ShardId(0), feed, move |core, _| {
+        core.reply_ok(waiting);
+    });
     Ok(Answered::Later)
 }

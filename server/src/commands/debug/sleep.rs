@@ -14,21 +14,15 @@ use crate::commands::call::{Call, Handler};
 /// DEBUG SLEEP seconds. Every core sleeps at the same position in the global order.
 pub(super) fn sleep(call: &mut Call<'_>, args: &Args<'_>, _: &mut ReplyWriter<'_>) -> Done {
     let time = time(args.at(2));
-    Ok(call.ask_all(
-        move |core| {
-            let _silence = core
-                .context
-                .process
-                .cluster
-                .as_ref()
-                .map(|bus| bus.silence());
-            std::thread::sleep(time);
-        },
-        |_, _, reply| {
-            reply.ok();
-            Ok(())
-        },
-    ))
+    Ok(call.on_all_cores(move |core| {
+        let _silence = core
+            .context
+            .process
+            .cluster
+            .as_ref()
+            .map(|bus| bus.silence());
+        std::thread::sleep(time);
+    }))
 }
 
 /// DEBUG SLEEP-ON-SHARDS seconds: sleeps as a command on data.

@@ -15,13 +15,7 @@ use crate::config::memory_size;
 /// DEBUG PAUSE-CRON flag
 pub(super) fn pause_cron(call: &mut Call<'_>, args: &Args<'_>, _: &mut ReplyWriter<'_>) -> Done {
     let paused = is_on(args.at(2));
-    Ok(call.ask_all(
-        move |core| core.cron.paused = paused,
-        |_, _, reply| {
-            reply.ok();
-            Ok(())
-        },
-    ))
+    Ok(call.on_all_cores(move |core| core.cron.paused = paused))
 }
 
 /// DEBUG CHANGE-REPL-ID
@@ -57,20 +51,14 @@ pub(super) fn packed_threshold(
     let size = size.ok_or(CommandError::new(
         "ERR argument must be a memory value bigger than 1 and smaller than 4gb",
     ))?;
-    Ok(call.ask_all(
-        move |core| {
-            core.context
-                .engine
-                .shard()
-                .limits
-                .values
-                .list_packed_threshold = size
-        },
-        |_, _, reply| {
-            reply.ok();
-            Ok(())
-        },
-    ))
+    Ok(call.on_all_cores(move |core| {
+        core.context
+            .engine
+            .shard()
+            .limits
+            .values
+            .list_packed_threshold = size
+    }))
 }
 
 /// DEBUG SET-SKIP-CHECKSUM-VALIDATION flag
@@ -80,13 +68,7 @@ pub(super) fn skip_checksums(
     _: &mut ReplyWriter<'_>,
 ) -> Done {
     let skips = is_on(args.at(2));
-    Ok(call.ask_all(
-        move |core| core.context.engine.shard().limits.skips_checksums = skips,
-        |_, _, reply| {
-            reply.ok();
-            Ok(())
-        },
-    ))
+    Ok(call.on_all_cores(move |core| core.context.engine.shard().limits.skips_checksums = skips))
 }
 
 /// DEBUG REPLYBUFFER PEAK-RESET-TIME time | RESIZING flag

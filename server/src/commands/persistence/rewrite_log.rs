@@ -39,27 +39,22 @@ fn bgrewriteaof(
     _: &Args<'_>,
     _: &mut ReplyWriter<'_>,
 ) -> Result<Answered, CommandError> {
-    let keeper = std::iter::once(ShardId(0));
     // Within EXEC, the rewrite is only scheduled and starts after the transaction.
     let is_in_exec = matches!(call.waiting, Waiting::Piece(..));
     let begin = move |core: &mut ServerCore| match is_in_exec {
         true => schedule_log_rewrite(&mut core.context),
         false => rewrite_log(&mut core.context),
     };
-    call.core
-        .context
-        .ask(keeper, call.waiting, begin, |core, waiting, results| {
-            core.reply_to(waiting, |_, reply| match results.first() {
-                Some(Rewrite::Begun) => {
-                    reply.simple("Background append only file rewriting started");
-                    Ok(())
-                }
-                Some(Rewrite::Scheduled) => {
-                    reply.simple("Background append only file rewriting scheduled");
-                    Ok(())
-                }
-                Some(Rewrite::UnderWay) | None => Err(UNDER_WAY),
+    let (context, waiting) = (&mut call.core.context, call.waiting);
+    context.ask_one(ShardId(0), begin, move |core, rewrite| {
+        core.reply_to(waiting, |_, reply| {
+            reply.simple(match rewrite {
+                Rewrite::Begun => "Background append only file rewriting started",
+                Rewrite::Scheduled => "Background append only file rewriting scheduled",
+                Rewrite::UnderWay => return Err(UNDER_WAY),
             });
+            Ok(())
         });
+    });
     Ok(Answered::Later)
 }

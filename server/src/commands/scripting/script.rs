@@ -145,13 +145,7 @@ fn exists(call: &mut Call<'_>, args: &Args<'_>, reply: &mut ReplyWriter<'_>) -> 
 fn flush(call: &mut Call<'_>, args: &Args<'_>, _: &mut ReplyWriter<'_>) -> Done {
     check_flush_mode(args, "ERR SCRIPT FLUSH only support SYNC|ASYNC option")?;
     call.core.context.process.scripts.flush();
-    Ok(call.ask_all(
-        |core| core.scripting.pool.borrow_mut().forget_machines(),
-        |_, _, reply| {
-            reply.ok();
-            Ok(())
-        },
-    ))
+    Ok(call.on_all_cores(|core| core.scripting.pool.borrow_mut().forget_machines()))
 }
 
 fn load(call: &mut Call<'_>, args: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {

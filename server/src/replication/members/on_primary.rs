@@ -260,8 +260,7 @@ fn wake_holders(context: &CoreContext, state: &mut State) {
 }
 
 fn request_member_tasks(context: &mut CoreContext) {
-    let core_zero = std::iter::once(ShardId(0));
-    context.tell(core_zero, |core: &mut ServerCore| run_member_tasks(core));
+    context.tell_one(ShardId(0), |core: &mut ServerCore| run_member_tasks(core));
 }
 
 /// On core 0 of a primary: ends its election, changes the list of members, and updates the state that gates read.

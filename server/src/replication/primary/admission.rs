@@ -79,9 +79,8 @@ impl CoreReplication {
         context.process.replication.announce(context.me());
         count_good_replicas(context);
         context.mark(connection);
-        let keeper = std::iter::once(ShardId(0));
         let look = |core: &mut ServerCore| core.replication.check_full_sync(&mut core.context);
-        context.tell(keeper, look);
+        context.tell_one(ShardId(0), look);
     }
 
     /// Removes a replica after its connection was closed by either side.

@@ -170,8 +170,7 @@ pub(crate) fn replica_acknowledges(
     let is_failing_over = context.process.replication.failover().is_under_way();
     if is_failing_over || context.process.graceful_shutdown.is_under_way() {
         let look = |core: &mut ServerCore| core.check_replica_progress();
-        let core_zero = std::iter::once(ShardId(0));
-        context.tell(core_zero, look);
+        context.tell_one(ShardId(0), look);
     }
 }
 

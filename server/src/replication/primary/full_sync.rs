@@ -406,9 +406,8 @@ pub(crate) fn at_replica(
     work: impl Fn(&mut ServerCore, ConnId) + Clone + Send + 'static,
 ) {
     let conn = ConnId::from_bits(link.connection);
-    let core = std::iter::once(ShardId(link.core));
     let task = move |core: &mut ServerCore| work(core, conn);
-    context.tell(core, task);
+    context.tell_one(ShardId(link.core), task);
 }
 
 fn open_pipe(context: &mut CoreContext, members: &[ReplicaId], pipe: &Arc<Pipe>) {

@@ -6,7 +6,6 @@ use super::feed::PING;
 use super::full_sync::at_replica;
 use crate::core::ServerCore;
 use crate::core::context::CoreContext;
-use crate::core::waiting::Waiting;
 use crate::log::shipping::merge_log;
 use crate::replication::core_state::CoreReplication;
 use crate::replication::members::held::waits_for_replicas;
@@ -204,8 +203,7 @@ fn stop_stream(context: &mut CoreContext) {
             .log
             .set_reader(Reader::Replicas, false);
     };
-    let cores = context.process.all_cores();
-    context.ask(cores, Waiting::NoReply, stop, |core, _, _: Vec<()>| {
+    context.ask_each(stop, |core, _| {
         merge_log(core);
     });
 }

@@ -92,8 +92,7 @@ impl CoreReplication {
         }
         for OffsetRequest { core, client, .. } in granted {
             let task = move |core: &mut ServerCore| learn_offset(core, client, offset);
-            let core = std::iter::once(core);
-            context.tell(core, task);
+            context.tell_one(core, task);
         }
     }
 }
@@ -126,14 +125,13 @@ pub(crate) fn wait_for_replicas(
         .insert(connection.conn.bits(), wait);
     notify_replica_waits(core);
     let me = core.context.me();
-    let keeper = std::iter::once(ShardId(0));
     let request = move |core: &mut ServerCore| match target {
         Some(_) => core.replication.request_acknowledgements(&mut core.context),
         None => core
             .replication
             .request_offset(&mut core.context, me, client, wanted),
     };
-    core.context.tell(keeper, request);
+    core.context.tell_one(ShardId(0), request);
     None
 }
 

@@ -15,7 +15,6 @@ use crate::core::ServerCore;
 use crate::core::context::CoreContext;
 use crate::core::exclusive::NO_CLIENT;
 use crate::core::process::Process;
-use crate::core::waiting::Waiting;
 use crate::scripting::library::{Library, Restore};
 use crate::snapshot::load::{Brought, load_keys};
 use crate::snapshot::loading::{Began, Destination};
@@ -80,19 +79,13 @@ fn loaded_beside(core: &mut ServerCore, attempt: u64, result: Result<Loaded, Loa
 /// Drops the data loaded so far, and keeps the present data.
 fn clear_stages(context: &mut CoreContext, attempt: u64) {
     let clear = |core: &mut ServerCore| core.context.engine.shard().clear_stage();
-    let cores = context.process.all_cores();
-    context.ask(
-        cores,
-        Waiting::NoReply,
-        clear,
-        move |core, _, _: Vec<()>| {
-            core.context.process.loading.end();
-            with_followed(core, attempt, |core, followed| {
-                followed.arriving = None;
-                part_from_primary(core, followed, "The MASTER's data can't be loaded");
-            });
-        },
-    );
+    context.ask_each(clear, move |core, _| {
+        core.context.process.loading.end();
+        with_followed(core, attempt, |core, followed| {
+            followed.arriving = None;
+            part_from_primary(core, followed, "The MASTER's data can't be loaded");
+        });
+    });
 }
 
 fn take_stages(context: &mut CoreContext, attempt: u64, loaded: Loaded) {

@@ -43,19 +43,14 @@ pub(crate) fn await_stream_end(
 ) {
     let here = context.me();
     let listen = move |core: &mut ServerCore| {
-        let then = then.clone();
-        let tell = move |core: &mut ServerCore| {
-            let here = std::iter::once(here);
-            core.context.tell(here, then);
-        };
+        let tell = move |core: &mut ServerCore| core.context.tell_one(here, then);
         core.replication.draining.push(PendingTakeover {
             up_to,
             asked: core.context.steady,
             then: Box::new(tell),
         });
     };
-    let core_zero = std::iter::once(ShardId(0));
-    context.tell(core_zero, listen);
+    context.tell_one(ShardId(0), listen);
 }
 
 /// Runs the takeovers that need not wait any longer. Called at the end of each tick.

@@ -12,7 +12,6 @@ use crate::config::topic::replication::Primary;
 use crate::core::ServerCore;
 use crate::core::context::CoreContext;
 use crate::core::output::Output;
-use crate::core::waiting::Waiting;
 use crate::log::recorded::Refusal;
 use crate::peers::links::{Ends, Owner, PeerEvent, PeerId, Route};
 use crate::replication::core_state::CoreReplication;
@@ -244,20 +243,13 @@ fn track_durable(context: &mut CoreContext, followed: &mut Followed) {
     }
     let wait = (need == Need::Requested).then(|| SyncWait::begin(&context.process));
     let offset = context.process.replication.history().offset() + applying.sent_bytes();
-    let (attempt, core_zero) = (followed.attempt, std::iter::once(ShardId(0)));
+    let attempt = followed.attempt;
     let place = |core: &mut ServerCore| core.log.announce_log_end(&mut core.context);
-    context.ask(
-        core_zero,
-        Waiting::NoReply,
-        place,
-        move |core, _, mut places| {
-            with_followed(core, attempt, |_, followed| {
-                if let Some(below) = places.pop() {
-                    followed.applying.durable.mark(offset, below, wait);
-                }
-            });
-        },
-    );
+    context.ask_one(ShardId(0), place, move |core, below| {
+        with_followed(core, attempt, |_, followed| {
+            followed.applying.durable.mark(offset, below, wait);
+        });
+    });
 }
 
 /// Takes over the position of the data loaded at the start, from which the link can request a partial resync.
@@ -277,27 +269,18 @@ pub(crate) fn pause_stream(
     context: &mut CoreContext,
     then: impl FnOnce(&mut ServerCore, Option<Position>) + 'static,
 ) {
-    let core_zero = std::iter::once(ShardId(0));
     let hold = |core: &mut ServerCore| core.replication.hold_here(&mut core.context);
-    context.ask(
-        core_zero,
-        Waiting::NoReply,
-        hold,
-        |core, _, mut positions| {
-            then(core, positions.pop().flatten());
-        },
-    );
+    context.ask_one(ShardId(0), hold, then);
 }
 
 /// Applies the stream again after the snapshot was cut.
 pub(crate) fn resume_stream(context: &mut CoreContext) {
-    let core_zero = std::iter::once(ShardId(0));
     let go = |core: &mut ServerCore| {
         if let Some(followed) = &mut core.replication.followed {
             followed.holds = followed.holds.saturating_sub(1);
         }
     };
-    context.tell(core_zero, go);
+    context.tell_one(ShardId(0), go);
 }
 
 /// Stops or resumes reading from the primary (back-pressure).

@@ -18,7 +18,6 @@ use crate::core::ServerCore;
 use crate::core::context::CoreContext;
 use crate::core::exclusive::NO_CLIENT;
 use crate::core::process::Process;
-use crate::core::waiting::Waiting;
 use crate::snapshot::load::{Brought, load_front};
 use crate::snapshot::loading::{Began, Destination};
 use engine::order::ShardTask;
@@ -57,8 +56,7 @@ pub(super) fn begin_store(
         let mut databases = core.context.engine.shard_ref().databases();
         databases.all(|(_, database)| database.is_empty())
     };
-    let cores = context.process.all_cores();
-    context.ask(cores, Waiting::NoReply, is_empty, move |core, _, are| {
+    context.ask_each(is_empty, move |core, are| {
         let is_empty = are.iter().all(|is_empty| *is_empty);
         match is_empty && wanted == DisklessLoad::OnEmptyDb {
             true => load_beside(&mut core.context, attempt, known, size, incoming),
@@ -187,8 +185,7 @@ fn end_load_of_primary(core: &mut ServerCore, attempt: u64, result: Result<Broug
     let context = &mut core.context;
     context.process.loading.end();
     let resume = |core: &mut ServerCore| core.context.engine.shard().log.resume();
-    let cores = context.process.all_cores();
-    context.ask(cores, Waiting::NoReply, resume, |core, _, _: Vec<()>| {
+    context.ask_each(resume, |core, _| {
         restart_log(&mut core.context);
     });
     loaded_of_primary(core, attempt, result);

@@ -120,12 +120,7 @@ pub(crate) fn change_role(
     from: String,
     waiting: Waiting,
 ) {
-    change_role_then(context, wanted, from, waiting, |core, waiting| {
-        core.reply_to(waiting, |_, reply| {
-            reply.ok();
-            Ok(())
-        });
-    });
+    change_role_then(context, wanted, from, waiting, ServerCore::reply_ok);
 }
 
 /// Like [`change_role`], but runs `then` after the change instead of replying OK.
@@ -136,23 +131,17 @@ pub(crate) fn change_role_then(
     waiting: Waiting,
     then: impl FnOnce(&mut ServerCore, Waiting) + 'static,
 ) {
-    let core_zero = std::iter::once(ShardId(0));
     let begin = move |core: &mut ServerCore| begin_requested_change(core, wanted.clone(), &from);
-    context.ask(
-        core_zero,
-        waiting,
-        begin,
-        |core, waiting, mut results| match results.pop() {
-            Some(RoleChange::Begun(change)) => {
-                spread_role(&mut core.context, change, waiting, Box::new(then))
-            }
-            Some(RoleChange::Refused(error)) => core.reply_to(waiting, |_, _| Err(error)),
-            Some(RoleChange::Already) | None => core.reply_to(waiting, |_, reply| {
-                reply.simple("OK Already connected to specified master");
-                Ok(())
-            }),
-        },
-    );
+    context.ask_one(ShardId(0), begin, move |core, result| match result {
+        RoleChange::Begun(change) => {
+            spread_role(&mut core.context, change, waiting, Box::new(then))
+        }
+        RoleChange::Refused(error) => core.reply_to(waiting, |_, _| Err(error)),
+        RoleChange::Already => core.reply_to(waiting, |_, reply| {
+            reply.simple("OK Already connected to specified master");
+            Ok(())
+        }),
+    });
 }
 
 fn begin_requested_change(
@@ -257,8 +246,7 @@ pub(in crate::replication) fn spread_role(
         core.adopt(&change);
         take_role(core);
     };
-    let cores = context.process.all_cores();
-    context.ask(cores, waiting, adopt, |core, waiting, _: Vec<()>| {
+    context.ask_each(adopt, move |core, _| {
         core.context
             .lock_everything(NO_CLIENT, Caller::default(), move |core, locks, _| {
                 complete_log(&mut core.context, move |core| {
@@ -269,21 +257,13 @@ pub(in crate::replication) fn spread_role(
 }
 
 fn end_role_change(context: &mut CoreContext, locks: Exclusive, waiting: Waiting, then: Then) {
-    let core_zero = std::iter::once(ShardId(0));
     let begin = |core: &mut ServerCore| core.replication.begin_role(&mut core.context);
-    context.ask(
-        core_zero,
-        waiting,
-        begin,
-        move |core, waiting, _: Vec<()>| {
-            let cores = core.context.process.all_cores();
-            let take = |core: &mut ServerCore| take_role(core);
-            core.context
-                .ask(cores, waiting, take, move |core, waiting, _: Vec<()>| {
-                    resume_in_role(&mut core.context, locks, waiting, then);
-                });
-        },
-    );
+    context.ask_one(ShardId(0), begin, move |core, _| {
+        let take = |core: &mut ServerCore| take_role(core);
+        core.context.ask_each(take, move |core, _| {
+            resume_in_role(&mut core.context, locks, waiting, then);
+        });
+    });
 }
 
 fn resume_in_role(context: &mut CoreContext, locks: Exclusive, waiting: Waiting, then: Then) {

@@ -190,14 +190,13 @@ impl ServerCore {
 /// Starts to answer the commands of this core. This is sent as a message to the core itself, so that the connection is
 /// already waiting when they run.
 pub(super) fn begin_to_fill_in(context: &mut CoreContext, conn: ConnId) {
-    let here = std::iter::once(context.me());
-    let begin = move |core: &mut ServerCore, _, _: Vec<()>| {
+    let begin = move |core: &mut ServerCore, ()| {
         if let Some(mut connection) = core.context.connections.take(conn) {
             core.fill_in(&mut connection);
             core.context.connections.put(connection);
         }
     };
-    context.ask(here, Waiting::NoReply, |_| (), begin);
+    context.ask_one(context.me(), |_| (), begin);
 }
 
 /// Records a refused command's error as its reply.
