@@ -364,11 +364,8 @@ impl CoreTask for Driver {
     fn on_start(&mut self, ops: &mut NetOps) {
         let opened = std::mem::take(&mut self.opened);
         self.listen(ops, opened);
-        self.core
-            .context
-            .process
-            .budget
-            .note(self.core.context.me());
+        let budget = &self.core.context.process.budget;
+        budget.note(self.core.context.me());
         self.core.context.process.memory.thread_started();
         // Counted here, because INFO may be answered before the main thread knows that all cores run.
         let on_epoll = &self.core.context.process.on_epoll;

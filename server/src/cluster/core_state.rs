@@ -168,11 +168,8 @@ fn run_node(core: &mut ServerCore) {
     }
     use_turns(core);
     let is_full = |core: &ServerCore| {
-        core.context
-            .process
-            .cluster
-            .as_ref()
-            .is_some_and(|bus| bus.holds_publishers())
+        let cluster = &core.context.process.cluster;
+        cluster.as_ref().is_some_and(|bus| bus.holds_publishers())
     };
     if node(&mut core.cluster).has_held_publishers && !is_full(core) {
         node(&mut core.cluster).has_held_publishers = false;
@@ -183,9 +180,8 @@ fn run_node(core: &mut ServerCore) {
 fn take_bus_messages(core: &mut ServerCore) {
     let context = &mut core.context;
     // Messages for other cores would pile up here instead of holding the bus back.
-    let Some(exchange) = context
-        .process
-        .cluster
+    let cluster = &context.process.cluster;
+    let Some(exchange) = cluster
         .as_ref()
         .filter(|_| !context.outgoing.is_flush_blocked)
     else {

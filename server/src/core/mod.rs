@@ -193,10 +193,8 @@ impl ServerCore {
                     from: self.context.me(),
                     result,
                 };
-                self.context
-                    .outgoing
-                    .mail
-                    .push_back((tag.sender, Mail::Answer(answer)));
+                let mail = &mut self.context.outgoing.mail;
+                mail.push_back((tag.sender, Mail::Answer(answer)));
             }
         }
     }

@@ -184,14 +184,10 @@ impl ServerCore {
         let settings = context.settings.clone();
         self.scripting.pool.borrow_mut().set_settings(settings);
         if self.context.me() == ShardId(0) {
-            self.context
-                .process
-                .append_only
-                .set_settings(&self.context.settings);
-            self.context
-                .process
-                .replication
-                .set_settings(&self.context.settings.replication);
+            let append_only = &self.context.process.append_only;
+            append_only.set_settings(&self.context.settings);
+            let replication = &self.context.process.replication;
+            replication.set_settings(&self.context.settings.replication);
             // A new `min-replicas-max-lag` applies from the next command on.
             count_good_replicas(&self.context);
             configure_bus(&self.context);

@@ -139,11 +139,8 @@ pub(crate) fn wait_for_copies(
         below,
     };
     core.log.copy_waits.0.insert(connection.conn.bits(), wait);
-    context
-        .process
-        .append_only
-        .waiting
-        .fetch_add(1, Ordering::AcqRel);
+    let waiting = &context.process.append_only.waiting;
+    waiting.fetch_add(1, Ordering::AcqRel);
     notify_replica_waits(core);
     ask_for_position(
         &mut core.context,
@@ -220,11 +217,8 @@ fn end_copy_wait(core: &mut ServerCore, wait: CopyWait, answer: Result<Found, Co
 
 fn forget_copy_wait(core: &mut ServerCore, connection: u64) -> Option<CopyWait> {
     let wait = core.log.copy_waits.0.remove(&connection)?;
-    core.context
-        .process
-        .append_only
-        .waiting
-        .fetch_sub(1, Ordering::AcqRel);
+    let waiting = &core.context.process.append_only.waiting;
+    waiting.fetch_sub(1, Ordering::AcqRel);
     notify_replica_waits(core);
     Some(wait)
 }

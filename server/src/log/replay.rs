@@ -336,11 +336,7 @@ fn replay_failed(context: &mut CoreContext, name: &str, error: &[u8]) {
         std::process::exit(1);
     }
     if let Some(refusal) = Refusal::after(name, error) {
-        context
-            .process
-            .append_only
-            .replay
-            .failure()
-            .get_or_insert(refusal);
+        let replay = &context.process.append_only.replay;
+        replay.failure().get_or_insert(refusal);
     }
 }

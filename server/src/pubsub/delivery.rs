@@ -137,10 +137,8 @@ impl CorePubsub {
         let subscribed = connection.pubsub.subscribed.get_or_insert_default();
         if subscribed.add(kind, name) {
             self.subscriptions.add(kind, name, connection.conn);
-            context
-                .process
-                .directory
-                .add(context.engine.me(), kind, name);
+            let directory = &context.process.directory;
+            directory.add(context.engine.me(), kind, name);
         }
         subscribed.confirmed_count(kind)
     }
@@ -158,10 +156,8 @@ impl CorePubsub {
         };
         if subscribed.remove(kind, name) {
             self.subscriptions.remove(kind, name, connection.conn);
-            context
-                .process
-                .directory
-                .remove(context.engine.me(), kind, name);
+            let directory = &context.process.directory;
+            directory.remove(context.engine.me(), kind, name);
         }
         let count = subscribed.confirmed_count(kind);
         if subscribed.is_empty() {

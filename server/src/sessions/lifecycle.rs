@@ -209,10 +209,8 @@ impl ServerCore {
             .filter_map(|mut c| over(&mut c).then_some(c.conn))
             .collect();
         for conn in slow {
-            self.context
-                .statistics
-                .counts
-                .output_buffer_limit_disconnections += 1;
+            let counts = &mut self.context.statistics.counts;
+            counts.output_buffer_limit_disconnections += 1;
             self.kill(conn);
         }
     }

@@ -111,10 +111,8 @@ pub(crate) fn answer_loaded(
 ) {
     let changes = |core: &mut ServerCore| core.context.engine.shard_ref().changed_elements();
     context.ask_all(waiting, changes, move |core, changes, reply| {
-        core.context
-            .process
-            .saves
-            .set_unchanged(changes.iter().sum());
+        let saves = &core.context.process.saves;
+        saves.set_unchanged(changes.iter().sum());
         reply.ok();
         result
     });

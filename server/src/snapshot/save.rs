@@ -53,11 +53,8 @@ pub fn begin_save(
 ) -> bool {
     let most = context.settings.snapshot.snapshot_memory_limit;
     let most = most.of(context.settings.memory.maxmemory);
-    let Some(transfer) = context
-        .process
-        .saves
-        .claim(job.purpose, context.steady, most)
-    else {
+    let saves = &context.process.saves;
+    let Some(transfer) = saves.claim(job.purpose, context.steady, most) else {
         return false;
     };
     let state = &context.process.replication;
@@ -231,10 +228,8 @@ pub(crate) fn end_saves(core: &mut ServerCore) {
         let Some(outcome) = saving.transfer.outcome() else {
             continue;
         };
-        core.context
-            .process
-            .saves
-            .ended(outcome, core.context.now, core.context.steady);
+        let saves = &core.context.process.saves;
+        saves.ended(outcome, core.context.now, core.context.steady);
         let locks = saving.locks;
         (saving.then)(core, Ended { outcome, locks });
     }

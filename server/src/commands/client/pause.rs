@@ -77,14 +77,8 @@ fn pause(call: &mut Call<'_>, args: &Args<'_>, _: &mut ReplyWriter<'_>) -> Done 
         move |core, _| {
             // A core may have sent a write to another core just before it started the pause. That write arrives before the
             // message of this second round. The reply therefore guarantees that no more writes are applied.
-            core.context.ask_all(
-                waiting,
-                |_| (),
-                |_, _, reply| {
-                    reply.ok();
-                    Ok(())
-                },
-            );
+            core.context
+                .ask_each(|_| (), move |core, _| core.reply_ok(waiting));
         },
     );
     Ok(Answered::Later)

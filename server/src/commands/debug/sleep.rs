@@ -15,12 +15,8 @@ use crate::commands::call::{Call, Handler};
 pub(super) fn sleep(call: &mut Call<'_>, args: &Args<'_>, _: &mut ReplyWriter<'_>) -> Done {
     let time = time(args.at(2));
     Ok(call.on_all_cores(move |core| {
-        let _silence = core
-            .context
-            .process
-            .cluster
-            .as_ref()
-            .map(|bus| bus.silence());
+        let cluster = &core.context.process.cluster;
+        let _silence = cluster.as_ref().map(|bus| bus.silence());
         std::thread::sleep(time);
     }))
 }

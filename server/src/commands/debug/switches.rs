@@ -52,12 +52,8 @@ pub(super) fn packed_threshold(
         "ERR argument must be a memory value bigger than 1 and smaller than 4gb",
     ))?;
     Ok(call.on_all_cores(move |core| {
-        core.context
-            .engine
-            .shard()
-            .limits
-            .values
-            .list_packed_threshold = size
+        let limits = &mut core.context.engine.shard().limits;
+        limits.values.list_packed_threshold = size
     }))
 }
 

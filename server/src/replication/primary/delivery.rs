@@ -43,12 +43,8 @@ impl CoreReplication {
 pub(crate) fn supply_replicas(core: &mut ServerCore) {
     core.replication.has_full_replica = false;
     core.replication.limit_replica_buffers(&mut core.context);
-    if core
-        .context
-        .process
-        .replication
-        .take_news(core.context.me())
-    {
+    let replication = &core.context.process.replication;
+    if replication.take_news(core.context.me()) {
         end_replica_waits(core);
         for conn in core.replication.supplied.clone() {
             supply(core, conn);
@@ -189,12 +185,8 @@ pub(super) fn keep_alive(context: &mut CoreContext, conn: ConnId) {
     };
     let has_all = connection.owed() == 0;
     let id = connection.replica_id();
-    let stage = context
-        .process
-        .replication
-        .primary()
-        .replica(id)
-        .map(|it| it.stage);
+    let replication = &context.process.replication;
+    let stage = replication.primary().replica(id).map(|it| it.stage);
     match connection
         .replication
         .replica

@@ -142,10 +142,8 @@ impl CoreReplication {
         let is_wanted = sync.members.iter().any(|id| primary.replica(*id).is_some());
         // With save points configured, the file also counts as one of their snapshots.
         if !is_wanted && context.settings.snapshot.save.0.is_empty() {
-            context
-                .process
-                .saves
-                .give_up(|it| it == Purpose::Background);
+            let saves = &context.process.saves;
+            saves.give_up(|it| it == Purpose::Background);
         }
     }
 

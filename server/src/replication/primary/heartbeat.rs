@@ -75,11 +75,8 @@ impl CoreReplication {
             soft: least(wanted.soft),
             soft_time: i64::from(wanted.soft_seconds) * 1000,
         };
-        let mut overdue = context
-            .process
-            .replication
-            .primary()
-            .overdue(limit, context.steady);
+        let replication = &context.process.replication;
+        let mut overdue = replication.primary().overdue(limit, context.steady);
         let heartbeat = &mut self.heartbeat;
         heartbeat.unchecked = 0;
         let closing = std::mem::replace(&mut heartbeat.overdue, overdue.clone());
@@ -144,11 +141,8 @@ fn keep_waiting_alive(context: &mut CoreContext) {
 
 fn drop_silent(context: &mut CoreContext) {
     let timeout = i64::from(context.settings.replication.timeout) * 1000;
-    let silent = context
-        .process
-        .replication
-        .primary()
-        .silent(timeout, context.steady);
+    let replication = &context.process.replication;
+    let silent = replication.primary().silent(timeout, context.steady);
     drop_replicas(context, &silent, |name, is_online| {
         let what = if is_online {
             "streaming sync"

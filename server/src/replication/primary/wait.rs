@@ -137,11 +137,8 @@ pub(crate) fn wait_for_replicas(
 
 /// Number of replicas that have acknowledged `offset`.
 pub(crate) fn count_acknowledged(context: &CoreContext, offset: ReplicationOffset) -> usize {
-    context
-        .process
-        .replication
-        .primary()
-        .count_acknowledged(offset)
+    let replication = &context.process.replication;
+    replication.primary().count_acknowledged(offset)
 }
 
 fn learn_offset(core: &mut ServerCore, client: Client, offset: ReplicationOffset) {

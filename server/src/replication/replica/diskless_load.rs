@@ -44,10 +44,8 @@ pub(super) fn load_beside(
     let serves = known.id == context.process.replication.history().id();
     tracing::info!("MASTER <-> REPLICA sync: Loading DB in memory");
     let began = Began::now(size.unwrap_or(0));
-    context
-        .process
-        .loading
-        .begin(began, Destination::Stage { serves });
+    let loading = &context.process.loading;
+    loading.begin(began, Destination::Stage { serves });
     let settings = Arc::clone(&context.settings);
     let work = move |process: &Process| {
         let size = size.unwrap_or(u64::MAX);

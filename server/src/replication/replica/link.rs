@@ -324,11 +324,8 @@ fn report_link(context: &mut CoreContext, followed: &mut Followed) {
         true => ReplicationRole::Connected,
         false => ReplicationRole::Disconnected,
     };
-    context
-        .process
-        .replication
-        .following
-        .set(role, Some(report));
+    let following = &context.process.replication.following;
+    following.set(role, Some(report));
 }
 
 /// Carries out the actions that the state machine of the link returned.
