@@ -273,6 +273,11 @@ impl Core {
         self.participant.logged_below()
     }
 
+    /// See [`Participant::logged_horizon`].
+    pub fn logged_horizon(&self) -> Stamp {
+        self.participant.logged_horizon()
+    }
+
     /// Runs a block of requests when its turn in the global order has come. `tag` is that of its message.
     pub fn run_block(&mut self, tag: Tag, mut block: Block, now: UnixMillis) {
         let from = tag.sender;

@@ -180,6 +180,14 @@ impl Participant {
         open.map_or(own, |open| open.before().min(own))
     }
 
+    /// The latest [horizon](LogPosition::horizon) that covers no unfinished request. A horizon includes the deliveries at its
+    /// own time, so one that still holds or awaits locks keeps it below that time.
+    pub fn logged_horizon(&self) -> Stamp {
+        let own = self.behind_own().stamp();
+        let open = self.locks.first_position().map(LogPosition::horizon);
+        open.map_or(own, |open| Stamp(open.0.saturating_sub(1)).min(own))
+    }
+
     /// The position after all that has run here, both messages and the core's own operations. More may follow at the
     /// same logical time.
     pub(super) fn behind_own(&self) -> LogPosition {

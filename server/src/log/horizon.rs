@@ -29,7 +29,7 @@ pub(crate) struct Horizon {
 pub(super) struct Report {
     /// Horizon that covers all its writes.
     pub(super) needed: Stamp,
-    /// It has journaled all messages before this time.
+    /// It has journaled all messages before this time, and all deliveries up to it.
     pub(super) complete: Stamp,
     /// Number of counted blocks that it has received, unless some of their operations wait for locks or hold them.
     pub(super) finished: Option<u64>,

@@ -140,7 +140,7 @@ impl Journaling {
         self.blocks.1 = finished.unwrap_or(self.blocks.1);
         let report = Report {
             needed: self.needed,
-            complete: engine.logged_below().stamp(),
+            complete: engine.logged_horizon(),
             finished,
         };
         state.horizon.report(self.me, report);

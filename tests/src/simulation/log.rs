@@ -29,6 +29,8 @@ use super::history::{Event, History, Moment};
 /// The log of all shards.
 pub(super) struct Log {
     keeper: Keeper,
+    /// For each core, the position below which a start after a kill would take its log for complete.
+    restorable: Vec<LogPosition>,
     bytes: Vec<u8>,
     cores: usize,
     /// True if clients wait for it.
@@ -43,6 +45,7 @@ impl Log {
     pub(super) fn new(cores: usize, is_awaited: bool) -> Self {
         Log {
             keeper: Keeper::new(cores as u16),
+            restorable: vec![LogPosition::default(); cores],
             bytes: Vec::new(),
             cores,
             is_awaited,
@@ -61,6 +64,11 @@ impl Log {
     /// Appends the new entries of a core to the log.
     pub(super) fn ship(&mut self, from: usize, engine: &mut Core, now: Moment) {
         let (below, stream) = (engine.logged_below(), engine.shard().log.take_stream());
+        let horizon = LogPosition::after_all_local(engine.logged_horizon());
+        let earlier =
+            std::mem::replace(&mut self.restorable[from], horizon.min(engine.logged_own()));
+        let late = stream.entries().iter().find(|entry| entry.place < earlier);
+        assert_eq!(late, None, "a kill would have torn this unit");
         if self.is_awaited {
             for_each_command(&stream.clone().into_bytes(), |words| {
                 self.told_at
