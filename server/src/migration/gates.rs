@@ -4,6 +4,7 @@ use engine::command::args::Args;
 use engine::command::table::{CommandId, table};
 
 use crate::commands::keys::found_at_all;
+use crate::commands::listing::is_script;
 use crate::commands::migrate::ALONE;
 use crate::core::ServerCore;
 use crate::sessions::Hold;
@@ -31,6 +32,7 @@ pub(crate) const WRITE_BLOCK: Gate = Gate {
 fn may_change_blocked(core: &ServerCore, command: CommandId, args: &Args<'_>) -> bool {
     let keys = || found_at_all(table().row(command), args);
     let is_blocked = |key: &[u8]| core.migration.blocks.stop(key);
+    let is_blocked_script = core.migration.blocks.stop_scripts() && is_script(command);
     may_write(&core.context.process, command, args)
-        && keys().iter().any(|(at, _)| is_blocked(args.at(*at)))
+        && (is_blocked_script || keys().iter().any(|(at, _)| is_blocked(args.at(*at))))
 }

@@ -23,8 +23,7 @@ use std::sync::Arc;
 const MOST_ROUNDS: u32 = 16;
 
 const CHANGING: CommandError = CommandError::new(
-    "IOERR the keys change all the time, by scripts that do not declare them. They stay, and the target instance has old \
-     copies of them",
+    "IOERR the keys change all the time. They stay, and the target instance has old copies of them",
 );
 
 const NOT_PRIMARY: CommandError = CommandError::new(
@@ -99,6 +98,7 @@ impl CoreMigration {
             return dump_keys(context, moving);
         }
         let block = WriteBlock {
+            stops_scripts: false,
             mover: moving.mover,
             keys: moving.options.keys.as_slice().into(),
         };
@@ -240,8 +240,12 @@ fn delete_moved(core: &mut ServerCore, mut moving: Moving, watching: Watching, d
                 .taken
                 .iter()
                 .for_each(|number| moving.is_there[*number] = true);
+            let mover = moving.mover;
             match moving.rounds < MOST_ROUNDS {
-                true => dump_keys(&mut core.context, moving),
+                true => core.context.ask_each(
+                    move |core| core.migration.blocks.extend_to_scripts(mover),
+                    |core, _| dump_keys(&mut core.context, moving),
+                ),
                 false => end_moving(core, &moving, None, Err(CHANGING)),
             }
         });

@@ -16,6 +16,8 @@ pub(super) type Mover = (ShardId, u64);
 pub(super) struct WriteBlock {
     pub(super) mover: Mover,
     pub(super) keys: Arc<[Box<[u8]>]>,
+    /// True once a key has changed in spite of the block. Any script may have done that, without declaring the key.
+    pub(super) stops_scripts: bool,
 }
 
 /// All write blocks, oldest first. As with locks, a block applies to the key's name in all databases.
@@ -33,6 +35,17 @@ impl WriteBlocks {
     /// True if `key` is blocked.
     pub(super) fn stop(&self, key: &[u8]) -> bool {
         self.all.iter().any(|block| block.is_before(key))
+    }
+
+    /// True if all scripts that may write are blocked.
+    pub(super) fn stop_scripts(&self) -> bool {
+        self.all.iter().any(|block| block.stops_scripts)
+    }
+
+    /// Extends the block of `mover` to all scripts that may write.
+    pub(super) fn extend_to_scripts(&mut self, mover: Mover) {
+        let own = self.all.iter_mut().filter(|block| block.mover == mover);
+        own.for_each(|block| block.stops_scripts = true);
     }
 
     /// True if no earlier MIGRATE blocks a key of `mover`.
@@ -68,6 +81,7 @@ mod tests {
 
     fn block(mover: u64, keys: &[&str]) -> WriteBlock {
         WriteBlock {
+            stops_scripts: false,
             mover: (ShardId(0), mover),
             keys: keys.iter().map(|key| key.as_bytes().into()).collect(),
         }

@@ -149,12 +149,11 @@ fn no_element_is_lost_or_duplicated() {
                 })
             })
             .collect();
-        let moves: Vec<u64> = movers
-            .into_iter()
-            .map(|mover| mover.join().expect("no thread panicked"))
-            .collect();
-        // Before the check: the writers would never end if it failed.
+        let moves: Vec<_> = movers.into_iter().map(|mover| mover.join()).collect();
+        // Before the checks: the writers would never end if one failed.
         is_over.store(true, Ordering::Relaxed);
+        let moves = moves.into_iter().map(|it| it.expect("no thread panicked"));
+        let moves: Vec<u64> = moves.collect();
         assert!(moves.iter().all(|moves| *moves > 10), "{moves:?}");
         let pushed = writers
             .into_iter()
@@ -230,4 +229,29 @@ fn other_clients_do_not_wait_for_a_silent_target() {
         last.is_some_and(|last| last > 0),
         "another client's write failed"
     );
+}
+
+#[test]
+#[ignore = "starts two servers"]
+fn a_key_moves_although_scripts_keep_changing_it_undeclared() {
+    let (from, to) = (Server::start(4), Server::start(2));
+    let (mut here, is_over) = (connect(from.address()), AtomicBool::new(false));
+    let replies: Vec<_> = std::thread::scope(|scope| {
+        for _ in 0..4 {
+            scope.spawn(|| {
+                let mut client = connect(from.address());
+                while !is_over.load(Ordering::Relaxed) {
+                    ask(&mut client, "EVAL return(redis.call('append','k','x')) 0");
+                }
+            });
+        }
+        let words = format!("MIGRATE 127.0.0.1 {} k 0 5000 REPLACE", to.address().port());
+        let moves = (0..20).map(|_| here.ask("SETRANGE k 1000000 x").and(here.ask(&words)));
+        let replies = moves.collect();
+        is_over.store(true, Ordering::Relaxed);
+        replies
+    });
+    for reply in replies {
+        assert_eq!(reply.expect("the server answers").to_string(), "+OK");
+    }
 }
