@@ -269,8 +269,9 @@ fn time_advances_in_a_slow_script_and_its_whole_duration_is_reported() {
 fn a_command_after_the_clients_own_slow_script_waits_for_it() {
     let server = Server::with_options(4, &["--busy-reply-threshold", "10"]);
     let (mut client, mut other) = (connect(&server), connect(&server));
-    for key in (0..8).map(|key| format!("k{key}")) {
-        client.queue_words(&["EVAL", "while true do end", "1", &key]);
+    let on_all_shards = "while true do for i = 1, 50 do redis.call('get', 'k' .. i) end end";
+    for script in ["while true do end", on_all_shards] {
+        client.queue_words(&["EVAL", script, "0"]);
         client.send().expect("the server reads");
         until_busy(&mut other);
         client.queue("PING").send().expect("the server reads");
