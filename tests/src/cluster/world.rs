@@ -31,7 +31,7 @@ const LATE: i64 = 3000;
 /// Number of writes that [`Fault::OffsetEarly`] leaves out.
 const EARLY: u64 = 2;
 
-/// What arrives at a socket.
+/// An arrival at a socket.
 #[derive(Debug)]
 pub(super) enum Packet {
     Message(Arc<[u8]>),

@@ -208,7 +208,7 @@ fn add_commands(descriptions: &Reply, lines: &mut BTreeSet<String>) {
     }
 }
 
-/// What the binary offers, in the format of the list `earlier`.
+/// The commands, parameters and fields of the binary, in the format of the list `earlier`.
 fn offered(earlier: &str) -> BTreeSet<String> {
     let server = Server::start(2);
     let (mut client, mut lines) = (connect(server.address()), BTreeSet::new());
