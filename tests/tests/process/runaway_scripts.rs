@@ -199,7 +199,16 @@ fn shutdown_ends_an_endless_script_and_logs_none_of_its_writes() {
         });
         let words = [&["EVAL", script], keys].concat();
         runner.queue_words(&words).send().expect("the server reads");
-        until_busy(&mut other);
+        // A reply between the script's first write and the threshold waits for the log, so each attempt has a new connection.
+        until("the script is slow", || {
+            let mut probe = connect(&server);
+            probe.queue("PING").send().expect("the server reads");
+            !probe.is_silent_for(Duration::from_millis(20))
+                && probe
+                    .read()
+                    .is_ok_and(|it| it.to_string().starts_with("-BUSY"))
+        });
+        assert!(ask(&mut other, "PING").starts_with("-BUSY"));
         let closed = other.ask("SHUTDOWN NOSAVE").expect_err("there is no reply");
         assert_ne!(closed.kind(), std::io::ErrorKind::WouldBlock, "{keys:?}");
         server.restart();
