@@ -274,10 +274,13 @@ impl ClientInput {
         }
     }
 
-    /// Size of the buffers in bytes.
+    /// Size of the buffers in bytes. A small one does not count: its size depends on where the network has cut a request, and on
+    /// moves between cores, and these must not decide which client is evicted.
     pub(super) fn memory(&self) -> usize {
+        const SMALL: usize = 512;
+        let buffer = Some(self.bytes.capacity()).filter(|size| *size > SMALL);
         let large = self.of_large(|large| large.received() + large.reserved());
-        self.bytes.capacity() + large + self.held_back.capacity() + size_of_val(self.found())
+        buffer.unwrap_or(0) + large + self.held_back.capacity() + size_of_val(self.found())
     }
 }
 
