@@ -151,15 +151,19 @@ impl Service {
 }
 
 impl Refusal<'_> {
-    /// The error reply. `kind` is the form of the address in redirections.
-    pub fn line(&self, kind: EndpointKind) -> String {
+    /// The error reply. `kind` is the form of the address in redirections, whose port suits a client `with_tls` or without.
+    pub fn line(&self, kind: EndpointKind, with_tls: bool) -> String {
         let redirect = |code: &str, slot: &Slot, target: &Target| {
             let host = match kind {
                 EndpointKind::Address => target.endpoint.address_text(),
                 EndpointKind::HostName => target.host_name.as_ref().map_or("?", |it| it.as_str()),
                 EndpointKind::Unknown => "",
             };
-            format!("{code} {} {host}:{}", slot.index(), target.endpoint.port)
+            format!(
+                "{code} {} {host}:{}",
+                slot.index(),
+                target.endpoint.port_for(with_tls)
+            )
         };
         let text = match self {
             Refusal::Moved(slot, target) => return redirect("MOVED", slot, target),
@@ -222,7 +226,7 @@ mod tests {
             Route::Here => "here".to_owned(),
             Route::Later => "later".to_owned(),
             Route::NeedsPresence => "presence".to_owned(),
-            Route::Refused(refusal) => refusal.line(EndpointKind::Address),
+            Route::Refused(refusal) => refusal.line(EndpointKind::Address, false),
         }
     }
 

@@ -26,13 +26,15 @@ use crate::listeners::{Accept, LISTENERS};
 use crate::log::shipping::waits_for_disk;
 use crate::peers::links::{link_closed, link_connected, open_links};
 use crate::sessions::input::Awaited;
+use crate::tls::failures::explain;
+use crate::tls::handshakes::{self, Arrival, Destination};
 use bursts::Bursts;
 use engine::order::ShardId;
 use engine::time::SteadyMillis;
 use runtime::event_loop::{CoreId, CoreTask, Demand, Next};
 use runtime::lending::{Peers, Visit};
 use runtime::mesh::{Mail as MeshMail, MonotonicClock, Port, Visible};
-use runtime::net::{CloseReason, ConnId, ListenerId, NetEvent, NetOps};
+use runtime::net::{CloseReason, ConnId, ListenerId, NetEvent, NetOps, PeerAddr};
 use std::os::fd::AsRawFd;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
@@ -84,6 +86,8 @@ pub struct Driver {
     /// True if a request went to a core that could not be visited, and no answer has arrived since.
     awaits_answer: bool,
     bursts: Bursts,
+    /// TLS clients that the next tick takes over.
+    arrivals: Vec<Arrival>,
 }
 
 // SAFETY: a core is not `Send` by itself, because it has a Lua state, `Rc`s and closures. All of them are created by this core
@@ -112,6 +116,7 @@ impl Driver {
             recent_hops: 0,
             awaits_answer: false,
             bursts: Bursts::default(),
+            arrivals: Vec::new(),
         }
     }
 
@@ -275,10 +280,33 @@ impl Driver {
     /// events, so there always is one.
     fn accept_of(&self, socket: ListenerId) -> Accept {
         let mut listening = self.listening.iter();
-        let (_, listener) = listening
-            .find(|(id, _)| *id == socket)
-            .expect("connections come from current listeners");
-        LISTENERS[*listener].accept
+        let found = listening.find(|(id, _)| *id == socket);
+        found
+            .and_then(|(_, listener)| LISTENERS[*listener].accept)
+            .expect("connections come from current listeners")
+    }
+
+    /// Takes over the clients whose TLS handshake is over. Their first commands may have been sent after this tick has taken its
+    /// logical time, so each waits for one more tick.
+    #[inline(never)]
+    fn accept_arrivals(&mut self, ops: &mut NetOps) {
+        let context = &self.core.context;
+        let later = context.process.tls.arrivals.take(context.me());
+        for arrival in std::mem::replace(&mut self.arrivals, later) {
+            let (has_ended, descriptor) = (arrival.has_ended(), arrival.stream.socket.as_raw_fd());
+            let conn = ops.adopt(arrival.stream);
+            let (peer, local) = (PeerAddr::Inet(arrival.peer), PeerAddr::Inet(arrival.local));
+            self.core.accept(conn, peer, local, Some(descriptor));
+            if let Some(client) = self.core.context.connections.get_mut(conn) {
+                client.socket.is_tls = true;
+            }
+            if !arrival.input.is_empty() {
+                self.core.receive(conn, &arrival.input);
+            }
+            if has_ended {
+                self.core.ended(conn);
+            }
+        }
     }
 
     /// Applies changed settings to the sockets. This precedes the flush, because a client that sees the new port in force must
@@ -317,6 +345,20 @@ impl Driver {
         self.core.set_unsent(conn, unsent);
     }
 
+    fn closed(&mut self, ops: &NetOps, conn: ConnId, reason: CloseReason) {
+        let tls_failure = ops.tls_failure(conn).map(explain);
+        if link_closed(&mut self.core, conn, reason, tls_failure.as_deref()) {
+            return;
+        }
+        if let Some(why) = tls_failure {
+            tracing::debug!("Reading from client: {why}");
+        }
+        match reason {
+            CloseReason::Broken(_) => self.core.broke(conn),
+            CloseReason::Asked | CloseReason::Finished => self.core.closed(conn),
+        }
+    }
+
     /// True if the times of the last tick are still precise enough.
     fn times_are_fresh(&self) -> bool {
         let now = self.core.context.engine.shard_ref().meter.now();
@@ -326,7 +368,8 @@ impl Driver {
     /// True if another tick has to follow at once.
     fn has_work(&self) -> bool {
         let unsent = self.port.has_unsent() || self.port.has_unwoken();
-        self.core.has_work() || self.core.peers.has_links_to_open() || unsent || self.has_mail()
+        let has_sockets = self.core.peers.has_links_to_open() || !self.arrivals.is_empty();
+        self.core.has_work() || has_sockets || unsent || self.has_mail()
     }
 
     fn next(&mut self, now: Instant) -> Next {
@@ -387,6 +430,10 @@ impl CoreTask for Driver {
                 let accept = self.accept_of(listener);
                 accept(&mut self.core, conn, peer, local, descriptor);
             }
+            NetEvent::Offered { socket } => {
+                let context = &self.core.context;
+                handshakes::begin(&context.process, socket, Destination::Core(context.me()));
+            }
             NetEvent::Connected { conn } => link_connected(&mut self.core, conn),
             NetEvent::Received { conn, bytes } => {
                 self.busy = true;
@@ -400,16 +447,16 @@ impl CoreTask for Driver {
             NetEvent::Ended { conn } => self.core.ended(conn),
             NetEvent::Progressed { conn } => self.core.progressed(conn),
             NetEvent::Sent { conn, buf, .. } => self.sent(ops, conn, buf),
-            NetEvent::Closed { conn, reason } => match reason {
-                _ if link_closed(&mut self.core, conn, reason) => {}
-                CloseReason::Broken(_) => self.core.broke(conn),
-                CloseReason::Asked | CloseReason::Finished => self.core.closed(conn),
-            },
+            NetEvent::Closed { conn, reason } => self.closed(ops, conn, reason),
         }
     }
 
     fn tick(&mut self, ops: &mut NetOps, now: Instant, peers: &Peers<Self>) -> Next {
         self.begin(ops);
+        let context = &self.core.context;
+        if !self.arrivals.is_empty() || context.process.tls.arrivals.has_any(context.me()) {
+            self.accept_arrivals(ops);
+        }
         self.core.work_on();
         loans::deliver(self, ops, peers);
         self.core.conclude_tick();

@@ -22,5 +22,6 @@ pub mod sentinel;
 pub mod serve;
 pub mod sessions;
 pub mod snapshot;
+mod tls;
 pub mod tools;
 pub mod tracking;

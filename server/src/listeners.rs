@@ -5,7 +5,7 @@ pub mod sockets;
 use std::path::Path;
 use std::sync::Arc;
 
-use runtime::net::{ConnId, PeerAddr};
+use runtime::net::{ConnId, ListenerKind, PeerAddr};
 
 use crate::config::Settings;
 use crate::core::ServerCore;
@@ -22,8 +22,8 @@ pub struct Listener {
     pub parameter: &'static str,
     /// The current address; None if the listener is off.
     pub address: fn(&Settings) -> Option<Address>,
-    /// Called on the connection's core.
-    pub accept: Accept,
+    /// Called on the connection's core. None for TLS, whose connections first go to a handshake thread.
+    pub accept: Option<Accept>,
 }
 
 /// All listeners.
@@ -32,7 +32,7 @@ pub const LISTENERS: &[Listener] = &[
         name: "tcp",
         parameter: "port",
         address: |settings| Address::of_port(settings.network.port),
-        accept: ServerCore::accept,
+        accept: Some(ServerCore::accept),
     },
     Listener {
         name: "unix",
@@ -42,7 +42,13 @@ pub const LISTENERS: &[Listener] = &[
             let path = path.filter(|path| !path.is_empty());
             path.map(|path| Address::Path(Arc::<Path>::from(path.as_path())))
         },
-        accept: ServerCore::accept,
+        accept: Some(ServerCore::accept),
+    },
+    Listener {
+        name: "tls",
+        parameter: "tls-port",
+        address: |settings| Address::of_port(settings.tls.port),
+        accept: None,
     },
 ];
 
@@ -51,11 +57,18 @@ pub const LISTENERS: &[Listener] = &[
 /// # Errors
 /// A port is in use, this machine does not have an address, or the unix socket's path can't be created.
 pub fn open(settings: &Settings, cores: u16) -> Result<Vec<Vec<Opened>>, CannotListen> {
+    if settings.tls.port != 0 && settings.tls.port == settings.network.port {
+        return Err(CannotListen(format!(
+            "port and tls-port are both {}: set port to 0 to accept only TLS, or to another number.",
+            settings.tls.port
+        )));
+    }
     let lists = open_some(settings, cores, |_| Some(Port::Awaited))?;
     let mut opened = lists.iter().flatten();
     if opened.all(|opened| opened.sockets.is_empty()) {
         return Err(CannotListen(
-            "Configured to not listen anywhere, exiting: set port or unixsocket.".to_owned(),
+            "Configured to not listen anywhere, exiting: set port, tls-port or unixsocket."
+                .to_owned(),
         ));
     }
     Ok(lists)
@@ -100,7 +113,12 @@ fn open_some(
         };
         let address = (listener.address)(settings);
         let by_core = sockets::open(address.as_ref(), settings, cores, state)?;
-        for (list, sockets) in lists.iter_mut().zip(by_core) {
+        for (list, mut sockets) in lists.iter_mut().zip(by_core) {
+            if listener.accept.is_none() {
+                sockets
+                    .iter_mut()
+                    .for_each(|(_, kind)| *kind = ListenerKind::Offering);
+            }
             list.push(Opened {
                 listener: row,
                 sockets,

@@ -21,6 +21,7 @@ use crate::sentinel::core_state::begin_sentinel;
 use crate::sentinel::{self, ChildSentinel};
 use crate::snapshot::job::unfinished_name;
 use crate::snapshot::recovery::Recovery;
+use crate::tls::Certificates;
 use engine::id::Id;
 use engine::keyspace::key::HashSeed;
 use engine::order::ShardId;
@@ -65,6 +66,7 @@ fn run(launched: &mut Launched) -> Result<(), String> {
         0 => shard_count::automatic(),
         shards => shards,
     };
+    let certificates = Certificates::load(&settings.tls)?;
     open_files::prepare(&mut settings, cores)?;
     let lists = listeners::open(&settings, cores).map_err(|why| why.0)?;
     sentinel::reap_orphans()?;
@@ -72,14 +74,14 @@ fn run(launched: &mut Launched) -> Result<(), String> {
     let known = child.map_or(Ok(None), ChildSentinel::start)?;
     let inquiry = match is_sentinel {
         true => None,
-        false => named_primary::choose_role(&mut settings, known),
+        false => named_primary::choose_role(&mut settings, known, &certificates),
     };
     let (node, exchange) = Node::prepare(&mut settings, random_u64()?)?.unzip();
     let settings = Arc::new(settings);
     banner::show_logo(&settings, cores as usize, is_sentinel);
     banner::server_initialized();
     let spec = core_spec(cores, &settings)?;
-    let process = new_process(cores, exchange, launched)?;
+    let process = new_process(cores, exchange, certificates, launched)?;
     process.begin_with(users);
     if let Some(inquiry) = inquiry {
         process.replication.join_group(inquiry);
@@ -156,12 +158,14 @@ fn run(launched: &mut Launched) -> Result<(), String> {
 fn new_process(
     cores: u16,
     exchange: Option<Exchange>,
+    certificates: Certificates,
     launched: &Launched,
 ) -> Result<Arc<Process>, String> {
     let source = launched.loaded.source.clone();
     let run_id = Id::from_bits(random_bytes()?).as_str().to_owned();
     let mut process = Process::new(cores, HashSeed(random_u64()?), run_id, source);
     process.cluster = exchange;
+    process.tls.certificates = certificates;
     Ok(Arc::new(process))
 }
 

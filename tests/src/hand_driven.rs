@@ -282,7 +282,9 @@ impl HandDriven {
             .for_each(|answer| core.take_answer(answer));
         // Messages arrive turn by turn, so they are already ordered by their stamps.
         for (tag, request) in inbox.requests.drain(..) {
-            core.take_request(tag, request, &mut |socket| adopt(clients, &socket, index));
+            core.take_request(tag, request, &mut |stream| {
+                adopt(clients, &stream.socket, index)
+            });
         }
         core.continue_tick(Stamp(self.time), true);
         let is_here = |client: &&mut Client| client.core == index && client.detached.is_none();
@@ -388,7 +390,7 @@ impl HandDriven {
 fn detach(client: &mut Client) -> Detachment {
     let socket = File::open("/dev/null").expect("a descriptor is left");
     client.detached = Some(socket.as_raw_fd());
-    Detachment::Done(socket.into())
+    Detachment::Done(OwnedFd::from(socket).into())
 }
 
 fn adopt(clients: &mut [Client], socket: &OwnedFd, core: usize) -> ConnId {

@@ -143,7 +143,15 @@ impl Machine {
 
     fn apply(&mut self, order: Order, facts: Facts) -> Reply {
         match order {
-            Order::Meet(endpoint) => {
+            Order::Meet(Endpoint {
+                address,
+                port,
+                bus_port,
+                ..
+            }) => {
+                // The operator names the port that is of the same kind as the bus.
+                let endpoint =
+                    Endpoint::from_message(address, (port, 0), bus_port, self.settings.uses_tls);
                 self.begin_joining();
                 self.meet(endpoint, true);
             }
@@ -392,7 +400,14 @@ impl Machine {
         me.host_name = settings.host_name.clone();
         me.name = settings.name.clone();
         me.is_passive = settings.replica_no_failover;
-        self.settings = settings;
+        let former = std::mem::replace(&mut self.settings, settings);
+        // The server has to use the primary's other port.
+        if former.replicates_with_tls != self.settings.replicates_with_tls
+            && let Some(primary) = self.me().primary()
+            && !self.is_taking_over(primary)
+        {
+            self.request_replication(primary);
+        }
         self.touch();
         // Only a PING changes an address, and a node whose own PINGs come first may get none for a long time.
         if self.me().endpoint != before {

@@ -23,6 +23,8 @@ pub struct Settings {
     pub replica_no_failover: bool,
     /// `tls-cluster`.
     pub uses_tls: bool,
+    /// `tls-replication`.
+    pub replicates_with_tls: bool,
     /// `cluster-announce-ip`.
     pub address: Option<Address>,
     /// Client port to announce.
@@ -52,6 +54,7 @@ impl Settings {
             require_full_coverage: true,
             replica_no_failover: false,
             uses_tls: false,
+            replicates_with_tls: false,
             address: None,
             port,
             tls_port: 0,

@@ -55,11 +55,20 @@ impl Endpoint {
     pub fn address_text(&self) -> &str {
         self.address.as_ref().map_or("", Address::as_str)
     }
+
+    /// The port for a client with or without TLS; 0 if there is none.
+    pub fn port_for(&self, with_tls: bool) -> u16 {
+        self.ports_in_message(with_tls).0
+    }
 }
 
 impl fmt::Display for Endpoint {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (address, port, bus_port) = (self.address_text(), self.port, self.bus_port);
+        let (address, port, bus_port) = (
+            self.address_text(),
+            self.port_for(self.port == 0),
+            self.bus_port,
+        );
         write!(formatter, "{address}:{port}@{bus_port}")
     }
 }

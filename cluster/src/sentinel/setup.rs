@@ -25,8 +25,6 @@ pub struct Setup {
     pub lines: Vec<NumberedLine>,
     /// Parameter `port`; 0 if there is none.
     pub port: u16,
-    /// Port for TLS that other Sentinels must use; 0 if they use `port`.
-    pub tls_port: u16,
     /// Parameter `requirepass`, for links to other Sentinels.
     pub requirepass: Option<Vec<u8>>,
     /// Local address of outgoing connections.
@@ -45,7 +43,6 @@ impl Default for Setup {
         Setup {
             lines: Vec::new(),
             port: 26379,
-            tls_port: 0,
             requirepass: None,
             bind_source: None,
             seed: 0,
@@ -76,11 +73,7 @@ impl Setup {
             scripts: Scripts::default(),
             tilt: Tilt::new(now),
             failures: Failures::default(),
-            port: if self.tls_port == 0 {
-                self.port
-            } else {
-                self.tls_port
-            },
+            port: self.port,
             requirepass: self.requirepass.clone().filter(|word| !word.is_empty()),
             source: self.bind_source,
             log_level: self.log_level.clone(),

@@ -2,6 +2,7 @@
 //!
 //! - [`event_loop`]: one thread per shard, and its event loop.
 //! - [`net`]: the sockets of a core.
+//! - [`tls`]: the TLS session of a connection.
 //! - [`mesh`]: ordered messages between cores.
 //! - `gathering`: number of events for which a sleeping core waits.
 //! - `polling`: looks for events a little longer before sleep.
@@ -27,3 +28,4 @@ mod polling;
 pub mod probe;
 pub mod processors;
 pub mod run_delay;
+pub mod tls;

@@ -25,6 +25,8 @@ impl CoreCluster {
         }
         let slot: Slot = Spread::of(client.last_command?, &client.pending.args()).first?;
         let refusal = self.view.other_place(slot)?;
-        Some(CommandError::with(refusal.line(endpoint_kind(settings))))
+        Some(CommandError::with(
+            refusal.line(endpoint_kind(settings), client.socket.is_tls),
+        ))
     }
 }

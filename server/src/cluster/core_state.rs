@@ -263,7 +263,7 @@ fn redirect_blocked(core: &mut ServerCore, view: &View) {
                 refusal.get_or_insert(why);
             }
         });
-        refusal.map(|refusal| CommandError::with(refusal.line(kind)))
+        refusal.map(|refusal| CommandError::with(refusal.line(kind, client.socket.is_tls)))
     });
 }
 

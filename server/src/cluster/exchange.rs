@@ -3,7 +3,7 @@
 use parking_lot::Mutex;
 use std::io;
 use std::net::SocketAddr;
-use std::os::fd::{AsFd, BorrowedFd, OwnedFd};
+use std::os::fd::OwnedFd;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicUsize, Ordering};
 use std::sync::mpsc::Sender;
@@ -20,6 +20,7 @@ use super::question::{Description, Question};
 use super::settings::BusSettings;
 use crate::config::topic::replication::Primary;
 use crate::core::waiting::Waiting;
+use crate::tls::handshakes::Arrival;
 
 /// Bytes of published messages in a queue from which on their source has to wait.
 const MOST_PUBLISHED: usize = 8 << 20;
@@ -38,6 +39,8 @@ pub(crate) struct Asker {
 /// Message for the bus thread.
 #[derive(Debug)]
 pub(crate) enum ToBus {
+    /// A connection of another node, after its TLS handshake.
+    Arrived(Arrival),
     /// A command that changes the cluster.
     Order(Asker, Order, Facts),
     /// A command that describes it.
@@ -155,7 +158,7 @@ pub(crate) struct Exchange {
     to_bus: Queue<ToBus>,
     to_core: Queue<ToCore>,
     /// Wakes the bus thread.
-    waker: OwnedFd,
+    waker: Arc<OwnedFd>,
     /// Port on which the bus listens.
     port: u16,
     /// Time until which this node may serve without further news from the others.
@@ -186,7 +189,7 @@ impl Exchange {
         Ok(Exchange {
             to_bus: Queue::new(),
             to_core: Queue::new(),
-            waker: eventfd(0, EventfdFlags::CLOEXEC | EventfdFlags::NONBLOCK)?,
+            waker: eventfd(0, EventfdFlags::CLOEXEC | EventfdFlags::NONBLOCK)?.into(),
             port,
             lease: Lease::default(),
             has_held_publishers: AtomicBool::new(false),
@@ -253,14 +256,8 @@ impl Exchange {
         self.to_core.is_full()
     }
 
-    pub(super) fn waker(&self) -> BorrowedFd<'_> {
-        self.waker.as_fd()
-    }
-
-    /// Resets the waker. The bus thread takes its messages afterwards.
-    pub(super) fn note_woken(&self) {
-        // The read fails only if the counter is 0 already.
-        let _ = rustix::io::read(&self.waker, &mut [0; 8]);
+    pub(super) fn waker(&self) -> Arc<OwnedFd> {
+        self.waker.clone()
     }
 
     pub(super) fn port(&self) -> u16 {

@@ -143,7 +143,7 @@ fn route(
             Err(Stop::Hold(Hold::OpenSlot))
         }
         Route::Refused(refusal) => {
-            let line = refusal.line(endpoint_kind(settings));
+            let line = refusal.line(endpoint_kind(settings), candidate.connection.socket.is_tls);
             Err(Stop::Redirect(CommandError::with(line)))
         }
     }

@@ -27,7 +27,7 @@ impl NodesFile {
     ///
     /// # Errors
     /// The reason why the node can't start, for the operator.
-    pub(super) fn open(path: &Path) -> Result<(NodesFile, Start), String> {
+    pub(super) fn open(path: &Path, uses_tls: bool) -> Result<(NodesFile, Start), String> {
         let shown = path.display();
         let failed = |error| format!("Can't use the cluster configuration file {shown}: {error}");
         let path = std::path::absolute(path).map_err(failed)?;
@@ -44,7 +44,8 @@ impl NodesFile {
             // Operators remove the file to make a node forget everything, so its copy must not return later.
             remove(&copy).map_err(failed)?;
         }
-        let (start, is_good) = match choose(Some(&text), fs::read(&copy).ok().as_deref(), false) {
+        let (start, is_good) = match choose(Some(&text), fs::read(&copy).ok().as_deref(), uses_tls)
+        {
             Found::Nothing => (Start::New, false),
             Found::Current(file) => (Start::File(file), true),
             Found::Before { file, fault } => {
@@ -160,7 +161,7 @@ mod tests {
         }
 
         fn open(&self) -> Result<(NodesFile, Start), String> {
-            NodesFile::open(&self.0.join("nodes.conf"))
+            NodesFile::open(&self.0.join("nodes.conf"), false)
         }
 
         fn save(&self, epochs: &[u64]) -> NodesFile {

@@ -25,30 +25,41 @@ pub(crate) struct Description {
 #[derive(Debug)]
 pub(crate) enum Question {
     Info,
-    Nodes,
-    Slots,
+    /// Here and below, `with_tls` is true for a client that needs the TLS ports.
+    Nodes {
+        with_tls: bool,
+    },
+    Slots {
+        with_tls: bool,
+    },
     Shards,
     Links,
     MyId,
     MyGroup,
     /// The replicas of the node with this id.
-    Replicas(Box<[u8]>),
+    Replicas {
+        id: Box<[u8]>,
+        with_tls: bool,
+    },
     /// The number of failure reports about the node with this id.
     FailureReports(Box<[u8]>),
 }
 
 impl Question {
     /// Parses a command with the right number of arguments. None for other subcommands.
-    pub(crate) fn parse(args: &Args<'_>) -> Option<Question> {
+    pub(crate) fn parse(args: &Args<'_>, with_tls: bool) -> Option<Question> {
         Some(match &args.get(1)?.to_ascii_lowercase()[..] {
             b"info" => Question::Info,
-            b"nodes" => Question::Nodes,
-            b"slots" => Question::Slots,
+            b"nodes" => Question::Nodes { with_tls },
+            b"slots" => Question::Slots { with_tls },
             b"shards" => Question::Shards,
             b"links" => Question::Links,
             b"myid" => Question::MyId,
             b"myshardid" => Question::MyGroup,
-            b"replicas" | b"slaves" => Question::Replicas(args.get(2)?.into()),
+            b"replicas" | b"slaves" => Question::Replicas {
+                id: args.get(2)?.into(),
+                with_tls,
+            },
             b"count-failure-reports" => Question::FailureReports(args.get(2)?.into()),
             _ => return None,
         })
@@ -70,8 +81,10 @@ impl Question {
                 let text = describe::info(overview, description.overflows);
                 reply.verbatim("txt", text.as_bytes());
             }
-            Question::Nodes => reply.verbatim("txt", describe::nodes(overview, false).as_bytes()),
-            Question::Slots => describe::slots(overview, kind, false, reply),
+            Question::Nodes { with_tls } => {
+                reply.verbatim("txt", describe::nodes(overview, *with_tls).as_bytes())
+            }
+            Question::Slots { with_tls } => describe::slots(overview, kind, *with_tls, reply),
             Question::Shards => describe::shards(overview, kind, reply),
             Question::Links => {
                 let traffic = |link| description.traffic.get(&link).copied().unwrap_or_default();
@@ -87,8 +100,9 @@ impl Question {
                     None => reply.null(),
                 }
             }
-            Question::Replicas(id) => {
-                let lines = describe::replicas(overview, id, false).map_err(CommandError::with)?;
+            Question::Replicas { id, with_tls } => {
+                let lines =
+                    describe::replicas(overview, id, *with_tls).map_err(CommandError::with)?;
                 reply.array(lines.len());
                 lines.iter().for_each(|line| reply.bulk(line.as_bytes()));
             }

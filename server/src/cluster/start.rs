@@ -7,7 +7,6 @@ use cluster::machine::{Action, ClientId, Event, Facts, Machine, Order, Start};
 use cluster::nodes::Endpoint;
 use engine::order::ShardId;
 
-use super::bus::sockets::Sockets;
 use super::bus::{self, Parts};
 use super::exchange::{Duty, Exchange, ToBus, ToCore};
 use super::nodes_file::NodesFile;
@@ -36,7 +35,8 @@ impl Node {
             return Ok(None);
         }
         let port = bus_port(settings)?;
-        let (file, start) = NodesFile::open(settings.cluster.config_file.as_path())?;
+        let (file, start) =
+            NodesFile::open(settings.cluster.config_file.as_path(), settings.tls.cluster)?;
         let listeners = open_for_thread(port, settings).map_err(|why| {
             format!(
                 "{} This is the port of the cluster bus: see cluster-port.",
@@ -45,19 +45,19 @@ impl Node {
         })?;
         let failed = |error| format!("Can't prepare the cluster bus: {error}");
         let exchange = Exchange::new(port).map_err(failed)?;
-        let sockets = Sockets::new(listeners, exchange.waker()).map_err(failed)?;
+
         let (own, is_new) = (BusSettings::of(settings, port), matches!(start, Start::New));
         let mut actions = Vec::new();
         let machine = Machine::new(start, own.machine.clone(), seed, bus::now(), &mut actions);
         settings.replication.replicaof = actions.iter().find_map(|action| match action {
-            Action::Follow { endpoint, .. } => Some(bus::primary_at(endpoint)),
+            Action::Follow { endpoint, .. } => Some(bus::primary_at(endpoint, &own)),
             _ => None,
         });
         let mut parts = Parts {
             machine,
             actions,
             settings: own,
-            sockets,
+            listeners,
             file,
         };
         if is_new {
@@ -69,24 +69,40 @@ impl Node {
     /// Starts the bus thread. The cores must be running.
     ///
     /// # Errors
-    /// The system can't create another thread.
+    /// The system can't create another thread, or the process has too many open files.
     pub(crate) fn start(self, process: &Arc<Process>) -> Result<(), String> {
         let process = process.clone();
+        let (report, started) = mpsc::channel();
         let run = move || {
             if let Some(exchange) = &process.cluster {
-                bus::run(self.0, &process, exchange);
+                bus::run(self.0, &process, exchange, report);
             }
         };
         let thread = std::thread::Builder::new().name("darter-bus".into());
-        let started = thread.spawn(run).map(drop);
-        started.map_err(|error| format!("Can't start a thread: {error}"))
+        let started = thread
+            .spawn(run)
+            .and_then(|_| started.recv().unwrap_or(Ok(())));
+        started.map_err(|error| format!("Can't start the cluster bus: {error}"))
     }
 }
 
 fn bus_port(settings: &Settings) -> Result<u16, String> {
-    match (settings.network.port, settings.cluster.port) {
-        (0, _) => Err("A node of a cluster needs a TCP port: set port".to_owned()),
-        (port, 0) => port.checked_add(Endpoint::BUS_DISTANCE).ok_or_else(|| {
+    let tls = &settings.tls;
+    if tls.cluster && tls.port == 0 {
+        return Err(
+            "A node with tls-cluster needs a TLS port, which MIGRATE connects to: set tls-port"
+                .to_owned(),
+        );
+    }
+    if tls.port != 0 && settings.replication_port() == 0 {
+        tracing::warn!(
+            "This node has only a TLS port, so it can't have replicas without tls-replication yes"
+        );
+    }
+    match (settings.port_for(tls.cluster), settings.cluster.port) {
+        (0, _) if tls.port == 0 => Err("A node of a cluster needs a TCP port: set port".to_owned()),
+        (0, 0) => Err("A node with only a TLS port needs tls-cluster yes, or a cluster-port for a bus without TLS".to_owned()),
+(port, 0) => port.checked_add(Endpoint::BUS_DISTANCE).ok_or_else(|| {
             format!("The cluster bus listens 10000 above port {port}, which is too high: use a port up to 55535, or set \
                  cluster-port")
         }),

@@ -104,6 +104,7 @@ fn migrate(
     }
     let mut options = MigrateOptions::parse(args)?;
     options.is_asking = call.core.context.settings.cluster.enabled;
+    options.is_encrypted = call.core.context.settings.tls.cluster;
     let db = call.connection.db;
     call.core
         .migration

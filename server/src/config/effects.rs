@@ -1,4 +1,4 @@
-//! Checks that the code uses every parameter, unless it is declared as ignored or refused.
+//! Checks that the code uses every parameter, unless it is declared as ignored.
 
 use super::catalogue;
 use super::parameter::{Effect, Parameter};
@@ -33,8 +33,9 @@ fn names(text: &str, words: &str) -> bool {
 fn is_read(row: &Parameter, sources: &[String]) -> bool {
     let (topic, field) = row.place;
     let (whole, part) = (format!("{topic}.{field}"), format!(".{field}"));
-    let topic = format!(".{topic}");
-    let reads = |text: &String| names(text, &whole) || names(text, &part) && names(text, &topic);
+    let ways = [format!(".{topic}"), format!("topic::{topic}")];
+    let has_topic = |text: &str| ways.iter().any(|way| names(text, way));
+    let reads = |text: &String| names(text, &whole) || names(text, &part) && has_topic(text);
     sources.iter().any(reads)
 }
 
@@ -57,7 +58,6 @@ fn the_effect_of_every_parameter_is_listed() {
     let class = |row: &Parameter| match row.effect {
         Effect::Acts => "acts",
         Effect::Ignored(_) => "ignored",
-        Effect::Refused(_) => "refused",
     };
     let mut lines: Vec<String> = catalogue::rows()
         .map(|row| format!("{}\t{}\n", row.name, class(row)))

@@ -63,7 +63,6 @@ fn entry(row: &Parameter, default: &Settings) -> String {
     let effect = match row.effect {
         Effect::Acts => String::new(),
         Effect::Ignored(why) => format!(" Accepted without effect: {why}."),
-        Effect::Refused(why) => format!(" Only the default is accepted: {why}."),
     };
     format!(
         "\n  {name} {} [{value}]\n      {}{effect}\n",

@@ -677,9 +677,6 @@ mod tests {
     #[test]
     fn unsupported_features_prevent_the_start() {
         for (line, why) in [
-            ("tls-port 6380", "does not speak TLS"),
-            ("tls-replication yes", "does not speak TLS"),
-            ("tls-cluster yes", "does not speak TLS"),
             (
                 "sentinel monitor a 127.0.0.1 6379 2",
                 "start it with --sentinel",

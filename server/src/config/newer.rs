@@ -82,7 +82,6 @@ const IGNORED: &[&str] = &[
     "slowlog-entry-max-string-len",
     "stream-idmp-duration",
     "stream-idmp-maxsize",
-    "tls-auto-reload-interval",
     "unixsocketgroup",
     "vset-force-single-threaded-execution",
 ];

@@ -46,8 +46,6 @@ pub enum Effect {
     Acts,
     /// None: the value is accepted and stored only. Contains the reason.
     Ignored(&'static str),
-    /// Only the default is accepted, because other values require a missing feature. Contains the reason and a remedy.
-    Refused(&'static str),
 }
 
 /// Parses words into the parameter's field, as its kind allows.
@@ -91,15 +89,7 @@ impl Parameter {
         if !self.marks.has(Marks::MULTI) && words.len() != 1 {
             return Err("wrong number of arguments".into());
         }
-        let Effect::Refused(why) = self.effect else {
-            return (self.assign)(settings, words, &self.kind);
-        };
-        let mut tried = settings.clone();
-        (self.assign)(&mut tried, words, &self.kind)?;
-        match self.same(&tried, &Settings::default()) {
-            true => Ok(()),
-            false => Err(why.into()),
-        }
+        (self.assign)(settings, words, &self.kind)
     }
 
     /// Lines that store the value in a configuration file, without the name.

@@ -58,7 +58,7 @@ pub fn ignored(settings: &Settings, newer: &[String]) -> Option<String> {
 /// Log line for one parameter, if setting it has no effect.
 pub fn ignored_line(name: &str) -> Option<String> {
     match catalogue::find(name.as_bytes())?.effect {
-        Effect::Acts | Effect::Refused(_) => None,
+        Effect::Acts => None,
         Effect::Ignored(why) => Some(format!(
             "Parameter '{name}' is accepted without effect: {why}"
         )),

@@ -65,8 +65,7 @@ use engine::order::{ShardId, Stamp, Tag};
 use engine::time::{SteadyMillis, UnixMillis};
 use mail::{Answer, Mail, Request};
 use process::Process;
-use runtime::net::ConnId;
-use std::os::fd::OwnedFd;
+use runtime::net::{ConnId, Stream};
 use std::sync::Arc;
 
 pub use output::Output;
@@ -167,7 +166,7 @@ impl ServerCore {
         &mut self,
         tag: Tag,
         request: Request,
-        adopt: &mut dyn FnMut(OwnedFd) -> ConnId,
+        adopt: &mut dyn FnMut(Stream) -> ConnId,
     ) {
         match request {
             Request::Block(block) => {

@@ -13,7 +13,7 @@ use engine::time::SteadyMillis;
 use std::time::Instant;
 
 /// All modules, in the order in which each step calls them.
-const MODULES: [Module; 13] = [
+const MODULES: [Module; 14] = [
     // Save points precede a rewrite, and both precede a full sync: only one snapshot runs at a time.
     crate::snapshot::MODULE,
     crate::aof::MODULE,
@@ -31,6 +31,7 @@ const MODULES: [Module; 13] = [
     crate::monitoring::MODULE,
     crate::migration::MODULE,
     crate::peers::MODULE,
+    crate::tls::MODULE,
 ];
 
 type Step = fn(&mut ServerCore);

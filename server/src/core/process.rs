@@ -24,6 +24,7 @@ use crate::config::Settings;
 use crate::config::load::Source;
 use crate::core::graceful_shutdown::GracefulShutdown;
 use crate::core::hanging::Turns;
+use crate::tls::SharedTls;
 
 use crate::migration::Links;
 use crate::monitoring::latency::Latency;
@@ -84,6 +85,8 @@ pub struct Process {
     pub writers: Workers,
     /// Open connections to the target servers of MIGRATE.
     pub(crate) links: Links,
+    /// Certificates and handshakes.
+    pub(crate) tls: SharedTls,
     /// Memory held by clients, for `maxmemory-clients`.
     pub client_sizes: SharedClientSizes,
     /// Number of cores that serve active clients.
@@ -148,6 +151,7 @@ impl Process {
             workers: Workers::default(),
             writers: Workers::nice(),
             links: Links::default(),
+            tls: SharedTls::new(cores),
             client_sizes: SharedClientSizes::new(cores),
             balance: Balance::new(cores),
             monitors: Monitors::new(cores),

@@ -15,12 +15,14 @@ use crate::config::topic::general::os_text;
 use crate::config::{Settings, query};
 use crate::launch::{crash, logging, oom_score, open_files, title};
 use crate::listeners;
+use crate::listeners::LISTENERS;
 use crate::listeners::sockets::Opened;
 use crate::monitoring::set_slow_threshold;
 use crate::replication::members::held::waits_for_replicas;
 use crate::replication::members::on_primary::update_membership;
 use crate::replication::primary::admission::count_good_replicas;
 use crate::sessions::users::published_users;
+use crate::tls::contexts::Contexts;
 use engine::limits::Limits;
 use engine::order::ShardId;
 use parking_lot::Mutex;
@@ -47,8 +49,8 @@ pub struct Change {
 #[derive(Default)]
 pub struct Reconfigured {
     revision: u64,
-    /// Revision of the change that brought the current listening sockets.
-    listeners_revision: u64,
+    /// For each listener, the revision of the change that brought its current sockets.
+    listener_revisions: [u64; LISTENERS.len()],
     listeners: Option<Vec<Opened>>,
     keepalive: Option<Option<Duration>>,
 }
@@ -70,10 +72,16 @@ impl Reconfigured {
         revision: u64,
         lists: &Mutex<Vec<Vec<Opened>>>,
     ) {
-        if revision > self.listeners_revision {
-            self.listeners_revision = revision;
-            let mut lists = lists.lock();
-            self.listeners = lists.get_mut(context.me().index()).map(std::mem::take);
+        let own = lists
+            .lock()
+            .get_mut(context.me().index())
+            .map(std::mem::take);
+        for opened in own.into_iter().flatten() {
+            let current = &mut self.listener_revisions[opened.listener];
+            if revision > *current {
+                *current = revision;
+                self.listeners.get_or_insert_default().push(opened);
+            }
         }
     }
 
@@ -107,6 +115,8 @@ impl ServerCore {
                 Fault::Refused(b"maxclients".to_vec(), reason.into())
             })?;
         }
+        let tls = names.iter().find(|name| name.starts_with("tls-"));
+        let tls = tls.map(|name| load_tls(&settings, name)).transpose()?;
         let listeners = reopen_listeners(context, &settings, &names)?;
         if let Some(name) = names.iter().find(|name| name.starts_with("oom-score-adj")) {
             oom_score::apply(&settings).map_err(|error| {
@@ -122,6 +132,9 @@ impl ServerCore {
                 let _ = oom_score::apply(&context.settings);
                 Fault::Refused(b"dir".to_vec(), os_text(&error).into())
             })?;
+        }
+        if let Some(contexts) = tls {
+            context.process.tls.certificates.replace(contexts);
         }
         if names.contains(&"proc-title-template") {
             title::show(&settings, context.process.source.title());
@@ -181,6 +194,9 @@ impl ServerCore {
         let was_read_only = context.settings.replication.read_only;
         let was_member = waits_for_replicas(context);
         context.settings = change.settings.clone();
+        if context.settings.tls.replication {
+            self.peers.close_plain(context);
+        }
         let settings = context.settings.clone();
         self.scripting.pool.borrow_mut().set_settings(settings);
         if self.context.me() == ShardId(0) {
@@ -209,6 +225,15 @@ impl ServerCore {
         }
         set_slow_threshold(&mut self.context);
     }
+}
+
+/// Reads the certificates after a change of the parameter `name`.
+fn load_tls(settings: &Settings, name: &str) -> Result<Option<Contexts>, Fault> {
+    Contexts::load(&settings.tls).map_err(|why| {
+        tracing::warn!("{why}");
+        let reason = "Unable to update TLS configuration. Check server logs.";
+        Fault::Refused(name.into(), reason.into())
+    })
 }
 
 /// Opens the sockets for a changed `port` or `bind`. The former ones stay open meanwhile.

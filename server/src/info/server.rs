@@ -36,7 +36,7 @@ pub(super) fn write(report: &Report, text: &mut Text) {
     text.line("process_id", std::process::id());
     text.line("process_supervised", supervisor(report));
     text.line("run_id", &process.run_id);
-    text.line("tcp_port", settings.network.port);
+    text.line("tcp_port", settings.main_port());
     let since = since_epoch();
     text.line("server_time_usec", since.as_micros());
     let uptime = process.started.elapsed().as_secs();
@@ -59,6 +59,9 @@ pub(super) fn write(report: &Report, text: &mut Text) {
     }
     for (index, listener) in report.listeners.iter().enumerate() {
         text.line(&format!("listener{index}"), listener);
+    }
+    for (name, value) in process.tls.figures() {
+        text.line(&name, value);
     }
     text.line("darter_version", identity::VERSION);
     text.line("darter_cores", cores);

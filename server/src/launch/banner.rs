@@ -31,10 +31,7 @@ pub fn show_logo(settings: &Settings, shards: usize, is_sentinel: bool) {
         (false, true) => "cluster",
         (false, false) => "standalone",
     };
-    let port = match settings.network.port {
-        0 => settings.tls.port,
-        port => port,
-    };
+    let port = settings.main_port();
     let watched = settings.general.logfile.is_empty() && std::io::stdout().is_terminal();
     if settings.general.always_show_logo || watched {
         logging::raw(&logo(mode, port, shards, std::process::id()));

@@ -15,6 +15,9 @@ const OF_A_CORE: u64 = 6;
 /// Descriptors of the cluster bus: two links with each of 1000 nodes.
 const OF_THE_BUS: u64 = 2000;
 
+/// Descriptors for connections whose TLS handshake is not over.
+const OF_HANDSHAKES: u64 = 16 << 10;
+
 /// The limit of open files is too low for `maxclients`.
 #[derive(Debug)]
 pub struct TooFewFiles {
@@ -29,8 +32,9 @@ pub struct TooFewFiles {
 
 /// Number of open files that the server needs besides those of its clients.
 fn beside_clients(settings: &Settings, cores: u16) -> u64 {
-    // Each core has a listening socket for each address.
-    let sockets = settings.network.bind.0.len().max(1) as u64;
+    // Each core has a listening socket for each address and port.
+    let ports = 1 + u64::from(settings.tls.port != 0);
+    let sockets = ports * settings.network.bind.0.len().max(1) as u64;
     RESERVED + u64::from(cores) * (OF_A_CORE + sockets)
 }
 
@@ -41,9 +45,11 @@ fn beside_clients(settings: &Settings, cores: u16) -> u64 {
 pub fn make_room(settings: &Settings, cores: u16) -> Result<(), TooFewFiles> {
     let beside = beside_clients(settings, cores);
     let needed = u64::from(settings.network.maxclients) + beside;
-    if settings.cluster.enabled {
-        // Most clusters need far fewer, so a low hard limit is no reason to refuse clients.
-        let _ = raise(needed + OF_THE_BUS);
+    let optional = u64::from(settings.cluster.enabled) * OF_THE_BUS
+        + u64::from(settings.tls.is_used()) * OF_HANDSHAKES;
+    if optional > 0 {
+        // Most servers need far fewer, so a low hard limit is no reason to refuse clients.
+        let _ = raise(needed + optional);
     }
     let Err((limit, error)) = raise(needed) else {
         return Ok(());
@@ -54,6 +60,13 @@ pub fn make_room(settings: &Settings, cores: u16) -> Result<(), TooFewFiles> {
         limit,
         error,
     })
+}
+
+/// Number of TLS handshakes that may wait. They leave a quarter of the free descriptors to files, links and new clients.
+pub(crate) fn room_for_handshakes(clients: usize, cores: u16) -> usize {
+    let limit = getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX);
+    let free = limit.saturating_sub(clients as u64 + RESERVED + u64::from(cores) * OF_A_CORE);
+    (free - free / 4).clamp(RESERVED / 4, OF_HANDSHAKES) as usize
 }
 
 /// Raises the limit of open files before the cores start, and lowers `maxclients` if the system does not allow it.

@@ -92,7 +92,7 @@ fn expand(settings: &Settings, program: &str, mode: &str, file: &str) -> String 
     let network = &settings.network;
     let socket = network.unixsocket.as_ref().map(ToString::to_string);
     let socket = socket.unwrap_or_default();
-    let address = match (network.port, network.bind.0.first()) {
+    let address = match (settings.main_port(), network.bind.0.first()) {
         (0, _) => format!("unixsocket:{socket}"),
         (port, address) => format!("{}:{port}", address.map_or("*".into(), ToString::to_string)),
     };

@@ -18,6 +18,7 @@ struct Idle {
     /// Credentials with which the connection was used. Only a MIGRATE with the same credentials may reuse it, as it is logged
     /// in.
     login: Vec<Box<[u8]>>,
+    is_encrypted: bool,
     link: Link,
     since: Instant,
 }
@@ -36,7 +37,11 @@ impl Links {
 
     pub(super) fn take(&self, options: &MigrateOptions) -> Option<Link> {
         let mut idle = self.idle.lock();
-        let suits = |idle: &Idle| idle.address == options.address && idle.login == options.login;
+        let suits = |idle: &Idle| {
+            idle.address == options.address
+                && idle.login == options.login
+                && idle.is_encrypted == options.is_encrypted
+        };
         let at = idle.iter().rposition(suits)?;
         Some(idle.remove(at).link)
     }
@@ -49,6 +54,7 @@ impl Links {
         idle.push(Idle {
             address: options.address.clone(),
             login: options.login.clone(),
+            is_encrypted: options.is_encrypted,
             link,
             since: Instant::now(),
         });

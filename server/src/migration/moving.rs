@@ -165,7 +165,12 @@ fn send_dumps(
     let bytes: usize = parcels.iter().map(|parcel| parcel.dumped.capacity()).sum();
     core.context.tasks.working.migrating += bytes;
     let work = move |process: &Process| {
-        let delivery = deliver(&process.links, &options, &parcels);
+        let delivery = deliver(
+            &process.links,
+            &process.tls.certificates,
+            &options,
+            &parcels,
+        );
         drop(parcels);
         process.budget.note_thread();
         delivery

@@ -34,6 +34,8 @@ pub(crate) struct MigrateOptions {
     pub(super) replaces: bool,
     /// True if the target gets RESTORE-ASKING, which it accepts for a slot that it is still importing.
     pub(crate) is_asking: bool,
+    /// True if the connection uses TLS.
+    pub(crate) is_encrypted: bool,
     /// Credentials for the target: none, a password, or a user name and a password.
     pub(super) login: Vec<Box<[u8]>>,
     pub(super) keys: Vec<Box<[u8]>>,
@@ -57,6 +59,7 @@ impl MigrateOptions {
             copies: false,
             replaces: false,
             is_asking: false,
+            is_encrypted: false,
             login: Vec::new(),
             keys: owned(3, 4),
         };

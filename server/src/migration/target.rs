@@ -13,6 +13,7 @@ use crate::core::clock::unix_now;
 use crate::migration::options::MigrateOptions;
 use crate::peers::blocking::{BlockingPeer, PeerOptions};
 use crate::peers::resolve::resolve;
+use crate::tls::Certificates;
 
 /// Limits of a reply. Every valid one is a single line.
 const LIMITS: ValueLimits = ValueLimits {
@@ -81,7 +82,12 @@ impl Delivery {
 }
 
 /// Sends keys to the target, over an idle connection if there is one.
-pub(super) fn deliver(links: &Links, options: &MigrateOptions, parcels: &[Parcel]) -> Delivery {
+pub(super) fn deliver(
+    links: &Links,
+    certificates: &Certificates,
+    options: &MigrateOptions,
+    parcels: &[Parcel],
+) -> Delivery {
     if let Some(link) = links.take(options) {
         let delivery = deliver_by(link, links, options, parcels);
         // Servers close connections that are idle for long. The loss of a reused connection therefore does not mean that a new
@@ -92,7 +98,7 @@ pub(super) fn deliver(links: &Links, options: &MigrateOptions, parcels: &[Parcel
             return delivery;
         }
     }
-    match Link::open(options) {
+    match Link::open(options, certificates) {
         Ok(link) => deliver_by(link, links, options, parcels),
         Err(failure) => Delivery {
             taken: Vec::new(),
@@ -126,7 +132,13 @@ fn is_timeout(why: ErrorKind) -> bool {
 }
 
 fn lost(act: Act) -> impl Fn(io::Error) -> Failure {
-    move |error| Failure::Lost(act, error.kind())
+    move |error| {
+        // The reply has Redis's text, which has no room for a reason of TLS.
+        if error.kind() == ErrorKind::Other {
+            tracing::warn!("MIGRATE has failed: {error}");
+        }
+        Failure::Lost(act, error.kind())
+    }
 }
 
 /// A connection to the target server.
@@ -138,7 +150,7 @@ pub(super) struct Link {
 }
 
 impl Link {
-    fn open(options: &MigrateOptions) -> Result<Link, Failure> {
+    fn open(options: &MigrateOptions, certificates: &Certificates) -> Result<Link, Failure> {
         let peer_options = PeerOptions {
             timeout: options.timeout,
             buffer: 8 << 10,
@@ -146,14 +158,16 @@ impl Link {
         };
         let addresses = resolve(&options.address.host, options.address.port);
         let addresses = addresses.map_err(lost(Act::Connecting))?;
-        let peer = BlockingPeer::connect(&addresses, peer_options);
+        let session = certificates.session_if(options.is_encrypted, &options.address.host);
+        let peer =
+            session.and_then(|session| BlockingPeer::connect(&addresses, session, peer_options));
         let peer = peer.map_err(|error| {
             // Redis notices a refused connection only when it writes. A refusal is reported as an error of writing, as there.
             let act = match is_timeout(error.kind()) {
                 true => Act::Connecting,
                 false => Act::Writing,
             };
-            Failure::Lost(act, error.kind())
+            lost(act)(error)
         })?;
         Ok(Link { peer, db: None })
     }
@@ -286,7 +300,12 @@ mod tests {
     fn stored_and_refused_keys_are_reported_singly() {
         let (port, server) = server(vec![(41, "+OK\r\n+OK\r\n+OK\r\n-BUSYKEY no\r\n+OK\r\n")]);
         let links = Links::default();
-        let delivery = deliver(&links, &options(port, " auth p"), &parcels(3));
+        let delivery = deliver(
+            &links,
+            &Certificates::default(),
+            &options(port, " auth p"),
+            &parcels(3),
+        );
         assert_eq!(delivery.taken, [0, 2]);
         let failure = delivery.failure.expect("one key is refused");
         let line = "ERR Target instance replied with error: BUSYKEY no";
@@ -304,7 +323,7 @@ mod tests {
         let (port, server) = server(vec![(14, answers), (14, answers)]);
         let (links, options) = (Links::default(), options(port, ""));
         for _ in 0..2 {
-            let delivery = deliver(&links, &options, &parcels(1));
+            let delivery = deliver(&links, &Certificates::default(), &options, &parcels(1));
             assert_eq!((delivery.taken, delivery.failure), (vec![0], None));
         }
         server.join().expect("both connections were made");
@@ -314,7 +333,12 @@ mod tests {
     fn silence_and_refusal_have_redis_errors() {
         let (port, server) = server(vec![(6, "")]);
         let failure = |port| {
-            let delivery = deliver(&Links::default(), &options(port, ""), &parcels(1));
+            let delivery = deliver(
+                &Links::default(),
+                &Certificates::default(),
+                &options(port, ""),
+                &parcels(1),
+            );
             delivery.failure.expect("nobody answers").error()
         };
         let line = "IOERR error or timeout reading to target instance";

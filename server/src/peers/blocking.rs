@@ -6,8 +6,10 @@ use std::os::unix::net::UnixStream;
 use std::path::Path;
 use std::time::Duration;
 
+use super::encrypted::Encrypted;
 use data::resp::value::Value;
 use data::resp::value_reader::{ValueLimits, ValueReader};
+use runtime::tls::Session;
 
 /// Longest line accepted by [`BlockingPeer::line`], in bytes.
 const LONGEST_LINE: u64 = 64 << 10;
@@ -33,22 +35,32 @@ pub(crate) struct BlockingPeer {
 #[derive(Debug)]
 enum Socket {
     Tcp(TcpStream),
+    Tls(Encrypted),
     Unix(UnixStream),
 }
 
 impl BlockingPeer {
-    /// Connects to the first address that accepts.
+    /// Connects to the first address that accepts, with TLS if there is a session.
     ///
     /// # Errors
     /// The reason why the last address failed.
-    pub(crate) fn connect(addresses: &[SocketAddr], peer_options: PeerOptions) -> io::Result<Self> {
+    pub(crate) fn connect(
+        addresses: &[SocketAddr],
+        session: Option<Box<Session>>,
+        peer_options: PeerOptions,
+    ) -> io::Result<Self> {
         let mut last = io::Error::from(ErrorKind::NotFound);
         for address in addresses {
             match TcpStream::connect_timeout(address, peer_options.timeout) {
                 Ok(stream) => {
                     // Only the delay of small writes depends on it.
                     let _ = stream.set_nodelay(true);
-                    return Self::new(Socket::Tcp(stream), peer_options);
+                    stream.set_read_timeout(Some(peer_options.timeout))?;
+                    let socket = match session {
+                        Some(session) => Socket::Tls(Encrypted::new(stream, session)?),
+                        None => Socket::Tcp(stream),
+                    };
+                    return Self::new(socket, peer_options);
                 }
                 Err(error) => last = error,
             }
@@ -130,6 +142,7 @@ impl Write for BlockingPeer {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         match self.socket.get_mut() {
             Socket::Tcp(stream) => stream.write(bytes),
+            Socket::Tls(stream) => stream.write(bytes),
             Socket::Unix(stream) => stream.write(bytes),
         }
     }
@@ -143,6 +156,7 @@ impl Read for Socket {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         match self {
             Socket::Tcp(stream) => stream.read(buffer),
+            Socket::Tls(stream) => stream.read(buffer),
             Socket::Unix(stream) => stream.read(buffer),
         }
     }
@@ -152,7 +166,7 @@ impl Socket {
     fn set_timeout(&self, reads: Duration, writes: Duration) -> io::Result<()> {
         let (reads, writes) = (Some(reads), Some(writes));
         match self {
-            Socket::Tcp(stream) => stream
+            Socket::Tcp(stream) | Socket::Tls(Encrypted { socket: stream, .. }) => stream
                 .set_read_timeout(reads)
                 .and_then(|()| stream.set_write_timeout(writes)),
             Socket::Unix(stream) => stream

@@ -8,6 +8,7 @@
 //!
 //! Invariants:
 //! - The last event of a link is [`PeerEvent::Closed`], unless its owner has ended it by `hang_up`. Then no event follows.
+//! - With `tls-replication` all links use TLS, and count as connected after the handshake.
 //! - An event never arrives during a call of the owner.
 
 use super::resolve::{literal, resolve};
@@ -17,14 +18,15 @@ use crate::core::output::Output;
 use crate::core::process::Process;
 use crate::replication::replica::link::primary_event;
 use crate::sentinel::core_state::sentinel_event;
+use crate::tls::Certificates;
 use cluster::sentinel::LinkId;
 use engine::time::SteadyMillis;
 use runtime::net::socket::connect_tcp;
-use runtime::net::{CloseReason, ConnId, PeerAddr};
+use runtime::net::{CloseReason, ConnId, PeerAddr, Stream};
 use std::collections::{HashMap, VecDeque};
 use std::io;
 use std::net::{IpAddr, SocketAddr};
-use std::os::fd::{AsRawFd, OwnedFd};
+use std::os::fd::AsRawFd;
 use std::time::Duration;
 
 /// ID of a link of this core. It is never reused.
@@ -90,6 +92,12 @@ pub(crate) struct Links {
 
 struct Link {
     owner: Owner,
+    /// Name or address of the other server.
+    host: String,
+    /// The address that was tried last.
+    tried: Option<SocketAddr>,
+    /// True if the current socket uses TLS.
+    is_encrypted: bool,
     source: Option<IpAddr>,
     /// Addresses that were not tried yet.
     addresses: VecDeque<SocketAddr>,
@@ -113,11 +121,14 @@ enum Stage {
 }
 
 impl Links {
-    fn add(&mut self, owner: Owner, source: Option<IpAddr>) -> PeerId {
+    fn add(&mut self, owner: Owner, host: &str, source: Option<IpAddr>) -> PeerId {
         self.last += 1;
         let id = PeerId(self.last);
         let link = Link {
             owner,
+            host: host.to_owned(),
+            tried: None,
+            is_encrypted: false,
             source,
             addresses: VecDeque::new(),
             share: Duration::ZERO,
@@ -194,19 +205,23 @@ impl Link {
     fn open(
         &mut self,
         now: SteadyMillis,
-        adopt: &mut impl FnMut(OwnedFd) -> ConnId,
+        certificates: &Certificates,
+        adopt: &mut impl FnMut(Stream) -> ConnId,
     ) -> Option<(ConnId, Option<IpAddr>)> {
         while let Some(address) = self.addresses.pop_front() {
-            let opened = connect_tcp(address, self.source)
-                .and_then(|socket| PeerAddr::of_local(&socket).map(|local| (socket, local)));
+            self.tried = Some(address);
+            let opened = connect_tcp(address, self.source).and_then(|socket| {
+                let session = certificates.session_if(self.is_encrypted, &self.host)?;
+                Ok((PeerAddr::of_local(&socket)?, Stream { socket, session }))
+            });
             match opened {
-                Ok((socket, local)) => {
-                    let descriptor = socket.as_raw_fd();
+                Ok((local, stream)) => {
+                    let descriptor = stream.socket.as_raw_fd();
                     let ip = match &local {
                         PeerAddr::Inet(local) => Some(local.ip()),
                         PeerAddr::Unix(_) => None,
                     };
-                    let conn = adopt(socket);
+                    let conn = adopt(stream);
                     let ends = Ends {
                         conn,
                         peer: PeerAddr::Inet(address),
@@ -232,7 +247,7 @@ impl Links {
         owner: Owner,
         route: Route,
     ) -> PeerId {
-        let id = self.add(owner, route.source);
+        let id = self.add(owner, &route.host, route.source);
         let Route {
             host,
             port,
@@ -265,6 +280,15 @@ impl Links {
         !self.due.is_empty()
     }
 
+    /// Ends the connections that were opened without TLS, after `tls-replication` was turned on. Their owners connect again.
+    pub(crate) fn close_plain(&self, context: &mut CoreContext) {
+        for (conn, id) in &self.of_conns {
+            if self.links.get(id).is_some_and(|link| !link.is_encrypted) {
+                context.act(Output::Close(*conn));
+            }
+        }
+    }
+
     /// Tries the next address of links whose current one does not answer.
     pub(super) fn skip_slow_addresses(&mut self, context: &mut CoreContext) {
         for (id, conn) in self.too_slow(context.steady) {
@@ -276,13 +300,15 @@ impl Links {
 }
 
 /// Opens the sockets of links that need one. `adopt` passes a socket, which may still be connecting, to the runtime.
-pub(crate) fn open_links(core: &mut ServerCore, mut adopt: impl FnMut(OwnedFd) -> ConnId) {
+pub(crate) fn open_links(core: &mut ServerCore, mut adopt: impl FnMut(Stream) -> ConnId) {
     // An owner may request another link when one fails. That one follows in the next tick.
     for id in std::mem::take(&mut core.peers.due) {
         let Some(link) = core.peers.links.get_mut(&id) else {
             continue;
         };
-        match link.open(core.context.steady, &mut adopt) {
+        link.is_encrypted = core.context.settings.tls.replication;
+        let certificates = &core.context.process.tls.certificates;
+        match link.open(core.context.steady, certificates, &mut adopt) {
             Some((conn, local)) => {
                 core.peers.of_conns.insert(conn, id);
                 tell_owner(core, id, PeerEvent::Opened { conn, local });
@@ -328,14 +354,27 @@ pub(crate) fn link_ended(core: &mut ServerCore, conn: ConnId) -> bool {
 }
 
 /// Handles the end of a connection. Returns false if `conn` belongs to no link.
-pub(crate) fn link_closed(core: &mut ServerCore, conn: ConnId, reason: CloseReason) -> bool {
+pub(crate) fn link_closed(
+    core: &mut ServerCore,
+    conn: ConnId,
+    reason: CloseReason,
+    tls_failure: Option<&str>,
+) -> bool {
     let Some(id) = core.peers.of_conns.remove(&conn) else {
         return false;
     };
-    let why = match reason {
-        CloseReason::Broken(errno) => io::Error::from_raw_os_error(errno).to_string(),
-        CloseReason::Asked | CloseReason::Finished => "the connection was closed".to_owned(),
+    let why = match (tls_failure, reason) {
+        (Some(why), _) => why.to_owned(),
+        (_, CloseReason::Broken(errno)) => io::Error::from_raw_os_error(errno).to_string(),
+        _ => "the connection was closed".to_owned(),
     };
+    if let Some(peer) = tls_failure.and_then(|_| core.peers.links.get(&id)?.tried) {
+        core.context
+            .process
+            .tls
+            .failures
+            .report("connecting to", peer, &why);
+    }
     match core.peers.links.get_mut(&id) {
         Some(link) if matches!(link.stage, Stage::Connecting { .. }) => {
             link.why = why;
@@ -374,7 +413,7 @@ mod tests {
 
     /// Connects a link to these addresses at time 0, and returns it with its connection.
     fn link_to(links: &mut Links, addresses: &[SocketAddr]) -> Option<(PeerId, ConnId)> {
-        let id = links.add(Owner::Replica, Some([127, 0, 0, 1].into()));
+        let id = links.add(Owner::Replica, "host", Some([127, 0, 0, 1].into()));
         let timeout = Duration::from_millis(1000);
         links.resolved(id, Ok(addresses.to_vec()), timeout);
         assert_eq!(std::mem::take(&mut links.due), [id]);

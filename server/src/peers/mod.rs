@@ -6,6 +6,7 @@
 //! | MIGRATE, `darter backup`, questions to Sentinels at the start | `blocking`: for threads that may wait |
 
 pub(crate) mod blocking;
+mod encrypted;
 pub(crate) mod links;
 pub(crate) mod resolve;
 

@@ -29,6 +29,7 @@ use crate::config::topic::replication::{Primary, SentinelGroup};
 use crate::config::value::Text;
 use crate::peers::blocking::{BlockingPeer, PeerOptions};
 use crate::peers::resolve::resolve;
+use crate::tls::Certificates;
 
 /// Longest wait for an answer. Sentinels may start at the same time as this server, so they are asked again until then.
 const TIMEOUT: Duration = Duration::from_secs(3);
@@ -99,16 +100,20 @@ impl Inquiry {
 
 /// Sets the role with which the server starts, as the Sentinels of the parameter `sentinels` name it, or else those `known` to
 /// the server's own Sentinel. Blocks for [`TIMEOUT`] if no Sentinel answers. Returns None for a server without Sentinels.
-pub(crate) fn choose_role(settings: &mut Settings, known: Option<Sentinels>) -> Option<Inquiry> {
+pub(crate) fn choose_role(
+    settings: &mut Settings,
+    known: Option<Sentinels>,
+    certificates: &Certificates,
+) -> Option<Inquiry> {
     let configured = settings
         .replication
         .sentinels
         .clone()
         .map(|group| Sentinels {
             group,
-            login: Login::of(settings),
+            login: Login::of(settings, certificates),
         });
-    let Some(sentinels) = configured.or(known) else {
+    let Some(mut sentinels) = configured.or(known) else {
         if settings.replication.with_sentinel.is_some() {
             tracing::warn!(
                 "The Sentinel does not monitor exactly one group, so the role is as configured: name the group with `sentinels`"
@@ -116,6 +121,7 @@ pub(crate) fn choose_role(settings: &mut Settings, known: Option<Sentinels>) -> 
         }
         return None;
     };
+    sentinels.login.certificates = certificates.clone();
     let name = &sentinels.group.name;
     let named = settled_primary(&sentinels, settings);
     match named.as_ref().map(|named| &named.primary) {
@@ -271,10 +277,10 @@ fn field<'v>(described: &'v Value, name: &[u8]) -> Option<&'v Value> {
 fn is_here(primary: &Primary, settings: &Settings) -> bool {
     let own = &settings.replication;
     let port = match own.announce_port {
-        0 => settings.network.port,
+        0 => settings.replication_port(),
         port => port,
     };
-    if primary.port != port && primary.port != settings.network.port {
+    if primary.port != port && !settings.listens_on(primary.port) {
         return false;
     }
     let is_announced = own.announce_ip.as_ref() == Some(&primary.host) && primary.port == port;
@@ -300,19 +306,21 @@ fn is_local(ip: IpAddr) -> bool {
     source.is_ok_and(|source| source.ip() == ip)
 }
 
-/// User and password for other servers of the group.
+/// User, password and certificates for other servers of the group.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Login {
     pub(crate) user: Option<Vec<u8>>,
     pub(crate) password: Option<Vec<u8>>,
+    pub(crate) certificates: Certificates,
 }
 
 impl Login {
-    fn of(settings: &Settings) -> Login {
+    fn of(settings: &Settings, certificates: &Certificates) -> Login {
         let bytes = |text: &Text| text.as_bytes().to_vec();
         Login {
             user: settings.replication.masteruser.as_ref().map(bytes),
             password: settings.replication.masterauth.as_ref().map(bytes),
+            certificates: certificates.clone(),
         }
     }
 }
@@ -330,8 +338,10 @@ impl Peer {
             buffer: 16 << 10,
             limits: ValueLimits::default(),
         };
+        let (tls, host) = (&login.certificates, address.host.to_string());
+        let session = tls.session_if(tls.encrypts_replication(), &host)?;
         Ok(Peer {
-            link: BlockingPeer::connect(&addresses(address)?, peer_options)?,
+            link: BlockingPeer::connect(&addresses(address)?, session, peer_options)?,
             login: login.clone(),
         })
     }

@@ -24,6 +24,7 @@ use crate::config::topic::replication::SentinelGroup;
 use crate::config::value::Text;
 use crate::listeners;
 use crate::replication::named_primary::{Login, Sentinels};
+use crate::tls::Certificates;
 
 /// Environment variable by which a Sentinel learns the process ID of its server.
 const PARENT: &str = "DARTER_PARENT";
@@ -56,11 +57,15 @@ impl ChildSentinel {
         };
         let loaded = load(&sources, &mut io::empty()).map_err(|fault| fault.to_string())?;
         let about = |why: String| format!("The Sentinel of {}: {why}", file.display());
-        let port = loaded.settings.network.port;
-        if port == server.network.port {
+        let ports = [loaded.settings.network.port, loaded.settings.tls.port];
+        if let Some(port) = ports.into_iter().find(|port| server.listens_on(*port)) {
             return Err(about(format!("{port} is the server's port: set another")));
         }
+        if loaded.settings.tls.replication != server.tls.replication {
+            return Err(about("its tls-replication differs from the server's: give both the same tls-* lines, except for tls-port".into()));
+        }
         loaded.settings.general.dir.enter()?;
+        Certificates::load(&loaded.settings.tls).map_err(about)?;
         let lines = prepare(&loaded)?.lines;
         listeners::open(&loaded.settings, 1).map_err(|why| about(why.0))?;
         server.general.dir.enter()?;
@@ -145,7 +150,7 @@ fn known_sentinels(settings: &Settings, all: &[Directive]) -> Option<Sentinels> 
     if lines("monitor").any(|words| words.first() != Some(&name)) {
         return None;
     }
-    let mut sentinels = vec![(own_host(settings)?, settings.network.port)];
+    let mut sentinels = vec![(own_host(settings)?, settings.replication_port())];
     for words in lines("known-sentinel") {
         let [_, host, port, ..] = words else { continue };
         let port = std::str::from_utf8(port).ok()?.parse().ok()?;
@@ -162,6 +167,7 @@ fn known_sentinels(settings: &Settings, all: &[Directive]) -> Option<Sentinels> 
         login: Login {
             user: last("sentinel-user"),
             password: last("sentinel-pass").or_else(|| settings.password().map(<[u8]>::to_vec)),
+            ..Login::default()
         },
     })
 }

@@ -52,13 +52,13 @@ pub(crate) fn prepare(loaded: &Loaded) -> Result<Prepared, String> {
             "with-sentinel is for servers: remove it from the Sentinel's configuration".into(),
         );
     }
+    check_ports(settings)?;
     let written = overlay::join_flags(&loaded.deferred.sentinel);
     let (file, lines) = StateFile::open(path, settings, &written)?;
     let source = settings.network.bind_source_addr.as_ref();
     let setup = Setup {
         lines: numbered(&lines),
-        port: settings.network.port,
-        tls_port: 0,
+        port: settings.replication_port(),
         requirepass: settings.password().map(<[u8]>::to_vec),
         bind_source: source.and_then(|source| source.to_string().parse().ok()),
         seed: random_bytes().map(u64::from_ne_bytes)?,
@@ -80,6 +80,16 @@ pub(crate) fn prepare(loaded: &Loaded) -> Result<Prepared, String> {
         lines,
         written: settings.clone(),
     })
+}
+
+/// Sentinels connect to each other as `tls-replication` says, so each needs a port of that kind.
+fn check_ports(settings: &Settings) -> Result<(), String> {
+    match (settings.tls.replication, settings.network.port, settings.tls.port) {
+        (false, 0, 1..) => return Err("A Sentinel with only a TLS port needs tls-replication yes: other Sentinels could not reach it".into()),
+        (true, _, 0) => tracing::warn!("This Sentinel has tls-replication but no tls-port: other Sentinels with that setting can't reach it"),
+        _ => {}
+    }
+    Ok(())
 }
 
 /// Parameters of a Sentinel's core: it has no data, so it saves, loads, replicates and evicts nothing.

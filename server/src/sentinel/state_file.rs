@@ -62,7 +62,7 @@ impl StateFile {
             }
         };
         let base = folder.join(file.file_name().unwrap_or_default());
-        let (place, state) = ClaimedFile::existing(&base, settings.network.port)?.unzip();
+        let (place, state) = ClaimedFile::existing(&base, settings.main_port())?.unzip();
         let lines = match state {
             Some(state) => overlay::apply(written, &state),
             None => written.to_vec(),
@@ -107,7 +107,7 @@ impl StateFile {
                 Err(_) => saved.is_apart = true,
             }
         }
-        let text = overlay::text(settings.network.port, &saved.written, lines);
+        let text = overlay::text(settings.main_port(), &saved.written, lines);
         let place = match &mut saved.place {
             Some(place) => place,
             none => {

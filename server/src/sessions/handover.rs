@@ -19,8 +19,7 @@ use crate::core::context::CoreContext;
 use crate::core::mail::{Mail, Request};
 use engine::order::ShardId;
 use engine::time::SteadyMillis;
-use runtime::net::{ConnId, Detachment};
-use std::os::fd::OwnedFd;
+use runtime::net::{ConnId, Detachment, Stream};
 
 /// Activity from which a client follows the balance. A short-lived one would not repay its move.
 const ACTIVE: u32 = 16;
@@ -84,7 +83,7 @@ impl Departures {
 
 /// A client on its way to another core.
 pub struct Handover {
-    socket: OwnedFd,
+    socket: Stream,
     connection: Box<Connection>,
     /// Revision of the ACL users on the old core.
     users: u64,
@@ -154,7 +153,7 @@ impl CoreSessions {
         context: &mut CoreContext,
         conn: ConnId,
         to: ShardId,
-        socket: OwnedFd,
+        socket: Stream,
     ) {
         let Some(mut connection) = context.connections.take(conn) else {
             return;
@@ -281,7 +280,7 @@ impl ServerCore {
     pub(crate) fn take_over(
         &mut self,
         handover: Handover,
-        adopt: &mut dyn FnMut(OwnedFd) -> ConnId,
+        adopt: &mut dyn FnMut(Stream) -> ConnId,
     ) {
         let Handover {
             socket,

@@ -214,6 +214,7 @@ impl Connection {
             id,
             socket: ClientSocket {
                 descriptor: None,
+                is_tls: false,
                 peer,
                 local,
                 since: now,

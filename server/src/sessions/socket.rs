@@ -8,6 +8,8 @@ use runtime::net::PeerAddr;
 pub(crate) struct ClientSocket {
     /// File descriptor, if there is one.
     pub(crate) descriptor: Option<i32>,
+    /// True if the connection is encrypted.
+    pub(crate) is_tls: bool,
     /// Address of the client.
     pub(crate) peer: PeerAddr,
     /// Local address to which the client connected.

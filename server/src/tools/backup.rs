@@ -11,6 +11,7 @@ use persistence::disk::RealDisk;
 use super::client::{Address, Client, Credentials};
 use super::progress::ProgressLine;
 use super::source::{BackupOptions, Brought, source};
+use super::tls::TlsArguments;
 use super::{UNKNOWN_COMMAND, look_at, now, say};
 
 const DETAILS: &str = "\
@@ -42,6 +43,8 @@ pub(super) struct Arguments {
     /// Also records writes for this time, for restore --to. Ctrl-C ends it early
     #[arg(long = "for", default_value_t)]
     seconds: u64,
+    #[command(flatten)]
+    tls: TlsArguments,
 }
 
 pub(super) fn run(arguments: &Arguments) -> Result<(), String> {
@@ -98,7 +101,11 @@ fn credentials(arguments: &Arguments) -> Result<Credentials, String> {
             "--user needs a password: --password-file, or DARTER_PASSWORD in the environment"
                 .to_owned(),
         ),
-        false => Ok(Credentials { user, password }),
+        false => Ok(Credentials {
+            user,
+            password,
+            tls: arguments.tls.connector()?,
+        }),
     }
 }
 

@@ -12,6 +12,7 @@ use engine::resp::reply::{Protocol, ReplyWriter};
 
 use crate::peers::blocking::{BlockingPeer, PeerOptions};
 use crate::peers::resolve::resolve;
+use crate::tls::contexts::Connector;
 
 /// Time without data after which a server is given up.
 const TIMEOUT: Duration = Duration::from_secs(60);
@@ -70,11 +71,13 @@ impl fmt::Display for Address {
     }
 }
 
-/// User name and password.
+/// User name, password and certificates.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Credentials {
     pub(super) user: Option<String>,
     pub(super) password: Option<Vec<u8>>,
+    /// None for a plain connection.
+    pub(super) tls: Option<Connector>,
 }
 
 /// Text of a status or string.
@@ -105,9 +108,14 @@ impl Client {
     /// The final message for the user.
     pub(super) fn connect(address: &Address, credentials: &Credentials) -> Result<Client, String> {
         let peer = match address {
+            Address::Unix(_) if credentials.tls.is_some() => {
+                Err(io::Error::other("--tls needs HOST:PORT"))
+            }
             Address::Unix(path) => BlockingPeer::connect_unix(path, PEER_OPTIONS),
-            Address::Tcp(host, port) => resolve(host, *port)
-                .and_then(|addresses| BlockingPeer::connect(&addresses, PEER_OPTIONS)),
+            Address::Tcp(host, port) => resolve(host, *port).and_then(|addresses| {
+                let session = credentials.tls.as_ref().map(|tls| tls.session(host));
+                BlockingPeer::connect(&addresses, session.transpose()?, PEER_OPTIONS)
+            }),
         };
         let peer = peer.map_err(|error| format!("can't connect to {address}: {error}"))?;
         let mut client = Client { peer };

@@ -9,6 +9,7 @@ mod progress;
 mod replay;
 mod restore;
 mod source;
+mod tls;
 
 use std::ffi::{OsStr, OsString};
 use std::fmt;

@@ -30,9 +30,12 @@ fn of_process(client: &mut Client, file: &str) -> String {
 #[ignore = "starts processes"]
 fn unsupported_features_prevent_the_start() {
     for (options, why) in [
-        (&["--tls-port", "6390"][..], "does not speak TLS"),
-        (&["--tls-replication", "yes"], "does not speak TLS"),
-        (&["--tls-cluster", "yes"], "does not speak TLS"),
+        (&["--tls-port", "6390"][..], "No tls-cert-file configured!"),
+        (
+            &["--tls-replication", "yes"],
+            "No tls-cert-file configured!",
+        ),
+        (&["--tls-cluster", "yes"], "No tls-cert-file configured!"),
         (&["--loadmodule", "/m.so"], "can't load modules"),
     ] {
         let (status, text) = run_to_end(options);

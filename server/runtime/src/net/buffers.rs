@@ -11,7 +11,7 @@
 //! only some buffers are added at first. When they run out their number doubles, up to `most`. Memory touched by a burst is
 //! returned to the kernel after a period in which not all buffers were needed.
 //!
-//! Invariant: a buffer is either in the ring, where the kernel may write to it, or out of it, where this core may read it.
+//! Invariant: a buffer is either in the ring, where the kernel may write to it, or out of it, where this core may use it.
 
 use super::kernel::Kernel;
 use super::uring::Ring;
@@ -75,15 +75,15 @@ impl Buffers {
     }
 
     /// First `len` bytes of buffer `id`, which the kernel has just filled.
-    pub(super) fn bytes(&self, id: u16, len: usize) -> &[u8] {
+    pub(super) fn bytes(&mut self, id: u16, len: usize) -> &mut [u8] {
         if id >= self.known {
-            return &[];
+            return &mut [];
         }
-        // SAFETY: within the mapping, which was zeroed at first and written only by the kernel since. The buffer stays out of
+        // SAFETY: within the mapping, which was zeroed at first. The buffer stays out of
         // the ring until `give_back`, which needs `&mut self` and so ends this borrow.
         unsafe {
             let start = self.memory.start.as_ptr().add(usize::from(id) * self.size);
-            std::slice::from_raw_parts(start, len.min(self.size))
+            std::slice::from_raw_parts_mut(start, len.min(self.size))
         }
     }
 

@@ -1,7 +1,9 @@
 //! State of a connection, from its creation until the kernel has completed all its operations.
 
 use super::CloseReason;
+use super::Stream;
 use super::direct::Receptions;
+use super::encryption::Encryption;
 use super::outbox::Outbox;
 use super::receive::Receive;
 use std::os::fd::OwnedFd;
@@ -12,6 +14,7 @@ pub(super) struct Connection {
     pub(super) receive: Receive,
     pub(super) receptions: Receptions,
     pub(super) outbox: Outbox,
+    pub(super) tls: Option<Box<Encryption>>,
 }
 
 /// Stage in the life of a connection.
@@ -36,9 +39,10 @@ impl Stage {
 
 impl Connection {
     /// A connection whose receive operation is being submitted.
-    pub(super) fn new(fd: OwnedFd) -> Self {
+    pub(super) fn new(stream: Stream) -> Self {
         Connection {
-            fd,
+            fd: stream.socket,
+            tls: stream.session.map(Encryption::new),
             stage: Stage::Open,
             receive: Receive::Armed,
             receptions: Receptions::default(),
@@ -47,11 +51,30 @@ impl Connection {
     }
 
     /// As [`Connection::new`], for a connection that is being established. The caller also submits its first send.
-    pub(super) fn connecting(fd: OwnedFd) -> Self {
+    pub(super) fn connecting(stream: Stream) -> Self {
         Connection {
             outbox: Outbox::connecting(),
-            ..Connection::new(fd)
+            ..Connection::new(stream)
         }
+    }
+
+    pub(super) fn into_stream(self) -> Stream {
+        Stream {
+            socket: self.fd,
+            session: self.tls.map(|tls| tls.session),
+        }
+    }
+
+    pub(super) fn is_open(&self) -> bool {
+        self.stage == Stage::Open
+    }
+
+    /// Number of the owner's bytes that the kernel has not accepted yet.
+    pub(super) fn unsent(&self) -> usize {
+        self.tls
+            .as_ref()
+            .map_or(&self.outbox, |tls| &tls.plain)
+            .unsent()
     }
 
     /// True if something waits for the current send to complete: queued buffers, an owner that receives no more until it is
@@ -60,7 +83,8 @@ impl Connection {
         self.outbox.is_in_flight()
             && (self.outbox.is_any_waiting()
                 || self.receive != Receive::Armed
-                || self.stage != Stage::Open)
+                || self.stage != Stage::Open
+                || self.tls.as_ref().is_some_and(|tls| tls.has_unsealed()))
     }
 
     /// Reason for the end, once the connection is closing and no operation is pending.

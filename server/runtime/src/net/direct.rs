@@ -9,7 +9,7 @@ use std::os::fd::{AsFd, RawFd};
 use rustix::io::Errno;
 use rustix::net::RecvFlags;
 
-use super::connection::{Connection, Stage};
+use super::connection::Connection;
 use super::kernel::Operation;
 use super::receive::Receive;
 use super::{CloseReason, ConnId, NetOps};
@@ -52,12 +52,12 @@ impl NetOps {
     }
 
     /// Appends at most `most` bytes that have arrived after those of the current `Received` event to `into`, within its capacity.
-    /// Appends nothing outside such an event of `conn`, or if further bytes may be in receive buffers already. All other bytes
+    /// Appends nothing outside such an event of `conn`, with TLS, or if further bytes may be in receive buffers already. All other bytes
     /// arrive by later events.
     pub fn receive_into(&mut self, conn: ConnId, into: &mut Vec<u8>, most: usize) {
         self.is_within_run = true;
         let is_receiving =
-            |it: &&mut Connection| it.stage == Stage::Open && it.receive == Receive::Armed;
+            |it: &&mut Connection| it.is_open() && it.receive == Receive::Armed && it.tls.is_none();
         let Some(connection) = self.conns.get_mut(conn).filter(is_receiving) else {
             return;
         };

@@ -362,6 +362,7 @@ impl Poll {
     fn receive(&mut self, buffers: &mut Buffers) {
         let next = std::mem::take(&mut self.spare);
         let mut ready = std::mem::replace(&mut self.ready, next);
+        let mut first_unserved = None;
         for index in ready.drain(..) {
             let socket = &mut self.sockets[index as usize];
             socket.is_listed = false;
@@ -370,6 +371,7 @@ impl Poll {
             };
             let Some((buffer, room)) = buffers.take_or_grow() else {
                 // All buffers hold input that the core has not processed yet. They are free again in the next turn.
+                first_unserved.get_or_insert(self.ready.len());
                 self.list_if_readable(index);
                 continue;
             };
@@ -401,6 +403,7 @@ impl Poll {
             }
             self.list_if_readable(index);
         }
+        self.ready.rotate_left(first_unserved.unwrap_or(0));
         self.spare = ready;
     }
 

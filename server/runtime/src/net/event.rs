@@ -1,6 +1,7 @@
 //! Events of sockets, as reported to their owner.
 
 use super::{ConnId, ListenerId, PeerAddr};
+use std::os::fd::OwnedFd;
 
 /// An event. Events of a connection come in order: first `Accepted` or `Connected`, last `Closed`, the others between them.
 #[derive(Debug)]
@@ -16,7 +17,12 @@ pub enum NetEvent<'a> {
         /// Local address.
         local: PeerAddr,
     },
-    /// A connection passed to `adopt_connecting` is established.
+    /// A listener of the kind `Offering` has accepted a connection. The owner may adopt it, here or on another thread.
+    Offered {
+        /// The socket.
+        socket: OwnedFd,
+    },
+    /// A connection passed to `adopt_connecting` is established. With TLS: the handshake is over, on either side.
     Connected {
         /// ID of the connection.
         conn: ConnId,
@@ -25,7 +31,7 @@ pub enum NetEvent<'a> {
     Received {
         /// Connection that received them.
         conn: ConnId,
-        /// At least one byte, at most one receive buffer.
+        /// At least one byte, at most one receive buffer and one TLS record.
         bytes: &'a [u8],
     },
     /// The peer will send no more: it has closed the connection or its sending side. Queued buffers are still being sent, and
@@ -65,6 +71,6 @@ pub enum CloseReason {
     /// `close_after_send` was called and everything was sent.
     Finished,
     /// The peer or the network refused or broke the connection; with the error number (`ECONNREFUSED`, `ECONNRESET`, `EPIPE`,
-    /// `ETIMEDOUT` ..).
+    /// `ETIMEDOUT` ..). With `EPROTO`, `tls_failure` has the reason.
     Broken(i32),
 }

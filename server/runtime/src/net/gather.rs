@@ -26,21 +26,31 @@ impl Gather {
     }
 
     /// Describes `len` bytes from the offset `start` on. Invariant: the kernel has completed the former send.
-    pub(super) fn span(&mut self, mut start: usize, len: usize) -> Span {
-        let mut left = len;
+    pub(super) fn span(&mut self, start: usize, len: usize) -> Span {
         self.vectors.clear();
-        for piece in self.replies.pieces() {
-            let unsent = &piece[start.min(piece.len())..];
-            start -= piece.len() - unsent.len();
-            let iov_len = unsent.len().min(left);
-            left -= iov_len;
-            if iov_len > 0 {
-                let iov_base = unsent.as_ptr().cast_mut().cast();
-                self.vectors.push(libc::iovec { iov_base, iov_len });
-            }
-        }
+        self.vectors.extend(
+            pieces_within(&self.replies, start, len).map(|piece| libc::iovec {
+                iov_base: piece.as_ptr().cast_mut().cast(),
+                iov_len: piece.len(),
+            }),
+        );
         self.header.msg_iov = self.vectors.as_mut_ptr();
         self.header.msg_iovlen = self.vectors.len() as _;
         Span::Message(&raw const self.header, len as u32)
     }
+}
+
+/// The pieces that contain `len` bytes from the offset `start` on. None of them is empty.
+pub(super) fn pieces_within(
+    replies: &Spliced,
+    mut start: usize,
+    mut len: usize,
+) -> impl Iterator<Item = &[u8]> {
+    replies.pieces().filter_map(move |piece| {
+        let rest = &piece[start.min(piece.len())..];
+        start -= piece.len() - rest.len();
+        let within = &rest[..len.min(rest.len())];
+        len -= within.len();
+        (!within.is_empty()).then_some(within)
+    })
 }

@@ -13,8 +13,16 @@ const REST: Duration = Duration::from_millis(100);
 pub enum ListenerKind {
     /// TCP over IPv4 or IPv6.
     Tcp,
+    /// TCP, whose connections are reported by `Offered`, before anything is read from them.
+    Offering,
     /// Unix socket at this path. Only one core listens on it, as unix sockets can't share a path.
     Unix(Arc<Path>),
+}
+
+impl ListenerKind {
+    pub(super) fn is_tcp(&self) -> bool {
+        !matches!(self, ListenerKind::Unix(_))
+    }
 }
 
 pub(super) struct Listener {

@@ -8,11 +8,16 @@ use super::receive::{Order, Receive};
 use super::slots::Slots;
 use super::token::Token;
 use super::{CloseReason, ConnId, ListenerId, ListenerKind, socket};
+use crate::tls::Session;
 use engine::resp::spliced::Spliced;
+use engine::spares::Spares;
 use std::collections::VecDeque;
 use std::os::fd::{AsFd, AsRawFd, BorrowedFd, OwnedFd, RawFd};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
+
+/// Bytes of all buffers that are kept for TLS records.
+const KEPT_FOR_RECORDS: usize = 1 << 20;
 
 /// Sockets of a core, and the operations on them. Stale IDs are ignored.
 pub struct NetOps {
@@ -23,6 +28,8 @@ pub struct NetOps {
     /// connection must not get the index of one that the owner still considers open.
     pub(super) gone: VecDeque<(ConnId, CloseReason)>,
     pub(super) traffic: Traffic,
+    /// Empty buffers for TLS records.
+    pub(super) wire_buffers: Spares<Vec<u8>>,
     /// Sends that complete only if they fail, in the order of submission.
     prompt: VecDeque<Prompt>,
     /// True if the next turn must not wait: something depends on the end of a prompt send, which causes no completion.
@@ -44,11 +51,29 @@ struct Prompt {
     number: u64,
 }
 
+/// A connection that belongs to no [`Net`](super::Net) at present.
+#[derive(Debug)]
+pub struct Stream {
+    /// Its socket.
+    pub socket: OwnedFd,
+    /// Its session, if it uses TLS.
+    pub session: Option<Box<Session>>,
+}
+
+impl From<OwnedFd> for Stream {
+    fn from(socket: OwnedFd) -> Self {
+        Stream {
+            socket,
+            session: None,
+        }
+    }
+}
+
 /// Result of [`NetOps::detach`].
 #[derive(Debug)]
 pub enum Detachment {
-    /// The socket. Its ID is stale, and no event follows.
-    Done(OwnedFd),
+    /// The connection. Its ID is stale, and no event follows.
+    Done(Stream),
     /// The kernel confirms the pause within the next turns, which causes no event.
     Pausing,
     /// Buffers are being sent. `Sent` follows when the peer has room for them.
@@ -76,6 +101,7 @@ impl NetOps {
             listeners: Vec::new(),
             gone: VecDeque::new(),
             traffic: Traffic::default(),
+            wire_buffers: Spares::new(KEPT_FOR_RECORDS),
             prompt: VecDeque::new(),
             in_haste: false,
             readable: None,
@@ -88,7 +114,7 @@ impl NetOps {
     /// Accepts connections on a listening socket (see [`socket`] for how to open one). Connections inherit its options; for TCP
     /// these are TCP_NODELAY and the keepalive of this core.
     pub fn listen(&mut self, fd: OwnedFd, kind: ListenerKind) -> ListenerId {
-        if kind == ListenerKind::Tcp {
+        if kind.is_tcp() {
             socket::tune(&fd, self.keepalive);
         }
         socket::set_blocking(&fd, self.kernel.wants_blocking());
@@ -117,9 +143,10 @@ impl NetOps {
     }
 
     /// Takes over a connected socket, which keeps its options and receives from the next turn on.
-    pub fn adopt(&mut self, fd: OwnedFd) -> ConnId {
-        socket::set_blocking(&fd, self.kernel.wants_blocking());
-        self.admit(fd)
+    pub fn adopt(&mut self, stream: impl Into<Stream>) -> ConnId {
+        let stream = stream.into();
+        socket::set_blocking(&stream.socket, self.kernel.wants_blocking());
+        self.admit(stream)
     }
 
     /// Gives up a connection without closing it, for [`NetOps::adopt`] on another core. This first pauses it, and has to be
@@ -142,15 +169,16 @@ impl NetOps {
         }
         self.kernel.release(conn.index() as u32);
         let connection = self.conns.remove(conn);
-        connection.map_or(Detachment::Ending, |it| Detachment::Done(it.fd))
+        connection.map_or(Detachment::Ending, |it| Detachment::Done(it.into_stream()))
     }
 
     /// Takes over a TCP socket of [`socket::connect_tcp`], which gets TCP_NODELAY and the keepalive of this core. `Connected` or
     /// `Closed` reports the result. Buffers may be queued at once, and are sent when the connection is established.
-    pub fn adopt_connecting(&mut self, fd: OwnedFd) -> ConnId {
-        socket::tune(&fd, self.keepalive);
-        socket::set_blocking(&fd, self.kernel.wants_blocking());
-        let conn = self.conns.insert(Connection::connecting(fd));
+    pub fn adopt_connecting(&mut self, stream: impl Into<Stream>) -> ConnId {
+        let stream = stream.into();
+        socket::tune(&stream.socket, self.keepalive);
+        socket::set_blocking(&stream.socket, self.kernel.wants_blocking());
+        let conn = self.conns.insert(Connection::connecting(stream));
         self.arm_receive(conn);
         self.submit_patient_send(conn);
         conn
@@ -175,6 +203,10 @@ impl NetOps {
         if connection.stage != Stage::Open || parcel.len() == 0 {
             return;
         }
+        if let Some(tls) = &mut connection.tls {
+            tls.plain.push(parcel);
+            return self.send_sealed(conn);
+        }
         if connection.outbox.push(parcel) {
             self.submit_prompt_send(conn);
         }
@@ -183,9 +215,7 @@ impl NetOps {
 
     /// Number of bytes passed to [`NetOps::send`] that the kernel has not accepted yet.
     pub fn unsent(&self, conn: ConnId) -> usize {
-        self.conns
-            .get(conn)
-            .map_or(0, |connection| connection.outbox.unsent())
+        self.conns.get(conn).map_or(0, Connection::unsent)
     }
 
     /// Stops receiving, so that TCP slows down the peer. Data that the kernel has already passed on still arrives. While
@@ -244,14 +274,14 @@ impl NetOps {
     pub fn set_keepalive(&mut self, keepalive: Option<Duration>) {
         self.keepalive = keepalive;
         for listener in self.listeners.iter().flatten() {
-            if listener.kind == ListenerKind::Tcp {
+            if listener.kind.is_tcp() {
                 socket::tune(&listener.fd, keepalive);
             }
         }
     }
 
     /// Ends the wait of a turn whenever the eventfd is written to. It is never read, because each write is a new edge.
-    pub(crate) fn watch(&mut self, eventfd: Arc<OwnedFd>) {
+    pub fn watch(&mut self, eventfd: Arc<OwnedFd>) {
         self.eventfd = Some(eventfd);
         self.arm_watch();
     }
@@ -262,8 +292,8 @@ impl NetOps {
         self.push(watch, Token::Wake);
     }
 
-    pub(super) fn admit(&mut self, fd: OwnedFd) -> ConnId {
-        let conn = self.conns.insert(Connection::new(fd));
+    pub(super) fn admit(&mut self, stream: Stream) -> ConnId {
+        let conn = self.conns.insert(Connection::new(stream));
         self.arm_receive(conn);
         conn
     }

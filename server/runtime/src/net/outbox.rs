@@ -9,7 +9,7 @@ use std::collections::VecDeque;
 
 use engine::resp::spliced::Spliced;
 
-use super::gather::Gather;
+use super::gather::{Gather, pieces_within};
 use super::kernel::Span;
 
 /// Largest number of bytes in one send, because the result is an `i32`.
@@ -120,6 +120,23 @@ impl Outbox {
             Parcel::Buffer(buf) => Span::Bytes(buf[flight.taken..].as_ptr(), len as u32),
             Parcel::Gather(gather) => gather.span(flight.taken, len),
         })
+    }
+
+    /// Passes the first `len` bytes of [`Outbox::span`] to `take`, in one piece or several.
+    pub(super) fn read<E>(
+        &self,
+        len: usize,
+        mut take: impl FnMut(&[u8]) -> Result<(), E>,
+    ) -> Result<(), E> {
+        let Some(flight) = &self.flight else {
+            return Ok(());
+        };
+        match &flight.parcel {
+            Parcel::Buffer(buf) => take(&buf[flight.taken..][..len]),
+            Parcel::Gather(gather) => {
+                pieces_within(&gather.replies, flight.taken, len).try_for_each(take)
+            }
+        }
     }
 
     /// Number of bytes in [`Outbox::span`].

@@ -74,11 +74,13 @@ pub struct Net {
     completions: Vec<Completion>,
     /// Slots of the connections whose send completed in this turn.
     answered: Vec<u32>,
+    /// The decrypted bytes of the current event.
+    plain: Vec<u8>,
     warn: fn(&str),
 }
 
 /// Callback that receives events.
-type Listener<'a> = dyn FnMut(&mut NetOps, NetEvent<'_>) + 'a;
+pub(super) type Listener<'a> = dyn FnMut(&mut NetOps, NetEvent<'_>) + 'a;
 
 impl Net {
     /// Creates the driver and its buffers for the calling thread.
@@ -101,12 +103,14 @@ impl Net {
             buffers,
             completions: Vec::new(),
             answered: Vec::new(),
+            plain: Vec::new(),
             warn: config.warn,
         })
     }
 
     /// Returns memory that was not needed since the last call. To be called some times a second, between turns.
     pub fn release_unused(&mut self) {
+        self.ops.wire_buffers.release_unused();
         // Between turns all received buffers were processed, unless the kernel held back completions.
         if !self.ops.kernel.has_overflowed() {
             self.buffers.release_unused();
@@ -151,10 +155,16 @@ impl Net {
         self.buffers.publish();
         while let Some((conn, reason)) = self.ops.gone.pop_front() {
             happened += 1;
-            if reason == CloseReason::Finished
-                && let Some(connection) = self.ops.conns.get(conn)
-            {
-                socket::discard_input(&connection.fd);
+            if let Some(connection) = self.ops.conns.get_mut(conn) {
+                if let Some(tls) = &mut connection.tls {
+                    tls.send_last_records(&connection.fd);
+                }
+                if matches!(
+                    reason,
+                    CloseReason::Finished | CloseReason::Broken(libc::EPROTO)
+                ) {
+                    socket::discard_input(&connection.fd);
+                }
             }
             // The slot is freed last: the owner may adopt other sockets in this call, before it forgets the connection.
             on(&mut self.ops, NetEvent::Closed { conn, reason });
@@ -219,7 +229,7 @@ impl Net {
                 "Accepting connections failed, trying again soon: {error}"
             ));
         }
-        let addresses = fd.as_ref().map(|fd| addresses(fd, &listener.kind));
+        let kind = listener.kind.clone();
         let armed = listener.stage == listener::Stage::Armed;
         match (completion.more(), leaving) {
             (true, _) => {}
@@ -227,12 +237,18 @@ impl Net {
             (false, false) if armed => self.ops.arm_accept(index),
             (false, false) => {}
         }
+        let Some(socket) = fd.filter(|_| !leaving) else {
+            return;
+        };
+        if kind == ListenerKind::Offering {
+            return on(&mut self.ops, NetEvent::Offered { socket });
+        }
         // A client that has already disconnected causes no event.
-        let (Some(fd), Some(Ok((peer, local))), false) = (fd, addresses, leaving) else {
+        let Ok((peer, local)) = addresses(&socket, &kind) else {
             return;
         };
         self.ops.traffic.accepted += 1;
-        let conn = self.ops.admit(fd);
+        let conn = self.ops.admit(socket.into());
         on(
             &mut self.ops,
             NetEvent::Accepted {
@@ -280,30 +296,31 @@ impl Net {
     }
 
     fn deliver(&mut self, conn: ConnId, completion: Completion, on: &mut Listener<'_>) {
-        let open = self
-            .ops
-            .conns
-            .get(conn)
-            .is_some_and(|open| open.stage == Stage::Open);
-        let (true, Some(buffer)) = (open, completion.buffer()) else {
+        let connection = self.ops.conns.get(conn).filter(|it| it.is_open());
+        let (Some(connection), Some(buffer)) = (connection, completion.buffer()) else {
             return;
         };
         let bytes = self.buffers.bytes(buffer, completion.result as usize);
         self.ops.traffic.received += bytes.len() as u64;
+        self.ops.is_within_run = false;
+        if connection.tls.is_some() {
+            return self.ops.open_received(conn, bytes, &mut self.plain, on);
+        }
         // The operation that follows an ended one is submitted with the next turn.
         self.ops.readable = (!completion.more()).then_some(conn);
-        self.ops.is_within_run = false;
         on(&mut self.ops, NetEvent::Received { conn, bytes });
         self.ops.readable = None;
     }
 
     fn ended(&mut self, conn: ConnId, on: &mut Listener<'_>) {
         self.set_receive_ended(conn);
-        if self
-            .ops
-            .conns
-            .get(conn)
-            .is_some_and(|open| open.stage == Stage::Open)
+        // After close_notify the owner knows of the end already.
+        if let Some(connection) = self.ops.conns.get(conn)
+            && connection.is_open()
+            && !connection
+                .tls
+                .as_ref()
+                .is_some_and(|tls| tls.session.has_peer_closed())
         {
             on(&mut self.ops, NetEvent::Ended { conn });
         }
@@ -347,6 +364,10 @@ impl Net {
                 self.ops.submit_patient_send(conn);
                 on(&mut self.ops, NetEvent::Progressed { conn });
             }
+            Some(Progress::Done { buf, .. }) if connection.tls.is_some() => {
+                self.ops.sealed_sent(conn, buf, on);
+                self.finish(conn);
+            }
             Some(Progress::Done { buf, written }) => {
                 if connection.outbox.launch() {
                     self.ops.submit_prompt_send(conn);
@@ -380,6 +401,10 @@ impl Net {
         }
         for conn in self.ops.conns.ids() {
             self.ops.close(conn);
+            // close_notify would end a connection whose socket the owner keeps open.
+            if let Some(connection) = self.ops.conns.get_mut(conn) {
+                connection.tls = None;
+            }
         }
         for _ in 0..100 {
             if self.ops.conns.len() == 0 && self.ops.listeners.iter().all(Option::is_none) {
@@ -406,7 +431,9 @@ impl Drop for Net {
 
 fn addresses(fd: &OwnedFd, kind: &ListenerKind) -> std::io::Result<(PeerAddr, PeerAddr)> {
     match kind {
-        ListenerKind::Tcp => Ok((PeerAddr::of_peer(fd)?, PeerAddr::of_local(fd)?)),
+        ListenerKind::Tcp | ListenerKind::Offering => {
+            Ok((PeerAddr::of_peer(fd)?, PeerAddr::of_local(fd)?))
+        }
         ListenerKind::Unix(path) => {
             Ok((PeerAddr::Unix(path.clone()), PeerAddr::Unix(path.clone())))
         }

@@ -9,14 +9,15 @@ use cluster::nodes::{Address, Endpoint};
 
 use super::{Bus, Orderer};
 use crate::cluster::exchange::{Duty, ToBus, ToCore};
+use crate::cluster::settings::BusSettings;
 use crate::config::topic::replication::Primary;
 use crate::peers::resolve::resolve;
 
 /// The value of `replicaof` for a node. While its address is unknown the host is empty, and connecting fails.
-pub(in crate::cluster) fn primary_at(endpoint: &Endpoint) -> Primary {
+pub(in crate::cluster) fn primary_at(endpoint: &Endpoint, settings: &BusSettings) -> Primary {
     Primary {
         host: endpoint.address_text().as_bytes().into(),
-        port: endpoint.port,
+        port: endpoint.port_for(settings.machine.replicates_with_tls),
     }
 }
 
@@ -52,7 +53,7 @@ impl Bus<'_> {
             Action::ServeUntil(until) => self.exchange.serve_until(until),
             Action::Follow { primary, endpoint } => {
                 self.role.begin_change(Some(primary));
-                self.assign(Duty::Follow(primary_at(&endpoint)));
+                self.assign(Duty::Follow(primary_at(&endpoint, &self.settings)));
             }
             Action::Verdict { attempt, verdict } => {
                 self.for_core.push(ToCore::Verdict(attempt, verdict))
@@ -97,15 +98,16 @@ impl Bus<'_> {
 
     fn connect(&mut self, link: LinkId, address: Address, port: u16) {
         if let Some(ip) = address.ip() {
-            return self.connect_to(link, Some(SocketAddr::new(ip, port)));
+            return self.connect_to(link, &address, Some(SocketAddr::new(ip, port)));
         }
+        let name = address.clone();
         let work = move || {
             let found = resolve(address.as_str(), port).unwrap_or_default();
             // Servers listen on IPv4 more often than on IPv6.
             ToBus::Resolved(link, found.into_iter().min_by_key(SocketAddr::is_ipv6))
         };
         match self.on_thread(work) {
-            Ok(()) => _ = self.resolving.insert(link),
+            Ok(()) => _ = self.resolving.insert(link, name),
             Err(_) => self.failed.push(link),
         }
     }

@@ -1,19 +1,22 @@
 //! The bus thread: feeds the state machine with time, sockets and the messages of the cores.
 
 mod actions;
-mod link;
 mod role;
-pub(super) mod sockets;
+mod send_queue;
+mod sockets;
 
 use parking_lot::Mutex;
-use std::collections::{HashMap, HashSet};
+use std::collections::HashMap;
+use std::io;
 use std::net::SocketAddr;
+use std::os::fd::OwnedFd;
 use std::sync::Arc;
 use std::sync::mpsc::Sender;
 use std::time::Duration;
 
 use cluster::bus::LinkId;
 use cluster::machine::{Action, ClientId, Event, Facts, Machine, Now, Order, SlotChange, TICK};
+use cluster::nodes::Address;
 use cluster::slots::SlotSet;
 use cluster::view::View;
 use engine::order::ShardId;
@@ -25,13 +28,13 @@ use super::question::Description;
 use super::settings::BusSettings;
 use crate::core::clock::{steady_now, unix_now};
 use crate::core::process::Process;
+use crate::tls::handshakes::{self, Destination};
 use role::Role;
-use sockets::{News, Ready, Sockets};
+use runtime::net::Stream;
+use sockets::{News, Sockets};
 
 pub(super) use actions::primary_at;
 
-/// Bytes that are read from a link at once.
-const READ: usize = 64 << 10;
 /// Pause between two checks whether a silent bus may talk again.
 const NAP: Duration = Duration::from_millis(2);
 /// Least time in milliseconds without a turn of any core after which the node falls silent. Idle cores turn every 100 ms.
@@ -56,7 +59,7 @@ pub(super) struct Parts {
     /// First actions of the state machine.
     pub(super) actions: Vec<Action>,
     pub(super) settings: BusSettings,
-    pub(super) sockets: Sockets,
+    pub(super) listeners: Vec<OwnedFd>,
     pub(super) file: NodesFile,
 }
 
@@ -76,7 +79,7 @@ struct Bus<'p> {
     orderers: HashMap<u64, Orderer>,
     orders: u64,
     /// Links whose peer's name is being resolved.
-    resolving: HashSet<LinkId>,
+    resolving: HashMap<LinkId, Address>,
     /// Links that could not be opened, which the state machine does not know yet.
     failed: Vec<LinkId>,
     /// Number of links that were closed because too much was unsent.
@@ -85,30 +88,40 @@ struct Bus<'p> {
     watches_offset_until: SteadyMillis,
 }
 
-/// Runs the bus until the process ends.
-pub(super) fn run(parts: Parts, process: &Arc<Process>, exchange: &Exchange) -> ! {
+/// Runs the bus until the process ends. `started` gets an error if it can't, and is dropped otherwise.
+pub(super) fn run(
+    parts: Parts,
+    process: &Arc<Process>,
+    exchange: &Exchange,
+    started: Sender<io::Result<()>>,
+) {
+    let sockets = match Sockets::new(parts.listeners, exchange.waker()) {
+        Ok(sockets) => sockets,
+        Err(error) => return drop(started.send(Err(error))),
+    };
+    drop(started);
     let mut bus = Bus {
         process,
         exchange,
         machine: parts.machine,
         settings: parts.settings,
-        sockets: parts.sockets,
+        sockets,
         file: Arc::new(Mutex::new(parts.file)),
         role: Role::default(),
         view: None,
         for_core: Vec::new(),
         orderers: HashMap::new(),
         orders: 0,
-        resolving: HashSet::new(),
+        resolving: HashMap::new(),
         failed: Vec::new(),
         overflows: 0,
         next_tick: steady_now(),
         watches_offset_until: SteadyMillis(0),
     };
     bus.carry_out(parts.actions);
-    let mut buffer = vec![0; READ];
+
     loop {
-        bus.turn(&mut buffer);
+        bus.turn();
     }
 }
 
@@ -121,24 +134,22 @@ pub(super) fn now() -> Now {
 }
 
 impl Bus<'_> {
-    fn turn(&mut self, buffer: &mut [u8]) {
+    fn turn(&mut self) {
         let before = steady_now();
         let mut timeout = self.next_tick.0 - before.0;
         if before < self.watches_offset_until {
             timeout = timeout.min(WATCH_PERIOD);
         }
-        let ready = self.sockets.wait(timeout);
-        if self.is_silent() {
-            return std::thread::sleep(NAP);
+        let news = self.sockets.turn(timeout);
+        while self.is_silent() {
+            std::thread::sleep(NAP);
         }
         self.report_replication();
         // The tick comes first: after a freeze the node has to notice that its time is over before old messages renew it.
         if steady_now() >= self.next_tick {
             self.tick();
         }
-        for socket in ready {
-            self.serve(socket, buffer);
-        }
+        news.into_iter().for_each(|news| self.serve(news));
         for message in self.exchange.take_for_bus() {
             self.take(message);
         }
@@ -169,7 +180,7 @@ impl Bus<'_> {
 
     fn tick(&mut self) {
         self.next_tick = SteadyMillis(steady_now().0 + TICK);
-        self.sockets.resume_listeners();
+        self.sockets.release_unused();
         self.close_lagging_links();
         self.on(Event::Tick);
         self.process.budget.note_thread();
@@ -185,32 +196,60 @@ impl Bus<'_> {
                 traffic.used
             );
             self.overflows += 1;
-            self.sockets.close(link);
-            self.on(Event::Closed { link });
+            self.close(link);
         }
     }
 
-    fn serve(&mut self, socket: Ready, buffer: &mut [u8]) {
-        match socket {
-            Ready::Waker => self.exchange.note_woken(),
-            Ready::Listener(index) => {
-                if let Some((link, local, remote)) = self.sockets.accept(index) {
-                    self.on(Event::Accepted {
-                        link,
-                        local,
-                        remote,
-                    });
-                }
+    fn serve(&mut self, news: News) {
+        match news {
+            News::Offered(socket) if self.settings.machine.uses_tls => {
+                handshakes::begin(self.process, socket, Destination::Bus)
             }
-            Ready::Link(link) => match self.sockets.serve(link, buffer) {
-                News::Nothing => {}
-                News::Connected(local) => self.on(Event::Connected { link, local }),
-                News::Received(len) => {
-                    let bytes = &buffer[..len];
-                    self.on(Event::Received { link, bytes });
-                }
-                News::Closed => self.on(Event::Closed { link }),
-            },
+            News::Offered(socket) => self.accept(socket.into(), Vec::new()),
+            // The state machine has closed it in this turn.
+            News::Connected(link, _) | News::Received(link, _) | News::Closed(link)
+                if !self.sockets.has(link) => {}
+            News::Connected(link, local) => self.on(Event::Connected { link, local }),
+            News::Received(link, ref bytes) => self.on(Event::Received { link, bytes }),
+            News::Closed(link) => self.close(link),
+            News::TlsFailed(peer, why) => {
+                self.process
+                    .tls
+                    .failures
+                    .report("on the cluster bus with", peer, &why)
+            }
+        }
+    }
+
+    /// `input` has arrived on the connection already.
+    fn accept(&mut self, stream: Stream, input: Vec<u8>) {
+        let Some((link, local, remote)) = self.sockets.accept(stream) else {
+            return;
+        };
+        self.on(Event::Accepted {
+            link,
+            local,
+            remote,
+        });
+        if !input.is_empty() {
+            self.serve(News::Received(link, input));
+        }
+    }
+
+    fn close(&mut self, link: LinkId) {
+        self.sockets.close(link);
+        self.on(Event::Closed { link });
+    }
+
+    fn configure(&mut self, settings: BusSettings) {
+        let former = std::mem::replace(&mut self.settings, settings);
+        self.on(Event::Configured(self.settings.machine.clone()));
+        // No link may stay plain, and the order of the ports in messages has changed.
+        if former.machine.uses_tls != self.settings.machine.uses_tls {
+            let links: Vec<_> = self.sockets.traffic().map(|(link, _)| link).collect();
+            links
+                .into_iter()
+                .for_each(|link| self.serve(News::Closed(link)));
         }
     }
 
@@ -227,10 +266,9 @@ impl Bus<'_> {
                 is_sharded,
             }),
             ToBus::Configure(settings) if *settings == self.settings => {}
-            ToBus::Configure(settings) => {
-                self.settings = *settings;
-                self.on(Event::Configured(self.settings.machine.clone()));
-            }
+            ToBus::Configure(settings) => self.configure(*settings),
+            ToBus::Arrived(arrival) if arrival.has_ended() || !self.settings.machine.uses_tls => {}
+            ToBus::Arrived(arrival) => self.accept(arrival.stream, arrival.input),
             ToBus::Followed => self.role.end_change(),
             ToBus::Promoted { epoch } => {
                 self.role.end_change();
@@ -250,8 +288,8 @@ impl Bus<'_> {
             ToBus::Saved(save, Ok(())) => self.on(Event::Saved(save)),
             ToBus::Saved(save, Err(error)) => self.on(Event::NotSaved(save, &error.to_string())),
             ToBus::Resolved(link, address) => {
-                if self.resolving.remove(&link) {
-                    self.connect_to(link, address);
+                if let Some(name) = self.resolving.remove(&link) {
+                    self.connect_to(link, &name, address);
                 }
             }
             ToBus::Stop(done) => {
@@ -316,8 +354,13 @@ impl Bus<'_> {
         }
     }
 
-    fn connect_to(&mut self, link: LinkId, address: Option<SocketAddr>) {
-        let connect = |address| self.sockets.connect(link, address, self.settings.source);
+    fn connect_to(&mut self, link: LinkId, name: &Address, address: Option<SocketAddr>) {
+        let connect = |address| {
+            let certificates = &self.process.tls.certificates;
+            let session = certificates.session_if(self.settings.machine.uses_tls, name.as_str())?;
+            self.sockets
+                .connect(link, address, self.settings.source, session)
+        };
         if !matches!(address.map(connect), Some(Ok(()))) {
             self.failed.push(link);
         }
@@ -329,8 +372,7 @@ impl Bus<'_> {
             if self.exchange.tell_core(std::mem::take(&mut self.for_core)) {
                 self.process.wake(ShardId(0));
             }
-            let mut closed = self.sockets.flush();
-            closed.append(&mut self.failed);
+            let closed = std::mem::take(&mut self.failed);
             if closed.is_empty() {
                 break;
             }
@@ -338,6 +380,7 @@ impl Bus<'_> {
                 .into_iter()
                 .for_each(|link| self.on(Event::Closed { link }));
         }
+        self.sockets.flush();
         let links = self.sockets.traffic();
         let (count, unsent) = (links.len(), links.map(|(_, it)| it.allocated).sum());
         self.exchange.set_figures(count, unsent);

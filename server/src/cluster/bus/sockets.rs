@@ -1,76 +1,65 @@
-//! The listening sockets and the links of the bus, in one epoll set.
+//! The listening sockets and the links of the bus, on the same socket layer as those of the cores.
 
 use std::collections::HashMap;
-use std::io::{self, ErrorKind, Read};
-use std::net::{IpAddr, SocketAddr, TcpListener};
-use std::os::fd::{BorrowedFd, OwnedFd};
+use std::io;
+use std::net::{IpAddr, SocketAddr};
+use std::os::fd::OwnedFd;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use cluster::bus::LinkId;
 use cluster::describe::Traffic;
-use runtime::net::socket::{connect_tcp, set_keepalive};
-use rustix::buffer::spare_capacity;
-use rustix::event::Timespec;
-use rustix::event::epoll::{self, CreateFlags, Event, EventData, EventFlags};
+use runtime::net::socket::connect_tcp;
+use runtime::net::{
+    ConnId, ListenerKind, Net, NetConfig, NetDriver, NetEvent, NetOps, PeerAddr, Stream, Wait,
+};
+use runtime::tls::Session;
 
-use super::link::Link;
+use super::send_queue::SendQueue;
+use crate::tls::failures::explain;
 
-/// Largest number of sockets that one wait reports.
-const EVENTS: usize = 256;
+/// Bytes that are read from a link at once.
+const READ: usize = 64 << 10;
+/// Largest number of links that are read in a turn. Each may need a signature for TLS, which delays the answers to the others.
+const READS: u16 = 32;
 /// Silence after which the kernel probes a link. An accepted link of a vanished node would stay open forever otherwise.
 const KEEPALIVE: Duration = Duration::from_secs(60);
 
-/// A socket that needs attention.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Ready {
-    Waker,
-    Listener(usize),
-    Link(LinkId),
-}
-
-impl Ready {
-    fn data(self) -> EventData {
-        EventData::new_u64(match self {
-            Ready::Waker => 0,
-            Ready::Listener(index) => (index as u64) << 2 | 1,
-            Ready::Link(LinkId::Opened(number)) => number << 2 | 2,
-            Ready::Link(LinkId::Accepted(number)) => number << 2 | 3,
-        })
-    }
-
-    fn of(event: &Event) -> Ready {
-        let bits = { event.data }.u64();
-        match (bits & 3, bits >> 2) {
-            (0, _) => Ready::Waker,
-            (1, index) => Ready::Listener(index as usize),
-            (2, number) => Ready::Link(LinkId::Opened(number)),
-            (_, number) => Ready::Link(LinkId::Accepted(number)),
-        }
-    }
-}
-
-/// News of a link.
+/// An event of the sockets.
 pub(super) enum News {
-    Nothing,
-    /// It is established, with this local address.
-    Connected(IpAddr),
-    /// This number of bytes has arrived.
-    Received(usize),
-    /// It has ended, and is removed.
-    Closed,
+    /// A peer has connected.
+    Offered(OwnedFd),
+    /// A link is established, with this local address.
+    Connected(LinkId, IpAddr),
+    Received(LinkId, Vec<u8>),
+    /// A link has ended, and has to be closed.
+    Closed(LinkId),
+    /// The reason why a link with this peer has ended.
+    TlsFailed(IpAddr, String),
+}
+
+struct Link {
+    conn: ConnId,
+    local: IpAddr,
+    remote: IpAddr,
+    queue: SendQueue,
+}
+
+#[derive(Default)]
+struct Links {
+    all: HashMap<LinkId, Link>,
+    of_conns: HashMap<ConnId, LinkId>,
+    /// Links that may have something to send.
+    dirty: Vec<LinkId>,
 }
 
 /// The listeners and connections of the bus thread.
-pub(in crate::cluster) struct Sockets {
-    epoll: OwnedFd,
-    listeners: Vec<TcpListener>,
-    /// Listeners that are not watched until the next tick, because accepting has failed.
-    resting: Vec<usize>,
-    links: HashMap<LinkId, Link>,
-    /// Links with something to send.
-    dirty: Vec<LinkId>,
+pub(super) struct Sockets {
+    net: Net,
+    links: Links,
     accepted: u64,
+    /// True if the next turn submits sends. Their success ends no wait.
+    has_sends: bool,
 }
 
 impl Sockets {
@@ -78,74 +67,60 @@ impl Sockets {
     ///
     /// # Errors
     /// The process has too many open files.
-    pub(in crate::cluster) fn new(
-        listeners: Vec<OwnedFd>,
-        waker: BorrowedFd<'_>,
-    ) -> io::Result<Self> {
-        let epoll = epoll::create(CreateFlags::CLOEXEC)?;
-        epoll::add(&epoll, waker, Ready::Waker.data(), EventFlags::IN)?;
-        let listeners: Vec<TcpListener> = listeners.into_iter().map(TcpListener::from).collect();
-        for (index, listener) in listeners.iter().enumerate() {
-            listener.set_nonblocking(true)?;
-            epoll::add(
-                &epoll,
-                listener,
-                Ready::Listener(index).data(),
-                EventFlags::IN,
-            )?;
+    pub(super) fn new(listeners: Vec<OwnedFd>, waker: Arc<OwnedFd>) -> io::Result<Self> {
+        let mut net = Net::new(&NetConfig {
+            // It neither accepts nor reads between turns, as a silent node must not.
+            driver: NetDriver::Epoll,
+            buffer_bytes: READ,
+            buffers_first: 1,
+            buffers_most: READS,
+            keepalive: Some(KEEPALIVE),
+            warn: |line| tracing::warn!("Cluster bus: {line}"),
+            ..NetConfig::default()
+        })?;
+        net.ops().watch(waker);
+        for listener in listeners {
+            net.ops().listen(listener, ListenerKind::Offering);
         }
         Ok(Sockets {
-            epoll,
-            listeners,
-            resting: Vec::new(),
-            links: HashMap::new(),
-            dirty: Vec::new(),
+            net,
+            links: Links::default(),
             accepted: 0,
+            has_sends: false,
         })
     }
 
-    /// Waits up to `millis` milliseconds. A socket is reported again until it is served.
-    pub(super) fn wait(&mut self, millis: i64) -> Vec<Ready> {
-        let timeout = Timespec {
-            tv_sec: 0,
-            tv_nsec: millis.clamp(0, 999) * 1_000_000,
+    /// Sends what was flushed, and waits up to `millis` milliseconds for news.
+    pub(super) fn turn(&mut self, millis: i64) -> Vec<News> {
+        let wait = match std::mem::take(&mut self.has_sends) {
+            true => Wait::No,
+            false => Wait::Until(Some(
+                Instant::now() + Duration::from_millis(millis.max(0) as u64),
+            )),
         };
-        let mut events = Vec::with_capacity(EVENTS);
-        // A signal ends the wait without events.
-        let _ = epoll::wait(&self.epoll, spare_capacity(&mut events), Some(&timeout));
-        events.iter().map(Ready::of).collect()
+        let mut news = Vec::new();
+        self.net
+            .turn(wait, &mut |ops, event| {
+                self.links.take(ops, event, &mut news)
+            })
+            .expect("a wait of epoll fails only for invalid arguments");
+        news
     }
 
-    /// Accepts a connection. Returns its link, the local address and the peer's.
-    pub(super) fn accept(&mut self, index: usize) -> Option<(LinkId, IpAddr, IpAddr)> {
-        let (stream, remote) = match self.listeners[index].accept() {
-            Ok(accepted) => accepted,
-            Err(error) if error.kind() == ErrorKind::WouldBlock => return None,
-            Err(error) => {
-                // Without a free descriptor the listener stays ready, and the thread would spin.
-                tracing::debug!("Can't accept a connection on the cluster bus: {error}");
-                self.watch_listener(index, EventFlags::empty());
-                self.resting.push(index);
-                return None;
-            }
-        };
+    /// Frees buffers that were not needed since the last call.
+    pub(super) fn release_unused(&mut self) {
+        self.net.release_unused();
+    }
+
+    /// Takes over a connection. Returns its link, the local address and the peer's; None if the peer has left.
+    pub(super) fn accept(&mut self, stream: Stream) -> Option<(LinkId, IpAddr, IpAddr)> {
+        let local = PeerAddr::of_local(&stream.socket).and_then(ip_of).ok()?;
+        let remote = PeerAddr::of_peer(&stream.socket).and_then(ip_of).ok()?;
         self.accepted += 1;
-        let (link, local) = (LinkId::Accepted(self.accepted), stream.local_addr().ok()?);
-        self.add(link, Link::new(stream, false)).ok()?;
-        Some((link, local.ip(), remote.ip()))
-    }
-
-    /// Watches the listeners again that could not accept.
-    pub(super) fn resume_listeners(&mut self) {
-        while let Some(index) = self.resting.pop() {
-            self.watch_listener(index, EventFlags::IN);
-        }
-    }
-
-    fn watch_listener(&self, index: usize, flags: EventFlags) {
-        let (listener, data) = (&self.listeners[index], Ready::Listener(index).data());
-        // A change for a socket in the set needs no resources.
-        let _ = epoll::modify(&self.epoll, listener, data, flags);
+        let id = LinkId::Accepted(self.accepted);
+        self.links
+            .add(id, self.net.ops().adopt(stream), local, remote);
+        Some((id, local, remote))
     }
 
     /// Starts to connect.
@@ -157,98 +132,108 @@ impl Sockets {
         id: LinkId,
         to: SocketAddr,
         source: Option<IpAddr>,
+        session: Option<Box<Session>>,
     ) -> io::Result<()> {
-        self.add(id, Link::new(connect_tcp(to, source)?.into(), true))
-    }
-
-    fn add(&mut self, id: LinkId, link: Link) -> io::Result<()> {
-        link.stream.set_nonblocking(true)?;
-        link.stream.set_nodelay(true)?;
-        set_keepalive(&link.stream, Some(KEEPALIVE))?;
-        epoll::add(
-            &self.epoll,
-            &link.stream,
-            Ready::Link(id).data(),
-            interest(&link),
-        )?;
-        self.links.insert(id, link);
+        let socket = connect_tcp(to, source)?;
+        let local = PeerAddr::of_local(&socket).and_then(ip_of)?;
+        let conn = self.net.ops().adopt_connecting(Stream { socket, session });
+        self.links.add(id, conn, local, to.ip());
         Ok(())
-    }
-
-    /// Serves a link that is ready. Received bytes are in `buffer`.
-    pub(super) fn serve(&mut self, id: LinkId, buffer: &mut [u8]) -> News {
-        let Some(link) = self.links.get_mut(&id) else {
-            return News::Nothing;
-        };
-        if link.awaits_room {
-            self.dirty.push(id);
-        }
-        if std::mem::take(&mut link.is_connecting) {
-            if let (Ok(None), Ok(local)) = (link.stream.take_error(), link.stream.local_addr()) {
-                return News::Connected(local.ip());
-            }
-        } else {
-            match link.stream.read(buffer).map_err(|error| error.kind()) {
-                Ok(len @ 1..) => return News::Received(len),
-                Err(ErrorKind::WouldBlock | ErrorKind::Interrupted) => return News::Nothing,
-                Ok(0) | Err(_) => {}
-            }
-        }
-        self.close(id);
-        News::Closed
     }
 
     /// Queues a message until the next flush.
     pub(super) fn send(&mut self, id: LinkId, message: Arc<[u8]>) {
-        if let Some(link) = self.links.get_mut(&id) {
-            if link.unsent() == 0 {
-                self.dirty.push(id);
+        if let Some(link) = self.links.all.get_mut(&id) {
+            if link.queue.traffic().used == 0 {
+                self.links.dirty.push(id);
             }
-            link.push(message);
+            link.queue.push(message);
         }
     }
 
-    /// Sends queued messages. Returns the links that are broken, and removes them.
-    pub(super) fn flush(&mut self) -> Vec<LinkId> {
-        let mut dirty = std::mem::take(&mut self.dirty);
-        dirty.retain(|id| self.flush_link(*id).is_err());
-        dirty.iter().for_each(|id| self.close(*id));
-        dirty
+    /// Passes queued messages to the sockets.
+    pub(super) fn flush(&mut self) {
+        for id in self.links.dirty.drain(..) {
+            if let Some(link) = self.links.all.get_mut(&id)
+                && let Some(piece) = link.queue.next_piece()
+            {
+                self.net.ops().send(link.conn, piece);
+                self.has_sends = true;
+            }
+        }
     }
 
-    fn flush_link(&mut self, id: LinkId) -> io::Result<()> {
-        let Some(link) = self.links.get_mut(&id).filter(|link| !link.is_connecting) else {
-            return Ok(());
-        };
-        link.flush()?;
-        if link.awaits_room != (link.unsent() > 0) {
-            link.awaits_room = !link.awaits_room;
-            epoll::modify(
-                &self.epoll,
-                &link.stream,
-                Ready::Link(id).data(),
-                interest(link),
-            )?;
-        }
-        Ok(())
+    pub(super) fn has(&self, id: LinkId) -> bool {
+        self.links.all.contains_key(&id)
     }
 
     pub(super) fn close(&mut self, id: LinkId) {
-        self.links.remove(&id);
+        if let Some(link) = self.links.all.remove(&id) {
+            self.links.of_conns.remove(&link.conn);
+            self.net.ops().close(link.conn);
+        }
     }
 
     /// All links with their unsent bytes.
     pub(super) fn traffic(&self) -> impl ExactSizeIterator<Item = (LinkId, Traffic)> {
-        self.links.iter().map(|(id, link)| {
-            let (allocated, used) = (link.held(), link.unsent());
-            (*id, Traffic { allocated, used })
-        })
+        self.links
+            .all
+            .iter()
+            .map(|(id, link)| (*id, link.queue.traffic()))
     }
 }
 
-fn interest(link: &Link) -> EventFlags {
-    match link.awaits_room {
-        true => EventFlags::IN | EventFlags::OUT,
-        false => EventFlags::IN,
+impl Links {
+    fn add(&mut self, id: LinkId, conn: ConnId, local: IpAddr, remote: IpAddr) {
+        let queue = SendQueue::default();
+        self.of_conns.insert(conn, id);
+        self.all.insert(
+            id,
+            Link {
+                conn,
+                local,
+                remote,
+                queue,
+            },
+        );
+    }
+
+    fn take(&mut self, ops: &NetOps, event: NetEvent<'_>, news: &mut Vec<News>) {
+        let conn = match event {
+            NetEvent::Offered { socket } => return news.push(News::Offered(socket)),
+            NetEvent::Accepted { .. } | NetEvent::Progressed { .. } => return,
+            NetEvent::Connected { conn }
+            | NetEvent::Received { conn, .. }
+            | NetEvent::Sent { conn, .. }
+            | NetEvent::Ended { conn }
+            | NetEvent::Closed { conn, .. } => conn,
+        };
+        let found = self
+            .of_conns
+            .get(&conn)
+            .and_then(|id| Some((*id, self.all.get_mut(id)?)));
+        let Some((id, link)) = found else { return };
+        match event {
+            NetEvent::Connected { .. } => news.push(News::Connected(id, link.local)),
+            NetEvent::Received { bytes, .. } => news.push(News::Received(id, bytes.to_vec())),
+            NetEvent::Sent { written, .. } => {
+                link.queue.advance(written);
+                self.dirty.push(id);
+            }
+            _ => {
+                news.extend(
+                    ops.tls_failure(conn)
+                        .map(|error| News::TlsFailed(link.remote, explain(error))),
+                );
+                news.push(News::Closed(id));
+            }
+        }
+    }
+}
+
+fn ip_of(address: PeerAddr) -> io::Result<IpAddr> {
+    match address {
+        PeerAddr::Inet(address) => Ok(address.ip()),
+        PeerAddr::Unix(_) => Err(io::ErrorKind::Unsupported.into()),
     }
 }

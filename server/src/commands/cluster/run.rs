@@ -20,7 +20,7 @@ const ALONE: CommandError = CommandError::new(
 
 pub(super) fn run(call: &mut Call<'_>, args: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
     require_cluster(call)?;
-    if let Some(question) = Question::parse(args) {
+    if let Some(question) = Question::parse(args, call.connection.socket.is_tls) {
         return describe(call, question, reply);
     }
     match &args.at(1).to_ascii_lowercase()[..] {

@@ -5,7 +5,7 @@
 //! /// Description for `--help`.
 //! field: Type = default, "name" / "alias", Kind, [MARK | MARK], ignored "why";
 //! ```
-//! A row without `ignored` or `refused` has an effect: code outside this folder reads its field.
+//! A row without `ignored` has an effect: code outside this folder reads its field.
 
 /// Declares a topic: a struct of plain fields with defaults, and its rows of the parameter table.
 macro_rules! topic {
@@ -15,7 +15,7 @@ macro_rules! topic {
             $(
                 $(#[doc = $doc:literal])+
                 $field:ident : $Type:ty = $default:expr, $name:literal $(/ $alias:literal)?, $kind:expr
-                    $(, [$($mark:ident)|+])? $(, ignored $why:expr)? $(, refused $missing:expr)?;
+                    $(, [$($mark:ident)|+])? $(, ignored $why:expr)?;
             )*
         }
     ) => {
@@ -37,7 +37,7 @@ macro_rules! topic {
                     about: concat!($($doc),+),
                     kind: $kind,
                     marks: topic!(@marks $($($mark)+)?),
-                    effect: topic!(@effect $(ignored $why)? $(refused $missing)?),
+                    effect: topic!(@effect $(ignored $why)?),
                     #[cfg(test)]
                     place: (stringify!($slot), stringify!($field)),
                     show: |settings| $crate::config::value::Value::show(&settings.$slot.$field),
@@ -59,7 +59,6 @@ macro_rules! topic {
     };
     (@effect) => { $crate::config::parameter::Effect::Acts };
     (@effect ignored $why:expr) => { $crate::config::parameter::Effect::Ignored($why) };
-    (@effect refused $why:expr) => { $crate::config::parameter::Effect::Refused($why) };
 }
 
 pub mod advanced;

@@ -78,7 +78,7 @@ fn settings(sentinels: &[Primary]) -> Settings {
 #[test]
 fn the_newest_answer_counts() {
     let mut settings = settings(&[sentinel(3, 7001), sentinel(11, 7002), sentinel(9, 7003)]);
-    choose_role(&mut settings, None);
+    choose_role(&mut settings, None, &Certificates::default());
     // Two answers are enough, so the oldest one never counts.
     let followed = settings
         .replication
@@ -95,7 +95,7 @@ fn a_primary_that_is_being_replaced_waits_for_its_successor() {
         (2, 7001, "master"),
     ];
     let mut settings = settings(&[changing_sentinel(views)]);
-    choose_role(&mut settings, None);
+    choose_role(&mut settings, None, &Certificates::default());
     assert_eq!(settings.replication.replicaof.map(|it| it.port), Some(7001));
 }
 
@@ -111,7 +111,7 @@ fn without_an_answer_the_role_is_as_configured() {
     });
     settings.replication.replicaof = configured.clone();
     let began = Instant::now();
-    choose_role(&mut settings, None);
+    choose_role(&mut settings, None, &Certificates::default());
     assert_eq!(settings.replication.replicaof, configured);
     assert!(began.elapsed() < TIMEOUT + REPLY * 2);
 }

@@ -94,7 +94,10 @@ fn follow_named(context: &mut CoreContext, primary: Option<Primary>) {
 /// Makes this server a primary if the address of its primary turns out to be its own.
 fn check_address(context: &mut CoreContext, primary: Option<Primary>) {
     let Some(primary) = primary else { return };
-    let (login, asked) = (Login::of(&context.settings), primary.clone());
+    let (login, asked) = (
+        Login::of(&context.settings, &context.process.tls.certificates),
+        primary.clone(),
+    );
     let work =
         move |process: &Process| run_id_of(&asked, &login).is_some_and(|id| id == process.run_id);
     let then = move |core: &mut ServerCore, is_own: bool| {

@@ -613,7 +613,7 @@ fn own_introduction(context: &CoreContext, member: Option<Hello>) -> Introductio
         user: wanted.masteruser.as_ref().map(bytes),
         password: wanted.masterauth.as_ref().map(bytes),
         port: match wanted.announce_port {
-            0 => context.settings.network.port,
+            0 => context.settings.replication_port(),
             port => port,
         },
         address: wanted.announce_ip.as_ref().map(bytes),

@@ -1,0 +1,156 @@
+//! TLS on a connection. Its owner sends and receives plain bytes, and gets the same events as without.
+//!
+//! ```text
+//!   send ──> plain outbox ── seal a piece ──> the connection's outbox ──> kernel
+//!   Received <── open <── receive buffer <── kernel
+//! ```
+//!
+//! The next piece is sealed when the kernel has taken the last one. So a long reply neither stalls the core nor takes its memory
+//! twice, and output limits count plain bytes.
+//!
+//! Invariant: while an established session has bytes to send, the connection has a send in progress.
+
+use std::os::fd::OwnedFd;
+
+use rustix::net::SendFlags;
+
+use super::outbox::{Outbox, Parcel, Progress};
+use super::turn::Listener;
+use super::{CloseReason, ConnId, NetEvent, NetOps};
+use crate::tls::Session;
+
+/// Largest number of plain bytes that are sealed at once.
+const PIECE: usize = 256 << 10;
+
+/// The TLS state of a connection.
+pub(super) struct Encryption {
+    pub(super) session: Box<Session>,
+    /// The buffers of the owner.
+    pub(super) plain: Outbox,
+    /// Number of their bytes that the send in progress contains.
+    sealed: usize,
+}
+
+impl Encryption {
+    pub(super) fn new(session: Box<Session>) -> Box<Self> {
+        Box::new(Encryption {
+            session,
+            plain: Outbox::default(),
+            sealed: 0,
+        })
+    }
+
+    /// True if there is more to send than the send in progress contains.
+    pub(super) fn has_unsealed(&self) -> bool {
+        self.session.has_output()
+            || self.plain.unsent() > self.sealed && self.session.is_established()
+    }
+
+    fn seal(&mut self, wire: &mut Vec<u8>) -> Result<(), rustls::Error> {
+        if self.session.is_established() {
+            self.sealed = self.plain.span_len().min(PIECE);
+        }
+        wire.reserve(Session::sealed_len(self.sealed));
+        self.session.seal(&[], wire)?;
+        self.plain
+            .read(self.sealed, |piece| self.session.seal(piece, wire))
+    }
+
+    /// Sends close_notify, or the alert of a failure, if the socket takes it at once. The close must not wait for a peer.
+    pub(super) fn send_last_records(&mut self, socket: &OwnedFd) {
+        let flags = SendFlags::NOSIGNAL | SendFlags::DONTWAIT;
+        let _ = rustix::net::send(socket, &self.session.close(), flags);
+    }
+}
+
+impl NetOps {
+    /// The reason why TLS has failed on a connection. It is kept until the callback of `Closed` returns.
+    pub fn tls_failure(&self, conn: ConnId) -> Option<&rustls::Error> {
+        self.conns.get(conn)?.tls.as_ref()?.session.failure()
+    }
+
+    /// Seals and sends the next piece, unless a send is in progress.
+    #[inline(never)]
+    pub(super) fn send_sealed(&mut self, conn: ConnId) {
+        let Some(connection) = self.conns.get_mut(conn) else {
+            return;
+        };
+        if let Some(tls) = &mut connection.tls
+            && !connection.outbox.is_in_flight()
+            && tls.has_unsealed()
+        {
+            let mut wire = self.wire_buffers.take();
+            if tls.seal(&mut wire).is_err() {
+                return self.depart(conn, CloseReason::Broken(libc::EPROTO));
+            }
+            connection.outbox.push(Parcel::Buffer(wire));
+            self.submit_prompt_send(conn);
+        }
+        self.hurry_if_awaited(conn);
+    }
+
+    /// Continues after the kernel has taken all of the buffer `wire`.
+    #[inline(never)]
+    pub(super) fn sealed_sent(&mut self, conn: ConnId, wire: Vec<u8>, on: &mut Listener<'_>) {
+        self.wire_buffers.keep(wire);
+        let Some(tls) = self.encryption(conn) else {
+            return;
+        };
+        let event = match tls.plain.advance(std::mem::take(&mut tls.sealed)) {
+            Some(Progress::Done { buf, written }) => {
+                tls.plain.launch();
+                Some(NetEvent::Sent { conn, buf, written })
+            }
+            _ => tls
+                .session
+                .is_established()
+                .then_some(NetEvent::Progressed { conn }),
+        };
+        self.send_sealed(conn);
+        if let Some(event) = event {
+            on(self, event);
+        }
+    }
+
+    /// Decrypts received bytes into `plain`, and reports the result.
+    #[inline(never)]
+    pub(super) fn open_received(
+        &mut self,
+        conn: ConnId,
+        received: &mut [u8],
+        plain: &mut Vec<u8>,
+        on: &mut Listener<'_>,
+    ) {
+        let Some(Encryption { session, .. }) = self.encryption(conn) else {
+            return;
+        };
+        if session.has_peer_closed() {
+            return;
+        }
+        plain.clear();
+        let was_established = session.is_established();
+        if session.open(received, plain).is_err() {
+            return self.depart(conn, CloseReason::Broken(libc::EPROTO));
+        }
+        let is_new = !was_established && session.is_established();
+        let events = [
+            is_new.then_some(NetEvent::Connected { conn }),
+            (!plain.is_empty()).then_some(NetEvent::Received { conn, bytes: plain }),
+            session
+                .has_peer_closed()
+                .then_some(NetEvent::Ended { conn }),
+        ];
+        if is_new || session.has_output() {
+            self.send_sealed(conn);
+        }
+        for event in events.into_iter().flatten() {
+            if self.conns.get(conn).is_some_and(|it| it.is_open()) {
+                on(self, event);
+            }
+        }
+    }
+
+    fn encryption(&mut self, conn: ConnId) -> Option<&mut Encryption> {
+        self.conns.get_mut(conn)?.tls.as_deref_mut()
+    }
+}

@@ -1,0 +1,210 @@
+//! The configurations of rustls that follow from the parameters and their files. They never change; a renewal creates new ones.
+
+use std::io;
+use std::net::Ipv4Addr;
+use std::sync::Arc;
+
+use runtime::tls::Session;
+use rustls::client::Resumption;
+use rustls::crypto::CryptoProvider;
+use rustls::pki_types::ServerName;
+use rustls::{ClientConfig, ServerConfig, SupportedProtocolVersion};
+
+use super::files::{File, Files, Pair};
+use super::identity::Identity;
+use super::trust::{ClientVerifier, ServerVerifier, Trust};
+use super::{ciphers, resumption};
+use crate::config::topic::tls::{AuthClients, Tls};
+use crate::config::value::Text;
+
+const NO_CA: &str = "Either tls-ca-cert-file or tls-ca-cert-dir must be specified when tls-cluster, tls-replication or \
+                     tls-auth-clients are enabled!";
+const NO_CLIENT: &str = "The certificate for outgoing connections is for servers only. Set tls-client-cert-file, or request one \
+                         with: openssl req -addext extendedKeyUsage=serverAuth,clientAuth";
+
+/// All that a server needs for new connections.
+pub(crate) struct Contexts {
+    pub(super) for_clients: Arc<ServerConfig>,
+    pub(super) for_bus: Arc<ServerConfig>,
+    pub(super) connector: Connector,
+    /// Each certificate by its name in INFO, with the time at which it expires, in seconds since 1970.
+    pub(super) expiries: Vec<(&'static str, u64)>,
+    pub(super) settings: Tls,
+    pub(super) files: Files,
+}
+
+impl Contexts {
+    /// Reads the files. None if no connection uses TLS.
+    ///
+    /// # Errors
+    /// The message for the operator.
+    pub(crate) fn load(settings: &Tls) -> Result<Option<Contexts>, String> {
+        settings
+            .is_used()
+            .then(|| Contexts::new(settings, Files::read(settings)?))
+            .transpose()
+    }
+
+    pub(super) fn new(settings: &Tls, files: Files) -> Result<Contexts, String> {
+        let own = files
+            .server
+            .as_ref()
+            .ok_or("No tls-cert-file configured!")?;
+        let needs_trust =
+            settings.auth_clients != AuthClients::No || settings.replication || settings.cluster;
+        let common = Common::new(settings, &files.authorities, needs_trust)?;
+        let server = common.identity(own, &settings.key_file_pass)?;
+        let client = common.client_identity(&files)?.unwrap_or(server.clone());
+        match client.may_be_client {
+            false if settings.cluster => return Err(NO_CLIENT.to_owned()),
+            // It works with a primary that asks for none.
+            false if settings.replication => tracing::warn!("{NO_CLIENT}"),
+            _ => {}
+        }
+        let mut for_clients = common.server_config(&server, settings.auth_clients)?;
+        resumption::configure(&mut for_clients, settings).map_err(|error| error.to_string())?;
+        // The bus has no other login.
+        let mut for_bus = common.server_config(&server, AuthClients::Yes)?;
+        resumption::disable(&mut for_bus);
+        let mut expiries = vec![("server", server.expiry)];
+        expiries.extend(files.client.as_ref().map(|_| ("client", client.expiry)));
+        expiries.extend(
+            common
+                .trust
+                .expiry(&server.root)
+                .map(|expiry| ("ca", expiry)),
+        );
+        Ok(Contexts {
+            for_clients: Arc::new(for_clients),
+            for_bus: Arc::new(for_bus),
+            connector: common.connector(Some(client))?,
+            expiries,
+            settings: settings.clone(),
+            files,
+        })
+    }
+}
+
+/// Begins the sessions of outgoing connections.
+#[derive(Clone, Debug)]
+pub(crate) struct Connector {
+    config: Arc<ClientConfig>,
+    /// The name that replaces the host.
+    name: Option<ServerName<'static>>,
+}
+
+impl Connector {
+    /// A connector for a tool, which needs no certificate of a server.
+    ///
+    /// # Errors
+    /// The message for the user.
+    pub(crate) fn load(settings: &Tls) -> Result<Connector, String> {
+        let files = Files::read(settings)?;
+        let common = Common::new(settings, &files.authorities, true)?;
+        common.connector(common.client_identity(&files)?)
+    }
+
+    /// Begins a session with the server that has this name or address.
+    ///
+    /// # Errors
+    /// The system has no random numbers.
+    pub(crate) fn session(&self, host: &str) -> io::Result<Box<Session>> {
+        let name = self
+            .name
+            .clone()
+            .or_else(|| host.to_owned().try_into().ok());
+        // A resolver knows hosts that no certificate can name. They fail only if names are checked.
+        let name = name.unwrap_or(Ipv4Addr::BROADCAST.into());
+        Session::client(self.config.clone(), name).map_err(io::Error::other)
+    }
+}
+
+/// The parts that all configurations share.
+struct Common<'s> {
+    settings: &'s Tls,
+    provider: Arc<CryptoProvider>,
+    versions: Vec<&'static SupportedProtocolVersion>,
+    trust: Arc<Trust>,
+}
+
+impl<'s> Common<'s> {
+    fn new(settings: &'s Tls, authorities: &[File], needs_trust: bool) -> Result<Self, String> {
+        if needs_trust && authorities.is_empty() {
+            return Err(settings.ca_cert_dir.as_ref().map_or(NO_CA.to_owned(), |folder| {
+                format!("Failed to load CA certificates: {folder}: no file is named by its hash. Run: openssl rehash {folder}")
+            }));
+        }
+        let versions = ciphers::versions(settings)?;
+        let provider = Arc::new(ciphers::provider(settings, &versions)?);
+        let mut trust = Trust::new(provider.signature_verification_algorithms);
+        for file in authorities {
+            for (der, number) in file.certificates()?.into_iter().zip(1..) {
+                trust
+                    .add(der)
+                    .ok_or_else(|| file.failure(format_args!("certificate {number} is damaged")))?;
+            }
+        }
+        Ok(Common {
+            settings,
+            provider,
+            versions,
+            trust: Arc::new(trust),
+        })
+    }
+
+    fn identity(&self, files: &Pair, password: &Option<Text>) -> Result<Identity, String> {
+        Identity::load(files, password.as_ref(), &self.provider)
+    }
+
+    fn client_identity(&self, files: &Files) -> Result<Option<Identity>, String> {
+        let load = |files| self.identity(files, &self.settings.client_key_file_pass);
+        files.client.as_ref().map(load).transpose()
+    }
+
+    fn server_config(
+        &self,
+        identity: &Identity,
+        clients: AuthClients,
+    ) -> Result<ServerConfig, String> {
+        let builder = ServerConfig::builder_with_provider(self.provider.clone())
+            .with_protocol_versions(&self.versions)
+            .map_err(|error| error.to_string())?;
+        let builder = match clients {
+            AuthClients::No => builder.with_no_client_auth(),
+            _ => builder.with_client_cert_verifier(Arc::new(ClientVerifier {
+                trust: self.trust.clone(),
+                requires_certificate: clients == AuthClients::Yes,
+            })),
+        };
+        let mut config = builder.with_cert_resolver(identity.resolver.clone());
+        config.ignore_client_order = self.settings.prefer_server_ciphers;
+        Ok(config)
+    }
+
+    fn connector(&self, identity: Option<Identity>) -> Result<Connector, String> {
+        let verifier = ServerVerifier {
+            trust: self.trust.clone(),
+            checks_name: self.settings.check_hostname,
+        };
+        let builder = ClientConfig::builder_with_provider(self.provider.clone())
+            .with_protocol_versions(&self.versions)
+            .map_err(|error| error.to_string())?
+            .dangerous()
+            .with_custom_certificate_verifier(Arc::new(verifier));
+        let mut config = match identity {
+            Some(identity) => builder.with_client_cert_resolver(identity.resolver),
+            None => builder.with_no_client_auth(),
+        };
+        // Connections between servers last long, and an address may have a new owner by the next one.
+        config.resumption = Resumption::disabled();
+        let parse = |name: &Text| {
+            name.to_string()
+                .try_into()
+                .map_err(|_| format!("The TLS server name {name} is no host name or address"))
+        };
+        Ok(Connector {
+            config: Arc::new(config),
+            name: self.settings.server_name.as_ref().map(parse).transpose()?,
+        })
+    }
+}

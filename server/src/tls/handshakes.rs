@@ -1,0 +1,343 @@
+//! Threads for the handshakes of accepted connections. One handshake takes as long as hundreds of commands.
+//!
+//! ```text
+//!   core or bus thread    accept ──┐                              ┌──> adopt, with the bytes that have followed
+//!   handshake thread               └──> handshake ──> detach ─────┘
+//! ```
+//!
+//! A waiting handshake costs a descriptor and little else, so there is no queue in which silent peers could delay others. When
+//! descriptors get short, the oldest handshake ends.
+
+use std::collections::{BTreeSet, HashMap};
+use std::io;
+use std::net::{SocketAddr, TcpStream};
+use std::os::fd::OwnedFd;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering::Relaxed};
+use std::sync::mpsc::{Receiver, Sender, channel};
+use std::time::{Duration, Instant};
+
+use engine::order::ShardId;
+use parking_lot::Mutex;
+use runtime::net::{ConnId, Detachment, Net, NetConfig, NetDriver, NetEvent, NetOps, Stream, Wait};
+use runtime::processors;
+use runtime::tls::Session;
+use rustix::event::{EventfdFlags, eventfd};
+
+use super::failures::explain;
+use crate::cluster::exchange::ToBus;
+use crate::core::process::Process;
+use crate::launch::open_files::room_for_handshakes;
+
+/// Longest duration of a handshake.
+const TIMEOUT: Duration = Duration::from_secs(10);
+/// Number of cores for which there is one thread.
+const CORES_PER_THREAD: u16 = 4;
+/// Largest number of peers whose messages are processed before the answers leave.
+const BATCH: u16 = 8;
+/// Connected clients come first. Beside a busy core a thread still gets a quarter of the processor.
+const NICENESS: i32 = 5;
+
+/// The thread that takes a connection after its handshake.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Destination {
+    Core(ShardId),
+    Bus,
+}
+
+impl Destination {
+    fn activity(self) -> &'static str {
+        match self {
+            Destination::Core(_) => "accepting a client connection from",
+            Destination::Bus => "accepting a cluster node connection from",
+        }
+    }
+}
+
+/// An accepted connection whose handshake is over.
+#[derive(Debug)]
+pub(crate) struct Arrival {
+    pub(crate) stream: Stream,
+    pub(crate) peer: SocketAddr,
+    pub(crate) local: SocketAddr,
+    /// Plain bytes that have arrived together with the end of the handshake.
+    pub(crate) input: Vec<u8>,
+}
+
+impl Arrival {
+    /// True if nothing follows the input. No event reports that again.
+    pub(crate) fn has_ended(&self) -> bool {
+        self.stream
+            .session
+            .as_ref()
+            .is_some_and(|it| it.has_peer_closed())
+    }
+}
+
+/// The threads, each of which starts with its first connection, and their counts.
+pub(crate) struct Handshakes {
+    threads: Box<[Mutex<Option<Inbox>>]>,
+    turn: AtomicUsize,
+    pub(crate) waiting: AtomicU64,
+    pub(crate) completed: AtomicU64,
+    pub(crate) failed: AtomicU64,
+}
+
+impl Handshakes {
+    pub(super) fn new(cores: u16) -> Self {
+        Handshakes {
+            threads: (0..cores.div_ceil(CORES_PER_THREAD))
+                .map(|_| Mutex::default())
+                .collect(),
+            turn: AtomicUsize::new(0),
+            waiting: AtomicU64::new(0),
+            completed: AtomicU64::new(0),
+            failed: AtomicU64::new(0),
+        }
+    }
+}
+
+/// Passes an accepted socket to a thread. Unless the handshake fails, `destination` gets an [`Arrival`].
+pub(crate) fn begin(process: &Arc<Process>, socket: OwnedFd, destination: Destination) {
+    let Handshakes { threads, turn, .. } = &process.tls.handshakes;
+    let mut thread = threads[turn.fetch_add(1, Relaxed) % threads.len()].lock();
+    // An inbox that fails is dropped, so the next connection starts a new thread.
+    let inbox = thread
+        .take()
+        .map_or_else(|| Inbox::start(process.clone()), Ok);
+    match inbox.and_then(|inbox| inbox.put(socket, destination).map(|()| inbox)) {
+        Ok(inbox) => *thread = Some(inbox),
+        Err(error) => tracing::warn!("Can't begin a TLS handshake: {error}"),
+    }
+}
+
+/// The way to a thread.
+struct Inbox {
+    sockets: Sender<(OwnedFd, Destination)>,
+    waker: Arc<OwnedFd>,
+}
+
+impl Inbox {
+    fn start(process: Arc<Process>) -> io::Result<Inbox> {
+        let waker = Arc::new(eventfd(0, EventfdFlags::CLOEXEC | EventfdFlags::NONBLOCK)?);
+        let ((sockets, accepted), watched) = (channel(), waker.clone());
+        let run = move || {
+            processors::yield_to_others(NICENESS);
+            let mut thread = Thread {
+                process,
+                all: HashMap::new(),
+                deadlines: BTreeSet::new(),
+                established: Vec::new(),
+            };
+            if let Err(error) = thread.run(&accepted, watched) {
+                tracing::warn!("A thread for TLS handshakes has failed: {error}");
+            }
+        };
+        std::thread::Builder::new()
+            .name("darter-tls".into())
+            .spawn(run)?;
+        Ok(Inbox { sockets, waker })
+    }
+
+    fn put(&self, socket: OwnedFd, destination: Destination) -> io::Result<()> {
+        self.sockets
+            .send((socket, destination))
+            .map_err(io::Error::other)?;
+        rustix::io::write(&self.waker, &1_u64.to_ne_bytes())?;
+        Ok(())
+    }
+}
+
+struct Handshake {
+    destination: Destination,
+    peer: SocketAddr,
+    local: SocketAddr,
+    deadline: Instant,
+    /// None until the session is established.
+    input: Option<Vec<u8>>,
+}
+
+/// State of a thread.
+struct Thread {
+    process: Arc<Process>,
+    all: HashMap<ConnId, Handshake>,
+    /// The deadline and the ID of each.
+    deadlines: BTreeSet<(Instant, u64)>,
+    /// Connections that may have sent their last message of the handshake.
+    established: Vec<ConnId>,
+}
+
+impl Thread {
+    fn run(
+        &mut self,
+        accepted: &Receiver<(OwnedFd, Destination)>,
+        waker: Arc<OwnedFd>,
+    ) -> io::Result<()> {
+        // On epoll a pause takes effect before the next read, so the end of the stream is left for the destination.
+        let mut net = Net::new(&NetConfig {
+            driver: NetDriver::Epoll,
+            buffers_first: BATCH,
+            buffers_most: BATCH,
+            ..NetConfig::default()
+        })?;
+        net.ops().watch(waker);
+        loop {
+            for (socket, destination) in accepted.try_iter() {
+                if let Err(error) = self.add(net.ops(), socket, destination) {
+                    tracing::debug!("Can't begin a TLS handshake: {error}");
+                }
+            }
+            self.pass_on(net.ops());
+            self.end_oldest(net.ops());
+            self.process.budget.note_thread();
+            let deadline = self.deadlines.first().map(|(at, _)| *at);
+            net.turn(Wait::Until(deadline), &mut |ops, event| {
+                self.on_event(ops, event)
+            })?;
+        }
+    }
+
+    fn add(
+        &mut self,
+        ops: &mut NetOps,
+        socket: OwnedFd,
+        destination: Destination,
+    ) -> io::Result<()> {
+        let socket = TcpStream::from(socket);
+        let (peer, local) = (socket.peer_addr()?, socket.local_addr()?);
+        let contexts = self.process.tls.certificates.contexts()?;
+        let config = match destination {
+            Destination::Core(_) => &contexts.for_clients,
+            Destination::Bus => &contexts.for_bus,
+        };
+        let session = Some(Session::server(config.clone()).map_err(io::Error::other)?);
+        let conn = ops.adopt(Stream {
+            socket: socket.into(),
+            session,
+        });
+        let deadline = Instant::now() + TIMEOUT;
+        self.deadlines.insert((deadline, conn.bits()));
+        self.all.insert(
+            conn,
+            Handshake {
+                destination,
+                peer,
+                local,
+                deadline,
+                input: None,
+            },
+        );
+        self.process.tls.handshakes.waiting.fetch_add(1, Relaxed);
+        Ok(())
+    }
+
+    fn remove(&mut self, conn: ConnId) -> Option<Handshake> {
+        let handshake = self.all.remove(&conn)?;
+        self.deadlines.remove(&(handshake.deadline, conn.bits()));
+        self.process.tls.handshakes.waiting.fetch_sub(1, Relaxed);
+        Some(handshake)
+    }
+
+    fn on_event(&mut self, ops: &mut NetOps, event: NetEvent<'_>) {
+        match event {
+            NetEvent::Connected { conn } => {
+                self.all
+                    .entry(conn)
+                    .and_modify(|it| it.input = Some(Vec::new()));
+                self.established.push(conn);
+            }
+            NetEvent::Received { conn, bytes } => self
+                .input(conn)
+                .into_iter()
+                .for_each(|input| input.extend(bytes)),
+            NetEvent::Progressed { conn } if self.input(conn).is_some() => {
+                self.established.push(conn)
+            }
+            NetEvent::Ended { conn } if self.input(conn).is_none() => ops.close(conn),
+            NetEvent::Closed { conn, .. } => match ops.tls_failure(conn) {
+                Some(error) => self.fail(conn, &explain(error)),
+                // Health checks connect and leave.
+                None => drop(self.remove(conn)),
+            },
+            _ => {}
+        }
+    }
+
+    fn input(&mut self, conn: ConnId) -> Option<&mut Vec<u8>> {
+        self.all.get_mut(&conn)?.input.as_mut()
+    }
+
+    fn fail(&mut self, conn: ConnId, why: &str) {
+        if let Some(Handshake {
+            destination, peer, ..
+        }) = self.remove(conn)
+        {
+            self.process
+                .tls
+                .failures
+                .report(destination.activity(), peer.ip(), why);
+            self.process.tls.handshakes.failed.fetch_add(1, Relaxed);
+        }
+    }
+
+    fn pass_on(&mut self, ops: &mut NetOps) {
+        for conn in std::mem::take(&mut self.established) {
+            match ops.detach(conn) {
+                Detachment::Done(stream) => self.deliver(conn, stream),
+                Detachment::Pausing => self.established.push(conn),
+                // `Progressed` follows.
+                Detachment::Sending => {}
+                Detachment::Ending => ops.close(conn),
+            }
+        }
+    }
+
+    fn deliver(&mut self, conn: ConnId, stream: Stream) {
+        let Some(Handshake {
+            destination,
+            peer,
+            local,
+            input,
+            ..
+        }) = self.remove(conn)
+        else {
+            return;
+        };
+        let (process, input) = (&self.process, input.unwrap_or_default());
+        let arrival = Arrival {
+            stream,
+            peer,
+            local,
+            input,
+        };
+        process.tls.handshakes.completed.fetch_add(1, Relaxed);
+        match (destination, &process.cluster) {
+            (Destination::Core(core), _) => {
+                process.tls.arrivals.put(core, arrival);
+                process.wake(core);
+            }
+            (Destination::Bus, Some(bus)) => bus.tell_bus(ToBus::Arrived(arrival)),
+            (Destination::Bus, None) => {}
+        }
+    }
+
+    /// Ends the handshakes that are overdue, or for which there is no room.
+    fn end_oldest(&mut self, ops: &mut NetOps) {
+        let threads = self.process.tls.handshakes.threads.len();
+        let room =
+            room_for_handshakes(self.process.clients(), self.process.cores).div_ceil(threads);
+        while let Some(&(deadline, conn)) = self.deadlines.first() {
+            let why = match () {
+                () if deadline <= Instant::now() => {
+                    "the TLS handshake has not ended within 10 seconds"
+                }
+                () if self.all.len() > room => {
+                    "too many TLS handshakes are waiting, and this is the oldest"
+                }
+                () => return,
+            };
+            ops.close(ConnId::from_bits(conn));
+            self.fail(ConnId::from_bits(conn), why);
+        }
+    }
+}
