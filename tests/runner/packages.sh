@@ -1,6 +1,6 @@
 # Installs the programs that tests/run needs. `tests/run check` needs none of them.
 
-packages=(redis-server redis-tools tcl procps psmisc python3 python3-venv ca-certificates dpkg-dev gcc libc6-dev make
+packages=(redis-server redis-tools tcl tcl-tls openssl procps psmisc python3 python3-venv ca-certificates dpkg-dev gcc libc6-dev make
     podman runc conmon netavark uidmap iproute2)
 long_packages=(ruby-sidekiq valgrind pkg-config)
 

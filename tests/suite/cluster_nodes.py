@@ -72,6 +72,8 @@ class Node(ServerProcess):
 class Cluster(contextlib.ExitStack):
     """Nodes that are killed at the end of a `with` block. Their files stay in `folder` until the next run."""
 
+    node_type = Node
+
     def __init__(self, folder: pathlib.Path, options: Iterable[str] = (), first_port: int = FIRST_PORT):
         super().__init__()
         self.folder, self.options, self.next_port = folder, ["--cluster-enabled", "yes", *options], first_port
@@ -82,7 +84,7 @@ class Cluster(contextlib.ExitStack):
         """Starts a server that is no member."""
         port = next(port for port in range(self.next_port, self.next_port + 300) if is_free(port) and is_free(port + BUS_OFFSET))
         self.next_port = port + 1
-        node = Node(program, self.folder / str(port), port, options)
+        node = self.node_type(program, self.folder / str(port), port, options)
         self.callback(node.stop)
         node.await_ready()
         return node

@@ -76,6 +76,8 @@ class InstancesRun(abc.ABC):
         (self.root / "src").mkdir()
         for entry in (tests / "support", tests / "helpers", *(tests / self.SUITE).glob("*.tcl")):
             (self.root / "tests" / entry.relative_to(tests)).symlink_to(entry)
+        if self.setup.certificates:
+            (self.root / "tests/tls").symlink_to(self.setup.certificates)
         lines = "".join(f"set ::{name} {value}\n" for name, value in self.ports().items())
         instances = (tests / "instances.tcl").read_text(encoding="utf-8")
         (self.root / "tests/instances.tcl").write_text(instances + lines, encoding="utf-8")
@@ -91,7 +93,7 @@ class InstancesRun(abc.ABC):
     def harness(self):
         """Runs the harness. Returns its output, and True if it ended in time."""
         path = self.setup.work / "logs" / f"{self.root.name}.log"
-        command = [tclsh(), f"tests/{self.SUITE}/run.tcl", "--dont-clean", *self.OPTIONS]
+        command = [tclsh(), f"tests/{self.SUITE}/run.tcl", "--dont-clean", *self.OPTIONS, *(["--tls"] if self.setup.certificates else [])]
         for unit in self.units:
             command += ["--single", self.file_of(unit)]
         return run_harness(command, self.root, path, self.setup.wall)

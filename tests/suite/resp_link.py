@@ -4,6 +4,7 @@ import binascii
 import functools
 import itertools
 import socket
+import ssl
 from typing import Any
 
 SLOTS = 16384
@@ -16,8 +17,11 @@ class ReplyError(Exception):
 class Link:
     """A connection to a port of 127.0.0.1. `seconds` limits the wait for each reply."""
 
-    def __init__(self, port: int, seconds: float):
+    def __init__(self, port: int, seconds: float, tls: ssl.SSLContext | None = None, session: ssl.SSLSession | None = None):
         self.socket = socket.create_connection(("127.0.0.1", port), seconds)
+        if tls:
+            self.socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+            self.socket = tls.wrap_socket(self.socket, session=session)
         self.replies = self.socket.makefile("rb")
 
     def close(self) -> None:

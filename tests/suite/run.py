@@ -17,6 +17,7 @@ import pathlib
 import queue
 import shutil
 import signal
+import subprocess
 import sys
 from collections import Counter
 from concurrent.futures import ThreadPoolExecutor, as_completed
@@ -49,6 +50,7 @@ def options():
     parser.add_argument("--units", help="units or folders to run, separated by commas; units that are not in units.tsv need --mode")
     parser.add_argument("--mode", choices=lists.MODES, help="mode to run (default: ext, own and mix)")
     parser.add_argument("--quick", action="store_true", help="omit the slow units, and most repeats in the mode mix")
+    parser.add_argument("--tls", action="store_true", help="encrypt all connections; needs the package tcl-tls")
     parser.add_argument("--jobs", type=int, default=2, help="number of units that run at the same time (default: 2)")
     parser.add_argument("--timeout", type=int, default=120, help="seconds without progress that count as a hang (default: 120)")
     parser.add_argument("--wall", type=int, default=480, help="seconds for all attempts of a unit (default: 480)")
@@ -72,6 +74,7 @@ QUICK_MIX = ("integration/failover", "integration/replication-2", "unit/cluster/
 def selected(chosen, listed):
     """Pairs (mode, unit) to run. A unit that is not in units.tsv runs in the requested mode."""
     pairs = [(mode, unit) for mode, unit in listed if mode == chosen.mode or not (chosen.mode or mode == "one-node")]
+    pairs = [(mode, unit) for mode, unit in pairs if chosen.tls or unit != "unit/tls"]
     if not chosen.units:
         by_default = [chosen.mode] if chosen.mode else lists.DEFAULT_MODES
         if chosen.quick:
@@ -118,7 +121,19 @@ def setup(chosen):
         raise SystemExit(f"no Redis test suite in {suite}")
     work = (target() / "suite" / f"run.{os.getpid()}").absolute()
     forget_old_runs(work.parent)
-    return Setup(suite, server, shards, work, chosen.timeout, chosen.wall, chosen.attempts, FIRST_PORT)
+    certificates = new_certificates(suite, work) if chosen.tls else None
+    return Setup(suite, server, shards, work, chosen.timeout, chosen.wall, chosen.attempts, FIRST_PORT, certificates)
+
+
+def new_certificates(suite, work):
+    """Runs the suite's script for its certificates. Returns their folder."""
+    folder = work / "tests/tls"
+    folder.mkdir(parents=True)
+    # The script would search for new parameters, which can take a minute.
+    known = ["openssl", "genpkey", "-genparam", "-algorithm", "DH", "-pkeyopt", "group:ffdhe2048", "-out", folder / "redis.dh"]
+    for command in (known, ["bash", suite / "utils/gen-test-certs.sh"]):
+        subprocess.run(command, cwd=work, check=True, capture_output=True)
+    return folder
 
 
 def forget_old_runs(folder):

@@ -97,9 +97,13 @@ class ServerProcess(contextlib.AbstractContextManager):
         """Arguments for the next start, without the address."""
         return self.options
 
+    def ports(self):
+        """Arguments that set the port."""
+        return ["--port", str(self.port)]
+
     def spawn(self):
         """Starts the process without waiting for it."""
-        command = [self.program, *self.arguments(), "--bind", "127.0.0.1", "--port", str(self.port), *(["-"] if self.typed else [])]
+        command = [self.program, *self.arguments(), "--bind", "127.0.0.1", *self.ports(), *(["-"] if self.typed else [])]
         with open(self.log, "ab") as log:
             self.process = subprocess.Popen(command, cwd=self.folder, stdin=subprocess.PIPE, stdout=log, stderr=log, **self.popen)
         with self.process.stdin as pipe:
@@ -146,14 +150,19 @@ class ServerProcess(contextlib.AbstractContextManager):
 
 
 class SuiteServer(ServerProcess):
-    """A server in an empty folder, as the test suites of others expect it. With `is_node` it is the only node of a cluster."""
+    """A server in an empty folder, as the test suites of others expect it. With `is_node` it is the only node of a cluster.
+    With the folder `certificates` it has a TLS port, too."""
 
-    def __init__(self, program, shards, folder, first_port, is_node=False):
+    def __init__(self, program, shards, folder, first_port, is_node=False, certificates=None):
         shutil.rmtree(folder, ignore_errors=True)
         port, self.is_node = free_port(first_port), is_node
         options = [*SETTINGS, *own_options(program, shards)]
         if is_node:
             options += ["--cluster-enabled", "yes", "--cluster-port", str(free_port(port + 1))]
+        self.tls_port = free_port(port + 100) if certificates else None
+        if certificates:
+            options += ["--tls-port", str(self.tls_port), "--tls-ca-cert-file", certificates / "ca.crt"]
+            options += ["--tls-cert-file", certificates / "redis.crt", "--tls-key-file", certificates / "redis.key"]
         super().__init__(program, folder, port, options)
 
     def is_ready(self):

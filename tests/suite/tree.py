@@ -29,7 +29,7 @@ PROGRAMS = {
 # Starts the reference if the port is even. The harness increments the port for each server, so a test with two servers gets one
 # of each kind.
 REFERENCE_AT_EVEN_PORTS = [
-    '''port=$(awk '$1 == "port" { port = $2 } END { print port + 0 }' "$1" 2>/dev/null)''',
+    '''port=$(awk '{ set[$1] = $2 + 0 } END { print set["tls-port"] ? set["tls-port"] : set["port"] }' "$1" 2>/dev/null)''',
     'if [ "${port:-0}" -gt 0 ] && [ $((port % 2)) = 0 ]; then',
     '    exec {reference} "$@"',
     "fi",

@@ -38,6 +38,8 @@ class Setup:
     wall: int
     attempts: int
     first_port: int
+    # Folder with the certificates of the suite, if it runs with TLS.
+    certificates: pathlib.Path | None
 
 
 @dataclass
@@ -90,10 +92,13 @@ class UnitRun:
         """Runs the harness once. Other problems, such as the end of the server, become failures in its log."""
         setup, is_mixed = self.setup, self.mode == "mix"
         root = tree.build(self.folder / "tree", setup.suite, setup.server, setup.shards, is_mixed)
+        if setup.certificates:
+            (root / "tests/tls").symlink_to(setup.certificates)
         server = None
         try:
             if self.mode in ("ext", "one-node"):
-                server = SuiteServer(setup.server, setup.shards, self.folder / "server", self.port, self.mode == "one-node")
+                is_node = self.mode == "one-node"
+                server = SuiteServer(setup.server, setup.shards, self.folder / "server", self.port, is_node, setup.certificates)
                 server.await_ready()
             text, in_time = self.harness(root, aside, seconds, server)
             death = server.death() if server else None
@@ -122,7 +127,9 @@ class UnitRun:
         command += ["--clients", "1", "--timeout", str(self.setup.idle), "--skipfile", str(skipfile)]
         command += ["--baseport", str(self.port + 500), "--portcount", "400", "--dont-clean"]
         if server:
-            command += ["--host", "127.0.0.1", "--port", str(server.port)]
+            command += ["--host", "127.0.0.1", "--port", str(server.tls_port or server.port)]
+        if self.setup.certificates:
+            command += ["--tls"]
         if self.mode == "one-node":
             command += ["--cluster-mode"]
         return command
