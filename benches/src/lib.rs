@@ -22,6 +22,7 @@ pub mod scenario;
 pub mod system_calls;
 pub mod table;
 pub mod template;
+pub mod tls;
 pub mod valgrind;
 pub mod zipf;
 

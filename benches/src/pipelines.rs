@@ -4,11 +4,12 @@
 //! A measurement needs no new connections or processes, so it can be short. Servers can take turns several times a second, and
 //! other processes disturb all of them equally.
 
-use std::io::{Read, Write};
+use std::io::{BufRead, Read, Write};
 use std::net::TcpStream;
 use std::time::{Duration, Instant};
 
 use hdrhistogram::Histogram;
+use rustls::ClientConnection;
 
 use crate::Failure;
 use crate::arrivals::Arrivals;
@@ -17,6 +18,7 @@ use crate::replies::Replies;
 use crate::running::Running;
 use crate::sample::{Meter, Sample};
 use crate::template::Template;
+use crate::tls::TlsPort;
 
 /// Longest time without any reply.
 const PATIENCE: Duration = Duration::from_secs(60);
@@ -35,8 +37,29 @@ pub struct Pipelines<'a> {
 
 struct Conn {
     stream: TcpStream,
+    session: Option<Box<ClientConnection>>,
     sent_at: Instant,
     replies: Replies,
+}
+
+impl Conn {
+    /// As [`Replies::consume`], for the bytes of the socket.
+    fn consume(&mut self, mut bytes: &[u8]) -> Result<bool, Failure> {
+        let Some(session) = &mut self.session else {
+            return self.replies.consume(bytes);
+        };
+        let mut is_complete = false;
+        while !bytes.is_empty() && session.read_tls(&mut bytes)? > 0 {
+            session.process_new_packets()?;
+            let mut reader = session.reader();
+            while let Ok(plain @ [_, ..]) = reader.fill_buf() {
+                is_complete = self.replies.consume(plain)?;
+                let len = plain.len();
+                reader.consume(len);
+            }
+        }
+        Ok(is_complete)
+    }
 }
 
 impl<'a> Pipelines<'a> {
@@ -57,16 +80,36 @@ impl<'a> Pipelines<'a> {
         connections: usize,
         server: &'a Running,
     ) -> Result<Self, Failure> {
+        Pipelines::by(None, template, connections, server)
+    }
+
+    /// As [`Pipelines::of`], by the TLS port if there is one.
+    ///
+    /// # Errors
+    /// The server does not accept.
+    pub fn by(
+        tls: Option<&TlsPort>,
+        template: Template,
+        connections: usize,
+        server: &'a Running,
+    ) -> Result<Self, Failure> {
         let arrivals = Arrivals::new()?;
         let mut conns = Vec::new();
         for number in 0..connections {
-            let stream = server.connect()?.into_stream();
+            let (stream, session) = match tls.map(TlsPort::connect).transpose()? {
+                None => (server.connect()?.into_stream(), None),
+                Some(mut tls) => {
+                    tls.flush()?;
+                    (tls.sock, Some(Box::new(tls.conn)))
+                }
+            };
             arrivals.watch(&stream, number)?;
             // A write waits if the pipeline is longer than the socket's buffer. Reads follow readiness, so they never wait.
             stream.set_nonblocking(false)?;
             stream.set_write_timeout(Some(PATIENCE))?;
             conns.push(Conn {
                 stream,
+                session,
                 sent_at: Instant::now(),
                 replies: Replies::default(),
             });
@@ -145,7 +188,14 @@ impl<'a> Pipelines<'a> {
         conn.replies.expect(self.template.length());
         let request = self.template.fill();
         conn.sent_at = Instant::now();
-        Ok(conn.stream.write_all(request)?)
+        let Some(session) = &mut conn.session else {
+            return Ok(conn.stream.write_all(request)?);
+        };
+        session.writer().write_all(request)?;
+        while session.wants_write() {
+            session.write_tls(&mut conn.stream)?;
+        }
+        Ok(())
     }
 
     /// Returns the latency of the pipeline after its last reply.
@@ -155,7 +205,7 @@ impl<'a> Pipelines<'a> {
         if count == 0 {
             return Err("the server hung up".into());
         }
-        let is_complete = conn.replies.consume(&self.room[..count])?;
+        let is_complete = conn.consume(&self.room[..count])?;
         Ok(is_complete.then(|| conn.sent_at.elapsed()))
     }
 }

@@ -60,6 +60,13 @@ fn a_primary_with_file_and_replica_is_compared_with_its_peer() {
 }
 
 #[test]
+#[ignore = "starts servers"]
+fn requests_with_tls_are_compared_with_the_peer() {
+    let text = output(&mut load("--scenario tls --seconds 0.02 --row large"));
+    assert_eq!(figures(&text, "GET and SET of 100 KB").len(), 3, "{text}");
+}
+
+#[test]
 #[ignore = "creates network namespaces"]
 fn scenarios_without_their_tools_are_counted() {
     let text =

@@ -86,6 +86,8 @@ pub enum Scenario {
     Scaling,
     /// Latency of GET beside a saturated job queue, with remote clients.
     Neighbour,
+    /// Cost of TLS for requests, connections and other clients.
+    Tls,
     /// Processor time for the requests of memtier_benchmark as a remote client.
     Memtier,
     /// Messages, wake-ups, instructions and shared cache lines per request on 1 to 64 shards, with remote clients.
@@ -140,11 +142,12 @@ pub enum Scenario {
 
 impl Scenario {
     /// All scenarios in the order in which they run.
-    pub const ALL: [Scenario; 29] = [
+    pub const ALL: [Scenario; 30] = [
         Scenario::Applications,
         Scenario::Logged,
         Scenario::Scaling,
         Scenario::Neighbour,
+        Scenario::Tls,
         Scenario::Memtier,
         Scenario::Counts,
         Scenario::Throughput,
@@ -179,6 +182,7 @@ impl Scenario {
             Scenario::Logged => "logged",
             Scenario::Scaling => "scaling",
             Scenario::Neighbour => "neighbour",
+            Scenario::Tls => "tls",
             Scenario::Memtier => "memtier",
             Scenario::Counts => "counts",
             Scenario::Throughput => "throughput",
@@ -217,6 +221,7 @@ impl Scenario {
             Scenario::Logged => applications::run_logged(plan),
             Scenario::Scaling => applications::run_scaling(plan),
             Scenario::Neighbour => applications::run_neighbour(plan),
+            Scenario::Tls => applications::run_tls(plan),
             Scenario::Memtier => applications::run_memtier(plan),
             Scenario::Counts => applications::run_counts(plan),
             Scenario::Throughput => throughput::run(plan),

@@ -4,6 +4,7 @@ mod counts;
 mod neighbour;
 mod rows;
 mod testbed;
+mod tls;
 
 use std::collections::BTreeSet;
 use std::io::Write;
@@ -57,6 +58,11 @@ pub(super) fn run_scaling(plan: &Plan) -> Result<Table, Failure> {
 /// The scenario `neighbour`.
 pub(super) fn run_neighbour(plan: &Plan) -> Result<Table, Failure> {
     remotely(plan, "neighbour", neighbour::run)
+}
+
+/// The scenario `tls`.
+pub(super) fn run_tls(plan: &Plan) -> Result<Table, Failure> {
+    remotely(plan, "tls", tls::run)
 }
 
 /// The scenario `counts`.

@@ -14,6 +14,7 @@ use crate::processors::{Processors, joined};
 use crate::running::Running;
 use crate::scenario::Plan;
 use crate::scenario::replication::{AT_ONCE, catch_up, follow, wait};
+use crate::tls::TlsPort;
 
 /// Options of a primary with an append-only file and a replica. Rewrites and repeated full copies would fall into the turns of
 /// some servers only, and the time of Redis's child processes would not count.
@@ -173,6 +174,17 @@ impl<'a> Testbed<'a> {
         server: &'s Running,
         keys: u64,
     ) -> Result<Clients<'s>, Failure> {
+        self.clients_by(None, work, server, keys)
+    }
+
+    /// As [`Testbed::clients`]. The client of this crate uses the TLS port if there is one.
+    pub(super) fn clients_by<'s>(
+        &self,
+        tls: Option<&TlsPort>,
+        work: &Work,
+        server: &'s Running,
+        keys: u64,
+    ) -> Result<Clients<'s>, Failure> {
         let connections = self.plan.connections;
         let threads = match self.plan.processors {
             Some(_) => self.client_processors.count().min(connections),
@@ -183,7 +195,7 @@ impl<'a> Testbed<'a> {
                 let template = commands.prepare(server, keys)?;
                 let each = (0..threads).map(|thread| {
                     let share = (connections + thread) / threads;
-                    Pipelines::of(template.for_client(thread), share, server)
+                    Pipelines::by(tls, template.for_client(thread), share, server)
                 });
                 Ok(Clients::Commands(each.collect::<Result<_, _>>()?))
             }
@@ -223,7 +235,11 @@ impl<'a> Testbed<'a> {
 }
 
 impl Group {
-    fn measure(&self, clients: &mut Clients<'_>, length: Duration) -> Result<Turn, Failure> {
+    pub(super) fn measure(
+        &self,
+        clients: &mut Clients<'_>,
+        length: Duration,
+    ) -> Result<Turn, Failure> {
         let (server, own) = (self.primary.pid(), std::process::id());
         self.shrink_file()?;
         self.await_replica()?;
