@@ -125,6 +125,11 @@ impl Session {
         }
     }
 
+    /// Takes the bytes that wait for the rest of their record. The next call has to be [`Session::open`], with these bytes first.
+    pub(crate) fn take_incomplete(&mut self) -> Vec<u8> {
+        std::mem::take(&mut self.incomplete)
+    }
+
     /// Appends the session's own records to `wire`, and then records with `plain`, which must be empty during the handshake.
     ///
     /// # Errors

@@ -1,6 +1,7 @@
 """Records and handshakes of clients: cut, long, damaged, early, or never sent."""
 
 import contextlib
+import itertools
 import random
 import resource
 import socket
@@ -98,6 +99,20 @@ class Clients(TlsTest):
             self.assertTrue([link.read() for _ in range(14)] == [value, "PONG"] * 7, length)
         link.socket.sendall(b"GET long\r\nQUIT\r\n")
         self.assertTrue([link.read(), link.read(), link.replies.read()] == [value, "OK", b""])
+
+    def test_long_arguments_arrive_whole_however_they_are_cut(self) -> None:
+        chance, control = random.Random(1), self.connect(self.server.port)
+        for version in VERSIONS:
+            link, values = self.records(version), [chance.randbytes(chance.randrange(150_000)).hex() for _ in range(30)]
+            plain = "".join(f"*3\r\n$5\r\nRPUSH\r\n$1\r\nl\r\n${len(it)}\r\n{it}\r\n" for it in values)
+            # The client ends within the last argument.
+            wire = link.seal((plain + "*1\r\n$200000\r\n" + "x" * 100_000).encode())
+            self.assertRaises(ssl.SSLWantReadError, link.session.unwrap)
+            wire += link.output.read()
+            for start, end in itertools.pairwise([0, *sorted(chance.sample(range(len(wire)), 60)), len(wire)]):
+                link.send(wire[start:end])
+            self.assertEqual(link.read().count(b":"), len(values))
+            self.assertTrue(control.ask("LPOP", "l", 99) == values)
 
     def test_a_damaged_record_does_not_run_and_ends_its_connection(self) -> None:
         for version in VERSIONS:

@@ -18,6 +18,8 @@ use super::{CloseReason, ConnId, NetOps};
 const LONG_RUN: usize = 16 << 10;
 /// Largest number of bytes in a single reception.
 const SINGLE_BYTES: u32 = 2 << 10;
+/// The same with TLS, where the owner sees nothing before a whole record.
+const SINGLE_RECORD: u32 = 16 << 10;
 /// Number of single receptions without a long run after which a connection changes back.
 const SINGLES: u8 = 16;
 /// Largest number of bytes in one direct read, so that other connections do not wait long.
@@ -34,10 +36,11 @@ pub(super) struct Receptions {
 
 impl Receptions {
     /// The next receive operation on `fd`.
-    pub(super) fn next(&mut self, fd: RawFd) -> Operation {
+    pub(super) fn next(&mut self, fd: RawFd, is_encrypted: bool) -> Operation {
         self.is_single = self.singles_left > 0;
         self.singles_left = self.singles_left.saturating_sub(1);
         match self.is_single {
+            true if is_encrypted => Operation::ReceiveOnce(fd, SINGLE_RECORD),
             true => Operation::ReceiveOnce(fd, SINGLE_BYTES),
             false => Operation::Receive(fd),
         }
@@ -52,12 +55,11 @@ impl NetOps {
     }
 
     /// Appends at most `most` bytes that have arrived after those of the current `Received` event to `into`, within its capacity.
-    /// Appends nothing outside such an event of `conn`, with TLS, or if further bytes may be in receive buffers already. All other bytes
+    /// Appends nothing outside such an event of `conn`, or if further bytes may be in receive buffers already. All other bytes
     /// arrive by later events.
     pub fn receive_into(&mut self, conn: ConnId, into: &mut Vec<u8>, most: usize) {
         self.is_within_run = true;
-        let is_receiving =
-            |it: &&mut Connection| it.is_open() && it.receive == Receive::Armed && it.tls.is_none();
+        let is_receiving = |it: &&mut Connection| it.is_open() && it.receive == Receive::Armed;
         let Some(connection) = self.conns.get_mut(conn).filter(is_receiving) else {
             return;
         };
@@ -66,11 +68,20 @@ impl NetOps {
             connection.receptions.singles_left = SINGLES;
         }
         if self.readable == Some(conn) {
-            match read(connection.fd.as_fd(), into, most.min(READ_MOST)) {
+            let result = match &mut connection.tls {
+                None => read(connection.fd.as_fd(), into, most.min(READ_MOST)),
+                Some(tls) => {
+                    let mut wire = self.wire_buffers.take();
+                    let result = tls.read_directly(&connection.fd, &mut wire, into, most);
+                    self.wire_buffers.keep(wire);
+                    result
+                }
+            };
+            match result {
                 Ok(read) => {
                     self.traffic.received += read as u64;
                     // The bytes that end the run have probably arrived, too.
-                    self.in_haste |= read == most.min(READ_MOST);
+                    self.in_haste |= read == most.min(READ_MOST) || connection.tls.is_some();
                 }
                 Err(Errno::AGAIN | Errno::INTR) => {}
                 // The kernel reports an error only once.
@@ -85,7 +96,7 @@ impl NetOps {
 }
 
 /// Appends at most `most` bytes without waiting. The end of the stream is left to the next receive operation.
-fn read(socket: impl AsFd, into: &mut Vec<u8>, most: usize) -> Result<usize, Errno> {
+pub(super) fn read(socket: impl AsFd, into: &mut Vec<u8>, most: usize) -> Result<usize, Errno> {
     let room = into.spare_capacity_mut();
     let most = most.min(room.len());
     let ((filled, _), _) = rustix::net::recv(socket, &mut room[..most], RecvFlags::DONTWAIT)?;

@@ -12,8 +12,10 @@
 
 use std::os::fd::OwnedFd;
 
+use rustix::io::Errno;
 use rustix::net::SendFlags;
 
+use super::direct::read;
 use super::outbox::{Outbox, Parcel, Progress};
 use super::turn::Listener;
 use super::{CloseReason, ConnId, NetEvent, NetOps};
@@ -21,6 +23,11 @@ use crate::tls::Session;
 
 /// Largest number of plain bytes that are sealed at once.
 const PIECE: usize = 256 << 10;
+
+/// Length in bytes from which sealed records are sent at once, while they are in the processor's cache. All connections then
+/// share one buffer, which repays the system call.
+const SENT_AT_ONCE: usize = 32 << 10;
+const WITHOUT_WAIT: SendFlags = SendFlags::NOSIGNAL.union(SendFlags::DONTWAIT);
 
 /// The TLS state of a connection.
 pub(super) struct Encryption {
@@ -56,10 +63,30 @@ impl Encryption {
             .read(self.sealed, |piece| self.session.seal(piece, wire))
     }
 
+    /// A [direct read](super::direct) by way of the empty buffer `wire`. Records are longer than their content, so `most` bytes of
+    /// them never exceed the room in `into`.
+    pub(super) fn read_directly(
+        &mut self,
+        socket: &OwnedFd,
+        wire: &mut Vec<u8>,
+        into: &mut Vec<u8>,
+        most: usize,
+    ) -> Result<usize, Errno> {
+        let most = most.min(into.spare_capacity_mut().len()).min(PIECE);
+        wire.reserve(most);
+        wire.extend(self.session.take_incomplete());
+        let len = match most.saturating_sub(wire.len()) {
+            0 => Ok(0),
+            room => read(socket, wire, room),
+        };
+        let opened = self.session.open(wire, into);
+        wire.clear();
+        opened.or(Err(Errno::PROTO)).and(len)
+    }
+
     /// Sends close_notify, or the alert of a failure, if the socket takes it at once. The close must not wait for a peer.
     pub(super) fn send_last_records(&mut self, socket: &OwnedFd) {
-        let flags = SendFlags::NOSIGNAL | SendFlags::DONTWAIT;
-        let _ = rustix::net::send(socket, &self.session.close(), flags);
+        let _ = rustix::net::send(socket, &self.session.close(), WITHOUT_WAIT);
     }
 }
 
@@ -82,6 +109,15 @@ impl NetOps {
             let mut wire = self.wire_buffers.take();
             if tls.seal(&mut wire).is_err() {
                 return self.depart(conn, CloseReason::Broken(libc::EPROTO));
+            }
+            if wire.len() >= SENT_AT_ONCE
+                && let Ok(sent) = rustix::net::send(&connection.fd, &wire, WITHOUT_WAIT)
+            {
+                // The send of the rest causes the events, even if it is empty.
+                let rest = wire[sent..].to_vec();
+                wire.clear();
+                self.wire_buffers.keep(std::mem::replace(&mut wire, rest));
+                self.traffic.sent += sent as u64;
             }
             connection.outbox.push(Parcel::Buffer(wire));
             self.submit_prompt_send(conn);
@@ -133,20 +169,25 @@ impl NetOps {
             return self.depart(conn, CloseReason::Broken(libc::EPROTO));
         }
         let is_new = !was_established && session.is_established();
-        let events = [
-            is_new.then_some(NetEvent::Connected { conn }),
-            (!plain.is_empty()).then_some(NetEvent::Received { conn, bytes: plain }),
-            session
-                .has_peer_closed()
-                .then_some(NetEvent::Ended { conn }),
-        ];
-        if is_new || session.has_output() {
+        let is_open = |ops: &Self| ops.conns.get(conn).is_some_and(|it| it.is_open());
+        if is_new {
+            self.send_sealed(conn);
+            on(self, NetEvent::Connected { conn });
+        }
+        if !plain.is_empty() && is_open(self) {
+            on(self, NetEvent::Received { conn, bytes: plain });
+        }
+        // The owner may have read further records meanwhile.
+        let connection = self.conns.get(conn).filter(|it| it.is_open());
+        let Some(Encryption { session, .. }) = connection.and_then(|it| it.tls.as_deref()) else {
+            return;
+        };
+        let has_ended = session.has_peer_closed();
+        if session.has_output() {
             self.send_sealed(conn);
         }
-        for event in events.into_iter().flatten() {
-            if self.conns.get(conn).is_some_and(|it| it.is_open()) {
-                on(self, event);
-            }
+        if has_ended {
+            on(self, NetEvent::Ended { conn });
         }
     }
 

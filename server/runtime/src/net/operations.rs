@@ -451,7 +451,9 @@ impl NetOps {
         let Some(connection) = self.conns.get_mut(conn) else {
             return;
         };
-        let receive = connection.receptions.next(connection.fd.as_raw_fd());
+        let receive = connection
+            .receptions
+            .next(connection.fd.as_raw_fd(), connection.tls.is_some());
         self.push(receive, Token::Receive(conn.index() as u32));
     }
 

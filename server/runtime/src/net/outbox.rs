@@ -92,16 +92,15 @@ impl Outbox {
         }
     }
 
-    /// True until the connection is established.
+    /// True until the connection is established. Only with TLS can a later send be empty, too.
     pub(super) fn is_connecting(&self) -> bool {
         self.flight.as_ref().is_some_and(|flight| flight.len == 0)
     }
 
-    /// Queues `parcel`, which must not be empty. Returns true if no send was in progress, so that the caller must submit
+    /// Queues `parcel`. Returns true if no send was in progress, so that the caller must submit
     /// [`Outbox::span`].
     #[inline]
     pub(super) fn push(&mut self, parcel: Parcel) -> bool {
-        debug_assert!(parcel.len() > 0);
         if self.flight.is_some() {
             self.waiting_bytes += parcel.len();
             self.waiting.push_back(parcel);

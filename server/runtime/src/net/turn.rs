@@ -303,12 +303,12 @@ impl Net {
         let bytes = self.buffers.bytes(buffer, completion.result as usize);
         self.ops.traffic.received += bytes.len() as u64;
         self.ops.is_within_run = false;
-        if connection.tls.is_some() {
-            return self.ops.open_received(conn, bytes, &mut self.plain, on);
-        }
         // The operation that follows an ended one is submitted with the next turn.
         self.ops.readable = (!completion.more()).then_some(conn);
-        on(&mut self.ops, NetEvent::Received { conn, bytes });
+        match connection.tls {
+            None => on(&mut self.ops, NetEvent::Received { conn, bytes }),
+            Some(_) => self.ops.open_received(conn, bytes, &mut self.plain, on),
+        }
         self.ops.readable = None;
     }
 
