@@ -47,6 +47,7 @@ mod scripts;
 mod server;
 mod setup;
 mod state;
+mod summary;
 mod switch_request;
 mod tilt;
 
@@ -58,6 +59,7 @@ use data::time::SteadyMillis;
 pub use action::{Action, Level};
 pub use event::{ClientId, Event, LinkId, SaveId, ScriptEnd, ScriptId};
 pub use setup::{ConfigFault, NumberedLine, Setup};
+pub use summary::GroupSummary;
 
 use address::Address;
 use context::Context;

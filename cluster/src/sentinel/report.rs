@@ -219,19 +219,11 @@ impl Sentinel {
             cx.scripts.running(),
             cx.scripts.len(),
         );
-        for (number, group) in self.groups.values().enumerate() {
-            let status = match (group.o_down.is_down, group.primary.down.is_down) {
-                (true, _) => "odown",
-                (false, true) => "sdown",
-                (false, false) => "ok",
-            };
-            let address = &group.primary.address;
-            let place = format!("{}:{}", cx.shown(address), address.port());
-            let (replicas, sentinels) = (group.replicas.len(), group.voters.len() + 1);
+        for (number, group) in self.summaries().iter().enumerate() {
             let _ = write!(
                 text,
-                "master{number}:name={},status={status},address={place},slaves={replicas},sentinels={sentinels}\r\n",
-                group.name
+                "master{number}:name={},status={},address={},slaves={},sentinels={}\r\n",
+                group.name, group.status, group.address, group.replicas, group.sentinels
             );
         }
         text

@@ -73,24 +73,11 @@ pub(super) fn check_quorum(sentinel: &mut Sentinel, words: &[&[u8]], _: ClientId
         Ok(group) => group,
         Err(error) => return Some(error),
     };
-    let others = group.voters.values().filter(|voter| !voter.down.is_down);
-    let usable = others.count() + 1;
-    let mut faults = Vec::new();
-    if i64::try_from(usable).unwrap_or(i64::MAX) < group.options.quorum {
-        faults.push("Not enough available Sentinels to reach the specified quorum for this master");
-    }
-    if usable < group.majority() {
-        faults
-            .push("Not enough available Sentinels to reach the majority and authorize a failover");
-    }
-    if faults.is_empty() {
-        let line = format!(
-            "OK {usable} usable Sentinels. Quorum and failover authorization can be reached"
-        );
-        return Some(Value::status(line));
-    }
-    let line = format!("NOQUORUM {usable} usable Sentinels. {}", faults.join(". "));
-    Some(Value::error(line))
+    Some(
+        group
+            .check_quorum()
+            .map_or_else(Value::error, Value::status),
+    )
 }
 
 /// PENDING-SCRIPTS
