@@ -11,6 +11,7 @@ use crate::core::ServerCore;
 use crate::core::process::{Process, WakeCore};
 use crate::core::random::random_bytes;
 use crate::driver::{Driver, ServerPort};
+use crate::http;
 use crate::launch::logging::{self, Role};
 use crate::launch::shutdown_signals::ShutdownSignals;
 use crate::launch::{Ended, Launched, banner, open_files, shard_count};
@@ -89,6 +90,7 @@ fn run(launched: &mut Launched) -> Result<(), String> {
     process.replication.following.set_starting(true);
     let notify = leaked(&spec, Waker::notify);
     process.set_waker(notify);
+    http::start(&process, &settings)?;
     let recovery = match is_sentinel {
         true => Recovery::Nothing,
         false => Recovery::choose(&process, &settings)?,

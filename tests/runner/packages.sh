@@ -2,7 +2,7 @@
 
 packages=(redis-server redis-tools tcl tcl-tls openssl procps psmisc python3 python3-venv ca-certificates dpkg-dev gcc libc6-dev make
     podman runc conmon netavark uidmap iproute2)
-long_packages=(ruby-sidekiq valgrind pkg-config)
+long_packages=(ruby-sidekiq valgrind pkg-config prometheus prometheus-redis-exporter chromium)
 
 as_root() {
     if [ "$(id -u)" = 0 ]; then "$@"; else sudo -n "$@"; fi
@@ -18,10 +18,10 @@ missing_packages() {
     command -v npm >/dev/null || echo npm
 }
 
-# Debian starts services when it installs their packages. A temporary policy prevents this for redis-server. If the machine has
+# Debian starts services when it installs their packages. A temporary policy prevents this. If the machine has
 # a policy already, the service is stopped after the installation.
 install_packages() {
-    local policy=/usr/sbin/policy-rc.d ours=no status=0
+    local policy=/usr/sbin/policy-rc.d ours=no status=0 service
     echo "installing: $*"
     as_root apt-get update -qq || echo "apt-get update failed, trying with what is known"
     if [ ! -e "$policy" ]; then
@@ -32,7 +32,9 @@ install_packages() {
     as_root apt-get install -qq -y --no-install-recommends "$@" >"$CARGO_TARGET_DIR/apt.log" 2>&1 || status=$?
     [ "$ours" = no ] || as_root rm -f "$policy"
     [ "$status" = 0 ] || tail -n 20 "$CARGO_TARGET_DIR/apt.log"
-    case " $* " in *" redis-server "*) as_root service redis-server stop >/dev/null 2>&1 || true ;; esac
+    for service in redis-server prometheus prometheus-redis-exporter; do
+        case " $* " in *" $service "*) as_root service "$service" stop >/dev/null 2>&1 || true ;; esac
+    done
     return "$status"
 }
 

@@ -45,6 +45,8 @@ pub(crate) enum ToBus {
     Order(Asker, Order, Facts),
     /// A command that describes it.
     Question(Asker, Question),
+    /// The HTTP thread needs a description.
+    Inspect(crate::http::Answers),
     /// A message of a client; true for a sharded channel.
     Publish(Publication, bool),
     /// The configuration has changed.

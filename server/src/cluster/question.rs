@@ -14,7 +14,7 @@ use crate::config::Settings;
 /// State of the cluster and of the bus at one moment.
 #[derive(Debug)]
 pub(crate) struct Description {
-    pub(super) overview: Overview,
+    pub(crate) overview: Overview,
     /// Unsent bytes of the links.
     pub(super) traffic: HashMap<LinkId, Traffic>,
     /// Number of links that were closed because of `cluster-link-sendbuf-limit`.

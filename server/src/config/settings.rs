@@ -19,6 +19,8 @@ settings! {
     network: network::Network,
     /// Encrypted connections.
     tls: tls::Tls,
+    /// Health checks, metrics and the status page.
+    http: http::Http,
     /// The process: files, logs, supervision.
     general: general::General,
     /// Snapshots.

@@ -17,7 +17,7 @@ use engine::time::SteadyMillis;
 use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
 
 /// Time in milliseconds without a turn after which a core counts as hanging.
-const SILENCE: i64 = 2000;
+pub(crate) const SILENCE: i64 = 2000;
 /// Pause in milliseconds between two checks of a core after which it ignores earlier silence of the others.
 const ABSENCE: i64 = SILENCE / 2;
 /// Period of the checks in milliseconds.
@@ -59,6 +59,13 @@ impl Turns {
     pub(crate) fn latest(&self) -> SteadyMillis {
         let times = self.cores.iter().map(|it| it.last.load(Ordering::Relaxed));
         SteadyMillis(times.max().unwrap_or_default())
+    }
+
+    /// The core whose last turn is the oldest, and the time of that turn.
+    pub(crate) fn oldest(&self) -> (usize, SteadyMillis) {
+        let times = self.cores.iter().map(|it| it.last.load(Ordering::Relaxed));
+        let (time, core) = times.zip(0..).min().unwrap_or_default();
+        (core, SteadyMillis(time))
     }
 
     /// Marks a core as reported. Returns true for the first report.

@@ -13,7 +13,7 @@ use engine::time::SteadyMillis;
 use std::time::Instant;
 
 /// All modules, in the order in which each step calls them.
-const MODULES: [Module; 14] = [
+const MODULES: [Module; 15] = [
     // Save points precede a rewrite, and both precede a full sync: only one snapshot runs at a time.
     crate::snapshot::MODULE,
     crate::aof::MODULE,
@@ -29,6 +29,7 @@ const MODULES: [Module; 14] = [
     crate::pubsub::MODULE,
     crate::tracking::MODULE,
     crate::monitoring::MODULE,
+    crate::http::MODULE,
     crate::migration::MODULE,
     crate::peers::MODULE,
     crate::tls::MODULE,

@@ -71,6 +71,8 @@ pub struct Process {
     pub replication: ReplicationState,
     /// Connection between the cores and the bus thread, on a node of a cluster.
     pub(crate) cluster: Option<Exchange>,
+    /// Connection between core 0 and the HTTP thread, if `http-port` is set.
+    pub(crate) http: OnceLock<Arc<crate::http::Exchange>>,
     /// Number of subscribers of each channel and pattern, by core.
     pub directory: Directory,
     /// Shared state of client tracking (CLIENT TRACKING).
@@ -144,6 +146,7 @@ impl Process {
             source,
             executable,
             cluster: None,
+            http: OnceLock::new(),
             directory: Directory::default(),
             tracking: SharedTracking::new(cores),
             budget: Budget::new(cores),

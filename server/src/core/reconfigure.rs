@@ -207,6 +207,7 @@ impl ServerCore {
             // A new `min-replicas-max-lag` applies from the next command on.
             count_good_replicas(&self.context);
             configure_bus(&self.context);
+            crate::http::configure(&self.context);
             // The score depends on the role, which may have changed. A change of the score's own parameters was applied and
             // checked before.
             let _ = oom_score::apply(&self.context.settings);

@@ -6,9 +6,24 @@
 use engine::command::flags::Flags;
 use engine::command::table::{CommandId, table};
 
+use super::families::{Family, Kind, Labels, counter};
 use super::metrics::CommandMetrics;
 use super::{Report, Text};
 use crate::config::topic::slow_log::short;
+
+const CALLS: Family = counter("redis_commands_total", "Calls that ran.");
+const TIME: Family = counter(
+    "redis_commands_duration_seconds_total",
+    "Time of all calls.",
+);
+const REJECTED: Family = counter("redis_commands_rejected_calls_total", "Refused calls.");
+const FAILED: Family = counter("redis_commands_failed_calls_total", "Calls that failed.");
+const ERRORS: Family = counter("redis_errors_total", "Error replies by their code.");
+const PERCENTILES: Family = Family::new(
+    Kind::Summary,
+    "redis_latency_percentiles_usec",
+    "Durations of calls. The quantiles are in percent.",
+);
 
 pub(super) fn write_counts(report: &Report, text: &mut Text) {
     let nanos = report.process.rate.nanos_per_unit();
@@ -27,12 +42,18 @@ pub(super) fn write_counts(report: &Report, text: &mut Text) {
                 count.calls, micros as u64, count.rejected, count.failed
             ),
         );
+        let labels: Labels = &[("cmd", &table().full_name(id))];
+        text.sample(CALLS, labels, count.calls);
+        text.sample(TIME, labels, micros.floor() / 1e6);
+        text.sample(REJECTED, labels, count.rejected);
+        text.sample(FAILED, labels, count.failed);
     }
 }
 
 pub(super) fn write_errors(report: &Report, text: &mut Text) {
     for (code, count) in &report.sum.errors {
         text.line(&format!("errorstat_{code}"), format_args!("count={count}"));
+        text.sample(ERRORS, &[("err", code)], count);
     }
 }
 
@@ -46,15 +67,21 @@ pub(super) fn write_latencies(report: &Report, text: &mut Text) {
         let Some(spread) = &metrics.time.spread else {
             continue;
         };
+        let command: Labels = &[("cmd", &table().full_name(id))];
         let values = percentiles.iter().map(|percent| {
             let micros = spread.percentile(*percent) as f64 * nanos / 1000.0;
-            format!("p{}={micros:.3}", short(*percent))
+            let (percent, micros) = (short(*percent), format!("{micros:.3}"));
+            text.sample(PERCENTILES, &[command[0], ("quantile", &percent)], &micros);
+            format!("p{percent}={micros}")
         });
         let values: Vec<String> = values.collect();
         text.line(
             &format!("latency_percentiles_usec_{}", table().full_name(id)),
             values.join(","),
         );
+        let micros = report.micros(metrics.time.total);
+        text.sample(PERCENTILES.part("_sum"), command, micros);
+        text.sample(PERCENTILES.part("_count"), command, metrics.count.calls);
     }
 }
 

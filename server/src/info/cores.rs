@@ -1,6 +1,15 @@
 //! `# Cores`: figures by core, to see whether the load is balanced. Redis does not have this section.
 
+use super::families::{Family, Labels, counter, gauge};
 use super::{Report, Text};
+
+const KEYS: Family = gauge("darter_core_keys", "Keys in the core's shard.");
+const CLIENTS: Family = gauge("darter_core_clients", "Connections of the core.");
+const COMMANDS: Family = counter("darter_core_commands_total", "Commands of its clients.");
+const CPU: Family = counter(
+    "darter_core_cpu_seconds_total",
+    "Processor time of its thread.",
+);
 
 pub(super) fn write(report: &Report, text: &mut Text) {
     for (number, core) in report.cores.iter().enumerate() {
@@ -15,5 +24,10 @@ pub(super) fn write(report: &Report, text: &mut Text) {
                 core.cpu.total().as_micros()
             ),
         );
+        let labels: Labels = &[("core", &number)];
+        text.sample(KEYS, labels, core.all_databases().keys);
+        text.sample(CLIENTS, labels, core.gauges.clients);
+        text.sample(COMMANDS, labels, core.counts.commands);
+        text.sample(CPU, labels, core.cpu.total().as_secs_f64());
     }
 }

@@ -58,11 +58,13 @@ pub(super) fn write(report: &Report, text: &mut Text) {
         text.line(
             &format!("used_cpu_sys{whose}"),
             format_args!("{:.6}", time.system.as_secs_f64()),
-        );
+        )
+        .counter(format_args!("redis_cpu_sys{whose}_seconds_total"));
         text.line(
             &format!("used_cpu_user{whose}"),
             format_args!("{:.6}", time.user.as_secs_f64()),
-        );
+        )
+        .counter(format_args!("redis_cpu_user{whose}_seconds_total"));
     }
 }
 

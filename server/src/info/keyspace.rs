@@ -1,23 +1,32 @@
 //! `# Keyspace`: one line for each database that is not empty.
 
+use super::families::{Family, Labels, gauge};
 use super::{Report, Text};
 
+const KEYS: Family = gauge("redis_db_keys", "Keys of the database.");
+const EXPIRING: Family = gauge("redis_db_keys_expiring", "Keys with an expiry.");
+const MEAN_TTL: Family = gauge("redis_db_avg_ttl_seconds", "Estimated mean time to live.");
+
+/// Number of databases that have metrics even while they are empty. `databases` may be millions.
+const ALWAYS_EXPORTED: usize = 256;
+
 pub(super) fn write(report: &Report, text: &mut Text) {
-    for (number, database) in report
-        .sum
-        .databases
-        .iter()
-        .enumerate()
-        .filter(|(_, database)| database.keys > 0)
-    {
-        text.line(
-            &format!("db{number}"),
-            format_args!(
-                "keys={},expires={},avg_ttl={}",
-                database.keys,
-                database.expiring,
-                database.mean_ttl()
-            ),
-        );
+    let exported = match report.settings.cluster.answers_as_cluster() {
+        true => 1,
+        false => ALWAYS_EXPORTED,
+    };
+    for (number, database) in report.sum.databases.iter().enumerate() {
+        let (keys, expiring, ttl) = (database.keys, database.expiring, database.mean_ttl());
+        let name = format_args!("db{number}");
+        let labels: Labels = &[("db", &name)];
+        if keys > 0 {
+            let fields = format_args!("keys={keys},expires={expiring},avg_ttl={ttl}");
+            text.line(&name.to_string(), fields);
+            text.sample(MEAN_TTL, labels, ttl as f64 / 1e3);
+        }
+        if keys > 0 || number < exported {
+            text.sample(KEYS, labels, keys);
+            text.sample(EXPIRING, labels, expiring);
+        }
     }
 }

@@ -6,27 +6,38 @@ use crate::config::value::Value;
 
 pub(super) fn write(report: &Report, text: &mut Text) {
     let usage = &report.usage;
-    text.bytes("used_memory", usage.used());
-    text.bytes("used_memory_rss", usage.rss);
-    text.bytes("used_memory_peak", usage.peak);
+    text.bytes("used_memory", usage.used())
+        .gauge("redis_memory_used_bytes");
+    text.bytes("used_memory_rss", usage.rss)
+        .gauge("redis_memory_used_rss_bytes");
+    text.bytes("used_memory_peak", usage.peak)
+        .gauge("redis_memory_used_peak_bytes");
     text.line(
         "used_memory_peak_perc",
         format_args!("{:.2}%", usage.peak_percent()),
     );
-    text.line("used_memory_overhead", usage.overhead());
-    text.line("used_memory_startup", usage.start);
-    text.line("used_memory_dataset", usage.dataset());
+    text.line("used_memory_overhead", usage.overhead())
+        .gauge("redis_memory_used_overhead_bytes");
+    text.line("used_memory_startup", usage.start)
+        .gauge("redis_memory_used_startup_bytes");
+    text.line("used_memory_dataset", usage.dataset())
+        .gauge("redis_memory_used_dataset_bytes");
     text.line(
         "used_memory_dataset_perc",
         format_args!("{:.2}%", usage.dataset_percent()),
     );
-    text.line("allocator_allocated", usage.figures.allocated);
-    text.line("allocator_active", usage.figures.active);
-    text.line("allocator_resident", usage.figures.resident);
-    text.bytes("total_system_memory", usage.machine as usize);
+    text.line("allocator_allocated", usage.figures.allocated)
+        .gauge("redis_allocator_allocated_bytes");
+    text.line("allocator_active", usage.figures.active)
+        .gauge("redis_allocator_active_bytes");
+    text.line("allocator_resident", usage.figures.resident)
+        .gauge("redis_allocator_resident_bytes");
+    text.bytes("total_system_memory", usage.machine as usize)
+        .gauge("redis_total_system_memory_bytes");
     scripts(report, text);
     let memory = &report.settings.memory;
-    text.bytes("maxmemory", memory.maxmemory as usize);
+    text.bytes("maxmemory", memory.maxmemory as usize)
+        .gauge("redis_memory_max_bytes");
     text.line(
         "maxmemory_policy",
         String::from_utf8_lossy(&memory.maxmemory_policy.show()),
@@ -39,18 +50,28 @@ pub(super) fn write(report: &Report, text: &mut Text) {
     text.line(
         "mem_not_counted_for_evict",
         report.process.not_counted_for_eviction(),
-    );
-    text.line("mem_replication_backlog", kept - excess.min(kept));
-    text.line("mem_total_replication_buffers", kept);
-    text.line("mem_clients_slaves", excess);
-    text.line("mem_clients_normal", usage.clients);
-    text.line("mem_cluster_links", report.usage.bus);
+    )
+    .gauge("redis_mem_not_counted_for_eviction_bytes");
+    text.line("mem_replication_backlog", kept - excess.min(kept))
+        .gauge("redis_mem_replication_backlog_bytes");
+    text.line("mem_total_replication_buffers", kept)
+        .gauge("redis_mem_total_replication_buffers_bytes");
+    text.line("mem_clients_slaves", excess)
+        .gauge("redis_mem_clients_slaves");
+    text.line("mem_clients_normal", usage.clients)
+        .gauge("redis_mem_clients_normal");
+    text.line("mem_cluster_links", report.usage.bus)
+        .gauge("redis_mem_cluster_links_bytes");
     let waiting = report.process.append_only.pressure.waiting();
-    text.line("mem_aof_buffer", waiting);
+    text.line("mem_aof_buffer", waiting)
+        .gauge("redis_mem_aof_buffer_bytes");
     text.line("mem_allocator", runtime::allocator::name());
-    text.line("active_defrag_running", report.process.defrag.effort());
-    text.line("lazyfree_pending_objects", report.sum.gauges.retired);
-    text.line("lazyfreed_objects", report.sum.shard.lazy_freed);
+    text.line("active_defrag_running", report.process.defrag.effort())
+        .gauge("redis_active_defrag_running");
+    text.line("lazyfree_pending_objects", report.sum.gauges.retired)
+        .gauge("redis_lazyfree_pending_objects");
+    text.line("lazyfreed_objects", report.sum.shard.lazy_freed)
+        .gauge("redis_lazyfreed_objects");
 }
 
 /// Writes the memory of scripts. Scripts and functions share Lua machines, so all of Lua's memory is reported for scripts.
@@ -59,17 +80,26 @@ fn scripts(report: &Report, text: &mut Text) {
     let (cached, scripts) = report.process.scripts.size();
     let (libraries, functions) = report.process.libraries.size();
     let sources = report.process.libraries.bytes();
-    text.line("used_memory_lua", lua);
-    text.line("used_memory_vm_eval", lua);
+    text.line("used_memory_lua", lua)
+        .gauge("redis_memory_used_lua_bytes");
+    text.line("used_memory_vm_eval", lua)
+        .gauge("redis_memory_used_vm_eval_bytes");
     text.line("used_memory_lua_human", human(lua as u64));
-    text.line("used_memory_scripts_eval", scripts);
-    text.line("number_of_cached_scripts", cached);
-    text.line("number_of_functions", functions);
-    text.line("number_of_libraries", libraries);
-    text.line("used_memory_vm_functions", 0);
+    text.line("used_memory_scripts_eval", scripts)
+        .gauge("redis_memory_used_scripts_eval_bytes");
+    text.line("number_of_cached_scripts", cached)
+        .gauge("redis_number_of_cached_scripts");
+    text.line("number_of_functions", functions)
+        .gauge("redis_number_of_functions");
+    text.line("number_of_libraries", libraries)
+        .gauge("redis_number_of_libraries");
+    text.line("used_memory_vm_functions", 0)
+        .gauge("redis_memory_used_vm_functions_bytes");
     text.bytes("used_memory_vm_total", lua);
-    text.line("used_memory_functions", sources);
-    text.bytes("used_memory_scripts", scripts + sources);
+    text.line("used_memory_functions", sources)
+        .gauge("redis_memory_used_functions_bytes");
+    text.bytes("used_memory_scripts", scripts + sources)
+        .gauge("redis_memory_used_scripts_bytes");
 }
 
 /// Writes ratios that split the difference between allocated and resident memory: unused parts of pages, unused pages of the
@@ -84,10 +114,16 @@ fn ratios(report: &Report, text: &mut Text) {
         ("mem_fragmentation", usage.rss, usage.used()),
     ];
     for (name, more, less) in stages {
-        text.line(
-            &format!("{name}_ratio"),
-            format_args!("{:.2}", part(more, less)),
-        );
-        text.line(&format!("{name}_bytes"), more as i64 - less as i64);
+        // redis_exporter has no metric for this stage.
+        let prefix = if name == "rss_overhead" {
+            "darter"
+        } else {
+            "redis"
+        };
+        let ratio = format_args!("{:.2}", part(more, less));
+        text.line(&format!("{name}_ratio"), ratio)
+            .gauge(format_args!("{prefix}_{name}_ratio"));
+        text.line(&format!("{name}_bytes"), more as i64 - less as i64)
+            .gauge(format_args!("{prefix}_{name}_bytes"));
     }
 }

@@ -1,4 +1,6 @@
 //! INFO: each core reports its figures ([`metrics`]), and the core of the client adds them up and writes the selected sections.
+//!
+//! The rows of the sections also name their metrics for Prometheus, so that a figure has one source: see `text.rs`.
 
 pub mod metrics;
 pub mod ratio;
@@ -12,38 +14,44 @@ pub(crate) mod collect;
 mod commands;
 mod cores;
 mod cpu;
+pub(crate) mod families;
 mod keyspace;
 mod memory;
+mod other_sources;
 mod persistence;
 mod replication;
+mod sentinel;
 mod server;
+mod text;
 
-use std::fmt::Write as _;
 use std::sync::Arc;
 
 use crate::config::Settings;
 use crate::core::process::Process;
+use cluster::describe::Overview;
 use engine::command::table::CommandId;
 use engine::time::{SteadyMillis, UnixMillis};
+use families::Families;
 use metrics::{CommandMetrics, Metrics};
-use section::{SECTIONS, SENTINEL_SECTIONS, Wanted};
+use section::{SECTIONS, SENTINEL_SECTIONS, Section, Wanted};
+use text::Text;
 use usage::Usage;
 
 /// Data for all sections.
 pub(crate) struct Report {
-    process: Arc<Process>,
-    settings: Arc<Settings>,
-    now: UnixMillis,
-    steady: SteadyMillis,
+    pub(crate) process: Arc<Process>,
+    pub(crate) settings: Arc<Settings>,
+    pub(crate) now: UnixMillis,
+    pub(crate) steady: SteadyMillis,
     /// Descriptions of the active listeners.
     listeners: Vec<String>,
     /// Figures by core, in the order of the cores.
-    cores: Vec<Metrics>,
+    pub(crate) cores: Vec<Metrics>,
     /// Sum of all cores.
-    sum: Metrics,
-    usage: Usage,
+    pub(crate) sum: Metrics,
+    pub(crate) usage: Usage,
     /// Set in Sentinel mode.
-    sentinel: Option<crate::sentinel::core_state::SentinelInfo>,
+    pub(crate) sentinel: Option<crate::sentinel::core_state::SentinelInfo>,
 }
 
 impl Report {
@@ -62,46 +70,34 @@ impl Report {
         (units as f64 * self.nanos_per_unit() / 1000.0) as u64
     }
 
-    /// Writes the selected sections in their order.
-    pub(crate) fn text(&self, wanted: &Wanted) -> String {
-        let mut text = Text(String::with_capacity(8 << 10));
-        let sections = match &self.sentinel {
+    fn sections(&self) -> &'static [Section] {
+        match &self.sentinel {
             None => SECTIONS,
             Some(_) => SENTINEL_SECTIONS,
-        };
-        for section in sections.iter().filter(|section| wanted.holds(section)) {
-            if !text.0.is_empty() {
-                text.0.push_str("\r\n");
-            }
-            let _ = write!(text.0, "# {}\r\n", section.title);
+        }
+    }
+
+    /// Writes the selected sections in their order.
+    pub(crate) fn text(&self, wanted: &Wanted) -> String {
+        let mut text = Text::for_info();
+        for section in self
+            .sections()
+            .iter()
+            .filter(|section| wanted.holds(section))
+        {
+            text.heading(section.title);
             (section.write)(self, &mut text);
         }
-        text.0
-    }
-}
-
-/// Buffer for the lines of INFO.
-pub(crate) struct Text(String);
-
-impl Text {
-    /// Adds `name:value`.
-    fn line(&mut self, name: &str, value: impl std::fmt::Display) {
-        let _ = write!(self.0, "{name}:{value}\r\n");
+        text.into_lines()
     }
 
-    /// Adds a number of bytes, and a second line with it in readable form.
-    fn bytes(&mut self, name: &str, bytes: usize) {
-        self.line(name, bytes);
-        let _ = write!(self.0, "{name}_human:{}\r\n", ratio::human(bytes as u64));
-    }
-
-    /// Adds a boolean as 1 or 0.
-    fn switch(&mut self, name: &str, is_on: bool) {
-        self.line(name, u8::from(is_on));
-    }
-
-    /// Adds each name with the value 0, for features that the server does not have.
-    fn zeros(&mut self, names: &[&str]) {
-        names.iter().for_each(|name| self.line(name, 0));
+    /// The metrics of all sections, and those that redis_exporter gets from other commands.
+    pub(crate) fn families(&self, cluster: Option<&Overview>) -> Families {
+        let mut text = Text::for_metrics();
+        for section in self.sections() {
+            (section.write)(self, &mut text);
+        }
+        other_sources::write(self, cluster, &mut text);
+        text.into_families()
     }
 }

@@ -10,9 +10,11 @@ use crate::snapshot::saves::Running;
 
 pub(super) fn write(report: &Report, text: &mut Text) {
     let loading = &report.process.loading;
-    text.switch("loading", loading.keeps_clients());
+    text.switch("loading", loading.keeps_clients())
+        .gauge("redis_loading_dump_file");
     let is_beside = loading.is_under_way() && !loading.keeps_clients();
-    text.switch("async_loading", is_beside);
+    text.switch("async_loading", is_beside)
+        .gauge("redis_async_loading");
     text.zeros(&[
         "current_cow_peak",
         "current_cow_size",
@@ -20,10 +22,13 @@ pub(super) fn write(report: &Report, text: &mut Text) {
     ]);
     text.line("current_fork_perc", "0.00");
     write_saves(report, text);
-    text.zeros(&["rdb_last_cow_size"]);
+    text.line("rdb_last_cow_size", 0)
+        .gauge("redis_rdb_last_cow_size_bytes");
     let summary = loading.summary();
-    text.line("rdb_last_load_keys_expired", summary.expired);
-    text.line("rdb_last_load_keys_loaded", summary.kept);
+    text.line("rdb_last_load_keys_expired", summary.expired)
+        .gauge("redis_rdb_last_load_expired_keys");
+    text.line("rdb_last_load_keys_loaded", summary.kept)
+        .gauge("redis_rdb_last_load_loaded_keys");
     write_log(report, text);
     write_loading(loading, text);
 }
@@ -42,20 +47,27 @@ fn write_saves(report: &Report, text: &mut Text) {
         false => last.changes.max(report.sum.gauges.changes_at_flush),
     };
     let changes = report.sum.gauges.changes.saturating_sub(saved);
-    text.line("rdb_changes_since_last_save", changes);
+    text.line("rdb_changes_since_last_save", changes)
+        .gauge("redis_rdb_changes_since_last_save");
     let dump = running
         .filter(|running| matches!(running.purpose, Purpose::Background | Purpose::Replicas));
-    text.switch("rdb_bgsave_in_progress", dump.is_some());
-    text.line("rdb_last_save_time", report.process.last_save(report.now));
+    text.switch("rdb_bgsave_in_progress", dump.is_some())
+        .gauge("redis_rdb_bgsave_in_progress");
+    text.line("rdb_last_save_time", report.process.last_save(report.now))
+        .gauge("redis_rdb_last_save_timestamp_seconds");
     text.line(
         "rdb_last_bgsave_status",
         if last.has_failed { "err" } else { "ok" },
-    );
+    )
+    .gauge("redis_rdb_last_bgsave_status");
     let seconds = |time: Duration| time.as_secs() as i64;
-    text.line("rdb_last_bgsave_time_sec", last.took.map_or(-1, seconds));
+    text.line("rdb_last_bgsave_time_sec", last.took.map_or(-1, seconds))
+        .gauge("redis_rdb_last_bgsave_duration_sec");
     let since = dump.map_or(-1, |running| seconds(running.since.elapsed()));
-    text.line("rdb_current_bgsave_time_sec", since);
-    text.line("rdb_saves", last.count);
+    text.line("rdb_current_bgsave_time_sec", since)
+        .gauge("redis_rdb_current_bgsave_duration_sec");
+    text.line("rdb_saves", last.count)
+        .counter("redis_rdb_saves_total");
 }
 
 /// Writes the progress of loading, if data is being loaded.
@@ -81,32 +93,47 @@ fn write_log(report: &Report, text: &mut Text) {
     let log = report.process.append_only.report().clone();
     let seconds = |time: Duration| time.as_secs() as i64;
     let status = |has_failed| if has_failed { "err" } else { "ok" };
-    text.switch("aof_enabled", log.phase != Phase::Off);
-    text.switch("aof_rewrite_in_progress", log.rewriting.is_some());
-    text.switch("aof_rewrite_scheduled", log.is_scheduled);
+    text.switch("aof_enabled", log.phase != Phase::Off)
+        .gauge("redis_aof_enabled");
+    text.switch("aof_rewrite_in_progress", log.rewriting.is_some())
+        .gauge("redis_aof_rewrite_in_progress");
+    text.switch("aof_rewrite_scheduled", log.is_scheduled)
+        .gauge("redis_aof_rewrite_scheduled");
     let took = log.last_rewrite.map_or(-1, seconds);
-    text.line("aof_last_rewrite_time_sec", took);
+    text.line("aof_last_rewrite_time_sec", took)
+        .gauge("redis_aof_last_rewrite_duration_sec");
     let since = log.rewriting.map_or(-1, |since| seconds(since.elapsed()));
-    text.line("aof_current_rewrite_time_sec", since);
-    text.line("aof_last_bgrewrite_status", status(log.rewrite_failed));
+    text.line("aof_current_rewrite_time_sec", since)
+        .gauge("redis_aof_current_rewrite_duration_sec");
+    text.line("aof_last_bgrewrite_status", status(log.rewrite_failed))
+        .gauge("redis_aof_last_bgrewrite_status");
     text.line("aof_rewrites", log.rewrites);
     text.line("aof_rewrites_consecutive_failures", log.failures);
-    text.line("aof_last_write_status", status(log.error.is_some()));
-    text.zeros(&[
-        "aof_last_cow_size",
-        "module_fork_in_progress",
-        "module_fork_last_cow_size",
-    ]);
+    text.line("aof_last_write_status", status(log.error.is_some()))
+        .gauge("redis_aof_last_write_status");
+    text.line("aof_last_cow_size", 0)
+        .gauge("redis_aof_last_cow_size_bytes");
+    text.line("module_fork_in_progress", 0)
+        .gauge("redis_module_fork_in_progress");
+    text.line("module_fork_last_cow_size", 0)
+        .gauge("redis_module_fork_last_cow_size");
     if log.phase != Phase::Off {
-        text.line("aof_current_size", log.size);
-        text.line("aof_base_size", log.base_size);
-        text.switch("aof_pending_rewrite", log.is_scheduled);
+        text.line("aof_current_size", log.size)
+            .gauge("redis_aof_current_size_bytes");
+        text.line("aof_base_size", log.base_size)
+            .gauge("redis_aof_base_size_bytes");
+        text.switch("aof_pending_rewrite", log.is_scheduled)
+            .gauge("redis_aof_pending_rewrite");
         let pressure = &report.process.append_only.pressure;
-        text.line("aof_buffer_length", pressure.waiting());
-        text.switch("aof_writers_wait_for_disk", pressure.is_full());
+        text.line("aof_buffer_length", pressure.waiting())
+            .gauge("redis_aof_buffer_length");
+        text.switch("aof_writers_wait_for_disk", pressure.is_full())
+            .gauge("darter_aof_writers_wait_for_disk");
         let journal = report.process.append_only.journal.current();
         text.line("aof_journal_size", journal.map_or(0, |it| it.capacity()));
-        text.zeros(&["aof_pending_bio_fsync"]);
-        text.line("aof_delayed_fsync", log.delayed_syncs);
+        text.line("aof_pending_bio_fsync", 0)
+            .gauge("redis_aof_pending_bio_fsync");
+        text.line("aof_delayed_fsync", log.delayed_syncs)
+            .gauge("redis_aof_delayed_fsync");
     }
 }

@@ -6,8 +6,19 @@ use replication::primary::Replica;
 use replication::replica::LinkState;
 use replication::{Primary, ReplicationId, ReplicationOffset};
 
+use super::families::{Family, Labels, gauge};
 use super::{Report, Text};
 use crate::replication::replica::following::Report as Following;
+
+const OFFSET: Family = gauge(
+    "redis_connected_slave_offset_bytes",
+    "Offset that the replica has acknowledged.",
+);
+const LAG: Family = gauge(
+    "redis_connected_slave_lag_seconds",
+    "Time since the replica's last acknowledgement.",
+);
+const REPLICA: Family = gauge("redis_slave_info", "The primary of this replica.");
 
 pub(super) fn write(report: &Report, text: &mut Text) {
     let state = &report.process.replication;
@@ -20,18 +31,20 @@ pub(super) fn write(report: &Report, text: &mut Text) {
     let primary = state.primary();
     match state.following.report() {
         Some(following) => write_link(report, &following, text),
-        None => text.line("role", "master"),
+        None => {
+            text.line("role", "master");
+        }
     }
     let listed = primary.replicas().len();
-    text.line("connected_slaves", listed + claimants.len());
+    text.line("connected_slaves", listed + claimants.len())
+        .gauge("redis_connected_slaves");
     if report.settings.replication.min_replicas_to_write > 0 {
         text.line("min_slaves_good_slaves", state.good());
     }
     replicas(report, &primary, text);
     // Sentinels promote only replicas that they know, and find them in this list.
     for (number, (ip, port)) in (listed..).zip(&claimants) {
-        let fields = format_args!("ip={ip},port={port},state=wait_bgsave,offset=0,lag=0");
-        text.line(&format!("slave{number}"), fields);
+        write_replica(number, (ip, *port), "wait_bgsave", (0, 0), text);
     }
     text.line("master_failover_state", failover);
     let history = state.history().clone();
@@ -39,11 +52,11 @@ pub(super) fn write(report: &Report, text: &mut Text) {
     let former_id = former.map_or(ReplicationId::NONE, |former| former.id);
     text.line("master_replid", history.id());
     text.line("master_replid2", former_id);
-    text.line("master_repl_offset", history.offset());
-    match former {
-        Some(former) => text.line("second_repl_offset", former.end.next_byte()),
-        None => text.line("second_repl_offset", -1),
-    }
+    text.line("master_repl_offset", history.offset())
+        .gauge("redis_master_repl_offset");
+    let second = former.map_or("-1".into(), |former| former.end.next_byte().to_string());
+    text.line("second_repl_offset", second)
+        .gauge("redis_second_repl_offset");
     backlog(report, &primary, text);
     if let Some(group) = state.guard.group() {
         text.line("sentinel_group", group);
@@ -71,17 +84,28 @@ fn replicas(report: &Report, primary: &Primary, text: &mut Text) {
             true => replica.lag(report.steady),
             false => 0,
         };
-        text.line(
-            &format!("slave{number}"),
-            format_args!(
-                "ip={},port={},state={},offset={},lag={lag}",
-                introduction.ip,
-                introduction.port,
-                replica.stage.name(),
-                replica.reported()
-            ),
-        );
+        let address = (introduction.ip.as_str(), introduction.port);
+        let progress = (replica.reported().0, lag);
+        write_replica(number, address, replica.stage.name(), progress, text);
     }
+}
+
+fn write_replica(
+    number: usize,
+    (ip, port): (&str, u16),
+    state: &str,
+    (offset, lag): (u64, i64),
+    text: &mut Text,
+) {
+    let fields = format_args!("ip={ip},port={port},state={state},offset={offset},lag={lag}");
+    text.line(&format!("slave{number}"), fields);
+    let labels: Labels = &[
+        ("slave_ip", &ip),
+        ("slave_port", &port),
+        ("slave_state", &state),
+    ];
+    text.sample(OFFSET, labels, offset);
+    text.sample(LAG, labels, lag);
 }
 
 fn reports_lag(replica: &Replica) -> bool {
@@ -90,17 +114,21 @@ fn reports_lag(replica: &Replica) -> bool {
 
 fn backlog(report: &Report, primary: &Primary, text: &mut Text) {
     let backlog = primary.backlog();
-    text.line("repl_backlog_active", u8::from(backlog.is_some()));
+    text.line("repl_backlog_active", u8::from(backlog.is_some()))
+        .gauge("redis_repl_backlog_is_active");
     text.line(
         "repl_backlog_size",
         report.settings.replication.backlog_size,
-    );
+    )
+    .gauge("redis_replication_backlog_bytes");
     let first = backlog.map_or(0, |backlog| backlog.start().next_byte());
-    text.line("repl_backlog_first_byte_offset", first);
+    text.line("repl_backlog_first_byte_offset", first)
+        .gauge("redis_repl_backlog_first_byte_offset");
     text.line(
         "repl_backlog_histlen",
         backlog.map_or(0, |backlog| backlog.len()),
-    );
+    )
+    .gauge("redis_repl_backlog_history_bytes");
 }
 
 /// Writes a replica's lines about its primary.
@@ -118,21 +146,31 @@ fn write_link(report: &Report, following: &Following, text: &mut Text) {
     let is_up = following.state == LinkState::Connected;
     text.line("role", "slave");
     let host = String::from_utf8_lossy(following.primary.host.as_bytes());
-    text.line("master_host", host);
-    text.line("master_port", following.primary.port);
-    text.line("master_link_status", if is_up { "up" } else { "down" });
+    let port = following.primary.port;
+    let primary: Labels = &[("master_host", &host), ("master_port", &port)];
+    text.line("master_host", &host);
+    text.line("master_port", port);
+    text.line("master_link_status", if is_up { "up" } else { "down" })
+        .with(primary)
+        .gauge("redis_master_link_up");
     let silent = if is_up {
         seconds(following.received_at)
     } else {
         -1
     };
-    text.line("master_last_io_seconds_ago", silent);
+    text.line("master_last_io_seconds_ago", silent)
+        .with(primary)
+        .gauge("redis_master_last_io_seconds_ago");
     text.switch(
         "master_sync_in_progress",
         following.state == LinkState::Sync,
-    );
+    )
+    .with(primary)
+    .gauge("redis_master_sync_in_progress");
     text.line("slave_read_repl_offset", offset.0 + unapplied);
-    text.line("slave_repl_offset", offset);
+    text.line("slave_repl_offset", offset)
+        .with(primary)
+        .gauge("redis_slave_repl_offset");
     if let Some((read, total)) = following.arriving {
         let total = total.unwrap_or(0);
         let left = total.saturating_sub(read);
@@ -150,6 +188,11 @@ fn write_link(report: &Report, following: &Following, text: &mut Text) {
         let since = following.lost.filter(|_| following.was_joined);
         text.line("master_link_down_since_seconds", since.map_or(-1, seconds));
     }
+    write_eligibility(report, following, primary, text);
+}
+
+/// Writes the lines by which Sentinels and clients choose among replicas.
+fn write_eligibility(report: &Report, following: &Following, primary: Labels, text: &mut Text) {
     let wanted = &report.settings.replication;
     if let Some(refusal) = &following.refusal {
         text.line("master_refused_command", &refusal.command);
@@ -160,7 +203,10 @@ fn write_link(report: &Report, following: &Following, text: &mut Text) {
     text.line(
         "slave_priority",
         if is_complete { wanted.priority } else { 0 },
-    );
+    )
+    .gauge("redis_slave_priority");
     text.switch("slave_read_only", wanted.read_only);
+    let mode: Labels = &[("read_only", &u8::from(wanted.read_only))];
+    text.sample(REPLICA, &[primary, mode].concat(), 1);
     text.switch("replica_announced", wanted.announced);
 }

@@ -2,7 +2,7 @@
 
 use super::{
     Report, Text, clients, commands, cores, cpu, keyspace, memory, persistence, replication,
-    server, stats,
+    sentinel, server, stats,
 };
 use engine::command::args::Args;
 
@@ -90,7 +90,8 @@ pub(super) const SECTIONS: &[Section] = &[
         text.switch(
             "cluster_enabled",
             report.settings.cluster.answers_as_cluster(),
-        );
+        )
+        .gauge("redis_cluster_enabled");
     }),
     section("Keyspace", &["keyspace"], Shown::Default, keyspace::write),
     section("Cores", &["cores"], Shown::Everything, cores::write),
@@ -107,12 +108,11 @@ pub(super) const SENTINEL_SECTIONS: &[Section] = &[
         text.line(
             "sentinel_last_save_status",
             if fails { "err" } else { "ok" },
-        );
+        )
+        .gauge("darter_sentinel_last_save_status");
     }),
     section("CPU", &["cpu"], Shown::Default, cpu::write),
-    section("Sentinel", &["sentinel"], Shown::Default, |report, text| {
-        text.0.extend(report.sentinel.iter().map(|it| &*it.section));
-    }),
+    section("Sentinel", &["sentinel"], Shown::Default, sentinel::write),
 ];
 
 /// Sections selected by a client.

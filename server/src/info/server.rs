@@ -1,11 +1,15 @@
 //! `# Server`.
 
+use super::families::{Family, gauge};
 use super::{Report, Text};
 use crate::core::clock;
 use crate::core::clock::since_epoch;
 use crate::identity;
 use crate::launch::supervised::Supervisor;
 use std::sync::atomic::Ordering;
+
+const START: Family = gauge("redis_start_time_seconds", "Unix time of the start.");
+const IO_CORES: Family = gauge("darter_io_cores", "Cores by their interface for sockets.");
 
 pub(super) fn write(report: &Report, text: &mut Text) {
     let (process, settings) = (&report.process, &report.settings);
@@ -33,14 +37,18 @@ pub(super) fn write(report: &Report, text: &mut Text) {
     );
     text.line("atomicvar_api", "rust-core");
     text.line("gcc_version", "0.0.0");
-    text.line("process_id", std::process::id());
+    text.line("process_id", std::process::id())
+        .gauge("redis_process_id");
     text.line("process_supervised", supervisor(report));
     text.line("run_id", &process.run_id);
     text.line("tcp_port", settings.main_port());
     let since = since_epoch();
     text.line("server_time_usec", since.as_micros());
     let uptime = process.started.elapsed().as_secs();
-    text.line("uptime_in_seconds", uptime);
+    text.line("uptime_in_seconds", uptime)
+        .gauge("redis_uptime_in_seconds");
+    let start = since.saturating_sub(process.started.elapsed());
+    text.sample(START, &[], start.as_secs());
     text.line("uptime_in_days", uptime / 86_400);
     text.line("hz", settings.advanced.hz);
     text.line("configured_hz", settings.advanced.hz);
@@ -53,7 +61,8 @@ pub(super) fn write(report: &Report, text: &mut Text) {
             .unwrap_or_default(),
     );
     // Always 0: Darter has no I/O threads in Redis's sense, as each core serves its own sockets.
-    text.line("io_threads_active", 0);
+    text.line("io_threads_active", 0)
+        .gauge("redis_io_threads_active");
     if let Some(millis) = process.graceful_shutdown.remaining(report.steady) {
         text.line("shutdown_in_milliseconds", millis);
     }
@@ -63,17 +72,27 @@ pub(super) fn write(report: &Report, text: &mut Text) {
     for (name, value) in process.tls.figures() {
         text.line(&name, value);
     }
+    write_own(report, on_epoll, text);
+}
+
+/// Writes the lines that Redis does not have.
+fn write_own(report: &Report, on_epoll: usize, text: &mut Text) {
+    let (process, settings) = (&report.process, &report.settings);
+    let cores = usize::from(process.cores);
     text.line("darter_version", identity::VERSION);
-    text.line("darter_cores", cores);
+    text.line("darter_cores", cores).gauge("darter_cores");
     text.line(
         "darter_local_client_cores",
         process.balance.serving(settings),
-    );
+    )
+    .gauge("darter_serving_cores");
     let on_rings = cores - on_epoll;
     text.line(
         "darter_io_cores",
         format!("io_uring={on_rings},epoll={on_epoll}"),
     );
+    text.sample(IO_CORES, &[("api", &"io_uring")], on_rings);
+    text.sample(IO_CORES, &[("api", &"epoll")], on_epoll);
 }
 
 /// Name, release and architecture of the kernel.

@@ -68,6 +68,7 @@ impl ChildSentinel {
         Certificates::load(&loaded.settings.tls).map_err(about)?;
         let lines = prepare(&loaded)?.lines;
         listeners::open(&loaded.settings, 1).map_err(|why| about(why.0))?;
+        crate::http::check_child(&loaded.settings, server).map_err(about)?;
         server.general.dir.enter()?;
         let program = std::env::current_exe();
         Ok(ChildSentinel {

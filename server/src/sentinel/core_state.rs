@@ -61,6 +61,7 @@ pub(crate) struct SentinelInfo {
     /// Lines of the section `Sentinel`.
     pub(crate) section: String,
     pub(crate) is_save_failing: bool,
+    pub(crate) groups: Vec<cluster::sentinel::GroupSummary>,
 }
 
 /// A connection to a server or to another Sentinel.
@@ -103,6 +104,7 @@ impl CoreSentinel {
         SentinelInfo {
             section: self.machine.info(),
             is_save_failing: self.machine.is_save_failing(),
+            groups: self.machine.summaries(),
         }
     }
 

@@ -116,7 +116,7 @@ mod tests {
         assert_eq!(cores(shared.cores().collect()), [0, 2]);
         assert_eq!(cores(shared.prefix_cores().collect()), [2]);
         shared.remove(ShardId(2), true);
-        assert_eq!(cores(shared.prefix_cores().collect()), []);
+        assert_eq!(cores(shared.prefix_cores().collect()), [0_u16; 0]);
     }
 
     #[test]

@@ -19,6 +19,7 @@ mod fixtures;
 mod half_closed;
 mod handover;
 mod hostile_clients;
+mod http;
 mod job_queues;
 mod memory;
 mod migrate;

@@ -261,6 +261,7 @@ impl Bus<'_> {
                 self.for_core
                     .push(ToCore::Describe(asker, question, description));
             }
+            ToBus::Inspect(answers) => answers.send_cluster(self.describe().overview),
             ToBus::Publish(publication, is_sharded) => self.on(Event::Published {
                 publication,
                 is_sharded,

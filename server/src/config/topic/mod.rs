@@ -67,6 +67,7 @@ pub mod cluster;
 pub mod defrag;
 pub mod events;
 pub mod general;
+pub mod http;
 pub mod lazy_free;
 pub mod memory;
 pub mod network;

@@ -278,11 +278,11 @@ mod tests {
     #[test]
     fn cores_follow_the_load_in_both_directions() {
         let mut machine = Machine::new(64, 64);
-        assert_eq!(machine.run(1000, 1.0, needing(0.8)), []);
+        assert_eq!(machine.run(1000, 1.0, needing(0.8)), [0_u16; 0]);
         assert_eq!(machine.run(400, 1.0, needing(20.0)), [2, 4, 8, 16, 32]);
-        assert_eq!(machine.run(5000, 1.0, needing(20.0)), []);
+        assert_eq!(machine.run(5000, 1.0, needing(20.0)), [0_u16; 0]);
         assert_eq!(machine.run(200, 1.0, needing(3.2)).last(), Some(&6));
-        assert_eq!(machine.run(5000, 1.0, needing(3.2)), []);
+        assert_eq!(machine.run(5000, 1.0, needing(3.2)), [0_u16; 0]);
         assert_eq!(machine.run(200, 1.0, needing(0.1)).last(), Some(&1));
     }
 
@@ -290,7 +290,7 @@ mod tests {
     fn work_under_all_locks_stays_on_one_core() {
         let mut machine = Machine::new(8, 64);
         machine.serial = 0.6;
-        assert_eq!(machine.run(2000, 1.0, needing(99.0)), []);
+        assert_eq!(machine.run(2000, 1.0, needing(99.0)), [0_u16; 0]);
         machine.serial = 0.05;
         assert_eq!(machine.run(2000, 1.0, needing(99.0)), [2, 4, 8]);
         machine.serial = 0.6;
@@ -302,15 +302,15 @@ mod tests {
         let all = |cores, processors| Machine::new(cores, processors).run(2000, 0.0, needing(99.0));
         assert_eq!(all(3, 16), [2, 3]);
         assert_eq!(all(16, 6), [2, 4, 5, 6]);
-        assert_eq!(all(16, 1), []);
+        assert_eq!(all(16, 1), [0_u16; 0]);
     }
 
     #[test]
     fn the_last_processor_is_left_to_a_busy_client() {
         let mut machine = Machine::new(2, 2);
-        assert_eq!(machine.run(2000, 0.5, needing(9.0)), []);
+        assert_eq!(machine.run(2000, 0.5, needing(9.0)), [0_u16; 0]);
         assert_eq!(machine.run(500, 0.1, needing(9.0)), [2]);
-        assert_eq!(machine.run(2000, 0.5, |_| [0.75, 0.25]), []);
+        assert_eq!(machine.run(2000, 0.5, |_| [0.75, 0.25]), [0_u16; 0]);
         assert_eq!(machine.run(2000, 0.8, |_| [0.6, 0.4]), [1]);
     }
 
@@ -318,8 +318,8 @@ mod tests {
     fn time_without_load_does_not_count_as_room() {
         let mut machine = Machine::new(2, 2);
         for _ in 0..10 {
-            assert_eq!(machine.run(100, 0.9, needing(1.0)), []);
-            assert_eq!(machine.run(1000, 0.0, needing(0.1)), []);
+            assert_eq!(machine.run(100, 0.9, needing(1.0)), [0_u16; 0]);
+            assert_eq!(machine.run(1000, 0.0, needing(0.1)), [0_u16; 0]);
         }
     }
 

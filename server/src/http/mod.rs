@@ -1,0 +1,91 @@
+//! `http-port`: health checks, metrics and the status page, on a thread that exists only if the port is set.
+//!
+//! ```text
+//!   sockets <──> HTTP thread ── requests ──> core 0 <──> all cores
+//!                   │    ^──── answers ────────┘
+//!                   └──<──> bus thread, in a cluster
+//! ```
+//!
+//! Invariants:
+//! - Probes read shared state only, so they are answered while a core is busy or hangs.
+//! - Cores only copy their figures. The thread formats them, once for all requests that wait.
+//! - At most one report and one reading are being collected, however many requests arrive.
+
+mod access;
+mod exchange;
+mod history;
+mod probes;
+mod request;
+mod response;
+mod routes;
+mod service;
+mod status;
+mod warnings;
+
+use std::os::fd::OwnedFd;
+use std::sync::Arc;
+
+use crate::config::Settings;
+use crate::core::modules::Module;
+use crate::core::process::Process;
+use crate::listeners::sockets::open_for_thread;
+
+pub(crate) use exchange::{Answers, Exchange, configure};
+
+/// Collects figures for the HTTP thread, on core 0.
+pub(crate) const MODULE: Module = Module {
+    before_clients: exchange::serve_requests,
+    ..Module::IDLE
+};
+
+/// Opens `http-port` and starts its thread, if the port is set. No core may run yet.
+///
+/// # Errors
+/// The final message for the operator.
+pub(crate) fn start(process: &Arc<Process>, settings: &Arc<Settings>) -> Result<(), String> {
+    if settings.http.port == 0 {
+        return Ok(());
+    }
+    service::spawn(process, settings, open(settings)?)
+        .map_err(|error| format!("Can't serve http-port: {error}"))?;
+    tracing::info!("Serving HTTP on port {}", settings.http.port);
+    Ok(())
+}
+
+/// Checks that a server's Sentinel (`with-sentinel`) can open its `http-port`.
+///
+/// # Errors
+/// The reason why it can't.
+pub(crate) fn check_child(sentinel: &Settings, server: &Settings) -> Result<(), String> {
+    match sentinel.http.port {
+        0 => Ok(()),
+        port if port == server.http.port => {
+            Err(format!("{port} is the server's http-port: set another"))
+        }
+        _ => open(sentinel).map(drop),
+    }
+}
+
+/// Number of descriptors to reserve, so that probes are answered while `maxclients` clients are connected.
+pub(crate) fn open_files(settings: &Settings) -> u64 {
+    match settings.http.port {
+        0 => 0,
+        // New connections are accepted before old ones are closed for them.
+        _ => 2 * service::MOST_CONNECTIONS as u64,
+    }
+}
+
+fn open(settings: &Settings) -> Result<Vec<OwnedFd>, String> {
+    let mut own = settings.clone();
+    if !settings.http.bind.0.is_empty() {
+        own.network.bind = settings.http.bind.clone();
+    }
+    if own.network.bind.0.is_empty() {
+        return Err("http-port has no address, as bind is empty: set http-bind.".into());
+    }
+    open_for_thread(settings.http.port, &own).map_err(|why| {
+        // The advice after the reason is about the parameters of the clients' port.
+        let reason = why.0.rsplit_once("; ").map_or(&*why.0, |(it, _)| it);
+        format!("{reason}; correct http-port or http-bind.")
+    })
+}

@@ -1,0 +1,308 @@
+//! The HTTP thread. A connection carries one request.
+//!
+//! ```text
+//!   Reading ──> Waiting for a report ──> Sending ──> closed
+//!      └──── probes, page, refusals ───────^
+//! ```
+
+use std::collections::VecDeque;
+use std::io;
+use std::os::fd::OwnedFd;
+use std::sync::Arc;
+use std::sync::mpsc::{Receiver, channel};
+use std::time::{Duration, Instant};
+
+use cluster::describe::Overview;
+use runtime::net::{
+    ConnId, ListenerKind, Net, NetConfig, NetDriver, NetEvent, NetOps, PeerAddr, Wait,
+};
+
+use super::access::Access;
+use super::exchange::{Answer, Exchange, Figures};
+use super::history::{self, History};
+use super::probes::Probes;
+use super::request::Request;
+use super::response::{Response, Status};
+use super::routes::{Document, Facts, Route, route};
+use crate::cluster::emulated;
+use crate::cluster::exchange::ToBus;
+use crate::config::Settings;
+use crate::core::clock::steady_now;
+use crate::core::process::Process;
+use crate::info::Report;
+
+/// Largest number of connections. A further one replaces the oldest, so that silent connections can't lock out a probe.
+pub(super) const MOST_CONNECTIONS: usize = 128;
+/// Longest time of a connection in each stage. Prometheus gives up after 10 s, and should get the reason before.
+const TIMEOUT: Duration = Duration::from_secs(5);
+/// Shortest time between two reports. It limits the work that requests without a login can cause on the cores.
+const REPORT_PAUSE: Duration = Duration::from_millis(100);
+
+enum Stage {
+    Reading(Vec<u8>),
+    /// Waits for the report with this number, which begins after the request. So a reader sees its own earlier commands.
+    Waiting(Document, u64),
+    Sending,
+}
+
+struct Connection {
+    id: ConnId,
+    peer: PeerAddr,
+    is_head: bool,
+    stage: Stage,
+    deadline: Instant,
+}
+
+impl Connection {
+    fn enter(&mut self, stage: Stage) {
+        (self.stage, self.deadline) = (stage, Instant::now() + TIMEOUT);
+    }
+
+    fn respond(&mut self, ops: &mut NetOps, response: &Response) {
+        ops.send(self.id, response.to_bytes(self.is_head));
+        ops.close_after_send(self.id);
+        self.enter(Stage::Sending);
+    }
+}
+
+struct Service {
+    process: Arc<Process>,
+    exchange: Arc<Exchange>,
+    answers: Receiver<Answer>,
+    /// Oldest first.
+    connections: VecDeque<Connection>,
+    probes: Probes,
+    history: History,
+    /// Time of the next readings; None while they are being collected.
+    next_readings: Option<Instant>,
+    /// Earliest time of the next report; None while one is being collected.
+    next_report: Option<Instant>,
+    /// Number of the latest report that was requested.
+    reports: u64,
+    /// A report that waits for the answer of the bus thread.
+    incomplete: Option<Box<Report>>,
+}
+
+/// Starts the thread, which serves these listening sockets until the process ends.
+pub(super) fn spawn(
+    process: &Arc<Process>,
+    settings: &Arc<Settings>,
+    sockets: Vec<OwnedFd>,
+) -> io::Result<()> {
+    let (exchange, answers) = Exchange::new(settings.clone())?;
+    let service = Service {
+        process: process.clone(),
+        exchange: process.http.get_or_init(|| Arc::new(exchange)).clone(),
+        answers,
+        connections: VecDeque::new(),
+        probes: Probes::default(),
+        history: History::default(),
+        next_readings: Some(Instant::now()),
+        next_report: Some(Instant::now()),
+        reports: 0,
+        incomplete: None,
+    };
+    // A `Net` can't move between threads. The thread sends its failure to create one, or drops the sender.
+    let (failure, started) = channel();
+    let thread = std::thread::Builder::new().name("darter-http".into());
+    thread.spawn(move || match service.listen(sockets) {
+        Ok(net) => {
+            drop(failure);
+            let error = service.run(net);
+            tracing::warn!("http-port is closed until the next start: {error}");
+        }
+        Err(error) => drop(failure.send(error)),
+    })?;
+    started.recv().map_or(Ok(()), Err)
+}
+
+impl Service {
+    fn listen(&self, sockets: Vec<OwnedFd>) -> io::Result<Net> {
+        let mut net = Net::new(&NetConfig {
+            driver: NetDriver::Epoll,
+            buffer_bytes: 4 << 10,
+            buffers_first: 4,
+            buffers_most: MOST_CONNECTIONS as u16,
+            warn: |line| tracing::warn!("http-port: {line}"),
+            ..NetConfig::default()
+        })?;
+        net.ops().watch(self.exchange.answers.waker.clone());
+        for socket in sockets {
+            net.ops().listen(socket, ListenerKind::Tcp);
+        }
+        Ok(net)
+    }
+
+    /// Serves until the sockets fail.
+    fn run(mut self, mut net: Net) -> io::Error {
+        loop {
+            self.probes.advance(steady_now());
+            while let Ok(answer) = self.answers.try_recv() {
+                self.take_answer(net.ops(), answer);
+            }
+            let now = Instant::now();
+            self.end_overdue(net.ops(), now);
+            self.request_figures(now);
+            // This thread frees reports that the cores have allocated.
+            self.process.budget.note_thread();
+            let wait = Wait::Until(Some(self.next_wake(now)));
+            if let Err(error) = net.turn(wait, &mut |ops, event| self.take_event(ops, event)) {
+                return error;
+            }
+        }
+    }
+
+    fn next_wake(&self, now: Instant) -> Instant {
+        let deadlines = self.connections.iter().map(|it| it.deadline);
+        let times = deadlines.chain(self.next_readings).chain(self.report_due());
+        times.fold(now + history::PERIOD, Instant::min)
+    }
+
+    /// Time at which to request a report, if a connection needs one.
+    fn report_due(&self) -> Option<Instant> {
+        let waits = |it: &Connection| matches!(it.stage, Stage::Waiting(..));
+        self.next_report
+            .filter(|_| self.connections.iter().any(waits))
+    }
+
+    fn request_figures(&mut self, now: Instant) {
+        if self.next_readings.take_if(|due| *due <= now).is_some() {
+            self.exchange.request(&self.process, Figures::Readings);
+        }
+        if self.report_due().is_some_and(|due| due <= now) {
+            self.next_report = None;
+            self.reports += 1;
+            self.exchange.request(&self.process, Figures::Report);
+        }
+    }
+
+    fn end_overdue(&mut self, ops: &mut NetOps, now: Instant) {
+        self.connections
+            .retain_mut(|connection| match connection.stage {
+                _ if now < connection.deadline => true,
+                Stage::Waiting(..) => {
+                    let why = "A core does not answer. It runs a slow command, or hangs";
+                    connection.respond(ops, &Response::text(Status::Unavailable, why));
+                    true
+                }
+                Stage::Reading(_) | Stage::Sending => {
+                    ops.close(connection.id);
+                    false
+                }
+            });
+    }
+
+    fn take_event(&mut self, ops: &mut NetOps, event: NetEvent<'_>) {
+        match event {
+            NetEvent::Accepted { conn, peer, .. } => {
+                if self.connections.len() >= MOST_CONNECTIONS
+                    && let Some(oldest) = self.connections.pop_front()
+                {
+                    tracing::debug!(
+                        "http-port has too many connections, closing {}",
+                        oldest.peer
+                    );
+                    ops.close(oldest.id);
+                }
+                self.connections.push_back(Connection {
+                    id: conn,
+                    peer,
+                    is_head: false,
+                    stage: Stage::Reading(Vec::new()),
+                    deadline: Instant::now() + TIMEOUT,
+                });
+            }
+            NetEvent::Received { conn, bytes } => self.receive(ops, conn, bytes),
+            NetEvent::Ended { conn } => {
+                // A client may close its sending side after the request, and still read the response.
+                let reads =
+                    |it: &Connection| it.id == conn && matches!(it.stage, Stage::Reading(_));
+                if self.connections.iter().any(reads) {
+                    ops.close(conn);
+                }
+            }
+            NetEvent::Closed { conn, .. } => self.connections.retain(|it| it.id != conn),
+            _ => {}
+        }
+    }
+
+    fn receive(&mut self, ops: &mut NetOps, id: ConnId, bytes: &[u8]) {
+        let Some(connection) = self.connections.iter_mut().find(|it| it.id == id) else {
+            return;
+        };
+        let Stage::Reading(input) = &mut connection.stage else {
+            return ops.pause_receive(id);
+        };
+        input.extend_from_slice(bytes);
+        let request = match Request::parse(input) {
+            Ok(Some(request)) => request,
+            Ok(None) => return,
+            Err(refusal) => return connection.respond(ops, &refusal),
+        };
+        connection.is_head = request.is_head;
+        let access = Access {
+            process: &self.process,
+            exchange: &self.exchange,
+            settings: &self.exchange.settings(),
+            peer: &connection.peer,
+            request: &request,
+        };
+        self.probes.advance(steady_now());
+        match route(&access, &self.probes) {
+            Ok(Route::Now(response)) | Err(response) => connection.respond(ops, &response),
+            Ok(Route::AfterReport(document)) => {
+                connection.enter(Stage::Waiting(document, self.reports + 1))
+            }
+        }
+    }
+
+    fn take_answer(&mut self, ops: &mut NetOps, answer: Answer) {
+        match answer {
+            Answer::Readings(readings) => {
+                let now = Instant::now();
+                self.history.add(&self.process, now, readings);
+                self.next_readings = Some(now + history::PERIOD);
+            }
+            Answer::Report(report) => match &self.process.cluster {
+                Some(bus) => {
+                    bus.tell_bus(ToBus::Inspect(self.exchange.answers.clone()));
+                    self.incomplete = Some(report);
+                }
+                None => self.send_documents(ops, &report, emulated_cluster(&report).as_ref()),
+            },
+            Answer::Cluster(overview) => {
+                if let Some(report) = self.incomplete.take() {
+                    self.send_documents(ops, &report, Some(&overview));
+                }
+            }
+        }
+    }
+
+    fn send_documents(&mut self, ops: &mut NetOps, report: &Report, cluster: Option<&Overview>) {
+        self.next_report = Some(Instant::now() + REPORT_PAUSE);
+        let facts = Facts {
+            report,
+            cluster,
+            history: &self.history,
+            readiness: self.probes.readiness(&self.process, &report.settings),
+        };
+        let (mut metrics, mut status) = (None, None);
+        for connection in &mut self.connections {
+            if let Stage::Waiting(document, number) = connection.stage
+                && number <= self.reports
+            {
+                let written = match document {
+                    Document::Metrics => &mut metrics,
+                    Document::Status => &mut status,
+                };
+                connection.respond(ops, written.get_or_insert_with(|| document.write(&facts)));
+            }
+        }
+    }
+}
+
+fn emulated_cluster(report: &Report) -> Option<Overview> {
+    let local = PeerAddr::Inet(([127, 0, 0, 1], 0).into());
+    let describe = || emulated::describe(&report.process, &report.settings, &local).overview;
+    report.settings.cluster.answers_as_cluster().then(describe)
+}

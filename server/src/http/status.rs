@@ -1,0 +1,222 @@
+//! `/status.json`: the data of the status page.
+
+use cluster::describe::Overview;
+use cluster::nodes::{NodeFlags, NodeInfo};
+use cluster::sentinel::GroupSummary;
+use replication::primary::Replica;
+use replication::replica::LinkState;
+use serde_json::{Value, json};
+
+use super::history::{History, Point};
+use super::routes::Facts;
+use super::warnings::WARNINGS;
+use crate::aof::state::Phase;
+use crate::identity;
+use crate::info::Report;
+use crate::info::metrics::Metrics;
+use crate::monitoring::slow_log::Entry;
+use engine::command::table::table;
+
+const MOST_SLOW_COMMANDS: usize = 20;
+const MOST_COSTLY_COMMANDS: usize = 8;
+
+pub(super) fn write(facts: &Facts<'_>) -> String {
+    let report = facts.report;
+    let (process, settings, keys) = (
+        &report.process,
+        &report.settings,
+        report.sum.all_databases(),
+    );
+    let warnings = WARNINGS.iter().filter(|it| (it.applies)(facts));
+    let warnings = warnings.map(|it| json!({ "problem": it.problem, "remedy": it.remedy }));
+    let replicas = replicas(report);
+    let status = json!({
+        "version": identity::VERSION,
+        "machine": rustix::system::uname().nodename().to_string_lossy(),
+        "port": if settings.network.port > 0 { settings.network.port } else { settings.tls.port },
+        "uptime": process.started.elapsed().as_secs(),
+        "unready": facts.readiness.as_ref().err(),
+        "warnings": Value::from_iter(warnings),
+        "keys": keys.keys,
+        "expiring": keys.expiring,
+        "evicted": report.sum.shard.evicted,
+        "hits": report.sum.shard.hits,
+        "misses": report.sum.shard.misses,
+        "clients": process.clients().saturating_sub(replicas.len()),
+        "blocked": report.sum.gauges.blocked,
+        "memory": report.usage.used,
+        "maxmemory": settings.memory.maxmemory,
+        "saved": process.saves.last().saved.map(|at| report.now.seconds() - at.seconds()),
+        "appendOnly": process.append_only.phase() != Phase::Off,
+        "history": history(facts.history),
+        "cores": cores(facts),
+        "commands": costly_commands(report),
+        "slow": slow_commands(report),
+        "primary": primary(report),
+        "replicas": replicas,
+        "nodes": facts.cluster.map(nodes),
+        "groups": report.sentinel.as_ref().map(|it| Value::from_iter(it.groups.iter().map(group))),
+    });
+    status.to_string()
+}
+
+/// Drops the digits that no chart shows. They would double the size of the document.
+fn rounded(number: f64) -> f64 {
+    (number * 100.0).round() / 100.0
+}
+
+fn history(history: &History) -> Value {
+    let series = |value: fn(&Point) -> Value| Value::from_iter(history.points.iter().map(value));
+    json!({
+        "age": series(|it| rounded(it.at.elapsed().as_secs_f64()).into()),
+        "commands": series(|it| rounded(it.commands).into()),
+        "errors": series(|it| rounded(it.errors).into()),
+        "mean": series(|it| it.latency.map(|(mean, _)| rounded(mean)).into()),
+        "p99": series(|it| it.latency.map(|(_, p99)| rounded(p99)).into()),
+        "used": series(|it| it.used_memory.into()),
+        "resident": series(|it| it.resident_memory.into()),
+    })
+}
+
+fn cores(facts: &Facts<'_>) -> Value {
+    let core = |(number, core): (usize, &Metrics)| {
+        let load = facts.history.loads.get(number).copied().unwrap_or_default();
+        json!({
+            "keys": core.all_databases().keys,
+            "clients": core.gauges.clients,
+            "commands": rounded(load.commands),
+            "working": rounded(load.working),
+            "waiting": rounded(load.waiting),
+        })
+    };
+    facts.report.cores.iter().enumerate().map(core).collect()
+}
+
+fn costly_commands(report: &Report) -> Value {
+    let mut commands = report.used_commands();
+    commands.retain(|(_, it)| it.count.calls > 0);
+    commands.sort_by_key(|(_, it)| std::cmp::Reverse((it.time.total, it.count.calls)));
+    commands.truncate(MOST_COSTLY_COMMANDS);
+    let all = report.sum.gauges.command_time.max(1) as f64;
+    Value::from_iter(commands.iter().map(|(id, command)| {
+        let (time, calls) = (command.time.total as f64, command.count.calls);
+        json!({
+            "name": table().full_name(*id),
+            "calls": calls,
+            "mean": rounded(time * report.nanos_per_unit() / 1000.0 / calls as f64),
+            "share": rounded(time / all),
+        })
+    }))
+}
+
+fn slow_commands(report: &Report) -> Value {
+    // A Sentinel has no SLOWLOG, so no permission covers its entries.
+    let most = if report.sentinel.is_some() {
+        0
+    } else {
+        MOST_SLOW_COMMANDS
+    };
+    // Cores wait for this lock, so the entries are formatted without it.
+    let entries: Vec<Entry> = report
+        .process
+        .slow_log()
+        .newest()
+        .take(most)
+        .cloned()
+        .collect();
+    Value::from_iter(entries.iter().map(|entry| {
+        json!({
+            "age": report.now.seconds() - entry.time,
+            "micros": entry.micros,
+            "words": Value::from_iter(entry.words.iter().map(|word| readable(word))),
+            "client": entry.who.peer,
+            "name": readable(&entry.who.name),
+        })
+    }))
+}
+
+fn primary(report: &Report) -> Option<Value> {
+    let link = report.process.replication.following.report()?;
+    Some(json!({
+        "address": format!("{}:{}", readable(link.primary.host.as_bytes()), link.primary.port),
+        "state": match link.state {
+            LinkState::Connected => "online",
+            LinkState::Sync => "copying",
+            _ => "down",
+        },
+        "behind": link.unapplied,
+        "silent": (report.steady.0 - link.received_at.0).max(0) / 1000,
+    }))
+}
+
+fn replicas(report: &Report) -> Vec<Value> {
+    let state = &report.process.replication;
+    let offset = state.history().offset().0;
+    let replica = |replica: &Replica| {
+        json!({
+            "address": readable(replica.introduction.name().as_bytes()),
+            "state": if replica.is_online() { "online" } else { "copying" },
+            "behind": offset.saturating_sub(replica.reported().0),
+            "silent": replica.lag(report.steady).max(0),
+        })
+    };
+    state.primary().replicas().iter().map(replica).collect()
+}
+
+fn nodes(cluster: &Overview) -> Value {
+    let node = |node: &NodeInfo| {
+        let ranges = node.slots.ranges().into_iter();
+        let endpoint = &node.endpoint;
+        let host = endpoint.address.as_ref().map(ToString::to_string);
+        let port = if endpoint.port > 0 {
+            endpoint.port
+        } else {
+            endpoint.tls_port
+        };
+        let state = match node.flags {
+            flags if flags.contains(NodeFlags::FAILED) => "down",
+            flags if flags.contains(NodeFlags::SUSPECTED) => "suspected",
+            _ if node.is_me() || node.is_connected => "online",
+            _ => "connecting",
+        };
+        json!({
+            "id": node.id.to_string(),
+            "address": format!("{}:{port}", host.unwrap_or_default()),
+            "isMe": node.is_me(),
+            "primary": node.primary.map(|id| id.to_string()),
+            "state": state,
+            "slots": Value::from_iter(ranges.map(|(first, last)| [first.index(), last.index()])),
+            "moving": node.migrating.len() + node.importing.len(),
+        })
+    };
+    cluster.nodes.iter().map(node).collect()
+}
+
+fn group(group: &GroupSummary) -> Value {
+    json!({
+        "name": readable(group.name.as_bytes()),
+        "address": group.address,
+        "state": match group.status {
+            "ok" => "online",
+            "sdown" => "suspected",
+            _ => "down",
+        },
+        "replicas": [group.usable_replicas, group.replicas],
+        "sentinels": [group.usable_sentinels, group.sentinels],
+    })
+}
+
+/// Text of a client's bytes. Invalid and invisible ones are escaped, so that a key can't hide or reorder the text around it.
+fn readable(bytes: &[u8]) -> String {
+    let mut text = String::new();
+    for chunk in bytes.utf8_chunks() {
+        for letter in chunk.valid().chars() {
+            match letter {
+                '"' | '\'' => text.push(letter),
+                _ => text.extend(letter.escape_debug()),
+            }
+        }
+        text.extend(chunk.invalid().escape_ascii().map(char::from));
+    }
+    text
+}

@@ -1,0 +1,127 @@
+//! Conditions that an operator should mend, each with its remedy. The status page and `darter_warning` follow from this table.
+
+use std::sync::atomic::Ordering;
+
+use cluster::sentinel::GroupSummary;
+
+use super::routes::Facts;
+use crate::config::topic::memory::EvictionPolicy;
+use crate::config::topic::threads::IoBackend;
+use crate::replication::refusals::lacks_replicas;
+use crate::replication::replica::following::ReplicationRole;
+
+/// Time in seconds without an acknowledgement from which a replica lags. Replicas send one every second.
+const LAG: i64 = 5;
+
+/// A condition and its remedy.
+pub(super) struct Warning {
+    pub(super) name: &'static str,
+    pub(super) problem: &'static str,
+    pub(super) remedy: &'static str,
+    pub(super) applies: fn(&Facts<'_>) -> bool,
+}
+
+/// All warnings, the gravest first.
+pub(super) const WARNINGS: &[Warning] = &[
+    Warning {
+        name: "append_only_failed",
+        problem: "The append-only file can't be written",
+        remedy: "Free space on its disk. The log has the error; writes continue once it is gone.",
+        applies: |facts| facts.report.process.append_only.has_failed(),
+    },
+    Warning {
+        name: "snapshot_failed",
+        problem: "The last snapshot failed",
+        remedy: "Check the free space and the permissions of dir, then run BGSAVE.",
+        applies: |facts| facts.report.process.saves.has_failed(),
+    },
+    Warning {
+        name: "cluster_down",
+        problem: "The cluster is down",
+        remedy: "Start the missing primaries. redis-cli --cluster check finds slots without an owner.",
+        applies: |facts| facts.cluster.is_some_and(|cluster| !cluster.is_ok),
+    },
+    Warning {
+        name: "primary_down",
+        problem: "The primary can't be reached",
+        remedy: "Check that it runs, and its address and password. The log has the reason.",
+        applies: |facts| {
+            let following = &facts.report.process.replication.following;
+            let is_copying = following.report().is_some_and(|it| it.arriving.is_some());
+            following.role() == ReplicationRole::Disconnected && !is_copying
+                || any_group(facts, |group| group.status != "ok")
+        },
+    },
+    Warning {
+        name: "no_quorum",
+        problem: "Too few Sentinels are up for a failover",
+        remedy: "Start the missing Sentinels. SENTINEL RESET forgets those that were removed.",
+        applies: |facts| any_group(facts, |group| group.quorum.is_err()),
+    },
+    Warning {
+        name: "too_few_replicas",
+        problem: "Writes are refused for lack of replicas",
+        remedy: "Start the missing replicas, or lower min-replicas-to-write or replicas-before-reply.",
+        applies: |Facts { report, .. }| lacks_replicas(&report.process, &report.settings),
+    },
+    Warning {
+        name: "replica_lags",
+        problem: "A replica has stopped acknowledging writes",
+        remedy: "Check its load and its network. It is disconnected after repl-timeout.",
+        applies: |Facts { report, .. }| {
+            let primary = report.process.replication.primary();
+            let mut online = primary.replicas().iter().filter(|it| it.is_online());
+            online.any(|it| !it.introduction.is_mute && it.lag(report.steady) >= LAG)
+        },
+    },
+    Warning {
+        name: "memory_full",
+        problem: "Over 90 % of maxmemory is used, and no keys are evicted",
+        remedy: "Writes fail at the limit. Raise maxmemory, delete keys, or choose a maxmemory-policy.",
+        applies: |Facts { report, .. }| {
+            let (memory, exempt) = (
+                &report.settings.memory,
+                report.process.not_counted_for_eviction(),
+            );
+            let used = (report.usage.used as u64).saturating_sub(exempt);
+            memory.maxmemory_policy == EvictionPolicy::Noeviction && is_near(used, memory.maxmemory)
+        },
+    },
+    Warning {
+        name: "clients_full",
+        problem: "Over 90 % of maxclients are connected",
+        remedy: "Raise maxclients and the limit of open files, or close idle clients with timeout.",
+        applies: |Facts { report, .. }| {
+            let most = report.settings.network.maxclients;
+            is_near(report.process.clients() as u64, most.into())
+        },
+    },
+    Warning {
+        name: "no_password",
+        problem: "Anyone who reaches the port can run commands",
+        remedy: "Set requirepass, or turn protected-mode on.",
+        applies: |Facts { report, .. }| {
+            let users = report.process.users(&report.settings);
+            !report.settings.network.protected_mode && users.look(|it| it.default_user().is_open())
+        },
+    },
+    Warning {
+        name: "no_io_uring",
+        problem: "The kernel refuses io_uring, so cores use epoll",
+        remedy: "The log of the start has the reason. Allow io_uring, or accept more system calls with io-backend epoll.",
+        applies: |Facts { report, .. }| {
+            report.settings.threads.io_backend == IoBackend::Auto
+                && report.process.on_epoll.load(Ordering::Relaxed) > 0
+        },
+    },
+];
+
+fn any_group(facts: &Facts<'_>, is_so: fn(&GroupSummary) -> bool) -> bool {
+    let sentinel = facts.report.sentinel.iter();
+    sentinel.flat_map(|it| &it.groups).any(is_so)
+}
+
+/// True above 90 % of a limit. A limit of 0 means none.
+fn is_near(used: u64, limit: u64) -> bool {
+    limit > 0 && used as f64 > limit as f64 * 0.9
+}

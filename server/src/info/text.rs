@@ -1,0 +1,145 @@
+//! The writer of a section's rows. A row is a line of INFO, and may name a metric with the same value:
+//!
+//! ```text
+//! text.line("hz", hz);                                          INFO only
+//! text.line("maxclients", most).gauge("redis_max_clients");     both
+//! text.sample(KEYS, &[("db", &name)], keys);                    a metric with labels, beside its line with several values
+//! ```
+//! Names that begin with `redis_` have the type and the labels that redis_exporter gives them.
+
+use std::fmt::{Display, Write as _};
+
+use super::families::{Families, Family, Kind, Labels};
+use super::ratio;
+
+/// Collects the lines of INFO, and the metrics if they are requested.
+pub(crate) struct Text {
+    lines: String,
+    families: Option<Families>,
+}
+
+/// The line that was written last.
+pub(super) struct Row<'a> {
+    name: &'a str,
+    value: &'a str,
+    labels: Labels<'a>,
+    families: Option<&'a mut Families>,
+}
+
+impl Text {
+    pub(super) fn for_info() -> Self {
+        Text {
+            lines: String::with_capacity(8 << 10),
+            families: None,
+        }
+    }
+
+    pub(super) fn for_metrics() -> Self {
+        Text {
+            families: Some(Families::default()),
+            ..Text::for_info()
+        }
+    }
+
+    pub(super) fn into_lines(self) -> String {
+        self.lines
+    }
+
+    pub(super) fn into_families(self) -> Families {
+        self.families.unwrap_or_default()
+    }
+
+    /// Begins a section.
+    pub(super) fn heading(&mut self, title: &str) {
+        if !self.lines.is_empty() {
+            self.lines.push_str("\r\n");
+        }
+        let _ = write!(self.lines, "# {title}\r\n");
+    }
+
+    /// Adds `name:value`.
+    pub(super) fn line<'a>(&'a mut self, name: &'a str, value: impl Display) -> Row<'a> {
+        self.line_before(name, value, "")
+    }
+
+    fn line_before<'a>(
+        &'a mut self,
+        name: &'a str,
+        value: impl Display,
+        next: impl Display,
+    ) -> Row<'a> {
+        let start = self.lines.len() + name.len() + 1;
+        let _ = write!(self.lines, "{name}:{value}");
+        let end = self.lines.len();
+        let _ = write!(self.lines, "\r\n{next}");
+        Row {
+            name,
+            value: &self.lines[start..end],
+            labels: &[],
+            families: self.families.as_mut(),
+        }
+    }
+
+    /// Adds a number of bytes, and a second line with it in readable form.
+    pub(super) fn bytes<'a>(&'a mut self, name: &'a str, bytes: usize) -> Row<'a> {
+        let human = ratio::human(bytes as u64);
+        self.line_before(name, bytes, format_args!("{name}_human:{human}\r\n"))
+    }
+
+    /// Adds a boolean as 1 or 0.
+    pub(super) fn switch<'a>(&'a mut self, name: &'a str, is_on: bool) -> Row<'a> {
+        self.line(name, u8::from(is_on))
+    }
+
+    /// Adds each name with the value 0, for features that the server does not have.
+    pub(super) fn zeros(&mut self, names: &[&str]) {
+        for name in names {
+            self.line(name, 0);
+        }
+    }
+
+    /// Adds a sample that has no line of its own.
+    pub(super) fn sample(&mut self, family: Family<'_>, labels: Labels<'_>, value: impl Display) {
+        if let Some(families) = &mut self.families {
+            families.add(family, labels, value);
+        }
+    }
+
+    /// The value of an earlier line; empty if there is none.
+    pub(super) fn value_of(&self, name: &str) -> &str {
+        let mut lines = self.lines.lines();
+        let value = lines.find_map(|line| line.strip_prefix(name)?.strip_prefix(':'));
+        value.unwrap_or_default()
+    }
+}
+
+impl<'a> Row<'a> {
+    /// Sets the labels of the metric.
+    #[must_use]
+    pub(super) fn with(self, labels: Labels<'a>) -> Self {
+        Row { labels, ..self }
+    }
+
+    /// Exports the value as a gauge.
+    pub(super) fn gauge(self, name: impl Display) {
+        self.export(Kind::Gauge, &name);
+    }
+
+    /// Exports the value as a counter.
+    pub(super) fn counter(self, name: impl Display) {
+        self.export(Kind::Counter, &name);
+    }
+
+    fn export(self, kind: Kind, name: &dyn Display) {
+        let Some(families) = self.families else {
+            return;
+        };
+        let value = match self.value {
+            "ok" | "up" => "1",
+            "err" | "down" | "fail" => "0",
+            number => number,
+        };
+        let (name, help) = (name.to_string(), format!("The field {}.", self.name));
+        families.add(Family::new(kind, &name, &help), self.labels, value);
+    }
+}
