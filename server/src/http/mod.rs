@@ -14,6 +14,7 @@
 mod access;
 mod exchange;
 mod history;
+mod page;
 mod probes;
 mod request;
 mod response;

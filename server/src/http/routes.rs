@@ -6,8 +6,8 @@ use super::access::Access;
 use super::history::History;
 use super::probes::Probes;
 use super::response::{Response, Status};
-use super::status;
 use super::warnings::WARNINGS;
+use super::{page, status};
 use crate::info::Report;
 use crate::info::families::{Family, counter, gauge};
 
@@ -57,6 +57,7 @@ pub(super) fn route(access: &Access<'_>, probes: &Probes) -> Result<Route, Respo
         "/metrics" => access
             .check_metrics()
             .and(Ok(Route::AfterReport(Document::Metrics))),
+        "/" => access.check_page().map(|()| Route::Now(page::response())),
         "/status.json" => access
             .check_page()
             .and(Ok(Route::AfterReport(Document::Status))),

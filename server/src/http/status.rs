@@ -3,6 +3,7 @@
 use cluster::describe::Overview;
 use cluster::nodes::{NodeFlags, NodeInfo};
 use cluster::sentinel::GroupSummary;
+use engine::command::table::table;
 use replication::primary::Replica;
 use replication::replica::LinkState;
 use serde_json::{Value, json};
@@ -15,7 +16,6 @@ use crate::identity;
 use crate::info::Report;
 use crate::info::metrics::Metrics;
 use crate::monitoring::slow_log::Entry;
-use engine::command::table::table;
 
 const MOST_SLOW_COMMANDS: usize = 20;
 const MOST_COSTLY_COMMANDS: usize = 8;
@@ -110,18 +110,19 @@ fn costly_commands(report: &Report) -> Value {
 }
 
 fn slow_commands(report: &Report) -> Value {
-    // A Sentinel has no SLOWLOG, so no permission covers its entries.
-    let most = if report.sentinel.is_some() {
-        0
-    } else {
-        MOST_SLOW_COMMANDS
-    };
+    // A Sentinel has no SLOWLOG, and `rename-command` can remove it.
+    if !table()
+        .top_level()
+        .any(|id| table().full_name(id) == "slowlog")
+    {
+        return Value::Null;
+    }
     // Cores wait for this lock, so the entries are formatted without it.
     let entries: Vec<Entry> = report
         .process
         .slow_log()
         .newest()
-        .take(most)
+        .take(MOST_SLOW_COMMANDS)
         .cloned()
         .collect();
     Value::from_iter(entries.iter().map(|entry| {

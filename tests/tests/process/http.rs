@@ -9,12 +9,13 @@ use base64::prelude::{BASE64_STANDARD, Engine as _};
 use serde_json::{Value, json};
 
 use darter_tests::real::crowd::{ask, connect, flush};
+use darter_tests::real::harm::without_io_uring;
 use darter_tests::real::replicas::{count, follow, until};
 use darter_tests::real::watched::Watcher;
 use darter_tests::real::{Client, Reply, Scene, Server, free_address, run_to_end};
 
 const LOCAL: &str = "Host: localhost\r\n";
-const PAGE_PATHS: [&str; 1] = ["/status.json"];
+const PAGE_PATHS: [&str; 2] = ["/", "/status.json"];
 
 #[derive(Debug)]
 struct Response {
@@ -160,6 +161,9 @@ impl Monitored {
 #[ignore = "starts processes"]
 fn metrics_show_earlier_commands_and_add_none() {
     let mut server = Monitored::start("");
+    // The start has tried the port with a connection of its own.
+    server.until_metric("redis_connections_received_total 2");
+    server.until_metric("redis_connected_clients 1");
     server.run("CONFIG RESETSTAT");
     server.assert_metrics(&["redis_up 1", r#"redis_db_keys{db="db0"} 0"#]);
     server.run("MSET a 1 b 2 c 3");
@@ -382,6 +386,12 @@ fn warnings_follow_their_causes() {
         server.run(&format!("CONFIG SET {parameter} {good}"));
         server.until_warning(name, 0);
     }
+    let scene = Scene::new("http-epoll");
+    let confined = Monitored::by(|port| {
+        let options = ["--io-backend", "auto", "--http-port", &port.to_string()];
+        Server::by(without_io_uring(scene.folder(), 1), 1, &options)
+    });
+    confined.until_warning("no_io_uring", 1);
 }
 
 #[test]
@@ -434,6 +444,19 @@ fn renamed_commands_still_need_their_permissions() {
     let mut server = Monitored::start("--rename-command SLOWLOG SLOW");
     server.run("ACL SETUSER scraper on >pw +info");
     assert_eq!(server.get("/status.json", &login("scraper:pw")).status, 403);
+    let removed = Monitored::by(|port| {
+        Server::with_options(
+            1,
+            &[
+                "--rename-command",
+                "SLOWLOG",
+                "",
+                "--http-port",
+                &port.to_string(),
+            ],
+        )
+    });
+    assert!(server.status()["slow"].is_array() && removed.status()["slow"].is_null());
 }
 
 #[test]

@@ -1,0 +1,135 @@
+// The panels, and the loop that fills them.
+
+const SLOTS = 16384;
+const NODE_TINTS = ["teal", "violet", "blue", "amber", "green"];
+const main = document.querySelector("main");
+
+const state = name => dot({ online: "teal", down: "red" }[name] ?? "amber", name);
+const warning = (tint, problem, remedy) => element("p", { class: "warning", tint }, element("b", {}, problem), remedy);
+
+// Replaces the content of an element. Without content its panel is hidden.
+function show(id, content) {
+  const [node, selection] = [document.getElementById(id), getSelection()];
+  (node.closest("section") ?? node).hidden = !content;
+  // A reader who selects a key wants to copy it.
+  if (node.closest("section") && !selection.isCollapsed && node.contains(selection.anchorNode)) return;
+  const next = filled(node.cloneNode(), {}, [content || []].flat());
+  if (!next.isEqualNode(node)) node.replaceChildren(...next.childNodes);
+}
+
+function table(heads, rows, ifEmpty = "None") {
+  if (!rows.length) return element("p", { class: "empty" }, ifEmpty);
+  const row = (tag, cells) => element("tr", {}, ...cells.map(cell => element(tag, {}, ...[cell].flat())));
+  return element("table", {}, row("th", heads), ...rows.map(cells => row("td", cells)));
+}
+
+function meter(...parts) {
+  const bar = element("span", { class: "bar" }, ...parts.map(([share, tint]) => element("i", { share, tint })));
+  return element("span", { class: "meter" }, bar, percent(parts[0][0]));
+}
+
+function totals(status) {
+  const limit = status.maxmemory ? `${percent(status.memory / status.maxmemory)} used, ` : "";
+  return [
+    ["Keys", count(status.keys), `${count(status.expiring)} with an expiry`],
+    ["Clients", count(status.clients), `${count(status.blocked)} blocked`],
+    ["Hit rate", percent(status.hits / (status.hits + status.misses)), `of ${count(status.hits + status.misses)} lookups`],
+    ["Memory limit", status.maxmemory ? bytes(status.maxmemory) : "none", `${limit}${count(status.evicted)} evicted`],
+    ["Last snapshot", status.saved == null ? "none yet" : `${span(status.saved)} ago`, `append-only file ${status.appendOnly ? "on" : "off"}`],
+  ].map(([title, value, note]) => element("div", {}, element("dt", {}, title), element("dd", {}, value, small(note))));
+}
+
+function cores({ cores }) {
+  const load = core => meter([core.working, "teal"], [core.waiting, "amber"]);
+  const row = (core, number) => [number, load(core), count(core.commands), count(core.clients), count(core.keys)];
+  return table(["Core", "Load", "Requests", "Clients", "Keys"], cores.map(row));
+}
+
+function replication({ primary, replicas }) {
+  const row = (link, role) => [[link.address, small(role)], state(link.state), link.state === "online" ? bytes(link.behind) : "–", span(link.silent)];
+  const rows = [...(primary ? [row(primary, " primary")] : []), ...replicas.map(link => row(link, " replica"))];
+  return table(["Server", "Link", "Behind", "Silent for"], rows, "No replicas are connected.");
+}
+
+function cluster({ nodes }) {
+  const ids = new Set(nodes.filter(node => !node.primary).map(node => node.id));
+  const firstSlot = node => node.slots[0]?.[0] ?? SLOTS;
+  const owners = nodes.filter(node => !ids.has(node.primary)).sort((one, other) => firstSlot(one) - firstSlot(other));
+  const name = node => [node.address, small(node.isMe ? " this node" : "")];
+  const map = shape("svg", { class: "slots", viewBox: `0 0 ${SLOTS} 1`, preserveAspectRatio: "none", "aria-hidden": true });
+  const rows = [];
+  let unowned = SLOTS;
+  owners.forEach((node, number) => {
+    const tint = node.state === "down" ? "red" : NODE_TINTS[number % NODE_TINTS.length];
+    const slots = node.slots.reduce((sum, [first, last]) => sum + last - first + 1, 0);
+    const d = node.slots.map(([first, last]) => `M${first},0H${last + 1}V1H${first}z`).join("");
+    unowned -= slots;
+    map.append(shape("path", { tint, d }, shape("title", {}, node.address)));
+    rows.push([dot(tint, ...name(node)), state(node.state), [small(node.moving ? `${node.moving} moving, ` : ""), slots]]);
+    for (const replica of nodes.filter(other => !node.primary && other.primary === node.id)) {
+      rows.push([element("span", { class: "follower" }, ...name(replica)), state(replica.state), small("replica")]);
+    }
+  });
+  if (unowned) rows.push([dot("line", "Without an owner"), "", unowned]);
+  return [map, table(["Node", "State", "Slots"], rows)];
+}
+
+function groups({ groups }) {
+  const row = group => [[group.name, small(` ${group.address}`)], state(group.state), group.replicas.join(" of "), group.sentinels.join(" of ")];
+  return table(["Group", "Primary", "Replicas up", "Sentinels up"], groups.map(row), "SENTINEL MONITOR adds a group.");
+}
+
+function commands({ commands }) {
+  const name = command => element("code", {}, command.name.toUpperCase().replace("|", " "));
+  const row = command => [name(command), meter([command.share, "violet"]), count(command.calls), micros(command.mean)];
+  return table(["Command", "Time", "Calls", "Mean"], commands.map(row), "No command has run yet.");
+}
+
+function slowCommands({ slow }) {
+  const quoted = word => (/^[^ "]+$/.test(word) ? word : `"${word.replaceAll('"', '\\"')}"`);
+  const command = entry => [element("code", {}, entry.words.map(quoted).join(" ")), small(`${entry.client} ${entry.name}`)];
+  const row = entry => [command(entry), micros(entry.micros), `${span(entry.age)} ago`];
+  return table(["Command and client", "Took", "When"], slow.map(row), "No command has exceeded slowlog-log-slower-than.");
+}
+
+function showStatus(status) {
+  const [place, hasData] = [`${status.machine}:${status.port}`, !status.groups];
+  const role = hasData ? `${status.primary ? "Replica" : "Primary"}${status.nodes ? " in a cluster" : ""}` : "Sentinel";
+  const warnings = status.warnings.map(({ problem, remedy }) => warning("amber", problem, remedy));
+  if (status.unready) warnings.unshift(warning("red", "Not ready for clients", status.unready));
+  document.title = `${warnings.length ? `(${warnings.length}) ` : ""}${place} · Darter`;
+  main.hidden = false;
+  main.className = "";
+  show("identity", `${place} · ${role} · version ${status.version} · up ${span(status.uptime)}`);
+  show("health", status.unready ? dot("red", "Not ready") : warnings.length ? dot("amber", "Needs attention") : dot("teal", "Ready"));
+  show("warnings", warnings);
+  show("totals", hasData && totals(status));
+  show("groups", status.groups && groups(status));
+  show("cores", cores(status));
+  show("replication", hasData && replication(status));
+  show("cluster", status.nodes && cluster(status));
+  show("commands", commands(status));
+  show("slow", status.slow && slowCommands(status));
+  showHistory(status.history);
+}
+
+async function update() {
+  let isRefused = false;
+  try {
+    // The address is relative for proxies, and omits a login in the page's URL, which `fetch` would reject.
+    const response = await fetch(new URL("status.json", location.origin + location.pathname), { signal: AbortSignal.timeout(10000) });
+    isRefused = response.status === 401;
+    if (!response.ok) throw new Error((await response.text()).trim());
+    showStatus(await response.json());
+  } catch (error) {
+    main.className = "stale";
+    show("health", dot("red", "No answer"));
+    show("warnings", warning("red", "The figures are out of date", `${error.message}. ${isRefused ? "Reload the page." : "Trying again."}`));
+  }
+  // Another attempt would open the login dialog again each second.
+  if (isRefused) return;
+  // A hidden tab gets no frames, and so costs the server nothing.
+  setTimeout(() => requestAnimationFrame(update), 1000);
+}
+
+update();
