@@ -13,6 +13,7 @@ use crate::acl::check::may_run;
 use crate::acl::log::{Context, Denied, Reason};
 use crate::acl::user::User;
 use crate::config::Settings;
+use crate::config::topic::tls::AuthClients;
 use crate::core::clock::unix_now;
 use crate::core::process::Process;
 
@@ -64,8 +65,12 @@ impl Access<'_> {
             return Err(Response::text(Status::Forbidden, PROTECTED));
         }
         let ask_for_login = |why| Err(Response::text(Status::NeedsLogin, why));
+        let is_guarded = !has_open_port(self.settings);
         let Some((name, password)) = self.request.login() else {
-            return match default.is_open() && first_denied(default, commands).is_none() {
+            return match !is_guarded
+                && default.is_open()
+                && first_denied(default, commands).is_none()
+            {
                 true => Ok(()),
                 false => ask_for_login("Log in as an ACL user, or as default with requirepass"),
             };
@@ -74,6 +79,9 @@ impl Access<'_> {
             self.note_denied_login(&name);
             return ask_for_login("The password is wrong, or the user is disabled");
         };
+        if is_guarded && user.needs_no_password() {
+            return ask_for_login("This server requires a user who has a password");
+        }
         first_denied(user, commands).map_or(Ok(()), |command| {
             let why = format!("This user may not run {command}");
             Err(Response::text(Status::Forbidden, &why))
@@ -98,6 +106,12 @@ impl Access<'_> {
         log.note(denied, 1, client.into_bytes(), unix_now(), most);
         self.exchange.count_denied_login();
     }
+}
+
+/// False if clients need a certificate, or access to the unix socket. HTTP checks neither, so it must insist on a password.
+pub(super) fn has_open_port(settings: &Settings) -> bool {
+    settings.network.port != 0
+        || settings.tls.port != 0 && settings.tls.auth_clients != AuthClients::Yes
 }
 
 /// The first command that the user may not run. Commands that the server lacks, as a Sentinel lacks SLOWLOG, are skipped.

@@ -14,8 +14,9 @@ use std::time::{Duration, Instant};
 
 use cluster::describe::Overview;
 use runtime::net::{
-    ConnId, ListenerKind, Net, NetConfig, NetDriver, NetEvent, NetOps, PeerAddr, Wait,
+    ConnId, ListenerKind, Net, NetConfig, NetDriver, NetEvent, NetOps, PeerAddr, Stream, Wait,
 };
+use runtime::tls::Session;
 
 use super::access::Access;
 use super::exchange::{Answer, Exchange, Figures};
@@ -30,6 +31,7 @@ use crate::config::Settings;
 use crate::core::clock::steady_now;
 use crate::core::process::Process;
 use crate::info::Report;
+use crate::tls::failures::explain;
 
 /// Largest number of connections. A further one replaces the oldest, so that silent connections can't lock out a probe.
 pub(super) const MOST_CONNECTIONS: usize = 128;
@@ -128,7 +130,7 @@ impl Service {
         })?;
         net.ops().watch(self.exchange.answers.waker.clone());
         for socket in sockets {
-            net.ops().listen(socket, ListenerKind::Tcp);
+            net.ops().listen(socket, ListenerKind::Offering);
         }
         Ok(net)
     }
@@ -194,23 +196,14 @@ impl Service {
 
     fn take_event(&mut self, ops: &mut NetOps, event: NetEvent<'_>) {
         match event {
-            NetEvent::Accepted { conn, peer, .. } => {
-                if self.connections.len() >= MOST_CONNECTIONS
-                    && let Some(oldest) = self.connections.pop_front()
-                {
-                    tracing::debug!(
-                        "http-port has too many connections, closing {}",
-                        oldest.peer
-                    );
-                    ops.close(oldest.id);
+            NetEvent::Offered { socket } => {
+                // Without an address the client has left already.
+                if let Ok(peer) = PeerAddr::of_peer(&socket) {
+                    match self.session() {
+                        Ok(session) => self.admit(ops, Stream { socket, session }, peer),
+                        Err(error) => self.report_tls_failure(&peer, &error.to_string()),
+                    }
                 }
-                self.connections.push_back(Connection {
-                    id: conn,
-                    peer,
-                    is_head: false,
-                    stage: Stage::Reading(Vec::new()),
-                    deadline: Instant::now() + TIMEOUT,
-                });
             }
             NetEvent::Received { conn, bytes } => self.receive(ops, conn, bytes),
             NetEvent::Ended { conn } => {
@@ -221,9 +214,49 @@ impl Service {
                     ops.close(conn);
                 }
             }
-            NetEvent::Closed { conn, .. } => self.connections.retain(|it| it.id != conn),
+            NetEvent::Closed { conn, .. } => {
+                let index = self.connections.iter().position(|it| it.id == conn);
+                if let Some(closed) = index.and_then(|index| self.connections.remove(index))
+                    && let Some(error) = ops.tls_failure(conn)
+                {
+                    self.report_tls_failure(&closed.peer, &explain(error));
+                }
+            }
             _ => {}
         }
+    }
+
+    /// Begins the session of a new connection, with `http-tls`. Its handshake is a part of the stage `Reading`.
+    fn session(&self) -> io::Result<Option<Box<Session>>> {
+        let begin = || {
+            let contexts = self.process.tls.certificates.contexts()?;
+            Session::server(contexts.for_http.clone()).map_err(io::Error::other)
+        };
+        self.exchange.settings().tls.http.then(begin).transpose()
+    }
+
+    fn report_tls_failure(&self, peer: &PeerAddr, why: &str) {
+        // The port is left out, so that the log recognizes repetitions.
+        if let PeerAddr::Inet(peer) = peer {
+            let failures = &self.process.tls.failures;
+            failures.report("accepting a connection on http-port from", peer.ip(), why);
+        }
+    }
+
+    fn admit(&mut self, ops: &mut NetOps, stream: Stream, peer: PeerAddr) {
+        if self.connections.len() >= MOST_CONNECTIONS
+            && let Some(oldest) = self.connections.pop_front()
+        {
+            tracing::debug!("http-port is full, closing {}", oldest.peer);
+            ops.close(oldest.id);
+        }
+        self.connections.push_back(Connection {
+            id: ops.adopt(stream),
+            peer,
+            is_head: false,
+            stage: Stage::Reading(Vec::new()),
+            deadline: Instant::now() + TIMEOUT,
+        });
     }
 
     fn receive(&mut self, ops: &mut NetOps, id: ConnId, bytes: &[u8]) {

@@ -33,7 +33,7 @@ pub(super) fn write(facts: &Facts<'_>) -> String {
     let status = json!({
         "version": identity::VERSION,
         "machine": rustix::system::uname().nodename().to_string_lossy(),
-        "port": if settings.network.port > 0 { settings.network.port } else { settings.tls.port },
+        "port": settings.main_port(),
         "uptime": process.started.elapsed().as_secs(),
         "unready": facts.readiness.as_ref().err(),
         "warnings": Value::from_iter(warnings),

@@ -4,11 +4,13 @@ use std::sync::atomic::Ordering;
 
 use cluster::sentinel::GroupSummary;
 
+use super::access::has_open_port;
 use super::routes::Facts;
 use crate::config::topic::memory::EvictionPolicy;
 use crate::config::topic::threads::IoBackend;
 use crate::replication::refusals::lacks_replicas;
 use crate::replication::replica::following::ReplicationRole;
+use crate::tls::renewal::WARNING_DAYS;
 
 /// Time in seconds without an acknowledgement from which a replica lags. Replicas send one every second.
 const LAG: i64 = 5;
@@ -97,12 +99,35 @@ pub(super) const WARNINGS: &[Warning] = &[
         },
     },
     Warning {
+        name: "certificate_expires",
+        problem: "A certificate expires soon, or has expired",
+        remedy: "Replace its files; no restart is needed. INFO server shows which one it is.",
+        applies: |facts| {
+            let mut remaining = facts
+                .report
+                .process
+                .tls
+                .certificates
+                .remaining()
+                .into_iter();
+            remaining.any(|(_, seconds)| seconds < WARNING_DAYS * 86_400)
+        },
+    },
+    Warning {
+        name: "renewal_failed",
+        problem: "The new certificate can't be used, so the former one stays",
+        remedy: "Check that certificate and key belong together. The log has the reason.",
+        applies: |facts| facts.report.process.tls.certificates.has_renewal_failed(),
+    },
+    Warning {
         name: "no_password",
         problem: "Anyone who reaches the port can run commands",
         remedy: "Set requirepass, or turn protected-mode on.",
         applies: |Facts { report, .. }| {
             let users = report.process.users(&report.settings);
-            !report.settings.network.protected_mode && users.look(|it| it.default_user().is_open())
+            has_open_port(&report.settings)
+                && !report.settings.network.protected_mode
+                && users.look(|it| it.default_user().is_open())
         },
     },
     Warning {

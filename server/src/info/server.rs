@@ -69,9 +69,6 @@ pub(super) fn write(report: &Report, text: &mut Text) {
     for (index, listener) in report.listeners.iter().enumerate() {
         text.line(&format!("listener{index}"), listener);
     }
-    for (name, value) in process.tls.figures() {
-        text.line(&name, value);
-    }
     write_own(report, on_epoll, text);
 }
 
@@ -79,6 +76,15 @@ pub(super) fn write(report: &Report, text: &mut Text) {
 fn write_own(report: &Report, on_epoll: usize, text: &mut Text) {
     let (process, settings) = (&report.process, &report.settings);
     let cores = usize::from(process.cores);
+    for (name, value) in process.tls.figures() {
+        let row = text.line(&name, value);
+        match &*name {
+            "tls_handshakes_completed" | "tls_handshakes_failed" => {
+                row.counter(format_args!("darter_{name}_total"))
+            }
+            _ => row.gauge(format_args!("darter_{name}")),
+        }
+    }
     text.line("darter_version", identity::VERSION);
     text.line("darter_cores", cores).gauge("darter_cores");
     text.line(

@@ -26,6 +26,7 @@ const NO_CLIENT: &str = "The certificate for outgoing connections is for servers
 pub(crate) struct Contexts {
     pub(super) for_clients: Arc<ServerConfig>,
     pub(super) for_bus: Arc<ServerConfig>,
+    pub(crate) for_http: Arc<ServerConfig>,
     pub(super) connector: Connector,
     /// Each certificate by its name in INFO, with the time at which it expires, in seconds since 1970.
     pub(super) expiries: Vec<(&'static str, u64)>,
@@ -66,6 +67,9 @@ impl Contexts {
         // The bus has no other login.
         let mut for_bus = common.server_config(&server, AuthClients::Yes)?;
         resumption::disable(&mut for_bus);
+        // Probes have no certificate.
+        let mut for_http = common.server_config(&server, AuthClients::No)?;
+        resumption::disable(&mut for_http);
         let mut expiries = vec![("server", server.expiry)];
         expiries.extend(files.client.as_ref().map(|_| ("client", client.expiry)));
         expiries.extend(
@@ -77,6 +81,7 @@ impl Contexts {
         Ok(Contexts {
             for_clients: Arc::new(for_clients),
             for_bus: Arc::new(for_bus),
+            for_http: Arc::new(for_http),
             connector: common.connector(Some(client))?,
             expiries,
             settings: settings.clone(),

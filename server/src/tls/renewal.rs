@@ -18,7 +18,7 @@ use crate::core::context::CoreContext;
 
 const DAY: Duration = Duration::from_secs(24 * 60 * 60);
 /// Number of days before the end of a certificate from which the log warns, once a day.
-const WARNING_DAYS: i64 = 14;
+pub(crate) const WARNING_DAYS: i64 = 14;
 
 /// Access to the current certificates, from any thread. Clones share them.
 #[derive(Clone, Default)]
@@ -63,7 +63,7 @@ impl Certificates {
         *self.0.lock() = contexts.map(Current::new);
     }
 
-    pub(super) fn contexts(&self) -> io::Result<Arc<Contexts>> {
+    pub(crate) fn contexts(&self) -> io::Result<Arc<Contexts>> {
         let contexts = self.0.lock().as_ref().map(|it| it.contexts.clone());
         contexts.ok_or_else(|| io::Error::other("TLS is not configured"))
     }

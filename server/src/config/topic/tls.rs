@@ -45,6 +45,8 @@ topic! {
         replication: bool = false, "tls-replication", Kind::Switch;
         /// Encrypts the cluster bus and MIGRATE.
         cluster: bool = false, "tls-cluster", Kind::Switch;
+        /// Encrypts `http-port`. Its clients need no certificate. Specific to Darter.
+        http: bool = false, "http-tls", Kind::Switch, [IMMUTABLE | OWN];
         /// Accepted protocol versions, by name.
         protocols: Option<Text> = None, "tls-protocols", Kind::Text;
         /// Accepted ciphers up to TLS 1.2.
@@ -71,7 +73,7 @@ topic! {
 impl Tls {
     /// True if some connections are encrypted.
     pub fn is_used(&self) -> bool {
-        self.port != 0 || self.replication || self.cluster
+        self.port != 0 || self.replication || self.cluster || self.http
     }
 }
 
