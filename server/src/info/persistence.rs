@@ -4,8 +4,9 @@ use std::time::Duration;
 
 use super::{Report, Text};
 use crate::aof::state::Phase;
+use crate::core::process::Process;
+use crate::monitoring::progress::Progress;
 use crate::snapshot::job::Purpose;
-use crate::snapshot::loading::Loading;
 use crate::snapshot::saves::Running;
 
 pub(super) fn write(report: &Report, text: &mut Text) {
@@ -20,7 +21,14 @@ pub(super) fn write(report: &Report, text: &mut Text) {
         "current_cow_size",
         "current_cow_size_age",
     ]);
-    text.line("current_fork_perc", "0.00");
+    let snapshot = Progress::of_snapshot(&report.process);
+    text.line(
+        "current_fork_perc",
+        format_args!("{:.2}", snapshot.map_or(0.0, Progress::percent)),
+    );
+    if let Some(seconds) = snapshot.and_then(Progress::seconds_left) {
+        text.line("current_save_eta_seconds", seconds);
+    }
     write_saves(report, text);
     text.line("rdb_last_cow_size", 0)
         .gauge("redis_rdb_last_cow_size_bytes");
@@ -30,7 +38,7 @@ pub(super) fn write(report: &Report, text: &mut Text) {
     text.line("rdb_last_load_keys_loaded", summary.kept)
         .gauge("redis_rdb_last_load_loaded_keys");
     write_log(report, text);
-    write_loading(loading, text);
+    write_loading(&report.process, text);
 }
 
 fn write_saves(report: &Report, text: &mut Text) {
@@ -71,22 +79,17 @@ fn write_saves(report: &Report, text: &mut Text) {
 }
 
 /// Writes the progress of loading, if data is being loaded.
-fn write_loading(loading: &Loading, text: &mut Text) {
-    let Some(began) = loading.began() else {
+fn write_loading(process: &Process, text: &mut Text) {
+    let Some((began, progress)) = process.loading.began().zip(Progress::of_load(process)) else {
         return;
     };
-    let (read, elapsed) = (loading.progress(), began.since.elapsed().as_secs());
-    let percent = read as f64 * 100.0 / began.size.max(1) as f64;
-    let eta = match read {
-        0 => 1,
-        read => elapsed * began.size.saturating_sub(read) / read,
-    };
+    let (read, percent) = (process.loading.progress(), progress.percent());
     text.line("loading_start_time", began.at);
     text.line("loading_total_bytes", began.size);
     text.line("loading_rdb_used_mem", 0);
     text.line("loading_loaded_bytes", read);
     text.line("loading_loaded_perc", format_args!("{percent:.2}"));
-    text.line("loading_eta_seconds", eta);
+    text.line("loading_eta_seconds", progress.seconds_left().unwrap_or(1));
 }
 
 fn write_log(report: &Report, text: &mut Text) {

@@ -1,5 +1,6 @@
-//! State of MONITOR on one core.
+//! State of MONITOR and of the reports of progress on one core.
 
+use super::progress::ProgressLog;
 use runtime::net::ConnId;
 
 /// Monitoring clients of one core.
@@ -9,4 +10,5 @@ pub(crate) struct CoreMonitoring {
     pub(super) clients: Vec<ConnId>,
     /// True if a client of any core runs MONITOR, as of the start of this tick.
     pub(crate) is_active: bool,
+    pub(super) progress: ProgressLog,
 }

@@ -7,6 +7,7 @@ pub(crate) mod gates;
 pub mod graph;
 pub mod latency;
 pub mod monitor;
+pub(crate) mod progress;
 pub mod secrets;
 pub mod slow_log;
 
@@ -23,7 +24,10 @@ use slow_log::{LoggedClient, Words, note_in_slow_log};
 /// Keeps the threshold of slow commands current.
 pub(crate) const MODULE: Module = Module {
     start: |core| set_slow_threshold(&mut core.context),
-    periodic: |core| set_slow_threshold(&mut core.context),
+    periodic: |core| {
+        set_slow_threshold(&mut core.context);
+        core.monitoring.progress.run(&core.context);
+    },
     client_closed: |core, client| core.monitoring.end_monitoring(&mut core.context, client),
     ..Module::IDLE
 };

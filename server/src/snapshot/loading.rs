@@ -19,8 +19,6 @@ const MOST_WAITING: usize = 8;
 /// Maximum time that the reader thread sleeps before it checks again. This bounds the delay if a notification comes between its
 /// check and its sleep, and is lost.
 const LOOK_AGAIN: Duration = Duration::from_millis(20);
-/// Interval at which the log reports progress.
-const LOG_PERIOD: Duration = Duration::from_secs(3);
 
 /// State of loading. There is one per process.
 #[derive(Debug)]
@@ -78,8 +76,6 @@ pub struct Began {
     pub at: i64,
     /// Size in bytes. If the data consists of several files, their total.
     pub size: u64,
-    /// Time when the log last reported progress.
-    logged_at: Instant,
 }
 
 impl Began {
@@ -89,7 +85,6 @@ impl Began {
             since: Instant::now(),
             at: unix_now().seconds(),
             size,
-            logged_at: Instant::now(),
         }
     }
 }
@@ -225,23 +220,10 @@ impl Loading {
         self.enter(Phase::Idle);
     }
 
-    /// Sets the number of bytes read of the current file. The log reports progress every 3 seconds.
+    /// Sets the number of bytes read of the current file.
     pub(crate) fn note_progress(&self, bytes: u64) {
         let bytes = self.before.load(Ordering::Relaxed) + bytes;
         self.progress.store(bytes, Ordering::Relaxed);
-        let mut began = self.began.lock();
-        let Some(began) = began
-            .as_mut()
-            .filter(|it| it.logged_at.elapsed() >= LOG_PERIOD)
-        else {
-            return;
-        };
-        began.logged_at = Instant::now();
-        let (size, keys) = (began.size.max(1), self.summary().kept);
-        let percent = bytes as f64 * 100.0 / size as f64;
-        tracing::info!(
-            "Loading: {percent:.0}% of {size} bytes, {keys} keys of the snapshot are there"
-        );
     }
 
     /// Adds a file of `bytes` bytes that was read completely, before the next file.

@@ -117,6 +117,7 @@ fn write(
     progress: &mut ProgressLine,
 ) -> Result<PathBuf, String> {
     let mut client = Client::connect(&wanted.address, credentials)?;
+    progress.observe(|| Client::connect(&wanted.address, credentials));
     let target = folder.join(now().as_name());
     let cannot = |error| format!("can't write {}: {error}", target.display());
     let mut draft = Draft::begin(&RealDisk, &target).map_err(cannot)?;

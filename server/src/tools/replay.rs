@@ -15,6 +15,7 @@ use persistence::backup::draft::Draft;
 use persistence::disk::{RealDisk, folder_of};
 
 use super::client::{Address, Client, Credentials};
+use super::progress::ProgressLine;
 
 /// Pause between two checks whether the server has loaded the data.
 const LOOK_AGAIN: Duration = Duration::from_millis(10);
@@ -34,7 +35,11 @@ struct Replayer {
 ///
 /// # Errors
 /// The reason, for the user.
-pub(super) fn add_snapshot(draft: &mut Draft<'_>, manifest: &Path) -> Result<(), String> {
+pub(super) fn add_snapshot(
+    draft: &mut Draft<'_>,
+    manifest: &Path,
+    progress: &mut ProgressLine,
+) -> Result<(), String> {
     let mut replayer = Replayer {
         folder: draft.folder().join(".replay"),
         // The path of a socket must be short.
@@ -44,9 +49,12 @@ pub(super) fn add_snapshot(draft: &mut Draft<'_>, manifest: &Path) -> Result<(),
     let made = replayer
         .link_files(&draft.folder().join(manifest))
         .and_then(|()| {
-            replayer.load_and_save()?;
+            replayer.load_and_save(progress)?;
             let mut snapshot = replayer.snapshot()?;
-            draft.copy("dump.rdb", &mut snapshot, &mut |_| ())
+            let all = snapshot.metadata()?.len();
+            draft.copy("dump.rdb", &mut snapshot, &mut |done| {
+                progress.show("copying dump.rdb", done, all)
+            })
         });
     made.map_err(|error| error.to_string())
 }
@@ -68,7 +76,7 @@ impl Replayer {
         log.write_manifest(&RealDisk, &manifest)
     }
 
-    fn load_and_save(&mut self) -> io::Result<()> {
+    fn load_and_save(&mut self, progress: &mut ProgressLine) -> io::Result<()> {
         let mut command = Command::new(std::env::current_exe()?);
         command.args(OPTIONS.split_whitespace());
         command.arg("--unixsocket").arg(&self.socket);
@@ -76,12 +84,18 @@ impl Replayer {
         let child = self.child.insert(command.spawn()?);
         let address = Address::Unix(self.socket.clone());
         while child.try_wait()?.is_none() {
-            if let Ok(mut client) = Client::connect(&address, &Credentials::default())
+            let connect = || Client::connect(&address, &Credentials::default());
+            progress.observe(connect);
+            progress.show_server("loading the log");
+            if let Ok(mut client) = connect()
                 && let Ok(Value::Integer(_)) = client.ask(&["DBSIZE"])
             {
                 let sent = client.send(&["SHUTDOWN", "SAVE", "FORCE"]);
                 sent.map_err(io::Error::other)?;
-                child.wait()?;
+                while child.try_wait()?.is_none() {
+                    progress.show_server("writing a snapshot");
+                    std::thread::sleep(LOOK_AGAIN);
+                }
             }
             std::thread::sleep(LOOK_AGAIN);
         }

@@ -130,8 +130,7 @@ fn rebuild(
         .map_err(|fault| Failed::Without(format!("{place}: {fault}")))?;
     look_at(draft.folder(), &mut progress).map_err(Failed::For)?;
     if let Some(manifest) = only_log.filter(|_| appendonly != Some(true)) {
-        progress.show("making a snapshot from the log", 0, 1);
-        add_snapshot(&mut draft, &manifest).map_err(|why| {
+        add_snapshot(&mut draft, &manifest, &mut progress).map_err(|why| {
             Failed::For(format!(
                 "can't make a snapshot from the log: {why}. --appendonly yes restores only the log"
             ))

@@ -100,7 +100,7 @@ impl Source for Files {
 fn wait(
     client: &mut Client,
     timeout: Duration,
-    is_done: impl Fn(&mut Client) -> Result<bool, String>,
+    mut is_done: impl FnMut(&mut Client) -> Result<bool, String>,
 ) -> Result<(), String> {
     let end = Instant::now() + timeout;
     while !is_done(client)? {
@@ -125,13 +125,13 @@ fn copy_snapshot(
     progress: &mut ProgressLine,
 ) -> Result<persistence::moment::Moment, String> {
     let name = client.parameter("dbfilename")?;
-    progress.show("the server writes a snapshot", 0, 1);
     wait(client, TIMEOUT, |client| match client.ask(&["BGSAVE"])? {
         Value::Error(why) if String::from_utf8_lossy(&why).contains("in progress") => Ok(false),
         reply => text_of(reply).map(|_| true),
     })?;
     let made = now();
     wait(client, TIMEOUT, |client| {
+        progress.show_server("the server writes a snapshot");
         is_zero(client, "rdb_bgsave_in_progress")
     })?;
     let status = client.info("persistence", "rdb_last_bgsave_status")?;
@@ -153,10 +153,12 @@ fn copy_log(
         client.parameter("appenddirname")?,
         client.parameter("appendfilename")?,
     );
-    progress.show("the server rewrites its log", 0, 1);
     // Until the first rewrite has ended, the manifest lists no files or outdated ones.
     for field in ["aof_rewrite_scheduled", "aof_rewrite_in_progress"] {
-        wait(client, TIMEOUT, |client| is_zero(client, field))?;
+        wait(client, TIMEOUT, |client| {
+            progress.show_server("the server rewrites its log");
+            is_zero(client, field)
+        })?;
     }
     // Commands answered before now should be in the file, unless the disk is too slow.
     let _ = wait(client, LOG_TIMEOUT, |client| {

@@ -229,7 +229,7 @@ fn receive_to_mark(
         let sure = held.len().saturating_sub(MARK);
         file.write(&held[..sure]).map_err(unwritten)?;
         held.drain(..sure);
-        progress.show(format_args!("snapshot, {} MB", file.bytes() >> 20), 0, 1);
+        progress.show_server("snapshot");
     }
 }
 
