@@ -186,6 +186,10 @@ impl Session {
         while self.state().wants_write()
             && self.step(&mut [], &mut 0, &mut Work::Close) == Ok(false)
         {}
+        // A client without TLS would show the alert as a malformed reply.
+        if error == InvalidMessage::InvalidContentType.into() {
+            self.progress.own_output.clear();
+        }
         self.failure = Some(Box::new(error.clone()));
         error
     }

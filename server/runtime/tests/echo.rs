@@ -81,6 +81,7 @@ impl CoreTask for Echo {
             NetEvent::Accepted { peer, local, .. } => {
                 assert!(!peer.to_string().is_empty() && !local.to_string().is_empty());
             }
+            NetEvent::Offered { .. } => unreachable!("no listener offers"),
             NetEvent::Received { conn, bytes } if bytes.starts_with(b"CLOSE") => ops.close(conn),
             NetEvent::Received { bytes, .. } if bytes.starts_with(b"PANIC") => panic!("asked to"),
             NetEvent::Received { conn, bytes } if bytes.starts_with(b"FIGURES") => {

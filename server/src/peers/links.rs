@@ -419,7 +419,7 @@ mod tests {
         assert_eq!(std::mem::take(&mut links.due), [id]);
         let link = links.links.get_mut(&id).expect("it was added");
         let conn = ConnId::from_bits(id.0);
-        let opened = link.open(SteadyMillis(0), &mut |_| conn);
+        let opened = link.open(SteadyMillis(0), &Certificates::default(), &mut |_| conn);
         opened.map(|(conn, _)| (id, conn))
     }
 

@@ -94,7 +94,7 @@ impl ServerCore {
         let user = context.users.users.default_user().clone();
         let mut connection =
             Connection::new(conn, context.me(), id, peer, local, context.steady, user);
-        connection.socket.descriptor = descriptor;
+        connection.socket.descriptor = descriptor.unwrap_or(-1);
         connection.mobility = Mobility::new(descriptor.is_some() && context.process.cores > 1);
         self.sessions.measure_memory(&mut connection);
         context.connections.put(Box::new(connection));

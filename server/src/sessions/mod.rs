@@ -213,7 +213,7 @@ impl Connection {
             core,
             id,
             socket: ClientSocket {
-                descriptor: None,
+                descriptor: -1,
                 is_tls: false,
                 peer,
                 local,

@@ -6,8 +6,8 @@ use runtime::net::PeerAddr;
 /// Addresses and times of a client's socket.
 #[derive(Clone, Debug)]
 pub(crate) struct ClientSocket {
-    /// File descriptor, if there is one.
-    pub(crate) descriptor: Option<i32>,
+    /// File descriptor; -1 if there is none.
+    pub(crate) descriptor: i32,
     /// True if the connection is encrypted.
     pub(crate) is_tls: bool,
     /// Address of the client.

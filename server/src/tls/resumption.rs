@@ -40,7 +40,7 @@ struct Sessions {
     /// Seconds.
     lifetime: u32,
     /// Largest number of sessions in the cache; 0 for no limit.
-    size: usize,
+    size: u32,
     cache: Mutex<Cache>,
 }
 
@@ -56,7 +56,7 @@ impl Sessions {
         let keys = Ticketer::new()?;
         Ok(Sessions {
             lifetime: settings.session_cache_timeout.min(keys.lifetime()),
-            size: settings.session_cache_size as usize,
+            size: settings.session_cache_size,
             cache: Mutex::default(),
             keys,
         })
@@ -95,7 +95,7 @@ impl StoresServerSessions for Sessions {
     fn put(&self, id: Vec<u8>, session: Vec<u8>) -> bool {
         let Cache { by_id, order } = &mut *self.cache.lock();
         while let Some(oldest) = order.front()
-            && (order.len() == self.size
+            && (order.len() == self.size as usize
                 || by_id
                     .get(oldest)
                     .and_then(|it| unless_expired(it))

@@ -70,12 +70,7 @@ impl NetOps {
         if self.readable == Some(conn) {
             let result = match &mut connection.tls {
                 None => read(connection.fd.as_fd(), into, most.min(READ_MOST)),
-                Some(tls) => {
-                    let mut wire = self.wire_buffers.take();
-                    let result = tls.read_directly(&connection.fd, &mut wire, into, most);
-                    self.wire_buffers.keep(wire);
-                    result
-                }
+                Some(tls) => tls.read_directly(&connection.fd, into, most),
             };
             match result {
                 Ok(read) => {

@@ -6,7 +6,7 @@
 //! ```
 //!
 //! The next piece is sealed when the kernel has taken the last one. So a long reply neither stalls the core nor takes its memory
-//! twice, and output limits count plain bytes.
+//! twice, and output limits count plain bytes. No buffer is kept for later, as it would count for `maxmemory`.
 //!
 //! Invariant: while an established session has bytes to send, the connection has a send in progress.
 
@@ -22,10 +22,10 @@ use super::{CloseReason, ConnId, NetEvent, NetOps};
 use crate::tls::Session;
 
 /// Largest number of plain bytes that are sealed at once.
-const PIECE: usize = 256 << 10;
+const PIECE: usize = 128 << 10;
 
 /// Length in bytes from which sealed records are sent at once, while they are in the processor's cache. All connections then
-/// share one buffer, which repays the system call.
+/// reuse the same memory, which repays the system call.
 const SENT_AT_ONCE: usize = 32 << 10;
 const WITHOUT_WAIT: SendFlags = SendFlags::NOSIGNAL.union(SendFlags::DONTWAIT);
 
@@ -63,24 +63,22 @@ impl Encryption {
             .read(self.sealed, |piece| self.session.seal(piece, wire))
     }
 
-    /// A [direct read](super::direct) by way of the empty buffer `wire`. Records are longer than their content, so `most` bytes of
+    /// A [direct read](super::direct). Records are longer than their content, so `most` bytes of
     /// them never exceed the room in `into`.
     pub(super) fn read_directly(
         &mut self,
         socket: &OwnedFd,
-        wire: &mut Vec<u8>,
         into: &mut Vec<u8>,
         most: usize,
     ) -> Result<usize, Errno> {
         let most = most.min(into.spare_capacity_mut().len()).min(PIECE);
-        wire.reserve(most);
+        let wire = &mut Vec::with_capacity(most);
         wire.extend(self.session.take_incomplete());
         let len = match most.saturating_sub(wire.len()) {
             0 => Ok(0),
             room => read(socket, wire, room),
         };
         let opened = self.session.open(wire, into);
-        wire.clear();
         opened.or(Err(Errno::PROTO)).and(len)
     }
 
@@ -106,7 +104,7 @@ impl NetOps {
             && !connection.outbox.is_in_flight()
             && tls.has_unsealed()
         {
-            let mut wire = self.wire_buffers.take();
+            let mut wire = Vec::new();
             if tls.seal(&mut wire).is_err() {
                 return self.depart(conn, CloseReason::Broken(libc::EPROTO));
             }
@@ -114,9 +112,7 @@ impl NetOps {
                 && let Ok(sent) = rustix::net::send(&connection.fd, &wire, WITHOUT_WAIT)
             {
                 // The send of the rest causes the events, even if it is empty.
-                let rest = wire[sent..].to_vec();
-                wire.clear();
-                self.wire_buffers.keep(std::mem::replace(&mut wire, rest));
+                wire = wire[sent..].to_vec();
                 self.traffic.sent += sent as u64;
             }
             connection.outbox.push(Parcel::Buffer(wire));
@@ -125,10 +121,9 @@ impl NetOps {
         self.hurry_if_awaited(conn);
     }
 
-    /// Continues after the kernel has taken all of the buffer `wire`.
+    /// Continues after the kernel has taken all sealed bytes.
     #[inline(never)]
-    pub(super) fn sealed_sent(&mut self, conn: ConnId, wire: Vec<u8>, on: &mut Listener<'_>) {
-        self.wire_buffers.keep(wire);
+    pub(super) fn sealed_sent(&mut self, conn: ConnId, on: &mut Listener<'_>) {
         let Some(tls) = self.encryption(conn) else {
             return;
         };
@@ -148,13 +143,13 @@ impl NetOps {
         }
     }
 
-    /// Decrypts received bytes into `plain`, and reports the result.
+    /// Decrypts received bytes, and reports the result.
     #[inline(never)]
     pub(super) fn open_received(
         &mut self,
         conn: ConnId,
         received: &mut [u8],
-        plain: &mut Vec<u8>,
+
         on: &mut Listener<'_>,
     ) {
         let Some(Encryption { session, .. }) = self.encryption(conn) else {
@@ -163,7 +158,7 @@ impl NetOps {
         if session.has_peer_closed() {
             return;
         }
-        plain.clear();
+        let plain = &mut Vec::new();
         let was_established = session.is_established();
         if session.open(received, plain).is_err() {
             return self.depart(conn, CloseReason::Broken(libc::EPROTO));

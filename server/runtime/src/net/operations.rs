@@ -10,14 +10,10 @@ use super::token::Token;
 use super::{CloseReason, ConnId, ListenerId, ListenerKind, socket};
 use crate::tls::Session;
 use engine::resp::spliced::Spliced;
-use engine::spares::Spares;
 use std::collections::VecDeque;
 use std::os::fd::{AsFd, AsRawFd, BorrowedFd, OwnedFd, RawFd};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
-
-/// Bytes of all buffers that are kept for TLS records.
-const KEPT_FOR_RECORDS: usize = 1 << 20;
 
 /// Sockets of a core, and the operations on them. Stale IDs are ignored.
 pub struct NetOps {
@@ -28,8 +24,6 @@ pub struct NetOps {
     /// connection must not get the index of one that the owner still considers open.
     pub(super) gone: VecDeque<(ConnId, CloseReason)>,
     pub(super) traffic: Traffic,
-    /// Empty buffers for TLS records.
-    pub(super) wire_buffers: Spares<Vec<u8>>,
     /// Sends that complete only if they fail, in the order of submission.
     prompt: VecDeque<Prompt>,
     /// True if the next turn must not wait: something depends on the end of a prompt send, which causes no completion.
@@ -101,7 +95,6 @@ impl NetOps {
             listeners: Vec::new(),
             gone: VecDeque::new(),
             traffic: Traffic::default(),
-            wire_buffers: Spares::new(KEPT_FOR_RECORDS),
             prompt: VecDeque::new(),
             in_haste: false,
             readable: None,

@@ -24,6 +24,7 @@ impl From<NetEvent<'_>> for Heard {
     fn from(event: NetEvent<'_>) -> Self {
         match event {
             NetEvent::Accepted { conn, .. } => Heard::Accepted(conn),
+            NetEvent::Offered { .. } => unreachable!("no listener offers"),
             NetEvent::Connected { conn } => Heard::Connected(conn),
             NetEvent::Received { conn, bytes } => Heard::Received(conn, bytes.to_vec()),
             NetEvent::Ended { conn } => Heard::Ended(conn),

@@ -74,8 +74,6 @@ pub struct Net {
     completions: Vec<Completion>,
     /// Slots of the connections whose send completed in this turn.
     answered: Vec<u32>,
-    /// The decrypted bytes of the current event.
-    plain: Vec<u8>,
     warn: fn(&str),
 }
 
@@ -103,14 +101,12 @@ impl Net {
             buffers,
             completions: Vec::new(),
             answered: Vec::new(),
-            plain: Vec::new(),
             warn: config.warn,
         })
     }
 
     /// Returns memory that was not needed since the last call. To be called some times a second, between turns.
     pub fn release_unused(&mut self) {
-        self.ops.wire_buffers.release_unused();
         // Between turns all received buffers were processed, unless the kernel held back completions.
         if !self.ops.kernel.has_overflowed() {
             self.buffers.release_unused();
@@ -307,7 +303,7 @@ impl Net {
         self.ops.readable = (!completion.more()).then_some(conn);
         match connection.tls {
             None => on(&mut self.ops, NetEvent::Received { conn, bytes }),
-            Some(_) => self.ops.open_received(conn, bytes, &mut self.plain, on),
+            Some(_) => self.ops.open_received(conn, bytes, on),
         }
         self.ops.readable = None;
     }
@@ -364,8 +360,8 @@ impl Net {
                 self.ops.submit_patient_send(conn);
                 on(&mut self.ops, NetEvent::Progressed { conn });
             }
-            Some(Progress::Done { buf, .. }) if connection.tls.is_some() => {
-                self.ops.sealed_sent(conn, buf, on);
+            Some(Progress::Done { .. }) if connection.tls.is_some() => {
+                self.ops.sealed_sent(conn, on);
                 self.finish(conn);
             }
             Some(Progress::Done { buf, written }) => {

@@ -37,7 +37,7 @@ pub(crate) fn describe(client: &Connection, now: SteadyMillis, running: bool) ->
         client.id,
         client.socket.peer,
         client.socket.local,
-        client.socket.descriptor.unwrap_or(-1),
+        client.socket.descriptor,
         text(&client.options.name),
         now.since(client.socket.since).as_secs(),
         client.idle(now).as_secs(),
@@ -141,7 +141,7 @@ mod tests {
             SteadyMillis(10_000),
             Users::new(None).default_user().clone(),
         );
-        client.socket.descriptor = Some(12);
+        client.socket.descriptor = 12;
         client.socket.last_active = SteadyMillis(10_600);
         client
     }

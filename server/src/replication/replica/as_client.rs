@@ -26,6 +26,6 @@ pub(super) fn as_client(context: &CoreContext, ends: Ends) -> Box<Connection> {
     let user = context.users.users.default_user().clone();
     let mut client = Connection::new(nobody, context.me(), id, peer, local, context.steady, user);
     client.replication.is_primary = true;
-    client.socket.descriptor = Some(ends.descriptor);
+    client.socket.descriptor = ends.descriptor;
     Box::new(client)
 }
