@@ -24,6 +24,8 @@ pub enum Request {
 /// Sources of the configuration, in the order in which they are read. Later values override earlier ones.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Sources {
+    /// File that replaces built-in defaults. The environment names it, not the command line.
+    pub defaults: Option<PathBuf>,
     /// Configuration file.
     pub file: Option<PathBuf>,
     /// True if standard input is read, too.

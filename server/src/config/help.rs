@@ -25,6 +25,7 @@ pub fn help() -> String {
   -      reads more parameters from standard input
 
 Later values override earlier ones, in the order FILE, standard input, flags. Every parameter is also a flag.
+The environment variable DARTER_DEFAULTS may name a file that is read before all of them.
 
   darter                                        port 6379, one shard per available core
   darter --port 7000 --save \"\"                  no snapshots

@@ -1,4 +1,5 @@
-//! Loads the configuration from a file, standard input and flags into [`Settings`]. Later values override earlier ones.
+//! Loads the configuration from the file of `DARTER_DEFAULTS`, a file, standard input and flags into [`Settings`].
+//! Later values override earlier ones.
 
 use super::command_line::Sources;
 use super::directive::{Directive, Fatal, Origin};
@@ -29,6 +30,10 @@ const NO_MODULES: &str =
 
 /// Reason to refuse `sentinel` lines. An ordinary server would neither monitor nor fail over anything.
 const NO_SENTINEL: &str = "this line is for a Sentinel: start it with --sentinel";
+
+/// Reason to refuse `user` lines among the defaults. After CONFIG REWRITE the next start would find each user twice.
+const NO_DEFAULT_USERS: &str =
+    "DARTER_DEFAULTS can't declare users: move the line to the configuration file or an aclfile";
 
 /// Port of a Sentinel.
 const SENTINEL_PORT: u16 = 26379;
@@ -83,12 +88,24 @@ pub struct Loaded {
     pub notes: Vec<String>,
 }
 
+/// The file that `DARTER_DEFAULTS` names. An empty value names none, as a container can't unset a variable of its image.
+pub fn defaults_file() -> Option<PathBuf> {
+    let path = std::env::var_os("DARTER_DEFAULTS")?;
+    (!path.is_empty()).then(|| path.into())
+}
+
 /// Reads all sources. Reads `stdin` only if `sources` asks for it.
 ///
 /// # Errors
 /// [`Fatal`] for the first wrong directive.
 pub fn load(sources: &Sources, stdin: &mut dyn Read) -> Result<Loaded, Fatal> {
     let mut loader = Loader::new(sources.is_sentinel);
+    // A Sentinel inherits the environment of the server beside it, but must not take its port or files.
+    if let Some(path) = &sources.defaults
+        && !sources.is_sentinel
+    {
+        loader.defaults(path)?;
+    }
     let mut source = Source::Nowhere;
     if let Some(path) = &sources.file {
         let unreadable =
@@ -137,6 +154,20 @@ impl Loader {
             loader.settings.network.protected_mode = false;
         }
         loader
+    }
+
+    /// Reads a file whose values take the place of the built-in defaults.
+    fn defaults(&mut self, path: &Path) -> Result<(), Fatal> {
+        let text = std::fs::read(path)
+            .map_err(|error| Fatal::Unreadable(path.into(), os_text(&error).into()))?;
+        self.text(&text, &Origin::File(Arc::from(path)))?;
+        if let Some(user) = self.deferred.users.first() {
+            return Err(user.refused(NO_DEFAULT_USERS));
+        }
+        // The next `save` line replaces these save points instead of adding to them.
+        self.save = None;
+        self.settings.defaults = Some(Arc::new(self.settings.clone()));
+        Ok(())
     }
 
     fn text(&mut self, text: &[u8], origin: &Origin) -> Result<(), Fatal> {
@@ -326,7 +357,7 @@ fn unknown(name: &[u8]) -> Reason {
 mod tests {
     use super::*;
     use crate::config::command_line::{self, Request};
-    use crate::config::query;
+    use crate::config::{example, query, rewrite};
     use std::ffi::OsString;
     use std::io::Write;
 
@@ -400,6 +431,62 @@ mod tests {
         );
         assert_eq!(loaded.settings.general.databases, 3);
         assert_eq!(loaded.source, Source::Redis(file.into()));
+    }
+
+    fn with_defaults(dir: &TestDir, defaults: &str, file: &str) -> Sources {
+        Sources {
+            defaults: Some(dir.file("defaults", defaults).into()),
+            file: Some(dir.file("file", file).into()),
+            ..Sources::default()
+        }
+    }
+
+    #[test]
+    fn a_file_of_defaults_is_read_first_and_only_by_servers() {
+        let dir = TestDir::new("defaults");
+        let mut sources = with_defaults(&dir, "port 1\nhz 1\nsave 1 1", "hz 2\nsave 2 2");
+        let loaded = load(&sources, &mut std::io::empty()).expect("the files are valid");
+        let values = ["port", "hz", "save"].map(|name| value(&loaded, name));
+        assert_eq!(values, ["1", "2", "2 2"]);
+        sources.is_sentinel = true;
+        let loaded = load(&sources, &mut std::io::empty()).expect("the file is valid");
+        assert_eq!(value(&loaded, "port"), "26379");
+    }
+
+    #[test]
+    fn wrong_or_missing_defaults_end_the_start() {
+        let dir = TestDir::new("wrong-defaults");
+        let missing = Sources {
+            defaults: Some(dir.0.join("missing")),
+            ..Sources::default()
+        };
+        let fault = |sources| {
+            load(&sources, &mut std::io::empty())
+                .expect_err("the defaults are refused")
+                .to_string()
+        };
+        assert!(fault(missing).contains("/missing"));
+        assert!(fault(with_defaults(&dir, "prot 1", "")).contains("Bad directive"));
+        assert!(fault(with_defaults(&dir, "user a on", "")).contains(NO_DEFAULT_USERS));
+    }
+
+    #[test]
+    fn a_return_to_built_in_values_survives_a_rewrite() {
+        let dir = TestDir::new("rewritten-defaults");
+        let defaults = "protected-mode no\nbind 127.0.0.1\nmasterauth a\nreplicaof a 1\nsentinels a b:1\nmaxmemory 5%\nhz 3";
+        for file in ["timeout 1\n", "timeout = 1\n"] {
+            let sources = with_defaults(&dir, defaults, file);
+            let loaded = load(&sources, &mut std::io::empty()).expect("the files are valid");
+            let changes = ["protected-mode", "yes", "bind", "* -::*", "maxmemory", "0"];
+            let mut settings = example::changed(&loaded.settings, &changes);
+            settings.replication = Default::default();
+            rewrite::rewrite(&settings, &loaded.source, &Default::default())
+                .expect("the file can be written");
+            let again = load(&sources, &mut std::io::empty()).expect("a rewritten file is valid");
+            assert_eq!(again.settings, settings);
+            let text = std::fs::read_to_string(dir.0.join("file")).expect("the file exists");
+            assert!(!text.contains("hz"), "{text}");
+        }
     }
 
     #[test]

@@ -7,8 +7,8 @@
 //!                              CONFIG REWRITE [rewrite]
 //! ```
 //! Invariant: [`Settings`] only holds values that the table accepts; all changes go through it.
-//! All modules except [`load`] and [`rewrite`] are pure functions. Sending replies, distributing new settings and applying them
-//! are done elsewhere in the server.
+//! All modules except [`load`] and [`rewrite`] are pure functions, but a percentage for `maxmemory` reads the container's limit.
+//! Sending replies, distributing new settings and applying them are done elsewhere in the server.
 
 pub mod catalogue;
 pub mod change;

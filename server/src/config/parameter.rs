@@ -94,7 +94,20 @@ impl Parameter {
 
     /// Lines that store the value in a configuration file, without the name.
     pub fn lines(&self, settings: &Settings, default: &Settings) -> Vec<ValueLine> {
-        (self.lines)(settings, default, &self.kind)
+        let mut lines = (self.lines)(settings, default, &self.kind);
+        // An unset value needs a line only if `DARTER_DEFAULTS` sets it.
+        if lines.is_empty() && !self.same(settings, default) {
+            let text = if self.name == "replicaof" {
+                "no one"
+            } else {
+                "\"\""
+            };
+            lines.push(ValueLine {
+                text: text.into(),
+                needed: true,
+            });
+        }
+        lines
     }
 
     /// True if both settings have the same value for this parameter.

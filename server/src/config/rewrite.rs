@@ -190,7 +190,7 @@ fn put_parameters(
     extras: &Extras,
     rows: impl Iterator<Item = &'static Parameter>,
 ) {
-    let default = Settings::default();
+    let default = settings.defaults();
     for row in rows {
         let mut lines = row.lines(settings, &default);
         for line in &mut lines {

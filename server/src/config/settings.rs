@@ -7,7 +7,11 @@ macro_rules! settings {
     ($( $(#[doc = $doc:literal])+ $slot:ident : $Topic:ty ),* $(,)?) => {
         /// Values of all parameters. `Default` has the values of Redis 7.2 without a configuration file.
         #[derive(Debug, Clone, Default, PartialEq)]
-        pub struct Settings { $( $(#[doc = $doc])+ pub $slot: $Topic ),* }
+        pub struct Settings {
+            $( $(#[doc = $doc])+ pub $slot: $Topic, )*
+            /// Values after the file of `DARTER_DEFAULTS` was read, if there is one.
+            pub(super) defaults: Option<std::sync::Arc<Settings>>,
+        }
 
         /// Parameter rows of each topic, in the order of this struct.
         pub(super) const TOPICS: &[&[Parameter]] = &[$( <$Topic>::ROWS ),*];
@@ -57,6 +61,11 @@ settings! {
 const LEAST_BACKLOG: u64 = 16 << 10;
 
 impl Settings {
+    /// Values that a start with an empty configuration file would have. CONFIG REWRITE must write each difference from them.
+    pub(super) fn defaults(&self) -> Settings {
+        self.defaults.as_deref().cloned().unwrap_or_default()
+    }
+
     /// Moves values that are accepted but out of range to the nearest valid ones, silently as Redis does.
     pub(super) fn settle(&mut self) {
         self.advanced.hz = self.advanced.hz.clamp(1, 500);

@@ -24,7 +24,7 @@ pub fn text(old: &[u8], settings: &Settings, extras: &Extras) -> Result<String, 
         document,
         has_header: old.lines().any(|line| line.trim() == HEADER),
     };
-    let default = Settings::default();
+    let default = settings.defaults();
     for row in catalogue::rows() {
         page.put_parameter(row, settings, &default, extras.everything)?;
     }

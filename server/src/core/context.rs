@@ -119,7 +119,7 @@ impl CoreContext {
 
     /// Takes back a buffer that was sent, for reuse.
     pub fn reuse(&mut self, buffer: Vec<u8>) {
-        let has_limit = self.settings.memory.maxmemory > 0;
+        let has_limit = self.settings.memory.maxmemory.bytes() > 0;
         self.outgoing
             .buffers
             .give_back(buffer, self.steady, has_limit);

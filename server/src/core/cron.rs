@@ -157,7 +157,7 @@ impl ServerCore {
             .is_some_and(is_large_recent);
         let retention = if self.cron.more && self.context.engine.shard_ref().retired() > 0 {
             Retention::None
-        } else if has_large && self.context.settings.memory.maxmemory == 0 {
+        } else if has_large && self.context.settings.memory.maxmemory.bytes() == 0 {
             Retention::Long
         } else {
             Retention::Usual

@@ -25,10 +25,10 @@ pub(crate) fn limits(settings: &Settings) -> Limits {
         lazy_eviction: settings.lazy_free.eviction,
         lazy_server_del: settings.lazy_free.server_del,
         lazy_user_flush: settings.lazy_free.user_flush,
-        shared_integers: settings.memory.maxmemory == 0 || !policy.looks_at_use(),
+        shared_integers: settings.memory.maxmemory.bytes() == 0 || !policy.looks_at_use(),
         max_memory: match is_spared {
             true => 0,
-            false => settings.memory.maxmemory,
+            false => settings.memory.maxmemory.bytes(),
         },
         eviction: eviction(policy),
         max_memory_samples: settings.memory.maxmemory_samples,

@@ -45,7 +45,7 @@ pub(super) fn write(facts: &Facts<'_>) -> String {
         "clients": process.clients().saturating_sub(replicas.len()),
         "blocked": report.sum.gauges.blocked,
         "memory": report.usage.used,
-        "maxmemory": settings.memory.maxmemory,
+        "maxmemory": settings.memory.maxmemory.bytes(),
         "saved": process.saves.last().saved.map(|at| report.now.seconds() - at.seconds()),
         "appendOnly": process.append_only.phase() != Phase::Off,
         "history": history(facts.history),

@@ -86,7 +86,8 @@ pub(super) const WARNINGS: &[Warning] = &[
                 report.process.not_counted_for_eviction(),
             );
             let used = (report.usage.used as u64).saturating_sub(exempt);
-            memory.maxmemory_policy == EvictionPolicy::Noeviction && is_near(used, memory.maxmemory)
+            memory.maxmemory_policy == EvictionPolicy::Noeviction
+                && is_near(used, memory.maxmemory.bytes())
         },
     },
     Warning {

@@ -36,7 +36,7 @@ pub(super) fn write(report: &Report, text: &mut Text) {
         .gauge("redis_total_system_memory_bytes");
     scripts(report, text);
     let memory = &report.settings.memory;
-    text.bytes("maxmemory", memory.maxmemory as usize)
+    text.bytes("maxmemory", memory.maxmemory.bytes() as usize)
         .gauge("redis_memory_max_bytes");
     text.line(
         "maxmemory_policy",

@@ -55,7 +55,7 @@ pub(super) fn write(report: &Report, cluster: Option<&Overview>, text: &mut Text
         return;
     }
     text.sample(MAXCLIENTS, &[], report.settings.network.maxclients);
-    text.sample(MAXMEMORY, &[], report.settings.memory.maxmemory);
+    text.sample(MAXMEMORY, &[], report.settings.memory.maxmemory.bytes());
     text.sample(IO_THREADS, &[], report.settings.threads.io_threads);
     write_delays(report, text);
     if let Some(overview) = cluster {

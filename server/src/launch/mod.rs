@@ -103,6 +103,8 @@ pub fn launch(
         Request::Run(sources) => sources,
     };
     sources.is_sentinel |= is_sentinel(program);
+    let is_configured = sources != command_line::Sources::default();
+    sources.defaults = load::defaults_file();
     let mode = match sources.is_sentinel {
         true => Mode::Sentinel,
         false => Mode::Server,
@@ -138,7 +140,7 @@ pub fn launch(
     if let Err(error) = oom_score::apply(&loaded.settings) {
         tracing::warn!("Unable to write oom_score_adj: {error}");
     }
-    banner::announce(&loaded, sources != command_line::Sources::default());
+    banner::announce(&loaded, is_configured);
     Ok(Launched {
         loaded,
         sentinel,

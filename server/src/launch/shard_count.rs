@@ -18,8 +18,7 @@ const THREADS_PER_SHARD: u64 = 4;
 
 /// Returns the number of shards. Logs the limit that lowers it.
 pub fn automatic() -> u16 {
-    let groups = fs::read_to_string("/proc/self/cgroup").unwrap_or_default();
-    let limits = Limits::read(Path::new("/sys/fs/cgroup"), &groups);
+    let limits = Limits::of_process();
     let processors = (available_cores() as u64).min(MOST);
     let (shards, reason) = limits.shards(processors);
     if let Some(reason) = reason {
@@ -30,6 +29,13 @@ pub fn automatic() -> u16 {
     shards as u16
 }
 
+/// Bytes that the process may use: the limit of its control group, or the machine's memory if that is less.
+pub fn available_memory() -> u64 {
+    let system = rustix::system::sysinfo();
+    let machine = system.totalram as u64 * u64::from(system.mem_unit.max(1));
+    machine.min(Limits::of_process().memory.unwrap_or(u64::MAX))
+}
+
 /// The lowest limits among the control groups of the process and their parents.
 #[derive(Debug, PartialEq, Eq)]
 struct Limits {
@@ -38,6 +44,11 @@ struct Limits {
 }
 
 impl Limits {
+    fn of_process() -> Limits {
+        let groups = fs::read_to_string("/proc/self/cgroup").unwrap_or_default();
+        Limits::read(Path::new("/sys/fs/cgroup"), &groups)
+    }
+
     /// Reads the limits below the mount point `root`. `groups` is the text of `/proc/self/cgroup`.
     fn read(root: &Path, groups: &str) -> Limits {
         let lowest = |controller: &str, file: &str| {

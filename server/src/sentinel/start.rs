@@ -101,7 +101,7 @@ pub(crate) fn core_settings(written: &Settings) -> Settings {
     settings.replication.replicaof = None;
     settings.cluster.enabled = false;
     settings.cluster.emulated = false;
-    settings.memory.maxmemory = 0;
+    settings.memory.maxmemory = Default::default();
     settings
 }
 

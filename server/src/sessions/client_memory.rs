@@ -141,7 +141,7 @@ impl ServerCore {
         let client_sizes = &context.process.client_sizes;
         client_sizes.publish(context.engine.me(), &self.sessions.by_size);
         let memory = &context.settings.memory;
-        let limit = memory.maxmemory_clients.of(memory.maxmemory) as usize;
+        let limit = memory.maxmemory_clients.of(memory.maxmemory.bytes()) as usize;
         if limit > 0 && client_sizes.total() > limit {
             self.close_largest(limit);
         }

@@ -52,7 +52,7 @@ pub fn begin_save(
     then: impl FnOnce(&mut ServerCore, Ended) + 'static,
 ) -> bool {
     let most = context.settings.snapshot.snapshot_memory_limit;
-    let most = most.of(context.settings.memory.maxmemory);
+    let most = most.of(context.settings.memory.maxmemory.bytes());
     let saves = &context.process.saves;
     let Some(transfer) = saves.claim(job.purpose, context.steady, most) else {
         return false;

@@ -2,7 +2,8 @@
 
 use super::{NATURAL, POSITIVE, WIDE_NATURAL};
 use crate::config::memory_size;
-use crate::config::value::{Kind, MemoryShare, Reason, Value, ValueLine, choice};
+use crate::config::value::{Kind, MemoryShare, Reason, Value, ValueLine, choice, single};
+use crate::launch::shard_count::available_memory;
 
 choice! {
     /// Choice of the keys that are evicted when memory is full.
@@ -53,8 +54,9 @@ choice! {
 topic! {
     /// Limits of memory and clients' buffers, and eviction.
     pub struct Memory in memory {
-        /// Largest amount of memory to use, in bytes; 0 disables the limit.
-        maxmemory: u64 = 0, "maxmemory", Kind::Memory(0, u64::MAX as i128);
+        /// Largest amount of memory to use, in bytes or as a percentage of the container's limit (without one, of the machine's
+        /// memory); 0 disables the limit.
+        maxmemory: MemoryLimit = MemoryLimit::default(), "maxmemory", Kind::MemoryOrPercent;
         /// Choice of the keys that are evicted when memory is full.
         maxmemory_policy: EvictionPolicy = EvictionPolicy::Noeviction, "maxmemory-policy",
             Kind::Choice(EvictionPolicy::WORDS);
@@ -86,6 +88,56 @@ topic! {
         /// in threads.
         oom_score_adj_values: OomScores = OomScores([0, 200, 800]), "oom-score-adj-values",
             Kind::Special("primary replica saver"), [MULTI];
+    }
+}
+
+/// Value of `maxmemory`. CONFIG GET shows bytes, because monitoring tools parse a number. CONFIG REWRITE keeps a percentage, so that
+/// the next start follows a changed limit of the container.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct MemoryLimit {
+    bytes: u64,
+    /// Percentage from which `bytes` was computed.
+    percent: Option<u8>,
+}
+
+impl MemoryLimit {
+    /// The limit in bytes; 0 means no limit.
+    pub fn bytes(self) -> u64 {
+        self.bytes
+    }
+}
+
+impl Value for MemoryLimit {
+    fn assign(&mut self, words: &[&[u8]], kind: &Kind) -> Result<(), Reason> {
+        let word = single(words)?;
+        let mut share = MemoryShare::Bytes(0);
+        match memory_size::parse(word) {
+            // Tools write back what CONFIG GET has shown, which must not drop the percentage.
+            Some(bytes) if bytes == self.bytes => return Ok(()),
+            Some(bytes) => share = MemoryShare::Bytes(bytes),
+            None if word.ends_with(b"%") => share.assign(words, kind)?,
+            None => return Err("argument must be a memory value".into()),
+        }
+        (self.bytes, self.percent) = match share {
+            MemoryShare::Bytes(bytes) => (bytes, None),
+            MemoryShare::Percent(percent) => (share.of(available_memory()), Some(percent)),
+        };
+        Ok(())
+    }
+
+    fn show(&self) -> Vec<u8> {
+        self.bytes.show()
+    }
+
+    fn lines(&self, default: &Self, _kind: &Kind) -> Vec<ValueLine> {
+        let text = match self.percent {
+            Some(percent) => format!("{percent}%"),
+            None => memory_size::format(self.bytes),
+        };
+        vec![ValueLine {
+            text: text.into_bytes(),
+            needed: self != default,
+        }]
     }
 }
 
@@ -231,5 +283,43 @@ impl Value for OomScores {
 
     fn show(&self) -> Vec<u8> {
         self.0.map(|score| score.to_string()).join(" ").into_bytes()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::config::example::{changed, read};
+    use crate::config::rewrite::{self, Extras};
+    use crate::config::{Settings, toml_rewrite};
+
+    #[test]
+    fn a_percentage_is_shown_in_bytes_and_rewritten_as_a_percentage() {
+        let rewritten = |settings: &Settings| {
+            String::from_utf8(rewrite::text(b"", settings, &Extras::default())).expect("UTF-8")
+        };
+        let settings = read(b"maxmemory 75%");
+        let bytes = (available_memory() * 3 / 4).to_string();
+        assert_eq!(settings.memory.maxmemory.show(), bytes.as_bytes());
+
+        let settings = changed(&settings, &["maxmemory", &bytes]);
+        assert!(rewritten(&settings).contains("\nmaxmemory 75%\n"));
+        let toml = toml_rewrite::text(b"", &settings, &Extras::default()).expect("TOML");
+        assert_eq!(read(toml.as_bytes()).memory, settings.memory);
+
+        let settings = changed(&settings, &["maxmemory", "1mb"]);
+        assert!(rewritten(&settings).contains("\nmaxmemory 1mb\n"));
+        let settings = changed(&settings, &["maxmemory", "0%"]);
+        assert_eq!(settings.memory, Memory::default());
+    }
+
+    #[test]
+    fn a_wrong_percentage_leaves_the_limit_unchanged() {
+        let before = read(b"maxmemory 50%").memory.maxmemory;
+        for word in ["101%", "-1%", "7.5%", "%", "1gb%", "5%%"] {
+            let mut limit = before;
+            let result = limit.assign(&[word.as_bytes()], &Kind::MemoryOrPercent);
+            assert!(result.is_err() && limit == before, "{word}");
+        }
     }
 }
