@@ -1,12 +1,24 @@
-# An image with the server alone. Build the binary first: cargo build --release
+# Compiles Darter and builds its image. The host needs no Rust. docs/containers.md describes the image.
 #   docker build -t darter .
-#   docker run -p 6379:6379 -v data:/data darter
-ARG BASE=debian:stable-slim
-FROM $BASE
-COPY target/release/darter /usr/local/bin/darter
+#   docker run -p 127.0.0.1:6379:6379 -v data:/data darter
+ARG BUILDER=docker.io/library/rust:1-slim-bookworm
+FROM $BUILDER AS build
+# The image takes its shell and libraries from this stage, so they need their security updates.
+RUN export DEBIAN_FRONTEND=noninteractive && apt-get update && apt-get upgrade -y \
+    && apt-get install -y --no-install-recommends binutils make python3 redis-tools tzdata
+WORKDIR /source
+COPY . .
+RUN cargo build --release --locked --bin darter \
+    && strip --strip-debug target/release/darter \
+    && packages/image/build target/release/darter --folder /image \
+    && rm -r target
+
+FROM scratch
+COPY --from=build /image /
+ENV PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin
+ENV DARTER_DEFAULTS=/usr/share/darter/defaults.conf
 WORKDIR /data
 VOLUME /data
 EXPOSE 6379
-ENTRYPOINT ["darter"]
-# Clients come from outside of the container: give it a password, or keep its port private.
-CMD ["--protected-mode", "no"]
+ENTRYPOINT ["docker-entrypoint.sh"]
+CMD ["redis-server"]
