@@ -52,6 +52,11 @@ pub enum Action {
         /// The link.
         link: LinkId,
     },
+    /// Look up all addresses of a name. Answered with [`super::Event::Resolved`].
+    Resolve {
+        /// The name.
+        host: String,
+    },
     /// Replace nodes.conf by this text, and make it durable. Answered with [`super::Event::Saved`] or
     /// [`super::Event::NotSaved`]. There is one save at a time.
     Save {

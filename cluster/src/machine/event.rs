@@ -88,6 +88,13 @@ pub enum Event<'a> {
         /// The bytes.
         bytes: &'a [u8],
     },
+    /// A lookup that [`super::Action::Resolve`] requested has ended.
+    Resolved {
+        /// Name from the action.
+        host: &'a str,
+        /// Its addresses, or the error.
+        result: Result<&'a [IpAddr], &'a str>,
+    },
     /// A save is durable.
     Saved(SaveId),
     /// A save has failed.

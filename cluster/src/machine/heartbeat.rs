@@ -77,6 +77,8 @@ impl Machine {
                 match sender {
                     // A node that opens a link knows this one.
                     Some(sender) => self.table[sender].contact.meets_left = 0,
+                    // A probe, perhaps from another cluster.
+                    None if header.bus_port == 0 => {}
                     None if self.accepts_stranger(kind) && header.sender != self.id() => {
                         self.learn_own_address(link, kind);
                         self.shake_hands_with(link, header);

@@ -1,7 +1,7 @@
 //! Links of the bus. Each pair of nodes has two, one opened by each of them.
 
 use std::collections::BTreeMap;
-use std::net::IpAddr;
+use std::net::{IpAddr, SocketAddr};
 
 use engine::time::{SteadyMillis, UnixMillis};
 
@@ -19,6 +19,8 @@ pub(super) enum Peer {
     Stranger,
     /// Opened to learn the id of a node.
     Handshake(u32),
+    /// Opened to learn whether a missing node has this address.
+    Probe(SocketAddr),
     /// A known node.
     Node(NodeKey),
 }
@@ -94,6 +96,7 @@ impl Machine {
         match link.peer {
             Peer::Stranger => {}
             Peer::Handshake(number) => self.greet(number),
+            Peer::Probe(_) => self.send_probe(id),
             Peer::Node(key) => self.ping(key),
         }
     }
@@ -120,7 +123,7 @@ impl Machine {
             return;
         };
         match link.peer {
-            Peer::Stranger => {}
+            Peer::Stranger | Peer::Probe(_) => {}
             Peer::Handshake(number) => self.handshakes.link_closed(number),
             Peer::Node(key) => {
                 let Some(node) = self.table.get_mut(key) else {
@@ -205,6 +208,7 @@ impl Machine {
         if !std::mem::replace(&mut link.has_fault, true) {
             let from = match (link.peer, link.remote) {
                 (Peer::Node(key), _) => self.label(key),
+                (Peer::Probe(address), _) => address.to_string(),
                 (_, Some(remote)) => remote.to_string(),
                 _ => "a new node".to_owned(),
             };

@@ -11,6 +11,7 @@
 //! | action | what the caller does |
 //! |---|---|
 //! | `Connect`, `Send`, `Close` | one TCP connection for each link. It passes received bytes on as they come, in any pieces. It may drop a link whose peer reads too slowly, and reports it as `Closed`. Keepalives detect links that are dead |
+//! | `Resolve` | looks the name up on another thread; then `Resolved`, also after an error |
 //! | `Save` | writes the text to a new file, syncs it, renames it to nodes.conf, and syncs the folder; then `Saved` or `NotSaved`. A thread of its own does it, because the other events must not wait |
 //! | `SetView`, `ServeUntil` | passes them to the cores |
 //! | `Follow`, `Promote` | changes the role of the server; after `Promote` also `Promoted`, once the last step is done |
@@ -46,6 +47,7 @@ mod replica_migration;
 mod restart;
 mod role;
 mod save;
+mod search;
 mod send;
 mod service;
 mod settings;
@@ -60,7 +62,7 @@ use engine::time::SteadyMillis;
 pub use action::{Action, ClientId, Level, SaveId};
 pub use event::{Event, Now, Replication, Stored, Sync};
 pub use order::{Facts, FailoverMode, Needs, Order, SlotChange};
-pub use settings::Settings;
+pub use settings::{Seed, Settings};
 pub use source::{Content, Identity, Source};
 pub use start::Start;
 
@@ -78,6 +80,7 @@ use probation::Probation;
 use restart::Restart;
 use role::Data;
 use save::Saves;
+use search::Search;
 use service::Service;
 
 /// Interval of [`Event::Tick`] in milliseconds.
@@ -108,6 +111,7 @@ pub struct Machine {
     handshakes: Handshakes,
     joining: Option<Joining>,
     links: Links,
+    search: Search,
     /// The part of this node's claim to slots that is durable, and that others may know.
     durable: Claim,
     saves: Saves,
@@ -151,6 +155,7 @@ impl Machine {
             } => self.accepted(link, local, remote),
             Event::Closed { link } => self.forget_link(link),
             Event::Received { link, bytes } => self.take_bytes(link, bytes),
+            Event::Resolved { host, result } => self.resolved(host, result),
             Event::Saved(save) => self.saved(save),
             Event::NotSaved(save, why) => self.not_saved(save, why),
             Event::Replication(replication) => self.take_replication(replication),

@@ -14,6 +14,9 @@ impl Machine {
         if self.ignored == Some(kind) {
             return;
         }
+        if let Some(Peer::Probe(address)) = self.links.all.get(&link).map(|link| link.peer) {
+            return self.take_probe_reply(link, address, &header);
+        }
         let sender = self.identify(link, &header);
         if let Some(sender) = sender {
             self.note_sender(sender, &header);

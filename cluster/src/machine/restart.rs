@@ -102,7 +102,9 @@ impl Machine {
         // A replica that only others take for failed may just have returned.
         let timeout = self.settings.node_timeout;
         let present = replicas.iter().filter(|node| {
-            let is_dead = comparison.has_keys && node.contact.is_refusing;
+            // A refusal at its former address says nothing about a replica that may have moved.
+            let is_dead =
+                comparison.has_keys && node.contact.is_refusing && !self.is_searchable(node);
             node.silence(self.now.steady) <= timeout && !is_dead
         });
         let (mut is_complete, mut is_ahead, mut will_stand) = (true, false, false);

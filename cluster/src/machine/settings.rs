@@ -2,6 +2,15 @@
 
 use crate::nodes::{Address, HostName, NodeName};
 
+/// A place at which missing nodes are searched.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Seed {
+    /// IP address, or a name with any number of addresses.
+    pub host: String,
+    /// Port for clients.
+    pub port: u16,
+}
+
 /// Configuration of a node. Times are in milliseconds.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Settings {
@@ -37,6 +46,8 @@ pub struct Settings {
     pub host_name: Option<HostName>,
     /// `cluster-announce-human-nodename`.
     pub name: Option<NodeName>,
+    /// `cluster-seeds`.
+    pub seeds: Vec<Seed>,
     /// Longest accepted message in bytes: two values of `proto-max-bulk-len` fit into it.
     pub longest_message: u32,
 }
@@ -61,6 +72,7 @@ impl Settings {
             bus_port: port.saturating_add(crate::nodes::Endpoint::BUS_DISTANCE),
             host_name: None,
             name: None,
+            seeds: Vec::new(),
             longest_message: (1 << 30) + (1 << 16),
         }
     }

@@ -74,6 +74,7 @@ impl Machine {
             handshakes: Default::default(),
             joining: None,
             links: Default::default(),
+            search: Default::default(),
             durable: Default::default(),
             saves: Default::default(),
             service: Service::new(now.steady, SteadyMillis(silent_until)),

@@ -26,6 +26,7 @@ impl Machine {
         for key in self.table.other_keys() {
             self.tend_node(key);
         }
+        self.tend_search();
         match self.me().primary() {
             Some(primary) => self.watch_primary(primary),
             None if self.ticks.is_multiple_of(1000 / TICK as u64) => self.ping_random(),

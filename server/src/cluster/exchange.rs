@@ -2,7 +2,7 @@
 
 use parking_lot::Mutex;
 use std::io;
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::os::fd::OwnedFd;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicUsize, Ordering};
@@ -65,6 +65,8 @@ pub(crate) enum ToBus {
     Saved(SaveId, io::Result<()>),
     /// The name to which a link leads has this address, or none.
     Resolved(LinkId, Option<SocketAddr>),
+    /// A name for which the state machine has asked has these addresses.
+    Addresses(String, Result<Vec<IpAddr>, String>),
     /// The process ends. The sender is dropped when nodes.conf is up to date.
     Stop(Sender<()>),
 }

@@ -50,6 +50,7 @@ impl BusSettings {
             bus_port: announced(own.announce_bus_port, bus_port),
             host_name: parsed(&own.announce_hostname, HostName::parse),
             name: parsed(&own.announce_human_nodename, NodeName::parse),
+            seeds: own.seeds.clone(),
             longest_message: u32::try_from(longest.saturating_add(FRAMING)).unwrap_or(u32::MAX),
         };
         BusSettings {

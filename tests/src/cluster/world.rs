@@ -1,6 +1,7 @@
 //! A simulated run: time, servers and their messages.
 
 use std::collections::BTreeMap;
+use std::net::IpAddr;
 use std::sync::Arc;
 
 use cluster::bus::{LinkId, Message};
@@ -47,6 +48,7 @@ enum Item {
     Connected { link: LinkId },
     Refused { link: LinkId },
     Packet { to: SocketId, packet: Packet },
+    Resolved { host: String },
     Written { save: SaveId },
     SavedEarly { save: SaveId },
     Promoted { epoch: u64 },
@@ -67,6 +69,8 @@ pub(super) struct World {
     sockets: BTreeMap<(usize, LinkId), SocketId>,
     /// Link of each socket.
     links: BTreeMap<SocketId, LinkId>,
+    /// Answers of the name server.
+    pub(super) names: BTreeMap<String, Vec<IpAddr>>,
     pub(super) checks: Checks,
     pub(super) clients: Clients,
     /// Largest duration of a message's way.
@@ -110,6 +114,7 @@ impl World {
             network: Network::new(),
             sockets: BTreeMap::new(),
             links: BTreeMap::new(),
+            names: BTreeMap::new(),
             checks: Checks::default(),
             clients: Clients::default(),
             latency,
@@ -218,6 +223,11 @@ impl World {
             }
             Item::Refused { link } => self.feed(server, Event::Closed { link }),
             Item::Packet { to, packet } => self.arrive(to, packet),
+            Item::Resolved { ref host } => {
+                let ips = self.names.get(host).cloned();
+                let result = ips.as_deref().ok_or("unknown name");
+                self.feed(server, Event::Resolved { host, result });
+            }
             Item::SavedEarly { save } => self.feed(server, Event::Saved(save)),
             Item::Written { save } => match self.servers[server].finish_save(save) {
                 Some(true) if self.fault != Fault::SavedEarly => {
@@ -331,6 +341,10 @@ impl World {
                 }
                 Action::Send { link, message } => self.send(server, link, message),
                 Action::Close { link } => self.close(server, link),
+                Action::Resolve { host } => {
+                    let delay = 5 * self.delay();
+                    self.schedule(delay, server, Item::Resolved { host });
+                }
                 Action::Save { save, text } => self.save(server, save, text),
                 Action::SetView(view) => self.set_view(server, view),
                 Action::ServeUntil(until) => self.servers[server].serves_until = until,

@@ -44,6 +44,7 @@ impl Bus<'_> {
                 self.resolving.remove(&link);
                 self.sockets.close(link);
             }
+            Action::Resolve { host } => self.look_up(host),
             Action::Save { save, text } => self.save(save, text),
             Action::SetView(view) if self.view.as_ref() == Some(&view) => {}
             Action::SetView(view) => {
@@ -109,6 +110,18 @@ impl Bus<'_> {
         match self.on_thread(work) {
             Ok(()) => _ = self.resolving.insert(link, name),
             Err(_) => self.failed.push(link),
+        }
+    }
+
+    fn look_up(&mut self, host: String) {
+        let name = host.clone();
+        let work = move || {
+            let ips = resolve(&name, 0).map(|all| all.iter().map(SocketAddr::ip).collect());
+            ToBus::Addresses(name, ips.map_err(|error| error.to_string()))
+        };
+        if let Err(error) = self.on_thread(work) {
+            self.exchange
+                .tell_bus(ToBus::Addresses(host, Err(error.to_string())));
         }
     }
 

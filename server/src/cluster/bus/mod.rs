@@ -293,6 +293,10 @@ impl Bus<'_> {
                     self.connect_to(link, &name, address);
                 }
             }
+            ToBus::Addresses(ref host, result) => {
+                let result = result.as_deref().map_err(String::as_str);
+                self.on(Event::Resolved { host, result });
+            }
             ToBus::Stop(done) => {
                 self.order(Orderer::Shutdown(done), Order::SaveConfig, Facts::default())
             }

@@ -1,10 +1,12 @@
 //! Redis Cluster.
 
+use ::cluster::machine::Seed;
 use ::cluster::nodes::{Address, NodeName};
 
+use super::replication::host_and_port;
 use super::{NATURAL, PORT, WIDE_NATURAL};
 use crate::config::Settings;
-use crate::config::value::{Kind, Reason, Text, choice};
+use crate::config::value::{Kind, Reason, Text, Value, ValueLine, choice};
 
 /// Length limit of host names: the cluster bus reserves 256 bytes including the final zero.
 const HOSTNAME_ROOM: usize = 256;
@@ -67,6 +69,9 @@ topic! {
         announce_tls_port: u16 = 0, "cluster-announce-tls-port", PORT;
         /// Cluster bus port announced to other nodes; 0 announces the actual one.
         announce_bus_port: u16 = 0, "cluster-announce-bus-port", PORT;
+        /// Hosts and client ports at which this node searches for known nodes that have changed their addresses. A name may have
+        /// many addresses. Specific to Darter.
+        seeds: Vec<Seed> = Vec::new(), "cluster-seeds", Kind::Special("host:port .."), [MULTI | OWN];
         /// Interval of pings on the cluster bus in milliseconds; 0 uses the default.
         ping_interval: i64 = 0, "cluster-ping-interval", WIDE_NATURAL, [HIDDEN];
     }
@@ -106,6 +111,39 @@ impl Settings {
             .into_iter()
             .filter(|(is_set, ..)| *is_set && self.cluster.enabled);
         found.next().map(|(_, name, why)| (name, why))
+    }
+}
+
+impl Value for Vec<Seed> {
+    /// Parses `host:port ..`, or a single empty word for none. An IPv6 address is in brackets.
+    fn assign(&mut self, words: &[&[u8]], _kind: &Kind) -> Result<(), Reason> {
+        let seed = |word: &&[u8]| {
+            let (host, port) = host_and_port(word)?;
+            let host = std::str::from_utf8(host.as_bytes()).ok()?.to_owned();
+            Some(Seed { host, port })
+        };
+        let seeds = match words {
+            [b""] => Some(Vec::new()),
+            _ => words.iter().map(seed).collect(),
+        };
+        *self = seeds.ok_or("a seed must have the form host:port")?;
+        Ok(())
+    }
+
+    fn show(&self) -> Vec<u8> {
+        let word = |Seed { host, port }: &Seed| match host.contains(':') {
+            true => format!("[{host}]:{port}"),
+            false => format!("{host}:{port}"),
+        };
+        self.iter().map(word).collect::<Vec<_>>().join(" ").into()
+    }
+
+    fn lines(&self, _default: &Self, _kind: &Kind) -> Vec<ValueLine> {
+        let line = ValueLine {
+            text: self.show(),
+            needed: true,
+        };
+        Vec::from_iter((!self.is_empty()).then_some(line))
     }
 }
 

@@ -156,7 +156,7 @@ impl Value for Option<SentinelGroup> {
 }
 
 /// Splits `host:port` or `[address]:port`.
-fn host_and_port(word: &[u8]) -> Option<(Text, u16)> {
+pub(super) fn host_and_port(word: &[u8]) -> Option<(Text, u16)> {
     let colon = word.iter().rposition(|byte| *byte == b':')?;
     let (host, port) = (&word[..colon], &word[colon + 1..]);
     let bare = host
