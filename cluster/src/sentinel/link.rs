@@ -11,8 +11,8 @@ use data::resp::value::Value;
 use data::time::SteadyMillis;
 
 use super::access::Access;
-use super::action::Action;
-use super::address::Address;
+use super::action::{Action, Level};
+use super::address::{Address, joined};
 use super::context::{Context, Owner};
 use super::event::LinkId;
 use super::names::Lookup;
@@ -21,6 +21,14 @@ use super::names::Lookup;
 pub(super) const HELLO_CHANNEL: &str = "__sentinel__:hello";
 /// Most unanswered commands on a connection, for each group that shares it.
 const MOST_PENDING: usize = 100;
+
+/// Time in milliseconds between lookups of the name of a peer whose address is in doubt, and of any other.
+const LOOKUP_PERIODS: (i64, i64) = (1000, 10_000);
+/// Age in milliseconds up to which a connection may be based on an outdated answer. Kubernetes caches answers for 30 s.
+const CACHE_TIME: i64 = 60_000;
+/// Time in milliseconds for which a name must have another address before working connections are closed. Name servers with
+/// separate caches alternate between the old and the new one for a while.
+const SETTLING_TIME: i64 = 3000;
 
 /// Time after which an error is logged again, in milliseconds.
 const COMPLAINT_PERIOD: i64 = 600_000;
@@ -92,6 +100,7 @@ pub(super) enum Pong {
 #[derive(Clone, Debug)]
 struct Connection {
     id: LinkId,
+    remote: IpAddr,
     since: SteadyMillis,
     /// Local address, once the socket exists.
     local: Option<IpAddr>,
@@ -107,6 +116,8 @@ pub(super) struct Link {
     has_channel: bool,
     /// Time of the last attempt to connect.
     tried: Option<SteadyMillis>,
+    /// Time since which the peer's name has another address than the connections.
+    moved: Option<SteadyMillis>,
     /// True if the last connection ended before a reply, and was repeated at once all the same.
     is_repeated: bool,
     /// Time of the first PING since the last valid reply.
@@ -130,6 +141,7 @@ impl Link {
             channel: None,
             has_channel,
             tried: None,
+            moved: None,
             is_repeated: false,
             unanswered: Some(now),
             pinged: None,
@@ -202,6 +214,7 @@ impl Link {
         owner: impl Fn() -> Owner,
         cx: &mut Context,
     ) {
+        self.follow_name(address, cx);
         let is_complete = self.commands.is_some() && (self.channel.is_some() || !self.has_channel);
         let is_early = self.tried.is_some_and(|at| cx.age(at) < cx.periods.ping);
         self.is_repeated &= is_early || self.tried.is_none();
@@ -218,6 +231,7 @@ impl Link {
         let mut open = |connection: &mut Option<Connection>| {
             connection.get_or_insert_with(|| Connection {
                 id: cx.connect(ip, address.port(), owner()),
+                remote: ip,
                 since: cx.now,
                 local: None,
                 has_replied: false,
@@ -228,6 +242,34 @@ impl Link {
         if self.has_channel {
             open(&mut self.channel);
         }
+    }
+
+    /// Closes the connections if the peer's name no longer has their address. No error shows that: a former address may drop all
+    /// packets, or belong to another server that replies.
+    fn follow_name(&mut self, address: &Address, cx: &mut Context) {
+        let connections = || self.commands.iter().chain(&self.channel);
+        let youngest = connections().map(|one| cx.age(one.since)).min();
+        let (Some(age), None) = (youngest, address.ip()) else {
+            self.moved = None;
+            return;
+        };
+        let (short, long) = LOOKUP_PERIODS;
+        let responds = self.is_established() && self.silence(cx) <= short;
+        let current = cx.names.ip(address);
+        let other = current.filter(|ip| connections().any(|one| one.remote != *ip));
+        self.moved = other.map(|_| self.moved.unwrap_or(cx.now));
+        if let Some((ip, since)) = other.zip(self.moved)
+            && (!responds || cx.age(since) > SETTLING_TIME)
+        {
+            let line = format!("{} is at {ip} now", joined(address.host(), address.port()));
+            cx.log(Level::Notice, line);
+            self.close(cx);
+            (self.tried, self.moved) = (None, None);
+            return;
+        }
+        let is_in_doubt = age < CACHE_TIME || !responds || other.is_some();
+        let period = if is_in_doubt { short } else { long };
+        cx.names.refresh(address, period, cx.now, &mut cx.out);
     }
 
     /// Starts to use a connection: authentication, name, then PING or the subscription.

@@ -94,6 +94,21 @@ impl Names {
         }
     }
 
+    /// Begins a lookup if the last answer for a name is older than `age` milliseconds.
+    pub(super) fn refresh(
+        &mut self,
+        address: &Address,
+        age: i64,
+        now: SteadyMillis,
+        out: &mut Vec<Action>,
+    ) {
+        let known = self.known.get(&address.host().to_ascii_lowercase());
+        let answered = known.and_then(|known| known.answered);
+        if answered.is_none_or(|at| now.0 - at.0 > age) {
+            self.look_up(address, now, out);
+        }
+    }
+
     /// Stores an answer. The previous address stays in use while it is one of the answer's, or if the lookup failed.
     pub(super) fn resolved(
         &mut self,

@@ -5,6 +5,7 @@ mod failover;
 mod fake;
 mod forget;
 mod monitoring;
+mod names;
 mod random;
 mod saved;
 mod votes;
@@ -40,6 +41,7 @@ enum Disk {
 }
 
 struct Line {
+    ip: IpAddr,
     port: u16,
     is_subscribed: bool,
     /// Commands between MULTI and EXEC.
@@ -147,6 +149,7 @@ impl World {
                 let port = address.port();
                 if self.fakes.get(&port).is_some_and(|fake| fake.is_running) {
                     let line = Line {
+                        ip: address.ip(),
                         port,
                         is_subscribed: false,
                         queued: None,

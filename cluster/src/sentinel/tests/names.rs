@@ -1,0 +1,79 @@
+//! A server whose name gets another address while the Sentinel has connections to it.
+
+use super::*;
+
+const OLD: IpAddr = IpAddr::V4(Ipv4Addr::new(127, 0, 0, 8));
+const NEW: IpAddr = IpAddr::V4(Ipv4Addr::new(127, 0, 0, 9));
+
+impl World {
+    fn with_named_primary() -> World {
+        World::of(setup(&["resolve-hostnames yes", "monitor m primary 1 2"]))
+    }
+
+    /// Lets time pass while the name has these addresses. Without any, lookups fail. Returns the number of lookups.
+    fn run_with(&mut self, ips: &[IpAddr], millis: i64) -> usize {
+        let mut lookups = 0;
+        for _ in 0..millis / 100 {
+            self.run(100);
+            for action in std::mem::take(&mut self.other) {
+                if let Action::Resolve { name } = action {
+                    let result = match ips {
+                        [] => Err("no answer".to_owned()),
+                        _ => Ok(ips.to_vec()),
+                    };
+                    self.send(Event::Resolved { name, result });
+                    lookups += 1;
+                }
+            }
+        }
+        lookups
+    }
+
+    /// The connections that lead to this address.
+    fn links_to(&self, ip: IpAddr) -> Vec<LinkId> {
+        let lines = self.lines.iter().filter(|(_, line)| line.ip == ip);
+        lines.map(|(link, _)| *link).collect()
+    }
+
+    fn has_moved(&self) -> bool {
+        self.links_to(OLD).is_empty() && self.links_to(NEW).len() == 2
+    }
+}
+
+#[test]
+fn connections_without_a_reply_follow_the_name_at_once() {
+    for working_time in [0, 100_000] {
+        let mut world = World::with_named_primary();
+        world.run_with(&[OLD], working_time);
+        world.fake(PRIMARY).is_silent = true;
+        world.run_with(&[OLD], 3000);
+        assert_eq!(world.links_to(OLD).len(), 2);
+        world.run_with(&[NEW], 1500);
+        assert!(world.has_moved(), "after {working_time} ms");
+    }
+}
+
+#[test]
+fn another_server_at_the_former_address_is_left() {
+    for (working_time, limit) in [(1000, 5000), (100_000, 14_000)] {
+        let mut world = World::with_named_primary();
+        world.run_with(&[OLD], working_time);
+        world.run_with(&[NEW], limit);
+        assert!(world.has_moved(), "after {working_time} ms");
+    }
+}
+
+#[test]
+fn working_connections_outlast_failed_and_alternating_answers() {
+    let mut world = World::with_named_primary();
+    world.run_with(&[OLD], 1000);
+    let links = world.links_to(OLD);
+    for _ in 0..5 {
+        world.run_with(&[NEW], 1500);
+        world.run_with(&[OLD], 1500);
+    }
+    world.run_with(&[], 50_000);
+    let lookups = world.run_with(&[NEW, OLD], 100_000);
+    assert!((9..=10).contains(&lookups), "{lookups}");
+    assert_eq!((links.len(), world.links_to(OLD)), (2, links));
+}
