@@ -1,5 +1,6 @@
 //! Orders of troubles that random runs find too rarely. Server `n` is a replica of server `n % primaries`.
 
+mod names;
 mod operations;
 mod sources;
 
