@@ -43,6 +43,8 @@ pub(super) enum Request {
     Ping,
     Info,
     Subscribe,
+    /// MYID, which shows whether a name has led to the expected Sentinel.
+    Id,
     Hello {
         group: String,
     },
@@ -71,6 +73,7 @@ impl Request {
             Request::Ping => "PING",
             Request::Info => "INFO",
             Request::Subscribe => "SUBSCRIBE",
+            Request::Id => "SENTINEL MYID",
             Request::Hello { .. } => "PUBLISH",
             Request::Opinion { .. } => "SENTINEL IS-MASTER-DOWN-BY-ADDR",
             Request::Census { .. } => "SENTINEL SENTINELS",
@@ -101,6 +104,8 @@ pub(super) enum Pong {
 struct Connection {
     id: LinkId,
     remote: IpAddr,
+    /// It leads to a Sentinel whose address has come from a name server.
+    asks_for_id: bool,
     since: SteadyMillis,
     /// Local address, once the socket exists.
     local: Option<IpAddr>,
@@ -228,10 +233,12 @@ impl Link {
         };
         self.tried = Some(cx.now);
         let Some(ip) = ip else { return };
+        let asks_for_id = !self.has_channel && address.ip().is_none();
         let mut open = |connection: &mut Option<Connection>| {
             connection.get_or_insert_with(|| Connection {
                 id: cx.connect(ip, address.port(), owner()),
                 remote: ip,
+                asks_for_id,
                 since: cx.now,
                 local: None,
                 has_replied: false,
@@ -301,6 +308,10 @@ impl Link {
         let name = format!("sentinel-{}-{kind}", cx.id.get(..8).unwrap_or(&cx.id));
         connection.pending.push_back(Request::Other("CLIENT"));
         bytes.extend(access.encode(&["CLIENT", "SETNAME", &name]));
+        if connection.asks_for_id {
+            connection.pending.push_back(Request::Id);
+            bytes.extend(access.encode(&["SENTINEL", "MYID"]));
+        }
         if is_channel {
             connection.pending.push_back(Request::Subscribe);
             bytes.extend(access.encode(&["SUBSCRIBE", HELLO_CHANNEL]));

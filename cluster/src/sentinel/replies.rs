@@ -162,6 +162,14 @@ impl Sentinel {
                     peer.link.ponged(reply, cx.now);
                 }
             }
+            // An outdated address may lead to a third Sentinel, or to this one. Its vote would count twice.
+            Request::Id if matches!(reply, Value::Bulk(found) if found != id.as_bytes()) => {
+                if let Some(peer) = self.peers.get_mut(id) {
+                    peer.link.close(cx);
+                }
+                let owner = Owner::Peer(id.to_owned());
+                self.complain(&owner, request.name(), "another Sentinel has this address");
+            }
             Request::Census { group } => {
                 if let Some(group) = self.groups.get_mut(group) {
                     group.take_list(id, reply);

@@ -39,6 +39,8 @@ fn request(words: &[&str], ids: &mut Ids) -> Request {
         ["PING"] => Some(Request::Ping),
         ["INFO", ..] => Some(Request::Info),
         ["AUTH", ..] | ["CLIENT", "SETNAME", _] => Some(Request::Accepted),
+        // Each process has its own port, so no name leads to another Sentinel.
+        ["SENTINEL", "MYID"] => Some(Request::Accepted),
         ["SUBSCRIBE", CHANNEL] => Some(Request::Subscribe),
         ["PUBLISH", CHANNEL, text] => Some(Request::Publish(Rc::from(*text))),
         ["SCRIPT", "KILL"] => Some(Request::KillScript),

@@ -26,6 +26,8 @@ pub(super) struct Fake {
     pub(super) errors: BTreeMap<&'static str, &'static str>,
     /// All commands, except PING and INFO.
     pub(super) commands: Vec<String>,
+    /// Id of a Sentinel.
+    pub(super) id: &'static str,
     /// Opinion of a Sentinel.
     pub(super) says_down: bool,
     /// Id for which a Sentinel votes, unless it follows the request.
@@ -49,6 +51,7 @@ impl Fake {
             lines: "",
             errors: BTreeMap::new(),
             commands: Vec::new(),
+            id: "",
             says_down: false,
             votes_for: None,
             vote: (0, "*".to_owned()),
@@ -152,6 +155,7 @@ pub(super) fn answer(fakes: &mut BTreeMap<u16, Fake>, port: u16, words: &[String
             };
             return Value::Array(fake.lists.iter().map(instance).collect());
         }
+        "SENTINEL" if words[1] == "MYID" => return Value::bulk(fake.id),
         "SENTINEL" => return fake.vote(words),
         "PUBLISH" => return Value::Integer(1),
         "SUBSCRIBE" => {

@@ -77,3 +77,25 @@ fn working_connections_outlast_failed_and_alternating_answers() {
     assert!((9..=10).contains(&lookups), "{lookups}");
     assert_eq!((links.len(), world.links_to(OLD)), (2, links));
 }
+
+#[test]
+fn a_sentinel_at_the_former_address_of_another_does_not_vote_for_that_one() {
+    for (found, counts) in [(LOW, true), (HIGH, false), (ID, false)] {
+        let known = format!("known-sentinel m other {} {LOW}", SENTINELS[0]);
+        let mut world = World::new(&[
+            "resolve-hostnames yes",
+            "down-after-milliseconds m 2000",
+            &known,
+        ]);
+        let other = Fake {
+            id: found,
+            says_down: true,
+            ..Fake::sentinel()
+        };
+        world.fakes.insert(SENTINELS[0], other);
+        world.run_with(&[OLD], 5000);
+        world.kill(PRIMARY);
+        world.run_with(&[OLD], 15_000);
+        assert_eq!(world.primary() != PRIMARY, counts, "{found}");
+    }
+}
