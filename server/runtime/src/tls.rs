@@ -19,7 +19,7 @@ use rustls::unbuffered::{
 use rustls::{ClientConfig, CommonState, Error, InvalidMessage, ServerConfig};
 
 /// Largest number of plain bytes in a record.
-const RECORD: usize = 16 << 10;
+pub(crate) const RECORD: usize = 16 << 10;
 /// Bytes that a record has besides, at most: header, nonce and tag.
 const OVERHEAD: usize = 29;
 /// Largest number of bytes that wait for the rest of their message. A message of the handshake has up to 64 KiB.

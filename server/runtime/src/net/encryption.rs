@@ -17,12 +17,13 @@ use rustix::net::SendFlags;
 
 use super::direct::read;
 use super::outbox::{Outbox, Parcel, Progress};
+use super::socket::room_to_send;
 use super::turn::Listener;
 use super::{CloseReason, ConnId, NetEvent, NetOps};
-use crate::tls::Session;
+use crate::tls::{RECORD, Session};
 
 /// Largest number of plain bytes that are sealed at once.
-const PIECE: usize = 128 << 10;
+const PIECE: usize = 256 << 10;
 
 /// Length in bytes from which sealed records are sent at once, while they are in the processor's cache. All connections then
 /// reuse the same memory, which repays the system call.
@@ -53,9 +54,15 @@ impl Encryption {
             || self.plain.unsent() > self.sealed && self.session.is_established()
     }
 
-    fn seal(&mut self, wire: &mut Vec<u8>) -> Result<(), rustls::Error> {
+    fn seal(&mut self, socket: &OwnedFd, wire: &mut Vec<u8>) -> Result<(), rustls::Error> {
         if self.session.is_established() {
             self.sealed = self.plain.span_len().min(PIECE);
+        }
+        // No limit counts sealed bytes, so a peer that does not read must leave few of them.
+        if self.sealed > RECORD
+            && let Some(room) = room_to_send(socket)
+        {
+            self.sealed = self.sealed.min(room.max(RECORD));
         }
         wire.reserve(Session::sealed_len(self.sealed));
         self.session.seal(&[], wire)?;
@@ -105,7 +112,7 @@ impl NetOps {
             && tls.has_unsealed()
         {
             let mut wire = Vec::new();
-            if tls.seal(&mut wire).is_err() {
+            if tls.seal(&connection.fd, &mut wire).is_err() {
                 return self.depart(conn, CloseReason::Broken(libc::EPROTO));
             }
             if wire.len() >= SENT_AT_ONCE

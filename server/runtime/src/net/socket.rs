@@ -2,7 +2,7 @@
 
 use rustix::net::{AddressFamily, SocketFlags, SocketType, sockopt};
 use std::net::{IpAddr, SocketAddr};
-use std::os::fd::{AsFd, OwnedFd};
+use std::os::fd::{AsFd, AsRawFd, OwnedFd};
 use std::path::Path;
 use std::time::Duration;
 
@@ -140,6 +140,25 @@ pub(super) fn discard_input(fd: &OwnedFd) {
             return;
         }
     }
+}
+
+/// Approximate number of bytes that the socket would take now. None if the kernel does not say.
+pub(super) fn room_to_send(fd: &OwnedFd) -> Option<usize> {
+    const SO_MEMINFO: i32 = 55;
+    let mut counts = [0_u32; 6];
+    let mut size = size_of_val(&counts) as libc::socklen_t;
+    // SAFETY: the kernel writes at most `size` bytes, and both variables outlive the call.
+    let status = unsafe {
+        libc::getsockopt(
+            fd.as_raw_fd(),
+            libc::SOL_SOCKET,
+            SO_MEMINFO,
+            counts.as_mut_ptr().cast(),
+            &raw mut size,
+        )
+    };
+    let [_, _, _, limit, _, queued] = counts;
+    (status == 0).then_some(limit.saturating_sub(queued) as usize)
 }
 
 /// Sets or clears O_NONBLOCK.
