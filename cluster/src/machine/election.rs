@@ -156,6 +156,7 @@ impl Machine {
         let is_allowed = !self.settings.replica_no_failover
             && self.now.steady >= self.service.abstains_until
             && self.is_data_recent()
+            && !self.searches_for_voters(primary)
             && !is_ahead;
         let wait = self.wait_for_others(primary, failed);
         is_allowed.then(|| SteadyMillis(failed.max(not_before).0 + wait))

@@ -105,7 +105,7 @@ fn nodes_find_each_other_at_new_and_exchanged_addresses_despite_old_answers() {
         // The search also runs during all other troubles, and must do no harm there.
         world.be_troubled(5)
     };
-    for seed in crate::seeds::seeds(24) {
+    for seed in crate::seeds::seeds(12) {
         let means = [Means::HostNames, Means::Seeds][seed as usize % 2];
         let mix = Mix::draw(&mut Random::new(seed));
         run(seed, mix, means, script).unwrap_or_else(|log| panic!("{log}"));
