@@ -116,7 +116,9 @@ impl ServerCore {
             })?;
         }
         let tls = names.iter().find(|name| name.starts_with("tls-"));
-        let tls = tls.map(|name| load_tls(&settings, name)).transpose()?;
+        let tls = tls
+            .map(|name| load_tls(context, &settings, name))
+            .transpose()?;
         let listeners = reopen_listeners(context, &settings, &names)?;
         if let Some(name) = names.iter().find(|name| name.starts_with("oom-score-adj")) {
             oom_score::apply(&settings).map_err(|error| {
@@ -229,8 +231,13 @@ impl ServerCore {
 }
 
 /// Reads the certificates after a change of the parameter `name`.
-fn load_tls(settings: &Settings, name: &str) -> Result<Option<Contexts>, Fault> {
-    Contexts::load(&settings.tls).map_err(|why| {
+fn load_tls(
+    context: &CoreContext,
+    settings: &Settings,
+    name: &str,
+) -> Result<Option<Contexts>, Fault> {
+    let prepared = context.process.tls.certificates.prepare(&settings.tls);
+    prepared.map_err(|why| {
         tracing::warn!("{why}");
         let reason = "Unable to update TLS configuration. Check server logs.";
         Fault::Refused(name.into(), reason.into())

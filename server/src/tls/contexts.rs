@@ -21,6 +21,8 @@ const NO_CA: &str = "Either tls-ca-cert-file or tls-ca-cert-dir must be specifie
                      tls-auth-clients are enabled!";
 const NO_CLIENT: &str = "The certificate for outgoing connections is for servers only. Set tls-client-cert-file, or request one \
                          with: openssl req -addext extendedKeyUsage=serverAuth,clientAuth";
+const NO_SERVER: &str = "The certificate of tls-cert-file is for clients only. Request one with: openssl req -addext \
+                         extendedKeyUsage=serverAuth,clientAuth";
 
 /// All that a server needs for new connections.
 pub(crate) struct Contexts {
@@ -32,6 +34,8 @@ pub(crate) struct Contexts {
     pub(super) expiries: Vec<(&'static str, u64)>,
     pub(super) settings: Tls,
     pub(super) files: Files,
+    /// False if a certificate of this server is expired or too new.
+    is_valid: bool,
 }
 
 impl Contexts {
@@ -46,6 +50,14 @@ impl Contexts {
             .transpose()
     }
 
+    /// Refuses new certificates that would lock out all peers. A start accepts them, as it has no others.
+    pub(super) fn check_successor(&self, next: &Contexts) -> Result<(), String> {
+        let is_same =
+            self.files.server == next.files.server && self.files.client == next.files.client;
+        match next.is_valid || is_same { true => Ok(()),
+ false => Err("The new certificate has expired, or is not valid yet. See: openssl x509 -noout -dates -in FILE".to_owned()), }
+    }
+
     pub(super) fn new(settings: &Tls, files: Files) -> Result<Contexts, String> {
         let own = files
             .server
@@ -56,6 +68,9 @@ impl Contexts {
         let common = Common::new(settings, &files.authorities, needs_trust)?;
         let server = common.identity(own, &settings.key_file_pass)?;
         let client = common.client_identity(&files)?.unwrap_or(server.clone());
+        if settings.port != 0 && !server.may_be_server {
+            return Err(NO_SERVER.to_owned());
+        }
         match client.may_be_client {
             false if settings.cluster => return Err(NO_CLIENT.to_owned()),
             // It works with a primary that asks for none.
@@ -79,6 +94,7 @@ impl Contexts {
                 .map(|expiry| ("ca", expiry)),
         );
         Ok(Contexts {
+            is_valid: server.is_valid && client.is_valid,
             for_clients: Arc::new(for_clients),
             for_bus: Arc::new(for_bus),
             for_http: Arc::new(for_http),

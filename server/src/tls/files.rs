@@ -83,7 +83,8 @@ impl File {
     fn read(kind: &'static str, path: &Path) -> Result<File, String> {
         let mut file = File {
             kind,
-            path: path.to_owned(),
+            // Messages show that a relative path refers to `dir`.
+            path: std::path::absolute(path).unwrap_or_else(|_| path.to_owned()),
             text: String::new(),
         };
         // Opening a pipe would block the core.

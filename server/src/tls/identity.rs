@@ -11,6 +11,7 @@ use rustls::sign::{CertifiedKey, SingleCertAndKey};
 use super::certificate::{Certificate, Role};
 use super::files::{File, Pair};
 use crate::config::value::Text;
+use crate::core::clock::unix_now;
 
 /// A certificate that this server shows.
 #[derive(Clone)]
@@ -22,6 +23,10 @@ pub(super) struct Identity {
     pub(super) root: Vec<u8>,
     /// False if other servers refuse it on outgoing connections.
     pub(super) may_be_client: bool,
+    /// False if clients refuse it.
+    pub(super) may_be_server: bool,
+    /// True if it was neither expired nor too new when it was loaded.
+    pub(super) is_valid: bool,
 }
 
 impl Identity {
@@ -56,6 +61,8 @@ impl Identity {
             expiry: *leaf.validity.end(),
             root: last.issuer.to_vec(),
             may_be_client: leaf.allows(Role::Client),
+            may_be_server: leaf.allows(Role::Server),
+            is_valid: leaf.validity.contains(&(unix_now().seconds() as u64)),
             resolver: Arc::new(CertifiedKey::new(chain.clone(), key).into()),
         })
     }

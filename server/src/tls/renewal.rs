@@ -58,6 +58,18 @@ impl Certificates {
         ))))
     }
 
+    /// Loads the contexts for changed parameters, without using them yet.
+    ///
+    /// # Errors
+    /// The message for the operator.
+    pub(crate) fn prepare(&self, settings: &Tls) -> Result<Option<Contexts>, String> {
+        let next = Contexts::load(settings)?;
+        if let (Ok(current), Some(next)) = (self.contexts(), &next) {
+            current.check_successor(next)?;
+        }
+        Ok(next)
+    }
+
     /// Sets the contexts of all new connections.
     pub(crate) fn replace(&self, contexts: Option<Contexts>) {
         *self.0.lock() = contexts.map(Current::new);
@@ -192,7 +204,9 @@ pub(super) fn check_if_due(context: &CoreContext) {
 /// New contexts if the contents of the files differ. Their times say nothing: Kubernetes replaces a link above them.
 fn renewed(former: &Contexts) -> Result<Option<Contexts>, String> {
     let files = Files::read(&former.settings)?;
-    (files != former.files)
-        .then(|| Contexts::new(&former.settings, files))
-        .transpose()
+    if files == former.files {
+        return Ok(None);
+    }
+    let next = Contexts::new(&former.settings, files)?;
+    former.check_successor(&next).map(|()| Some(next))
 }

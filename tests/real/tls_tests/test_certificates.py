@@ -44,7 +44,8 @@ class Trust(TlsTest):
             self.assertEqual([server.serves(client(name)) for name in ("app", None, "stranger")], expected, setting)
 
     def test_other_servers_need_a_valid_certificate_too(self) -> None:
-        server = self.start()
+        # It takes any certificate.
+        server = self.start(program="redis-server")
         for name, version in itertools.product((*VALID, *INVALID, "app"), ("TLSv1.2", "TLSv1.3")):
             control = self.connect(server.port)
             control.ask("CONFIG", "SET", *identity(name), *identity("app", "tls-client"), "tls-protocols", version)
@@ -75,13 +76,14 @@ class Files(TlsTest):
             (["tls-key-file", ""], "No tls-key-file configured!"),
             (["tls-ca-cert-file", ""], "Either tls-ca-cert-file or tls-ca-cert-dir"),
             (["tls-ca-cert-file", "", "tls-ca-cert-dir", FILES / "unhashed"], "openssl rehash"),
-            (["tls-cert-file", "missing"], "Failed to load certificate: missing: No such file"),
+            (["tls-cert-file", "missing"], "/missing: No such file"),
             (["tls-cert-file", "/dev/zero"], "no regular file"),
             (["tls-key-file", FILES / "app.key"], "does not match"),
             (["tls-key-file", FILES / "aes.key"], "it is encrypted"),
             (["tls-key-file", FILES / "aes.key", "tls-key-file-pass", "wrong"], "the password is wrong"),
             (identity("p521"), "openssl genpkey"),
             (identity("server-only"), "for servers only"),
+            (identity("app"), "for clients only"),
             (["tls-protocols", "TLSv1.1"], "Invalid tls-protocols"),
             (["tls-ciphers", "AES128-SHA"], "Failed to configure ciphers: AES128-SHA"),
             (["tls-ciphersuites", "TLS_AES_128_CCM_SHA256"], "Failed to configure ciphersuites"),
@@ -135,6 +137,9 @@ class Renewal(TlsTest):
         self.assertEqual(round(server.figure("tls_server_cert_expires_in_seconds") / 86400), 3)
         self.mount("rsa", "middle")
         server.await_line("the former ones stay in use")
+        self.mount("expired", "expired")
+        server.await_line("stay in use. The new certificate has expired")
+        self.assertRaisesRegex(ReplyError, "Unable to update", server.set, *identity("future"))
         self.assertTrue(self.shows(server, "middle") and server.figure("tls_last_reload_failed"))
         self.mount("rsa", "rsa")
         server.await_line("new connections use them")
@@ -144,6 +149,12 @@ class Renewal(TlsTest):
         self.mount("server", "server")
         server.set("tls-cert-file", "../secret/crt")
         self.assertTrue(self.shows(server, "server"))
+
+    def test_an_expired_certificate_prevents_neither_a_start_nor_other_changes(self) -> None:
+        server = self.start(*identity("expired"))
+        server.await_line("server certificate has expired")
+        server.set("tls-auth-clients", "no")
+        self.assertLess(server.figure("tls_server_cert_expires_in_seconds"), 0)
 
     def test_100_reloads_under_load_lose_no_reply(self) -> None:
         server = self.start()

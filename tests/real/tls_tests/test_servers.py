@@ -156,8 +156,8 @@ class Manual(TlsTest):
             (self.folder / name).symlink_to(FILES / name)
         (self.folder / "darter").symlink_to(DARTER)
         headings = ("Certificates", "A server", "A group with Sentinels", "A cluster", "Renewal")
-        # A reader types more slowly than a server starts.
-        patient = "redis-cli() { until command redis-cli -e \"$@\"; do sleep 0.1; done; }; PATH=$PWD:$PATH"
+        # On a busy machine a start can take longer than the manual waits.
+        patient = "redis-cli() { until command redis-cli -e \"$@\"; do sleep; done; }; sleep() { command sleep 0.1; }; PATH=$PWD:$PATH"
         script = "\n".join([patient, *(blocks("tls.md", heading)[-1] for heading in headings)])
         with open(self.folder / "log", "ab") as log:
             shell = subprocess.Popen(["bash", "-ec", script], cwd=self.folder, stdout=log, stderr=log, start_new_session=True)
