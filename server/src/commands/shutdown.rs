@@ -110,6 +110,7 @@ fn read(args: &Args<'_>) -> Result<Request, CommandError> {
             save: save_on,
             now,
             force,
+            failover: false,
         })),
     }
 }

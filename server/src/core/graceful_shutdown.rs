@@ -5,6 +5,7 @@
 use super::ServerCore;
 use super::context::CoreContext;
 use super::shutdown::ShutdownOptions;
+use super::shutdown_failover::ShutdownFailover;
 use super::waiting::Waiting;
 use crate::replication::failover::check_failover;
 use crate::replication::pause_writes::pause_writes;
@@ -18,6 +19,8 @@ use replication::{Primary, ReplicationOffset};
 #[derive(Debug, Default)]
 pub struct GracefulShutdown {
     waiting: Mutex<Option<Wait>>,
+    /// The step before this wait, in which writes are not paused.
+    pub(crate) failover: ShutdownFailover,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -93,14 +96,21 @@ pub(super) fn has_to_wait_for_replicas(context: &CoreContext, options: ShutdownO
     has_time && !is_busy && !context.process.replication.primary().replicas().is_empty()
 }
 
-/// Waits for the replicas and then shuts down as `options` says. The wait ends when they have all data, or after
-/// `shutdown-timeout`.
-pub(super) fn await_replicas(context: &mut CoreContext, options: ShutdownOptions) {
-    let timeout = i64::from(context.settings.general.shutdown_timeout) * 1000;
+/// End of `shutdown-timeout` for a shutdown that begins now.
+pub(super) fn shutdown_deadline(context: &CoreContext) -> SteadyMillis {
+    SteadyMillis(context.steady.0 + i64::from(context.settings.general.shutdown_timeout) * 1000)
+}
+
+/// Waits for the replicas and then shuts down as `options` says. The wait ends when they have all data, or at `deadline`.
+pub(super) fn await_replicas(
+    context: &mut CoreContext,
+    options: ShutdownOptions,
+    deadline: SteadyMillis,
+) {
     let number = context.process.replication.next_attempt();
     *context.process.graceful_shutdown.lock() = Some(Wait {
         options,
-        deadline: SteadyMillis(context.steady.0 + timeout),
+        deadline,
         number,
         is_complete: false,
     });

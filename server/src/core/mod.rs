@@ -34,6 +34,7 @@ pub(crate) mod random;
 pub mod reconfigure;
 mod reply_buffers;
 pub mod shutdown;
+mod shutdown_failover;
 pub(crate) mod tasks;
 #[cfg(test)]
 pub(crate) mod testing;

@@ -5,7 +5,9 @@
 use super::ServerCore;
 use super::context::CoreContext;
 use super::exclusive::NO_CLIENT;
-use super::graceful_shutdown::{await_replicas, has_to_wait_for_replicas, log_lagging};
+use super::graceful_shutdown::{
+    await_replicas, has_to_wait_for_replicas, log_lagging, shutdown_deadline,
+};
 use crate::aof::state::Phase;
 use crate::config::topic::general::{SaveOnSignal, SignalShutdown};
 use crate::launch::shutdown_signals::{self, Signal};
@@ -16,6 +18,7 @@ use crate::snapshot::save::begin_save;
 use engine::command::error::CommandError;
 use engine::order::{Exclusive, ShardId};
 use engine::shard::context::Caller;
+use engine::time::SteadyMillis;
 
 const CANNOT: CommandError = CommandError::new("ERR Errors trying to SHUTDOWN. Check logs.");
 
@@ -26,13 +29,21 @@ impl ServerCore {
     /// Shuts the process down, unless its data has to be saved and that fails. Clients that wait for the end only get a reply
     /// if it fails.
     pub fn shut_down(&mut self, options: ShutdownOptions) {
+        if self.context.process.graceful_shutdown.failover.give_up() {
+            tracing::warn!("Another shutdown request ends the wait for a failover.");
+        }
+        self.shut_down_by(options, shutdown_deadline(&self.context));
+    }
+
+    /// Shuts the process down, and waits for replicas until `deadline` at most.
+    pub(super) fn shut_down_by(&mut self, options: ShutdownOptions, deadline: SteadyMillis) {
         if self.context.process.graceful_shutdown.is_under_way() {
             // The shutdown in progress keeps its own options.
             return;
         }
         tracing::warn!("User requested shutdown...");
         match has_to_wait_for_replicas(&self.context, options) {
-            true => await_replicas(&mut self.context, options),
+            true => await_replicas(&mut self.context, options, deadline),
             false => self.finish_shutdown(options),
         }
     }
@@ -72,13 +83,20 @@ impl ServerCore {
     /// Starts the shutdown that a signal has requested. Only core 0 does this, in its periodic work, so that SHUTDOWN ABORT can
     /// cancel the request before.
     pub(super) fn handle_end_request(&mut self) {
-        if self.context.me() == ShardId(0) && self.context.process.take_end_request() {
+        if self.context.me() != ShardId(0) {
+            return;
+        }
+        self.check_shutdown_failover();
+        if self.context.process.take_end_request() {
             let general = &self.context.settings.general;
             let options = match shutdown_signals::pending() {
                 Some(Signal::Interrupt) => general.shutdown_on_sigint,
                 _ => general.shutdown_on_sigterm,
             };
-            self.shut_down(options);
+            match options.failover {
+                true => self.fail_over_and_shut_down(options),
+                false => self.shut_down(options),
+            }
         }
     }
 }
@@ -123,11 +141,12 @@ fn refuse_end(context: &mut CoreContext) {
 pub(crate) fn abort_shutdown(context: &mut CoreContext) -> bool {
     let was_signalled = shutdown_signals::forget();
     let was_asked = context.process.take_end_request();
+    let was_failing_over = context.process.graceful_shutdown.failover.give_up();
     let was_waiting = context.process.graceful_shutdown.give_up();
     if was_waiting {
         refuse_end(context);
     }
-    was_waiting || was_asked || was_signalled
+    was_waiting || was_failing_over || was_asked || was_signalled
 }
 
 /// Stops every core after all writes are in the log.

@@ -86,6 +86,7 @@ fn is_ending(process: &Process) -> bool {
     let save = process.saves.running();
     process.is_shutting_down()
         || process.graceful_shutdown.is_under_way()
+        || process.graceful_shutdown.failover.is_under_way()
         || save.is_some_and(|save| save.purpose == Purpose::Final)
 }
 

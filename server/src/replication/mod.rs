@@ -17,6 +17,7 @@ pub(crate) mod refusals;
 pub mod replica;
 pub mod restart;
 pub mod state;
+pub(crate) mod successor;
 
 use crate::core::modules::Module;
 

@@ -51,16 +51,24 @@ struct Named {
 }
 
 /// Sentinels that a server can ask for its primary.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(crate) struct Sentinels {
     pub(crate) group: SentinelGroup,
     pub(crate) login: Login,
 }
 
+impl Sentinels {
+    /// Addresses of all of them.
+    pub(super) fn addresses(&self) -> Vec<Primary> {
+        let all = self.group.sentinels.iter().cloned();
+        all.map(|(host, port)| Primary { host, port }).collect()
+    }
+}
+
 /// The question to the Sentinels, and its result so far.
 #[derive(Debug)]
 pub(crate) struct Inquiry {
-    sentinels: Sentinels,
+    pub(super) sentinels: Sentinels,
     /// The newest answer.
     named: Option<Named>,
     /// Time of the first answer, or of the end of loading if that is later.
@@ -159,7 +167,7 @@ fn settled_primary(sentinels: &Sentinels, settings: &Settings) -> Result<Named, 
     Ok(named)
 }
 
-fn shown(primary: &Primary) -> String {
+pub(super) fn shown(primary: &Primary) -> String {
     let host = String::from_utf8_lossy(primary.host.as_bytes());
     format!("{host}:{}", primary.port)
 }
@@ -219,10 +227,7 @@ fn ask_until(
 }
 
 fn ask(peer: &mut Peer, group: &[u8]) -> Result<Named, String> {
-    let mut ask = |words: &[&[u8]]| match peer.ask(words) {
-        Ok(Value::Error(line)) => Err(String::from_utf8_lossy(&line).into_owned()),
-        other => other.map_err(|error| error.to_string()),
-    };
+    let mut ask = |words: &[&[u8]]| peer.demand(words);
     let described = ask(&[b"SENTINEL", b"MASTER", group])?;
     // During a failover this is the new primary already, unlike the address in the description.
     let address = ask(&[b"SENTINEL", b"GET-MASTER-ADDR-BY-NAME", group])?;
@@ -253,7 +258,7 @@ fn ask(peer: &mut Peer, group: &[u8]) -> Result<Named, String> {
     })
 }
 
-fn has_flag(described: &Value, flag: &[u8]) -> bool {
+pub(super) fn has_flag(described: &Value, flag: &[u8]) -> bool {
     let flags = field(described, b"flags").and_then(Value::text);
     let mut flags = flags.unwrap_or_default().split(|byte| *byte == b',');
     flags.any(|one| one == flag)
@@ -264,7 +269,7 @@ fn number(value: &Value) -> Option<u64> {
 }
 
 /// A value by its name, in a flat array.
-fn field<'v>(described: &'v Value, name: &[u8]) -> Option<&'v Value> {
+pub(super) fn field<'v>(described: &'v Value, name: &[u8]) -> Option<&'v Value> {
     let Value::Array(words) = described else {
         return None;
     };
@@ -315,7 +320,7 @@ pub(crate) struct Login {
 }
 
 impl Login {
-    fn of(settings: &Settings, certificates: &Certificates) -> Login {
+    pub(super) fn of(settings: &Settings, certificates: &Certificates) -> Login {
         let bytes = |text: &Text| text.as_bytes().to_vec();
         Login {
             user: settings.replication.masteruser.as_ref().map(bytes),
@@ -326,13 +331,13 @@ impl Login {
 }
 
 /// A connection to a Sentinel or a server, which logs in if that is required.
-struct Peer {
-    link: BlockingPeer,
+pub(super) struct Peer {
+    pub(super) link: BlockingPeer,
     login: Login,
 }
 
 impl Peer {
-    fn connect(address: &Primary, login: &Login) -> io::Result<Peer> {
+    pub(super) fn connect(address: &Primary, login: &Login) -> io::Result<Peer> {
         let peer_options = PeerOptions {
             timeout: REPLY,
             buffer: 16 << 10,
@@ -347,7 +352,7 @@ impl Peer {
     }
 
     /// Sends a command and returns the reply. If the server requires a password, logs in first.
-    fn ask(&mut self, words: &[&[u8]]) -> io::Result<Value> {
+    pub(super) fn ask(&mut self, words: &[&[u8]]) -> io::Result<Value> {
         let reply = self.exchange(words)?;
         let is_refused = matches!(&reply, Value::Error(line) if line.starts_with(b"NOAUTH"));
         let Some(password) = self.login.password.take().filter(|_| is_refused) else {
@@ -360,6 +365,14 @@ impl Peer {
         match login {
             Value::Error(_) => Ok(login),
             _ => self.exchange(words),
+        }
+    }
+
+    /// Like [`Peer::ask`], but an error reply is an error, too.
+    pub(super) fn demand(&mut self, words: &[&[u8]]) -> Result<Value, String> {
+        match self.ask(words) {
+            Ok(Value::Error(line)) => Err(String::from_utf8_lossy(&line).into_owned()),
+            other => other.map_err(|error| error.to_string()),
         }
     }
 

@@ -3,6 +3,7 @@
 //! Invariant: code that needs several of the locks takes them in this order: failover, members, guard, primary, history.
 
 use parking_lot::{Mutex, MutexGuard};
+use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 
 use engine::order::ShardId;
@@ -12,7 +13,7 @@ use replication::members::MemberId;
 use replication::{Failover, History, Primary, ReplicationId};
 
 use super::members::shared::Members;
-use super::named_primary::Inquiry;
+use super::named_primary::{Inquiry, Sentinels};
 use super::position::Position;
 use super::replica::following::Following;
 use super::restart::Guard;
@@ -47,6 +48,8 @@ pub struct ReplicationState {
     pub members: Members,
     /// State for `sentinels` and `with-sentinel`.
     pub guard: Guard,
+    /// The Sentinels of this server's group, as known at its start.
+    pub(super) sentinels: OnceLock<Sentinels>,
 }
 
 impl ReplicationState {
@@ -72,6 +75,7 @@ impl ReplicationState {
             following: Following::default(),
             members: Members::default(),
             guard: Guard::default(),
+            sentinels: OnceLock::new(),
         };
         let id = state.new_id();
         state.history().begin_anew(id);
@@ -112,6 +116,7 @@ impl ReplicationState {
 
     /// Makes this server one of the group that `inquiry` is about. Must be called before the cores start.
     pub(crate) fn join_group(&self, inquiry: Inquiry) {
+        self.sentinels.get_or_init(|| inquiry.sentinels.clone());
         self.guard.join(inquiry);
         let id = self.new_id();
         self.history().begin_anew(id);

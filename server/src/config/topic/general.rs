@@ -99,13 +99,13 @@ topic! {
         ignore_warnings: Text = Text::default(), "ignore-warnings", Kind::Text, ignored "no warning prevents the start";
         /// Disables transparent huge pages for this process.
         disable_thp: bool = true, "disable-thp", Kind::Switch, [IMMUTABLE];
-        /// Actions on SIGINT: save or nosave, now, force.
+        /// Actions on SIGINT: save or nosave, now, force, failover.
         shutdown_on_sigint: SignalShutdown = SignalShutdown::default(), "shutdown-on-sigint",
             Kind::Choice(SignalShutdown::WORDS), [MULTI];
-        /// Actions on SIGTERM: save or nosave, now, force.
+        /// Actions on SIGTERM: save or nosave, now, force, failover.
         shutdown_on_sigterm: SignalShutdown = SignalShutdown::default(), "shutdown-on-sigterm",
             Kind::Choice(SignalShutdown::WORDS), [MULTI];
-        /// Time in seconds that a shutdown waits for replicas.
+        /// Time in seconds that a shutdown waits for a failover and for replicas.
         shutdown_timeout: u32 = 10, "shutdown-timeout", NATURAL;
         /// Locale for comparing text in SORT; empty for that of the environment.
         locale_collate: Text = Text::default(), "locale-collate", Kind::Text, ignored "text is compared byte by byte";
@@ -183,7 +183,7 @@ pub enum SaveOnSignal {
     Nosave,
 }
 
-/// Options of a shutdown by a signal; the same words as those of SHUTDOWN.
+/// Options of a shutdown by a signal; the words of SHUTDOWN, and `failover`.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct SignalShutdown {
     /// Condition for a snapshot.
@@ -192,11 +192,14 @@ pub struct SignalShutdown {
     pub now: bool,
     /// True to exit even if the snapshot fails.
     pub force: bool,
+    /// True if a primary first lets a replica take over.
+    pub failover: bool,
 }
 
 impl SignalShutdown {
     /// Accepted words.
-    pub const WORDS: &'static [&'static str] = &["default", "save", "nosave", "now", "force"];
+    pub const WORDS: &'static [&'static str] =
+        &["default", "save", "nosave", "now", "force", "failover"];
 }
 
 impl Value for SignalShutdown {
@@ -204,7 +207,8 @@ impl Value for SignalShutdown {
         let lower: Vec<_> = words.iter().map(|word| word.to_ascii_lowercase()).collect();
         let known = |word: &Vec<u8>| Self::WORDS.iter().any(|name| name.as_bytes() == word);
         if lower.is_empty() || !lower.iter().all(known) {
-            return Err(not_a_choice(Self::WORDS));
+            // The reply is that of Redis, which lacks the last word.
+            return Err(not_a_choice(&Self::WORDS[..Self::WORDS.len() - 1]));
         }
         let asked = |name: &[u8]| lower.iter().any(|word| word == name);
         let save = match (asked(b"save"), asked(b"nosave")) {
@@ -219,6 +223,7 @@ impl Value for SignalShutdown {
             save,
             now: asked(b"now"),
             force: asked(b"force"),
+            failover: asked(b"failover"),
         };
         Ok(())
     }
@@ -233,6 +238,7 @@ impl Value for SignalShutdown {
             .into_iter()
             .chain(self.now.then_some("now"))
             .chain(self.force.then_some("force"))
+            .chain(self.failover.then_some("failover"))
             .collect();
         if words.is_empty() {
             b"default".to_vec()
