@@ -107,6 +107,13 @@ fn measure_crowd(
     port: &TlsPort,
 ) -> Result<[f64; 5], Failure> {
     let (plan, pid) = (testbed.plan, server.pid());
+    // Redis 8.8 and Valkey 9.1 sometimes never answer a TLS client with descriptor 1024, unless plain ones had higher numbers before.
+    let mut plain = (0..2 * CROWD + 100)
+        .map(|_| server.connect())
+        .collect::<Result<Vec<_>, _>>()?;
+    plain
+        .iter_mut()
+        .try_for_each(|client| client.ask(&[b"PING"]).map(drop))?;
     // The first connections also load code and start threads.
     let _first = connect_all(port, 20)?;
     let (memory, time) = (resident_bytes(pid)?, process_time(pid)?);
@@ -115,7 +122,7 @@ fn measure_crowd(
         .collect::<Result<Vec<_>, _>>()?;
     let memory = resident_bytes(pid)?.saturating_sub(memory) as f64 / 1024.0;
     let time = (process_time(pid)? - time).as_secs_f64() * 1e6;
-    drop(crowd);
+    drop((crowd, plain));
     let mut reader = Pipelines::of(GET_LOOP.prepare(server, plan.keys)?, 1, server)?;
     let mut rounds = Vec::new();
     for _ in 0..plan.rounds.min(3) {
