@@ -10,11 +10,19 @@ use crate::sessions::gate_set::GateSet;
 const _: () = assert!(GATES.len() < 32, "the last bit means `UNKNOWN`");
 
 impl GateSet {
+    /// With constant places the compiler inlines the conditions. A loop calls each through its pointer, in every tick.
+    #[inline(always)]
     pub(super) fn of(mut is_active: impl FnMut(&When) -> bool) -> GateSet {
-        let gates = GATES.iter().enumerate();
-        GateSet(gates.fold(0, |set, (place, gate)| {
-            set | u32::from(is_active(&gate.when)) << place
-        }))
+        let mut set = 0;
+        macro_rules! check {
+            ($($place:literal)*) => {$(
+                if let Some(gate) = GATES.get($place) {
+                    set |= u32::from(is_active(&gate.when)) << $place;
+                }
+            )*};
+        }
+        check!(0 1 2 3 4 5 6 7 8 9 10 11 12 13 14 15 16 17 18 19 20 21 22 23 24 25 26 27 28 29 30);
+        GateSet(set)
     }
 
     /// Gates that the state of a client activates.
