@@ -2,7 +2,7 @@
 
 packages=(redis-server redis-tools tcl tcl-tls openssl procps psmisc python3 python3-venv ca-certificates dpkg-dev gcc libc6-dev make
     podman runc conmon netavark uidmap iproute2 mawk tzdata)
-long_packages=(ruby-sidekiq valgrind pkg-config prometheus prometheus-redis-exporter chromium mmdebstrap debian-archive-keyring)
+long_packages=(ruby-sidekiq valgrind pkg-config prometheus prometheus-redis-exporter chromium mmdebstrap debian-archive-keyring nftables)
 
 as_root() {
     if [ "$(id -u)" = 0 ]; then "$@"; else sudo -n "$@"; fi

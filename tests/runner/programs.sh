@@ -7,9 +7,10 @@ on_epoll() {
 
 # script_steps PATH..: runs each executable file as a step.
 script_steps() {
-    local script
+    local script seconds
     for script; do
-        if [ -f "$script" ] && [ -x "$script" ]; then step "$script" timeout 900 "$script"; fi
+        [ "$script" = tests/long/kubernetes ] && seconds=3600 || seconds=900
+        if [ -f "$script" ] && [ -x "$script" ]; then step "$script" timeout "$seconds" "$script"; fi
     done
 }
 

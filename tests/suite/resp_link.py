@@ -15,13 +15,15 @@ class ReplyError(Exception):
 
 
 class Link:
-    """A connection to a port of 127.0.0.1. `seconds` limits the wait for each reply."""
+    """A connection to a server. `seconds` limits the wait for each reply."""
 
-    def __init__(self, port: int, seconds: float, tls: ssl.SSLContext | None = None, session: ssl.SSLSession | None = None):
-        self.socket = socket.create_connection(("127.0.0.1", port), seconds)
+    def __init__(
+        self, port: int, seconds: float, tls: ssl.SSLContext | None = None, session: ssl.SSLSession | None = None, host: str = "127.0.0.1"
+    ):
+        self.socket = socket.create_connection((host, port), seconds)
         if tls:
             self.socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-            self.socket = tls.wrap_socket(self.socket, session=session)
+            self.socket = tls.wrap_socket(self.socket, session=session, server_hostname=host if tls.check_hostname else None)
         self.replies = self.socket.makefile("rb")
 
     def close(self) -> None:

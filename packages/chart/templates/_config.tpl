@@ -1,0 +1,71 @@
+{{/* Takes the values of `tls`, and a port. */}}
+{{- define "darter.listen" -}}
+{{- if .tls.existingSecret -}}
+port 0
+tls-port {{ .port }}
+tls-cert-file /tls/tls.crt
+tls-key-file /tls/tls.key
+tls-ca-cert-file /tls/ca.crt
+tls-auth-clients {{ ternary "yes" "no" .tls.requireClientCertificate }}
+tls-replication yes
+tls-cluster yes
+tls-auto-reload-interval 10
+{{- else -}}
+port {{ .port }}
+{{- end }}
+{{- end }}
+
+{{- define "darter.serverConf" -}}
+{{ include "darter.listen" (dict "tls" .Values.tls "port" 6379) }}
+http-port 9121
+dir /data
+save ""
+appendonly {{ ternary "yes" "no" .Values.persistence.enabled }}
+maxmemory {{ .Values.maxmemory }}
+shutdown-timeout {{ div .Values.terminationGracePeriodSeconds 2 }}
+{{- if ne .Values.architecture "single" }}
+shutdown-on-sigterm failover
+repl-diskless-sync-delay 0
+{{- end }}
+{{- if eq .Values.architecture "sentinel" }}
+with-sentinel /etc/darter/sentinel.conf
+# A replica waits this long at an outdated address before it resolves the name of its primary again.
+repl-timeout 20
+repl-ping-replica-period 5
+replicas-before-reply {{ .Values.sentinel.replicasBeforeReply }}
+{{- else if eq .Values.architecture "cluster" }}
+cluster-enabled yes
+cluster-node-timeout {{ int .Values.cluster.nodeTimeoutMilliseconds }}
+cluster-allow-replica-migration no
+{{- if .Values.tls.existingSecret }}
+cluster-preferred-endpoint-type hostname
+{{- end }}
+{{- end }}
+{{- with .Values.config }}
+{{ . }}
+{{- end }}
+{{- end }}
+
+{{/* The file is read-only, so the Sentinel keeps what it learns in /data/sentinel.conf.state. */}}
+{{- define "darter.sentinelConf" -}}
+{{ include "darter.listen" (dict "tls" .Values.tls "port" 26379) }}
+http-port 9122
+dir /data
+sentinel resolve-hostnames yes
+sentinel announce-hostnames yes
+include /run/darter/sentinel.conf
+{{- with .Values.sentinel }}
+sentinel down-after-milliseconds {{ .group }} {{ int .downAfterMilliseconds }}
+sentinel failover-timeout {{ .group }} 60000
+sentinel parallel-syncs {{ .group }} {{ .pods }}
+{{- end }}
+{{- end }}
+
+{{/* The files of the servers' pods. */}}
+{{- define "darter.files" -}}
+start: | {{- .Files.Get "files/start" | trim | nindent 2 }}
+server.conf: | {{- include "darter.serverConf" . | nindent 2 }}
+{{- if eq .Values.architecture "sentinel" }}
+sentinel.conf: | {{- include "darter.sentinelConf" . | nindent 2 }}
+{{- end }}
+{{- end }}

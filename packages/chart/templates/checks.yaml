@@ -1,0 +1,22 @@
+{{- /* Refuses values and changes that would lose data or stop all writes. */}}
+{{- if eq .Values.architecture "sentinel" }}
+  {{- $confirming := int .Values.sentinel.replicasBeforeReply }}
+  {{- if and (not .Values.persistence.enabled) (eq $confirming 0) }}
+    {{- fail "Without persistence, sentinel.replicasBeforeReply must be at least 1" }}
+  {{- end }}
+  {{- if gt (add $confirming 2) (int .Values.sentinel.pods) }}
+    {{- fail "sentinel.pods must exceed sentinel.replicasBeforeReply by 2, or each restart stops the writes" }}
+  {{- end }}
+{{- end }}
+{{- if and (eq .Values.architecture "cluster") (not .Values.persistence.enabled) }}
+  {{- fail "A cluster needs persistence for the identities of its nodes. For a cache, put `appendonly no` into config" }}
+{{- end }}
+{{- with lookup "apps/v1" "StatefulSet" .Release.Namespace (include "darter.name" .) }}
+  {{- $installed := dig "annotations" "darter/layout" "another chart" .metadata }}
+  {{- if ne $installed (include "darter.layout" $) }}
+    {{- fail (printf "The release can't change from %s to %s" $installed (include "darter.layout" $)) }}
+  {{- end }}
+  {{- if gt (int .spec.replicas) (int (include "darter.pods" $)) }}
+    {{- fail "The chart does not remove pods, as they may have slots or votes" }}
+  {{- end }}
+{{- end }}

@@ -1,0 +1,115 @@
+{{- $name := include "darter.name" . }}
+{{- $pods := int (include "darter.pods" .) -}}
+apiVersion: apps/v1
+kind: StatefulSet
+metadata:
+  name: {{ $name }}
+  labels: {{- include "darter.labels" . | nindent 4 }}
+  annotations:
+    darter/layout: {{ include "darter.layout" . }}
+spec:
+  replicas: {{ $pods }}
+  serviceName: {{ $name }}-pods
+  # After all pods have ended, the first may be a replica that is not ready without a later one.
+  podManagementPolicy: Parallel
+  {{- if gt $pods 1 }}
+  minReadySeconds: {{ .Values.minReadySeconds }}
+  {{- end }}
+  selector:
+    matchLabels: {{- include "darter.selector" . | nindent 6 }}
+  template:
+    metadata:
+      labels: {{- merge (include "darter.selector" . | fromYaml) .Values.podLabels | toYaml | nindent 8 }}
+      annotations: {{- merge (dict "darter/files" (include "darter.files" . | sha256sum)) .Values.podAnnotations | toYaml | nindent 8 }}
+    spec:
+      {{- include "darter.pod" . | nindent 6 }}
+      terminationGracePeriodSeconds: {{ .Values.terminationGracePeriodSeconds }}
+      affinity:
+        {{- with .Values.affinity }}
+        {{- toYaml . | nindent 8 }}
+        {{- else }}
+        podAntiAffinity:
+          preferredDuringSchedulingIgnoredDuringExecution:
+            - weight: 100
+              podAffinityTerm:
+                topologyKey: kubernetes.io/hostname
+                labelSelector:
+                  matchLabels: {{- include "darter.selector" . | nindent 20 }}
+        {{- end }}
+      containers:
+        - name: darter
+          {{- include "darter.container" . | nindent 10 }}
+            - name: POD
+              valueFrom: {fieldRef: {fieldPath: metadata.name}}
+          {{- if eq .Values.architecture "sentinel" }}
+            - {name: GROUP, value: {{ quote .Values.sentinel.group }}}
+            - {name: QUORUM, value: "{{ add1 (div $pods 2) }}"}
+          args:
+            - --replica-announce-ip
+            - $(POD).$(DOMAIN)
+            # The pod's own Sentinel needs no name server. The others know the primary if this pod has lost its volume.
+            - --sentinels
+            - $(GROUP)
+            - 127.0.0.1:26379
+            {{- range until $pods }}
+            - {{ $name }}-{{ . }}.$(DOMAIN):26379
+            {{- end }}
+          {{- else if eq .Values.architecture "cluster" }}
+            - name: POD_IP
+              valueFrom: {fieldRef: {fieldPath: status.podIP}}
+          args:
+            - --cluster-announce-ip
+            - $(POD_IP)
+            - --cluster-announce-hostname
+            - $(POD).$(DOMAIN)
+          {{- end }}
+          command: [bash, /etc/darter/start]
+          ports:
+            - {name: redis, containerPort: 6379}
+            - {name: http, containerPort: 9121}
+            {{- if eq .Values.architecture "sentinel" }}
+            - {name: sentinel, containerPort: 26379}
+            - {name: http-sentinel, containerPort: 9122}
+            {{- else if eq .Values.architecture "cluster" }}
+            - {name: bus, containerPort: 16379}
+            {{- end }}
+          # /healthz succeeds while data is loading, so there is no startup probe.
+          livenessProbe:
+            httpGet: {path: /healthz, port: http}
+            timeoutSeconds: 5
+            failureThreshold: 6
+          readinessProbe:
+            httpGet: {path: /readyz, port: http}
+            periodSeconds: 2
+            timeoutSeconds: 2
+          resources: {{- toYaml .Values.resources | nindent 12 }}
+          volumeMounts:
+            - {name: data, mountPath: /data}
+            - {name: run, mountPath: /run/darter}
+            # With subPath a running pod keeps its version of each file.
+            {{- range $file, $_ := include "darter.files" . | fromYaml }}
+            - {name: files, mountPath: /etc/darter/{{ $file }}, subPath: {{ $file }}, readOnly: true}
+            {{- end }}
+            {{- if .Values.tls.existingSecret }}
+            - {name: tls, mountPath: /tls, readOnly: true}
+            {{- end }}
+      volumes:
+        - {name: files, configMap: {name: {{ $name }}}}
+        - {name: run, emptyDir: {medium: Memory}}
+        {{- with .Values.tls.existingSecret }}
+        - {name: tls, secret: {secretName: {{ quote . }}}}
+        {{- end }}
+  {{- if not .Values.persistence.enabled }}
+        - {name: data, emptyDir: {}}
+  {{- else }}
+  volumeClaimTemplates:
+    - apiVersion: v1
+      kind: PersistentVolumeClaim
+      metadata: {name: data}
+      spec:
+        accessModes: [ReadWriteOnce]
+        resources: {requests: {storage: {{ .Values.persistence.size }}}}
+        {{- with .Values.persistence.storageClass }}
+        storageClassName: {{ quote . }}
+        {{- end }}
+  {{- end }}

@@ -1,0 +1,71 @@
+# single, sentinel or cluster. It can't change after the installation.
+architecture: single
+
+image:
+  # There is no public image: build one, and push it to your registry.
+  repository: darter
+  tag: latest
+  pullPolicy: IfNotPresent
+  pullSecrets: []
+
+auth:
+  # A Secret with the key `password`. Without it the chart creates one, with `password` or with a random one.
+  existingSecret: ""
+  password: ""
+
+tls:
+  # A Secret with tls.crt, tls.key and ca.crt. With it, clients, replicas, Sentinels and the cluster bus use TLS only.
+  existingSecret: ""
+  requireClientCertificate: false
+
+sentinel:
+  # Each pod has a server and a Sentinel.
+  pods: 3
+  group: mymaster
+  downAfterMilliseconds: 5000
+  # Replicas that have a write before it is acknowledged. 0 is faster, but a crash can lose the last writes.
+  replicasBeforeReply: 1
+
+cluster:
+  # Number of primaries. Raising it adds pods and moves slots to them.
+  shards: 3
+  # It can't change after the installation.
+  replicasPerShard: 1
+  nodeTimeoutMilliseconds: 5000
+
+# A volume for each pod, with an append-only file. These values can't change after the installation.
+persistence:
+  enabled: true
+  size: 8Gi
+  storageClass: ""
+
+# The server starts a core for each processor that it may use, so set a CPU limit on large machines.
+resources:
+  requests: {cpu: 100m}
+  limits: {memory: 1Gi}
+
+# A share of the memory limit, or a size such as 500mb.
+maxmemory: 75%
+# Further lines of redis.conf for the servers.
+config: ""
+
+# Pause between two pods of a rolling restart, in which the other servers notice that the first is back.
+minReadySeconds: 10
+# Half of it is for the failover of a primary, the rest for writing files.
+terminationGracePeriodSeconds: 40
+clusterDomain: cluster.local
+
+podSecurityContext:
+  runAsNonRoot: true
+  runAsUser: 999
+  runAsGroup: 999
+  fsGroup: 999
+  fsGroupChangePolicy: OnRootMismatch
+  seccompProfile: {type: RuntimeDefault}
+podAnnotations: {}
+podLabels: {}
+nodeSelector: {}
+tolerations: []
+# By default the pods prefer different machines.
+affinity: {}
+priorityClassName: ""

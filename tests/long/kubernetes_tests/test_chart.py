@@ -1,0 +1,55 @@
+"""The chart's values, the manifests, and the commands of the manual."""
+
+import itertools
+import unittest
+
+from manual_pages import blocks
+from release import CHART, ROOT, WORK, Namespace, run
+
+ARCHITECTURES = ("single", "sentinel", "cluster")
+VARIANTS = (
+    "auth.existingSecret=mine",
+    "tls.existingSecret=mine",
+    "sentinel.pods=5,cluster.shards=5,cluster.replicasPerShard=0,persistence.storageClass=fast",
+    "image.pullSecrets[0].name=a,nodeSelector.b=c,tolerations[0].operator=Exists,podLabels.d=e,podAnnotations.f=g,priorityClassName=h",
+)
+REFUSED = {
+    "architecture=ring": "architecture",
+    "cluster.shard=4": "shard",
+    "architecture=cluster,persistence.enabled=false": "needs persistence",
+    "architecture=sentinel,sentinel.replicasBeforeReply=2": "must exceed",
+    "architecture=sentinel,sentinel.replicasBeforeReply=0,persistence.enabled=false": "at least 1",
+}
+
+
+class Values(unittest.TestCase):
+    def test_the_api_server_accepts_all_variants(self) -> None:
+        namespace = self.enterContext(Namespace("values"))
+        for architecture, variant in itertools.product(ARCHITECTURES, VARIANTS):
+            values = f"--set=architecture={architecture},{variant}"
+            run("helm", "lint", "--strict", CHART, values)
+            objects = run("helm", "template", "x" * 53, CHART, values)
+            namespace.kubectl("create", "--dry-run=server", "--warnings-as-errors", "-f", "-", input=objects)
+
+    def test_mistakes_are_refused(self) -> None:
+        for values, reason in REFUSED.items():
+            self.assertRaisesRegex(AssertionError, f"(?s)Error: .*{reason}", run, "helm", "template", CHART, "--set", values)
+
+    def test_the_manifests_are_those_of_the_chart(self) -> None:
+        run(ROOT / "packages/manifests/generate", WORK)
+        for name in ARCHITECTURES:
+            run("diff", ROOT / f"packages/manifests/{name}.yaml", WORK)
+
+
+class Manual(unittest.TestCase):
+    def test_with_helm(self) -> None:
+        with Namespace("with-helm") as namespace, namespace.keeping_logs():
+            install, password = blocks("kubernetes.md", "Installing")
+            self.assertTrue(namespace.shell(install).endswith("PONG\n"))
+            self.assertEqual(len(first := namespace.shell(password)), 32)
+            namespace.shell("helm upgrade darter packages/chart --reuse-values")
+            self.assertEqual(namespace.shell(password), first)
+
+    def test_without_helm(self) -> None:
+        with Namespace("without-helm") as namespace, namespace.keeping_logs():
+            self.assertIn("cluster_state:ok", namespace.shell(blocks("kubernetes.md", "Without Helm")[0]))

@@ -1,0 +1,128 @@
+"""Restarts and upgrades while clients write. The tests of a class share one release, and each can run alone."""
+
+import contextlib
+import ipaddress
+import pathlib
+import subprocess
+import unittest
+from collections.abc import Iterator
+
+from manual_pages import blocks
+from release import PATIENCE, Release, until, writing
+
+TLS = {"tls": {"existingSecret": "darter-tls", "requireClientCertificate": True}}
+
+
+class Installed(unittest.TestCase):
+    values: dict
+
+    @classmethod
+    def setUpClass(cls) -> None:
+        cls.release = cls.enterClassContext(Release(cls.__name__.lower(), cls.values))
+        with cls.release.keeping_logs():
+            cls.release.apply()
+            cls.release.settle()
+
+    @contextlib.contextmanager
+    def handing_over(self) -> Iterator[str]:
+        """Names the pod of a primary, which must hand over its role and end. Clients write meanwhile."""
+        pod = self.release.primaries()[0]
+        with subprocess.Popen(["kubectl", "-n", self.release.name, "logs", "-f", "--tail=1", pod], stdout=subprocess.PIPE) as log:
+            try:
+                log.stdout.readline()
+                with writing(self.release):
+                    yield pod
+                self.assertIn("A replica has taken over", log.communicate(timeout=PATIENCE)[0].decode())
+            finally:
+                log.kill()
+
+
+class Restarts:
+    def test_rolling_restart(self) -> None:
+        with self.handing_over():
+            self.release.kubectl("rollout", "restart", "sts/darter")
+
+
+class Deletions:
+    def test_delete_all_pods(self) -> None:
+        with writing(self.release):
+            self.release.kubectl("delete", "pods", "--all")
+
+
+class Changes:
+    def test_delete_the_primary(self) -> None:
+        with self.handing_over() as pod:
+            self.release.kubectl("delete", "pod", pod)
+        self.assertNotIn(pod, self.release.primaries())
+
+    def test_reused_addresses(self) -> None:
+        release, pods = self.release, self.release.pods()
+        taken = release.address(max("darter-1", *release.primaries()))
+        with writing(release):
+            release.kubectl("scale", "sts/darter", "--replicas=0")
+            until("the end of all pods", lambda: not release.kubectl("get", "pods", "-o", "name"))
+            # The node hands out addresses in turn, so the first pod gets that of another, if possible of a primary.
+            pathlib.Path("/var/lib/cni/networks/pods/last_reserved_ip.0").write_text(str(ipaddress.ip_address(taken) - 1))
+            release.kubectl("scale", "sts/darter", "--replicas=1")
+            given = until("an address", lambda: release.address(pods[0]))
+            release.kubectl("scale", "sts/darter", f"--replicas={len(pods)}")
+        self.assertEqual(given, taken)
+
+    def test_upgrade(self) -> None:
+        # Newer container runtimes refuse io_uring, but this one does not.
+        with self.handing_over():
+            self.release.apply(config="io-backend epoll")
+        for pod in self.release.pods():
+            self.assertEqual(self.release.ask(pod, "CONFIG", "GET", "io-backend")[1], "epoll")
+
+
+class Renewal:
+    def test_new_certificate(self) -> None:
+        def presented(pod: str, port: int) -> bytes:
+            with self.release.connect(pod, port) as link:
+                return link.socket.getpeercert(binary_form=True)
+
+        with writing(self.release):
+            certificate = self.release.issue_certificate()
+            for pod in self.release.pods():
+                for port in (6379, 26379) if self.release.architecture == "sentinel" else (6379,):
+                    until(f"the certificate on {pod}:{port}", lambda: presented(pod, port) == certificate)
+
+
+class Single(Installed, Deletions):
+    values = {"architecture": "single"}
+
+    def test_maxmemory_follows_the_limit(self) -> None:
+        self.assertIn(f"maxmemory:{768 << 20}\r", self.release.ask("darter-0", "INFO", "memory"))
+
+
+class Sentinel(Installed, Restarts, Deletions, Changes):
+    values = {"architecture": "sentinel"}
+
+
+class SentinelTls(Installed, Restarts, Renewal):
+    values = Sentinel.values | TLS
+
+
+class SentinelWithoutVolumes(Installed, Restarts):
+    values = Sentinel.values | {"persistence": {"enabled": False}}
+
+
+class Cluster(Installed, Restarts, Deletions, Changes):
+    values = {"architecture": "cluster"}
+
+    def test_changes_that_would_lose_data_are_refused(self) -> None:
+        self.assertRaisesRegex(AssertionError, "can't change", self.release.apply, cluster={"replicasPerShard": 2})
+        self.assertRaisesRegex(AssertionError, "can't change", self.release.apply, architecture="sentinel")
+
+
+class ClusterTls(Installed, Restarts, Renewal):
+    values = Cluster.values | TLS
+
+    def test_shards_can_be_added_but_not_removed(self) -> None:
+        with writing(self.release):
+            self.release.shell(blocks("kubernetes.md", "More shards")[0])
+        ranges = self.release.ask("darter-0", "CLUSTER", "SLOTS")
+        owners = [node[2] for low, high, node, *_ in ranges for _ in range(low, high + 1)]
+        self.assertEqual([round(owners.count(owner) / 4096, 1) for owner in set(owners)], [1] * 4)
+        self.assertRaisesRegex(AssertionError, "does not remove pods", self.release.apply, cluster={"shards": 3})
