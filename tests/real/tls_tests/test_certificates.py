@@ -44,9 +44,10 @@ class Trust(TlsTest):
             self.assertEqual([server.serves(client(name)) for name in ("app", None, "stranger")], expected, setting)
 
     def test_other_servers_need_a_valid_certificate_too(self) -> None:
-        # It takes any certificate.
-        server = self.start(program="redis-server")
+        # Darter refuses to show most invalid certificates, and OpenSSL one that is only for signing others.
+        darter, redis = self.start(), self.start(program="redis-server")
         for name, version in itertools.product((*VALID, *INVALID, "app"), ("TLSv1.2", "TLSv1.3")):
+            server = darter if name == "ca" else redis
             control = self.connect(server.port)
             control.ask("CONFIG", "SET", *identity(name), *identity("app", "tls-client"), "tls-protocols", version)
             # The wrong password ends the tool after its handshake.

@@ -59,13 +59,12 @@ class Http(TlsTest):
         self.assertTrue(self.warns("no_password"))
 
     def test_certificates_are_renewed_and_watched(self) -> None:
-        file = shutil.copy(FILES / "server.crt", self.folder)
-        server = self.start("http-port", self.spare, "http-tls", "yes", "tls-cert-file", file, "tls-auto-reload-interval", 1)
+        server = self.start("http-port", self.spare, "http-tls", "yes", *identity("expired"), "tls-auto-reload-interval", 1)
+        self.assertTrue(self.warns("certificate_expires"))
+        self.assertRegex(self.get("/metrics")[1], r"(?s)darter_tls_handshakes_completed_total [1-9].*server_cert_expires_in_seconds -")
+        first, file = self.certificate, shutil.copy(FILES / "server.crt", self.folder)
+        server.set("tls-cert-file", file, "tls-key-file", FILES / "server.key")
         self.assertFalse(self.warns("renewal_failed") or self.warns("certificate_expires"))
-        first = self.certificate
+        self.assertNotEqual(self.certificate, first)
         shutil.copy(FILES / "app.crt", file)
         until("the warning", lambda: self.warns("renewal_failed"))
-        server.set(*identity("expired"))
-        self.assertTrue(self.warns("certificate_expires"))
-        self.assertNotEqual(self.certificate, first)
-        self.assertRegex(self.get("/metrics")[1], r"(?s)darter_tls_handshakes_completed_total [1-9].*server_cert_expires_in_seconds -")
