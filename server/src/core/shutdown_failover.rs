@@ -10,11 +10,14 @@ use super::shutdown::ShutdownOptions;
 use crate::replication::successor::{Search, is_replica};
 use engine::time::SteadyMillis;
 use parking_lot::Mutex;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 /// The shutdown that waits for a failover, if there is one.
 #[derive(Debug, Default)]
 pub(crate) struct ShutdownFailover {
     attempt: Mutex<Option<Attempt>>,
+    /// True from the first attempt on. Until then the ticks of core 0, which alone uses it, need no lock.
+    was_tried: AtomicBool,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -53,6 +56,7 @@ impl ServerCore {
         }
         let deadline = shutdown_deadline(context);
         let number = context.process.replication.next_attempt();
+        shutdown.failover.was_tried.store(true, Ordering::Relaxed);
         *shutdown.failover.attempt.lock() = Some(Attempt {
             number,
             options,
@@ -85,6 +89,10 @@ impl ServerCore {
 
     /// Continues a shutdown whose failover takes too long.
     pub(super) fn check_shutdown_failover(&mut self) {
+        let failover = &self.context.process.graceful_shutdown.failover;
+        if !failover.was_tried.load(Ordering::Relaxed) {
+            return;
+        }
         let (now, why) = (self.context.steady, "no replica has taken over in time");
         self.end_shutdown_failover(|attempt| now >= attempt.limit, why);
     }
