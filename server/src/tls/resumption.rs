@@ -68,9 +68,9 @@ impl Sessions {
     }
 }
 
-fn unless_expired(dated: &[u8]) -> Option<Vec<u8>> {
+fn unless_expired(dated: &[u8]) -> Option<&[u8]> {
     let (end, session) = dated.split_first_chunk()?;
-    (steady_now().0 < i64::from_be_bytes(*end)).then(|| session.to_vec())
+    (steady_now().0 < i64::from_be_bytes(*end)).then_some(session)
 }
 
 impl ProducesTickets for Sessions {
@@ -87,7 +87,7 @@ impl ProducesTickets for Sessions {
     }
 
     fn decrypt(&self, ticket: &[u8]) -> Option<Vec<u8>> {
-        unless_expired(&self.keys.decrypt(ticket)?)
+        unless_expired(&self.keys.decrypt(ticket)?).map(Vec::from)
     }
 }
 
@@ -110,11 +110,11 @@ impl StoresServerSessions for Sessions {
     }
 
     fn get(&self, id: &[u8]) -> Option<Vec<u8>> {
-        unless_expired(self.cache.lock().by_id.get(id)?)
+        unless_expired(self.cache.lock().by_id.get(id)?).map(Vec::from)
     }
 
     fn take(&self, id: &[u8]) -> Option<Vec<u8>> {
-        unless_expired(&self.cache.lock().by_id.remove(id)?)
+        unless_expired(&self.cache.lock().by_id.remove(id)?).map(Vec::from)
     }
 
     fn can_cache(&self) -> bool {
@@ -146,6 +146,11 @@ mod tests {
             [None, Some(vec![1])]
         );
         assert_eq!(sessions(0, 300).get(&[0]), Some(vec![0]));
+    }
+
+    #[test]
+    fn no_session_lasts_longer_than_twelve_hours() {
+        assert_eq!(sessions(0, u32::MAX).lifetime(), 12 * 3600);
     }
 
     #[test]

@@ -51,6 +51,21 @@ class Pairs(TlsTest):
         command = [DARTER, "backup", self.folder / "backups", "--from", primary.address, *CLI, "--check-hostname"]
         self.assertIn(b"is not for this host name", subprocess.run(command, capture_output=True, timeout=PATIENCE).stderr)
 
+    def test_outgoing_connections_take_encrypted_keys_and_other_names(self) -> None:
+        primary, key = self.start(), FILES / "aes.key"
+        replica = self.start(*identity("rsa", "tls-client"), "tls-client-key-file", key, "tls-client-key-file-pass", "secret")
+        replica.ask("REPLICAOF", "127.0.0.1", primary.port)
+        until("the link", lambda: is_linked(replica))
+        files = flags("cacert", FILES / "ca.crt", "cert", FILES / "rsa.crt", "key", key)
+        command = [DARTER, "backup", self.folder / "backups", "--from", primary.address, "--tls", *files, "--check-hostname"]
+        for name, password, expected in [
+            ("localhost", "wrong", b"the password is wrong"),
+            ("other.invalid", "secret", b"is not for this host name"),
+            ("localhost", "secret", b"whole and verified"),
+        ]:
+            done = subprocess.run([*command, "--sni", name], capture_output=True, timeout=PATIENCE, env={"DARTER_KEY_PASSWORD": password})
+            self.assertIn(expected, done.stdout + done.stderr)
+
     def test_no_plain_link_outlasts_the_switch_to_tls(self) -> None:
         primary, other = self.start("port", self.spare), self.start("tls-replication", "no", "tls-cluster", "no")
         other.ask("MSET", "a", 1, "b", 2)
@@ -65,7 +80,8 @@ class Pairs(TlsTest):
 
 class Sentinel(TlsNode):
     def arguments(self) -> list[str]:
-        return [*self.options, "--sentinel", *flags("port", 0, *CERTIFICATES, *BETWEEN_SERVERS)]
+        file, *overrides = self.options
+        return [file, "--sentinel", *flags("port", 0, *CERTIFICATES, *BETWEEN_SERVERS), *overrides]
 
     def knows_group(self) -> bool:
         others = self.ask("SENTINEL", "SENTINELS", "main") + self.ask("SENTINEL", "REPLICAS", "main")
@@ -73,6 +89,19 @@ class Sentinel(TlsNode):
 
 
 class Groups(TlsTest):
+    def test_a_sentinel_follows_a_change_of_the_ca(self) -> None:
+        trusted, old, new = self.folder / "trusted.crt", (FILES / "ca.crt").read_text(), (FILES / "twin.crt").read_text()
+        trusted.write_text(old)
+        (file := self.folder / "sentinel.conf").write_text("tls-auto-reload-interval 1\n")
+        options = [file, *flags("tls-ca-cert-file", trusted)]
+        sentinel = self.enterContext(Sentinel(DARTER, self.folder / "sentinel", self.spare, options))
+        sentinel.await_ready()
+        connected = self.connect(sentinel.port)
+        for text, expected in ((old, [True, False]), (old + new, [True, True]), (new, [False, True])):
+            trusted.write_text(text)
+            until("the renewal", lambda: [sentinel.serves(client(name)) for name in ("app", "of-twin")] == expected)
+            self.assertEqual(connected.ask("PING"), "PONG")
+
     def test_a_mixed_group_fails_over(self) -> None:
         primary, replica, sentinels = self.start(), self.start(program=PEER), []
         primary.ask("SET", "kept", 1)
