@@ -22,8 +22,8 @@ pub fn line(node: &NodeInfo, form: Form) -> String {
     let endpoint = &node.endpoint;
     let (address, bus_port) = (endpoint.address_text(), endpoint.bus_port);
     let port = match form {
-        Form::Reply { with_tls: true } => endpoint.tls_port,
-        Form::Reply { with_tls: false } | Form::File => endpoint.port,
+        Form::Reply { with_tls } => endpoint.port_for(with_tls),
+        Form::File => endpoint.port,
     };
     let mut line = format!("{} {address}:{port}@{bus_port}", node.id);
     if let Some(host_name) = &node.host_name {

@@ -39,12 +39,7 @@ fn write_node(node: &NodeInfo, kind: EndpointKind, with_tls: bool, reply: &mut R
         EndpointKind::HostName => reply.bulk(host_text.unwrap_or(b"?")),
         EndpointKind::Unknown => reply.null(),
     }
-    let port = if with_tls {
-        node.endpoint.tls_port
-    } else {
-        node.endpoint.port
-    };
-    reply.integer(i64::from(port));
+    reply.integer(i64::from(node.endpoint.port_for(with_tls)));
     reply.bulk(node.id.as_bytes());
     let others = [
         (kind != EndpointKind::Address).then_some((&b"ip"[..], address.as_bytes())),

@@ -56,6 +56,11 @@ impl Endpoint {
         self.address.as_ref().map_or("", Address::as_str)
     }
 
+    /// The port by which operators know the node.
+    pub fn main_port(&self) -> u16 {
+        self.port_for(self.port == 0)
+    }
+
     /// The port for a client with or without TLS; 0 if there is none.
     pub fn port_for(&self, with_tls: bool) -> u16 {
         self.ports_in_message(with_tls).0
@@ -64,11 +69,7 @@ impl Endpoint {
 
 impl fmt::Display for Endpoint {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (address, port, bus_port) = (
-            self.address_text(),
-            self.port_for(self.port == 0),
-            self.bus_port,
-        );
+        let (address, port, bus_port) = (self.address_text(), self.main_port(), self.bus_port);
         write!(formatter, "{address}:{port}@{bus_port}")
     }
 }

@@ -167,13 +167,7 @@ fn replicas(report: &Report) -> Vec<Value> {
 fn nodes(cluster: &Overview) -> Value {
     let node = |node: &NodeInfo| {
         let ranges = node.slots.ranges().into_iter();
-        let endpoint = &node.endpoint;
-        let host = endpoint.address.as_ref().map(ToString::to_string);
-        let port = if endpoint.port > 0 {
-            endpoint.port
-        } else {
-            endpoint.tls_port
-        };
+        let (host, port) = (node.endpoint.address_text(), node.endpoint.main_port());
         let state = match node.flags {
             flags if flags.contains(NodeFlags::FAILED) => "down",
             flags if flags.contains(NodeFlags::SUSPECTED) => "suspected",
@@ -182,7 +176,7 @@ fn nodes(cluster: &Overview) -> Value {
         };
         json!({
             "id": node.id.to_string(),
-            "address": format!("{}:{port}", host.unwrap_or_default()),
+            "address": format!("{host}:{port}"),
             "isMe": node.is_me(),
             "primary": node.primary.map(|id| id.to_string()),
             "state": state,
