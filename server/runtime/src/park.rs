@@ -16,8 +16,7 @@
 //! Work that does not arrive as a message, such as the result of a helper thread, is announced with [`Waker::notify`]. It leaves
 //! a mark that the core finds even if it was awake, and about to sleep.
 
-use rustix::event::EventfdFlags;
-use std::os::fd::OwnedFd;
+use crate::net::EventFd;
 use std::sync::Arc;
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, AtomicU8, Ordering, fence};
@@ -36,7 +35,7 @@ struct Shared {
     state: AtomicU8,
     /// True from [`Waker::notify`] until the core's next tick.
     is_notified: AtomicBool,
-    eventfd: Arc<OwnedFd>,
+    eventfd: EventFd,
     /// Thread of the core, set when it first dozes.
     thread: OnceLock<Thread>,
 }
@@ -53,11 +52,10 @@ impl Waker {
     /// # Errors
     /// Out of file descriptors.
     pub fn new() -> std::io::Result<Self> {
-        let eventfd = rustix::event::eventfd(0, EventfdFlags::CLOEXEC | EventfdFlags::NONBLOCK)?;
         let shared = Shared {
             state: AtomicU8::new(AWAKE),
             is_notified: AtomicBool::new(false),
-            eventfd: Arc::new(eventfd),
+            eventfd: EventFd::new()?,
             thread: OnceLock::new(),
         };
         Ok(Waker {
@@ -73,10 +71,7 @@ impl Waker {
             return;
         }
         match self.shared.state.swap(AWAKE, Ordering::Relaxed) {
-            ASLEEP => {
-                // Fails only if the counter is near 2^64, and then the poll is ready anyway.
-                let _ = rustix::io::write(&self.shared.eventfd, &1u64.to_ne_bytes());
-            }
+            ASLEEP => self.shared.eventfd.wake(),
             DOZING => self
                 .shared
                 .thread
@@ -110,7 +105,7 @@ impl Waker {
         self.shared.state.load(Ordering::Relaxed) != AWAKE
     }
 
-    pub(super) fn eventfd(&self) -> Arc<OwnedFd> {
+    pub(super) fn eventfd(&self) -> EventFd {
         self.shared.eventfd.clone()
     }
 

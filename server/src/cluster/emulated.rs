@@ -17,10 +17,7 @@ use crate::core::process::Process;
 /// it is used unless another one is announced.
 pub(crate) fn describe(process: &Process, settings: &Settings, local: &PeerAddr) -> Description {
     let announced = BusSettings::of(settings, 0).machine;
-    let reached = match local {
-        PeerAddr::Inet(local) => Some(Address::from(local.ip())),
-        _ => None,
-    };
+    let reached = local.ip().map(Address::from);
     let me = NodeId::parse(process.run_id.as_bytes()).map(|id| NodeInfo {
         id,
         group: Some(id),

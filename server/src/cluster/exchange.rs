@@ -3,7 +3,6 @@
 use parking_lot::Mutex;
 use std::io;
 use std::net::{IpAddr, SocketAddr};
-use std::os::fd::OwnedFd;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicUsize, Ordering};
 use std::sync::mpsc::Sender;
@@ -14,7 +13,7 @@ use cluster::slots::SlotSet;
 use cluster::view::View;
 use engine::order::ShardId;
 use engine::time::SteadyMillis;
-use rustix::event::{EventfdFlags, eventfd};
+use runtime::net::EventFd;
 
 use super::question::{Description, Question};
 use super::settings::BusSettings;
@@ -162,7 +161,7 @@ pub(crate) struct Exchange {
     to_bus: Queue<ToBus>,
     to_core: Queue<ToCore>,
     /// Wakes the bus thread.
-    waker: Arc<OwnedFd>,
+    waker: EventFd,
     /// Port on which the bus listens.
     port: u16,
     /// Time until which this node may serve without further news from the others.
@@ -193,7 +192,7 @@ impl Exchange {
         Ok(Exchange {
             to_bus: Queue::new(),
             to_core: Queue::new(),
-            waker: eventfd(0, EventfdFlags::CLOEXEC | EventfdFlags::NONBLOCK)?.into(),
+            waker: EventFd::new()?,
             port,
             lease: Lease::default(),
             has_held_publishers: AtomicBool::new(false),
@@ -210,8 +209,7 @@ impl Exchange {
             _ => 0,
         };
         if self.to_bus.put([message], published) {
-            // The write fails only if the counter is full, and then the thread wakes anyway.
-            let _ = rustix::io::write(&self.waker, &1_u64.to_ne_bytes());
+            self.waker.wake();
         }
     }
 
@@ -260,7 +258,7 @@ impl Exchange {
         self.to_core.is_full()
     }
 
-    pub(super) fn waker(&self) -> Arc<OwnedFd> {
+    pub(super) fn waker(&self) -> EventFd {
         self.waker.clone()
     }
 

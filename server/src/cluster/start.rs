@@ -102,7 +102,7 @@ fn bus_port(settings: &Settings) -> Result<u16, String> {
     match (settings.port_for(tls.cluster), settings.cluster.port) {
         (0, _) if tls.port == 0 => Err("A node of a cluster needs a TCP port: set port".to_owned()),
         (0, 0) => Err("A node with only a TLS port needs tls-cluster yes, or a cluster-port for a bus without TLS".to_owned()),
-(port, 0) => port.checked_add(Endpoint::BUS_DISTANCE).ok_or_else(|| {
+        (port, 0) => port.checked_add(Endpoint::BUS_DISTANCE).ok_or_else(|| {
             format!("The cluster bus listens 10000 above port {port}, which is too high: use a port up to 55535, or set \
                  cluster-port")
         }),

@@ -1,7 +1,6 @@
 //! Requests of the HTTP thread to core 0, and the answers of core 0 and of the bus thread.
 
 use std::io;
-use std::os::fd::OwnedFd;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU8, AtomicU64, Ordering};
 use std::sync::mpsc::{Receiver, Sender, channel};
@@ -9,7 +8,7 @@ use std::sync::mpsc::{Receiver, Sender, channel};
 use cluster::describe::Overview;
 use engine::order::ShardId;
 use parking_lot::Mutex;
-use rustix::event::{EventfdFlags, eventfd};
+use runtime::net::EventFd;
 
 use super::history::CoreReading;
 use crate::acl::log::Reason;
@@ -40,15 +39,14 @@ pub(super) enum Answer {
 #[derive(Clone, Debug)]
 pub(crate) struct Answers {
     sender: Sender<Answer>,
-    pub(super) waker: Arc<OwnedFd>,
+    pub(super) waker: EventFd,
 }
 
 impl Answers {
     fn send(&self, answer: Answer) {
         // Without a receiver the thread has ended, and has logged why.
         if self.sender.send(answer).is_ok() {
-            // The write fails only after 2^64 others.
-            let _ = rustix::io::write(&self.waker, &1_u64.to_ne_bytes());
+            self.waker.wake();
         }
     }
 
@@ -71,7 +69,7 @@ pub(crate) struct Exchange {
 impl Exchange {
     pub(super) fn new(settings: Arc<Settings>) -> io::Result<(Self, Receiver<Answer>)> {
         let (sender, receiver) = channel();
-        let waker = Arc::new(eventfd(0, EventfdFlags::CLOEXEC | EventfdFlags::NONBLOCK)?);
+        let waker = EventFd::new()?;
         let exchange = Exchange {
             requested: AtomicU8::new(0),
             denied_logins: AtomicU64::new(0),

@@ -237,9 +237,9 @@ impl Service {
 
     fn report_tls_failure(&self, peer: &PeerAddr, why: &str) {
         // The port is left out, so that the log recognizes repetitions.
-        if let PeerAddr::Inet(peer) = peer {
+        if let Some(ip) = peer.ip() {
             let failures = &self.process.tls.failures;
-            failures.report("accepting a connection on http-port from", peer.ip(), why);
+            failures.report("accepting a connection on http-port from", ip, why);
         }
     }
 

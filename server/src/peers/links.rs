@@ -217,10 +217,7 @@ impl Link {
             match opened {
                 Ok((local, stream)) => {
                     let descriptor = stream.socket.as_raw_fd();
-                    let ip = match &local {
-                        PeerAddr::Inet(local) => Some(local.ip()),
-                        PeerAddr::Unix(_) => None,
-                    };
+                    let ip = local.ip();
                     let conn = adopt(stream);
                     let ends = Ends {
                         conn,

@@ -19,6 +19,7 @@ use crate::config::value::Text;
 
 const NO_CA: &str = "Either tls-ca-cert-file or tls-ca-cert-dir must be specified when tls-cluster, tls-replication or \
                      tls-auth-clients are enabled!";
+const NOT_VALID: &str = "The new certificate has expired, or is not valid yet. See: openssl x509 -noout -dates -in FILE";
 const NO_CLIENT: &str = "The certificate for outgoing connections is for servers only. Set tls-client-cert-file, or request one \
                          with: openssl req -addext extendedKeyUsage=serverAuth,clientAuth";
 const NO_SERVER: &str = "The certificate of tls-cert-file is for clients only. Request one with: openssl req -addext \
@@ -54,8 +55,10 @@ impl Contexts {
     pub(super) fn check_successor(&self, next: &Contexts) -> Result<(), String> {
         let is_same =
             self.files.server == next.files.server && self.files.client == next.files.client;
-        match next.is_valid || is_same { true => Ok(()),
- false => Err("The new certificate has expired, or is not valid yet. See: openssl x509 -noout -dates -in FILE".to_owned()), }
+        match next.is_valid || is_same {
+            true => Ok(()),
+            false => Err(NOT_VALID.to_owned()),
+        }
     }
 
     pub(super) fn new(settings: &Tls, files: Files) -> Result<Contexts, String> {

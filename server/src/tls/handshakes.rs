@@ -19,10 +19,11 @@ use std::time::{Duration, Instant};
 
 use engine::order::ShardId;
 use parking_lot::Mutex;
-use runtime::net::{ConnId, Detachment, Net, NetConfig, NetDriver, NetEvent, NetOps, Stream, Wait};
+use runtime::net::{
+    ConnId, Detachment, EventFd, Net, NetConfig, NetDriver, NetEvent, NetOps, Stream, Wait,
+};
 use runtime::processors;
 use runtime::tls::Session;
-use rustix::event::{EventfdFlags, eventfd};
 
 use super::failures::explain;
 use crate::cluster::exchange::ToBus;
@@ -114,12 +115,12 @@ pub(crate) fn begin(process: &Arc<Process>, socket: OwnedFd, destination: Destin
 /// The way to a thread.
 struct Inbox {
     sockets: Sender<(OwnedFd, Destination)>,
-    waker: Arc<OwnedFd>,
+    waker: EventFd,
 }
 
 impl Inbox {
     fn start(process: Arc<Process>) -> io::Result<Inbox> {
-        let waker = Arc::new(eventfd(0, EventfdFlags::CLOEXEC | EventfdFlags::NONBLOCK)?);
+        let waker = EventFd::new()?;
         let ((sockets, accepted), watched) = (channel(), waker.clone());
         let run = move || {
             processors::yield_to_others(NICENESS);
@@ -143,7 +144,7 @@ impl Inbox {
         self.sockets
             .send((socket, destination))
             .map_err(io::Error::other)?;
-        rustix::io::write(&self.waker, &1_u64.to_ne_bytes())?;
+        self.waker.wake();
         Ok(())
     }
 }
@@ -171,7 +172,7 @@ impl Thread {
     fn run(
         &mut self,
         accepted: &Receiver<(OwnedFd, Destination)>,
-        waker: Arc<OwnedFd>,
+        waker: EventFd,
     ) -> io::Result<()> {
         // On epoll a pause takes effect before the next read, so the end of the stream is left for the destination.
         let mut net = Net::new(&NetConfig {

@@ -1,6 +1,6 @@
 //! Addresses of a connection's two ends.
 
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::os::fd::AsFd;
 use std::path::Path;
 use std::sync::Arc;
@@ -30,6 +30,14 @@ impl PeerAddr {
     /// The descriptor is no socket.
     pub fn of_local(fd: impl AsFd) -> std::io::Result<Self> {
         Ok(Self::from_any(rustix::net::getsockname(fd)?))
+    }
+
+    /// The IP address; None for a unix socket.
+    pub fn ip(&self) -> Option<IpAddr> {
+        match self {
+            PeerAddr::Inet(address) => Some(address.ip()),
+            PeerAddr::Unix(_) => None,
+        }
     }
 
     /// True if the remote end is on this machine.

@@ -83,7 +83,7 @@ impl Connection {
         self.outbox.is_in_flight()
             && (self.outbox.is_any_waiting()
                 || self.receive != Receive::Armed
-                || self.stage != Stage::Open
+                || !self.is_open()
                 || self.tls.as_ref().is_some_and(|tls| tls.has_unsealed()))
     }
 

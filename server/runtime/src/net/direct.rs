@@ -19,7 +19,7 @@ const LONG_RUN: usize = 16 << 10;
 /// Largest number of bytes in a single reception.
 const SINGLE_BYTES: u32 = 2 << 10;
 /// The same with TLS, where the owner sees nothing before a whole record.
-const SINGLE_RECORD: u32 = 16 << 10;
+const SINGLE_RECORD: u32 = crate::tls::RECORD as u32;
 /// Number of single receptions without a long run after which a connection changes back.
 const SINGLES: u8 = 16;
 /// Largest number of bytes in one direct read, so that other connections do not wait long.

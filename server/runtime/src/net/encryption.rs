@@ -54,7 +54,7 @@ impl Encryption {
             || self.plain.unsent() > self.sealed && self.session.is_established()
     }
 
-    fn seal(&mut self, socket: &OwnedFd, wire: &mut Vec<u8>) -> Result<(), rustls::Error> {
+    fn seal(&mut self, socket: &OwnedFd) -> Result<Vec<u8>, rustls::Error> {
         if self.session.is_established() {
             self.sealed = self.plain.span_len().min(PIECE);
         }
@@ -64,10 +64,11 @@ impl Encryption {
         {
             self.sealed = self.sealed.min(room.max(RECORD));
         }
-        wire.reserve(Session::sealed_len(self.sealed));
-        self.session.seal(&[], wire)?;
+        let mut wire = Vec::with_capacity(Session::sealed_len(self.sealed));
+        self.session.seal(&[], &mut wire)?;
         self.plain
-            .read(self.sealed, |piece| self.session.seal(piece, wire))
+            .read(self.sealed, |piece| self.session.seal(piece, &mut wire))?;
+        Ok(wire)
     }
 
     /// A [direct read](super::direct). Records are longer than their content, so `most` bytes of
@@ -111,10 +112,9 @@ impl NetOps {
             && !connection.outbox.is_in_flight()
             && tls.has_unsealed()
         {
-            let mut wire = Vec::new();
-            if tls.seal(&connection.fd, &mut wire).is_err() {
+            let Ok(mut wire) = tls.seal(&connection.fd) else {
                 return self.depart(conn, CloseReason::Broken(libc::EPROTO));
-            }
+            };
             if wire.len() >= SENT_AT_ONCE
                 && let Ok(sent) = rustix::net::send(&connection.fd, &wire, WITHOUT_WAIT)
             {
@@ -156,7 +156,6 @@ impl NetOps {
         &mut self,
         conn: ConnId,
         received: &mut [u8],
-
         on: &mut Listener<'_>,
     ) {
         let Some(Encryption { session, .. }) = self.encryption(conn) else {

@@ -14,6 +14,7 @@ mod direct;
 mod encryption;
 mod epoll;
 mod event;
+mod eventfd;
 mod gather;
 mod id;
 mod kernel;
@@ -36,6 +37,7 @@ mod uring;
 
 pub use address::PeerAddr;
 pub use event::{CloseReason, NetEvent};
+pub use eventfd::EventFd;
 pub use id::{ConnId, ListenerId};
 pub use listener::ListenerKind;
 pub use operations::{Detachment, NetOps, Stream, Traffic};

@@ -7,12 +7,11 @@ use super::outbox::Parcel;
 use super::receive::{Order, Receive};
 use super::slots::Slots;
 use super::token::Token;
-use super::{CloseReason, ConnId, ListenerId, ListenerKind, socket};
+use super::{CloseReason, ConnId, EventFd, ListenerId, ListenerKind, socket};
 use crate::tls::Session;
 use engine::resp::spliced::Spliced;
 use std::collections::VecDeque;
 use std::os::fd::{AsFd, AsRawFd, BorrowedFd, OwnedFd, RawFd};
-use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 /// Sockets of a core, and the operations on them. Stale IDs are ignored.
@@ -33,7 +32,7 @@ pub struct NetOps {
     /// See [`NetOps::is_within_run`].
     pub(super) is_within_run: bool,
     /// Descriptor that other threads write to in order to wake this core.
-    eventfd: Option<Arc<OwnedFd>>,
+    eventfd: Option<EventFd>,
     keepalive: Option<Duration>,
 }
 
@@ -151,7 +150,7 @@ impl NetOps {
         let Some(connection) = self.conns.get(conn) else {
             return Detachment::Ending;
         };
-        if connection.stage != Stage::Open || connection.receive == Receive::Ended {
+        if !connection.is_open() || connection.receive == Receive::Ended {
             return Detachment::Ending;
         }
         if connection.outbox.is_in_flight() {
@@ -193,7 +192,7 @@ impl NetOps {
         let Some(connection) = self.conns.get_mut(conn) else {
             return;
         };
-        if connection.stage != Stage::Open || parcel.len() == 0 {
+        if !connection.is_open() || parcel.len() == 0 {
             return;
         }
         if let Some(tls) = &mut connection.tls {
@@ -232,7 +231,7 @@ impl NetOps {
         let Some(connection) = self.conns.get_mut(conn) else {
             return;
         };
-        if connection.stage != Stage::Open {
+        if !connection.is_open() {
             return;
         }
         if !connection.outbox.is_in_flight() {
@@ -274,14 +273,14 @@ impl NetOps {
     }
 
     /// Ends the wait of a turn whenever the eventfd is written to. It is never read, because each write is a new edge.
-    pub fn watch(&mut self, eventfd: Arc<OwnedFd>) {
+    pub fn watch(&mut self, eventfd: EventFd) {
         self.eventfd = Some(eventfd);
         self.arm_watch();
     }
 
     pub(super) fn arm_watch(&mut self) {
         let Some(eventfd) = &self.eventfd else { return };
-        let watch = Operation::Watch(eventfd.as_raw_fd());
+        let watch = Operation::Watch(eventfd.as_fd().as_raw_fd());
         self.push(watch, Token::Wake);
     }
 
@@ -431,11 +430,7 @@ impl NetOps {
     }
 
     fn change_receive(&mut self, conn: ConnId, change: impl FnOnce(&mut Receive) -> Order) {
-        if self
-            .conns
-            .get(conn)
-            .is_some_and(|connection| connection.stage == Stage::Open)
-        {
+        if self.conns.get(conn).is_some_and(Connection::is_open) {
             self.change_receive_of_any_stage(conn, change);
         }
     }

@@ -11,7 +11,8 @@ use cluster::bus::LinkId;
 use cluster::describe::Traffic;
 use runtime::net::socket::connect_tcp;
 use runtime::net::{
-    ConnId, ListenerKind, Net, NetConfig, NetDriver, NetEvent, NetOps, PeerAddr, Stream, Wait,
+    ConnId, EventFd, ListenerKind, Net, NetConfig, NetDriver, NetEvent, NetOps, PeerAddr, Stream,
+    Wait,
 };
 use runtime::tls::Session;
 
@@ -67,7 +68,7 @@ impl Sockets {
     ///
     /// # Errors
     /// The process has too many open files.
-    pub(super) fn new(listeners: Vec<OwnedFd>, waker: Arc<OwnedFd>) -> io::Result<Self> {
+    pub(super) fn new(listeners: Vec<OwnedFd>, waker: EventFd) -> io::Result<Self> {
         let mut net = Net::new(&NetConfig {
             // It neither accepts nor reads between turns, as a silent node must not.
             driver: NetDriver::Epoll,
@@ -232,8 +233,5 @@ impl Links {
 }
 
 fn ip_of(address: PeerAddr) -> io::Result<IpAddr> {
-    match address {
-        PeerAddr::Inet(address) => Ok(address.ip()),
-        PeerAddr::Unix(_) => Err(io::ErrorKind::Unsupported.into()),
-    }
+    address.ip().ok_or(io::ErrorKind::Unsupported.into())
 }
