@@ -164,6 +164,15 @@ mod tests {
         assert_eq!(names(&["key-load-delay"]), ["key-load-delay"]);
     }
 
+    /// Tools copy the result of `CONFIG GET *` to other servers.
+    #[test]
+    fn patterns_find_only_parameters_that_redis_knows() {
+        let known = include_str!("testdata/redis-7.2-names.txt");
+        let mut unknown = names(&["*"]);
+        unknown.retain(|name| known.lines().all(|line| line != name));
+        assert_eq!(unknown, [""; 0]);
+    }
+
     #[test]
     fn patterns_have_classes_and_escapes() {
         assert!(matches(b"p[ou]rt", b"port"));

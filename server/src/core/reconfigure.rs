@@ -136,6 +136,8 @@ impl ServerCore {
             })?;
         }
         if let Some(contexts) = tls {
+            // Handshakes make do with the descriptors that are free, so a low hard limit is no reason to refuse TLS.
+            let _ = open_files::make_room(&settings, context.process.cores);
             context.process.tls.certificates.replace(contexts);
         }
         if names.contains(&"proc-title-template") {

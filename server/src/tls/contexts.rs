@@ -71,7 +71,7 @@ impl Contexts {
         let common = Common::new(settings, &files.authorities, needs_trust)?;
         let server = common.identity(own, &settings.key_file_pass)?;
         let client = common.client_identity(&files)?.unwrap_or(server.clone());
-        if settings.port != 0 && !server.may_be_server {
+        if (settings.port != 0 || settings.http) && !server.may_be_server {
             return Err(NO_SERVER.to_owned());
         }
         match client.may_be_client {

@@ -62,11 +62,11 @@ topic! {
         /// Time in seconds for which a session can be resumed.
         session_cache_timeout: u32 = 300, "tls-session-cache-timeout", NATURAL;
         /// Seconds between two checks whether the files of certificates and keys have changed; 0 turns them off.
-        auto_reload_interval: u32 = 60, "tls-auto-reload-interval", NATURAL;
+        auto_reload_interval: u32 = 60, "tls-auto-reload-interval", NATURAL, [OWN];
         /// Requires the certificate of a server to which this one connects to contain its host name or address.
-        check_hostname: bool = false, "tls-check-hostname", Kind::Switch;
+        check_hostname: bool = false, "tls-check-hostname", Kind::Switch, [OWN];
         /// Name that outgoing connections send and check instead of the host.
-        server_name: Option<Text> = None, "tls-server-name", Kind::Text;
+        server_name: Option<Text> = None, "tls-server-name", Kind::Text, [OWN];
     }
 }
 
