@@ -9,12 +9,9 @@
 use std::io;
 use std::path::Path;
 
-use data::limits::Limits;
 use engine::command::args::OwnedArgs;
 use engine::effect::stream::encode;
-use engine::random::Random;
 use engine::resp::double::precise_text;
-use engine::table::HashSeed;
 use engine::time::UnixMillis;
 use engine::value::hash::Hash;
 use engine::value::list::End;
@@ -23,8 +20,6 @@ use engine::value::{Value, ValueRef};
 use crate::disk::{Disk, DiskFile};
 use crate::rdb::format::Version;
 use crate::rdb::payload;
-use crate::rdb::reader::Reader;
-use crate::rdb::values::{self, Maker};
 use crate::snapshot::LoadFault;
 use crate::snapshot::reader::{RawKey, Record, SnapshotReader};
 
@@ -79,7 +74,7 @@ impl Script {
     fn take<R: io::Read>(&mut self, mut reader: SnapshotReader<R>) -> Result<(), LoadFault> {
         loop {
             match reader.next_record()? {
-                Record::Aux(..) => {}
+                Record::Aux(..) | Record::Dropped(_) => {}
                 Record::Function(source) => self.command(&[b"FUNCTION", b"LOAD", &source]),
                 Record::Key(key) => self.key(&key)?,
                 Record::End => break,
@@ -112,14 +107,7 @@ impl Script {
         if self.db.replace(raw.db) != Some(raw.db) {
             self.command(&[b"SELECT", raw.db.to_string().as_bytes()]);
         }
-        let mut maker = Maker {
-            limits: &Limits::default(),
-            seed: HashSeed(0),
-            random: &mut Random::new(0),
-            now: UnixMillis::default(),
-        };
-        let value = values::read(raw.layout, &mut Reader::new(raw.value), &mut maker)?;
-        self.value(&raw.key, &value);
+        self.value(&raw.key, &raw.decode()?);
         if let Some(at) = raw.expiry {
             self.command(&[b"PEXPIREAT", &raw.key, at.0.to_string().as_bytes()]);
         }

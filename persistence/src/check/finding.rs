@@ -5,7 +5,7 @@ use std::io;
 
 use super::ManifestPosition;
 use crate::backup::inventory::BackupFault;
-use crate::rdb::format::Version;
+
 use crate::rdb::{Fault, FaultKind};
 use crate::snapshot::LoadFault;
 
@@ -224,11 +224,7 @@ fn snapshot_line(fault: &LoadFault, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         }) => write!(f, "the file ends here, within the snapshot"),
         LoadFault::Broken(fault) => write!(f, "{}", fault.kind),
         LoadFault::Signature => write!(f, "it does not begin like a snapshot"),
-        LoadFault::Version(version) => write!(
-            f,
-            "version {version} of the format is not known; versions 1 to {} are",
-            Version::NEWEST.0
-        ),
+        LoadFault::Version(version) => write!(f, "version {version} of the format is not known"),
         LoadFault::Checksum(expected, found) => write!(
             f,
             "the checksum is {expected:016x}, but that of the content is {found:016x}"

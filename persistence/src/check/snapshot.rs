@@ -1,18 +1,12 @@
 //! Checks a snapshot by decoding all values, one at a time.
 
+use std::collections::BTreeSet;
 use std::io::Read;
 use std::path::Path;
-
-use data::limits::Limits;
-use engine::random::Random;
-use engine::table::HashSeed;
-use engine::time::UnixMillis;
 
 use super::Inspector;
 use super::finding::Finding;
 use crate::moment::Moment;
-use crate::rdb::reader::Reader;
-use crate::rdb::values::{self, Maker};
 use crate::rdb::{Fault, FaultKind};
 use crate::snapshot::reader::{RawKey, Record, SnapshotReader};
 
@@ -36,6 +30,8 @@ pub struct SnapshotFacts {
     pub expiring: u64,
     /// Number of function libraries.
     pub functions: u64,
+    /// Descriptions of the records that a server drops.
+    pub dropped: BTreeSet<String>,
 }
 
 impl SnapshotFacts {
@@ -63,14 +59,6 @@ impl Inspector<'_> {
             version: reader.version().0,
             ..SnapshotFacts::default()
         };
-        let limits = Limits::default();
-        let mut random = Random::new(0);
-        let mut maker = Maker {
-            limits: &limits,
-            seed: HashSeed(0),
-            random: &mut random,
-            now: UnixMillis(0),
-        };
         loop {
             let record = reader.next_record();
             let record = match record {
@@ -83,9 +71,10 @@ impl Inspector<'_> {
             match record {
                 Record::Aux(name, text) => facts.note_aux(&name, &text),
                 Record::Function(_) => facts.functions += 1,
+                Record::Dropped(what) => _ = facts.dropped.insert(what),
                 Record::End => break,
                 Record::Key(key) => {
-                    decode(&key, &mut maker)?;
+                    decode(&key)?;
                     facts.keys += 1;
                     facts.expiring += u64::from(key.expiry.is_some());
                     if facts.keys.is_multiple_of(KEYS_PER_REPORT) {
@@ -100,8 +89,8 @@ impl Inspector<'_> {
 }
 
 /// Decodes a value and drops it.
-fn decode(key: &RawKey<'_>, maker: &mut Maker<'_>) -> Result<(), Finding> {
-    match values::read(key.layout, &mut Reader::new(key.value), maker) {
+fn decode(key: &RawKey<'_>) -> Result<(), Finding> {
+    match key.decode() {
         // Some versions wrote empty collections. Loaders skip them.
         Ok(_)
         | Err(Fault {
@@ -109,8 +98,7 @@ fn decode(key: &RawKey<'_>, maker: &mut Maker<'_>) -> Result<(), Finding> {
             ..
         }) => Ok(()),
         Err(fault) => {
-            let offset = key.offset as usize + fault.offset;
-            let finding = Finding::of_snapshot(Fault { offset, ..fault }.into(), 0);
+            let finding = Finding::of_snapshot(fault.into(), 0);
             Err(finding.in_value_of(&key.key, key.db))
         }
     }

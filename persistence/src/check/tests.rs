@@ -89,7 +89,7 @@ fn the_first_error_is_reported_with_its_position() {
         one(&good[..60]),
         "d/f: 60 the file ends here, within the snapshot"
     );
-    assert!(changed(8, b'9').contains("d/f: 0 version 0019 of the format is not known"));
+    assert!(changed(7, b'9').contains("d/f: 0 version 0090 of the format is not known"));
     let key = good
         .iter()
         .position(|byte| *byte == b'k')

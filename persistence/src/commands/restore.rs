@@ -2,6 +2,7 @@
 
 use crate::rdb::Fault;
 use crate::rdb::format::ValueType;
+use crate::rdb::format::Version;
 use crate::rdb::payload::{self, Check};
 use crate::rdb::values::Maker;
 use engine::command::args::Args;
@@ -176,13 +177,15 @@ fn restore(
             context.log().instead(&[deletion, key]);
         }
     } else {
+        if context.log().is_read {
+            log_portably(context, args, &options, expiry, &value);
+        }
         let parcel = Parcel {
             value,
             expiry,
             access: options.access(context.limits(), now),
         };
         context.install(key, parcel, Event::generic("restore"));
-        log_absolute(context, args, &options, expiry);
     }
     reply.ok();
     Ok(())
@@ -191,7 +194,7 @@ fn restore(
 fn read(context: &mut ShardContext<'_>, payload: &[u8]) -> Result<Value, CommandError> {
     let limits = *context.limits();
     let check = match limits.skips_checksums {
-        true => Check::Version,
+        true => Check::Length,
         false => Check::Whole,
     };
     let bytes = payload::verify(payload, check).map_err(|_| BAD_PAYLOAD)?;
@@ -214,21 +217,48 @@ fn refusal(value: &[u8], fault: Fault) -> String {
     format!("RESTORE refused a payload. {name} {fault}")
 }
 
-/// Logs a relative expiry as an absolute one.
-fn log_absolute(
+/// Logs an absolute expiry, and a payload that all servers read. Redis and Valkey refuse each other's newer versions, even of a
+/// string, and have no common layout for the expiries of fields, so these become commands.
+fn log_portably(
     context: &mut ShardContext<'_>,
     args: &Args<'_>,
     options: &RestoreOptions,
     expiry: Option<UnixMillis>,
+    value: &Value,
 ) {
-    let Some(at) = expiry.filter(|_| !options.is_absolute && context.log().is_read) else {
+    let at = expiry
+        .filter(|_| !options.is_absolute)
+        .map(|at| at.0.to_string());
+    let is_newer = payload::version_of(args.at(3)) > Some(Version::V11);
+    if at.is_none() && !is_newer {
         return;
-    };
-    let at = at.0.to_string();
+    }
     let mut words: Vec<&[u8]> = args.iter().collect();
-    words[2] = at.as_bytes();
-    words.push(b"ABSTTL");
+    if let Some(at) = &at {
+        words[2] = at.as_bytes();
+        words.push(b"ABSTTL");
+    }
+    let portable = is_newer.then(|| payload::dump_portably(value.as_ref()));
+    if let Some(payload) = &portable {
+        words[3] = payload;
+    }
     context.log().instead(&words);
+    if let Value::Hash(hash) = value
+        && is_newer
+    {
+        hash.for_each_timed(&mut |name, _, expiry| {
+            let Some(at) = expiry else { return };
+            let (at, name) = (at.0.to_string(), name.to_vec());
+            context.log().instead(&[
+                b"HPEXPIREAT",
+                args.at(1),
+                at.as_bytes(),
+                b"FIELDS",
+                b"1",
+                &name,
+            ]);
+        });
+    }
 }
 
 pub(super) const SYNTAX: Syntax = (&["restore", "restore-asking"], check);
@@ -237,7 +267,7 @@ pub(super) const SYNTAX: Syntax = (&["restore", "restore-asking"], check);
 /// can contain parts that are not supported.
 fn check(args: &Args<'_>, limits: &Limits) -> Result<(), CommandError> {
     RestoreOptions::parse(args)?;
-    let bytes = payload::verify(args.at(3), Check::Version).map_err(|_| BAD_PAYLOAD)?;
+    let bytes = payload::verify(args.at(3), Check::Length).map_err(|_| BAD_PAYLOAD)?;
     let version = payload::version_of(args.at(3));
     let layout = bytes
         .first()

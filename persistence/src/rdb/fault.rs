@@ -30,6 +30,8 @@ pub enum FaultKind {
     Ziplist,
     /// A zipmap is damaged.
     Zipmap,
+    /// A hash refers to an unknown template, or does not fit it.
+    Template,
     /// An intset is damaged.
     Intset,
     /// A list node has an unknown kind.
@@ -52,7 +54,7 @@ pub enum FaultKind {
     SharedEntry,
     /// A module's data is damaged.
     Module,
-    /// A payload is too short, or has a wrong checksum or an unknown version.
+    /// A payload is too short, or has a wrong checksum.
     Payload,
 }
 
@@ -70,10 +72,14 @@ impl fmt::Display for FaultKind {
             FaultKind::StringEncoding => "unknown string encoding",
             FaultKind::Compression => "broken compressed string",
             FaultKind::ValueType(28) => "arrays (value type 28), which this server does not support",
+            FaultKind::ValueType(23) => "Valkey's path hashes (value type 23), which this server does not support",
+            FaultKind::ValueType(33) => "compressed bitmaps (value type 33), which this server does not support",
+            FaultKind::ValueType(34 | 35) => "sets whose members expire (value types 34, 35), which this server does not support",
             FaultKind::ValueType(code) => return write!(f, "unknown value type {code}"),
             FaultKind::Listpack => "listpack integrity check failed",
             FaultKind::Ziplist => "ziplist integrity check failed",
             FaultKind::Zipmap => "Zipmap integrity check failed",
+            FaultKind::Template => "a hash does not fit its template",
             FaultKind::Intset => "intset integrity check failed",
             FaultKind::ListNode => "unknown kind of list node",
             FaultKind::Score => "score is not a number",

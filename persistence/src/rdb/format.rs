@@ -1,8 +1,8 @@
-//! Constants of the RDB format as Redis 2.6 to 8.8 (versions 6 to 14) and Valkey write it.
+//! Constants of the RDB format as Redis from 2.6 (version 6) on and Valkey write it.
 //!
 //! ```text
 //! file     "REDIS" | version, 4 digits | record .. | EOF | CRC64, LE
-//! record   opcode | its data                                opcodes from 244 on
+//! record   opcode | its data                                opcodes from 241 on
 //!          type | key | value                               types below that
 //! payload  type | value | version u16, LE | CRC64, LE       DUMP
 //!
@@ -32,10 +32,23 @@ impl Version {
     pub const V13: Version = Version(13);
     /// Redis 8.8: streams with entries that consumers returned, and arrays.
     pub const V14: Version = Version(14);
-    /// Newest supported version, in files and for RESTORE.
+    /// Newest version of Redis that can be written. Later ones are read, as long as they contain known types.
     pub const NEWEST: Version = Version::V14;
     /// Valkey 9, whose files begin with another magic string.
     pub const VALKEY: Version = Version(80);
+
+    /// True for the versions of Valkey 9 and later, whose new types and opcodes differ from those of Redis.
+    pub fn is_valkey(self) -> bool {
+        self >= Version::VALKEY
+    }
+
+    /// First bytes of a file of this version.
+    pub fn magic(self) -> String {
+        match self.is_valkey() {
+            true => format!("VALKEY{:03}", self.0),
+            false => format!("REDIS{:04}", self.0),
+        }
+    }
 
     /// Version to write when this one is requested: at least 12 if hash fields expire, at most 11 otherwise. Version 12 adds
     /// nothing else, and fewer servers can read it.
@@ -49,6 +62,12 @@ impl Version {
 
 /// Opcodes of the records in a file.
 pub mod opcode {
+    /// Redis 8.12: the next key is never evicted.
+    pub const NO_EVICTION: u8 = 241;
+    /// Redis 8.10: the id of a template, and the field names that its hashes share.
+    pub const HASH_TEMPLATE: u8 = 242;
+    /// Valkey 9: the name of a running import, and its ranges of slots.
+    pub const SLOT_IMPORT: u8 = 243;
     /// Number of a slot, with its numbers of keys and of expiring keys.
     pub const SLOT_INFO: u8 = 244;
     /// Source of a function library.
@@ -159,12 +178,19 @@ value_types! {
     StreamListpacks4 = 26,
     /// A stream with entries that consumers returned, since version 14.
     StreamListpacks5 = 27,
+    /// The names of a template, then its values as a listpack, since version 15.
+    HashTemplateListpack = 29,
+    /// The names of a template, then its values as strings, since version 15.
+    HashTemplate = 31,
 }
 
 impl ValueType {
     /// Number of the layout.
     pub fn code(self) -> u8 {
-        self as u8
+        match self {
+            ValueType::HashValkey => 22,
+            other => other as u8,
+        }
     }
 
     /// Name of the key's type as it appears in Redis's log messages.
@@ -199,6 +225,8 @@ impl ValueType {
             | ValueType::HashListpackEx => Version::V12,
             ValueType::StreamListpacks4 => Version::V13,
             ValueType::StreamListpacks5 => Version::V14,
+            ValueType::HashTemplateListpack | ValueType::HashTemplate => Version(15),
+            ValueType::HashValkey => Version::VALKEY,
             _ => Version::V10,
         }
     }

@@ -1,9 +1,8 @@
 //! Payload of FUNCTION DUMP and FUNCTION RESTORE: the sources of libraries, followed by a version and a checksum.
 
-use super::crc64::crc64;
 use super::fault::Fault;
 use super::format::{Version, opcode};
-use super::payload::{Check, verify};
+use super::payload::{Check, seal, verify};
 use super::reader::Reader;
 use super::writer::Writer;
 
@@ -15,9 +14,7 @@ pub fn dump<'s>(sources: impl Iterator<Item = &'s [u8]>, version: Version) -> Ve
         writer.raw(&[opcode::FUNCTION]);
         writer.string(source);
     }
-    payload.extend_from_slice(&version.0.to_le_bytes());
-    payload.extend_from_slice(&crc64(0, &payload).to_le_bytes());
-    payload
+    seal(payload, version)
 }
 
 /// Decodes the sources. `None` if the payload contains something else. Errors: a wrong version or checksum, or truncated data.

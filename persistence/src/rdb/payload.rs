@@ -17,21 +17,42 @@ pub fn dump(value: ValueRef<'_>, version: Version, compresses: bool) -> Vec<u8> 
     let layout = values::layout(value, version);
     let mut payload = vec![layout.code()];
     values::write(value, &mut Writer::new(&mut payload, version, compresses));
+    seal(payload, version)
+}
+
+/// Encodes a value in the oldest version that is written. The expiries of a hash's fields are left out.
+pub fn dump_portably(value: ValueRef<'_>) -> Vec<u8> {
+    let mut payload = vec![0];
+    let layout =
+        values::write_within_version(value, &mut Writer::new(&mut payload, Version::V10, true));
+    payload[0] = layout.code();
+    seal(payload, Version::V10)
+}
+
+/// Appends the footer.
+pub(super) fn seal(mut payload: Vec<u8>, version: Version) -> Vec<u8> {
     payload.extend_from_slice(&version.0.to_le_bytes());
     payload.extend_from_slice(&crc64(0, &payload).to_le_bytes());
     payload
 }
 
-/// Parts of the footer that are verified.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Check {
-    /// The version and the checksum.
-    Whole,
-    /// Only the version.
-    Version,
+/// Encodes the value of a payload for another version.
+pub fn convert(payload: &[u8], version: Version) -> Result<Vec<u8>, Fault> {
+    let bytes = verify(payload, Check::Length)?;
+    let value = Maker::detached(|maker| read_version(bytes, version_of(payload), maker))?;
+    Ok(dump(value.as_ref(), version, true))
 }
 
-/// Returns the type and the value without the footer. Errors: an unknown version, or a wrong checksum.
+/// Extent to which the footer is verified. Any version is accepted: the type decides whether a value can be read.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Check {
+    /// The checksum must be right.
+    Whole,
+    /// There must be a footer.
+    Length,
+}
+
+/// Returns the type and the value without the footer. Errors: no footer, or a wrong checksum.
 pub fn verify(payload: &[u8], check: Check) -> Result<&[u8], Fault> {
     let fault = |offset| Fault {
         kind: FaultKind::Payload,
@@ -40,10 +61,7 @@ pub fn verify(payload: &[u8], check: Check) -> Result<&[u8], Fault> {
     let end = payload.len().checked_sub(FOOTER).ok_or(fault(0))?;
     let (summed, checksum) = payload.split_at(payload.len() - 8);
     let value = &summed[..end];
-    let is_known =
-        version_of(payload).is_some_and(|it| it <= Version::NEWEST || it == Version::VALKEY);
-    let is_whole = check == Check::Version || crc64(0, summed).to_le_bytes() == *checksum;
-    if is_known && is_whole {
+    if check == Check::Length || crc64(0, summed).to_le_bytes() == *checksum {
         Ok(value)
     } else {
         Err(fault(end))
@@ -83,7 +101,7 @@ pub fn read_version(
 /// Returns the type that `code` stands for in a payload of this version; None if it is unknown.
 pub fn layout_of(code: u8, version: Option<Version>) -> Option<ValueType> {
     match version {
-        Some(Version::VALKEY) => ValueType::from_valkey_code(code),
+        Some(version) if version.is_valkey() => ValueType::from_valkey_code(code),
         _ => ValueType::from_code(code),
     }
 }

@@ -29,6 +29,9 @@ pub fn skip(layout: ValueType, reader: &mut Reader<'_>) -> Result<(), Fault> {
             reader.skip_string()
         }),
         ValueType::Hash => each(reader, pair),
+        ValueType::HashTemplateListpack | ValueType::HashTemplate => {
+            super::values::hash_template::columns(layout, reader).map(drop)
+        }
         ValueType::HashMetadata => {
             reader.millis()?;
             each(reader, timed_pair)

@@ -40,7 +40,7 @@ impl Header {
 
     /// Encodes the header.
     pub fn bytes(&self) -> Vec<u8> {
-        let mut bytes = format!("REDIS{:04}", self.version.0).into_bytes();
+        let mut bytes = self.version.magic().into_bytes();
         let mut writer = Writer::new(&mut bytes, self.version, false);
         for (name, text) in &self.aux {
             writer.raw(&[opcode::AUX]);

@@ -3,6 +3,10 @@
 //! Invariant: the buffer contains at most one record and one block. A length that exceeds the rest of the file is reported
 //! before memory is allocated for it.
 
+use crate::rdb::payload::layout_of;
+use crate::rdb::values::hash_template::{REFERRING, Templates};
+use crate::rdb::values::{self, Maker};
+use engine::value::Value;
 use std::borrow::Cow;
 use std::io::Read;
 use std::ops::Range;
@@ -56,6 +60,18 @@ pub struct RawKey<'a> {
     pub offset: u64,
 }
 
+impl RawKey<'_> {
+    /// Decodes the value for a caller that stores it in no shard. A fault has its position in the file.
+    pub fn decode(&self) -> Result<Value, Fault> {
+        let value =
+            Maker::detached(|maker| values::read(self.layout, &mut Reader::new(self.value), maker));
+        value.map_err(|fault| Fault {
+            offset: self.offset as usize + fault.offset,
+            ..fault
+        })
+    }
+}
+
 /// Information about the file or its writer: a name and a text.
 pub type Fact = (Vec<u8>, Vec<u8>);
 
@@ -68,6 +84,8 @@ pub enum Record<'a> {
     Function(Vec<u8>),
     /// A key with its value.
     Key(RawKey<'a>),
+    /// Description of a record that has no effect here. Its loss must be reported.
+    Dropped(String),
     /// End of the snapshot.
     End,
 }
@@ -76,13 +94,14 @@ pub enum Record<'a> {
 enum Parsed {
     Aux(Vec<u8>, Vec<u8>),
     Function(Vec<u8>),
-    /// A record without a result for the caller: an attribute of the following keys, or data that is ignored.
+    /// A record without a result for the caller: an attribute of the following keys, or a hint.
     Skipped,
-    Key(Name, ValueType, Range<usize>),
+    Dropped(String),
+    Key(Bytes, ValueType, Bytes),
     End,
 }
 
-enum Name {
+enum Bytes {
     At(Range<usize>),
     Unpacked(Vec<u8>),
 }
@@ -112,11 +131,14 @@ pub struct SnapshotReader<R: Read> {
     databases: u32,
     db: u32,
     attributes: Attributes,
+    templates: Templates,
+    /// The last value that is not a part of the buffer.
+    unpacked: Vec<u8>,
 }
 
 impl<R: Read> SnapshotReader<R> {
-    /// Opens a snapshot of `size` bytes for a server with this number of databases. Errors: not a snapshot, or an unsupported
-    /// version.
+    /// Opens a snapshot of `size` bytes for a server with this number of databases. Errors: not a snapshot, or no
+    /// valid version. Later versions are read up to their first unknown type.
     pub fn new(source: R, size: u64, databases: u32, verifies: bool) -> Result<Self, LoadFault> {
         let mut reader = SnapshotReader {
             source,
@@ -131,6 +153,8 @@ impl<R: Read> SnapshotReader<R> {
             databases,
             db: 0,
             attributes: Attributes::default(),
+            templates: Templates::default(),
+            unpacked: Vec::new(),
         };
         reader.version = reader.magic()?;
         Ok(reader)
@@ -156,8 +180,8 @@ impl<R: Read> SnapshotReader<R> {
         self.need(MAGIC)?;
         let magic = &self.buffer[..MAGIC];
         let (digits, known) = match (magic.strip_prefix(b"REDIS"), magic.strip_prefix(b"VALKEY")) {
-            (Some(digits), _) => (digits, 1..=Version::NEWEST.0),
-            (_, Some(digits)) => (digits, Version::VALKEY.0..=Version::VALKEY.0),
+            (Some(digits), _) => (digits, 1..Version::VALKEY.0),
+            (_, Some(digits)) => (digits, Version::VALKEY.0..u16::MAX),
             _ => return Err(LoadFault::Signature),
         };
         let text = String::from_utf8_lossy(digits).into_owned();
@@ -185,8 +209,10 @@ impl<R: Read> SnapshotReader<R> {
     /// Returns the next record. Must not be called after [`Record::End`].
     pub fn next_record(&mut self) -> Result<Record<'_>, LoadFault> {
         loop {
+            let start = self.offset();
             match self.parse()? {
                 Parsed::Skipped => {}
+                Parsed::Dropped(what) => return Ok(Record::Dropped(what)),
                 Parsed::Aux(name, text) => return Ok(Record::Aux(name, text)),
                 Parsed::Function(source) => return Ok(Record::Function(source)),
                 Parsed::End => {
@@ -195,17 +221,24 @@ impl<R: Read> SnapshotReader<R> {
                 }
                 Parsed::Key(name, layout, value) => {
                     let Attributes { expiry, usage } = std::mem::take(&mut self.attributes);
+                    let (offset, value) = match value {
+                        Bytes::At(at) => (self.before + at.start as u64, &self.buffer[at]),
+                        Bytes::Unpacked(value) => {
+                            self.unpacked = value;
+                            (start, &self.unpacked[..])
+                        }
+                    };
                     return Ok(Record::Key(RawKey {
                         db: self.db,
                         expiry,
                         usage,
                         key: match name {
-                            Name::At(at) => Cow::Borrowed(&self.buffer[at]),
-                            Name::Unpacked(name) => Cow::Owned(name),
+                            Bytes::At(at) => Cow::Borrowed(&self.buffer[at]),
+                            Bytes::Unpacked(name) => Cow::Owned(name),
                         },
                         layout,
-                        offset: self.before + value.start as u64,
-                        value: &self.buffer[value],
+                        offset,
+                        value,
                     }));
                 }
             }
@@ -219,7 +252,9 @@ impl<R: Read> SnapshotReader<R> {
             let mut context = RecordContext {
                 start: self.at,
                 databases: self.databases,
-                is_valkey: self.version == Version::VALKEY,
+                version: self.version,
+                bytes: &self.buffer[self.at..],
+                templates: &mut self.templates,
                 db: self.db,
                 attributes: self.attributes,
             };
@@ -314,17 +349,19 @@ pub fn is_snapshot(start: &[u8]) -> bool {
 }
 
 /// State that a record needs and changes while it is parsed.
-struct RecordContext {
+struct RecordContext<'a> {
     /// Start of the record in the buffer.
     start: usize,
     databases: u32,
-    /// True for a file of Valkey 9, in which type 22 has another meaning.
-    is_valkey: bool,
+    version: Version,
+    /// The buffer from the start of the record on.
+    bytes: &'a [u8],
+    templates: &'a mut Templates,
     db: u32,
     attributes: Attributes,
 }
 
-impl RecordContext {
+impl RecordContext<'_> {
     fn record(&mut self, reader: &mut Reader<'_>) -> Result<Parsed, LoadFault> {
         match reader.byte()? {
             opcode::EOF => return Ok(Parsed::End),
@@ -350,8 +387,32 @@ impl RecordContext {
             opcode::IDLE => self.attributes.usage = Some(RawUsage::Idle(reader.number()?)),
             opcode::FREQ => self.attributes.usage = Some(RawUsage::Frequency(reader.byte()?)),
             opcode::MODULE_AUX => {
-                reader.number()?;
+                let name = module_name(reader.number()?);
                 skip_module(reader)?;
+                return Ok(Parsed::Dropped(format!(
+                    "settings or indexes of the module type '{name}'"
+                )));
+            }
+            opcode::SLOT_IMPORT if self.version.is_valkey() => {
+                reader.skip_string()?;
+                (0..reader.number()?.saturating_mul(2))
+                    .try_for_each(|_| reader.number().map(drop))?;
+                return Ok(Parsed::Dropped(
+                    "the state of a running import of slots".to_owned(),
+                ));
+            }
+            opcode::HASH_TEMPLATE if !self.version.is_valkey() => {
+                self.templates.define(self.bytes, reader)?
+            }
+            opcode::NO_EVICTION if !self.version.is_valkey() => {
+                return Ok(Parsed::Dropped(
+                    "the protection of single keys against eviction".to_owned(),
+                ));
+            }
+            code if REFERRING.contains(&code) && !self.version.is_valkey() => {
+                let name = Bytes::Unpacked(reader.string()?.into_owned());
+                let (layout, value) = self.templates.resolve(code, self.bytes, reader)?;
+                return Ok(Parsed::Key(name, layout, Bytes::Unpacked(value)));
             }
             code => return self.key(code, reader),
         }
@@ -367,17 +428,13 @@ impl RecordContext {
             reader.skip_string()?;
             return Err(LoadFault::Module(module_name(reader.number()?)));
         }
-        let layout = match self.is_valkey {
-            true => ValueType::from_valkey_code(code),
-            false => ValueType::from_code(code),
-        };
-        let layout = layout.ok_or(fault)?;
+        let layout = layout_of(code, Some(self.version)).ok_or(fault)?;
         let name = match reader.string()? {
             Cow::Borrowed(name) => {
                 let end = self.start + reader.offset();
-                Name::At(end - name.len()..end)
+                Bytes::At(end - name.len()..end)
             }
-            Cow::Owned(name) => Name::Unpacked(name),
+            Cow::Owned(name) => Bytes::Unpacked(name),
         };
         let start = self.start + reader.offset();
         skip(layout, reader)?;
@@ -387,7 +444,7 @@ impl RecordContext {
         Ok(Parsed::Key(
             name,
             layout,
-            start..self.start + reader.offset(),
+            Bytes::At(start..self.start + reader.offset()),
         ))
     }
 }

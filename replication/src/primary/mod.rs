@@ -13,7 +13,7 @@ use std::sync::Arc;
 
 use engine::time::SteadyMillis;
 
-pub use replica::{Content, Introduction, Link, Replica, ReplicaId, Stage};
+pub use replica::{Content, Introduction, Link, Product, Replica, ReplicaId, SnapshotForm, Stage};
 
 use crate::backlog::{Backlog, Slice};
 use crate::history::{History, Resync};
@@ -242,12 +242,12 @@ impl Primary {
             })
     }
 
-    /// Content that the replica with the longest wait requested for its snapshot.
-    pub fn waited_content(&self) -> Content {
+    /// Form of the snapshot for the replica with the longest wait.
+    pub fn waited_form(&self) -> SnapshotForm {
         let first = self.waiting().next();
-        first.map_or(Content::Everything, |(replica, _)| {
-            replica.introduction.content
-        })
+        first
+            .map(|(replica, _)| replica.introduction.form())
+            .unwrap_or_default()
     }
 
     /// Records that a snapshot for a waiting replica has begun.

@@ -35,6 +35,27 @@ pub enum Content {
     Nothing,
 }
 
+/// Kind of server that a replica is, as far as it decides the layout of its snapshot. Of several signs the greatest counts.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Product {
+    /// Redis, Valkey before 9, or a tool.
+    #[default]
+    Redis,
+    /// Valkey 9 or later: `REPLCONF version`.
+    Valkey,
+    /// `capa darter`. It reports Valkey's version, too.
+    Darter,
+}
+
+/// Form of a snapshot. Replicas that need the same can share one.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct SnapshotForm {
+    /// Part of the data.
+    pub content: Content,
+    /// True for Valkey's layout.
+    pub is_for_valkey: bool,
+}
+
 /// Properties that a replica reported by REPLCONF before PSYNC.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Introduction {
@@ -50,6 +71,8 @@ pub struct Introduction {
     pub wants_snapshot_only: bool,
     /// Content of its snapshot.
     pub content: Content,
+    /// Kind of server.
+    pub product: Product,
     /// True if it used SYNC: it gets neither ID nor offset, and sends no acknowledgements.
     pub is_mute: bool,
     /// Data that it has.
@@ -57,6 +80,14 @@ pub struct Introduction {
 }
 
 impl Introduction {
+    /// Form of the snapshot that it needs.
+    pub fn form(&self) -> SnapshotForm {
+        SnapshotForm {
+            content: self.content,
+            is_for_valkey: self.product == Product::Valkey && self.knows_eof,
+        }
+    }
+
     /// Name of the replica in log lines.
     pub fn name(&self) -> String {
         match self.port {

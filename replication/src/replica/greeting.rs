@@ -75,6 +75,7 @@ impl Introduction {
         }
         let mut abilities: Vec<&[u8]> = vec![b"REPLCONF", b"capa", b"eof", b"capa", b"psync2"];
         abilities.extend(self.holding.word().into_iter().flat_map(|it| [b"capa", it]));
+        abilities.extend([&b"capa"[..], b"darter"]);
         say(&abilities, Request::Abilities);
         say(&[b"REPLCONF", b"version", VERSION], Request::Version);
         // A server that takes over is still a replica, so its answer would be outdated at once.

@@ -17,7 +17,7 @@ use crate::snapshot::save::begin_save;
 use engine::effect::readers::Reader;
 use engine::order::ShardId;
 use persistence::aof::translation::translate;
-use replication::primary::Content;
+use replication::primary::SnapshotForm;
 use std::path::PathBuf;
 use std::sync::mpsc::channel;
 use std::time::Instant;
@@ -164,7 +164,7 @@ fn begin_base(context: &mut CoreContext) {
     let job = Job {
         purpose: Purpose::Rewrite,
         destination: Destination::File(target),
-        content: Content::Everything,
+        form: SnapshotForm::default(),
         at_cut: increment.map(|_| record_from(mark, Reader::AppendOnlyFile)),
     };
     {

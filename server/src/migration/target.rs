@@ -5,8 +5,11 @@ use std::io::{self, BufWriter, ErrorKind, Write};
 use data::resp::value::Value;
 use data::resp::value_reader::ValueLimits;
 use engine::command::error::CommandError;
+use engine::resp::elements::bulk;
 use engine::resp::reply::{Protocol, ReplyWriter};
 use engine::time::UnixMillis;
+use persistence::rdb::format::Version;
+use persistence::rdb::payload;
 
 use super::links::Links;
 use crate::core::clock::unix_now;
@@ -202,12 +205,19 @@ impl Link {
         if let Err(error) = self.send(parcels, is_asking) {
             return delivery.fail(lost(Act::Writing)(error));
         }
+        let mut converted = Vec::new();
         for parcel in parcels {
             match self.reply() {
                 Ok(Ok(())) => delivery.taken.push(parcel.number),
-                Ok(Err(refusal)) => delivery.fail(refusal),
+                Ok(Err(refusal)) => match parcel.for_valkey(&refusal) {
+                    Some(parcel) => converted.push(parcel),
+                    None => delivery.fail(refusal),
+                },
                 Err(loss) => return delivery.fail(loss),
             }
+        }
+        if !converted.is_empty() {
+            self.hand_over(&converted, is_asking, delivery);
         }
     }
 
@@ -233,6 +243,22 @@ impl Link {
 }
 
 impl Parcel {
+    /// The same hash with expiring fields in Valkey's layout, if the target has refused that of Redis.
+    fn for_valkey(&self, refusal: &Failure) -> Option<Parcel> {
+        let is_foreign =
+            matches!(refusal, Failure::Refused(why) if why.starts_with("ERR DUMP payload version"));
+        let own = bulk(&self.dumped)
+            .filter(|own| is_foreign && payload::version_of(own) == Some(Version::V12))?;
+        let mut dumped = Vec::new();
+        ReplyWriter::new(&mut dumped, Protocol::Resp2)
+            .bulk(&payload::convert(own, Version::VALKEY).ok()?);
+        Some(Parcel {
+            key: self.key.clone(),
+            dumped,
+            ..*self
+        })
+    }
+
     /// Writes a RESTORE request. The remaining time to live is computed here, so that the time before the request counts.
     fn write(&self, to: &mut impl Write, is_asking: bool) -> io::Result<()> {
         let left = |at: UnixMillis| (at.0 - unix_now().0).max(1);

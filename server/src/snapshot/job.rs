@@ -6,8 +6,9 @@ use std::sync::Arc;
 use engine::effect::readers::Reader;
 use engine::order::{Exclusive, ShardId};
 use engine::shard::Shard;
+use persistence::rdb::format::Version;
 use persistence::snapshot::file::Target;
-use replication::primary::Content;
+use replication::primary::SnapshotForm;
 
 use crate::config::Settings;
 use crate::replication::primary::pipe::PipeWriter;
@@ -81,13 +82,21 @@ pub struct Job {
     pub purpose: Purpose,
     /// Destination: a file or replicas.
     pub destination: Destination,
-    /// Part of the data that the snapshot contains.
-    pub content: Content,
+    /// Part of the data that the snapshot contains, and its layout.
+    pub form: SnapshotForm,
     /// Additional work on each shard at the cut.
     pub at_cut: Option<AtCut>,
 }
 
 impl Job {
+    /// Version of the format to write. The data may need another.
+    pub(super) fn version(&self, settings: &Settings) -> Version {
+        match self.form.is_for_valkey {
+            true => Version::VALKEY,
+            false => Version(settings.snapshot.rdb_version),
+        }
+    }
+
     /// Returns a snapshot of all data to `dbfilename`, with the options of the configuration.
     pub fn dump(purpose: Purpose, settings: &Settings) -> Job {
         let snapshot = &settings.snapshot;
@@ -99,7 +108,7 @@ impl Job {
                 has_checksum: snapshot.rdbchecksum,
                 syncs_early: snapshot.rdb_save_incremental_fsync,
             }),
-            content: Content::Everything,
+            form: SnapshotForm::default(),
             at_cut: None,
         }
     }

@@ -180,6 +180,7 @@ impl<'p> Router<'p> {
         mut reader: SnapshotReader<R>,
         mut long: LongValues<'_, '_>,
     ) -> Result<Brought, LoadFault> {
+        let mut dropped = std::collections::HashSet::new();
         loop {
             let mut full = None;
             match reader.next_record()? {
@@ -197,6 +198,11 @@ impl<'p> Router<'p> {
                     }
                 }
                 Record::Aux(name, text) => self.aux(&name, &text),
+                Record::Dropped(what) => {
+                    if dropped.insert(what.clone()) {
+                        tracing::warn!("The snapshot contains {what}, which this server drops");
+                    }
+                }
                 Record::Function(source) => self.brought.functions.push(source),
                 Record::End => {
                     self.brought.end = reader.offset();

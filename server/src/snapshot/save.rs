@@ -15,7 +15,7 @@ use crate::replication::replica::link::{pause_stream, resume_stream};
 use engine::order::{Exclusive, ShardId, ShardTask};
 use engine::shard::Shard;
 use engine::shard::context::Caller;
-use persistence::rdb::format::Version;
+
 use persistence::snapshot::chunk::{Chunk, Encoding, Usage};
 use persistence::snapshot::header::Header;
 use replication::primary::Content;
@@ -102,11 +102,11 @@ fn lock_and_cut(context: &mut CoreContext, beginning: Beginning) {
 /// Cuts every shard. The caller holds the locks of all keys.
 fn cut_snapshot(context: &mut CoreContext, exclusive: Exclusive, mut beginning: Beginning) {
     let (sender, chunks) = mpsc::channel();
-    let has_keys = beginning.job.content == Content::Everything;
+    let has_keys = beginning.job.form.content == Content::Everything;
     let cut = Cutting {
         has_keys,
         transfer: beginning.transfer.clone(),
-        encoding: snapshot_encoding(context),
+        encoding: snapshot_encoding(context, &beginning.job),
         at_cut: beginning.job.at_cut.take(),
         sender,
     };
@@ -129,14 +129,14 @@ fn cut_snapshot(context: &mut CoreContext, exclusive: Exclusive, mut beginning: 
     }
 }
 
-fn snapshot_encoding(context: &CoreContext) -> Encoding {
+fn snapshot_encoding(context: &CoreContext, job: &Job) -> Encoding {
     let usage = match context.settings.memory.maxmemory_policy {
         EvictionPolicy::AllkeysLru | EvictionPolicy::VolatileLru => Usage::Idle(context.now),
         EvictionPolicy::AllkeysLfu | EvictionPolicy::VolatileLfu => Usage::Frequency,
         _ => Usage::None,
     };
     Encoding {
-        version: Version(context.settings.snapshot.rdb_version),
+        version: job.version(&context.settings),
         compresses: context.settings.snapshot.rdbcompression,
         usage,
     }
@@ -203,14 +203,12 @@ fn snapshot_header(
         ),
     ];
     aux.extend(position.into_iter().flat_map(Position::aux));
-    let functions = match job.content {
+    let functions = match job.form.content {
         Content::Nothing => Vec::new(),
         Content::Everything | Content::Functions => context.process.libraries.sources(),
     };
     Header {
-        version: transfer
-            .cut()
-            .version(context.settings.snapshot.rdb_version),
+        version: transfer.cut().version(job.version(&context.settings)),
         aux,
         functions,
         databases: transfer.cut().databases(),

@@ -59,8 +59,8 @@ impl Cut {
     }
 
     /// Returns the format version to write if `requested` is requested. It depends on whether hashes have fields that expire.
-    pub fn version(&self, requested: u16) -> Version {
-        Version(requested).where_fields_expire(self.fields_expire)
+    pub fn version(&self, requested: Version) -> Version {
+        requested.where_fields_expire(self.fields_expire)
     }
 
     fn add(&mut self, shard: &mut Shard) {

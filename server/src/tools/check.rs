@@ -258,6 +258,9 @@ fn snapshot(facts: &SnapshotFacts, text: &mut String) -> fmt::Result {
     if facts.expiring > 0 {
         write!(text, " ({} of them expire)", facts.expiring)?;
     }
+    for what in &facts.dropped {
+        write!(text, ", {what} (which Darter drops)")?;
+    }
     match facts.functions {
         0 => Ok(()),
         number => write!(

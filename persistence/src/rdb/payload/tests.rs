@@ -280,15 +280,12 @@ fn payloads_equal_those_of_the_reference() {
 fn footers_are_verified() {
     let whole = sealed(b"\0\x01a", 12);
     assert_eq!(verify(&whole, Check::Whole), Ok(&b"\0\x01a"[..]));
-    assert!(
-        verify(&sealed(b"\0\x01a", 15), Check::Version).is_err(),
-        "a version that does not exist yet"
-    );
+    assert!(verify(&sealed(b"\0\x01a", 19), Check::Whole).is_ok());
     let of_valkey = sealed(b"\0\x01a", 80);
     assert_eq!(verify(&of_valkey, Check::Whole), Ok(&b"\0\x01a"[..]));
     assert_eq!(version_of(&of_valkey), Some(Version::VALKEY));
     let unsealed = [b"\0\x01a\x0c\0".as_slice(), &[0; 8]].concat();
-    assert_eq!(verify(&unsealed, Check::Version), Ok(&b"\0\x01a"[..]));
+    assert_eq!(verify(&unsealed, Check::Length), Ok(&b"\0\x01a"[..]));
     for at in 0..whole.len() {
         let mut broken = whole.clone();
         broken[at] ^= 1;
@@ -441,6 +438,14 @@ fn faults_have_their_own_kinds() {
 }
 
 proptest! {
+    #[test]
+    fn values_survive_the_way_through_valkey(value in value()) {
+        let there = dump(value.as_ref(), Version::VALKEY, true);
+        prop_assert!(matches!(version_of(&there), Some(Version::V11 | Version::VALKEY)) && there[0] <= 22);
+        let back = convert(&there, Version::V12).expect("it was just made");
+        prop_assert_eq!(content(&read_body(&back).expect("it was just made")), content(&value));
+    }
+
     #[test]
     fn values_survive_a_round_trip(value in value(), version in 10..=12_u16) {
         let again = round_trip(&value, Version(version));

@@ -16,7 +16,7 @@
 
 use std::borrow::Cow;
 
-use super::{Fault, FaultKind, Listpack, Maker, Reader, ValueType, Writer, listpack};
+use super::{Fault, FaultKind, Listpack, Maker, Reader, ValueType, Version, Writer, listpack};
 use crate::rdb::{ziplist, zipmap};
 use engine::packed::element::Element;
 use engine::time::UnixMillis;
@@ -24,17 +24,18 @@ use engine::value::collection::Collection;
 use engine::value::hash::{Hash, NewExpiry, Rules};
 
 /// Layout of a hash. If none of its fields expires any more, it is the layout without expiries.
-pub(super) fn layout(hash: &Hash) -> ValueType {
+pub(super) fn layout(hash: &Hash, version: Version) -> ValueType {
     match hash.encoding() {
         "listpack" => ValueType::HashListpack,
-        "listpackex" if hash.has_expiries() => ValueType::HashListpackEx,
-        _ => table_layout(hash.next_expiry()),
+        "listpackex" if hash.has_expiries() && !version.is_valkey() => ValueType::HashListpackEx,
+        _ => table_layout(hash.next_expiry(), version),
     }
 }
 
 /// Layout of a hash that is written field by field. `next_expiry` is the earliest expiry of its fields.
-pub(super) fn table_layout(next_expiry: Option<UnixMillis>) -> ValueType {
+pub(super) fn table_layout(next_expiry: Option<UnixMillis>, version: Version) -> ValueType {
     match next_expiry {
+        Some(_) if version.is_valkey() => ValueType::HashValkey,
         Some(_) => ValueType::HashMetadata,
         None => ValueType::Hash,
     }
@@ -42,7 +43,7 @@ pub(super) fn table_layout(next_expiry: Option<UnixMillis>) -> ValueType {
 
 pub(super) fn write(hash: &Hash, writer: &mut Writer<'_>) {
     let least = hash.next_expiry().map_or(0, |at| at.0);
-    match (layout(hash), hash.listpack()) {
+    match (layout(hash, writer.version()), hash.listpack()) {
         (ValueType::HashListpack, Some(pack)) => writer.string(pack.bytes()),
         (ValueType::HashListpackEx, Some(pack)) => {
             writer.millis(least);
@@ -57,10 +58,12 @@ pub(super) fn write(hash: &Hash, writer: &mut Writer<'_>) {
 }
 
 /// Writes the earliest expiry of the fields, if any expires. It precedes the number of fields, and the expiries of the fields
-/// are stored relative to it.
+/// are stored relative to it. Valkey has absolute ones.
 pub(super) fn write_least(next_expiry: Option<UnixMillis>, writer: &mut Writer<'_>) -> Option<i64> {
     let least = next_expiry?.0;
-    writer.millis(least);
+    if !writer.version().is_valkey() {
+        writer.millis(least);
+    }
     Some(least)
 }
 
@@ -69,12 +72,18 @@ pub(super) fn field_writer(
     least: Option<i64>,
     writer: &mut Writer<'_>,
 ) -> impl FnMut(Element<'_>, Element<'_>, Option<UnixMillis>) {
+    let is_valkey = writer.version().is_valkey();
     move |name, value, expiry| {
-        if let Some(least) = least {
+        if let Some(least) = least
+            && !is_valkey
+        {
             writer.number(expiry.map_or(0, |at| at.0.abs_diff(least) + 1));
         }
         writer.element(name);
         writer.element(value);
+        if least.is_some() && is_valkey {
+            writer.millis(expiry.map_or(-1, |at| at.0));
+        }
     }
 }
 
@@ -83,11 +92,7 @@ pub(super) fn read(
     reader: &mut Reader<'_>,
     maker: &mut Maker<'_>,
 ) -> Result<Hash, Fault> {
-    let mut rules = Rules {
-        now: maker.now,
-        limits: maker.limits,
-        random: maker.random,
-    };
+    let mut rules = maker.hash_rules();
     let fault = |kind| reader.fault(kind);
     let (bad_pack, bad_ziplist, bad_zipmap) = (
         fault(FaultKind::Listpack),

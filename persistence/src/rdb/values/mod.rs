@@ -2,6 +2,7 @@
 
 pub(crate) mod active_times;
 mod hash;
+pub(crate) mod hash_template;
 mod list;
 pub mod pieces;
 mod set;
@@ -19,6 +20,7 @@ use engine::random::Random;
 use engine::table::HashSeed;
 use engine::time::UnixMillis;
 use engine::value::collection::Collection;
+use engine::value::hash::Rules;
 use engine::value::{Value, ValueRef};
 
 /// Parameters for building values.
@@ -31,6 +33,26 @@ pub struct Maker<'a> {
     pub random: &'a mut Random,
     /// Current time.
     pub now: UnixMillis,
+}
+
+impl Maker<'_> {
+    /// Calls `make` with the parameters for values that no shard stores. None of their fields counts as expired.
+    pub fn detached<T>(make: impl FnOnce(&mut Maker<'_>) -> T) -> T {
+        make(&mut Maker {
+            limits: &Limits::default(),
+            seed: HashSeed(0),
+            random: &mut Random::new(0),
+            now: UnixMillis(0),
+        })
+    }
+
+    fn hash_rules(&mut self) -> Rules<'_> {
+        Rules {
+            now: self.now,
+            limits: self.limits,
+            random: self.random,
+        }
+    }
 }
 
 /// Format version in which to write a value: the `requested` one, an earlier one if the value needs nothing newer, or the
@@ -52,7 +74,7 @@ pub fn layout(value: ValueRef<'_>, version: Version) -> ValueType {
     match value {
         ValueRef::String(_) => ValueType::String,
         ValueRef::List(_) => ValueType::ListQuicklist2,
-        ValueRef::Hash(hash) => hash::layout(hash),
+        ValueRef::Hash(hash) => hash::layout(hash, version),
         ValueRef::Set(set) => set::layout(set, version),
         ValueRef::SortedSet(sorted_set) => sorted_set::layout(sorted_set),
         ValueRef::Stream(_) => stream::layout(version),
@@ -68,6 +90,21 @@ pub fn write(value: ValueRef<'_>, writer: &mut Writer<'_>) {
         ValueRef::Set(set) => set::write(set, writer),
         ValueRef::SortedSet(sorted_set) => sorted_set::write(sorted_set, writer),
         ValueRef::Stream(stream) => stream::write(stream, writer),
+    }
+}
+
+/// As [`write()`], but leaves out the expiries of fields if the writer's version has none. Returns the layout.
+pub fn write_within_version(value: ValueRef<'_>, writer: &mut Writer<'_>) -> ValueType {
+    match value {
+        ValueRef::Hash(hash) if hash.has_expiries() && writer.version() < Version::V12 => {
+            writer.number(hash.len() as u64);
+            hash.for_each_timed(&mut hash::field_writer(None, writer));
+            ValueType::Hash
+        }
+        _ => {
+            write(value, writer);
+            layout(value, writer.version())
+        }
     }
 }
 
@@ -101,6 +138,9 @@ pub fn read(
         | ValueType::HashListpackExPreGa
         | ValueType::HashMetadata
         | ValueType::HashListpackEx => kept(hash::read(layout, reader, maker)?, empty),
+        ValueType::HashTemplateListpack | ValueType::HashTemplate => {
+            kept(hash_template::read(layout, reader, maker)?, empty)
+        }
         ValueType::StreamListpacks
         | ValueType::StreamListpacks2
         | ValueType::StreamListpacks3

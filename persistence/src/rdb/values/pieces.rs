@@ -40,7 +40,7 @@ impl Pieces {
     /// Layout of a value that is written in pieces.
     pub fn layout(entry: Entry<'_>, version: Version) -> ValueType {
         match entry.value() {
-            ValueRef::Hash(hash) => hash::table_layout(hash.past_expiry()),
+            ValueRef::Hash(hash) => hash::table_layout(hash.past_expiry(), version),
             ValueRef::String(_)
             | ValueRef::List(_)
             | ValueRef::Set(_)

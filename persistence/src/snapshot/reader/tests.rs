@@ -118,7 +118,7 @@ fn load(bytes: &[u8], shard: &mut Shard) -> Result<usize, LoadFault> {
         match reader.next_record()? {
             Record::Key(key) => batch.push(&key),
             Record::End => break,
-            Record::Aux(..) | Record::Function(_) => {}
+            Record::Aux(..) | Record::Function(_) | Record::Dropped(_) => {}
         }
     }
     let mut kept = 0;
@@ -177,7 +177,7 @@ fn values_can_be_decoded_before_they_reach_their_shard() {
         match reader.next_record().expect("the data is valid") {
             Record::Key(key) => batch.push(&key),
             Record::End => break,
-            Record::Aux(..) | Record::Function(_) => continue,
+            Record::Aux(..) | Record::Function(_) | Record::Dropped(_) => continue,
         }
         batch.decode(&mut maker);
         let loaded = batch.load(0, &mut shard_two, UnixMillis(0), Duplicates::Refuse);
@@ -213,8 +213,8 @@ fn changed_bytes_are_detected() {
 fn errors_contain_the_phrases_of_redis() {
     for (bytes, words) in [
         (
-            &b"REDIS0015\xff\0\0\0\0\0\0\0\0"[..],
-            "Can't handle RDB format version 0015",
+            &b"REDIS00x5\xff\0\0\0\0\0\0\0\0"[..],
+            "Can't handle RDB format version 00x5",
         ),
         (
             b"REDIS0000\xff\0\0\0\0\0\0\0\0",
@@ -255,10 +255,54 @@ fn errors_contain_the_phrases_of_redis() {
 }
 
 #[test]
+fn later_versions_are_refused_only_for_their_content() {
+    for (start, expected) in [
+        (&b"REDIS0015"[..], Ok(1)),
+        (b"REDIS0017\xf1", Ok(1)),
+        (b"VALKEY081\xf3\x03job\x01\x05\x09", Ok(1)),
+        (b"REDIS0017\x22", Err("members expire")),
+        (b"REDIS0013\xf3", Err("unknown value type 243")),
+        (b"VALKEY081\x17", Err("path hashes")),
+        (b"VALKEY081\xf2", Err("unknown value type 242")),
+        (b"REDIS0015\x20\x01h\x07", Err("template")),
+    ] {
+        let file = [start, b"\0\x01k\x01v\xff\0\0\0\0\0\0\0\0"].concat();
+        match (load(&file, &mut shard()), expected) {
+            (Err(fault), Err(words)) => assert!(fault.to_string().contains(words), "{fault}"),
+            (loaded, expected) => assert_eq!(loaded.ok(), expected.ok(), "{start:?}"),
+        }
+    }
+}
+
+#[test]
+fn hashes_get_the_names_of_their_template() {
+    let file = b"REDIS0015\xf2\x07\x02\x01a\x01b\x20\x01h\x07\x01x\xc0\x05\
+        \x1e\x01p\x0e\x0e\0\0\0\x03\0\x07\x01\x81x\x02\x05\x01\xff\xff\0\0\0\0\0\0\0\0";
+    let mut reader = reader(file).expect("it begins well");
+    for name in [b"h", b"p"] {
+        let Ok(Record::Key(key)) = reader.next_record() else {
+            panic!("no key {name:?}")
+        };
+        let Ok(Value::Hash(hash)) = key.decode() else {
+            panic!("no hash")
+        };
+        let fields = hash
+            .iter(UnixMillis(0))
+            .flat_map(|(name, value)| [name.to_vec(), value.to_vec()]);
+        assert_eq!(
+            (&*key.key, &fields.collect::<Vec<_>>().join(&b' ')[..]),
+            (&name[..], &b"a x b 5"[..])
+        );
+    }
+    assert!(matches!(reader.next_record(), Ok(Record::End)));
+}
+
+#[test]
 fn all_kinds_of_records_are_read_or_skipped() {
     let file = b"REDIS0012\xf7\x05\x02\x01\x05\x03abc\x04\0\0\0\0\0\0\0\0\0\xf4\x01\x02\x03\xfb\x05\x01\xfe\x03\
         \xfd\x10\0\0\0\xf8\x05\0\x01a\x01b\xf9\x07\0\x01c\xc0\x05\xff\0\0\0\0\0\0\0\0";
     let mut reader = reader(file).expect("it begins well");
+    assert!(matches!(reader.next_record(), Ok(Record::Dropped(what)) if what.contains("module")));
     let Ok(Record::Key(key)) = reader.next_record() else {
         panic!("the first key is there")
     };
@@ -280,7 +324,7 @@ fn all_kinds_of_records_are_read_or_skipped() {
 proptest! {
     #[test]
     fn random_bytes_are_read_or_refused(
-        bytes in prop::collection::vec(prop_oneof![any::<u8>(), 0..26_u8, 244..=255_u8], 0..300),
+        bytes in prop::collection::vec(prop_oneof![any::<u8>(), 0..36_u8, 241..=255_u8], 0..300),
     ) {
         let mut file = b"REDIS0012".to_vec();
         file.extend(bytes);

@@ -12,7 +12,7 @@ use engine::command::number::integer;
 use engine::command::spec::{Arity, Command, Docs};
 use engine::resp::reply::ReplyWriter;
 use replication::ReplicationOffset;
-use replication::primary::{Content, Introduction};
+use replication::primary::{Content, Introduction, Product};
 use replication::restart::Holding;
 
 /// REPLCONF option value ..
@@ -94,9 +94,15 @@ fn introduce(
         }
         b"capa" if value.eq_ignore_ascii_case(b"eof") => introduction.knows_eof = true,
         b"capa" if value.eq_ignore_ascii_case(b"psync2") => introduction.knows_psync2 = true,
+        b"capa" if value.eq_ignore_ascii_case(b"darter") => introduction.product = Product::Darter,
         // Capabilities that this server does not use are ignored.
         b"capa" => introduction.holding = Holding::parse(value).unwrap_or(introduction.holding),
-        b"version" => {}
+        b"version" => {
+            let major = value.split(|byte| *byte == b'.').next().map(integer);
+            if let Some(Ok(9..)) = major {
+                introduction.product = introduction.product.max(Product::Valkey);
+            }
+        }
         b"rdb-only" => {
             let wants = integer(value).map_err(|_| NOT_A_NUMBER)?;
             introduction.wants_snapshot_only = wants == 1;

@@ -18,7 +18,7 @@ use crate::snapshot::job::{Destination, Ended, Job, Outcome, Purpose, record_fro
 use crate::snapshot::save::begin_save;
 use engine::effect::readers::Reader as LogReader;
 use engine::order::ShardId;
-use replication::primary::{Content, Link, Replica, ReplicaId};
+use replication::primary::{Link, Replica, ReplicaId, SnapshotForm};
 use replication::{Primary, ReplicationOffset};
 use runtime::net::ConnId;
 use std::io::{Read, Write};
@@ -57,7 +57,7 @@ impl std::fmt::Debug for Stored {
 pub struct FullSync {
     mark: u64,
     way: Way,
-    content: Content,
+    form: SnapshotForm,
     members: Vec<ReplicaId>,
     /// Offset at which the stream continues after the snapshot; None until the log has reached the mark.
     start: Option<ReplicationOffset>,
@@ -80,8 +80,8 @@ impl CoreReplication {
         let state = &context.process.replication;
         let mut primary = state.primary();
         let is_diskless = goes_to_sockets(context, &primary);
-        let content = primary.waited_content();
-        let wants = |replica: &Replica| replica.introduction.content == content;
+        let form = primary.waited_form();
+        let wants = |replica: &Replica| replica.introduction.form() == form;
         let members = primary.waiting().filter(|(replica, _)| wants(replica));
         let members: Vec<ReplicaId> = members.map(|(replica, _)| replica.id).collect();
         for id in &members {
@@ -108,13 +108,13 @@ impl CoreReplication {
                 (job, Way::Disk(Stored::Not))
             }
         };
-        job.content = content;
+        job.form = form;
         job.at_cut = Some(record_from(mark, LogReader::Replicas));
         let start = None;
         self.full_sync = Some(FullSync {
             mark,
             way,
-            content,
+            form,
             members,
             start,
         });
@@ -180,10 +180,10 @@ impl CoreReplication {
             return;
         }
         let is_diskless = matches!(sync.way, Way::Sockets { .. });
-        let content = sync.content;
+        let form = sync.form;
         let suits = |replica: &Replica| {
             let introduction = &replica.introduction;
-            introduction.content == content && (!is_diskless || introduction.knows_eof)
+            introduction.form() == form && (!is_diskless || introduction.knows_eof)
         };
         let joining = primary.waiting().filter(|(replica, _)| suits(replica));
         let joining: Vec<ReplicaId> = joining.map(|(replica, _)| replica.id).collect();
@@ -346,16 +346,19 @@ fn is_full_sync_due(context: &CoreContext) -> bool {
     let is_full = wanted.diskless_sync_max_replicas > 0
         && count >= wanted.diskless_sync_max_replicas as usize;
     let delay = i64::from(wanted.diskless_sync_delay) * 1000;
-    !goes_to_sockets(context, &primary) || is_full || context.steady.0 - oldest.0 >= delay
+    !wanted.diskless_sync
+        || !goes_to_sockets(context, &primary)
+        || is_full
+        || context.steady.0 - oldest.0 >= delay
 }
 
-/// True if the snapshot is sent without a file. A partial one must be: a dump file is loaded at the next start, so it must
-/// hold all data.
+/// True if the snapshot is sent without a file. One of a special form must be: a dump file is loaded at the next start, so it
+/// must hold all data, in a layout that Redis reads.
 fn goes_to_sockets(context: &CoreContext, primary: &Primary) -> bool {
-    let is_partial = primary.waited_content() != Content::Everything;
+    let is_special = primary.waited_form() != SnapshotForm::default();
     let can = |replica: &Replica| replica.introduction.knows_eof;
     let diskless = context.settings.replication.diskless_sync;
-    is_partial || diskless && primary.waiting().all(|(replica, _)| can(replica))
+    is_special || diskless && primary.waiting().all(|(replica, _)| can(replica))
 }
 
 fn job_to_sockets(context: &CoreContext) -> (Job, Way) {
@@ -367,7 +370,7 @@ fn job_to_sockets(context: &CoreContext) -> (Job, Way) {
             pipe: PipeWriter::new(pipe.clone()),
             has_checksum: context.settings.snapshot.rdbchecksum,
         },
-        content: Content::Everything,
+        form: SnapshotForm::default(),
         at_cut: None,
     };
     let is_written = false;
