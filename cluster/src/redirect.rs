@@ -152,17 +152,18 @@ impl Service {
 
 impl Refusal<'_> {
     /// The error reply. `kind` is the form of the address in redirections, whose port suits a client `with_tls` or without.
-    pub fn line(&self, kind: EndpointKind, with_tls: bool) -> String {
+    pub fn line(&self, kind: EndpointKind, with_tls: bool, is_ipv6: bool) -> String {
         let redirect = |code: &str, slot: &Slot, target: &Target| {
+            let endpoint = target.for_clients.instead_of(&target.endpoint, is_ipv6);
             let host = match kind {
-                EndpointKind::Address => target.endpoint.address_text(),
+                EndpointKind::Address => endpoint.address_text(),
                 EndpointKind::HostName => target.host_name.as_ref().map_or("?", |it| it.as_str()),
                 EndpointKind::Unknown => "",
             };
             format!(
                 "{code} {} {host}:{}",
                 slot.index(),
-                target.endpoint.port_for(with_tls)
+                endpoint.port_for(with_tls)
             )
         };
         let text = match self {
@@ -208,6 +209,7 @@ mod tests {
                 ..Endpoint::default()
             },
             host_name: None,
+            for_clients: Default::default(),
         }
     }
 
@@ -226,7 +228,7 @@ mod tests {
             Route::Here => "here".to_owned(),
             Route::Later => "later".to_owned(),
             Route::NeedsPresence => "presence".to_owned(),
-            Route::Refused(refusal) => refusal.line(EndpointKind::Address, false),
+            Route::Refused(refusal) => refusal.line(EndpointKind::Address, false, false),
         }
     }
 

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::nodes::{Endpoint, HostName, NodeId};
+use crate::nodes::{ClientEndpoint, Endpoint, HostName, NodeId};
 use crate::slots::{Slot, SlotSet};
 
 /// A node to which clients can be redirected.
@@ -15,11 +15,15 @@ pub struct Target {
     pub endpoint: Endpoint,
     /// Host name, if it announces one.
     pub host_name: Option<HostName>,
+    /// Address and ports for clients, where they differ.
+    pub for_clients: ClientEndpoint,
 }
 
 /// View of the cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct View {
+    /// Id of this node; None before the first view.
+    pub me: Option<NodeId>,
     /// The cluster serves commands.
     pub is_ok: bool,
     /// Replicas may copy this node. False while they may have data that it has lost in a restart.
@@ -48,6 +52,7 @@ impl View {
     /// A view without any owner, in which the cluster has failed.
     pub fn unserved() -> Self {
         View {
+            me: None,
             is_ok: false,
             may_be_copied: false,
             replica_of: None,
@@ -90,6 +95,7 @@ mod tests {
             id: NodeId::draw(&mut Random::new(seed)),
             endpoint: Endpoint::default(),
             host_name: None,
+            for_clients: Default::default(),
         };
         let slot = |number| Slot::new(number).unwrap();
         view.add_owner(target(1), &SlotSet::range(slot(0), slot(9)));

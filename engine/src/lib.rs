@@ -10,6 +10,7 @@ pub mod effect;
 pub mod id;
 pub mod limits;
 pub mod order;
+pub mod profile;
 pub mod shard;
 
 /// The layer below, under the paths of this crate: whoever runs commands needs both.

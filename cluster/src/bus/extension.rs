@@ -10,15 +10,17 @@
 //!        1  name for people, ends with a zero         since Redis 7.2
 //!        2  forgotten node: id 40, seconds 8          since Redis 7.2
 //!        3  id of the group 40                        since Redis 7.2, in every message
+//!     4, 5  IPv4, IPv6 for clients, end with a zero   Valkey's, only sent if configured
+//!     6, 7  port, TLS port for clients 2              likewise
 //!   0x4454  open slots: version 8, then for each      Darter's own, only sent to Darters
 //!           move: imports 8, node 40, slots 2048
 //! ```
 //!
-//! Other types from 4 on have different meanings in Redis 8 and in Valkey 8, and are skipped.
+//! Type 4 of Redis 8 is a secret. It is no address, and is skipped like unknown types.
 
 use super::bytes::{Reader, put_text, until_zero};
 use super::message::MessageFault;
-use crate::nodes::{GroupId, HostName, NodeId, NodeName};
+use crate::nodes::{ClientEndpoint, GroupId, HostName, NodeId, NodeName};
 use crate::slots::{Direction, Move, Moves, SlotSet};
 
 const HEAD: usize = 8;
@@ -30,6 +32,8 @@ const MOVES: u16 = 0x4454;
 pub struct Extensions {
     /// Host name of the sender.
     pub host_name: Option<HostName>,
+    /// Address and ports for clients, where they differ.
+    pub for_clients: ClientEndpoint,
     /// Name of the sender for people.
     pub name: Option<NodeName>,
     /// Nodes that an operator removed, with the number of seconds for which they may not be added again.
@@ -63,7 +67,8 @@ impl Extensions {
         }
         let names = usize::from(self.host_name.is_some()) + usize::from(self.name.is_some());
         let others = usize::from(self.group.is_some()) + usize::from(self.moves.is_some());
-        let count = names + self.forgotten.len() + others;
+        let count =
+            names + self.forgotten.len() + others + write_for_clients(&self.for_clients, out);
         u16::try_from(count).expect("few nodes are forgotten at a time")
     }
 
@@ -91,6 +96,10 @@ impl Extensions {
                     let id = data.get(..GroupId::LEN).ok_or(short)?;
                     all.group = GroupId::parse(id);
                 }
+                4 => all.for_clients.ipv4 = String::from_utf8_lossy(until_zero(data)).parse().ok(),
+                5 => all.for_clients.ipv6 = String::from_utf8_lossy(until_zero(data)).parse().ok(),
+                6 => all.for_clients.port = Reader(data).u16().unwrap_or(0),
+                7 => all.for_clients.tls_port = Reader(data).u16().unwrap_or(0),
                 MOVES => all.moves = read_moves(Reader(data)),
                 _ => {}
             }
@@ -137,4 +146,25 @@ fn read_moves(mut data: Reader<'_>) -> Option<Moves> {
         });
     }
     Some(Moves { version, all })
+}
+
+/// Returns the number of extensions.
+fn write_for_clients(endpoint: &ClientEndpoint, out: &mut Vec<u8>) -> usize {
+    let mut count = 0;
+    let addresses = [
+        endpoint.ipv4.map(|ip| (4, ip.to_string())),
+        endpoint.ipv6.map(|ip| (5, ip.to_string())),
+    ];
+    for (kind, address) in addresses.into_iter().flatten() {
+        write_text(kind, &address, out);
+        count += 1;
+    }
+    for (kind, port) in [(6, endpoint.port), (7, endpoint.tls_port)] {
+        if port != 0 {
+            write_head(kind, 8, out);
+            out.extend(port.to_be_bytes().into_iter().chain([0; 6]));
+            count += 1;
+        }
+    }
+    count
 }

@@ -86,6 +86,14 @@ fn extensions() -> impl Strategy<Value = Extensions> {
     let forgotten = vec((id(), any::<u64>()), 0..3);
     let others = (proptest::option::of(id()), proptest::option::of(moves()));
     (names, forgotten, others).prop_map(|((host, name), forgotten, (group, moves))| Extensions {
+        for_clients: host.as_ref().map_or_else(Default::default, |text| {
+            crate::nodes::ClientEndpoint {
+                ipv4: Some([10, 0, 0, text.len() as u8].into()),
+                ipv6: Some(std::net::Ipv6Addr::LOCALHOST),
+                port: text.len() as u16,
+                tls_port: 443,
+            }
+        }),
         host_name: host.and_then(|text| HostName::parse(text.as_bytes())),
         name: name.and_then(|text| NodeName::parse(text.as_bytes())),
         forgotten,

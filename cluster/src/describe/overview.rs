@@ -59,6 +59,13 @@ pub struct Overview {
 }
 
 impl Overview {
+    /// Gives all nodes the endpoints that a client is to use.
+    pub fn use_client_endpoints(&mut self, is_ipv6: bool) {
+        for node in &mut self.nodes {
+            node.endpoint = node.for_clients.instead_of(&node.endpoint, is_ipv6);
+        }
+    }
+
     /// Description of a node.
     pub fn node(&self, id: &NodeId) -> Option<&NodeInfo> {
         self.nodes.iter().find(|node| node.id == *id)

@@ -185,6 +185,7 @@ fn read_node(words: &[&str], uses_tls: bool, flaws: &mut Flaws) -> Result<NodeIn
         group: None,
         endpoint: Endpoint::default(),
         host_name: None,
+        for_clients: Default::default(),
         name: None,
         flags,
         primary: match *primary {

@@ -194,12 +194,16 @@ impl Machine {
             (None, None) if !reads_extensions => node.id,
             _ => node.group,
         };
-        let is_changed = node.host_name != *host_name || node.name != *name || node.group != group;
+        let is_changed = node.host_name != *host_name
+            || node.name != *name
+            || node.group != group
+            || node.for_clients != extensions.for_clients;
         let node = &mut self.table[sender];
         node.is_passive = is_passive;
         node.contact.reads_extensions = reads_extensions;
         if is_changed {
             (node.host_name, node.name) = (host_name.clone(), name.clone());
+            node.for_clients = extensions.for_clients;
             self.table.set_group(sender, group);
             self.touch();
         }

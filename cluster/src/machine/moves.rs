@@ -5,8 +5,8 @@
 
 use std::collections::BTreeMap;
 
-use super::{Level, Machine};
-use crate::nodes::NodeKey;
+use super::{Level, Machine, SlotChange};
+use crate::nodes::{Node, NodeKey};
 use crate::slots::{Direction, Move, Moves, Slot, SlotSet};
 
 impl Machine {
@@ -16,6 +16,54 @@ impl Machine {
         if moves.version >= self.table[sender].moves.version {
             self.table[sender].moves = moves.clone();
         }
+    }
+
+    /// Records a change of the primary's open slots. Valkey replicates these instead of announcing them.
+    pub(super) fn note_move_of_primary(&mut self, slot: Slot, change: SlotChange) {
+        let Some(primary) = self.me().primary() else {
+            return;
+        };
+        let (moves, slots) = (
+            &mut self.table[primary].moves.all,
+            SlotSet::from_iter([slot]),
+        );
+        moves.retain_mut(|moved| {
+            moved.slots = moved.slots.difference(&slots);
+            !moved.slots.is_empty()
+        });
+        let (direction, peer) = match change {
+            SlotChange::Migrating(peer) => (Direction::Migrating, peer),
+            SlotChange::Importing(peer) => (Direction::Importing, peer),
+            SlotChange::Stable | SlotChange::Node(_) => return,
+        };
+        match moves
+            .iter_mut()
+            .find(|moved| (moved.direction, moved.peer) == (direction, peer))
+        {
+            Some(moved) => moved.slots.extend([slot]),
+            None => moves.push(Move {
+                direction,
+                peer,
+                slots,
+            }),
+        }
+    }
+
+    /// Forgets what [`Machine::note_move_of_primary`] has recorded about nodes whose stream does not arrive any more.
+    fn forget_replicated_moves(&mut self) {
+        let primary = self.me().primary();
+        let is_stale = |(key, node): &(NodeKey, &Node)| {
+            !node.moves.all.is_empty() && node.contact.delays_elections && Some(*key) != primary
+        };
+        let stale: Vec<NodeKey> = self
+            .table
+            .others()
+            .filter(is_stale)
+            .map(|(key, _)| key)
+            .collect();
+        stale
+            .into_iter()
+            .for_each(|key| self.table[key].moves.all.clear());
     }
 
     /// Slots that a node moves in one direction.
@@ -138,6 +186,7 @@ impl Machine {
 
     /// Continues moves with the successors of their other ends, and announces changes of the open slots.
     pub(super) fn update_moves(&mut self) {
+        self.forget_replicated_moves();
         let mut open = std::mem::take(&mut self.open);
         let mut grouped = BTreeMap::<_, SlotSet>::new();
         let mut list = |direction, slots: &mut BTreeMap<Slot, NodeKey>| {

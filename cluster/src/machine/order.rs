@@ -51,6 +51,12 @@ pub enum Order {
     SetConfigEpoch(u64),
     /// CLUSTER REPLICATE.
     Replicate(NodeId),
+    /// CLUSTER REPLICATE NO ONE.
+    LeaveGroup,
+    /// CLUSTER SETSLOT in the stream of a Valkey primary, which has run it.
+    PrimarySetSlot(Slot, SlotChange),
+    /// CLUSTER FAILOVER FORCE REPLICAID in the stream of a Valkey primary that shuts down.
+    HandOverTo(NodeId),
     /// CLUSTER FAILOVER.
     Failover(FailoverMode),
     /// CLUSTER FORGET.
@@ -168,6 +174,10 @@ impl Machine {
             }
             Order::SetConfigEpoch(epoch) => self.set_config_epoch(epoch)?,
             Order::Replicate(id) => self.replicate(&id, facts)?,
+            Order::LeaveGroup => self.leave_group(),
+            Order::PrimarySetSlot(slot, change) => self.note_move_of_primary(slot, change),
+            Order::HandOverTo(id) if id == self.me().id => self.fail_over(FailoverMode::Force)?,
+            Order::HandOverTo(_) => {}
             Order::Failover(mode) => self.fail_over(mode)?,
             Order::Forget(id) => self.forget_by_order(&id)?,
             Order::Reset { .. } if facts.has_keys && self.me().is_primary() => {
@@ -349,16 +359,22 @@ impl Machine {
         Ok(())
     }
 
-    /// Forgets all nodes and slots. A replica becomes an empty primary.
-    fn reset(&mut self, is_hard: bool) {
-        self.reset_failover();
+    /// Makes a replica an empty primary.
+    fn leave_group(&mut self) {
         if !self.me().is_primary() {
+            self.reset_failover();
             self.table.set_role(NodeKey::ME, Role::Primary);
             self.out.push(Action::Promote { epoch: 0 });
             self.out.push(Action::DeleteAll);
             self.table.me_mut().group = GroupId::draw(&mut self.random);
             self.data = Default::default();
         }
+    }
+
+    /// Forgets all nodes and slots.
+    fn reset(&mut self, is_hard: bool) {
+        self.reset_failover();
+        self.leave_group();
         self.open.close_all();
         self.end_handshakes();
         for key in self.table.other_keys() {
@@ -399,6 +415,7 @@ impl Machine {
         };
         me.host_name = settings.host_name.clone();
         me.name = settings.name.clone();
+        me.for_clients = settings.for_clients;
         me.is_passive = settings.replica_no_failover;
         let former = std::mem::replace(&mut self.settings, settings);
         // The server has to use the primary's other port.

@@ -60,6 +60,7 @@ impl Machine {
             group: Some(node.group),
             endpoint: node.endpoint.clone(),
             host_name: node.host_name.clone(),
+            for_clients: node.for_clients,
             name: node.name.clone(),
             flags,
             primary: primary.map(|primary| primary.id),
@@ -85,6 +86,7 @@ impl Machine {
             group: Some(handshake.id),
             endpoint: handshake.endpoint.clone(),
             host_name: None,
+            for_clients: Default::default(),
             name: None,
             flags: NodeFlags::HANDSHAKE,
             primary: None,
@@ -122,6 +124,7 @@ impl Machine {
             return;
         }
         let mut view = View::unserved();
+        view.me = Some(self.me().id);
         view.is_ok = self.service.is_ok();
         view.may_be_copied = !self.is_starting();
         if let Some(primary) = self.me().primary() {
@@ -139,6 +142,7 @@ impl Machine {
                 id: node.id,
                 endpoint: node.endpoint.clone(),
                 host_name: node.host_name.clone(),
+                for_clients: node.for_clients,
             }
         };
         for (key, slots) in self.owners.iter() {

@@ -1,6 +1,6 @@
 //! Configuration of a node.
 
-use crate::nodes::{Address, HostName, NodeName};
+use crate::nodes::{Address, ClientEndpoint, HostName, NodeName};
 
 /// A place at which missing nodes are searched.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -44,6 +44,8 @@ pub struct Settings {
     pub bus_port: u16,
     /// `cluster-announce-hostname`.
     pub host_name: Option<HostName>,
+    /// Address and ports for clients, where they differ.
+    pub for_clients: ClientEndpoint,
     /// `cluster-announce-human-nodename`.
     pub name: Option<NodeName>,
     /// `cluster-seeds`.
@@ -71,6 +73,7 @@ impl Settings {
             tls_port: 0,
             bus_port: port.saturating_add(crate::nodes::Endpoint::BUS_DISTANCE),
             host_name: None,
+            for_clients: Default::default(),
             name: None,
             seeds: Vec::new(),
             longest_message: (1 << 30) + (1 << 16),

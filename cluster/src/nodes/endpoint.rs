@@ -1,6 +1,7 @@
 //! Address and ports of a node.
 
 use std::fmt;
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
 use super::Address;
 
@@ -71,5 +72,36 @@ impl fmt::Display for Endpoint {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         let (address, port, bus_port) = (self.address_text(), self.main_port(), self.bus_port);
         write!(formatter, "{address}:{port}@{bus_port}")
+    }
+}
+
+/// The parts of an endpoint that differ for clients, as behind address translation (`cluster-announce-client-*`). nodes.conf lacks
+/// them, as Redis refuses unknown fields. The first message of a node brings them.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct ClientEndpoint {
+    /// Address for clients that connect over IPv4.
+    pub ipv4: Option<Ipv4Addr>,
+    /// Address for clients that connect over IPv6.
+    pub ipv6: Option<Ipv6Addr>,
+    /// Port without TLS; 0 if it does not differ.
+    pub port: u16,
+    /// Port with TLS; 0 if it does not differ.
+    pub tls_port: u16,
+}
+
+impl ClientEndpoint {
+    /// The endpoint for a client, if nodes use `inner`.
+    pub fn instead_of(&self, inner: &Endpoint, is_ipv6: bool) -> Endpoint {
+        let ip = match is_ipv6 {
+            true => self.ipv6.map(IpAddr::from),
+            false => self.ipv4.map(IpAddr::from),
+        };
+        let port = |own, inner| if own == 0 { inner } else { own };
+        Endpoint {
+            address: ip.map(Address::from).or_else(|| inner.address.clone()),
+            port: port(self.port, inner.port),
+            tls_port: port(self.tls_port, inner.tls_port),
+            bus_port: inner.bus_port,
+        }
     }
 }

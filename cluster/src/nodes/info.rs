@@ -2,7 +2,7 @@
 
 use engine::time::UnixMillis;
 
-use super::{Endpoint, GroupId, HostName, NodeFlags, NodeId, NodeName};
+use super::{ClientEndpoint, Endpoint, GroupId, HostName, NodeFlags, NodeId, NodeName};
 use crate::slots::{Slot, SlotSet};
 
 /// Description of a node.
@@ -16,6 +16,8 @@ pub struct NodeInfo {
     pub endpoint: Endpoint,
     /// Host name.
     pub host_name: Option<HostName>,
+    /// Address and ports for clients, where they differ.
+    pub for_clients: ClientEndpoint,
     /// Name for people.
     pub name: Option<NodeName>,
     /// Role and health.

@@ -9,7 +9,7 @@ mod node;
 mod table;
 mod text;
 
-pub use endpoint::Endpoint;
+pub use endpoint::{ClientEndpoint, Endpoint};
 pub use flags::NodeFlags;
 pub use forgotten::Forgotten;
 pub use id::{GroupId, NodeId};

@@ -2,7 +2,7 @@
 
 use engine::time::SteadyMillis;
 
-use super::{Endpoint, GroupId, HostName, NodeFlags, NodeId, NodeKey, NodeName};
+use super::{ClientEndpoint, Endpoint, GroupId, HostName, NodeFlags, NodeId, NodeKey, NodeName};
 use crate::bus::LinkId;
 use crate::slots::Moves;
 
@@ -108,6 +108,8 @@ pub struct Node {
     pub endpoint: Endpoint,
     /// Host name, if it announces one.
     pub host_name: Option<HostName>,
+    /// Address and ports for clients, where they differ.
+    pub for_clients: ClientEndpoint,
     /// Name for people, if it announces one.
     pub name: Option<NodeName>,
     /// Role.
@@ -152,6 +154,7 @@ impl Node {
             group,
             endpoint,
             host_name: None,
+            for_clients: Default::default(),
             name: None,
             role: Role::Primary,
             config_epoch: 0,

@@ -11,6 +11,7 @@ pub mod id;
 pub mod keys;
 pub mod long_double;
 pub mod look;
+pub mod missing;
 pub mod number;
 pub mod payload;
 pub mod spec;

@@ -232,7 +232,10 @@ impl CommandTable {
                 .ok_or_else(|| unknown_subcommand(row, word))?,
             _ => top,
         };
-        if self.row(id).arity.admits(args.len()) {
+        // Valkey's CLUSTER REPLICATE NO ONE has a word more than the arity that Redis and this server report.
+        if self.row(id).arity.admits(args.len())
+            || args.len() == 4 && self.full_name(id) == "cluster|replicate"
+        {
             Ok(id)
         } else {
             Err(self.wrong_number(id, args))
@@ -322,6 +325,13 @@ fn hash_name(name: impl Iterator<Item = u8>) -> u64 {
 }
 
 fn unknown_command(args: &Args<'_>) -> CommandError {
+    if let Some(feature) = super::missing::missing_feature(args.at(0)) {
+        // Clients detect missing features by the first words.
+        let name = clipped(args.at(0), 128);
+        return CommandError::with(format!(
+            "ERR unknown command '{name}': this server does not support {feature}"
+        ));
+    }
     let mut line = format!(
         "ERR unknown command '{}', with args beginning with: ",
         clipped(args.at(0), 128)

@@ -585,6 +585,20 @@ impl Block {
         }
     }
 
+    /// Bytes of the reply that `answer` refers to.
+    #[inline]
+    pub(super) fn reply_len(&self, answer: Answer) -> usize {
+        match answer {
+            Answer::Reply { len, .. } => len as usize,
+            Answer::Large(index) => self.large[index as usize].len(),
+            Answer::Shared(span) => self
+                .shared
+                .get(span)
+                .map_or(0, |string| crate::profile::bulk_len(string.len())),
+            Answer::None | Answer::Deferred => 0,
+        }
+    }
+
     /// The reply that `answer` refers to, if it is a bulk string that was not copied.
     #[inline]
     pub(super) fn shared_reply(&self, answer: Answer) -> Option<SharedBytes> {

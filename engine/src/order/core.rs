@@ -20,7 +20,7 @@ use super::participant::{EvictionResult, Participant};
 use super::plan::{Owners, Plan, first_key_at, plan};
 use super::requests::Requests;
 use super::scattered::ScatteredTable;
-use super::slow::Slow;
+use super::slow::{Measured, Slow};
 use super::stamp::{ShardId, Stamp, Tag};
 use super::transaction::{Outcome, Stage, Transaction, Unit};
 use super::undo::REFUSED;
@@ -35,6 +35,7 @@ use crate::effect::readers::Reader;
 use crate::key::placement::Placement;
 use crate::key::slot::Slot;
 use crate::keyspace::key::Key;
+use crate::profile::Profile;
 use crate::resp::elements::integer;
 use crate::resp::reply::{Protocol, ReplyWriter};
 use crate::shard::context::Caller;
@@ -136,6 +137,8 @@ pub struct Core {
     pub(super) next_transaction: u64,
     pub(super) finished: Vec<(Client, Outcome)>,
     pub(super) slow: Vec<Slow>,
+    /// Costs of this core's commands by key and by slot.
+    pub profile: Profile,
     /// Blocking commands of this core's clients.
     pub(super) waits: HashMap<WaiterId, Wait, foldhash::fast::RandomState>,
     pub(super) next_waiter: u64,
@@ -162,6 +165,7 @@ impl Core {
             next_transaction: u64::from(me.0) << 48,
             finished: Vec::new(),
             slow: Vec::new(),
+            profile: Profile::default(),
             waits: HashMap::default(),
             next_waiter: u64::from(me.0) << 48,
         }
@@ -618,8 +622,18 @@ impl Core {
         let until = std::mem::take(&mut self.participant.notified);
         let took = self.shard().meter.lap(command);
         let ended = self.shard_ref().meter.ended();
-        self.note_time(client, command, took, ended, args);
         self.copy_shared_reply(out);
+        let replied = out.len() - start;
+        self.note_time(
+            client,
+            command,
+            Measured {
+                took,
+                ended,
+                replied,
+            },
+            args,
+        );
         let reply = out.split_off(start);
         let reply_to = ReplyTo::Client(client);
         let mut block = Block::of_answer(OpKind::Run(command), reply_to, reply, 0);

@@ -10,6 +10,7 @@ use super::block::{Block, Client, OpKind, ReplyTo, ScatteredId};
 use super::core::{Core, Request, Submitted};
 use super::hops::Parts;
 use super::plan::Plan;
+use super::slow::Measured;
 use super::transaction::join_parts;
 use crate::command::args::{Args, OwnedArgs};
 use crate::command::table::{CommandId, table};
@@ -185,10 +186,26 @@ impl Core {
             ended,
             ..
         } = whole;
-        self.note_time(client, command, took, ended, &memory.args.as_args());
-        let out = &mut self.scattered.reply;
         let row = table().row(command);
-        join_parts(row, &plan, &memory.replies, caller, out);
+        join_parts(
+            row,
+            &plan,
+            &memory.replies,
+            caller,
+            &mut self.scattered.reply,
+        );
+        let replied = self.scattered.reply.len();
+        self.note_time(
+            client,
+            command,
+            Measured {
+                took,
+                ended,
+                replied,
+            },
+            &memory.args.as_args(),
+        );
+        let out = &mut self.scattered.reply;
         if out.len() >= LARGE {
             reply(client, Cow::Owned(std::mem::take(out)));
         } else {

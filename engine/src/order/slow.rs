@@ -4,7 +4,7 @@
 //! the answer. The duration of a command with several parts is the sum of its parts, plus the time its own core spends
 //! between them. Work after the reply (the applies of a command with several hops) does not count, nor does waiting.
 //!
-//! The words of a command are copied only if it was notable ([`crate::shard::meter::Meter::is_notable`]).
+//! The words of a command are copied only if it was notable ([`crate::shard::meter::Meter::is_logged`]).
 
 use super::block::{Block, Client, OpKind};
 use super::core::Core;
@@ -15,17 +15,26 @@ use crate::command::table::CommandId;
 /// Number of bytes kept of a word. Slow commands often have large words.
 pub const WORD_KEPT: usize = 128;
 
-/// A slow command.
+/// Measurements of a command.
+#[derive(Clone, Copy, Debug)]
+pub struct Measured {
+    /// Duration, in the meter's unit.
+    pub took: u64,
+    /// Time of its end, on the meter's clock.
+    pub ended: u64,
+    /// Bytes of its reply.
+    pub replied: usize,
+}
+
+/// A command that was slow, or had a large reply.
 #[derive(Debug)]
 pub struct Slow {
     /// The client.
     pub client: Client,
     /// The command.
     pub command: CommandId,
-    /// Duration, in the meter's unit.
-    pub took: u64,
-    /// Time of its end, on the meter's clock.
-    pub ended: u64,
+    /// Its duration and size.
+    pub measured: Measured,
     /// Its words, cut to [`WORD_KEPT`] bytes.
     pub args: OwnedArgs,
     /// Index and number of missing bytes of each word that was cut.
@@ -44,17 +53,29 @@ impl Core {
         !self.slow.is_empty()
     }
 
-    /// Records a command that took `took` and ended at `ended`, in the meter's unit, if it is notable.
+    /// Records a command if a log or a profile needs it.
     #[inline]
     pub(super) fn note_time(
         &mut self,
         client: Client,
         command: CommandId,
-        took: u64,
-        ended: u64,
+        measured: Measured,
         args: &Args<'_>,
     ) {
-        if self.shard_ref().meter.is_notable(took) {
+        if self
+            .shard_ref()
+            .meter
+            .is_reported(measured.took, measured.replied)
+        {
+            self.report(client, command, measured, args);
+        }
+    }
+
+    #[cold]
+    fn report(&mut self, client: Client, command: CommandId, measured: Measured, args: &Args<'_>) {
+        let Measured { took, replied, .. } = measured;
+        self.profile.record(command, args, took, replied);
+        if self.shard_ref().meter.is_logged(took, replied) {
             let beyond = |word: &[u8]| word.len().saturating_sub(WORD_KEPT);
             let cut = args.iter().map(beyond).enumerate();
             let cut = cut.filter(|(_, beyond)| *beyond > 0).collect();
@@ -64,8 +85,7 @@ impl Core {
             self.slow.push(Slow {
                 client,
                 command,
-                took,
-                ended,
+                measured,
                 args,
                 cut,
             });
@@ -73,20 +93,47 @@ impl Core {
     }
 
     /// Records a script that the caller has run under locks from `began` on, on the meter's clock.
-    pub fn note_script(&mut self, client: Client, command: CommandId, began: u64, args: &Args<'_>) {
+    pub fn note_script(
+        &mut self,
+        client: Client,
+        command: CommandId,
+        began: u64,
+        replied: usize,
+        args: &Args<'_>,
+    ) {
         let took = self.shard().meter.record_since(command, began);
-        self.note_time(client, command, took, self.shard_ref().meter.ended(), args);
+        let ended = self.shard_ref().meter.ended();
+        self.note_time(
+            client,
+            command,
+            Measured {
+                took,
+                ended,
+                replied,
+            },
+            args,
+        );
     }
 
     /// Records an answered operation of `block` that is a whole command of `client`.
     #[inline]
     pub(super) fn note_op(&mut self, client: Client, block: &Block, index: usize) {
         let op = &block.ops[index];
-        let took = block.done(index).took;
-        if self.shard_ref().meter.is_notable(took)
+        let done = block.done(index);
+        let (took, ended, replied) = (done.took, block.ended, block.reply_len(done.answer));
+        if self.shard_ref().meter.is_reported(took, replied)
             && let OpKind::Run(command) | OpKind::Script(command) = op.kind
         {
-            self.note_time(client, command, took, block.ended, &block.args(op));
+            self.report(
+                client,
+                command,
+                Measured {
+                    took,
+                    ended,
+                    replied,
+                },
+                &block.args(op),
+            );
         }
     }
 
@@ -100,11 +147,15 @@ impl Core {
         for unit in &transaction.units {
             ended = unit.ended.max(ended);
             if let Some(command) = unit.command {
+                let replied = unit.reply.len() + unit.parts.iter().map(Vec::len).sum::<usize>();
                 self.note_time(
                     transaction.client,
                     command,
-                    unit.took,
-                    ended,
+                    Measured {
+                        took: unit.took,
+                        ended,
+                        replied,
+                    },
                     &unit.args.as_args(),
                 );
             }

@@ -42,6 +42,7 @@ use super::block::{Client, OpKind, ReplyTo};
 use super::core::{Core, Request, Submitted};
 use super::plan::{Plan, placed_keys};
 use super::serving::{Asker, waited_keys, waits_of};
+use super::slow::Measured;
 use super::stamp::ShardId;
 use super::transaction::{Outcome, Transaction, Unit};
 use crate::command::args::{Args, OwnedArgs};
@@ -402,7 +403,7 @@ impl Core {
             None => {
                 if let Some(wait) = self.waits.remove(&id) {
                     self.unlink(id, &wait);
-                    self.note_wait(&wait);
+                    self.note_wait(&wait, reply.len());
                 }
                 if !is_first {
                     let leave = OpKind::Leave {
@@ -563,7 +564,7 @@ impl Core {
     fn served(&mut self, id: WaiterId, reply: Vec<u8>) {
         if let Some(wait) = self.waits.remove(&id) {
             self.unlink(id, &wait);
-            self.note_wait(&wait);
+            self.note_wait(&wait, reply.len());
             self.finished.push((wait.client, Outcome::Reply(reply)));
         }
     }
@@ -578,7 +579,7 @@ impl Core {
     }
 
     /// Records the duration of a command that may have been blocked.
-    fn note_wait(&mut self, wait: &Wait) {
+    fn note_wait(&mut self, wait: &Wait, replied: usize) {
         let words = if wait.words.as_args().is_empty() {
             &wait.args
         } else {
@@ -587,8 +588,11 @@ impl Core {
         self.note_time(
             wait.client,
             wait.command,
-            wait.took,
-            wait.ended,
+            Measured {
+                took: wait.took,
+                ended: wait.ended,
+                replied,
+            },
             &words.as_args(),
         );
     }
@@ -614,7 +618,7 @@ impl Core {
             }
         }
         wait.ended = self.shard_ref().meter.now();
-        self.note_wait(&wait);
+        self.note_wait(&wait, bytes.len());
         self.finished.push((wait.client, Outcome::Reply(bytes)));
     }
 }

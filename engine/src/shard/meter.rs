@@ -21,6 +21,10 @@ pub struct Meter {
     counts: bool,
     /// Durations from this value on are notable.
     notable: u64,
+    /// Size in bytes from which replies are large.
+    large_reply: usize,
+    /// Size of a reply from which its command is reported: that of large ones, or 0 while all commands are.
+    reported_reply: usize,
     /// Duration of the last command.
     took: u64,
     /// End of the last command.
@@ -56,6 +60,8 @@ impl Default for Meter {
             is_on: false,
             counts: false,
             notable: u64::MAX,
+            large_reply: usize::MAX,
+            reported_reply: usize::MAX,
             took: 0,
             ended: 0,
             cut: 0,
@@ -88,6 +94,24 @@ impl Meter {
     #[inline]
     pub fn is_notable(&self, took: u64) -> bool {
         took >= self.notable && self.notable != u64::MAX
+    }
+
+    /// After [`Meter::turn`]: sets the size of large replies, and whether all commands are reported, for a profile.
+    pub fn report_sizes(&mut self, large_reply: usize, reports_all: bool) {
+        self.large_reply = large_reply;
+        self.reported_reply = if reports_all { 0 } else { large_reply };
+        self.is_on |= reports_all;
+    }
+
+    /// True if a log or a profile needs a command with this duration and this size of its reply.
+    #[inline]
+    pub fn is_reported(&self, took: u64, replied: usize) -> bool {
+        self.is_notable(took) || replied >= self.reported_reply
+    }
+
+    /// True if a log needs it.
+    pub fn is_logged(&self, took: u64, replied: usize) -> bool {
+        self.is_notable(took) || replied >= self.large_reply
     }
 
     /// True if there is a limit for notable durations.

@@ -189,6 +189,11 @@ impl Shard {
         self.databases.iter_mut().any(Database::has_expiring_fields)
     }
 
+    /// See [`Database::hashes_with_expiring_fields`].
+    pub fn hashes_with_expiring_fields(&mut self, db: DbIndex) -> usize {
+        self.database_mut(db).hashes_with_expiring_fields()
+    }
+
     /// A database. Invariant: numbers were checked against `limits.databases` when they were received.
     #[inline]
     pub fn database(&self, db: DbIndex) -> &Database {

@@ -53,6 +53,11 @@ impl WatchTable {
         self.by_key.is_empty()
     }
 
+    /// Number of watched keys.
+    pub fn len(&self) -> usize {
+        self.by_key.len()
+    }
+
     /// Adds a watch, unless it exists already.
     pub fn watch(&mut self, watcher: WatcherId, db: DbIndex, key: &[u8], expired: bool) {
         let name: KeyName = (db, key.into());

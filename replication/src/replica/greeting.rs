@@ -30,6 +30,8 @@ pub struct Introduction {
     pub member: Option<Hello>,
     /// Data of this server, for a primary that may have lost its own.
     pub holding: Holding,
+    /// Id of this server in its cluster. A Valkey primary needs it to hand over at its shutdown.
+    pub node_id: Option<Vec<u8>>,
 }
 
 /// Request that the next reply answers.
@@ -45,7 +47,7 @@ pub(super) enum Request {
 
 /// Version reported to the primary. A Valkey primary assumes a version before 8.0 if there is none, and then sends no hash with
 /// expiring fields. Darter reads the format of Valkey 9.0.
-const VERSION: &[u8] = b"9.0.0";
+pub const VALKEY_VERSION: &[u8] = b"9.0.0";
 
 /// Reply that ends the attempt, as a log line.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -77,7 +79,10 @@ impl Introduction {
         abilities.extend(self.holding.word().into_iter().flat_map(|it| [b"capa", it]));
         abilities.extend([&b"capa"[..], b"darter"]);
         say(&abilities, Request::Abilities);
-        say(&[b"REPLCONF", b"version", VERSION], Request::Version);
+        say(&[b"REPLCONF", b"version", VALKEY_VERSION], Request::Version);
+        if let Some(id) = &self.node_id {
+            say(&[b"REPLCONF", b"set-cluster-node-id", id], Request::Version);
+        }
         // A server that takes over is still a replica, so its answer would be outdated at once.
         if let Some(hello) = self.member.as_ref().filter(|_| !self.hands_over) {
             let hello = hello.to_string();
@@ -117,7 +122,7 @@ impl Request {
             Request::Port => "listening-port",
             Request::Address => "ip-address",
             Request::Abilities => "capa",
-            // Only Valkey knows this option.
+            // Only Valkey knows these options.
             Request::Version => return Ok(None),
             Request::Member => match line.strip_prefix("-NOTMEMBER ") {
                 Some(why) => return Err(Refused(format!("The MASTER is not followed: {why}"))),

@@ -12,7 +12,7 @@ mod link;
 mod snapshot;
 mod units;
 
-pub use greeting::Introduction;
+pub use greeting::{Introduction, VALKEY_VERSION};
 pub use inquiry::{Answer, Answers};
 pub use link::{Action, Known, Link, LinkState};
 pub use snapshot::{Framing, Snapshot};

@@ -7,6 +7,7 @@ use engine::command::error::CommandError;
 use engine::command::flags::Flags;
 use engine::command::keys::KeyFlags;
 use engine::command::table::{CommandId, table};
+use engine::shard::DbIndex;
 
 use super::channel_pattern::Named;
 use super::command_rules::as_clients_know_it;
@@ -52,14 +53,17 @@ pub struct Refusal {
 pub(super) struct Use<'a> {
     pub(super) command: CommandId,
     pub(super) args: Args<'a>,
+    /// The selected database.
+    pub(super) db: DbIndex,
     keys: OnceCell<Vec<Found>>,
 }
 
 impl<'a> Use<'a> {
-    fn new(command: CommandId, args: &Args<'a>) -> Self {
+    fn new(db: DbIndex, command: CommandId, args: &Args<'a>) -> Self {
         Use {
             command: as_clients_know_it(command),
             args: *args,
+            db,
             keys: OnceCell::new(),
         }
     }
@@ -98,8 +102,13 @@ impl<'a> Use<'a> {
 ///
 /// # Errors
 /// The missing permission.
-pub fn may_run(user: &User, command: CommandId, args: &Args<'_>) -> Result<(), Denial> {
-    let request = Use::new(command, args);
+pub fn may_run(
+    user: &User,
+    db: DbIndex,
+    command: CommandId,
+    args: &Args<'_>,
+) -> Result<(), Denial> {
+    let request = Use::new(db, command, args);
     let mut worst = Denial::Command;
     for selector in user.selectors() {
         match selector.check(&request) {
@@ -116,11 +125,12 @@ pub fn may_run(user: &User, command: CommandId, args: &Args<'_>) -> Result<(), D
 /// The command is denied.
 pub fn admit(
     user: &User,
+    db: DbIndex,
     command: CommandId,
     args: &Args<'_>,
     occasion: Occasion,
 ) -> Result<(), Box<Refusal>> {
-    let refusal = match may_run(user, command, args) {
+    let refusal = match may_run(user, db, command, args) {
         Err(denial) => Refusal {
             error: denial.error(user, command, occasion),
             denied: Some(denial.noted(user, command, args, occasion.context())),
@@ -131,7 +141,7 @@ pub fn admit(
                 denied: None,
             }
         }
-        Ok(()) => match denied_sort_option(user, command, args) {
+        Ok(()) => match denied_sort_option(user, db, command, args) {
             Some(option) if occasion != Occasion::Queued => Refusal {
                 error: CommandError::with(format!(
                     "ERR {option} option of SORT denied due to insufficient ACL permissions."
@@ -146,12 +156,17 @@ pub fn admit(
 
 /// Option with which SORT reads keys that are not among its arguments, if `user` may not read all keys. None if SORT is
 /// allowed.
-fn denied_sort_option(user: &User, command: CommandId, args: &Args<'_>) -> Option<&'static str> {
+fn denied_sort_option(
+    user: &User,
+    db: DbIndex,
+    command: CommandId,
+    args: &Args<'_>,
+) -> Option<&'static str> {
     if !matches!(table().row(command).name, "sort" | "sort_ro") {
         return None;
     }
     let option = external_key_option(args)?;
-    let request = Use::new(command, args);
+    let request = Use::new(db, command, args);
     let mut selectors = user.selectors();
     let may = selectors
         .any(|selector| selector.check(&request).is_ok() && selector.permits_reading_all());
@@ -195,7 +210,12 @@ mod tests {
         let user = user(rules);
         let args: OwnedArgs = line.split(' ').map(str::as_bytes).collect();
         let args = args.as_args();
-        may_run(&user, table().resolve(&args).expect(line), &args)
+        may_run(
+            &user,
+            DbIndex(0),
+            table().resolve(&args).expect(line),
+            &args,
+        )
     }
 
     #[test]
@@ -230,6 +250,21 @@ mod tests {
             ("+@all &c*", "psubscribe c1", Err(Denial::Channel(1))),
             ("+@all &c*", "psubscribe c*", Ok(())),
             ("+@all", "unsubscribe c", Ok(())),
+            ("+@all ~* db=1", "ping", Ok(())),
+            ("+@all ~* db=1", "select 1", Ok(())),
+            ("+@all ~* db=1", "select 2", Err(Denial::Database(1))),
+            ("+@all ~* db=1", "get a", Err(Denial::Database(0))),
+            ("+@all ~* db=1", "move a 1", Err(Denial::Database(0))),
+            ("+@all ~* db=0", "move a 1", Err(Denial::Database(2))),
+            (
+                "+@all ~* db=0",
+                "copy a db db 0 db 1",
+                Err(Denial::Database(6)),
+            ),
+            ("+@all ~* db=0", "flushall", Err(Denial::Database(0))),
+            ("+@all ~* db=1,2", "swapdb 1 2", Ok(())),
+            ("+@all ~* db=0", "swapdb 0 2", Err(Denial::Database(2))),
+            ("+@all ~* resetdbs (+get ~a db=0)", "get a", Ok(())),
         ] {
             assert_eq!(check(rules, line), expected, "{rules}: {line}");
         }
@@ -255,6 +290,7 @@ mod tests {
             let user = user(rules);
             denied_sort_option(
                 &user,
+                DbIndex(0),
                 table().resolve(&args.as_args()).expect(line),
                 &args.as_args(),
             )

@@ -9,6 +9,7 @@ use std::collections::BTreeMap;
 
 use engine::command::args::Args;
 use engine::command::flags::Acl;
+use engine::command::missing::missing_feature;
 use engine::command::table::{CommandId, table};
 
 use super::rule::{RuleError, has_blanks};
@@ -27,32 +28,6 @@ pub struct CommandRules {
     covers_future: bool,
     /// Commands that are allowed only with one of these first arguments.
     first_arguments: BTreeMap<CommandId, Vec<Box<[u8]>>>,
-}
-
-/// Commands of Valkey 9.1 that this server lacks. Rules about them are kept without effect, so that its files can be read.
-const OF_VALKEY: [&str; 17] = [
-    "client|capa",
-    "client|import-source",
-    "clusterscan",
-    "cluster|cancelslotmigrations",
-    "cluster|flushslot",
-    "cluster|getslotmigrations",
-    "cluster|migrateslots",
-    "cluster|slot-stats",
-    "cluster|syncslots",
-    "commandlog",
-    "commandlog|get",
-    "commandlog|help",
-    "commandlog|len",
-    "commandlog|reset",
-    "delifeq",
-    "msetex",
-    "script|show",
-];
-
-fn is_only_in_valkey(name: &[u8]) -> bool {
-    let mut names = OF_VALKEY.iter();
-    names.any(|known| known.as_bytes().eq_ignore_ascii_case(name)) && command_named(name).is_none()
 }
 
 impl CommandRules {
@@ -109,6 +84,12 @@ impl CommandRules {
         match rule {
             _ if rule.eq_ignore_ascii_case(b"+@all") => *self = Self::everything(),
             _ if rule.eq_ignore_ascii_case(b"-@all") => *self = Self::nothing(),
+            // Such rules are kept without effect, so that the files of newer servers can be read.
+            [b'+' | b'-', name @ ..]
+                if missing_feature(name).is_some() && command_named(name).is_none() =>
+            {
+                self.note(rule)
+            }
             [sign, b'@', category @ ..] => {
                 let category = category_named(category).ok_or(RuleError::Unknown)?;
                 for command in table().ids() {
@@ -118,7 +99,7 @@ impl CommandRules {
                 }
                 self.note(rule);
             }
-            [b'+' | b'-', name @ ..] if is_only_in_valkey(name) => self.note(rule),
+
             [b'+', name @ ..] => self.add(rule, name)?,
             [b'-', name @ ..] => {
                 let command = command_named(name).ok_or(RuleError::Unknown)?;

@@ -15,6 +15,8 @@ use super::user::User;
 pub enum Denial {
     /// Permission to run the command.
     Command,
+    /// Permission for the database at this argument index; 0 if the command does not name it.
+    Database(usize),
     /// Permission for the key at this argument index.
     Key(usize),
     /// Permission for the channel at this argument index.
@@ -28,6 +30,10 @@ impl Denial {
         let word = |at: usize| printed(args.get(at).unwrap_or_default());
         match self {
             Denial::Command => no_command(&user, command),
+            Denial::Database(at) => format!(
+                "User {user} has no permissions to access database {}",
+                word(at)
+            ),
             Denial::Key(at) => {
                 let key = word(at);
                 format!("User {user} has no permissions to access the '{key}' key")
@@ -57,6 +63,7 @@ impl Denial {
     fn short_message(self, user: &User, command: CommandId) -> String {
         match self {
             Denial::Command => no_command(&printed(user.name()), command),
+            Denial::Database(_) => "No permissions to access database".to_owned(),
             Denial::Key(_) => "No permissions to access a key".to_owned(),
             Denial::Channel(_) => "No permissions to access a channel".to_owned(),
         }
@@ -65,6 +72,7 @@ impl Denial {
     fn exec_message(self) -> String {
         let why = match self {
             Denial::Command => "no permission to execute the command or subcommand",
+            Denial::Database(_) => "no permission to access the database",
             Denial::Key(_) => "no permission to touch the specified keys",
             Denial::Channel(_) => {
                 "no permission to access one of the channels used as argument to the command"
@@ -87,6 +95,7 @@ impl Denial {
         let word = |at: usize| args.get(at).unwrap_or_default().to_vec();
         let (reason, object) = match self {
             Denial::Command => (Reason::Command, shown_name(command).into()),
+            Denial::Database(at) => (Reason::Database, word(at)),
             Denial::Key(at) => (Reason::Key, word(at)),
             Denial::Channel(at) => (Reason::Channel, word(at)),
         };

@@ -15,6 +15,8 @@ pub enum Reason {
     Key,
     /// Accessing a channel.
     Channel,
+    /// A database that is not allowed.
+    Database,
 }
 
 impl Reason {
@@ -24,6 +26,7 @@ impl Reason {
             Reason::Auth => "auth",
             Reason::Command => "command",
             Reason::Key => "key",
+            Reason::Database => "database",
             Reason::Channel => "channel",
         }
     }

@@ -19,17 +19,15 @@ pub enum RuleError {
     NoSuchPassword,
     /// The hash does not have 64 hexadecimal digits.
     PasswordHash,
-    /// A rule of Valkey that limits the databases.
-    Databases,
+    /// The number of a database is negative or too large.
+    Database,
 }
 
 impl fmt::Display for RuleError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
             RuleError::Syntax => "Syntax error",
-            RuleError::Databases => {
-                "This server can't limit a user to some databases. Replace the rule by 'alldbs' to allow all of them"
-            }
+            RuleError::Database => "The provided database ID is out of range",
             RuleError::Unknown => "Unknown command or category name in ACL",
             RuleError::FirstArgumentOfSubcommand => {
                 "Allowing first-arg of a subcommand is not supported"

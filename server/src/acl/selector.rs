@@ -4,6 +4,7 @@
 use super::channel_pattern::Channels;
 use super::check::Use;
 use super::command_rules::CommandRules;
+use super::databases::Databases;
 use super::denial::Denial;
 use super::key_pattern::{KeyPattern, Permission};
 use super::rule::RuleError;
@@ -53,6 +54,7 @@ impl Keys {
 pub struct Selector {
     keys: Keys,
     channels: Channels,
+    databases: Databases,
     commands: CommandRules,
 }
 
@@ -62,6 +64,7 @@ impl Selector {
         Selector {
             keys: Keys::NONE,
             channels,
+            databases: Databases::All,
             commands: CommandRules::nothing(),
         }
     }
@@ -71,6 +74,7 @@ impl Selector {
         Selector {
             keys: Keys::All,
             channels: Channels::All,
+            databases: Databases::All,
             commands: CommandRules::everything(),
         }
     }
@@ -107,9 +111,9 @@ impl Selector {
             b"resetchannels" => self.channels = Channels::NONE,
             b"allcommands" => self.commands = CommandRules::everything(),
             b"nocommands" => self.commands = CommandRules::nothing(),
-            // Valkey writes one of these three for each selector. Here all have all databases.
-            b"alldbs" => {}
-            b"resetdbs" | [b'd', b'b', b'=', ..] => return Err(RuleError::Databases),
+            b"alldbs" => self.databases = Databases::All,
+            b"resetdbs" => self.databases = Databases::NONE,
+            [b'd', b'b', b'=', list @ ..] => self.databases = Databases::read(list)?,
             [b'~' | b'%', ..] => self.keys.add(rule)?,
             [b'&', ..] => self.channels.add(&rule[1..])?,
             [b'+' | b'-', ..] => self.commands.apply(rule)?,
@@ -136,6 +140,7 @@ impl Selector {
     /// True if everything is allowed.
     pub fn is_everything(&self) -> bool {
         self.commands.is_everything()
+            && self.databases == Databases::All
             && matches!(self.keys, Keys::All)
             && matches!(self.channels, Channels::All)
     }
@@ -145,6 +150,7 @@ impl Selector {
         if !request.needs_no_login() && !self.commands.allow(request.command, &request.args) {
             return Err(Denial::Command);
         }
+        self.databases.check(request)?;
         if !matches!(self.keys, Keys::All) {
             for (at, flags) in request.keys() {
                 let needed = Permission::needed_for(*flags);
@@ -190,6 +196,11 @@ impl Selector {
         }
     }
 
+    /// Rule for the allowed databases; None if all are allowed.
+    pub fn database_rule(&self) -> Option<String> {
+        self.databases.rule()
+    }
+
     /// Rules for the allowed commands, separated by blanks.
     pub fn command_rules(&self) -> Vec<u8> {
         self.commands.words().collect::<Vec<_>>().join(&b' ')
@@ -205,6 +216,7 @@ impl Selector {
             self.key_rules(),
             reset,
             self.channel_rules(),
+            self.database_rule().unwrap_or_default().into_bytes(),
             self.command_rules(),
         ];
         let parts = parts.into_iter().filter(|part| !part.is_empty());

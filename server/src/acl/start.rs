@@ -171,15 +171,19 @@ mod tests {
     }
 
     #[test]
-    fn users_that_valkey_saved_are_read_unless_they_limit_databases() {
+    fn users_that_newer_servers_saved_are_read() {
         let user = "user a on nopass sanitize-payload ~* &* alldbs +@all -commandlog (~a resetchannels alldbs -@all +get)";
         assert_eq!(lines(user)[0], user.replace(" alldbs", ""));
-        for rule in ["db=0,1", "resetdbs", "(db=1 +set)"] {
-            let why = start(&format!("user a {rule}")).expect_err(rule);
-            assert!(
-                why.contains("can't limit a user to some databases"),
-                "{why}"
-            );
+        for rule in [
+            "db=0,1",
+            "resetdbs",
+            "+@array",
+            "+arset",
+            "+vadd",
+            "+@search",
+            "+ft.search",
+        ] {
+            assert!(lines(&format!("user a {rule}"))[0].contains(rule), "{rule}");
         }
     }
 

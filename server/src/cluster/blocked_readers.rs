@@ -25,8 +25,10 @@ impl CoreCluster {
         }
         let slot: Slot = Spread::of(client.last_command?, &client.pending.args()).first?;
         let refusal = self.view.other_place(slot)?;
-        Some(CommandError::with(
-            refusal.line(endpoint_kind(settings), client.socket.is_tls),
-        ))
+        Some(CommandError::with(refusal.line(
+            endpoint_kind(settings),
+            client.socket.is_tls,
+            client.socket.is_ipv6(),
+        )))
     }
 }

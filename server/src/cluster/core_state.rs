@@ -30,7 +30,7 @@ use std::sync::Arc;
 /// The view of one core, and the work that follows from it.
 pub(crate) struct CoreCluster {
     /// The view by which this core admits commands.
-    pub(super) view: LocalView,
+    pub(crate) view: LocalView,
     /// Turns of commands on slots that are being moved.
     pub(super) open_slots: OpenSlots,
     /// True if publishers wait until the bus thread has taken earlier messages.
@@ -213,7 +213,7 @@ fn take_bus_messages(core: &mut ServerCore) {
             ToCore::Describe(asker, question, description) => {
                 core.context.tell_one(asker.core, move |core| {
                     core.reply_to(asker.waiting, |core, reply| {
-                        question.answer(&description, &core.context.settings, reply)
+                        question.answer(*description, &core.context.settings, reply)
                     });
                 })
             }
@@ -229,6 +229,8 @@ fn take_bus_messages(core: &mut ServerCore) {
 }
 
 fn take_view(core: &mut ServerCore, view: Arc<View>) {
+    *core.context.process.replication.following.node_id.lock() =
+        view.me.map(|id| id.as_bytes().to_vec());
     let view = Rc::new(view);
     let former = std::mem::replace(&mut node(&mut core.cluster).view, view.clone());
     core.scripting.pool.borrow_mut().set_view(view.clone());
@@ -263,7 +265,9 @@ fn redirect_blocked(core: &mut ServerCore, view: &View) {
                 refusal.get_or_insert(why);
             }
         });
-        refusal.map(|refusal| CommandError::with(refusal.line(kind, client.socket.is_tls)))
+        refusal.map(|refusal| {
+            CommandError::with(refusal.line(kind, client.socket.is_tls, client.socket.is_ipv6()))
+        })
     });
 }
 

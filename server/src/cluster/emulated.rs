@@ -29,6 +29,7 @@ pub(crate) fn describe(process: &Process, settings: &Settings, local: &PeerAddr)
         },
         host_name: announced.host_name,
         name: announced.name,
+        for_clients: announced.for_clients,
         flags: NodeFlags::MYSELF | NodeFlags::PRIMARY,
         primary: None,
         ping_sent: UnixMillis(0),

@@ -143,7 +143,8 @@ fn route(
             Err(Stop::Hold(Hold::OpenSlot))
         }
         Route::Refused(refusal) => {
-            let line = refusal.line(endpoint_kind(settings), candidate.connection.socket.is_tls);
+            let socket = &candidate.connection.socket;
+            let line = refusal.line(endpoint_kind(settings), socket.is_tls, socket.is_ipv6());
             Err(Stop::Redirect(CommandError::with(line)))
         }
     }

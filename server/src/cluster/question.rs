@@ -10,6 +10,7 @@ use engine::resp::reply::ReplyWriter;
 
 use super::settings::endpoint_kind;
 use crate::config::Settings;
+use crate::sessions::socket::ClientSocket;
 
 /// State of the cluster and of the bus at one moment.
 #[derive(Debug)]
@@ -23,45 +24,47 @@ pub(crate) struct Description {
 
 /// A subcommand that only reads the state.
 #[derive(Debug)]
-pub(crate) enum Question {
+enum Subject {
     Info,
-    /// Here and below, `with_tls` is true for a client that needs the TLS ports.
-    Nodes {
-        with_tls: bool,
-    },
-    Slots {
-        with_tls: bool,
-    },
+    Nodes,
+    Slots,
     Shards,
     Links,
     MyId,
     MyGroup,
     /// The replicas of the node with this id.
-    Replicas {
-        id: Box<[u8]>,
-        with_tls: bool,
-    },
+    Replicas(Box<[u8]>),
     /// The number of failure reports about the node with this id.
     FailureReports(Box<[u8]>),
 }
 
+/// A subject, and the properties of the client's connection that decide which addresses and ports it gets.
+#[derive(Debug)]
+pub(crate) struct Question {
+    subject: Subject,
+    with_tls: bool,
+    is_ipv6: bool,
+}
+
 impl Question {
     /// Parses a command with the right number of arguments. None for other subcommands.
-    pub(crate) fn parse(args: &Args<'_>, with_tls: bool) -> Option<Question> {
-        Some(match &args.get(1)?.to_ascii_lowercase()[..] {
-            b"info" => Question::Info,
-            b"nodes" => Question::Nodes { with_tls },
-            b"slots" => Question::Slots { with_tls },
-            b"shards" => Question::Shards,
-            b"links" => Question::Links,
-            b"myid" => Question::MyId,
-            b"myshardid" => Question::MyGroup,
-            b"replicas" | b"slaves" => Question::Replicas {
-                id: args.get(2)?.into(),
-                with_tls,
-            },
-            b"count-failure-reports" => Question::FailureReports(args.get(2)?.into()),
+    pub(crate) fn parse(args: &Args<'_>, socket: &ClientSocket) -> Option<Question> {
+        let subject = match &args.get(1)?.to_ascii_lowercase()[..] {
+            b"info" => Subject::Info,
+            b"nodes" => Subject::Nodes,
+            b"slots" => Subject::Slots,
+            b"shards" => Subject::Shards,
+            b"links" => Subject::Links,
+            b"myid" => Subject::MyId,
+            b"myshardid" => Subject::MyGroup,
+            b"replicas" | b"slaves" => Subject::Replicas(args.get(2)?.into()),
+            b"count-failure-reports" => Subject::FailureReports(args.get(2)?.into()),
             _ => return None,
+        };
+        Some(Question {
+            subject,
+            with_tls: socket.is_tls,
+            is_ipv6: socket.is_ipv6(),
         })
     }
 
@@ -71,28 +74,29 @@ impl Question {
     /// The command names a node that is unknown, or that has the wrong role.
     pub(crate) fn answer(
         &self,
-        description: &Description,
+        mut description: Description,
         settings: &Settings,
         reply: &mut ReplyWriter<'_>,
     ) -> Result<(), CommandError> {
+        description.overview.use_client_endpoints(self.is_ipv6);
         let (overview, kind) = (&description.overview, endpoint_kind(settings));
-        match self {
-            Question::Info => {
+        match &self.subject {
+            Subject::Info => {
                 let text = describe::info(overview, description.overflows);
                 reply.verbatim("txt", text.as_bytes());
             }
-            Question::Nodes { with_tls } => {
-                reply.verbatim("txt", describe::nodes(overview, *with_tls).as_bytes())
+            Subject::Nodes => {
+                reply.verbatim("txt", describe::nodes(overview, self.with_tls).as_bytes())
             }
-            Question::Slots { with_tls } => describe::slots(overview, kind, *with_tls, reply),
-            Question::Shards => describe::shards(overview, kind, reply),
-            Question::Links => {
+            Subject::Slots => describe::slots(overview, kind, self.with_tls, reply),
+            Subject::Shards => describe::shards(overview, kind, reply),
+            Subject::Links => {
                 let traffic = |link| description.traffic.get(&link).copied().unwrap_or_default();
                 describe::links(overview, traffic, reply);
             }
-            Question::MyId | Question::MyGroup => {
-                let id = overview.me().and_then(|me| match self {
-                    Question::MyId => Some(me.id),
+            Subject::MyId | Subject::MyGroup => {
+                let id = overview.me().and_then(|me| match &self.subject {
+                    Subject::MyId => Some(me.id),
                     _ => me.group,
                 });
                 match id {
@@ -100,13 +104,13 @@ impl Question {
                     None => reply.null(),
                 }
             }
-            Question::Replicas { id, with_tls } => {
+            Subject::Replicas(id) => {
                 let lines =
-                    describe::replicas(overview, id, *with_tls).map_err(CommandError::with)?;
+                    describe::replicas(overview, id, self.with_tls).map_err(CommandError::with)?;
                 reply.array(lines.len());
                 lines.iter().for_each(|line| reply.bulk(line.as_bytes()));
             }
-            Question::FailureReports(id) => {
+            Subject::FailureReports(id) => {
                 reply.count(describe::failure_reports(overview, id).map_err(CommandError::with)?);
             }
         }

@@ -38,6 +38,8 @@ pub(super) enum Kind {
     Move,
     SwapDb,
     Sort,
+    /// CLUSTERSCAN.
+    Scan,
     /// SYNC and PSYNC.
     Sync,
 }
@@ -51,6 +53,7 @@ static KINDS: LazyLock<Vec<Kind>> = LazyLock::new(|| {
         "spublish" => Kind::ShardPublish,
         "ssubscribe" | "sunsubscribe" => Kind::ShardSubscription,
         "select" => Kind::Select,
+        "clusterscan" => Kind::Scan,
         "move" => Kind::Move,
         "swapdb" => Kind::SwapDb,
         "sort" | "sort_ro" => Kind::Sort,
@@ -73,9 +76,12 @@ impl Kind {
         KINDS[command.index()]
     }
 
-    /// True if the command names sharded channels instead of keys.
+    /// True if the command names sharded channels or a cursor instead of keys.
     pub(super) fn is_channel(self) -> bool {
-        matches!(self, Kind::ShardPublish | Kind::ShardSubscription)
+        matches!(
+            self,
+            Kind::ShardPublish | Kind::ShardSubscription | Kind::Scan
+        )
     }
 
     /// Refuses commands that need another database, or keys that they don't name.

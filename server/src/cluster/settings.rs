@@ -4,7 +4,7 @@ use std::net::IpAddr;
 
 use cluster::describe::EndpointKind;
 use cluster::machine;
-use cluster::nodes::{Address, HostName, NodeName};
+use cluster::nodes::{Address, ClientEndpoint, HostName, NodeName};
 
 use crate::config::Settings;
 use crate::config::topic::cluster::EndpointType;
@@ -50,6 +50,16 @@ impl BusSettings {
             bus_port: announced(own.announce_bus_port, bus_port),
             host_name: parsed(&own.announce_hostname, HostName::parse),
             name: parsed(&own.announce_human_nodename, NodeName::parse),
+            for_clients: ClientEndpoint {
+                ipv4: parsed(&own.announce_client_ipv4, |ip| {
+                    str::from_utf8(ip).ok()?.parse().ok()
+                }),
+                ipv6: parsed(&own.announce_client_ipv6, |ip| {
+                    str::from_utf8(ip).ok()?.parse().ok()
+                }),
+                port: own.announce_client_port,
+                tls_port: own.announce_client_tls_port,
+            },
             seeds: own.seeds.clone(),
             longest_message: u32::try_from(longest.saturating_add(FRAMING)).unwrap_or(u32::MAX),
         };

@@ -10,6 +10,7 @@ pub mod command;
 pub mod config;
 pub mod connection;
 pub mod debug;
+mod hot_keys;
 pub mod info;
 pub(crate) mod keys;
 pub mod latency;
@@ -44,6 +45,7 @@ const FAMILIES: &[&[&Command]] = &[
     &[&config::CONFIG],
     connection::FAMILY,
     &[&debug::DEBUG],
+    &[&hot_keys::HOTKEYS],
     &[&info::INFO],
     &[&latency::LATENCY],
     &[&memory::MEMORY],
@@ -58,7 +60,7 @@ const FAMILIES: &[&[&Command]] = &[
     scripting::FAMILY,
     &[&sentinel::SENTINEL],
     &[&shutdown::SHUTDOWN],
-    &[&slow_log::SLOWLOG],
+    &[&slow_log::SLOWLOG, &slow_log::COMMANDLOG],
     transaction::FAMILY,
 ];
 

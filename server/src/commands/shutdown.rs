@@ -87,12 +87,14 @@ fn shutdown(
 /// Parses the arguments.
 fn read(args: &Args<'_>) -> Result<Request, CommandError> {
     let (mut save, mut nosave, mut now, mut force, mut abort) = (false, false, false, false, false);
+    let mut failover = false;
     for word in args.skip(1).iter() {
         match word.to_ascii_lowercase().as_slice() {
             b"save" => save = true,
             b"nosave" => nosave = true,
             b"now" => now = true,
             b"force" => force = true,
+            b"failover" => failover = true,
             b"abort" => abort = true,
             _ => return Err(CommandError::SYNTAX),
         }
@@ -104,13 +106,13 @@ fn read(args: &Args<'_>) -> Result<Request, CommandError> {
         (false, false) => SaveOnSignal::Default,
     };
     match abort {
-        true if save || nosave || now || force => Err(CommandError::SYNTAX),
+        true if save || nosave || now || force || failover => Err(CommandError::SYNTAX),
         true => Ok(Request::Abort),
         false => Ok(Request::End(ShutdownOptions {
             save: save_on,
             now,
             force,
-            failover: false,
+            failover,
         })),
     }
 }

@@ -1,16 +1,16 @@
-//! SLOWLOG.
+//! SLOWLOG, and Valkey's COMMANDLOG, which takes the kind of log as its last argument.
 
 use engine::command::args::Args;
 use engine::command::error::CommandError;
 use engine::command::flags::Flags;
 use engine::command::help;
 use engine::command::number::integer;
-use engine::command::spec::{Argument, ArgumentKind, Arity, Command, Docs};
+use engine::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Run};
 use engine::resp::reply::ReplyWriter;
 
 use crate::commands::call::{Answered, Call, Handler};
 use crate::commands::row::container;
-use crate::monitoring::slow_log::Entry;
+use crate::monitoring::slow_log::{Entry, LogKind};
 
 const FLAGS: Flags = Flags::ADMIN.union(Flags::LOADING).union(Flags::STALE);
 
@@ -90,24 +90,100 @@ const HELP: Command = Command {
     )
 };
 
+pub(super) const COMMANDLOG: Command = container(
+    "commandlog",
+    Docs::new(
+        "server",
+        "8.1.0",
+        "Depends on the subcommand",
+        "Manages the logs of slow and large commands",
+    ),
+    &[
+        &row(
+            "get",
+            &Handler(|call, args, reply| list(call, count(args.at(2))?, kind(args.at(3))?, reply)),
+            Arity::Exactly(4),
+            GET.tips,
+            Docs::new(
+                "server",
+                "8.1.0",
+                "O(N) for N entries returned",
+                "Returns the latest entries of a log",
+            )
+            .arguments(&[Argument::new("count", ArgumentKind::Integer), KIND]),
+        ),
+        &Command {
+            run: Run::Session(&Handler(show_kinds)),
+            ..HELP
+        },
+        &Command {
+            arity: Arity::Exactly(3),
+            docs: Docs::new("server", "8.1.0", "O(1)", "Counts the entries of a log")
+                .arguments(&[KIND]),
+            ..LEN
+        },
+        &Command {
+            arity: Arity::Exactly(3),
+            docs: Docs::new(
+                "server",
+                "8.1.0",
+                "O(N) for N entries",
+                "Deletes all entries of a log",
+            )
+            .arguments(&[KIND]),
+            ..RESET
+        },
+    ],
+);
+const KIND: Argument = Argument::new(
+    "type",
+    ArgumentKind::OneOf(&[
+        Argument::word("slow", "SLOW"),
+        Argument::word("large-request", "LARGE-REQUEST"),
+        Argument::word("large-reply", "LARGE-REPLY"),
+    ]),
+);
+
 /// Default number of entries returned.
 const SHOWN: usize = 10;
 
 type Done = Result<Answered, CommandError>;
 
+fn kind(word: &[u8]) -> Result<LogKind, CommandError> {
+    match &word.to_ascii_lowercase()[..] {
+        b"slow" => Ok(LogKind::Slow),
+        b"large-request" => Ok(LogKind::LargeRequest),
+        b"large-reply" => Ok(LogKind::LargeReply),
+        _ => Err(CommandError::new(
+            "ERR type should be one of the following: slow, large-request, large-reply",
+        )),
+    }
+}
+
+fn count(word: &[u8]) -> Result<usize, CommandError> {
+    match integer(word) {
+        Ok(-1) => Ok(usize::MAX),
+        Ok(count @ 0..) => Ok(count as usize),
+        _ => Err(CommandError::new(
+            "ERR count should be greater than or equal to -1",
+        )),
+    }
+}
+
 fn get(call: &mut Call<'_>, args: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
-    const WRONG: CommandError =
-        CommandError::new("ERR count should be greater than or equal to -1");
-    let count = match args.len() {
-        2 => SHOWN,
-        3 => match integer(args.at(2)) {
-            Ok(-1) => usize::MAX,
-            Ok(count) => usize::try_from(count).map_err(|_| WRONG)?,
-            Err(_) => return Err(WRONG),
-        },
-        _ => return Err(CommandError::subcommand_syntax("SLOWLOG", args.at(1))),
-    };
-    let log = call.core.context.process.slow_log();
+    if args.len() > 3 {
+        return Err(CommandError::subcommand_syntax("SLOWLOG", args.at(1)));
+    }
+    list(
+        call,
+        args.get(2).map_or(Ok(SHOWN), count)?,
+        LogKind::Slow,
+        reply,
+    )
+}
+
+fn list(call: &Call<'_>, count: usize, kind: LogKind, reply: &mut ReplyWriter<'_>) -> Done {
+    let log = call.core.context.process.command_log(kind);
     reply.array(count.min(log.len()));
     log.newest()
         .take(count)
@@ -119,20 +195,22 @@ fn show(entry: &Entry, reply: &mut ReplyWriter<'_>) {
     reply.array(6);
     reply.integer(entry.id as i64);
     reply.integer(entry.time);
-    reply.integer(entry.micros as i64);
+    reply.integer(entry.amount as i64);
     reply.array(entry.words.len());
     entry.words.iter().for_each(|word| reply.bulk(word));
     reply.bulk(entry.who.peer.as_bytes());
     reply.bulk(&entry.who.name);
 }
 
-fn len(call: &mut Call<'_>, _: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
-    reply.count(call.core.context.process.slow_log().len());
+fn len(call: &mut Call<'_>, args: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
+    let kind = args.get(2).map_or(Ok(LogKind::Slow), kind)?;
+    reply.count(call.core.context.process.command_log(kind).len());
     Ok(Answered::Now)
 }
 
-fn reset(call: &mut Call<'_>, _: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
-    call.core.context.process.slow_log().reset();
+fn reset(call: &mut Call<'_>, args: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
+    let kind = args.get(2).map_or(Ok(LogKind::Slow), kind)?;
+    call.core.context.process.command_log(kind).reset();
     reply.ok();
     Ok(Answered::Now)
 }
@@ -152,5 +230,18 @@ fn show_help(_: &mut Call<'_>, _: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Don
         ],
         reply,
     );
+    Ok(Answered::Now)
+}
+
+fn show_kinds(_: &mut Call<'_>, _: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
+    let lines = [
+        "GET <count> <type>",
+        "    Shows the newest entries, all for -1. The type is SLOW, LARGE-REQUEST or LARGE-REPLY.",
+        "LEN <type>",
+        "    Counts the entries.",
+        "RESET <type>",
+        "    Removes all entries.",
+    ];
+    help::help("COMMANDLOG", &lines, reply);
     Ok(Answered::Now)
 }

@@ -5,10 +5,27 @@ use super::settings::TOPICS;
 use std::collections::HashMap;
 use std::sync::LazyLock;
 
+/// Names that Redis 8 or Valkey 9 have given to parameters, and the names of Redis 7.2. Patterns find only the latter.
+const RENAMED: [(&str, &str); 8] = [
+    ("aof-rewrite-cpulist", "aof_rewrite_cpulist"),
+    ("bgsave-cpulist", "bgsave_cpulist"),
+    ("bio-cpulist", "bio_cpulist"),
+    (
+        "commandlog-execution-slower-than",
+        "slowlog-log-slower-than",
+    ),
+    ("commandlog-slow-execution-max-len", "slowlog-max-len"),
+    ("primaryauth", "masterauth"),
+    ("primaryuser", "masteruser"),
+    ("server-cpulist", "server_cpulist"),
+];
+
 static BY_NAME: LazyLock<HashMap<&'static str, &'static Parameter>> = LazyLock::new(|| {
-    rows()
+    let mut all: HashMap<_, _> = rows()
         .flat_map(|row| row.names().map(move |name| (name, row)))
-        .collect()
+        .collect();
+    all.extend(RENAMED.map(|(new, old)| (new, all[old])));
+    all
 });
 
 /// All parameters, ordered by topic.

@@ -121,7 +121,7 @@ fn admitted(pairs: &[[&[u8]; 2]], access: Access) -> Result<Vec<&'static Paramet
 }
 
 /// Assigns a value. A parameter with several words gets them from one argument, split at spaces; quotes have no meaning here.
-fn assign(row: &Parameter, settings: &mut Settings, value: &[u8]) -> Result<(), Reason> {
+pub(crate) fn assign(row: &Parameter, settings: &mut Settings, value: &[u8]) -> Result<(), Reason> {
     if !row.marks.has(Marks::MULTI) {
         return row.assign(settings, &[value]);
     }

@@ -4,13 +4,14 @@ use super::catalogue;
 use super::parameter::{Effect, Marks, Parameter};
 use super::settings::Settings;
 use super::value::Kind;
-use crate::identity::{REDIS_VERSION, VERSION};
+use crate::identity::{VERSION, redis_version};
 use runtime::allocator;
 
 /// Version as one line. It starts like that of the compatible Redis version, because programs parse it to choose features.
 pub fn version() -> String {
     format!(
-        "Redis server v={REDIS_VERSION} sha=00000000:0 malloc={} bits={} build=0 (Darter {VERSION})",
+        "Redis server v={} sha=00000000:0 malloc={} bits={} build=0 (Darter {VERSION})",
+        redis_version(),
         allocator::name(),
         usize::BITS
     )
@@ -91,7 +92,7 @@ mod tests {
 
     #[test]
     fn the_version_is_one_line() {
-        assert!(version().starts_with("Redis server v=7.2."));
+        assert!(version().starts_with("Redis server v=8.6."));
         assert!(version().contains("Darter 0."));
         assert_eq!(version().lines().count(), 1);
     }

@@ -3,7 +3,7 @@
 
 use super::command_line::Sources;
 use super::directive::{Directive, Fatal, Origin};
-use super::newer::{self, Newer};
+
 use super::parameter::{Marks, Parameter};
 use super::settings::Settings;
 use super::topic::general::os_text;
@@ -138,8 +138,6 @@ struct Loader {
     /// Arguments of all `save` lines since the last empty one; None before the first line.
     save: Option<Vec<Vec<u8>>>,
     depth: usize,
-    /// Names of parameters that only newer servers know, and that have no effect here.
-    newer: Vec<String>,
     notes: Vec<String>,
 }
 
@@ -189,9 +187,6 @@ impl Loader {
                 .assign(row, &directive)
                 .map_err(|why| directive.refused(why));
         }
-        if let Some(newer) = newer::find(&directive.name) {
-            return self.take_newer(newer, &directive);
-        }
         let deferred = &mut self.deferred;
         match (directive.name.as_slice(), directive.words.len()) {
             (name, 1) if FORGOTTEN.contains(&name) => {}
@@ -205,25 +200,6 @@ impl Loader {
             (name, _) => return Err(directive.refused(unknown(name))),
         }
         Ok(())
-    }
-
-    fn take_newer(&mut self, newer: Newer, directive: &Directive) -> Result<(), Fatal> {
-        let result = match newer {
-            Newer::Renamed(name) => match catalogue::find(name.as_bytes()) {
-                Some(row) => self.assign(row, directive),
-                None => Err(unknown(&directive.name)),
-            },
-            Newer::Only(value) if directive.words != [value.as_bytes()] => Err(format!(
-                "this server has no such feature: only '{value}' is accepted, or remove the line"
-            )
-            .into()),
-            Newer::Ignored | Newer::Only(_) => {
-                let name = String::from_utf8_lossy(&directive.name).into_owned();
-                self.newer.push(name);
-                Ok(())
-            }
-        };
-        result.map_err(|why| directive.refused(why))
     }
 
     fn assign(&mut self, row: &Parameter, directive: &Directive) -> Result<(), Reason> {
@@ -319,9 +295,8 @@ impl Loader {
             settings.general.databases = 1;
         }
         settings.settle();
-        self.newer.sort_unstable();
-        self.newer.dedup();
-        notes.extend(super::query::ignored(settings, &self.newer));
+
+        notes.extend(super::query::ignored(settings));
         Ok(Loaded {
             settings: self.settings,
             source,
@@ -799,7 +774,7 @@ mod tests {
 
     #[test]
     fn files_of_newer_servers_are_read_with_one_note() {
-        let text = "array-slice-size 4096\nlog-format legacy\narray-slice-size 1\nprimaryauth secret\n\
+        let text = "array-slice-size 4096\nlog-format json\narray-slice-size 1\nprimaryauth secret\n\
             commandlog-execution-slower-than 5\nimport-mode no";
         let loaded = run(&["-"], text).expect("the configuration is valid");
         assert_eq!(value(&loaded, "masterauth"), "secret");
@@ -808,7 +783,7 @@ mod tests {
             panic!("{:?}", loaded.notes)
         };
         assert!(
-            note.contains(": array-slice-size, import-mode, log-format ("),
+            note.contains(": array-slice-size (") && note.contains("; log-format ("),
             "{note}"
         );
     }

@@ -21,7 +21,6 @@ mod example;
 pub mod help;
 pub mod load;
 pub mod memory_size;
-pub mod newer;
 pub mod parameter;
 pub mod query;
 pub mod redis_file;

@@ -31,9 +31,8 @@ pub fn get(settings: &Settings, patterns: &[&[u8]]) -> Vec<(Vec<u8>, Vec<u8>)> {
     found
 }
 
-/// Log line that lists all parameters set without effect: those that differ from their default, and the given ones of newer
-/// servers. None if there are none.
-pub fn ignored(settings: &Settings, newer: &[String]) -> Option<String> {
+/// Log line that lists all parameters set without effect: those that differ from their default. None if there are none.
+pub fn ignored(settings: &Settings) -> Option<String> {
     let default = Settings::default();
     let mut by_reason: Vec<(&str, Vec<&str>)> = Vec::new();
     for row in catalogue::rows().filter(|row| !row.same(settings, &default)) {
@@ -44,10 +43,6 @@ pub fn ignored(settings: &Settings, newer: &[String]) -> Option<String> {
             Some((_, names)) => names.push(row.name),
             None => by_reason.push((why, vec![row.name])),
         }
-    }
-    if !newer.is_empty() {
-        let names = newer.iter().map(String::as_str).collect();
-        by_reason.push(("only newer servers have them", names));
     }
     let group = |(why, names): &(&str, Vec<&str>)| format!("{} ({why})", names.join(", "));
     let groups: Vec<String> = by_reason.iter().map(group).collect();
@@ -192,14 +187,16 @@ mod tests {
     #[test]
     fn ignored_parameters_are_reported_when_set() {
         let mut settings = Settings::default();
-        assert_eq!(ignored(&settings, &[]), None);
+        assert_eq!(ignored(&settings), None);
         settings.threads.io_threads = 4;
         settings.threads.io_threads_do_reads = true;
-        let line = ignored(&settings, &["lookahead".into()]).expect("ignored parameters are set");
+        let row = catalogue::find(b"log-format").expect("it exists");
+        row.assign(&mut settings, &[b"json"]).expect("it is valid");
+        let line = ignored(&settings).expect("ignored parameters are set");
         assert_eq!(
             line,
             "Parameters accepted without effect: io-threads, io-threads-do-reads (every shard serves its own sockets; see shards); \
-             lookahead (only newer servers have them)"
+             log-format (the default always applies)"
         );
     }
 }

@@ -5,7 +5,7 @@
 //! lines are kept as `# ??? ` comments. [`toml_rewrite`] handles TOML files.
 
 use super::load::Source;
-use super::newer::{self, Newer};
+
 use super::parameter::{Marks, Parameter};
 use super::settings::Settings;
 use super::topic::general::os_text;
@@ -312,10 +312,7 @@ fn owner(line: &[u8]) -> Option<Vec<u8>> {
     match catalogue::find(&name) {
         Some(row) => Some(row.name.into()),
         None if KEPT.contains(&name.as_slice()) || name.contains(&b'.') => Some(name),
-        None => match newer::find(&name)? {
-            Newer::Renamed(name) => Some(name.into()),
-            Newer::Ignored | Newer::Only(_) => Some(name),
-        },
+        None => None,
     }
 }
 

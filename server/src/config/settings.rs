@@ -55,6 +55,8 @@ settings! {
     defrag: defrag::Defrag,
     /// Parameters for test suites.
     testing: testing::Testing,
+    /// Parameters of newer servers without effect.
+    newer: newer::Newer,
 }
 
 /// Smallest size of the replication backlog in bytes.

@@ -274,7 +274,7 @@ mod tests {
     fn names_and_values_are_converted_to_the_redis_form() {
         assert_eq!(
             read(
-                "maxmemory_policy = \"allkeys-lru\"\nappendonly = true\nport = 7000\nserver-cpulist = \"0\""
+                "maxmemory_policy = \"allkeys-lru\"\nappendonly = true\nport = 7000\nserver_cpulist = \"0\""
             ),
             [
                 line("maxmemory-policy", &["allkeys-lru"], 1),

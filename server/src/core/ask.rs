@@ -171,7 +171,7 @@ impl ServerCore {
             reply.truncate(0);
             reply.error(error.line());
         }
-        record_answer(&mut self.context, waiting);
+        record_answer(&mut self.context, waiting, bytes.len());
         self.settle(waiting, conn, bytes);
     }
 
@@ -189,7 +189,7 @@ impl ServerCore {
 }
 
 /// Records the duration of a command that other cores have answered. It includes the time until the last answer.
-fn record_answer(context: &mut CoreContext, waiting: Waiting) {
+fn record_answer(context: &mut CoreContext, waiting: Waiting, replied: usize) {
     let (conn, piece) = match waiting {
         Waiting::Client(client) => (ConnId::from_bits(client.connection), None),
         Waiting::Piece(conn, piece) => (conn, Some(piece)),
@@ -209,7 +209,14 @@ fn record_answer(context: &mut CoreContext, waiting: Waiting) {
         meter.record(command, took);
         context.statistics.called(command);
         if let Some(connection) = context.connections.take(conn) {
-            note_time(context, &connection, command, took, &args.as_args());
+            note_time(
+                context,
+                &connection,
+                command,
+                took,
+                replied,
+                &args.as_args(),
+            );
             context.connections.put(connection);
         }
     }

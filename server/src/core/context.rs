@@ -110,6 +110,7 @@ impl CoreContext {
         let shard = self.engine.shard();
         shard.stats = ShardStats::default();
         shard.meter.reset();
+        self.engine.profile.slots.fill(Default::default());
     }
 
     /// True if there are pending messages for other cores.

@@ -96,6 +96,7 @@ fn take_replies(
             let bytes = std::mem::replace(&mut connection.out.tail, outgoing.buffers.take());
             connection.output.note_sending(len);
             counts.bytes_sent += len as u64;
+            connection.socket.traffic.sent += len as u64;
             counts.writes += 1;
             if connection.owes_too_much(limits, context.steady) {
                 counts.output_buffer_limit_disconnections += 1;

@@ -27,9 +27,10 @@ use crate::core::hanging::Turns;
 use crate::tls::SharedTls;
 
 use crate::migration::Links;
+use crate::monitoring::hot_keys::Searches;
 use crate::monitoring::latency::Latency;
 use crate::monitoring::monitor::Monitors;
-use crate::monitoring::slow_log::SlowLog;
+use crate::monitoring::slow_log::{LogKind, SlowLog};
 use crate::pubsub::directory::Directory;
 use crate::replication::state::ReplicationState;
 use crate::scripting::busy::Busy;
@@ -116,7 +117,8 @@ pub struct Process {
     pub libraries: Libraries,
     /// Slow scripts. While one runs, other clients get BUSY errors.
     pub busy: Busy,
-    slow_log: Mutex<SlowLog>,
+    command_logs: [Mutex<SlowLog>; 3],
+    pub(crate) hot_keys: Mutex<Searches>,
     latency: Mutex<Latency>,
     next_client: AtomicU64,
     clients: AtomicUsize,
@@ -170,7 +172,8 @@ impl Process {
             scripts_call_all: AtomicBool::new(false),
             libraries: Libraries::default(),
             busy: Busy::new(cores),
-            slow_log: Mutex::default(),
+            command_logs: Default::default(),
+            hot_keys: Mutex::default(),
             latency: Mutex::default(),
             next_client: AtomicU64::new(1),
             clients: AtomicUsize::new(0),
@@ -217,7 +220,12 @@ impl Process {
 
     /// Locks the entries of SLOWLOG. Callers keep the lock only briefly.
     pub fn slow_log(&self) -> MutexGuard<'_, SlowLog> {
-        self.slow_log.lock()
+        self.command_log(LogKind::Slow)
+    }
+
+    /// Locks one of the logs of COMMANDLOG.
+    pub fn command_log(&self, kind: LogKind) -> MutexGuard<'_, SlowLog> {
+        self.command_logs[kind as usize].lock()
     }
 
     /// Locks the entries of ACL LOG. Callers keep the lock only briefly.

@@ -4,6 +4,7 @@ use std::net::{Ipv4Addr, Ipv6Addr};
 
 use engine::command::args::OwnedArgs;
 use engine::command::table::table;
+use engine::shard::DbIndex;
 use runtime::net::PeerAddr;
 
 use super::Exchange;
@@ -121,7 +122,7 @@ fn first_denied<'c>(user: &User, commands: &[&'c str]) -> Option<&'c str> {
         // The search is by the original name, which `rename-command` does not change.
         let name = line.replace(' ', "|").to_ascii_lowercase();
         let command = table().ids().find(|id| table().full_name(*id) == name);
-        command.is_some_and(|command| may_run(user, command, &words.as_args()).is_err())
+        command.is_some_and(|command| may_run(user, DbIndex(0), command, &words.as_args()).is_err())
     })
 }
 

@@ -128,7 +128,7 @@ fn slow_commands(report: &Report) -> Value {
     Value::from_iter(entries.iter().map(|entry| {
         json!({
             "age": report.now.seconds() - entry.time,
-            "micros": entry.micros,
+            "micros": entry.amount,
             "words": Value::from_iter(entry.words.iter().map(|word| readable(word))),
             "client": entry.who.peer,
             "name": readable(&entry.who.name),

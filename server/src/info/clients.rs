@@ -20,6 +20,12 @@ pub(super) fn write(report: &Report, text: &mut Text) {
         .gauge("redis_blocked_clients");
     text.line("tracking_clients", report.process.tracking.clients())
         .gauge("redis_tracking_clients");
+    text.line("pubsub_clients", report.sum.gauges.subscribers)
+        .gauge("redis_pubsub_clients");
+    text.line("watching_clients", report.sum.gauges.watchers)
+        .gauge("redis_watching_clients");
+    text.line("total_watched_keys", report.sum.gauges.watched_keys)
+        .gauge("redis_total_watched_keys");
     text.line("clients_in_timeout_table", report.sum.gauges.deadlines)
         .gauge("redis_clients_in_timeout_table");
     text.line("total_blocking_keys", report.sum.gauges.waited_keys)

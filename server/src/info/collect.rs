@@ -8,6 +8,7 @@ use super::usage::Usage;
 use crate::core::context::CoreContext;
 use crate::core::{ServerCore, working_memory};
 use crate::listeners;
+use crate::sessions::Connection;
 use crate::sessions::pause::blocked_clients;
 use engine::command::table::table;
 use engine::random::Random;
@@ -30,6 +31,7 @@ pub(crate) fn info_report(core: &ServerCore, cores: Vec<Metrics>) -> Report {
         cores,
         sum,
         usage,
+        key_sizes: Default::default(),
         sentinel: core.sentinel.as_ref().map(|sentinel| sentinel.info()),
     }
 }
@@ -70,12 +72,18 @@ fn core_gauges(core: &ServerCore) -> Gauges {
     let (waited_keys, keys_awaiting_deletion) = shard.waiting.keys();
     let connections = core.context.connections.iter();
     let client_bytes: usize = connections.map(|connection| connection.memory()).sum();
+    let count = |is_so: fn(&&Connection) -> bool| {
+        core.context.connections.iter().filter(is_so).count() as u64
+    };
     Gauges {
         changes: shard.changed_elements(),
         changes_at_flush: shard.changes_at_flush,
         retired: shard.retired() as u64,
         clients: core.context.connections.len() as u64,
         blocked: blocked_clients(&core.context) as u64,
+        subscribers: count(|client| client.pubsub.is_subscribed()),
+        watchers: count(|client| client.transaction.watched_keys() > 0),
+        watched_keys: shard.watch.len() as u64,
         deadlines: core.sessions.deadlines.len() as u64,
         waited_keys: waited_keys as u64,
         keys_awaiting_deletion: keys_awaiting_deletion as u64,
@@ -109,6 +117,7 @@ fn database_metrics(context: &mut CoreContext, db: DbIndex) -> DatabaseMetrics {
         table_bytes: database.table_bytes() as u64,
         ..DatabaseMetrics::default()
     };
+    metrics.with_expiring_fields = shard.hashes_with_expiring_fields(db) as u64;
     if metrics.expiring > 0 {
         // The samples are random keys of any kind. If few keys have an expiry, there may be no sample.
         let mut random = Random::new(now.0 as u64);

@@ -18,6 +18,11 @@ impl CpuTime {
         Self::of(libc::RUSAGE_THREAD)
     }
 
+    /// Processor time of all threads so far.
+    pub(crate) fn of_process() -> Self {
+        Self::of(libc::RUSAGE_SELF)
+    }
+
     fn of(who: libc::c_int) -> Self {
         // SAFETY: `rusage` consists of numbers, for which zeros are valid. The call fills it and keeps no pointer to it.
         let usage = unsafe {

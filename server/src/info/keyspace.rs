@@ -20,7 +20,10 @@ pub(super) fn write(report: &Report, text: &mut Text) {
         let name = format_args!("db{number}");
         let labels: Labels = &[("db", &name)];
         if keys > 0 {
-            let fields = format_args!("keys={keys},expires={expiring},avg_ttl={ttl}");
+            let mut fields = format!("keys={keys},expires={expiring},avg_ttl={ttl}");
+            if crate::identity::reports_redis_8() {
+                fields += &format!(",subexpiry={}", database.with_expiring_fields);
+            }
             text.line(&name.to_string(), fields);
             text.sample(MEAN_TTL, labels, ttl as f64 / 1e3);
         }

@@ -17,6 +17,8 @@ counters! {
         keys,
         /// Number of keys with an expiry.
         expiring,
+        /// Upper bound of the number of hashes with expiring fields.
+        with_expiring_fields,
         /// Memory of the hash table without its entries, in bytes.
         table_bytes,
         /// Sum of the sampled times to live, in milliseconds.
@@ -74,6 +76,12 @@ counters! {
         clients,
         /// Clients blocked in a command.
         blocked,
+        /// Clients with subscriptions.
+        subscribers,
+        /// Clients that watch keys.
+        watchers,
+        /// Keys that clients watch.
+        watched_keys,
         /// Clients blocked with a timeout.
         deadlines,
         /// Keys for which clients are blocked.

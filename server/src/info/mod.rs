@@ -13,8 +13,9 @@ mod clients;
 pub(crate) mod collect;
 mod commands;
 mod cores;
-mod cpu;
+pub(crate) mod cpu;
 pub(crate) mod families;
+pub(crate) mod key_sizes;
 mod keyspace;
 mod memory;
 mod other_sources;
@@ -50,6 +51,8 @@ pub(crate) struct Report {
     /// Sum of all cores.
     pub(crate) sum: Metrics,
     pub(crate) usage: Usage,
+    /// Empty unless their section is selected.
+    pub(crate) key_sizes: key_sizes::KeySizes,
     /// Set in Sentinel mode.
     pub(crate) sentinel: Option<crate::sentinel::core_state::SentinelInfo>,
 }

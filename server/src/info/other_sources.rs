@@ -66,7 +66,7 @@ pub(super) fn write(report: &Report, cluster: Option<&Overview>, text: &mut Text
 fn write_delays(report: &Report, text: &mut Text) {
     let log = report.process.slow_log();
     let (length, latest) = (log.len(), log.newest().next());
-    let (id, micros) = latest.map_or((0, 0), |entry| (entry.id, entry.micros));
+    let (id, micros) = latest.map_or((0, 0), |entry| (entry.id, entry.amount));
     drop(log);
     text.sample(SLOW_LENGTH, &[], length);
     text.sample(SLOW_ID, &[], id);

@@ -1,8 +1,8 @@
 //! The sections of INFO and the selection of them by a client.
 
 use super::{
-    Report, Text, clients, commands, cores, cpu, keyspace, memory, persistence, replication,
-    sentinel, server, stats,
+    Report, Text, clients, commands, cores, cpu, key_sizes, keyspace, memory, persistence,
+    replication, sentinel, server, stats,
 };
 use engine::command::args::Args;
 
@@ -18,6 +18,8 @@ enum Shown {
     All,
     /// Only `everything`.
     Everything,
+    /// None of them, as the section is expensive.
+    ByName,
 }
 
 /// A section of INFO.
@@ -94,6 +96,7 @@ pub(super) const SECTIONS: &[Section] = &[
         .gauge("redis_cluster_enabled");
     }),
     section("Keyspace", &["keyspace"], Shown::Default, keyspace::write),
+    section("Keysizes", &["keysizes"], Shown::ByName, key_sizes::write),
     section("Cores", &["cores"], Shown::Everything, cores::write),
 ];
 
@@ -143,6 +146,7 @@ impl Wanted {
             Shown::Default => self.has("default") || self.has("all") || self.has("everything"),
             Shown::All => self.has("all") || self.has("everything"),
             Shown::Everything => self.has("everything"),
+            Shown::ByName => false,
         };
         shown || section.names.iter().any(|name| self.has(name))
     }
@@ -150,6 +154,11 @@ impl Wanted {
     /// True if section Replication is selected.
     pub(crate) fn holds_replication(&self) -> bool {
         self.holds_any(&["Replication"])
+    }
+
+    /// True if section Keysizes is selected.
+    pub(crate) fn holds_key_sizes(&self) -> bool {
+        self.holds_any(&["Keysizes"])
     }
 
     /// True if statistics by command are selected. They are copied from the cores only then.

@@ -13,7 +13,7 @@ const IO_CORES: Family = gauge("darter_io_cores", "Cores by their interface for 
 
 pub(super) fn write(report: &Report, text: &mut Text) {
     let (process, settings) = (&report.process, &report.settings);
-    text.line("redis_version", identity::REDIS_VERSION);
+    text.line("redis_version", identity::redis_version());
     text.line("redis_git_sha1", "00000000");
     text.line("redis_git_dirty", 0);
     text.line("redis_build_id", identity::VERSION);
@@ -63,6 +63,14 @@ pub(super) fn write(report: &Report, text: &mut Text) {
     // Always 0: Darter has no I/O threads in Redis's sense, as each core serves its own sockets.
     text.line("io_threads_active", 0)
         .gauge("redis_io_threads_active");
+    text.line(
+        "availability_zone",
+        settings
+            .general
+            .availability_zone
+            .clone()
+            .unwrap_or_default(),
+    );
     if let Some(millis) = process.graceful_shutdown.remaining(report.steady) {
         text.line("shutdown_in_milliseconds", millis);
     }

@@ -162,6 +162,7 @@ impl Statistics {
             Reason::Command => &mut self.counts.denied_commands,
             Reason::Key => &mut self.counts.denied_keys,
             Reason::Channel => &mut self.counts.denied_channels,
+            Reason::Database => &mut self.counts.denied_databases,
         } += times;
     }
 

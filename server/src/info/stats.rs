@@ -71,6 +71,7 @@ stats! {
     "evicted_keys" = report.sum.shard.evicted => counter "redis_evicted_keys_total",
     /// Clients closed because all clients together exceeded `maxmemory-clients`.
     evicted_clients: "evicted_clients" => counter "redis_evicted_clients_total",
+    "evicted_scripts" = 0,
     "total_eviction_exceeded_time" = report.sum.over_limit.current_and_total(report.steady).1,
     "current_eviction_exceeded_time" = report.sum.over_limit.current_and_total(report.steady).0,
     "keyspace_hits" = report.sum.shard.hits => counter "redis_keyspace_hits_total",
@@ -141,6 +142,8 @@ stats! {
     denied_keys: "acl_access_denied_key" => counter "redis_acl_access_denied_key_total",
     /// Requests for a channel that is not allowed.
     denied_channels: "acl_access_denied_channel" => counter "redis_acl_access_denied_channel_total",
+    /// Requests for a database that is not allowed.
+    denied_databases: "acl_access_denied_db",
 }
 
 /// Bytes received from clients and from the primary.

@@ -112,6 +112,7 @@ pub fn launch(
     let mut loaded = load::load(&sources, &mut io::stdin().lock())
         .map_err(|fault| Ended::Failed(fault.to_string()))?;
     let failed = |fault: Fatal| Ended::Failed(fault.to_string());
+    crate::identity::report_version(loaded.settings.general.redis_version);
     commands::register_renamed(&loaded.deferred.renamed_commands, mode).map_err(failed)?;
     start::check(&loaded.deferred.users).map_err(failed)?;
     if loaded.settings.general.set_proc_title {

@@ -7,6 +7,7 @@
 use std::fmt;
 use std::sync::LazyLock;
 
+use cluster::machine::Order;
 use engine::command::args::{Args, OwnedArgs};
 use engine::command::error::CommandError;
 use engine::command::flags::Flags;
@@ -19,11 +20,11 @@ use engine::shard::DbIndex;
 use persistence::rdb::FaultKind;
 use persistence::snapshot::LoadFault;
 
+use crate::commands::cluster::deletion::{deletion_of, flushed_slot, trimmed_slots};
 use crate::scripting::library_change::LibraryChange;
 
 /// Commands outside shards that primaries and files contain. Any other needs a client.
 const WITHOUT_CLIENT: &[&str] = &[
-    "cluster|setslot",
     "function|delete",
     "function|flush",
     "function|load",
@@ -193,8 +194,19 @@ fn admit_as(
 }
 
 fn admit_session(id: CommandId, args: &Args<'_>) -> Result<Admitted, CommandError> {
+    let deletion = |slots| {
+        let (id, words) = deletion_of(&slots);
+        Admitted::Translated(id, words)
+    };
     match table().full_name(id) {
         "ping" | "replconf" | "exec" => Ok(Admitted::Nothing),
+        "trimslots" => trimmed_slots(args).map(deletion),
+        "cluster|flushslot" => flushed_slot(args).map(deletion),
+        "cluster|setslot" | "cluster|failover"
+            if Order::parse_replicated(&args.skip(1).iter().collect::<Vec<_>>()).is_some() =>
+        {
+            Ok(Admitted::Verbatim(id))
+        }
         name if WITHOUT_CLIENT.contains(&name) => {
             LibraryChange::of(id, args).map(|_| Admitted::Verbatim(id))
         }
@@ -211,11 +223,7 @@ fn admit_unlisted(
     limits: &Limits,
     error: &CommandError,
 ) -> Result<Admitted, Refusal> {
-    let admitted = if args.is(0, "trimslots") {
-        trim_slots(args, limits)
-    } else if args.is(0, "cluster") && args.is(1, "flushslot") {
-        flush_slot(args, limits)
-    } else if args.is(0, "cluster") && args.is(1, "syncslots") {
+    let admitted = if args.is(0, "cluster") && args.is(1, "syncslots") {
         // The state of an atomic slot move. Its keys arrive and leave by other commands.
         Ok(Admitted::Nothing)
     } else {
@@ -234,38 +242,6 @@ fn by_original_name(args: &Args<'_>) -> Option<CommandId> {
         !table().row(*id).is_container() && words.all(|(at, word)| args.is(at, word))
     };
     table().ids().find(is_named)
-}
-
-/// `TRIMSLOTS RANGES count first last ..` of Redis 8.
-fn trim_slots(args: &Args<'_>, limits: &Limits) -> Result<Admitted, CommandError> {
-    let count = args.get(2).filter(|_| args.is(1, "ranges"));
-    let count = integer(count.ok_or(CommandError::SYNTAX)?)?;
-    match count > 0 && count.checked_mul(2) == Some(args.len() as i64 - 3) {
-        true => deletion_of_slots(args.iter().skip(3), limits),
-        false => Err(CommandError::SYNTAX),
-    }
-}
-
-/// `CLUSTER FLUSHSLOT slot [ASYNC | SYNC]` of Valkey 9.
-fn flush_slot(args: &Args<'_>, limits: &Limits) -> Result<Admitted, CommandError> {
-    let has_mode = args.is(3, "async") || args.is(3, "sync");
-    match args.len() == 3 + usize::from(has_mode) {
-        true => deletion_of_slots([args.at(2); 2].into_iter(), limits),
-        false => Err(CommandError::SYNTAX),
-    }
-}
-
-fn deletion_of_slots<'a>(
-    ranges: impl Iterator<Item = &'a [u8]>,
-    limits: &Limits,
-) -> Result<Admitted, CommandError> {
-    let name: [&[u8]; 2] = [b"DEBUG", b"TRIM-SLOTS"];
-    let words: OwnedArgs = name.into_iter().chain(ranges).collect();
-    let id = by_original_name(&words.as_args()).ok_or(CommandError::SYNTAX)?;
-    if let Some(check) = CHECKS[id.index()] {
-        check(&words.as_args(), limits)?;
-    }
-    Ok(Admitted::Translated(id, words))
 }
 
 /// Decides whether any server of this version can run a recorded command, whatever its limits.

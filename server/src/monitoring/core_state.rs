@@ -11,4 +11,5 @@ pub(crate) struct CoreMonitoring {
     /// True if a client of any core runs MONITOR, as of the start of this tick.
     pub(crate) is_active: bool,
     pub(super) progress: ProgressLog,
+    pub(crate) hot_keys: super::hot_keys::CoreSearch,
 }

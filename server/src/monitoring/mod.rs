@@ -5,6 +5,7 @@ pub(crate) mod core_state;
 pub(crate) mod events;
 pub(crate) mod gates;
 pub mod graph;
+pub(crate) mod hot_keys;
 pub mod latency;
 pub mod monitor;
 pub(crate) mod progress;
@@ -17,15 +18,19 @@ use crate::core::own_units::is_own;
 use crate::sessions::Connection;
 use engine::command::args::Args;
 use engine::command::table::CommandId;
+use engine::command::table::table;
+use engine::key::slot::Slot;
+use engine::order::slow::Measured;
+use engine::profile::{Costs, request_len};
 use latency::note_latency_of;
 use runtime::net::ConnId;
-use slow_log::{LoggedClient, Words, note_in_slow_log};
+use slow_log::{LogKind, LoggedClient, Words, note_in_log};
 
 /// Keeps the threshold of slow commands current.
 pub(crate) const MODULE: Module = Module {
     start: |core| set_slow_threshold(&mut core.context),
     periodic: |core| {
-        set_slow_threshold(&mut core.context);
+        core.monitoring.hot_keys.follow(&mut core.context);
         core.monitoring.progress.run(&core.context);
     },
     client_closed: |core, client| core.monitoring.end_monitoring(&mut core.context, client),
@@ -39,15 +44,75 @@ pub(crate) fn note_time(
     connection: &Connection,
     command: CommandId,
     took: u64,
+    replied: usize,
     args: &Args<'_>,
 ) {
-    if context.engine.shard_ref().meter.is_notable(took) {
-        let ended = context.engine.shard_ref().meter.ended();
+    let meter = &context.engine.shard_ref().meter;
+    if meter.is_reported(took, replied) {
+        let ended = meter.ended();
+        report(
+            context,
+            connection,
+            command,
+            Measured {
+                took,
+                ended,
+                replied,
+            },
+            args,
+        );
+    }
+}
+
+#[cold]
+fn report(
+    context: &mut CoreContext,
+    connection: &Connection,
+    command: CommandId,
+    measured: Measured,
+    args: &Args<'_>,
+) {
+    let Measured { took, replied, .. } = measured;
+    context.engine.profile.record(command, args, took, replied);
+    if context.engine.shard_ref().meter.is_logged(took, replied) {
         note_slow(
             context,
             &LoggedClient::of(connection),
             command,
-            [took, ended],
+            measured,
+            (args, &[]),
+        );
+    }
+}
+
+/// Counts requests of `connection`, and records the large ones. None has more than `most` bytes, which usually spares a look at each.
+#[inline]
+pub(crate) fn note_requests<'a>(
+    context: &CoreContext,
+    connection: &mut Connection,
+    most: usize,
+    requests: impl ExactSizeIterator<Item = Args<'a>>,
+) {
+    connection.socket.traffic.commands += requests.len() as u64;
+    if most as u64 >= LogKind::LargeRequest.threshold(&context.settings) {
+        requests.for_each(|args| note_request(context, connection, &args));
+    }
+}
+
+#[cold]
+fn note_request(context: &CoreContext, connection: &Connection, args: &Args<'_>) {
+    let (kind, bytes) = (LogKind::LargeRequest, request_len(args) as u64);
+    if bytes >= kind.threshold(&context.settings)
+        && !args.is_empty()
+        && let Ok(command) = table().resolve(args)
+    {
+        let now = context.engine.shard_ref().meter.now();
+        note_in_log(
+            context,
+            kind,
+            &LoggedClient::of(connection),
+            command,
+            [bytes, now],
             (args, &[]),
         );
     }
@@ -64,9 +129,9 @@ pub(crate) fn note_slow_on_shards(context: &mut CoreContext) {
             .connections
             .get(ConnId::from_bits(slow.client.connection));
         let who = connection.map(LoggedClient::of).unwrap_or_default();
-        let time = [slow.took, slow.ended];
+
         let words = (&slow.args.as_args(), slow.cut.as_slice());
-        note_slow(context, &who, slow.command, time, words);
+        note_slow(context, &who, slow.command, slow.measured, words);
     }
 }
 
@@ -75,19 +140,28 @@ fn note_slow(
     context: &CoreContext,
     who: &LoggedClient,
     command: CommandId,
-    [took, ended]: [u64; 2],
+    Measured {
+        took,
+        ended,
+        replied,
+    }: Measured,
     words: Words<'_, '_>,
 ) {
     let micros = to_micros(context, took);
     note_latency_of(context, command, micros);
-    note_in_slow_log(context, who, command, [micros, ended], words);
+    for (kind, amount) in [
+        (LogKind::Slow, micros),
+        (LogKind::LargeReply, replied as u64),
+    ] {
+        note_in_log(context, kind, who, command, [amount, ended], words);
+    }
 }
 
 pub(crate) fn to_micros(context: &CoreContext, units: u64) -> u64 {
     (units as f64 * context.process.rate.nanos_per_unit() / 1000.0) as u64
 }
 
-/// Sets the duration from which the meter reports commands as slow. Called repeatedly, because the length of the meter's
+/// Sets the duration and size from which the meter reports commands. Called repeatedly, because the length of the meter's
 /// unit is measured ever more exactly.
 pub(crate) fn set_slow_threshold(context: &mut CoreContext) {
     let slow_log = &context.settings.slow_log;
@@ -105,5 +179,18 @@ pub(crate) fn set_slow_threshold(context: &mut CoreContext) {
         (units * 0.98) as u64
     });
     let counts = slow_log.latency_tracking;
-    context.engine.shard().meter.turn(counts, units);
+    let counts_slots = context.settings.cluster.answers_as_cluster()
+        && (slow_log.slot_stats.cpu || slow_log.slot_stats.net);
+    let profile = &mut context.engine.profile;
+    match counts_slots {
+        true => profile.slots.resize(Slot::COUNT.into(), Costs::default()),
+        false => profile.slots = Vec::new(),
+    }
+    let reports_all = profile.is_on();
+    let meter = &mut context.engine.shard().meter;
+    meter.turn(counts, units);
+    meter.report_sizes(
+        LogKind::LargeReply.threshold(&context.settings) as usize,
+        reports_all,
+    );
 }

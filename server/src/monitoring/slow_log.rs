@@ -1,10 +1,12 @@
-//! The slow log (SLOWLOG): the latest commands of all cores that took at least `slowlog-log-slower-than` microseconds.
+//! The slow log (SLOWLOG): the latest commands of all cores that took at least `slowlog-log-slower-than` microseconds. COMMANDLOG adds
+//! two logs of the same form for large requests and replies.
 //!
-//! The process has one log behind a mutex, taken only for slow commands and by SLOWLOG. The core of the client logs a command
+//! The process has each log behind a mutex, taken only for slow commands and by SLOWLOG. The core of the client logs a command
 //! before it sends the reply, so a client that has its reply finds the entry. Entries are sorted by the end of their commands,
 //! even if cores log them in another order.
 
 use super::secrets::shown;
+use crate::config::Settings;
 use crate::core::context::CoreContext;
 use crate::sessions::Connection;
 use engine::command::args::Args;
@@ -22,6 +24,40 @@ const MOST_BYTES: usize = WORD_KEPT;
 /// Arguments of a command, and those that are already truncated to [`MOST_BYTES`]: index and number of missing bytes.
 pub(super) type Words<'a, 'b> = (&'b Args<'a>, &'b [(usize, usize)]);
 
+/// The logs, by the reason for an entry.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum LogKind {
+    /// The duration of the command.
+    Slow,
+    /// The size of its request.
+    LargeRequest,
+    /// The size of its reply.
+    LargeReply,
+}
+
+impl LogKind {
+    /// The amount from which a command is logged. -1, for never, becomes the largest number.
+    #[inline]
+    pub(super) fn threshold(self, settings: &Settings) -> u64 {
+        let settings = &settings.slow_log;
+        match self {
+            LogKind::Slow => settings.log_slower_than,
+            LogKind::LargeRequest => settings.request_larger_than,
+            LogKind::LargeReply => settings.reply_larger_than,
+        }
+        .cast_unsigned()
+    }
+
+    fn most_entries(self, settings: &Settings) -> u64 {
+        let settings = &settings.slow_log;
+        match self {
+            LogKind::Slow => settings.max_len,
+            LogKind::LargeRequest => settings.large_request_max_len,
+            LogKind::LargeReply => settings.large_reply_max_len,
+        }
+    }
+}
+
 /// The client of a slow command.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct LoggedClient {
@@ -38,8 +74,8 @@ pub struct Entry {
     pub id: u64,
     /// Unix time at the end of the command, in seconds.
     pub time: i64,
-    /// Duration in microseconds.
-    pub micros: u64,
+    /// Duration in microseconds, or size in bytes.
+    pub amount: u64,
     /// Time at the end of the command, in units of the meter's clock.
     pub ended: u64,
     /// Arguments, truncated to the limits above.
@@ -142,30 +178,34 @@ impl LoggedClient {
     }
 }
 
-/// Adds a command to the slow log if it took at least `slowlog-log-slower-than`.
-pub(super) fn note_in_slow_log(
+/// Adds a command to a log if its amount reaches the log's threshold.
+pub(super) fn note_in_log(
     context: &CoreContext,
+    kind: LogKind,
     who: &LoggedClient,
     command: CommandId,
-    [micros, ended]: [u64; 2],
+    [amount, ended]: [u64; 2],
     words: Words<'_, '_>,
 ) {
     let args = words.0;
-    let settings = &context.settings.slow_log;
-    let is_slow =
-        u64::try_from(settings.log_slower_than).is_ok_and(|slower_than| micros >= slower_than);
-    if !is_slow || args.is_empty() || table().row(command).flags.contains(Flags::SKIP_SLOWLOG) {
+    if amount < kind.threshold(&context.settings)
+        || args.is_empty()
+        || table().row(command).flags.contains(Flags::SKIP_SLOWLOG)
+    {
         return;
     }
     let entry = Entry {
         id: 0,
         time: context.now.0 / 1000,
-        micros,
+        amount,
         ended,
         words: kept(words),
         who: who.clone(),
     };
-    context.process.slow_log().push(entry, settings.max_len);
+    context
+        .process
+        .command_log(kind)
+        .push(entry, kind.most_entries(&context.settings));
 }
 
 #[cfg(test)]
@@ -222,7 +262,7 @@ mod tests {
             Entry {
                 id: 9,
                 time: 0,
-                micros: 1,
+                amount: 1,
                 ended,
                 words: Vec::new(),
                 who: LoggedClient::default(),

@@ -89,7 +89,13 @@ impl CrossShardRun {
         match step {
             Step::Ended(reply) => {
                 if let Some((unit, began)) = self.begun.take() {
-                    engine.note_script(self.client, command, began, &unit.args.as_args());
+                    engine.note_script(
+                        self.client,
+                        command,
+                        began,
+                        reply.len(),
+                        &unit.args.as_args(),
+                    );
                 }
                 self.pieces.push(ExecReply::Reply(command, reply));
             }

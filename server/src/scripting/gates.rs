@@ -105,7 +105,7 @@ pub(crate) fn fresh_data(call: &ScriptCall<'_>) -> Result<(), Box<Refusal>> {
 #[inline]
 pub(crate) fn permission(call: &ScriptCall<'_>) -> Result<(), Box<Refusal>> {
     let permissions = &call.context.permissions;
-    permissions.admit(call.command, &call.args)
+    permissions.admit(call.context.db, call.command, &call.args)
 }
 
 /// Refuses writes of read-only scripts.

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use engine::command::args::Args;
 use engine::command::error::CommandError;
 use engine::command::table::CommandId;
+use engine::shard::DbIndex;
 use engine::shard::context::UserTicket;
 
 use crate::acl::check::{Occasion, Refusal, admit, may_run};
@@ -42,18 +43,23 @@ impl Permissions {
     }
 
     /// True if the ACL rules allow this command (`redis.acl_check_cmd`).
-    pub(super) fn may_run(&self, command: CommandId, args: &Args<'_>) -> bool {
+    pub(super) fn may_run(&self, db: DbIndex, command: CommandId, args: &Args<'_>) -> bool {
         match self {
             Permissions::Unrestricted => true,
-            Permissions::User(user) => may_run(user, command, args).is_ok(),
+            Permissions::User(user) => may_run(user, db, command, args).is_ok(),
         }
     }
 
     /// Checks a command that is about to run; the refusal carries what ACL LOG records.
-    pub(super) fn admit(&self, command: CommandId, args: &Args<'_>) -> Result<(), Box<Refusal>> {
+    pub(super) fn admit(
+        &self,
+        db: DbIndex,
+        command: CommandId,
+        args: &Args<'_>,
+    ) -> Result<(), Box<Refusal>> {
         match self {
             Permissions::Unrestricted => Ok(()),
-            Permissions::User(user) => admit(user, command, args, Occasion::Scripted),
+            Permissions::User(user) => admit(user, db, command, args, Occasion::Scripted),
         }
     }
 }

@@ -44,6 +44,9 @@ for name, library in pairs(natives.libraries) do
     globals[name] = protect(library)
 end
 globals.redis = protect(natives.redis)
+-- Valkey's name for it.
+globals.server = globals.redis
+globals.os = protect {clock = natives.clock}
 
 local function copied(table)
     local copy = {}
@@ -158,7 +161,7 @@ end
 
 -- While a library is loaded it sees nothing but what it needs to register its functions.
 local registering = protect(setmetatable(natives.loading, getmetatable(globals)))
-local loadable = setmetatable({redis = registering}, getmetatable(globals))
+local loadable = setmetatable({redis = registering, server = registering}, getmetatable(globals))
 local function loading(is_on)
     seen.__index = is_on and loadable or globals
     globals.KEYS, globals.ARGV = nil, nil

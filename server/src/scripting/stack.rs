@@ -205,6 +205,33 @@ impl Stack {
         unsafe { ffi::lua_rawget_(self.0, index) }
     }
 
+    /// Gives the table at the top a new metatable in which `mark` is true. Needs room for three values.
+    pub(super) fn mark_table(&self, mark: &str) {
+        self.push_table(0, 1);
+        self.push_boolean(true);
+        self.set_field(mark);
+        // SAFETY: see the top of the impl.
+        unsafe { ffi::lua_setmetatable(self.0, -2) };
+    }
+
+    /// True if the table at `index` has a metatable in which `mark` is true. Needs room for two values.
+    pub(super) fn is_marked(&self, index: c_int, mark: &str) -> bool {
+        // SAFETY: see the top of the impl.
+        if unsafe { ffi::lua_getmetatable(self.0, index) } == 0 {
+            return false;
+        }
+        self.push_field(-1, mark);
+        let is_marked = self.boolean(-1);
+        self.pop(2);
+        is_marked
+    }
+
+    /// Length of the table at `index`, as the operator `#` has it.
+    pub(super) fn table_len(&self, index: c_int) -> usize {
+        // SAFETY: see the top of the impl.
+        unsafe { ffi::lua_objlen(self.0, index) }
+    }
+
     /// Pushes a name as a string.
     pub(super) fn push_name(&self, name: Name) {
         self.push_ref(name as c_int);

@@ -325,7 +325,13 @@ impl ServerCore {
         command: CommandId,
         args: &Args<'_>,
     ) -> Option<acl::check::Refusal> {
-        let allowed = acl::check::admit(connection.login.user(), command, args, Occasion::Called);
+        let allowed = acl::check::admit(
+            connection.login.user(),
+            connection.db,
+            command,
+            args,
+            Occasion::Called,
+        );
         if let Err(refusal) = allowed {
             return Some(*refusal);
         }

@@ -25,6 +25,7 @@ use engine::command::spec::Run;
 use engine::command::table::{CommandId, table};
 use engine::key::slot::Slot;
 use engine::order::core::{Queued, Request, Submitted};
+use engine::profile::bulk_len;
 use engine::resp::outgoing::LARGE;
 use engine::resp::reply::ReplyWriter;
 use engine::shard::waiting::WaiterId;
@@ -154,13 +155,14 @@ impl ServerCore {
             match self.context.engine.submit_sharing(request, id, args, out) {
                 Submitted::Done => {
                     let took = self.context.engine.shard().meter.lap(id);
-                    note_time(&mut self.context, connection, id, took, args);
-                    self.context
-                        .statistics
-                        .check_reply(id, &connection.out.tail[start..]);
+                    let reply = &connection.out.tail[start..];
+                    let mut replied = reply.len();
+                    self.context.statistics.check_reply(id, reply);
                     if let Some(string) = self.context.engine.take_shared_reply() {
+                        replied = bulk_len(string.len());
                         connection.out.push_shared(string);
                     }
+                    note_time(&mut self.context, connection, id, took, replied, args);
                 }
                 Submitted::Waiting(waiter) => self.sessions.travel_and_wait(
                     &mut self.context,
@@ -187,10 +189,14 @@ impl ServerCore {
         {
             Submitted::Done => {
                 let took = self.context.engine.shard().meter.lap(id);
-                note_time(&mut self.context, connection, id, took, args);
+                let shared = self.context.engine.take_shared_reply();
+                let replied = shared
+                    .as_ref()
+                    .map_or(scratch.len(), |string| bulk_len(string.len()));
+                note_time(&mut self.context, connection, id, took, replied, args);
                 self.context.statistics.check_reply(id, &scratch);
                 let Connection { pipeline, out, .. } = connection;
-                match self.context.engine.take_shared_reply() {
+                match shared {
                     _ if muted => {}
                     Some(string) => pipeline.answer_shared_now(string, out),
                     None if scratch.len() < LARGE => {
@@ -278,7 +284,7 @@ impl ServerCore {
             _ => {
                 context.statistics.called(id);
                 let took = context.engine.shard().meter.lap(id);
-                note_time(context, connection, id, took, args);
+                note_time(context, connection, id, took, bytes.len(), args);
             }
         }
         context.statistics.check_reply(id, &bytes);

@@ -10,6 +10,7 @@ use crate::core::ServerCore;
 use crate::core::context::CoreContext;
 use crate::core::output::Output;
 use crate::log::journaling::Journaling;
+use crate::monitoring::note_requests;
 use crate::peers::links::link_received;
 use engine::command::args::{Args, Span};
 use engine::command::table::table;
@@ -64,11 +65,11 @@ pub(crate) struct ClientInput {
     longest: u32,
     /// Maximum number of requests to parse in advance. It adapts to the number that ran before a request had to wait, so that
     /// few are parsed in vain.
-    ahead: usize,
+    ahead: u8,
     /// Size in bytes of the request that was parsed last.
-    request_len: usize,
+    request_len: u32,
     /// A request that must not run yet, encoded again. It runs when the hold ends.
-    held_back: Vec<u8>,
+    held_back: Box<[u8]>,
     /// True if that request may block on keys.
     may_block: bool,
     /// True while the runtime does not read from the socket.
@@ -88,9 +89,9 @@ impl Default for ClientInput {
             partial: Vec::new(),
             large: None,
             longest: 0,
-            ahead: batch::MOST,
+            ahead: batch::MOST as u8,
             request_len: 0,
-            held_back: Vec::new(),
+            held_back: Box::default(),
             may_block: false,
             is_paused: false,
             is_ready: false,
@@ -222,7 +223,7 @@ impl ClientInput {
         let mut writer = ReplyWriter::new(&mut bytes, Protocol::Resp2);
         writer.array(args.len());
         args.iter().for_each(|arg| writer.bulk(arg));
-        self.held_back = bytes;
+        self.held_back = bytes.into();
     }
 
     /// True if a request is held back that may block on keys.
@@ -232,7 +233,7 @@ impl ClientInput {
 
     /// Size in bytes of the request that was parsed last.
     pub(crate) fn request_len(&self) -> usize {
-        self.request_len
+        self.request_len as usize
     }
 
     /// Number of received bytes that are not parsed yet.
@@ -280,7 +281,7 @@ impl ClientInput {
         const SMALL: usize = 512;
         let buffer = Some(self.bytes.capacity()).filter(|size| *size > SMALL);
         let large = self.of_large(|large| large.received() + large.reserved());
-        buffer.unwrap_or(0) + large + self.held_back.capacity() + size_of_val(self.found())
+        buffer.unwrap_or(0) + large + self.held_back.len() + size_of_val(self.found())
     }
 }
 
@@ -338,7 +339,7 @@ impl CoreContext {
             if !connection.input.held_back.is_empty() {
                 let behind = std::mem::replace(
                     &mut connection.input.bytes,
-                    std::mem::take(&mut connection.input.held_back),
+                    std::mem::take(&mut connection.input.held_back).into_vec(),
                 );
                 connection.input.bytes.extend_from_slice(&behind);
             }
@@ -373,6 +374,7 @@ impl ServerCore {
         }
         connection.socket.last_active = self.context.steady;
         self.context.statistics.counts.bytes_received += bytes.len() as u64;
+        connection.socket.traffic.received += bytes.len() as u64;
         self.context.statistics.counts.reads += 1;
         self.follow_balance(&mut connection, bytes.len());
         if connection.input.bytes.is_empty() && !must_wait(&mut self.context, &mut connection) {
@@ -400,7 +402,9 @@ impl ServerCore {
             return;
         };
         if let Some(large) = &mut connection.input.large {
-            self.context.statistics.counts.bytes_received += large.fill_with(read) as u64;
+            let received = large.fill_with(read) as u64;
+            self.context.statistics.counts.bytes_received += received;
+            connection.socket.traffic.received += received;
             check_query_buffer(&mut self.context, &mut connection);
         }
         self.context.connections.put(connection);
@@ -441,7 +445,8 @@ impl ServerCore {
         while at < input.len() {
             batch.clear();
             let mut behind = parse_ahead(&mut self.context, connection, input, at, &mut batch);
-            if connection.input.large.is_some() && batch.len() > 0 {
+            let has_large = connection.input.large.is_some() && batch.len() > 0;
+            if has_large {
                 self.sessions.last_large_argument = Some(self.context.steady);
                 let (_, end) = batch.request(0, input);
                 if let Err(error) = add_large(&mut connection.input, &mut batch, end) {
@@ -451,26 +456,32 @@ impl ServerCore {
             }
             prefetch(&self.context, connection, &batch, input);
             let (done, held) = self.run_batch(connection, &batch, input, at);
+            let requests =
+                (0..held.unwrap_or(batch.len())).map(|index| batch.request(index, input).0);
+            note_requests(
+                &self.context,
+                connection,
+                if has_large { usize::MAX } else { done - at },
+                requests,
+            );
             batch.release_words();
             at = done;
             if let Some(ran) = held {
                 if ran < batch.len() {
-                    connection.input.ahead = ran;
+                    connection.input.ahead = ran as u8;
                 }
                 connection.input.parser.restart();
                 break;
             }
-            connection.input.ahead = (2 * connection.input.ahead).min(batch::MOST);
+            connection.input.ahead = (2 * connection.input.ahead).min(batch::MOST as u8);
             at = match behind {
                 Behind::More => continue,
                 Behind::Inline { line, end } => {
-                    connection.input.request_len = end - at;
+                    connection.input.request_len = (end - at) as u32;
                     self.context.engine.shard().meter.start();
-                    self.dispatch(
-                        connection,
-                        &Args::new(&line, &batch.parsing),
-                        Known::default(),
-                    );
+                    let args = Args::new(&line, &batch.parsing);
+                    self.dispatch(connection, &args, Known::default());
+                    note_requests(&self.context, connection, end - at, [args].into_iter());
                     end
                 }
                 Behind::Incomplete { need } => {
@@ -505,7 +516,7 @@ impl ServerCore {
         self.context.engine.shard().meter.start();
         for index in 0..batch.len() {
             let (args, end) = batch.request(index, input);
-            connection.input.request_len = end - done;
+            connection.input.request_len = (end - done) as u32;
             self.dispatch(connection, &args, batch.known(index).get());
             done = end;
             if must_wait(&mut self.context, connection) {
@@ -585,7 +596,7 @@ fn parse_ahead(
     // Before authentication, requests are parsed one at a time: each of them may log the client in, which raises the size
     // limits.
     let most = match connection.login.is_authenticated() {
-        true => connection.input.ahead,
+        true => connection.input.ahead.into(),
         false => 1,
     };
     let limits = request_limits(context, connection);

@@ -213,6 +213,7 @@ impl Connection {
             core,
             id,
             socket: ClientSocket {
+                traffic: socket::Traffic::default(),
                 descriptor: -1,
                 is_tls: false,
                 peer,

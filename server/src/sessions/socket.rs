@@ -18,4 +18,22 @@ pub(crate) struct ClientSocket {
     pub(crate) since: SteadyMillis,
     /// Time of the last data transfer in either direction.
     pub(crate) last_active: SteadyMillis,
+    pub(crate) traffic: Traffic,
+}
+
+/// Totals since a client connected.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Traffic {
+    /// Bytes from the client.
+    pub(crate) received: u64,
+    /// Bytes to the client.
+    pub(crate) sent: u64,
+    /// Requests that were dispatched. Those of a pipeline are counted in batches.
+    pub(crate) commands: u64,
+}
+
+impl ClientSocket {
+    pub(crate) fn is_ipv6(&self) -> bool {
+        self.peer.ip().is_some_and(|ip| ip.to_canonical().is_ipv6())
+    }
 }

@@ -1,6 +1,7 @@
 //! ACL users on one core: the checks of their permissions, and the effects of changed users on connected clients.
 
 use super::Connection;
+use super::database_number::database_number;
 use crate::acl::channel_pattern::Named;
 use crate::acl::check::{Occasion, Refusal, admit};
 use crate::acl::log::{Context, Denied, Reason};
@@ -15,6 +16,7 @@ use engine::command::args::Args;
 use engine::command::error::CommandError;
 use engine::command::flags::Flags;
 use engine::command::table::{CommandId, table};
+use engine::shard::DbIndex;
 use runtime::net::ConnId;
 use std::sync::Arc;
 
@@ -130,8 +132,19 @@ pub(super) fn admit_command(
         true => Occasion::Queued,
         false => Occasion::Called,
     };
-    admit(connection.login.user(), command, args, occasion)
-        .map_err(|refusal| note_refusal(context, connection, command, occasion, *refusal))
+    let queue = connection.transaction.queue();
+    let db = queue
+        .and_then(|queue| queue.selected)
+        .unwrap_or(connection.db);
+    admit(connection.login.user(), db, command, args, occasion)
+        .map_err(|refusal| note_refusal(context, connection, command, occasion, *refusal))?;
+    if occasion == Occasion::Queued
+        && table().row(command).name == "select"
+        && let Ok(db) = database_number(args.at(1), context.settings.general.databases)
+    {
+        connection.transaction.note_select(db);
+    }
+    Ok(())
 }
 
 /// Checks the permissions for a queued command when EXEC runs it, as the user may have changed since the command was
@@ -146,19 +159,20 @@ pub(super) fn admit_queued(
         return Ok(());
     }
     let user = connection.login.user().clone();
-    admit_queued_as(context, &user, connection, command, args)
+    admit_queued_as(context, &user, connection.db, connection, command, args)
 }
 
-/// As [`admit_queued`], for the user that the client will have when the command runs.
+/// As [`admit_queued`], for the user and the database that the client will have when the command runs.
 pub(super) fn admit_queued_as(
     context: &mut CoreContext,
     user: &User,
+    db: DbIndex,
     connection: &mut Connection,
     command: CommandId,
     args: &Args<'_>,
 ) -> Result<(), CommandError> {
     let occasion = Occasion::Executed;
-    admit(user, command, args, occasion)
+    admit(user, db, command, args, occasion)
         .map_err(|refusal| note_refusal(context, connection, command, occasion, *refusal))
 }
 

@@ -193,7 +193,7 @@ fn snapshot_header(
 ) -> Header {
     let since = since_epoch();
     let mut aux = vec![
-        ("redis-ver", identity::REDIS_VERSION.to_owned()),
+        ("redis-ver", identity::redis_version().to_owned()),
         ("redis-bits", usize::BITS.to_string()),
         ("ctime", since.as_secs().to_string()),
         ("used-mem", context.process.budget.total().to_string()),

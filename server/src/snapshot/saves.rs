@@ -207,6 +207,11 @@ impl Saves {
         self.state.lock().is_scheduled = true;
     }
 
+    /// Cancels a scheduled snapshot. Returns true if there was one.
+    pub fn unschedule(&self) -> bool {
+        std::mem::take(&mut self.state.lock().is_scheduled)
+    }
+
     /// True if a snapshot is scheduled and can start.
     pub(super) fn is_due(&self) -> bool {
         let state = self.state.lock();

@@ -64,6 +64,7 @@ fn keys_of_all_cores_count() {
         .expect("the database is not empty");
     let mean = line
         .strip_prefix("keys=60,expires=59,avg_ttl=")
+        .and_then(|rest| rest.strip_suffix(",subexpiry=0"))
         .expect("the line has the expected form");
     assert!(
         (90_000..=100_000).contains(&mean.parse::<i64>().expect("the mean is a number")),
@@ -71,7 +72,7 @@ fn keys_of_all_cores_count() {
     );
     assert_eq!(
         server.info("keyspace", "db3").as_deref(),
-        Some("keys=1,expires=0,avg_ttl=0")
+        Some("keys=1,expires=0,avg_ttl=0,subexpiry=0")
     );
     let held: Vec<String> = (0..CORES)
         .filter_map(|core| server.info("cores", &format!("core{core}")))

@@ -21,6 +21,11 @@ impl Order {
             (b"bumpepoch", []) => Ok(Order::BumpEpoch),
             (b"set-config-epoch", [epoch]) => parse_epoch(epoch),
             (b"replicate", [id]) => parse_id(id).map(Order::Replicate),
+            (b"replicate", [no, one])
+                if no.eq_ignore_ascii_case(b"no") && one.eq_ignore_ascii_case(b"one") =>
+            {
+                Ok(Order::LeaveGroup)
+            }
             (b"failover", []) => Ok(Order::Failover(FailoverMode::Normal)),
             (b"failover", [mode]) => match &mode.to_ascii_lowercase()[..] {
                 b"force" => Ok(Order::Failover(FailoverMode::Force)),
@@ -37,6 +42,26 @@ impl Order {
             (b"saveconfig", []) => Ok(Order::SaveConfig),
             _ => return None,
         })
+    }
+
+    /// Parses the same from the replication stream of a Valkey primary. None for other commands.
+    pub fn parse_replicated(words: &[&[u8]]) -> Option<Order> {
+        let is = |word: &[u8], name: &str| word.eq_ignore_ascii_case(name.as_bytes());
+        let words = match words {
+            [rest @ .., option, _] if is(option, "timeout") => rest,
+            _ => words,
+        };
+        match words {
+            [name, force, option, id]
+                if is(name, "failover") && is(force, "force") && is(option, "replicaid") =>
+            {
+                NodeId::parse(id).map(Order::HandOverTo)
+            }
+            _ => match Order::parse(words)? {
+                Ok(Order::SetSlot(slot, change)) => Some(Order::PrimarySetSlot(slot, change)),
+                _ => None,
+            },
+        }
     }
 }
 

@@ -510,6 +510,14 @@ impl Database {
         true
     }
 
+    /// Upper bound of the number of hashes with expiring fields: stale positions of the wheel count until they are swept.
+    pub fn hashes_with_expiring_fields(&mut self) -> usize {
+        match self.has_expiring_fields() {
+            true => self.field_wheel.len().min(self.len()),
+            false => 0,
+        }
+    }
+
     /// Schedules a hash again whose due fields the caller could not delete yet.
     pub fn fields_stay_due(&mut self, key: Key<'_>) {
         let hash = self.get_to_touch(key).and_then(field_wheel::hash);

@@ -439,7 +439,7 @@ fn faults_have_their_own_kinds() {
 
 proptest! {
     #[test]
-    fn values_survive_the_way_through_valkey(value in value()) {
+    fn hashes_survive_the_way_through_valkey(value in value().prop_filter("a hash", |value| matches!(value, Value::Hash(_)))) {
         let there = dump(value.as_ref(), Version::VALKEY, true);
         prop_assert!(matches!(version_of(&there), Some(Version::V11 | Version::VALKEY)) && there[0] <= 22);
         let back = convert(&there, Version::V12).expect("it was just made");

@@ -95,7 +95,15 @@ fn without_data_a_full_resync_is_requested() {
     let expected: Vec<u8> = [
         request(&[b"AUTH", b"u", b"p"]),
         request(&[b"REPLCONF", b"listening-port", b"7000"]),
-        request(&[b"REPLCONF", b"capa", b"eof", b"capa", b"psync2"]),
+        request(&[
+            b"REPLCONF",
+            b"capa",
+            b"eof",
+            b"capa",
+            b"psync2",
+            b"capa",
+            b"darter",
+        ]),
         request(&[b"REPLCONF", b"version", b"9.0.0"]),
         request(&[b"PSYNC", b"?", b"-1"]),
     ]

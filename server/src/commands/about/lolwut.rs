@@ -53,7 +53,7 @@ fn lolwut(
     text.push_str(&format!(
         "\nDarter {}. Redis ver. {}\n",
         env!("CARGO_PKG_VERSION"),
-        identity::REDIS_VERSION
+        identity::redis_version()
     ));
     reply.verbatim("txt", text.as_bytes());
     Ok(Answered::Now)

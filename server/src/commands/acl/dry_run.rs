@@ -50,7 +50,7 @@ fn dry_run(call: &mut Call<'_>, args: &Args<'_>, reply: &mut ReplyWriter<'_>) ->
     if !table().row(command).arity.admits(words.len()) {
         return Err(CommandError::arity(table().full_name(command)));
     }
-    match may_run(user, command, &words) {
+    match may_run(user, call.connection.db, command, &words) {
         Ok(()) => reply.ok(),
         Err(denial) => reply.bulk(denial.message(user, command, &words).as_bytes()),
     }

@@ -40,7 +40,7 @@ fn get(call: &mut Call<'_>, args: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Don
 }
 
 fn describe(user: &User, reply: &mut ReplyWriter<'_>) {
-    reply.map(6);
+    reply.map(6 + usize::from(user.root().database_rule().is_some()));
     reply.bulk(b"flags");
     reply.set(user.flags().count());
     user.flags().for_each(|flag| reply.bulk(flag.as_bytes()));
@@ -54,7 +54,7 @@ fn describe(user: &User, reply: &mut ReplyWriter<'_>) {
     reply.bulk(b"selectors");
     reply.array(user.others().len());
     for selector in user.others() {
-        reply.map(3);
+        reply.map(3 + usize::from(selector.database_rule().is_some()));
         permissions(selector, reply);
     }
 }
@@ -66,4 +66,8 @@ fn permissions(selector: &Selector, reply: &mut ReplyWriter<'_>) {
     reply.bulk(&selector.key_rules());
     reply.bulk(b"channels");
     reply.bulk(&selector.channel_rules());
+    if let Some(rule) = selector.database_rule() {
+        reply.bulk(b"databases");
+        reply.bulk(rule.trim_start_matches("resetdbs").as_bytes());
+    }
 }

@@ -27,8 +27,10 @@ pub(crate) struct ClientOptions {
     pub(super) no_touch: bool,
     /// Set by CLIENT NO-EVICT: the client is exempt from `maxmemory-clients`.
     pub(super) no_evict: bool,
+    /// Set by CLIENT CAPA redirect: a replica refers the client to its primary.
+    pub(crate) follows_redirects: bool,
     /// Size in bytes of the arguments of the last CLIENT INFO or CLIENT LIST, which report it as `argv-mem`.
-    pub(super) argument_bytes: usize,
+    pub(super) argument_bytes: u32,
 }
 
 impl ClientOptions {
@@ -80,12 +82,13 @@ impl ClientOptions {
         }
     }
 
-    /// Resets all but the library's name and version (RESET).
+    /// Resets all but the library's name, version and capabilities (RESET).
     pub(crate) fn reset(&mut self) {
         *self = ClientOptions {
             lib_name: std::mem::take(&mut self.lib_name),
             lib_version: std::mem::take(&mut self.lib_version),
             argument_bytes: self.argument_bytes,
+            follows_redirects: self.follows_redirects,
             ..ClientOptions::default()
         };
     }

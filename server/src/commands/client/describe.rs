@@ -1,4 +1,4 @@
-//! Describes a client as a line of `field=value` pairs, with the names and order of Redis 7.2.
+//! Describes a client as a line of `field=value` pairs, with the names and order of Redis 7.2. Later fields follow at the end.
 
 use std::fmt::Write;
 
@@ -9,6 +9,7 @@ use engine::time::SteadyMillis;
 
 use super::caching::redirection;
 use crate::pubsub::Kind;
+use crate::sessions::socket::Traffic;
 use crate::sessions::{Connection, Hold};
 use runtime::net::PeerAddr;
 
@@ -21,7 +22,7 @@ pub(crate) fn describe(client: &Connection, now: SteadyMillis, running: bool) ->
         0
     };
     let arguments = if running {
-        client.options.argument_bytes
+        client.options.argument_bytes as usize
     } else {
         client.input.partial_bytes()
     };
@@ -85,7 +86,28 @@ pub(crate) fn describe(client: &Connection, now: SteadyMillis, running: bool) ->
         text(&client.options.lib_name),
         text(&client.options.lib_version),
     );
+    if crate::identity::reports_redis_8() {
+        add_newer_fields(client, &mut line);
+    }
     line.into_bytes()
+}
+
+fn add_newer_fields(client: &Connection, line: &mut String) {
+    let Traffic {
+        received,
+        sent,
+        commands,
+    } = client.socket.traffic;
+    let watched = client.transaction.watched_keys();
+    let capa = if client.options.follows_redirects {
+        "r"
+    } else {
+        ""
+    };
+    let _ = write!(
+        line,
+        " watch={watched} capa={capa} io-thread=0 tot-net-in={received} tot-net-out={sent} tot-cmds={commands}"
+    );
 }
 
 /// Names consist of printable ASCII, so this conversion always succeeds.
@@ -93,7 +115,7 @@ fn text(name: &[u8]) -> &str {
     std::str::from_utf8(name).unwrap_or_default()
 }
 
-fn flags(client: &Connection) -> String {
+pub(super) fn flags(client: &Connection) -> String {
     let tracked = client.tracked.as_ref();
     let all = [
         (client.is_replica(), 'S'),
@@ -158,13 +180,15 @@ mod tests {
             .filter_map(|word| word.split('=').next())
             .collect();
         let all = "id addr laddr fd name age idle flags db sub psub ssub multi qbuf qbuf-free argv-mem multi-mem rbs rbp obl \
-                   oll omem tot-mem events cmd user redir resp lib-name lib-ver";
+                   oll omem tot-mem events cmd user redir resp lib-name lib-ver watch capa io-thread tot-net-in tot-net-out tot-cmds";
         assert_eq!(names.join(" "), all);
         assert!(line.starts_with(
             "id=7 addr=127.0.0.1:5000 laddr=127.0.0.1:6379 fd=12 name= age=2 idle=1 flags=N db=0 "
         ));
         assert!(
-            line.ends_with(" events=r cmd=NULL user=default redir=-1 resp=2 lib-name= lib-ver="),
+            line.contains(
+                " events=r cmd=NULL user=default redir=-1 resp=2 lib-name= lib-ver= watch=0 "
+            ),
             "{line}"
         );
     }

@@ -4,7 +4,10 @@ use engine::command::args::Args;
 use engine::command::error::{CommandError, printed};
 use engine::command::number::integer;
 use engine::time::SteadyMillis;
+use runtime::net::PeerAddr;
+use std::collections::BTreeMap;
 
+use super::describe::flags;
 use crate::acl::users::Users;
 use crate::sessions::Connection;
 
@@ -22,7 +25,7 @@ impl ClientType {
     pub(super) fn read(word: &[u8]) -> Result<Self, CommandError> {
         match word.to_ascii_lowercase().as_slice() {
             b"normal" => Ok(ClientType::Normal),
-            b"master" => Ok(ClientType::Primary),
+            b"master" | b"primary" => Ok(ClientType::Primary),
             b"slave" | b"replica" => Ok(ClientType::Replica),
             b"pubsub" => Ok(ClientType::PubSub),
             _ => {
@@ -48,69 +51,158 @@ impl ClientType {
     }
 }
 
-/// Conditions of CLIENT KILL. A client has to meet all of them.
-#[derive(Clone, Debug, Default)]
-pub(super) struct Filter {
-    pub(super) id: Option<u64>,
-    pub(super) user: Option<Vec<u8>>,
-    pub(super) kind: Option<ClientType>,
-    pub(super) peer: Option<String>,
-    pub(super) local: Option<String>,
-    /// Minimum time since the client connected, in seconds.
-    pub(super) age: Option<u64>,
-    /// True to exclude the calling client.
-    pub(super) skip_me: bool,
+/// A property of a client.
+#[derive(Clone, Debug)]
+enum Condition {
+    /// It has one of these ids.
+    Id(Vec<u64>),
+    User(Vec<u8>),
+    Type(ClientType),
+    Peer(String),
+    Local(String),
+    Ip(String),
+    Name(Box<[u8]>),
+    Library(Box<[u8]>),
+    LibraryVersion(Box<[u8]>),
+    /// It has all of these flags.
+    Flags(String),
+    Database(i64),
+    FollowsRedirects,
+    /// It has been connected for at least this number of seconds.
+    Age(u64),
+    /// It has been idle for at least this number of seconds.
+    Idle(u64),
 }
 
-impl Filter {
-    /// Parses pairs of name and value. A user has to exist in `users`.
-    pub(super) fn read(args: &Args<'_>, users: &Users) -> Result<Self, CommandError> {
-        let mut filter = Filter {
-            skip_me: true,
-            ..Filter::default()
+/// The flags that Redis or Valkey show.
+const FLAGS: &str = "AbBcdeEiIMNOPrRStTuUx";
+
+impl Condition {
+    fn read(name: &[u8], value: &[u8], users: &Users) -> Result<Self, CommandError> {
+        let text = String::from_utf8_lossy(value).into_owned();
+        let unknown = |what| {
+            CommandError::with(format!(
+                "ERR Unknown {what} found in the provided filter: {}",
+                printed(value)
+            ))
         };
-        let mut at = 0;
-        while let Some(value) = args.get(at + 1) {
-            let address = || Some(String::from_utf8_lossy(value).into_owned());
-            match args.at(at).to_ascii_lowercase().as_slice() {
-                b"id" => filter.id = Some(positive(value, "client-id should be greater than 0")?),
-                b"type" => filter.kind = Some(ClientType::read(value)?),
-                b"addr" => filter.peer = address(),
-                b"laddr" => filter.local = address(),
-                b"user" => filter.user = Some(known(value, users)?),
-                b"maxage" => filter.age = Some(positive(value, "maxage should be greater than 0")?),
-                b"skipme" if value.eq_ignore_ascii_case(b"yes") => filter.skip_me = true,
-                b"skipme" if value.eq_ignore_ascii_case(b"no") => filter.skip_me = false,
-                _ => return Err(CommandError::SYNTAX),
+        Ok(match name {
+            b"id" => Condition::Id(vec![client_id(value)?]),
+            b"type" => Condition::Type(ClientType::read(value)?),
+            b"addr" => Condition::Peer(text),
+            b"laddr" => Condition::Local(text),
+            b"ip" => Condition::Ip(text),
+            b"user" => Condition::User(known(value, users)?),
+            b"name" => Condition::Name(value.into()),
+            b"lib-name" => Condition::Library(value.into()),
+            b"lib-ver" => Condition::LibraryVersion(value.into()),
+            b"flags" if text.chars().all(|flag| FLAGS.contains(flag)) => Condition::Flags(text),
+            b"flags" => return Err(unknown("flags")),
+            b"capa" if value == b"r" => Condition::FollowsRedirects,
+            b"capa" => return Err(unknown("capa")),
+            b"db" => Condition::Database(
+                integer(value)
+                    .map_err(|_| CommandError::new("ERR DB is not an integer or out of range"))?,
+            ),
+            b"maxage" => Condition::Age(positive(value, "maxage should be greater than 0")?),
+            b"idle" => Condition::Idle(positive(value, "idle should be greater than 0")?),
+            _ => return Err(CommandError::SYNTAX),
+        })
+    }
+
+    fn holds(&self, client: &Connection, now: SteadyMillis) -> bool {
+        let (socket, options) = (&client.socket, &client.options);
+        match self {
+            Condition::Id(ids) => ids.contains(&client.id),
+            Condition::User(name) => {
+                !client.replication.is_primary() && **name == *client.login.user().name()
             }
-            at += 2;
+            Condition::Type(kind) => *kind == ClientType::of(client),
+            Condition::Peer(address) => *address == socket.peer.to_string(),
+            Condition::Local(address) => *address == socket.local.to_string(),
+            Condition::Ip(ip) => {
+                matches!(socket.peer, PeerAddr::Inet(peer) if ip.parse() == Ok(peer.ip()))
+            }
+            Condition::Name(name) => *name == options.name,
+            Condition::Library(name) => *name == options.lib_name,
+            Condition::LibraryVersion(version) => *version == options.lib_version,
+            Condition::Flags(wanted) => {
+                let flags = flags(client);
+                wanted.chars().all(|flag| flags.contains(flag))
+            }
+            Condition::Database(db) => *db == i64::from(client.db.0),
+            Condition::FollowsRedirects => options.follows_redirects,
+            Condition::Age(seconds) => now.since(socket.since).as_secs() >= *seconds,
+            Condition::Idle(seconds) => client.idle(now).as_secs() >= *seconds,
         }
-        if at == args.len() {
-            Ok(filter)
-        } else {
-            Err(CommandError::SYNTAX)
+    }
+}
+
+/// A selection of clients.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Filter {
+    /// The conditions by the words that name them, so that the last of a kind counts.
+    conditions: BTreeMap<Vec<u8>, Condition>,
+    /// True to exclude the calling client.
+    skip_me: bool,
+}
+
+/// Prefix of a condition that must not hold.
+const NOT: &[u8] = b"not-";
+
+impl Filter {
+    /// Selects the client with this address.
+    pub(super) fn of_peer(address: &[u8]) -> Self {
+        let peer = Condition::Peer(String::from_utf8_lossy(address).into_owned());
+        Filter {
+            conditions: [(b"addr".to_vec(), peer)].into(),
+            skip_me: false,
         }
+    }
+
+    /// Parses pairs of name and value; ID takes several values. A user has to exist in `users`. `skip_me` is the default of SKIPME.
+    pub(super) fn read(
+        args: &Args<'_>,
+        users: &Users,
+        mut skip_me: bool,
+    ) -> Result<Self, CommandError> {
+        let (mut words, mut conditions) = (args.iter().peekable(), BTreeMap::new());
+        while let Some(name) = words.next() {
+            let (name, value) = (
+                name.to_ascii_lowercase(),
+                words.next().ok_or(CommandError::SYNTAX)?,
+            );
+            match &name[..] {
+                b"skipme" if value.eq_ignore_ascii_case(b"yes") => skip_me = true,
+                b"skipme" if value.eq_ignore_ascii_case(b"no") => skip_me = false,
+                _ => {
+                    let mut condition =
+                        Condition::read(name.strip_prefix(NOT).unwrap_or(&name), value, users)?;
+                    while let Condition::Id(ids) = &mut condition
+                        && let Some(id) = words.next_if(|word| integer(word).is_ok())
+                    {
+                        ids.push(client_id(id)?);
+                    }
+                    conditions.insert(name, condition);
+                }
+            }
+        }
+        Ok(Filter {
+            conditions,
+            skip_me,
+        })
     }
 
     /// True if `client` meets all conditions. `asker` is the id of the calling client.
     pub(super) fn matches(&self, client: &Connection, asker: u64, now: SteadyMillis) -> bool {
-        let is = |wanted: &Option<String>, there: &dyn ToString| {
-            wanted
-                .as_ref()
-                .is_none_or(|wanted| *wanted == there.to_string())
-        };
-        self.id.is_none_or(|id| id == client.id)
-            && self.kind.is_none_or(|kind| kind == ClientType::of(client))
-            && self.user.as_ref().is_none_or(|name| {
-                !client.replication.is_primary() && **name == *client.login.user().name()
-            })
-            && is(&self.peer, &client.socket.peer)
-            && is(&self.local, &client.socket.local)
-            && self
-                .age
-                .is_none_or(|age| now.since(client.socket.since).as_secs() >= age)
+        let mut conditions = self.conditions.iter();
+        conditions.all(|(name, condition)| condition.holds(client, now) != name.starts_with(NOT))
             && !(self.skip_me && client.id == asker)
     }
+}
+
+fn client_id(word: &[u8]) -> Result<u64, CommandError> {
+    positive(word, "client-id should be greater than 0")
 }
 
 fn positive(word: &[u8], wrong: &str) -> Result<u64, CommandError> {
@@ -134,12 +226,12 @@ fn known(name: &[u8], users: &Users) -> Result<Vec<u8>, CommandError> {
 mod tests {
     use super::*;
     use engine::command::args::OwnedArgs;
-    use runtime::net::{ConnId, PeerAddr};
+    use runtime::net::ConnId;
 
     fn read(words: &str) -> Result<Filter, CommandError> {
         let args: OwnedArgs = words.split(' ').map(str::as_bytes).collect();
         crate::commands::register();
-        Filter::read(&args.as_args(), &Users::new(None))
+        Filter::read(&args.as_args(), &Users::new(None), true)
     }
 
     fn client(id: u64) -> Connection {
@@ -172,6 +264,24 @@ mod tests {
         assert!(kills("type normal", 2) && !kills("type pubsub", 2) && !kills("TYPE slave", 2));
         assert!(kills("maxage 5", 2) && !kills("maxage 6", 2));
         assert!(kills("user default", 2));
+        assert!(kills(
+            "id 7 2 ip 127.0.0.1 db 0 flags N idle 5 not-name a not-capa r",
+            2
+        ));
+        for other in [
+            "not-id 7 2",
+            "ip ::1",
+            "db 1",
+            "flags P",
+            "idle 6",
+            "name a",
+            "lib-name a",
+            "lib-ver 1",
+            "capa r",
+            "type primary",
+        ] {
+            assert!(!kills(other, 2), "{other}");
+        }
     }
 
     #[test]

@@ -21,6 +21,8 @@ pub(super) const HELP: Command = row(
 const LINES: &[&str] = &[
     "CACHING (YES|NO)",
     "    Tells whether what the next command reads is to be tracked.",
+    "CAPA <capability> [<capability> ...]",
+    "    With REDIRECT, a replica refers this connection to its primary.",
     "GETNAME",
     "    Tells the name of this connection.",
     "GETREDIR",
@@ -38,6 +40,8 @@ const LINES: &[&str] = &[
     "    * LADDR (<ip:port>|<unixsocket>:0)",
     "    * TYPE (NORMAL|MASTER|REPLICA|PUBSUB)",
     "    * USER <username>",
+    "    * (NAME|IP|DB|FLAGS|IDLE|CAPA|LIB-NAME|LIB-VER) <value>",
+    "    * NOT-<option> <value>. LIST takes all of these options, too.",
     "    * MAXAGE <seconds>: connected at least so long",
     "    * SKIPME (YES|NO): whether to spare this connection (default: YES)",
     "LIST [TYPE (NORMAL|MASTER|REPLICA|PUBSUB)|ID <client-id> [...]]",

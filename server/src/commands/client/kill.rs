@@ -92,13 +92,9 @@ pub(super) const KILL: Command = row(
 fn kill(call: &mut Call<'_>, args: &Args<'_>, _: &mut ReplyWriter<'_>) -> Done {
     let is_old_form = args.len() == 3;
     let filter = if is_old_form {
-        let peer = Some(String::from_utf8_lossy(args.at(2)).into_owned());
-        Filter {
-            peer,
-            ..Filter::default()
-        }
+        Filter::of_peer(args.at(2))
     } else {
-        Filter::read(&args.skip(2), &call.core.context.users.users)?
+        Filter::read(&args.skip(2), &call.core.context.users.users, true)?
     };
     let (asker, conn) = (call.connection.id, call.connection.conn);
     Ok(call.ask_all(

@@ -9,8 +9,9 @@ use engine::command::spec::{Argument, ArgumentKind, Arity, Command, Docs};
 use engine::resp::reply::ReplyWriter;
 
 use super::describe::describe;
-use super::filter::ClientType;
+use super::filter::Filter;
 use super::{ADMIN, Done, OWN, row};
+use crate::acl::users::Users;
 use crate::commands::call::{Answered, Call, Handler};
 use crate::core::ServerCore;
 use crate::sessions::Connection;
@@ -81,10 +82,8 @@ pub(super) const LIST: Command = Command {
 /// Selection and order of the listed clients.
 #[derive(Clone)]
 enum Wanted {
-    /// All clients, ordered by id.
-    All,
-    /// All clients of a type, ordered by id.
-    Type(ClientType),
+    /// The clients that match, ordered by id.
+    Matching(Filter),
     /// Clients by id, in the order and number in which the ids were given.
     Ids(Vec<i64>),
 }
@@ -98,7 +97,7 @@ fn info(call: &mut Call<'_>, args: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Do
 }
 
 pub(super) fn list(call: &mut Call<'_>, args: &Args<'_>, _: &mut ReplyWriter<'_>) -> Done {
-    let wanted = read(args)?;
+    let wanted = read(args, &call.core.context.users.users)?;
     call.connection.options.argument_bytes = length_of(args);
     let asker = call.connection.id;
     let for_cores = wanted.clone();
@@ -127,30 +126,27 @@ pub(super) fn list(call: &mut Call<'_>, args: &Args<'_>, _: &mut ReplyWriter<'_>
     ))
 }
 
-fn read(args: &Args<'_>) -> Result<Wanted, CommandError> {
-    match args.len() {
-        2 => Ok(Wanted::All),
-        4 if args.is(2, "type") => ClientType::read(args.at(3)).map(Wanted::Type),
-        4.. if args.is(2, "id") => {
-            let ids: Result<Vec<i64>, _> = args.skip(3).iter().map(integer).collect();
-            ids.map(Wanted::Ids)
-                .map_err(|_| CommandError::new("ERR Invalid client ID"))
-        }
-        _ => Err(CommandError::SYNTAX),
+fn read(args: &Args<'_>, users: &Users) -> Result<Wanted, CommandError> {
+    let matching = || Filter::read(&args.skip(2), users, false).map(Wanted::Matching);
+    if args.len() < 4 || !args.is(2, "id") {
+        return matching();
     }
+    let ids: Result<Vec<i64>, _> = args.skip(3).iter().map(integer).collect();
+    let wanted = ids.map(Wanted::Ids).or_else(|_| matching());
+    wanted.map_err(|_| CommandError::new("ERR Invalid client ID"))
 }
 
-fn length_of(args: &Args<'_>) -> usize {
-    args.iter().map(<[u8]>::len).sum()
+fn length_of(args: &Args<'_>) -> u32 {
+    args.iter().map(|word| word.len() as u32).sum()
 }
 
 fn describe_clients(core: &mut ServerCore, wanted: &Wanted, asker: u64) -> Vec<(u64, Vec<u8>)> {
+    let now = core.context.steady;
     let is_wanted = |client: &&Connection| match wanted {
-        Wanted::All => true,
-        Wanted::Type(kind) => ClientType::of(client) == *kind,
+        Wanted::Matching(filter) => filter.matches(client, asker, now),
         Wanted::Ids(ids) => ids.contains(&(client.id as i64)),
     };
-    let now = core.context.steady;
+
     let line = |client: &Connection| {
         let line = describe(client, now, client.id == asker);
         (client.id, line)

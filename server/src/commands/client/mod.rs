@@ -2,6 +2,7 @@
 
 mod about;
 mod caching;
+mod capabilities;
 pub(crate) mod client_state;
 pub(crate) mod describe;
 mod filter;
@@ -32,10 +33,12 @@ pub(super) const CLIENT: Command = Command {
         ),
         &[
             &caching::CACHING,
+            &capabilities::CAPA,
             &name::GETNAME,
             &caching::GETREDIR,
             &help::HELP,
             &about::ID,
+            &capabilities::IMPORT_SOURCE,
             &list::INFO,
             &kill::KILL,
             &list::LIST,

@@ -20,6 +20,8 @@ const LINES: &[&str] = &[
     "    Makes this node forget the owners of ranges of slots.",
     "FAILOVER [FORCE|TAKEOVER]",
     "    Lets this replica replace its primary. FORCE does not wait for the primary, TAKEOVER not for votes either.",
+    "FLUSHSLOT <slot> [ASYNC|SYNC]",
+    "    Deletes the keys of a slot.",
     "FLUSHSLOTS",
     "    Gives up all slots of this node, which must have no keys.",
     "FORGET <node-id>",
@@ -54,6 +56,8 @@ const LINES: &[&str] = &[
     "    Begins, completes or cancels the move of a slot.",
     "SHARDS",
     "    Lists each primary with its replicas and slots.",
+    "SLOT-STATS (SLOTSRANGE <first> <last>|ORDERBY <figure> [LIMIT <count>] [ASC|DESC])",
+    "    Shows the keys and the load of slots.",
     "SLOTS",
     "    Lists ranges of slots with the nodes that serve them.",
 ];

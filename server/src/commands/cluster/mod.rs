@@ -1,20 +1,33 @@
 //! CLUSTER, ASKING, READONLY and READWRITE. A server that is neither a node of a cluster nor emulates one refuses all of them.
 
+pub(crate) mod deletion;
 mod help;
 mod run;
+mod scan;
+mod slot_stats;
 mod subcommands;
 
+use cluster::slots::{Slot, SlotSet};
 use engine::command::error::CommandError;
 use engine::command::flags::{Acl, Flags};
+use engine::command::number::integer;
 use engine::command::spec::{Arity, Command, Docs};
 use engine::resp::reply::ReplyWriter;
 
 use super::row::{container, row};
 use crate::cluster::client_state::ClientCluster;
 use crate::commands::call::{Answered, Call, Handler};
+use crate::core::ServerCore;
 
 /// Commands of this module.
-pub const FAMILY: &[&Command] = &[&CLUSTER, &ASKING, &READONLY, &READWRITE];
+pub const FAMILY: &[&Command] = &[
+    &CLUSTER,
+    &ASKING,
+    &READONLY,
+    &READWRITE,
+    &deletion::TRIMSLOTS,
+    &scan::CLUSTERSCAN,
+];
 
 type Done = Result<Answered, CommandError>;
 
@@ -83,8 +96,35 @@ fn set_mode(
     reply: &mut ReplyWriter<'_>,
     change: fn(&mut ClientCluster),
 ) -> Done {
-    require_cluster(call)?;
+    if !call.connection.options.follows_redirects {
+        require_cluster(call)?;
+    }
     change(&mut call.connection.cluster);
     reply.ok();
     Ok(Answered::Now)
+}
+
+/// The slots whose keys this server has, as their owner or its replica.
+pub(super) fn served_slots(core: &ServerCore) -> SlotSet {
+    core.cluster.as_ref().map_or_else(SlotSet::all, |cluster| {
+        cluster.view.mine.union(&cluster.view.copied)
+    })
+}
+
+pub(super) fn read_slot(word: &[u8]) -> Result<Slot, CommandError> {
+    integer(word)
+        .ok()
+        .and_then(run::slot_of)
+        .ok_or(CommandError::new("ERR Invalid or out of range slot"))
+}
+
+fn read_range(first: &[u8], last: &[u8]) -> Result<SlotSet, CommandError> {
+    let (first, last) = (read_slot(first)?, read_slot(last)?);
+    let (start, end) = (first.index(), last.index());
+    match start <= end {
+        true => Ok(SlotSet::range(first, last)),
+        false => Err(CommandError::with(format!(
+            "ERR Start slot number {start} is greater than end slot number {end}"
+        ))),
+    }
 }

@@ -7,6 +7,7 @@ use crate::cluster::exchange::{Asker, ToBus};
 use crate::cluster::question::Question;
 use crate::cluster::slot_keys::{count_in_slot, list_slot};
 use crate::commands::call::{Answered, Call};
+use crate::core::waiting::Waiting;
 use cluster::machine::Order;
 use cluster::slots::Slot;
 use engine::command::args::Args;
@@ -20,7 +21,7 @@ const ALONE: CommandError = CommandError::new(
 
 pub(super) fn run(call: &mut Call<'_>, args: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
     require_cluster(call)?;
-    if let Some(question) = Question::parse(args, call.connection.socket.is_tls) {
+    if let Some(question) = Question::parse(args, &call.connection.socket) {
         return describe(call, question, reply);
     }
     match &args.at(1).to_ascii_lowercase()[..] {
@@ -38,7 +39,7 @@ fn describe(call: &mut Call<'_>, question: Question, reply: &mut ReplyWriter<'_>
     if core.context.settings.cluster.emulated {
         let local = &call.connection.socket.local;
         let description = emulated::describe(&core.context.process, &core.context.settings, local);
-        question.answer(&description, &core.context.settings, reply)?;
+        question.answer(description, &core.context.settings, reply)?;
         return Ok(Answered::Now);
     }
     let asker = Asker {
@@ -49,7 +50,7 @@ fn describe(call: &mut Call<'_>, question: Question, reply: &mut ReplyWriter<'_>
     Ok(Answered::Later)
 }
 
-fn slot_of(number: i64) -> Option<Slot> {
+pub(super) fn slot_of(number: i64) -> Option<Slot> {
     u16::try_from(number).ok().and_then(Slot::new)
 }
 
@@ -78,7 +79,11 @@ fn change(call: &mut Call<'_>, args: &Args<'_>) -> Done {
         return Err(ALONE);
     }
     let words: Vec<&[u8]> = args.iter().skip(1).collect();
-    let order = Order::parse(&words).unwrap_or_else(|| {
+    let order = match call.waiting {
+        Waiting::NoReply => Order::parse_replicated(&words).map(Ok),
+        _ => Order::parse(&words),
+    };
+    let order = order.unwrap_or_else(|| {
         let name = String::from_utf8_lossy(args.at(1));
         Err(format!(
             "ERR unknown subcommand or wrong number of arguments for '{name}'. Try CLUSTER HELP."

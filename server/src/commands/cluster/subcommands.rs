@@ -131,6 +131,8 @@ pub(super) const ROWS: &[&Command] = &[
         &[NODE],
     )),
     &RESET,
+    &super::deletion::FLUSHSLOT,
+    &super::slot_stats::SLOT_STATS,
     &constant(change(
         "saveconfig",
         Exactly(2),

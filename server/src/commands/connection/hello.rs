@@ -141,11 +141,18 @@ pub(crate) fn is_plain(text: &[u8]) -> bool {
 
 fn describe(call: &Call<'_>, reply: &mut ReplyWriter<'_>) {
     let is_sentinel = call.core.sentinel.is_some();
-    reply.map(if is_sentinel { 6 } else { 7 });
+    let zone = call
+        .core
+        .context
+        .settings
+        .general
+        .availability_zone
+        .as_ref();
+    reply.map(6 + usize::from(!is_sentinel) + usize::from(zone.is_some()));
     reply.bulk(b"server");
     reply.bulk(b"redis");
     reply.bulk(b"version");
-    reply.bulk(identity::REDIS_VERSION.as_bytes());
+    reply.bulk(identity::redis_version().as_bytes());
     reply.bulk(b"proto");
     reply.integer(if reply.protocol() == Protocol::Resp3 {
         3
@@ -170,4 +177,8 @@ fn describe(call: &Call<'_>, reply: &mut ReplyWriter<'_>) {
     }
     reply.bulk(b"modules");
     reply.array(0);
+    if let Some(zone) = zone {
+        reply.bulk(b"availability_zone");
+        reply.bulk(zone.as_bytes());
+    }
 }

@@ -2,8 +2,11 @@
 
 use super::call::{Answered, Call, Handler};
 use crate::core::ServerCore;
+use crate::core::context::CoreContext;
 use crate::core::waiting::Waiting;
+
 use crate::info::collect::{core_metrics, info_report};
+use crate::info::key_sizes::{KeySizes, count_key_sizes};
 use crate::info::section::Wanted;
 use crate::log::shipping::{ask_all_and_merge_log, may_lag_in_offset};
 use engine::command::args::Args;
@@ -46,21 +49,30 @@ fn info(
     args: &Args<'_>,
     _: &mut ReplyWriter<'_>,
 ) -> Result<Answered, CommandError> {
-    let wanted = Wanted::read(args);
+    let (wanted, waiting) = (Wanted::read(args), call.waiting);
+    if wanted.holds_key_sizes() {
+        let then =
+            move |core: &mut ServerCore, sizes| answer(&mut core.context, waiting, wanted, sizes);
+        count_key_sizes(&mut call.core.context, Box::new(then));
+    } else {
+        answer(&mut call.core.context, waiting, wanted, KeySizes::default());
+    }
+    Ok(Answered::Later)
+}
+
+fn answer(context: &mut CoreContext, waiting: Waiting, wanted: Wanted, key_sizes: KeySizes) {
     let with_commands = wanted.holds_commands();
     // Clients compare `master_repl_offset` with that of a replica to learn whether it has their writes.
     let shows_offset = wanted.holds_replication();
     let metrics = move |core: &mut ServerCore| core_metrics(core, with_commands);
     let write = move |core: &mut ServerCore, cores, reply: &mut ReplyWriter<'_>| {
-        reply.verbatim("txt", info_report(core, cores).text(&wanted).as_bytes());
+        let mut report = info_report(core, cores);
+        report.key_sizes = key_sizes;
+        reply.verbatim("txt", report.text(&wanted).as_bytes());
         Ok(())
     };
-    if shows_offset
-        && may_lag_in_offset(&call.core.context)
-        && matches!(call.waiting, Waiting::Client(_))
-    {
-        ask_all_and_merge_log(&mut call.core.context, call.waiting, metrics, write);
-        return Ok(Answered::Later);
+    match shows_offset && may_lag_in_offset(context) && matches!(waiting, Waiting::Client(_)) {
+        true => ask_all_and_merge_log(context, waiting, metrics, write),
+        false => context.ask_all(waiting, metrics, write),
     }
-    Ok(call.ask_all(metrics, write))
 }

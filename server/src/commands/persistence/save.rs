@@ -102,6 +102,7 @@ fn bgsave(call: &mut Call<'_>, args: &Args<'_>, reply: &mut ReplyWriter<'_>) -> 
     let is_patient = match args.len() {
         1 => false,
         2 if args.is(1, "schedule") => true,
+        2 if args.is(1, "cancel") => return cancel(&call.core.context, reply),
         _ => return Err(CommandError::SYNTAX),
     };
     let waiting = call.waiting;
@@ -132,4 +133,18 @@ fn begin(context: &mut CoreContext, waiting: Waiting) {
             Ok(())
         });
     });
+}
+
+fn cancel(context: &CoreContext, reply: &mut ReplyWriter<'_>) -> Done {
+    let saves = &context.process.saves;
+    if saves.give_up(|purpose| purpose == Purpose::Background) {
+        reply.simple("Background saving cancelled");
+    } else if saves.unschedule() {
+        reply.simple("Scheduled background saving cancelled");
+    } else {
+        return Err(CommandError::new(
+            "ERR Background saving is currently not in progress or scheduled",
+        ));
+    }
+    Ok(Answered::Now)
 }

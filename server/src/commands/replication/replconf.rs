@@ -103,6 +103,8 @@ fn introduce(
                 introduction.product = introduction.product.max(Product::Valkey);
             }
         }
+        // The bus has the ids of replicas, too.
+        b"set-cluster-node-id" => {}
         b"rdb-only" => {
             let wants = integer(value).map_err(|_| NOT_A_NUMBER)?;
             introduction.wants_snapshot_only = wants == 1;

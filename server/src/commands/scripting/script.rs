@@ -23,7 +23,7 @@ pub(super) const SCRIPT: Command = container(
         "Depends on the subcommand",
         "Manages cached Lua scripts",
     ),
-    &[&DEBUG, &EXISTS, &FLUSH, &HELP, &KILL, &LOAD],
+    &[&DEBUG, &EXISTS, &FLUSH, &HELP, &KILL, &LOAD, &SHOW],
 );
 
 /// SCRIPT DEBUG <YES | SYNC | NO>
@@ -120,6 +120,21 @@ const LOAD: Command = Command {
     )
 };
 
+/// SCRIPT SHOW sha1
+const SHOW: Command = row(
+    "show",
+    &Handler(show),
+    Arity::Exactly(3),
+    Flags::NOSCRIPT.union(Flags::STALE),
+    Docs::new(
+        "scripting",
+        "8.0.0",
+        "O(1)",
+        "Returns the source of a cached script",
+    )
+    .arguments(&[Argument::new("sha1", ArgumentKind::String)]),
+);
+
 type Done = Result<Answered, CommandError>;
 
 fn debug(_: &mut Call<'_>, args: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
@@ -139,6 +154,16 @@ fn exists(call: &mut Call<'_>, args: &Args<'_>, reply: &mut ReplyWriter<'_>) -> 
         let is_known = Sha::parse(name).is_some_and(|sha| scripts.get(sha).is_some());
         reply.integer(is_known.into());
     }
+    Ok(Answered::Now)
+}
+
+fn show(call: &mut Call<'_>, args: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
+    let script = Sha::parse(args.at(2)).and_then(|sha| call.core.context.process.scripts.get(sha));
+    reply.bulk(
+        &script
+            .ok_or(CommandError::new("NOSCRIPT No matching script."))?
+            .text,
+    );
     Ok(Answered::Now)
 }
 
@@ -183,7 +208,7 @@ fn show_help(
     _: &Args<'_>,
     reply: &mut ReplyWriter<'_>,
 ) -> Result<(), CommandError> {
-    const LINES: [&str; 10] = [
+    const LINES: [&str; 12] = [
         "DEBUG (YES|SYNC|NO)",
         "    Debugs scripts from now on, or not.",
         "EXISTS <sha1> [<sha1> ...]",
@@ -194,6 +219,8 @@ fn show_help(
         "    Ends the script that runs, unless it has written.",
         "LOAD <script>",
         "    Keeps a script for those who name it.",
+        "SHOW <sha1>",
+        "    Returns the source of a script.",
     ];
     help("SCRIPT", &LINES, reply);
     Ok(())

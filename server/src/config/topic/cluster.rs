@@ -2,6 +2,7 @@
 
 use ::cluster::machine::Seed;
 use ::cluster::nodes::{Address, NodeName};
+use std::net::{Ipv4Addr, Ipv6Addr};
 
 use super::replication::host_and_port;
 use super::{NATURAL, PORT, WIDE_NATURAL};
@@ -67,6 +68,14 @@ topic! {
         announce_port: u16 = 0, "cluster-announce-port", PORT;
         /// TLS port announced to other nodes; 0 announces the actual one.
         announce_tls_port: u16 = 0, "cluster-announce-tls-port", PORT;
+        /// IPv4 address that all nodes give clients for this one. Nodes of Redis can't be in such a cluster.
+        announce_client_ipv4: Option<Text> = None, "cluster-announce-client-ipv4", Kind::Checked(ip::<Ipv4Addr>), [OWN];
+        /// The same for clients that connect over IPv6.
+        announce_client_ipv6: Option<Text> = None, "cluster-announce-client-ipv6", Kind::Checked(ip::<Ipv6Addr>), [OWN];
+        /// Port that all nodes give clients for this one; 0 for the one that nodes use.
+        announce_client_port: u16 = 0, "cluster-announce-client-port", PORT, [OWN];
+        /// The same for clients with TLS.
+        announce_client_tls_port: u16 = 0, "cluster-announce-client-tls-port", PORT, [OWN];
         /// Cluster bus port announced to other nodes; 0 announces the actual one.
         announce_bus_port: u16 = 0, "cluster-announce-bus-port", PORT;
         /// Hosts and client ports at which this node searches for known nodes that have changed their addresses. A name may have
@@ -174,4 +183,11 @@ fn nodename(name: &[u8]) -> Result<(), Reason> {
         return Err("Announced human node name contained invalid character".into());
     }
     Ok(())
+}
+
+fn ip<Ip: std::str::FromStr>(text: &[u8]) -> Result<(), Reason> {
+    match text.is_empty() || String::from_utf8_lossy(text).parse::<Ip>().is_ok() {
+        true => Ok(()),
+        false => Err("Invalid IP address of this family".into()),
+    }
 }

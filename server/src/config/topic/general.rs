@@ -23,6 +23,16 @@ choice! {
 }
 
 choice! {
+    /// Version of Redis that the server reports.
+    pub enum RedisVersion {
+        /// The newest whose commands on data all exist here.
+        V8 = "8.6.0",
+        /// For programs that fail with a later one.
+        V7 = "7.2.4",
+    }
+}
+
+choice! {
     /// Supervisor of the process.
     pub enum Supervised {
         /// Upstart: the process stops itself when it is ready.
@@ -107,6 +117,10 @@ topic! {
             Kind::Choice(SignalShutdown::WORDS), [MULTI];
         /// Time in seconds that a shutdown waits for a failover and for replicas.
         shutdown_timeout: u32 = 10, "shutdown-timeout", NATURAL;
+        /// Version of Redis that HELLO, INFO and scripts report. All commands exist with either. Specific to Darter.
+        redis_version: RedisVersion = RedisVersion::V8, "redis-version", Kind::Choice(RedisVersion::WORDS), [IMMUTABLE | OWN];
+        /// Zone that INFO and HELLO report, so that clients can prefer a replica near them.
+        availability_zone: Option<Text> = None, "availability-zone", Kind::Checked(one_line), [OWN];
         /// Locale for comparing text in SORT; empty for that of the environment.
         locale_collate: Text = Text::default(), "locale-collate", Kind::Text, ignored "text is compared byte by byte";
     }
@@ -279,6 +293,13 @@ fn title_template(template: &[u8]) -> Result<(), Reason> {
         Err(refused())
     } else {
         Ok(())
+    }
+}
+
+fn one_line(text: &[u8]) -> Result<(), Reason> {
+    match text.iter().any(u8::is_ascii_control) {
+        true => Err("argument must not contain control characters".into()),
+        false => Ok(()),
     }
 }
 

@@ -71,6 +71,7 @@ pub mod http;
 pub mod lazy_free;
 pub mod memory;
 pub mod network;
+pub mod newer;
 pub mod replication;
 pub mod scripting;
 pub mod security;

@@ -13,6 +13,10 @@ choice! {
         OnEmptyDb = "on-empty-db",
         /// It loads the snapshot directly beside its old data, which it serves until then.
         Swapdb = "swapdb",
+        /// It never holds the old data and the new together. As `on-empty-db`: old data is deleted only for a complete snapshot.
+        Flushdb = "flushdb",
+        /// Valkey's word for `flushdb`.
+        FlushBeforeLoad = "flush-before-load",
     }
 }
 

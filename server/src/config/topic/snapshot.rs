@@ -38,7 +38,7 @@ topic! {
         rdb_save_incremental_fsync: bool = true, "rdb-save-incremental-fsync", Kind::Switch;
         /// Largest amount of memory for snapshot data that waits for the disk or for replicas, in bytes or as a percentage of
         /// maxmemory. A snapshot that needs more is aborted; 0 disables the limit.
-        snapshot_memory_limit: MemoryShare = MemoryShare::Percent(100), "snapshot-memory-limit", Kind::MemoryOrPercent;
+        snapshot_memory_limit: MemoryShare = MemoryShare::Percent(100), "snapshot-memory-limit", Kind::MemoryOrPercent, [OWN];
         /// Deletes snapshot files made for replication if no persistence is enabled.
         rdb_del_sync_files: bool = false, "rdb-del-sync-files", Kind::Switch;
     }

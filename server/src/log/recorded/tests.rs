@@ -47,7 +47,7 @@ fn writes_of_later_versions_are_refused() {
         "HSETEX h NX FIELDS 1 f v",
         "GEOSEARCHSTORE d s BYPOLYGON 3 0 0 0 1 1 1",
         "RESTORE k 0 \x1c\0\x0e\0checksum",
-        "RESTORE k 0 \0\0\x11\0checksum",
+        "RESTORE k 0 \x22\0\x11\0checksum",
         "FUNCTION LOAD nonsense",
         "GETDEL k NEW",
         "TRIMSLOTS RANGES 2 1 2",

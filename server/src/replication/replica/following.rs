@@ -25,6 +25,8 @@ pub enum ReplicationRole {
 /// The role of this server and the state of its link, for all cores.
 #[derive(Debug)]
 pub struct Following {
+    /// Id of this server in its cluster, which it reports to its primary.
+    pub(crate) node_id: Mutex<Option<Vec<u8>>>,
     role: AtomicU8,
     report: Mutex<Option<Report>>,
     /// Value of the parameter `replica-read-only`.
@@ -38,6 +40,7 @@ pub struct Following {
 impl Default for Following {
     fn default() -> Self {
         Following {
+            node_id: Mutex::default(),
             role: AtomicU8::new(ReplicationRole::Primary as u8),
             report: Mutex::default(),
             is_read_only: AtomicBool::new(true),

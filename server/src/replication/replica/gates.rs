@@ -4,7 +4,7 @@ use engine::command::error::CommandError;
 use engine::command::flags::Flags;
 
 use crate::replication::refusals::{MASTERDOWN, NO_WRITES, is_read_only, is_stale};
-use crate::sessions::gates::{Gate, When};
+use crate::sessions::gates::{Gate, Stop, When};
 
 /// Refuses writes on a replica with `replica-read-only`.
 pub(crate) const READ_ONLY: Gate = Gate {
@@ -21,5 +21,26 @@ pub(crate) const STALE_DATA: Gate = Gate {
     check: |candidate| match candidate.have_all(Flags::STALE) {
         true => Ok(()),
         false => Err(MASTERDOWN.into()),
+    },
+};
+
+/// Refers a client with CLIENT CAPA redirect to the primary, except for reads after READONLY.
+pub(crate) const REDIRECT: Gate = Gate {
+    when: When::Client(|client| client.options.follows_redirects),
+    check: |candidate| {
+        let following = &candidate.core.context.process.replication.following;
+        let needs_primary = candidate.has_any(Flags::WRITE)
+            || candidate.has_any(Flags::READONLY) && !candidate.connection.cluster.reads_replicas;
+        if following.is_replica()
+            && needs_primary
+            && candidate.core.cluster.is_none()
+            && let Some(report) = following.report()
+        {
+            let (host, port) = (report.primary.host, report.primary.port);
+            return Err(Stop::Redirect(CommandError::with(format!(
+                "REDIRECT {host}:{port}"
+            ))));
+        }
+        Ok(())
     },
 };

@@ -620,6 +620,7 @@ fn own_introduction(context: &CoreContext, member: Option<Hello>) -> Introductio
         hands_over: context.process.replication.failover().is_under_way(),
         member,
         holding: context.process.replication.guard.holding(),
+        node_id: context.process.replication.following.node_id.lock().clone(),
     }
 }
 

@@ -58,7 +58,7 @@ pub(super) fn begin_store(
     };
     context.ask_each(is_empty, move |core, are| {
         let is_empty = are.iter().all(|is_empty| *is_empty);
-        match is_empty && wanted == DisklessLoad::OnEmptyDb {
+        match is_empty && wanted != DisklessLoad::Disabled {
             true => load_beside(&mut core.context, attempt, known, size, incoming),
             false => load_from_file(core, attempt, size, incoming, !is_empty),
         }

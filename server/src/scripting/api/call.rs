@@ -56,7 +56,7 @@ pub(super) fn acl_check_cmd(stack: &Stack, context: &mut ContextPtr) -> Done {
             "ERR Invalid command passed to redis.acl_check_cmd()",
         ));
     };
-    stack.push_boolean(context.permissions.may_run(command, &args));
+    stack.push_boolean(context.permissions.may_run(context.db, command, &args));
     Ok(1)
 }
 

@@ -8,14 +8,12 @@ mod registering;
 mod replies;
 mod settings;
 
+use crate::info::cpu::CpuTime;
 use std::ptr::NonNull;
 
 use super::call_context::CallContext;
 use super::context_ptr::{self, Native};
 use super::stack::Stack;
-
-/// Version reported to scripts.
-const VERSION: &str = crate::identity::REDIS_VERSION;
 
 const FUNCTIONS: [(&str, Native); 12] = [
     ("call", call::call),
@@ -33,13 +31,17 @@ const FUNCTIONS: [(&str, Native); 12] = [
 ];
 
 /// Replacements for functions of Lua's libraries.
-const OTHERS: [(&str, Native); 3] = [
+const OTHERS: [(&str, Native); 4] = [
+    ("clock", |stack, _| {
+        stack.push_number(CpuTime::of_thread().total().as_secs_f64());
+        Ok(1)
+    }),
     ("loadstring", settings::loadstring),
     ("random", random::random),
     ("randomseed", random::randomseed),
 ];
 
-const NUMBERS: [(&str, f64); 10] = [
+const NUMBERS: [(&str, f64); 9] = [
     ("LOG_DEBUG", 0.0),
     ("LOG_VERBOSE", 1.0),
     ("LOG_NOTICE", 2.0),
@@ -49,7 +51,6 @@ const NUMBERS: [(&str, f64); 10] = [
     ("REPL_REPLICA", 2.0),
     ("REPL_SLAVE", 2.0),
     ("REPL_ALL", 3.0),
-    ("REDIS_VERSION_NUM", version_number(VERSION)),
 ];
 
 /// Sets the fields `redis` (for scripts), `loading` (for libraries while they load) and the replacements of `OTHERS` in the
@@ -80,7 +81,12 @@ fn push_constants(stack: &Stack) {
         stack.push_number(number);
         stack.set_field(name);
     }
-    stack.push_bytes(VERSION.as_bytes());
+    let version = crate::identity::redis_version();
+    stack.push_number(version_number(version));
+    stack.set_field("REDIS_VERSION_NUM");
+    stack.push_bytes(b"redis");
+    stack.set_field("SERVER_NAME");
+    stack.push_bytes(version.as_bytes());
     stack.set_field("REDIS_VERSION");
 }
 

@@ -26,10 +26,13 @@ pub(super) const LIBRARY: Library = Library {
         ("encode_number_precision", precision),
         ("encode_keep_buffer", keep_buffer),
         ("encode_invalid_numbers", |stack, context| {
-            invalid_numbers(stack, context, |settings| &mut settings.encode_invalid)
+            switch(stack, context, |settings| &mut settings.encode_invalid)
         }),
         ("decode_invalid_numbers", |stack, context| {
-            invalid_numbers(stack, context, |settings| &mut settings.decode_invalid)
+            switch(stack, context, |settings| &mut settings.decode_invalid)
+        }),
+        ("decode_array_with_array_mt", |stack, context| {
+            switch(stack, context, |settings| &mut settings.marks_arrays)
         }),
         ("new", another),
     ],
@@ -136,7 +139,7 @@ fn keep_buffer(stack: &Stack, _: &mut ContextPtr) -> Done {
     Ok(1)
 }
 
-fn invalid_numbers(stack: &Stack, context: &mut ContextPtr, place: Setting<bool>) -> Done {
+fn switch(stack: &Stack, context: &mut ContextPtr, place: Setting<bool>) -> Done {
     if stack.kind(1) == Kind::Boolean {
         *place(&mut context.json) = stack.boolean(1);
     }

@@ -2,6 +2,7 @@
 
 use std::io::Write;
 
+use super::json_settings::ARRAY_MARK;
 use crate::scripting::context_ptr::ContextPtr;
 use crate::scripting::stack::{Raised, Stack};
 
@@ -147,6 +148,9 @@ impl Decoder<'_> {
     fn push_array(&mut self) -> Result<(), Raised> {
         self.enter()?;
         self.stack.push_table(0, 0);
+        if self.context.json.marks_arrays {
+            self.stack.mark_table(ARRAY_MARK);
+        }
         let mut token = self.next();
         if token == Token::ArrayEnd {
             self.depth -= 1;

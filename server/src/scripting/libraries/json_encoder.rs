@@ -4,7 +4,7 @@ use std::ffi::c_int;
 use std::io::Write;
 
 use crate::scripting::context_ptr::ContextPtr;
-use crate::scripting::libraries::json_settings::Settings;
+use crate::scripting::libraries::json_settings::{ARRAY_MARK, Settings};
 use crate::scripting::stack::{Kind, Raised, Stack};
 
 /// JSON type for a table.
@@ -62,13 +62,16 @@ fn encode_table(
     }
 }
 
-/// A table is an array if all its keys are positive integers and it is not too sparse.
+/// A table is an array if it is marked as one, or if all its keys are positive integers and it is not too sparse.
 fn shape_of(
     stack: &Stack,
     context: &mut ContextPtr,
     settings: Settings,
     table: c_int,
 ) -> Result<Shape, Raised> {
+    if stack.is_marked(table, ARRAY_MARK) {
+        return Ok(Shape::Array(stack.table_len(table)));
+    }
     let (mut greatest, mut count) = (0.0_f64, 0_u32);
     stack.push_nil();
     while stack.next_pair(table) {

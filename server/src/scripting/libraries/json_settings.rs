@@ -1,5 +1,8 @@
 //! Settings of the library cjson.
 
+/// Field of a metatable that makes its tables arrays.
+pub(super) const ARRAY_MARK: &str = "__is_cjson_array";
+
 /// Options that a script can change for itself; the defaults apply again to the next script.
 #[derive(Clone, Copy, Debug)]
 pub struct Settings {
@@ -19,6 +22,8 @@ pub struct Settings {
     pub encode_invalid: bool,
     /// True if infinity, NaN and hexadecimal numbers can be decoded.
     pub decode_invalid: bool,
+    /// True if decoded arrays get a metatable with [`ARRAY_MARK`], so that empty ones are encoded as arrays again.
+    pub marks_arrays: bool,
 }
 
 impl Default for Settings {
@@ -32,6 +37,7 @@ impl Default for Settings {
             precision: 14,
             encode_invalid: false,
             decode_invalid: true,
+            marks_arrays: false,
         }
     }
 }

@@ -39,7 +39,7 @@ use crate::monitoring::gates::MONITOR;
 use crate::pubsub::gates::SUBSCRIBER;
 use crate::replication::members::gates::REPLICAS_BEFORE_REPLY;
 use crate::replication::primary::gates::{FROM_REPLICA, TOO_FEW_REPLICAS};
-use crate::replication::replica::gates::{READ_ONLY, STALE_DATA};
+use crate::replication::replica::gates::{READ_ONLY, REDIRECT, STALE_DATA};
 use crate::replication::restart::gates::RESTARTED_PRIMARY;
 use crate::scripting::gates as scripts;
 use crate::scripting::gates::{SLOW_SCRIPT, ScriptCall};
@@ -54,7 +54,7 @@ pub(crate) use candidate::Candidate;
 
 /// All gates, in the order in which a command passes them. Clients see this order: the first gate that refuses a command
 /// decides the error.
-static GATES: [&Gate; 23] = [
+static GATES: [&Gate; 24] = [
     &FROM_REPLICA,
     &MIGRATE_ALONE,
     &transaction::NO_MULTI,
@@ -62,6 +62,7 @@ static GATES: [&Gate; 23] = [
     &SUBSCRIBER,
     &protected::PROTECTED,
     &CLUSTER,
+    &REDIRECT,
     &READ_ONLY,
     &STALE_DATA,
     &LOADING,

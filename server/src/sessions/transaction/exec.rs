@@ -132,10 +132,11 @@ fn check_again(
         return;
     }
     let (mut user, mut users) = (connection.login.user().clone(), context.users.users.clone());
+    let mut db = connection.db;
     for queued in commands {
         let args = queued.args.as_args();
         if changes_users(queued.command) {
-            if may_run(&user, queued.command, &args).is_ok() {
+            if may_run(&user, db, queued.command, &args).is_ok() {
                 let channels = context.settings.new_channels();
                 let users = Arc::make_mut(&mut users);
                 // An invalid ACL SETUSER changes nothing, neither here nor when it runs.
@@ -146,6 +147,10 @@ fn check_again(
                 );
                 user = users.find(user.name()).cloned().unwrap_or(user);
             }
+        } else if table().row(queued.command).name == "select" {
+            queued.refusal =
+                admit_queued_as(context, &user, db, connection, queued.command, &args).err();
+            db = database_after(queued, db, context.settings.general.databases);
         } else if is_session(queued) {
             let next = login(queued.command, &args).and_then(|(name, password)| {
                 let user = users.find(name);
@@ -153,7 +158,7 @@ fn check_again(
             });
             user = next.unwrap_or(user);
         } else if !user.is_unrestricted() {
-            let admitted = admit_queued_as(context, &user, connection, queued.command, &args);
+            let admitted = admit_queued_as(context, &user, db, connection, queued.command, &args);
             queued.refusal = admitted.err();
             queued.user = user.ticket();
         }
@@ -204,12 +209,9 @@ fn plan(commands: &[QueuedCommand], selected: DbIndex, databases: u32) -> (Vec<Q
     let mut db = selected;
     let mut is_mixed = false;
     let queued = commands.iter().map(|queued| {
-        let row = table().row(queued.command);
         let is_answered_here = is_answered_here(queued);
         is_mixed |= is_answered_here;
-        if row.name == "select" {
-            db = database_number(queued.args.as_args().at(1), databases).unwrap_or(db);
-        }
+        db = database_after(queued, db, databases);
         let command = (!is_answered_here).then_some(queued.command);
         Queued {
             command,
@@ -222,4 +224,12 @@ fn plan(commands: &[QueuedCommand], selected: DbIndex, databases: u32) -> (Vec<Q
         }
     });
     (queued.collect(), is_mixed)
+}
+
+/// The database that is selected after a command, if `db` was before.
+fn database_after(queued: &QueuedCommand, db: DbIndex, databases: u32) -> DbIndex {
+    match table().row(queued.command).name == "select" && queued.refusal.is_none() {
+        true => database_number(queued.args.as_args().at(1), databases).unwrap_or(db),
+        false => db,
+    }
 }

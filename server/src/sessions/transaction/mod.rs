@@ -19,6 +19,7 @@ use engine::command::args::Args;
 use engine::command::flags::Flags;
 use engine::command::table::CommandId;
 use engine::order::core::Watching;
+use engine::shard::DbIndex;
 
 use crate::sessions::Connection;
 use assembly::Assembly;
@@ -35,6 +36,8 @@ struct State {
     watching: Option<Watching>,
     /// Approximate memory in bytes that the watched keys take on the shards.
     watch_bytes: usize,
+    /// Number of keys that WATCH has named.
+    watched_keys: usize,
     /// Incomplete reply of a running EXEC.
     assembly: Option<Assembly>,
 }
@@ -42,6 +45,19 @@ struct State {
 impl ClientTransaction {
     fn state(&mut self) -> &mut State {
         self.0.get_or_insert_default()
+    }
+
+    /// Notes that a SELECT is queued.
+    pub(crate) fn note_select(&mut self, db: DbIndex) {
+        if let Some(queue) = &mut self.state().queue {
+            queue.selected = Some(db);
+        }
+    }
+
+    /// Number of watched keys.
+    pub(crate) fn watched_keys(&self) -> usize {
+        let state = self.0.as_ref().filter(|state| state.watching.is_some());
+        state.map_or(0, |state| state.watched_keys)
     }
 
     /// Commands queued since MULTI. `None` outside of a transaction.

@@ -6,6 +6,7 @@ use engine::command::error::CommandError;
 use engine::command::flags::Flags;
 use engine::command::spec::Command;
 use engine::command::table::CommandId;
+use engine::shard::DbIndex;
 use engine::shard::context::UserTicket;
 
 /// A queued command.
@@ -28,6 +29,8 @@ pub(crate) struct Queue {
     pub(crate) commands: Vec<QueuedCommand>,
     /// True if a command was refused instead of being queued. Then EXEC fails.
     pub(super) has_failed: bool,
+    /// Database of the last queued SELECT, if the permissions of the client are checked.
+    pub(crate) selected: Option<DbIndex>,
     bytes: usize,
     any_flags: Flags,
     common_flags: Flags,
@@ -38,6 +41,7 @@ impl Default for Queue {
         Queue {
             commands: Vec::new(),
             has_failed: false,
+            selected: None,
             bytes: 0,
             any_flags: Flags::empty(),
             common_flags: Flags::all(),

@@ -145,6 +145,7 @@ impl ServerCore {
                         connection,
                         command,
                         took,
+                        bytes.len(),
                         &args.as_args(),
                     );
                     self.context.statistics.check_reply(command, &bytes);

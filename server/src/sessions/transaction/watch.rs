@@ -20,8 +20,9 @@ pub(crate) fn watch_keys(context: &mut CoreContext, connection: &mut Connection,
     let shards = context.engine.submit_watch(request, watcher, keys);
     let state = connection.transaction.state();
     if state.watching.is_none() {
-        state.watch_bytes = 0;
+        (state.watch_bytes, state.watched_keys) = (0, 0);
     }
+    state.watched_keys += keys.len();
     let bytes = keys.iter().map(|key| key.len() + WATCH_BYTES);
     state.watch_bytes += bytes.sum::<usize>();
     let watching = state.watching.get_or_insert(Watching {

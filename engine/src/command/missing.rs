@@ -1,0 +1,43 @@
+//! Features of Redis 8 and Valkey 9 that this server lacks, by the names of their commands and ACL categories.
+
+/// Each feature with its names. A name that ends with a dot stands for all that begin with it.
+const FEATURES: [(&str, &str); 9] = [
+    (
+        "arrays",
+        "@array arcount ardel ardelrange arget argetrange argrep arinfo arinsert arlastitems arlen armget armset arnext arop \
+         arring arscan arseek arset",
+    ),
+    (
+        "vector sets",
+        "vadd vcard vdim vemb vgetattr vinfo vismember vlinks vrandmember vrange vrem vsetattr vsim",
+    ),
+    ("search", "@search ft. _ft. search."),
+    ("time series", "@timeseries ts. timeseries."),
+    ("cuckoo filters", "@cuckoo cf."),
+    ("count-min sketches", "@cms cms."),
+    ("top-k lists", "@topk topk."),
+    ("t-digests", "@tdigest tdigest."),
+    (
+        "atomic slot moves",
+        "cluster|cancelslotmigrations cluster|getslotmigrations cluster|migrateslots cluster|migration cluster|syncslots",
+    ),
+];
+
+/// The missing feature to which a command, a `command|subcommand` or an `@category` belongs.
+pub fn missing_feature(name: &[u8]) -> Option<&'static str> {
+    let name = std::str::from_utf8(name)
+        .ok()
+        .filter(|name| name.bytes().all(|byte| byte.is_ascii_graphic()))?;
+    let is_meant = |known: &str| {
+        let compared = if known.ends_with('.') {
+            name.get(..known.len())
+        } else {
+            Some(name)
+        };
+        compared.is_some_and(|name| name.eq_ignore_ascii_case(known))
+    };
+    let found = FEATURES
+        .iter()
+        .find(|(_, names)| names.split(' ').any(is_meant));
+    found.map(|(feature, _)| *feature)
+}

@@ -1,0 +1,77 @@
+//! The databases that a selector allows, in Valkey's rules: `alldbs`, `resetdbs`, `db=0,2`.
+
+use std::collections::BTreeSet;
+
+use engine::command::flags::{Acl, Flags};
+use engine::command::number::integer;
+use engine::command::table::table;
+
+use super::check::Use;
+use super::denial::Denial;
+use super::rule::RuleError;
+use crate::commands::listing::is_script;
+
+/// Allowed databases.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) enum Databases {
+    All,
+    Of(BTreeSet<i64>),
+}
+
+impl Databases {
+    pub(super) const NONE: Self = Databases::Of(BTreeSet::new());
+
+    /// Parses the list after `db=`.
+    pub(super) fn read(list: &[u8]) -> Result<Self, RuleError> {
+        let number = |word| match integer(word) {
+            Ok(number) if (0..=i32::MAX.into()).contains(&number) => Ok(number),
+            Ok(_) => Err(RuleError::Database),
+            Err(_) => Err(RuleError::Syntax),
+        };
+        let numbers = list.split(|byte| *byte == b',').map(number);
+        numbers.collect::<Result<_, _>>().map(Databases::Of)
+    }
+
+    /// The rule for them. None for all databases, so that Redis can read the user.
+    pub(super) fn rule(&self) -> Option<String> {
+        let Databases::Of(numbers) = self else {
+            return None;
+        };
+        let numbers: Vec<String> = numbers.iter().map(i64::to_string).collect();
+        Some(match numbers.is_empty() {
+            true => "resetdbs".to_owned(),
+            false => format!("db={}", numbers.join(",")),
+        })
+    }
+
+    /// Checks the databases that a command names, and the selected one if it uses that.
+    pub(super) fn check(&self, request: &Use<'_>) -> Result<(), Denial> {
+        let Databases::Of(allowed) = self else {
+            return Ok(());
+        };
+        let (row, args) = (table().row(request.command), &request.args);
+        // The command itself refuses a word that is no number.
+        let named = |at: usize| match args.get(at).map(integer) {
+            Some(Ok(number)) if !allowed.contains(&number) => Err(Denial::Database(at)),
+            _ => Ok(()),
+        };
+        match table().full_name(request.command) {
+            "select" => return named(1),
+            "swapdb" => return named(1).and(named(2)),
+            "flushall" | "trimslots" | "cluster|flushslot" => return Err(Denial::Database(0)),
+            "move" => named(2)?,
+            "copy" => (3..args.len())
+                .filter(|at| args.is(*at, "db"))
+                .try_for_each(|at| named(at + 1))?,
+            _ => {}
+        }
+        let uses_selected = row.flags.intersects(Flags::READONLY | Flags::WRITE)
+            || row.acl().contains(Acl::KEYSPACE)
+            || is_script(request.command)
+            || row.name == "watch";
+        match uses_selected && !allowed.contains(&request.db.0.into()) {
+            true => Err(Denial::Database(0)),
+            false => Ok(()),
+        }
+    }
+}

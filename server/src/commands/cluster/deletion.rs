@@ -1,0 +1,131 @@
+//! TRIMSLOTS of Redis 8 and CLUSTER FLUSHSLOT of Valkey 9: delete the keys of slots. Both run as DEBUG TRIM-SLOTS.
+
+use cluster::slots::SlotSet;
+use engine::command::args::{Args, OwnedArgs};
+use engine::command::error::CommandError;
+use engine::command::flags::{Acl, Flags};
+use engine::command::number::integer;
+use engine::command::spec::{Argument, ArgumentKind, Arity, Command, Docs};
+use engine::command::table::{CommandId, table};
+use engine::order::core::Queued;
+use engine::resp::reply::ReplyWriter;
+
+use super::{Done, read_range, require_cluster, served_slots};
+use crate::commands::call::{Answered, Call, Handler};
+use crate::commands::row::row;
+
+/// The deletion is a unit of its own, so it could not keep its place in a transaction or script.
+const FLAGS: Flags = Flags::WRITE.union(Flags::NO_MULTI).union(Flags::NOSCRIPT);
+const COMPLEXITY: &str = "O(N) with N keys in the slots";
+
+pub(super) const TRIMSLOTS: Command = Command {
+    acl: Acl::KEYSPACE.union(Acl::DANGEROUS),
+    ..row(
+        "trimslots",
+        &Handler(trim),
+        Arity::AtLeast(5),
+        FLAGS,
+        Docs::new(
+            "server",
+            "8.4.0",
+            COMPLEXITY,
+            "Deletes the keys of slots that this node does not serve",
+        )
+        .arguments(&[
+            Argument::new("numranges", ArgumentKind::Integer).token("RANGES"),
+            Argument::new("slots", ArgumentKind::Block(RANGE)).multiple(),
+        ]),
+    )
+};
+pub(super) const RANGE: &[Argument] = &[
+    Argument::new("first", ArgumentKind::Integer),
+    Argument::new("last", ArgumentKind::Integer),
+];
+
+pub(super) const FLUSHSLOT: Command = Command {
+    acl: Acl::KEYSPACE,
+    ..row(
+        "flushslot",
+        &Handler(flush),
+        Arity::AtLeast(3),
+        FLAGS.union(Flags::ADMIN),
+        Docs::new("cluster", "9.0.0", COMPLEXITY, "Deletes the keys of a slot").arguments(&[
+            Argument::new("slot", ArgumentKind::Integer),
+            Argument::new(
+                "mode",
+                ArgumentKind::OneOf(&[
+                    Argument::word("async", "ASYNC"),
+                    Argument::word("sync", "SYNC"),
+                ]),
+            )
+            .optional(),
+        ]),
+    )
+};
+
+/// Parses `TRIMSLOTS RANGES count first last ..`.
+pub(crate) fn trimmed_slots(args: &Args<'_>) -> Result<SlotSet, CommandError> {
+    if !args.is(1, "ranges") {
+        return Err(CommandError::SYNTAX);
+    }
+    if integer(args.at(2))?.checked_mul(2) != Some(args.len() as i64 - 3) {
+        return Err(CommandError::new("ERR invalid number of ranges"));
+    }
+    let add = |all: SlotSet, at| Ok(all.union(&read_range(args.at(at), args.at(at + 1))?));
+    (3..args.len()).step_by(2).try_fold(SlotSet::default(), add)
+}
+
+/// Parses `CLUSTER FLUSHSLOT slot [ASYNC | SYNC]`.
+pub(crate) fn flushed_slot(args: &Args<'_>) -> Result<SlotSet, CommandError> {
+    let has_mode = args.is(3, "async") || args.is(3, "sync");
+    match args.len() == 3 + usize::from(has_mode) {
+        true => read_range(args.at(2), args.at(2)),
+        false => Err(CommandError::SYNTAX),
+    }
+}
+
+/// The command that deletes the keys of these slots on the shards.
+pub(crate) fn deletion_of(slots: &SlotSet) -> (CommandId, OwnedArgs) {
+    let mut words: OwnedArgs = [&b"DEBUG"[..], b"TRIM-SLOTS"].into_iter().collect();
+    for slot in slots
+        .ranges()
+        .into_iter()
+        .flat_map(|(first, last)| [first, last])
+    {
+        words.push(slot.index().to_string().as_bytes());
+    }
+    let id = table()
+        .ids()
+        .find(|id| table().full_name(*id) == "debug|trim-slots");
+    (id.expect("the engine defines it"), words)
+}
+
+fn trim(call: &mut Call<'_>, args: &Args<'_>, _: &mut ReplyWriter<'_>) -> Done {
+    require_cluster(call)?;
+    let (slots, served) = (trimmed_slots(args)?, served_slots(call.core));
+    match slots.iter().find(|slot| served.contains(*slot)) {
+        Some(slot) => Err(CommandError::with(format!(
+            "ERR the slot {} is served by this node",
+            slot.index()
+        ))),
+        None => Ok(delete(call, &slots)),
+    }
+}
+
+fn flush(call: &mut Call<'_>, args: &Args<'_>, _: &mut ReplyWriter<'_>) -> Done {
+    require_cluster(call)?;
+    Ok(delete(call, &flushed_slot(args)?))
+}
+
+fn delete(call: &mut Call<'_>, slots: &SlotSet) -> Answered {
+    let ((id, args), waiting) = (deletion_of(slots), call.waiting);
+    let unit = Queued {
+        command: Some(id),
+        db: call.connection.db,
+        args,
+    };
+    call.core
+        .context
+        .run_as_one(vec![unit], None, move |core, _| core.reply_ok(waiting));
+    Answered::Later
+}

@@ -1,0 +1,234 @@
+//! CLUSTERSCAN: iterates over the keys of a whole cluster, slot by slot.
+//!
+//! A cursor is `process-{tag}-position`. It is routed like a key, so its tag leads to the owner of the slot. A position has a meaning
+//! only in the process that returned it. Any other begins the slot again.
+
+use std::sync::{Arc, LazyLock};
+
+use cluster::slots::{Slot, SlotSet};
+use engine::command::args::{Args, OwnedArgs};
+use engine::command::error::CommandError;
+use engine::command::flags::{Acl, Flags};
+use engine::command::keys::{KeyFlags, KeySpec};
+use engine::command::spec::{Argument, ArgumentKind, Arity, Command, Docs};
+use engine::commands::generic::scan_options::{COUNT, MATCH, ScanOptions};
+use engine::resp::reply::ReplyWriter;
+use engine::shard::DbIndex;
+
+use super::{Done, read_slot, require_cluster, served_slots};
+use crate::commands::call::{Answered, Call, Handler};
+use crate::commands::row::row;
+use crate::core::ServerCore;
+use crate::core::context::CoreContext;
+use crate::core::waiting::Waiting;
+
+pub(super) const CLUSTERSCAN: Command = Command {
+    acl: Acl::KEYSPACE,
+    keys: &[KeySpec::at(1, KeyFlags::NOT_KEY)],
+    tips: &[
+        "nondeterministic_output",
+        "request_policy:special",
+        "response_policy:special",
+    ],
+    ..row(
+        "clusterscan",
+        &Handler(scan),
+        Arity::AtLeast(2),
+        Flags::READONLY.union(Flags::NOSCRIPT),
+        Docs::new(
+            "cluster",
+            "9.1.0",
+            "O(1) for each call",
+            "Iterates over the keys of all nodes",
+        )
+        .arguments(&[
+            Argument::new("cursor", ArgumentKind::String),
+            MATCH,
+            COUNT,
+            Argument::new("type", ArgumentKind::String)
+                .token("TYPE")
+                .optional(),
+            Argument::new("slot", ArgumentKind::Integer)
+                .token("SLOT")
+                .optional(),
+        ]),
+    )
+};
+
+/// A position has its slot above this number of bits.
+const WITHIN_SLOT: u32 = 48;
+
+/// For each slot, a number that belongs to it as a hash tag.
+static TAGS: LazyLock<Vec<u32>> = LazyLock::new(|| {
+    let (mut tags, mut missing) = (vec![0; Slot::COUNT.into()], Slot::COUNT);
+    let mut number = 0_u32;
+    while missing > 0 {
+        number += 1;
+        let tag = &mut tags[Slot::of(number.to_string().as_bytes()).index()];
+        if *tag == 0 {
+            (*tag, missing) = (number, missing - 1);
+        }
+    }
+    tags
+});
+
+/// The constant part of a call.
+struct Request {
+    /// The options of SCAN.
+    options: OwnedArgs,
+    /// The option SLOT.
+    only: Option<Slot>,
+    /// The slots that this call may visit.
+    slots: SlotSet,
+    db: DbIndex,
+}
+
+/// The progress of a call.
+#[derive(Clone, Copy)]
+struct Progress {
+    position: u64,
+    /// Number of keys that it may still visit.
+    left: u64,
+}
+
+impl Progress {
+    fn slot(self) -> Option<Slot> {
+        Slot::new((self.position >> WITHIN_SLOT) as u16)
+    }
+}
+
+fn start_of(slot: usize) -> u64 {
+    (slot as u64) << WITHIN_SLOT
+}
+
+fn process_name(context: &CoreContext) -> &str {
+    &context.process.run_id[..8]
+}
+
+fn scan(call: &mut Call<'_>, args: &Args<'_>, _: &mut ReplyWriter<'_>) -> Done {
+    require_cluster(call)?;
+    let (mut options, mut only) = (OwnedArgs::new(), None);
+    for at in (2..args.len()).step_by(2) {
+        let value = args.get(at + 1).ok_or(CommandError::SYNTAX)?;
+        match args.is(at, "slot") {
+            true => only = Some(read_slot(value)?),
+            false => [args.at(at), value]
+                .into_iter()
+                .for_each(|word| options.push(word)),
+        }
+    }
+    let left = ScanOptions::parse(&options.as_args(), 0, true)?.count;
+    let position = match args.at(1) {
+        b"0" => start_of(only.map_or(0, Slot::index)),
+        cursor => read_cursor(&call.core.context, cursor)
+            .ok_or(CommandError::new("ERR Invalid cursor"))?,
+    };
+    let progress = Progress { position, left };
+    if only.is_some() && only != progress.slot() {
+        return Err(CommandError::new(
+            "ERR Cursor slot mismatch with SLOT argument",
+        ));
+    }
+    let mut slots = served_slots(call.core);
+    if only.is_some() {
+        slots = only
+            .into_iter()
+            .filter(|slot| slots.contains(*slot))
+            .collect();
+    }
+    let request = Arc::new(Request {
+        options,
+        only,
+        slots,
+        db: call.connection.db,
+    });
+    continue_scan(
+        &mut call.core.context,
+        request,
+        progress,
+        Vec::new(),
+        call.waiting,
+    );
+    Ok(Answered::Later)
+}
+
+fn read_cursor(context: &CoreContext, cursor: &[u8]) -> Option<u64> {
+    let (process, rest) = str::from_utf8(cursor).ok()?.split_once("-{")?;
+    let within: u64 = rest.split_once("}-")?.1.parse().ok()?;
+    let is_own = process == process_name(context) && within < start_of(1);
+    Some(start_of(Slot::of(cursor).index()) + if is_own { within } else { 0 })
+}
+
+/// Lets the core of the next slot visit keys, and then the next core, until the call is over.
+fn continue_scan(
+    context: &mut CoreContext,
+    request: Arc<Request>,
+    progress: Progress,
+    mut keys: Vec<Box<[u8]>>,
+    waiting: Waiting,
+) {
+    let home = progress.slot().map_or(context.me(), |slot| {
+        context.engine.placement().of_slot(slot)
+    });
+    let shared = request.clone();
+    let task = move |core: &mut ServerCore| visit(&core.context, &shared, progress);
+    context.ask_one(home, task, move |core, (progress, found)| {
+        keys.extend(found);
+        if request.next_slot(progress).is_some() {
+            return continue_scan(&mut core.context, request, progress, keys, waiting);
+        }
+        let next = progress
+            .slot()
+            .filter(|slot| request.only.is_none_or(|only| only == *slot));
+        let (process, within) = (process_name(&core.context), progress.position % start_of(1));
+        let cursor = next.map_or("0".to_owned(), |slot| {
+            format!("{process}-{{{}}}-{within}", TAGS[slot.index()])
+        });
+        core.reply_to(waiting, |_, reply| {
+            reply.array(2);
+            reply.bulk(cursor.as_bytes());
+            reply.array(keys.len());
+            keys.iter().for_each(|key| reply.bulk(key));
+            Ok(())
+        });
+    });
+}
+
+impl Request {
+    /// The slot in which this call continues; None if it is over.
+    fn next_slot(&self, progress: Progress) -> Option<Slot> {
+        progress
+            .slot()
+            .filter(|slot| progress.left > 0 && self.slots.contains(*slot))
+    }
+}
+
+/// Visits keys while their slots belong to this core.
+fn visit(
+    context: &CoreContext,
+    request: &Request,
+    mut progress: Progress,
+) -> (Progress, Vec<Box<[u8]>>) {
+    let options = ScanOptions::parse(&request.options.as_args(), 0, true).unwrap_or_default();
+    let (database, mut keys) = (context.engine.shard_ref().database(request.db), Vec::new());
+    while let Some(slot) = request.next_slot(progress)
+        && context.engine.placement().of_slot(slot) == context.me()
+    {
+        let end = slot.index() + 1;
+        let next = database.scan(progress.position, end as u16, &mut |entry| {
+            progress.left = progress.left.saturating_sub(1);
+            if entry.expiry().is_none_or(|at| at > context.now)
+                && options.matches(entry.key())
+                && options.matches_type(entry.value().type_name())
+            {
+                keys.push(entry.key().into());
+            }
+        });
+        progress.position = if next == 0 {
+            start_of(end)
+        } else {
+            next.min(start_of(end))
+        };
+    }
+    (progress, keys)
+}
