@@ -70,6 +70,10 @@ class Files(TlsTest):
             server.set("tls-cert-file", both, "tls-key-file", key)
             self.assertEqual(subprocess.check_output(["redis-cli", *CLI, "-p", str(server.port), "PING"]), b"PONG\n")
 
+    def test_the_http_port_alone_needs_a_certificate_for_servers(self) -> None:
+        with self.assertRaisesRegex(StartError, "for clients only"):
+            self.start("tls-port", 0, "tls-replication", "no", "tls-cluster", "no", "unixsocket", "s", "http-tls", "yes", *identity("app"))
+
     def test_what_can_not_work_is_refused_with_its_reason(self) -> None:
         server = self.start()
         for pairs, why in [
