@@ -74,7 +74,10 @@ process_steps() {
     # shellcheck disable=SC2046 # one word per module
     [ $# != 0 ] || set -- $(cut -d: -f1 "$logs/process" | uniq)
     choose_reference
-    for module; do step "process: $module${DARTER_OPTIONS:+ $DARTER_OPTIONS}" process_module "$module"; done
+    for module; do
+        [[ $module != newer_* ]] || has_newer_servers "process: $module" || continue
+        step "process: $module${DARTER_OPTIONS:+ $DARTER_OPTIONS}" process_module "$module"
+    done
 }
 
 list_process_tests() {
@@ -98,6 +101,14 @@ choose_reference() {
         REDIS_SERVER=redis-server
     fi
     export REDIS_SERVER
+}
+
+# has_newer_servers STEP: finds Redis 8.8 and Valkey 9.1, unless the variables name them. Without them the step counts as skipped.
+has_newer_servers() {
+    export REDIS8_SERVER=${REDIS8_SERVER:-$(from_conda redis-server 8.8)} VALKEY_SERVER=${VALKEY_SERVER:-$(from_conda valkey-server 9.1)}
+    [ -z "$REDIS8_SERVER" ] || [ -z "$VALKEY_SERVER" ] || return 0
+    step "$1" skip "no Redis 8.8 and Valkey 9.1 from micromamba"
+    return 1
 }
 
 # Only long runs repay the time for an optimized build of the tests.

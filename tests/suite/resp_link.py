@@ -17,6 +17,8 @@ class ReplyError(Exception):
 class Link:
     """A connection to a server. `seconds` limits the wait for each reply."""
 
+    encoding = "utf-8"
+
     def __init__(
         self, port: int, seconds: float, tls: ssl.SSLContext | None = None, session: ssl.SSLSession | None = None, host: str = "127.0.0.1"
     ):
@@ -49,7 +51,7 @@ class Link:
             return text if kind == "+" else int(text)
         if text == "-1":
             return None
-        return [self.read() for _ in range(int(text))] if kind == "*" else self.replies.read(int(text) + 2)[:-2].decode()
+        return [self.read() for _ in range(int(text))] if kind == "*" else self.replies.read(int(text) + 2)[:-2].decode(self.encoding)
 
 
 def slot_of(key: str) -> int:

@@ -130,6 +130,15 @@ impl<'d> Draft<'d> {
         self.keep(file)
     }
 
+    /// Removes the last completed file. Returns its description, and a reader by which it can be read once more.
+    pub fn take_last(&mut self) -> io::Result<(Kept, Box<dyn Read + Send>)> {
+        let kept = self.files.pop().ok_or(ErrorKind::NotFound)?;
+        let path = self.temp.join(&kept.name);
+        let reader = self.disk.open(&path)?;
+        self.disk.remove(&path)?;
+        Ok((kept, reader))
+    }
+
     /// Writes a file with this content.
     pub fn write(&mut self, name: &str, bytes: &[u8]) -> io::Result<()> {
         let mut file = self.create(name)?;
@@ -216,5 +225,15 @@ impl Drop for Draft<'_> {
         for folder in self.folders.iter().chain([&self.temp]) {
             let _ = self.disk.remove_folder(folder);
         }
+    }
+}
+
+impl io::Write for DraftFile {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        DraftFile::write(self, bytes).map(|()| bytes.len())
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
     }
 }

@@ -9,9 +9,10 @@ use persistence::backup::inventory::Inventory;
 use persistence::disk::RealDisk;
 
 use super::client::{Address, Client, Credentials};
+use super::for_version::{TargetArguments, convert};
+use super::login::LoginArguments;
 use super::progress::ProgressLine;
 use super::source::{BackupOptions, Brought, source};
-use super::tls::TlsArguments;
 use super::{UNKNOWN_COMMAND, look_at, now, say};
 
 const DETAILS: &str = "\
@@ -21,7 +22,7 @@ Everything is synced and verified value by value before the folder gets its fina
 Without --files, the data is received as by a replica, from any host. A server that does not support replication is always
 copied by its files.
 
-Exit status: 0 the backup is complete, 1 it failed.";
+Exit status: 0 the backup is complete, 1 it failed, or lacks what is listed.";
 
 #[derive(Debug, clap::Args)]
 #[command(after_help = DETAILS)]
@@ -31,12 +32,6 @@ pub(super) struct Arguments {
     /// Address of the server: HOST, HOST:PORT, or the path of a socket
     #[arg(long, value_name = "ADDRESS", default_value_t)]
     from: Address,
-    /// User name
-    #[arg(long, value_name = "NAME", allow_hyphen_values = true)]
-    user: Option<String>,
-    /// File with the password; without it, the environment variable DARTER_PASSWORD is read
-    #[arg(long, value_name = "FILE", allow_hyphen_values = true)]
-    password_file: Option<PathBuf>,
     /// Copies the files of a server on this machine, including the history in its append-only folder
     #[arg(long)]
     files: bool,
@@ -44,7 +39,9 @@ pub(super) struct Arguments {
     #[arg(long = "for", default_value_t)]
     seconds: u64,
     #[command(flatten)]
-    tls: TlsArguments,
+    target: TargetArguments,
+    #[command(flatten)]
+    login: LoginArguments,
 }
 
 pub(super) fn run(arguments: &Arguments) -> Result<(), String> {
@@ -54,12 +51,15 @@ pub(super) fn run(arguments: &Arguments) -> Result<(), String> {
     let wanted = BackupOptions {
         address: arguments.from.clone(),
         from_files: arguments.files,
+        target: arguments.target.target(),
         follow: Duration::from_secs(arguments.seconds),
     };
-    let (folder, credentials) = (&arguments.dir, credentials(arguments)?);
+    let (folder, credentials) = (&arguments.dir, arguments.login.credentials()?);
     let mut progress = ProgressLine::new();
     let path = match write(folder, &wanted, &credentials, &mut progress) {
-        Err(why) if why == UNKNOWN_COMMAND && wanted.follow.is_zero() => {
+        Err(why)
+            if why == UNKNOWN_COMMAND && wanted.follow.is_zero() && wanted.target.is_none() =>
+        {
             let from_files = true;
             write(
                 folder,
@@ -72,7 +72,7 @@ pub(super) fn run(arguments: &Arguments) -> Result<(), String> {
             )
         }
         Err(why) if why == UNKNOWN_COMMAND => {
-            Err("the server does not replicate: leave out --for".to_owned())
+            Err("the server does not replicate: leave out --for and --for-version".to_owned())
         }
         result => result,
     }?;
@@ -82,31 +82,6 @@ pub(super) fn run(arguments: &Arguments) -> Result<(), String> {
         path.display()
     ));
     Ok(())
-}
-
-fn credentials(arguments: &Arguments) -> Result<Credentials, String> {
-    let password = match &arguments.password_file {
-        Some(path) => {
-            let read = std::fs::read(path);
-            let bytes = read.map_err(|error| format!("can't read {}: {error}", path.display()))?;
-            Some(bytes.trim_ascii_end().to_vec())
-        }
-        None => std::env::var("DARTER_PASSWORD")
-            .ok()
-            .map(String::into_bytes),
-    };
-    let user = arguments.user.clone();
-    match user.is_some() && password.is_none() {
-        true => Err(
-            "--user needs a password: --password-file, or DARTER_PASSWORD in the environment"
-                .to_owned(),
-        ),
-        false => Ok(Credentials {
-            user,
-            password,
-            tls: arguments.tls.connector()?,
-        }),
-    }
 }
 
 /// Writes a backup into `folder`. Returns its path.
@@ -124,6 +99,13 @@ fn write(
     let mut brought = source(wanted).pour(&mut client, &mut draft, progress)?;
     let refusal = brought.refusal.take();
     drop(client);
+    let converted = wanted
+        .target
+        .map(|target| convert(&mut draft, target, progress))
+        .transpose();
+    let losses = converted
+        .map_err(|fault| format!("can't convert the snapshot: {fault}"))?
+        .unwrap_or_default();
     let inventory = inventory(brought, &wanted.address, &draft);
     let all = inventory.bytes();
     let verified = inventory.verify(&RealDisk, draft.folder(), &mut |name, done| {
@@ -135,7 +117,12 @@ fn write(
     draft.write(INVENTORY, text.as_bytes()).map_err(cannot)?;
     let path = draft.finish().map_err(cannot)?;
     match refusal {
-        None => Ok(path),
+        None if losses.is_empty() => Ok(path),
+        None => Err(format!(
+            "{} is written and verified, but without what that server can't hold:\n  {}",
+            path.display(),
+            losses.join("\n  ")
+        )),
         Some(refusal) => Err(format!(
             "{} has only the writes before a command that no Darter could restore: {refusal}",
             path.display()

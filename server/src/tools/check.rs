@@ -15,6 +15,8 @@ use persistence::check::{
 };
 use persistence::disk::{Disk, FilesLock, RealDisk, folder_of};
 
+use super::client::Address;
+use super::login::LoginArguments;
 use super::progress::ProgressLine;
 use super::{complain, say};
 use crate::commands;
@@ -24,17 +26,23 @@ const DETAILS: &str = "\
 Reports for each file whether it is intact and what it contains, or the first error with its position in bytes and a remedy.
 Needs no server, changes nothing without --fix, and holds one value at a time in memory.
 
-Exit status: 0 all files are intact, 1 an error was found, 2 a file can't be read.";
+Exit status: 0 all files are intact, 1 an error was found, 2 a file can't be read. With --from: 0 nothing is lacking, 1 something is,
+2 a part could not be checked.";
 
 #[derive(Debug, clap::Args)]
 #[command(after_help = DETAILS)]
 pub(super) struct Arguments {
     /// A snapshot, an append-only file, a manifest with the files that it lists, a folder of these, or a backup
-    #[arg(value_name = "FILE", required = true)]
+    #[arg(value_name = "FILE", required_unless_present = "from")]
     paths: Vec<PathBuf>,
     /// Truncates an append-only file after its last complete command. Asks before, and refuses a file that a server uses
     #[arg(long)]
     fix: bool,
+    /// Lists the types, commands and settings of this running Redis or Valkey that Darter lacks: HOST, HOST:PORT, or a socket
+    #[arg(long, value_name = "ADDRESS", conflicts_with_all = ["paths", "fix"])]
+    from: Option<Address>,
+    #[command(flatten)]
+    login: LoginArguments,
 }
 
 /// Result of a check, from best to worst.
@@ -45,7 +53,17 @@ enum Outcome {
     Unreadable = 2,
 }
 
-pub(super) fn run(Arguments { paths, fix }: &Arguments) -> ExitCode {
+pub(super) fn run(
+    Arguments {
+        paths,
+        fix,
+        from,
+        login,
+    }: &Arguments,
+) -> ExitCode {
+    if let Some(address) = from {
+        return super::check_server::run(address, login);
+    }
     let outcomes = paths.iter().map(|path| check(path, *fix));
     ExitCode::from(outcomes.max().unwrap_or(Outcome::Whole) as u8)
 }

@@ -141,12 +141,35 @@ impl Client {
         self.peer.reply().map_err(lost)
     }
 
+    /// Sends several commands at once, and reads their replies.
+    pub(super) fn ask_all<const WORDS: usize>(
+        &mut self,
+        commands: &[[&[u8]; WORDS]],
+    ) -> Result<Vec<Value>, String> {
+        let mut bytes = Vec::new();
+        commands.iter().for_each(|words| encode(words, &mut bytes));
+        self.peer.write_all(&bytes).map_err(lost)?;
+        commands
+            .iter()
+            .map(|_| self.peer.reply().map_err(lost))
+            .collect()
+    }
+
+    /// Sends a command whose reply is an array, and returns its elements.
+    pub(super) fn list(&mut self, words: &[&str]) -> Result<Vec<Value>, String> {
+        match self.ask(words)? {
+            Value::Array(elements) => Ok(elements),
+            other => Err(format!(
+                "unexpected reply of the server: {:?}",
+                text_of(other)?
+            )),
+        }
+    }
+
     /// Sends a command.
     pub(super) fn send(&mut self, words: &[impl AsRef<[u8]>]) -> Result<(), String> {
         let mut bytes = Vec::new();
-        let mut writer = ReplyWriter::new(&mut bytes, Protocol::Resp2);
-        writer.array(words.len());
-        words.iter().for_each(|word| writer.bulk(word.as_ref()));
+        encode(words, &mut bytes);
         self.peer.write_all(&bytes).map_err(lost)
     }
 
@@ -193,6 +216,12 @@ pub(super) fn lost(error: io::Error) -> String {
         ErrorKind::UnexpectedEof => "the server closed the connection".to_owned(),
         _ => format!("the connection to the server is lost: {error}"),
     }
+}
+
+fn encode(words: &[impl AsRef<[u8]>], out: &mut Vec<u8>) {
+    let mut writer = ReplyWriter::new(out, Protocol::Resp2);
+    writer.array(words.len());
+    words.iter().for_each(|word| writer.bulk(word.as_ref()));
 }
 
 #[cfg(test)]

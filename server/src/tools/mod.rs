@@ -4,7 +4,11 @@
 
 mod backup;
 mod check;
+mod check_server;
 mod client;
+mod for_version;
+mod key_list;
+mod login;
 mod progress;
 mod replay;
 mod restore;
@@ -38,7 +42,7 @@ const UNKNOWN_COMMAND: &str = "the server does not replicate";
 enum Tool {
     /// Writes a dated, verified copy of a running server's data
     Backup(backup::Arguments),
-    /// Checks snapshots, append-only files and data folders for damage
+    /// Checks snapshots, append-only files and data folders for damage, or a running server before a move
     Check(check::Arguments),
     /// Creates a data folder from a backup
     Restore(restore::Arguments),

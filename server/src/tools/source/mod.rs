@@ -8,6 +8,7 @@ use std::time::Duration;
 use persistence::backup::draft::Draft;
 use persistence::backup::inventory::Origin;
 use persistence::moment::Moment;
+use persistence::snapshot::conversion::Target;
 
 use super::client::{Address, Client};
 use super::progress::ProgressLine;
@@ -45,6 +46,8 @@ pub(super) struct BackupOptions {
     pub(super) from_files: bool,
     /// Time for which the log is recorded, too.
     pub(super) follow: Duration,
+    /// The server for which the snapshot is converted.
+    pub(super) target: Option<Target>,
 }
 
 /// Source that fits the options.

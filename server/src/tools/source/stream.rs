@@ -65,7 +65,15 @@ impl Source for Stream {
         // A user for replication may be allowed no other command.
         let mut origin = origin(client).unwrap_or_default();
         let names = names(client);
-        client.ask(&["REPLCONF", "capa", "eof", "capa", "psync2"])?;
+        client.ask(&[
+            "REPLCONF", "capa", "eof", "capa", "psync2", "capa", "darter",
+        ])?;
+        // Valkey sends hashes with expiring fields only to a version that reads them. Redis refuses the option.
+        client.ask(&[
+            b"REPLCONF",
+            &b"version"[..],
+            replication::replica::VALKEY_VERSION,
+        ])?;
         let (id, offset) = full_sync(client)?;
         let made = now();
         (origin.replication_id, origin.replication_offset) = (Some(id), Some(offset));

@@ -1,0 +1,233 @@
+//! `darter check --from`: finds what a running Redis or Valkey uses and Darter lacks. It only reads.
+
+use std::collections::BTreeMap;
+use std::process::ExitCode;
+
+use data::resp::value::Value;
+use engine::command::missing::missing_feature;
+use engine::command::table::table;
+
+use super::client::{Address, Client, text_of};
+use super::key_list::KeyList;
+use super::login::LoginArguments;
+use super::progress::ProgressLine;
+use super::{complain, say};
+use crate::acl::users::{NewChannels, Users};
+use crate::config::parameter::Effect;
+use crate::config::{Settings, catalogue, change};
+
+/// Types that Darter has, as TYPE names them. `none` is a key that was deleted meanwhile.
+const TYPES: [&str; 9] = [
+    "none",
+    "string",
+    "list",
+    "set",
+    "zset",
+    "hash",
+    "stream",
+    "ReJSON-RL",
+    "MBbloom--",
+];
+
+/// The parts of a check. Each adds what it finds.
+type Part = fn(&mut Client, &mut Findings) -> Result<(), String>;
+const PARTS: [(&str, Part); 5] = [
+    ("commands", commands),
+    ("settings", settings),
+    ("users", users),
+    ("search indexes", indexes),
+    ("types", types),
+];
+
+#[derive(Default)]
+struct Findings {
+    /// Obstacles to a move.
+    lacking: Vec<String>,
+    /// Differences that are none.
+    notes: Vec<String>,
+}
+
+pub(super) fn run(address: &Address, login: &LoginArguments) -> ExitCode {
+    let connected = login
+        .credentials()
+        .and_then(|credentials| Client::connect(address, &credentials));
+    let mut client = match connected {
+        Ok(client) => client,
+        Err(why) => {
+            complain(why);
+            return ExitCode::from(2);
+        }
+    };
+    crate::commands::register();
+    let (mut is_lacking, mut is_incomplete) = (false, false);
+    for (name, part) in PARTS {
+        let mut findings = Findings::default();
+        let result = part(&mut client, &mut findings);
+        is_lacking |= !findings.lacking.is_empty();
+        is_incomplete |= result.is_err();
+        let report = |verdict: &str, line: &str| {
+            say(format_args!(
+                "{name}: {verdict}{}",
+                line.replace(char::is_control, "?")
+            ))
+        };
+        findings
+            .lacking
+            .iter()
+            .for_each(|line| report("LACKING ", line));
+        match result {
+            Ok(()) if findings.lacking.is_empty() => report("OK", ""),
+            Ok(()) => {}
+            Err(why) => report("NOT CHECKED, ", &why),
+        }
+        findings.notes.iter().for_each(|line| report("", line));
+    }
+    ExitCode::from(if is_lacking {
+        1
+    } else {
+        2 * u8::from(is_incomplete)
+    })
+}
+
+/// The lines of a section of INFO that begin with `prefix`: the rest of the name, and the first number, as in `db0:keys=7,..`.
+fn counts(client: &mut Client, section: &str, prefix: &str) -> Result<Vec<(String, u64)>, String> {
+    let read = |line: &str| {
+        let (name, fields) = line.strip_prefix(prefix)?.rsplit_once(':')?;
+        Some((
+            name.to_owned(),
+            fields.split(['=', ',']).nth(1)?.parse().ok()?,
+        ))
+    };
+    Ok(text_of(client.ask(&["INFO", section])?)?
+        .lines()
+        .filter_map(read)
+        .collect())
+}
+
+/// Commands that were called since the start, or since CONFIG RESETSTAT.
+fn commands(client: &mut Client, findings: &mut Findings) -> Result<(), String> {
+    for (name, calls) in counts(client, "commandstats", "cmdstat_")? {
+        let is_known = table()
+            .ids()
+            .any(|id| table().full_name(id).eq_ignore_ascii_case(&name));
+        // An earlier check has called the latter.
+        if calls > 0 && !is_known && !name.eq_ignore_ascii_case("ft._list") {
+            let feature = missing_feature(name.as_bytes()).map(|feature| format!(" ({feature})"));
+            findings.lacking.push(format!(
+                "{}{}, calls: {calls}",
+                name.to_uppercase().replace('|', " "),
+                feature.unwrap_or_default()
+            ));
+        }
+    }
+    Ok(())
+}
+
+fn settings(client: &mut Client, findings: &mut Findings) -> Result<(), String> {
+    let (words, default) = (client.list(&["CONFIG", "GET", "*"])?, Settings::default());
+    let pairs: BTreeMap<_, _> = words
+        .chunks_exact(2)
+        .filter_map(|pair| pair[0].text().zip(pair[1].text()))
+        .collect();
+    let (mut unknown, mut ignored) = (Vec::new(), Vec::new());
+    for (name, value) in pairs {
+        let shown = String::from_utf8_lossy(name);
+        match catalogue::find(name) {
+            None => unknown.push(shown),
+            // The folder need not exist on this machine.
+            Some(row) if row.name == "dir" || row.show(&default) == value => {}
+            Some(row) => match change::assign(row, &mut default.clone(), value) {
+                Err(why) => findings.lacking.push(format!("{shown}: {why}")),
+                Ok(()) if row.name == "cluster-databases" => findings
+                    .lacking
+                    .push(format!("{shown}: a cluster has one database")),
+                Ok(()) if row.effect != Effect::Acts => ignored.push(shown),
+                Ok(()) => {}
+            },
+        }
+    }
+    for (names, what) in [
+        (ignored, "accepted without effect"),
+        (unknown, "unknown, so a file must not name them"),
+    ] {
+        if !names.is_empty() {
+            findings.notes.push(format!("{what}: {}", names.join(", ")));
+        }
+    }
+    Ok(())
+}
+
+fn users(client: &mut Client, findings: &mut Findings) -> Result<(), String> {
+    for line in client.list(&["ACL", "LIST"])? {
+        let words: Vec<&[u8]> = line
+            .text()
+            .unwrap_or_default()
+            .split(|byte| *byte == b' ')
+            .collect();
+        if let [_, name, rules @ ..] = &words[..]
+            && let Err(why) = Users::new(None).set(b"checked", rules, NewChannels::None)
+        {
+            findings
+                .lacking
+                .push(format!("a rule of {}: {why}", name.escape_ascii()));
+        }
+    }
+    Ok(())
+}
+
+/// Indexes are no keys, so no type shows them.
+fn indexes(client: &mut Client, findings: &mut Findings) -> Result<(), String> {
+    if let [Value::Array(_)] = client.list(&["COMMAND", "INFO", "FT._LIST"])?[..] {
+        for index in client.list(&["FT._LIST"])? {
+            findings.lacking.push(text_of(index)?);
+        }
+    }
+    Ok(())
+}
+
+fn types(client: &mut Client, findings: &mut Findings) -> Result<(), String> {
+    if client.info("cluster", "cluster_enabled")?.as_deref() == Some("1") {
+        client.ask(&["READONLY"])?;
+        findings
+            .notes
+            .push("these are the keys of one node: check each primary".to_owned());
+    }
+    let databases = counts(client, "keyspace", "db")?;
+    let all = databases
+        .iter()
+        .fold(0, |sum: u64, (_, keys)| sum.saturating_add(*keys));
+    let (mut lacking, mut progress, mut done) =
+        (BTreeMap::<String, KeyList>::new(), ProgressLine::new(), 0);
+    for db in databases
+        .iter()
+        .filter_map(|(db, _)| db.parse::<u32>().ok())
+    {
+        text_of(client.ask(&["SELECT", &db.to_string()])?)?;
+        let mut cursor = Some("0".to_owned());
+        while let Some(from) = cursor {
+            let Ok([next, Value::Array(keys)]) =
+                <[Value; 2]>::try_from(client.list(&["SCAN", &from, "COUNT", "1000"])?)
+            else {
+                return Err("unexpected reply to SCAN".to_owned());
+            };
+            let questions: Vec<[&[u8]; 2]> = keys
+                .iter()
+                .filter_map(|key| Some([b"TYPE", key.text()?]))
+                .collect();
+            for ([_, key], kind) in questions.iter().zip(client.ask_all(&questions)?) {
+                let kind = text_of(kind)?;
+                if !TYPES.contains(&&*kind) {
+                    lacking.entry(kind).or_default().add(key, db);
+                }
+            }
+            done += keys.len() as u64;
+            progress.show("keys", done.min(all), all);
+            cursor = Some(text_of(next)?).filter(|next| next != "0");
+        }
+    }
+    progress.clear();
+    findings
+        .lacking
+        .extend(lacking.iter().map(|(kind, keys)| format!("{kind}{keys}")));
+    Ok(())
+}

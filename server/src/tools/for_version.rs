@@ -1,0 +1,63 @@
+//! `darter backup --for-version`: turns the snapshot of a backup into one for another server, and lists what that can't hold.
+
+use std::collections::BTreeMap;
+
+use persistence::backup::draft::Draft;
+use persistence::snapshot::LoadFault;
+use persistence::snapshot::conversion::{Conversion, Loss, Target};
+use persistence::snapshot::reader::SnapshotReader;
+
+use super::key_list::KeyList;
+use super::progress::ProgressLine;
+use crate::core::clock::unix_now;
+
+#[derive(Debug, clap::Args)]
+pub(super) struct TargetArguments {
+    /// Writes the snapshot for this server, such as redis-7.2, redis-8.8 or valkey-9.1, and lists what it can't hold
+    #[arg(long, value_name = "SERVER", conflicts_with_all = ["files", "seconds"])]
+    for_version: Option<Target>,
+    /// Modules of that server. The default is json,bloom for Redis 8, else none. valkey-bloom does not count
+    #[arg(long, value_name = "LIST", requires = "for_version", value_delimiter = ',', value_parser = ["json", "bloom", "none"])]
+    modules: Option<Vec<String>>,
+}
+
+impl TargetArguments {
+    pub(super) fn target(&self) -> Option<Target> {
+        let mut target = self.for_version?;
+        if let Some(modules) = &self.modules {
+            [target.has_json, target.has_bloom] =
+                ["json", "bloom"].map(|name| modules.iter().any(|module| module == name));
+        }
+        Some(target)
+    }
+}
+
+/// Replaces the snapshot in `draft`. Returns a line for each kind of loss.
+pub(super) fn convert(
+    draft: &mut Draft<'_>,
+    target: Target,
+    progress: &mut ProgressLine,
+) -> Result<Vec<String>, LoadFault> {
+    let (old, source) = draft.take_last()?;
+    let (mut new, mut losses) = (draft.create(&old.name)?, BTreeMap::<String, KeyList>::new());
+    let mut conversion = Conversion {
+        target,
+        now: unix_now(),
+        lose: &mut |Loss { what, key }| {
+            let keys = losses.entry(what.to_owned()).or_default();
+            if let Some((key, db)) = key {
+                keys.add(key, db);
+            }
+        },
+        progress: &mut |done| progress.show("converting", done, old.bytes),
+    };
+    conversion.run(
+        SnapshotReader::new(source, old.bytes, u32::MAX, true)?,
+        &mut new,
+    )?;
+    draft.keep(new)?;
+    Ok(losses
+        .iter()
+        .map(|(what, keys)| format!("{what}{keys}"))
+        .collect())
+}
