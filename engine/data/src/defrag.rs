@@ -9,6 +9,7 @@
 use std::collections::VecDeque;
 use std::mem::ManuallyDrop;
 use std::ptr;
+use std::sync::Arc;
 
 /// Size in bytes above which an allocation has pages of its own, so that moving it gains nothing.
 pub(crate) const LARGEST_SHARED: usize = 16 << 10;
@@ -81,6 +82,31 @@ impl<'p> Mover<'p> {
             let mut moved = Vec::with_capacity(vec.capacity());
             moved.append(vec);
             *vec = moved;
+        }
+    }
+
+    /// Like [`Mover::vec`], for a boxed slice.
+    pub(crate) fn slice<T>(&mut self, slice: &mut Box<[T]>) {
+        let mut vec = std::mem::take(slice).into_vec();
+        self.vec(&mut vec);
+        *slice = vec.into();
+    }
+
+    /// Calls `inner` with the contents of an `Arc`, unless they are shared. An `Arc` does not reveal the start of its allocation,
+    /// so that moves whenever `inner` has moved something. `empty` takes the place of the contents in the old one.
+    pub(crate) fn counted<T>(
+        &mut self,
+        arc: &mut Arc<T>,
+        empty: T,
+        inner: impl FnOnce(&mut T, &mut Self),
+    ) {
+        let Some(contents) = Arc::get_mut(arc) else {
+            return;
+        };
+        let hits = self.blocks.hits;
+        inner(contents, self);
+        if self.blocks.hits > hits {
+            *arc = Arc::new(std::mem::replace(contents, empty));
         }
     }
 

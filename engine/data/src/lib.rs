@@ -9,6 +9,7 @@ pub mod hyperloglog;
 pub mod key;
 pub mod keyspace;
 pub mod limits;
+mod murmur;
 pub mod packed;
 pub mod random;
 pub mod ranked;

@@ -347,7 +347,7 @@ mod tests {
         );
         assert_eq!(
             line(&table, "b", true),
-            [],
+            [0_u64; 0],
             "no waiter is served by a missing key"
         );
         assert_eq!(line(&table, "a", true), [7, 5]);

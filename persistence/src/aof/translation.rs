@@ -135,7 +135,10 @@ impl Script {
                 );
             }
             ValueRef::Hash(hash) => self.hash(key, hash),
-            ValueRef::Stream(_) => {
+            ValueRef::Json(document) => {
+                self.command(&[b"JSON.SET", key, b"$", &document.root.view().to_text()])
+            }
+            ValueRef::Stream(_) | ValueRef::Bloom(_) => {
                 let payload = payload::dump(value.as_ref(), self.version, true);
                 self.command(&[b"RESTORE", key, b"0", &payload]);
             }

@@ -155,7 +155,7 @@ fn of_snapshot(fault: &LoadFault) -> &'static str {
             "It was not written or copied completely. Copy it from its source again, or use an earlier one."
         }
         LoadFault::Broken(Fault {
-            kind: FaultKind::ValueType(_),
+            kind: FaultKind::ValueType(_) | FaultKind::ModuleType(_),
             ..
         }) => {
             "A later version wrote it, or bytes were changed. Load it with the version that wrote it, or use an earlier one."

@@ -4,7 +4,9 @@ use crate::rdb::Fault;
 use crate::rdb::format::ValueType;
 use crate::rdb::format::Version;
 use crate::rdb::payload::{self, Check};
+use crate::rdb::reader::Reader;
 use crate::rdb::values::Maker;
+use crate::rdb::values::module;
 use engine::command::args::Args;
 use engine::command::error::CommandError;
 use engine::command::flags::{Acl, Flags};
@@ -272,6 +274,10 @@ fn check(args: &Args<'_>, limits: &Limits) -> Result<(), CommandError> {
     let layout = bytes
         .first()
         .and_then(|code| payload::layout_of(*code, version));
+    if layout == Some(ValueType::Module) {
+        let id = module::read_id(&mut Reader::new(&bytes[1..]));
+        return id.map(drop).map_err(|_| BAD_VALUE);
+    }
     if layout.ok_or(BAD_VALUE)? != ValueType::StreamListpacks5 {
         return Ok(());
     }

@@ -54,6 +54,8 @@ pub enum FaultKind {
     SharedEntry,
     /// A module's data is damaged.
     Module,
+    /// A value has the type of a module, or a form of it, that is not supported. Contains its id.
+    ModuleType(u64),
     /// A payload is too short, or has a wrong checksum.
     Payload,
 }
@@ -93,6 +95,10 @@ impl fmt::Display for FaultKind {
             }
             FaultKind::SharedEntry => "Stream consumer PEL entry already has a consumer assigned",
             FaultKind::Module => "broken module data",
+            FaultKind::ModuleType(id) => {
+                let name = super::values::module::name(*id);
+                return write!(f, "a form of the module type '{name}' that this server does not support");
+            }
             FaultKind::Payload => "wrong version or checksum",
         })
     }

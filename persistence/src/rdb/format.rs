@@ -140,6 +140,8 @@ value_types! {
     Hash = 4,
     /// Members with binary scores.
     SortedSet2 = 5,
+    /// A JSON document or a Bloom filter: the id of a module's type, then its fields.
+    Module = 7,
     /// A zipmap, up to Redis 2.4.
     HashZipmap = 9,
     /// A ziplist, up to Redis 3.0.
@@ -197,6 +199,7 @@ impl ValueType {
     pub fn name(self) -> &'static str {
         match self {
             ValueType::String => "String",
+            ValueType::Module => "Module",
             ValueType::List
             | ValueType::ListZiplist
             | ValueType::ListQuicklist
@@ -242,7 +245,7 @@ mod tests {
             assert_eq!(ValueType::from_code(value_type.code()), Some(*value_type));
         }
         // Modules use the numbers in between.
-        for code in [6, 7, 8, 28, 255] {
+        for code in [6, 8, 28, 255] {
             assert_eq!(ValueType::from_code(code), None, "{code}");
         }
     }

@@ -28,6 +28,10 @@ pub fn skip(layout: ValueType, reader: &mut Reader<'_>) -> Result<(), Fault> {
             reader.number()?;
             reader.skip_string()
         }),
+        ValueType::Module => {
+            super::values::module::read_id(reader)?;
+            skip_module(reader)
+        }
         ValueType::Hash => each(reader, pair),
         ValueType::HashTemplateListpack | ValueType::HashTemplate => {
             super::values::hash_template::columns(layout, reader).map(drop)

@@ -18,7 +18,7 @@ use crate::rdb::crc64::crc64;
 use crate::rdb::format::{ValueType, Version, opcode};
 use crate::rdb::reader::Reader;
 use crate::rdb::skip::{skip, skip_module};
-use crate::rdb::values::active_times;
+use crate::rdb::values::{active_times, module};
 use crate::rdb::{Fault, FaultKind};
 
 /// Number of bytes to read at once.
@@ -387,7 +387,7 @@ impl RecordContext<'_> {
             opcode::IDLE => self.attributes.usage = Some(RawUsage::Idle(reader.number()?)),
             opcode::FREQ => self.attributes.usage = Some(RawUsage::Frequency(reader.byte()?)),
             opcode::MODULE_AUX => {
-                let name = module_name(reader.number()?);
+                let name = module::name(reader.number()?);
                 skip_module(reader)?;
                 return Ok(Parsed::Dropped(format!(
                     "settings or indexes of the module type '{name}'"
@@ -425,8 +425,13 @@ impl RecordContext<'_> {
             offset: 0,
         };
         if MODULES.contains(&code) {
+            let start = reader.clone();
             reader.skip_string()?;
-            return Err(LoadFault::Module(module_name(reader.number()?)));
+            let id = reader.number()?;
+            if code != ValueType::Module.code() || !module::is_built_in(id) {
+                return Err(LoadFault::Module(module::name(id)));
+            }
+            *reader = start;
         }
         let layout = layout_of(code, Some(self.version)).ok_or(fault)?;
         let name = match reader.string()? {
@@ -447,13 +452,6 @@ impl RecordContext<'_> {
             Bytes::At(start..self.start + reader.offset()),
         ))
     }
-}
-
-/// Decodes the name of a module: nine characters of six bits. The ten bits below them are its version.
-fn module_name(id: u64) -> String {
-    const LETTERS: &[u8; 64] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_";
-    let letter = |place: u32| LETTERS[(id >> (10 + 6 * place)) as usize & 63] as char;
-    (0..9).rev().map(letter).collect()
 }
 
 #[cfg(test)]

@@ -107,7 +107,9 @@ impl Refusal {
             }
             LoadFault::Databases(count) => format!("it needs more than {count} databases"),
             LoadFault::Broken(fault) => match fault.kind {
-                FaultKind::ValueType(_) | FaultKind::HandedBack => fault.kind.to_string(),
+                FaultKind::ValueType(_) | FaultKind::ModuleType(_) | FaultKind::HandedBack => {
+                    fault.kind.to_string()
+                }
                 _ => return None,
             },
             LoadFault::Disk(_)

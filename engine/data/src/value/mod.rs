@@ -1,7 +1,9 @@
 //! Types of values: owned, borrowed from the keyspace, and about to be stored.
 
+pub mod bloom;
 pub mod collection;
 pub mod hash;
+pub mod json;
 pub mod list;
 pub mod past;
 pub mod set;

@@ -20,6 +20,8 @@ macro_rules! with_collections {
             Set($crate::value::set::Set), "set", 5;
             SortedSet($crate::value::sorted_set::SortedSet), "zset", 6;
             Stream($crate::value::stream::Stream), "stream", 7;
+            Json($crate::value::json::Document), "ReJSON-RL", 8;
+            Bloom($crate::value::bloom::Bloom), "MBbloom--", 9;
         }
     };
 }

@@ -11,6 +11,8 @@
 //!   sorted set = for each member add the digest of: mix the member, mix its score
 //!   hash       = for each field add the digest of: mix the field, mix its value
 //!   stream     = for each entry: mix "ms.seq", mix each field and value; groups do not count
+//!   JSON       = mix the text                          Redis ignores the contents of these two
+//!   Bloom      = mix the header and each bitmap
 //! key      = mix the key, then its value as above
 //! database = add the digests of all keys
 //! dataset  = for each database with keys: mix its number (4 bytes, big-endian), then add its keys
@@ -32,6 +34,7 @@ const TYPE_LIST: u32 = 1;
 const TYPE_SET: u32 = 2;
 const TYPE_SORTED_SET: u32 = 3;
 const TYPE_HASH: u32 = 4;
+const TYPE_MODULE: u32 = 5;
 const TYPE_STREAM: u32 = 6;
 
 /// A digest under construction.
@@ -90,6 +93,17 @@ impl Digest {
                     }
                     self.add(&one.0);
                 });
+            }
+            ValueRef::Json(document) => {
+                self.mix_type(TYPE_MODULE);
+                self.mix(&document.root.view().to_text());
+            }
+            ValueRef::Bloom(bloom) => {
+                self.mix_type(TYPE_MODULE);
+                self.mix(&bloom.header());
+                for filter in bloom.filters() {
+                    self.mix(filter.bitmap());
+                }
             }
             ValueRef::Stream(stream) => {
                 self.mix_type(TYPE_STREAM);

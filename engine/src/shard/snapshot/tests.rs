@@ -71,6 +71,7 @@ impl Open {
             ValueRef::Set(_) => Value::Set(Box::default()),
             ValueRef::SortedSet(_) => Value::SortedSet(Box::default()),
             ValueRef::Stream(_) => Value::Stream(Box::default()),
+            ValueRef::Json(_) | ValueRef::Bloom(_) => unreachable!("these tests create none"),
         };
         Open {
             key: entry.key().to_vec(),

@@ -17,6 +17,8 @@ const MOST_BYTES: usize = 64 << 10;
 pub(crate) fn is_too_large(value: ValueRef<'_>) -> bool {
     match value {
         ValueRef::String(string) => string.len() > MOST_BYTES,
+        // A copy shares its memory with the original.
+        ValueRef::Json(_) => false,
         _ => value.elements() > MOST_ELEMENTS,
     }
 }

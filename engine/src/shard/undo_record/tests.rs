@@ -112,6 +112,10 @@ fn describe(value: ValueRef<'_>) -> String {
         ValueRef::Set(set) => parts.extend(set.iter().map(|member| format!("{member:?}"))),
         ValueRef::SortedSet(set) => parts.push(format!("{set:?}")),
         ValueRef::Stream(stream) => parts.push(describe_stream(stream)),
+        ValueRef::Json(document) => {
+            parts.push(document.root.view().to_text().escape_ascii().to_string())
+        }
+        ValueRef::Bloom(bloom) => parts.push(format!("{bloom:?}")),
     }
     if value.encoding() == "hashtable" {
         parts.sort();

@@ -4,6 +4,7 @@ pub(crate) mod active_times;
 mod hash;
 pub(crate) mod hash_template;
 mod list;
+pub(crate) mod module;
 pub mod pieces;
 mod set;
 mod sorted_set;
@@ -64,7 +65,9 @@ pub fn version_for(value: ValueRef<'_>, requested: Version) -> Version {
         | ValueRef::List(_)
         | ValueRef::Set(_)
         | ValueRef::SortedSet(_)
-        | ValueRef::Stream(_) => false,
+        | ValueRef::Stream(_)
+        | ValueRef::Json(_)
+        | ValueRef::Bloom(_) => false,
     };
     requested.where_fields_expire(expires)
 }
@@ -73,6 +76,7 @@ pub fn version_for(value: ValueRef<'_>, requested: Version) -> Version {
 pub fn layout(value: ValueRef<'_>, version: Version) -> ValueType {
     match value {
         ValueRef::String(_) => ValueType::String,
+        ValueRef::Json(_) | ValueRef::Bloom(_) => ValueType::Module,
         ValueRef::List(_) => ValueType::ListQuicklist2,
         ValueRef::Hash(hash) => hash::layout(hash, version),
         ValueRef::Set(set) => set::layout(set, version),
@@ -85,6 +89,8 @@ pub fn layout(value: ValueRef<'_>, version: Version) -> ValueType {
 pub fn write(value: ValueRef<'_>, writer: &mut Writer<'_>) {
     match value {
         ValueRef::String(string) => writer.string_value(string),
+        ValueRef::Json(document) => module::json::write(document, writer),
+        ValueRef::Bloom(bloom) => module::bloom::write(bloom, writer),
         ValueRef::List(list) => list::write(list, writer),
         ValueRef::Hash(hash) => hash::write(hash, writer),
         ValueRef::Set(set) => set::write(set, writer),
@@ -118,6 +124,7 @@ pub fn read(
     let empty = reader.fault(FaultKind::Empty);
     match layout {
         ValueType::String => string::read(reader),
+        ValueType::Module => module::read(reader, maker),
         ValueType::List
         | ValueType::ListZiplist
         | ValueType::ListQuicklist

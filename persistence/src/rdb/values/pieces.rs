@@ -4,7 +4,7 @@
 //! Invariant: from the first call on, the value keeps a copy of everything that changes, so that its old state is written.
 
 use super::active_times::ActiveTimes;
-use super::{ValueType, Version, Writer, hash, layout, list, sorted_set, stream};
+use super::{ValueType, Version, Writer, hash, layout, list, module, sorted_set, stream};
 use engine::keyspace::entry::{Entry, EntryMut};
 use engine::value::{ValueMut, ValueRef};
 
@@ -28,7 +28,7 @@ pub fn is_long(entry: Entry<'_>) -> bool {
 }
 
 /// Progress of a value that is written in pieces.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub struct Pieces {
     /// Earliest expiry of a hash's fields, if any expires. All others are stored relative to it.
     least: Option<i64>,
@@ -45,7 +45,9 @@ impl Pieces {
             | ValueRef::List(_)
             | ValueRef::Set(_)
             | ValueRef::SortedSet(_)
-            | ValueRef::Stream(_) => layout(entry.value(), version),
+            | ValueRef::Stream(_)
+            | ValueRef::Json(_)
+            | ValueRef::Bloom(_) => layout(entry.value(), version),
         }
     }
 
@@ -58,6 +60,8 @@ impl Pieces {
             | ValueRef::Set(_)
             | ValueRef::SortedSet(_)
             | ValueRef::Stream(_) => None,
+            // These begin with an id instead of a count.
+            ValueRef::Json(_) | ValueRef::Bloom(_) => return Pieces::default(),
         };
         writer.number(entry.past_read_left().unwrap_or(0) as u64);
         Pieces {
@@ -75,6 +79,10 @@ impl Pieces {
         let mut has_more = true;
         while has_more && writer.len() < end {
             has_more = write_some(&mut value, self, writer);
+            // A step through a document is a whole piece of work, even if it only measures the text.
+            if matches!(value, ValueMut::Json(_)) {
+                break;
+            }
         }
         if !has_more {
             self.times.write(writer);
@@ -88,6 +96,8 @@ fn write_some(value: &mut ValueMut<'_>, pieces: &mut Pieces, writer: &mut Writer
     let (least, times) = (pieces.least, &mut pieces.times);
     match value {
         ValueMut::String(string) => string.read_past(&mut |bytes| writer.raw(bytes)),
+        ValueMut::Json(document) => module::json::write_some(document, writer),
+        ValueMut::Bloom(bloom) => module::bloom::write_some(bloom, writer),
         ValueMut::List(list) => list.read_past(&mut |node| list::write_node(node, writer)),
         ValueMut::Hash(hash) => hash.read_past(&mut hash::field_writer(least, writer)),
         ValueMut::Set(set) => set.read_past(&mut |member| writer.element(member)),

@@ -51,7 +51,11 @@ pub(super) fn elements(
             let (skip, count) = window(set.len());
             copied(set.iter().skip(skip).take(count))
         }
-        ValueRef::String(_) | ValueRef::Hash(_) | ValueRef::Stream(_) => {
+        ValueRef::String(_)
+        | ValueRef::Hash(_)
+        | ValueRef::Stream(_)
+        | ValueRef::Json(_)
+        | ValueRef::Bloom(_) => {
             return Err(CommandError::WRONG_TYPE);
         }
     })

@@ -1,0 +1,145 @@
+//! A Bloom filter of a fixed size.
+
+use std::alloc::{Layout, alloc_zeroed};
+
+use super::MOST_BYTES;
+use crate::murmur::murmur;
+use crate::value::string::long::LongString;
+
+// RedisBloom's values of ln(2) and its square have 15 digits. More would change the size of some filters.
+#[expect(clippy::approx_constant)]
+const LN_2: f64 = 0.693_147_180_559_945;
+const LN_2_SQUARED: f64 = 0.480_453_013_918_201;
+/// Number of hash functions for the smallest error rate that a floating-point number can hold.
+const MOST_HASHES: u64 = 1075;
+
+/// The two hashes of an item, from which all its bits follow.
+#[derive(Clone, Copy)]
+pub(super) struct Hashes(u64, u64);
+
+impl Hashes {
+    pub(super) fn of(item: &[u8]) -> Hashes {
+        let first = murmur(item, 0xc6a4_a793_5bd1_e995);
+        Hashes(first, murmur(item, first))
+    }
+}
+
+/// Everything about a filter except its bitmap.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub struct Shape {
+    /// Number of items at which the filter is full.
+    pub capacity: u64,
+    /// Rate of false positives of the full filter.
+    pub error: f64,
+    /// Number of bits that an item sets.
+    pub hashes: u64,
+    /// Bits of the bitmap for each item of the capacity.
+    pub bits_per_item: f64,
+    /// Size of the bitmap in bits.
+    pub bits: u64,
+    /// Number of added items.
+    pub items: u64,
+}
+
+impl Shape {
+    pub(super) fn new(capacity: u64, error: f64) -> Shape {
+        let bits_per_item = -error.ln() / LN_2_SQUARED;
+        let needed = (capacity as f64 * bits_per_item) as u64;
+        let bits = needed.max(1).div_ceil(64).saturating_mul(64);
+        let hashes = (bits_per_item * LN_2).ceil() as u64;
+        Shape {
+            capacity,
+            error,
+            hashes,
+            bits_per_item,
+            bits,
+            items: 0,
+        }
+    }
+
+    /// Size of the bitmap in bytes.
+    pub fn bytes(&self) -> usize {
+        (self.bits / 8) as usize
+    }
+
+    fn is_valid(&self) -> bool {
+        (1..=MOST_HASHES).contains(&self.hashes)
+            && self.error > 0.0
+            && self.error < 1.0
+            && self.bits > 0
+            && self.bits.is_multiple_of(8)
+            && (1..=self.bits.saturating_mul(64)).contains(&self.capacity)
+    }
+
+    /// The bits of an item, each as the index of a byte and a mask.
+    pub(super) fn places(self, Hashes(first, step): Hashes) -> impl Iterator<Item = (usize, u8)> {
+        let bits = (0..self.hashes)
+            .map(move |count| first.wrapping_add(step.wrapping_mul(count)) % self.bits);
+        bits.map(|bit| ((bit / 8) as usize, 1 << (bit % 8)))
+    }
+}
+
+/// A filter. Invariant: its shape is valid, and states the size of its bitmap.
+#[derive(Debug)]
+pub struct Filter {
+    pub(super) shape: Shape,
+    pub(super) bitmap: LongString,
+}
+
+impl Filter {
+    /// A filter with a stored bitmap. None if the shape is impossible, or does not fit the bitmap.
+    pub fn new(shape: Shape, bitmap: Vec<u8>) -> Option<Filter> {
+        let is_valid = shape.is_valid() && shape.bytes() == bitmap.len();
+        is_valid.then(|| Filter {
+            shape,
+            bitmap: bitmap.into(),
+        })
+    }
+
+    /// A filter without any bit set. None if the shape is impossible, or if there is not enough memory.
+    pub(super) fn zeroed(shape: Shape) -> Option<Filter> {
+        let len = shape.bytes();
+        if !shape.is_valid() || len > MOST_BYTES {
+            return None;
+        }
+        // A short command can request gigabytes. `vec!` would abort if they are not available, and `try_reserve` with `resize`
+        // would write to all of them.
+        // SAFETY: a valid shape has at least one byte.
+        let start = unsafe { alloc_zeroed(Layout::array::<u8>(len).ok()?) };
+        if start.is_null() {
+            return None;
+        }
+        // SAFETY: the global allocator has returned `len` initialized bytes with the alignment of `u8`.
+        Filter::new(shape, unsafe { Vec::from_raw_parts(start, len, len) })
+    }
+
+    /// Sizes and counters.
+    pub fn shape(&self) -> Shape {
+        self.shape
+    }
+
+    /// The bits, the lowest of each byte first.
+    pub fn bitmap(&self) -> &[u8] {
+        self.bitmap.bytes()
+    }
+
+    pub(super) fn contains(&self, item: Hashes) -> bool {
+        let bitmap = self.bitmap();
+        self.shape
+            .places(item)
+            .all(|(at, mask)| bitmap[at] & mask != 0)
+    }
+
+    pub(super) fn byte_mut(&mut self, at: usize) -> &mut u8 {
+        &mut self.bitmap.change(at..at + 1)[at]
+    }
+}
+
+impl Clone for Filter {
+    fn clone(&self) -> Self {
+        Filter {
+            shape: self.shape,
+            bitmap: self.bitmap().to_vec().into(),
+        }
+    }
+}

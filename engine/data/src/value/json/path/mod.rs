@@ -1,0 +1,118 @@
+//! Paths into documents: JSONPath (RFC 9535), with the extensions and the legacy syntax of RedisJSON.
+//!
+//! Where both accept a path but select different values, RedisJSON's meaning holds, because writes are replicated with their
+//! paths. `docs/json.md` lists these cases.
+
+mod filter;
+mod parse;
+mod parse_filter;
+mod select;
+#[cfg(test)]
+mod tests;
+
+use std::borrow::Cow;
+
+pub use parse::SyntaxError;
+pub use select::{Budget, TooCostly};
+
+use super::Node;
+
+/// A parsed path.
+#[derive(Debug)]
+pub struct Path<'p> {
+    segments: Vec<Segment<'p>>,
+    is_legacy: bool,
+}
+
+impl Path<'_> {
+    /// True if the path does not begin with `$`. Commands then reply for one match instead of all.
+    pub fn is_legacy(&self) -> bool {
+        self.is_legacy
+    }
+
+    /// True for `$` and `.`.
+    pub fn is_root(&self) -> bool {
+        self.segments.is_empty()
+    }
+
+    /// True if each step is one name or one index, so that at most one value matches.
+    pub fn is_singular(&self) -> bool {
+        self.segments.iter().all(|segment| {
+            !segment.descends && matches!(segment.selector, Selector::Name(_) | Selector::Index(_))
+        })
+    }
+
+    /// The last step, if it is a name.
+    pub fn last_name(&self) -> Option<&str> {
+        match &self.segments.last()?.selector {
+            Selector::Name(name) => Some(name),
+            _ => None,
+        }
+    }
+}
+
+#[derive(Debug)]
+struct Segment<'p> {
+    selector: Selector<'p>,
+    /// True after `..`: the selector also applies to all descendants.
+    descends: bool,
+}
+
+#[derive(Debug)]
+enum Selector<'p> {
+    Name(Cow<'p, str>),
+    Index(i64),
+    All,
+    /// Start, end and step.
+    Slice(Option<i64>, Option<i64>, i64),
+    Filter(Box<Test<'p>>),
+    List(Vec<Selector<'p>>),
+}
+
+#[derive(Debug)]
+enum Test<'p> {
+    Any(Vec<Test<'p>>),
+    All(Vec<Test<'p>>),
+    Not(Box<Test<'p>>),
+    Exists(Term<'p>),
+    Compare(Term<'p>, Relation, Term<'p>),
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Relation {
+    Equal,
+    Unequal,
+    Less,
+    AtMost,
+    Greater,
+    AtLeast,
+    Matches(Dialect),
+}
+
+/// Way to apply a regular expression.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Dialect {
+    /// `=~`: Rust's syntax, anywhere in the string.
+    Operator,
+    /// `search()`: RFC 9485, anywhere in the string.
+    Search,
+    /// `match()`: RFC 9485, the whole string.
+    Match,
+}
+
+#[derive(Debug)]
+enum Term<'p> {
+    Literal(Node),
+    Query(Query<'p>),
+    Length(Box<Term<'p>>),
+    Count(Query<'p>),
+    Value(Query<'p>),
+}
+
+/// A path within a filter.
+#[derive(Debug)]
+struct Query<'p> {
+    /// True after `$`, false after `@`.
+    is_absolute: bool,
+    segments: Vec<Segment<'p>>,
+}

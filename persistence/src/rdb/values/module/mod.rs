@@ -1,0 +1,86 @@
+//! Values that are modules' types in Redis: JSON documents and Bloom filters.
+//!
+//! ```text
+//! value  id, as a length | field .. | 0
+//! id     name of the type: 9 characters of 6 bits | encoding: 10 bits
+//! field  2 | number, as a length        4 | f64, LE        5 | string
+//! ```
+
+pub(super) mod bloom;
+mod cbor;
+pub(super) mod json;
+#[cfg(test)]
+mod tests;
+
+use std::borrow::Cow;
+
+use super::{Fault, FaultKind, Maker, Reader, Value, Writer};
+
+const END: u64 = 0;
+const NUMBER: u64 = 2;
+const DOUBLE: u64 = 4;
+const STRING: u64 = 5;
+/// The bits of an id that hold the encoding.
+const ENCODING: u64 = 0x3ff;
+
+/// The name of the type in an id.
+pub(crate) fn name(id: u64) -> String {
+    const LETTERS: &[u8; 64] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_";
+    let letter = |place: u32| LETTERS[(id >> (10 + 6 * place)) as usize & 63] as char;
+    (0..9).rev().map(letter).collect()
+}
+
+/// True if the type is built in, in whichever encoding.
+pub(crate) fn is_built_in(id: u64) -> bool {
+    [json::TYPE, bloom::TYPE].contains(&(id & !ENCODING))
+}
+
+/// Reads the id of a value. Errors: its type or form is not supported.
+pub(crate) fn read_id(reader: &mut Reader<'_>) -> Result<u64, Fault> {
+    let (start, id) = (reader.clone(), reader.number()?);
+    match (id & !ENCODING, id & ENCODING) {
+        (json::TYPE, 2..=4) => Ok(id),
+        (bloom::TYPE, 4) if !bloom::has_old_options(reader.clone()) => Ok(id),
+        _ => Err(start.fault(FaultKind::ModuleType(id))),
+    }
+}
+
+pub(super) fn read(reader: &mut Reader<'_>, maker: &Maker<'_>) -> Result<Value, Fault> {
+    let id = read_id(reader)?;
+    let value = match id & !ENCODING {
+        json::TYPE => Value::Json(Box::new(json::read(id & ENCODING, reader, maker.seed)?)),
+        _ => Value::Bloom(Box::new(bloom::read(reader)?)),
+    };
+    expect_field(END, reader)?;
+    Ok(value)
+}
+
+fn expect_field(kind: u64, reader: &mut Reader<'_>) -> Result<(), Fault> {
+    let fault = reader.fault(FaultKind::Module);
+    (reader.number()? == kind).then_some(()).ok_or(fault)
+}
+
+fn read_number(reader: &mut Reader<'_>) -> Result<u64, Fault> {
+    expect_field(NUMBER, reader)?;
+    reader.number()
+}
+
+fn read_double(reader: &mut Reader<'_>) -> Result<f64, Fault> {
+    expect_field(DOUBLE, reader)?;
+    reader.array().map(f64::from_le_bytes)
+}
+
+fn read_string<'a>(reader: &mut Reader<'a>) -> Result<Cow<'a, [u8]>, Fault> {
+    expect_field(STRING, reader)?;
+    reader.string()
+}
+
+fn write_number(number: u64, writer: &mut Writer<'_>) {
+    writer.number(NUMBER);
+    writer.number(number);
+}
+
+fn write_double(number: f64, writer: &mut Writer<'_>) {
+    writer.number(DOUBLE);
+    writer.raw(&number.to_le_bytes());
+}
