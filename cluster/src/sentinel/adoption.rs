@@ -47,7 +47,7 @@ impl Group {
     }
 
     fn adopt(&mut self, hello: &Hello, cx: &mut Context) {
-        let is_same = cx.names.leads_to(self.current_address(), &hello.primary);
+        let is_same = self.is_current(&hello.primary, cx);
         if is_same && self.adoption.is_none() {
             self.config_epoch = hello.config_epoch;
             // An election for this address has ended, perhaps one for which this Sentinel has voted.
@@ -115,7 +115,7 @@ impl Group {
             return self.send_hellos(peers, cx);
         };
         self.adopted = Some(adoption.save);
-        if cx.names.leads_to(self.current_address(), &adoption.address) {
+        if self.is_current(&adoption.address, cx) {
             // The role went to another server and back before the first change was saved.
             self.delay = Delay::default();
             return;

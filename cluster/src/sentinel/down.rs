@@ -33,8 +33,9 @@ impl Group {
             Some(replica) => &mut self.replicas[replica],
         };
         server.link.close_silent(down_after, cx);
-        let is_down =
-            is_misplaced || server.identity.is_foreign() || server.link.silence(cx) > down_after;
+        let mistaken = server.mistaken.map_or(0, |since| cx.age(since));
+        let silence = server.link.silence(cx).max(mistaken);
+        let is_down = is_misplaced || server.identity.is_foreign() || silence > down_after;
         if is_down {
             server.up_since = cx.now;
             let since = server.down.since.filter(|_| server.down.is_down);

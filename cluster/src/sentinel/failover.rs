@@ -384,6 +384,7 @@ impl Group {
             return self.abort(notice::REPLICA_TIMEOUT, cx);
         };
         let is_sent = cx.now >= at
+            && replica.mistaken.is_none()
             && replica.link.is_connected()
             && change_role(replica, &["NO", "ONE"], &self.access, cx);
         if is_sent {

@@ -38,7 +38,8 @@ impl Group {
     }
 
     fn can_hand_over(&self) -> bool {
-        self.primary.role == Role::Primary && !self.primary.down.is_down
+        let primary = &self.primary;
+        primary.role == Role::Primary && !primary.down.is_down && primary.mistaken.is_none()
     }
 
     /// A replica's host and port in the list of the primary, which knows its replicas by these only.

@@ -4,7 +4,7 @@
 //! continue its data either, that is a *stranger*: clients must not be sent to it, and its data must not be replaced.
 
 use super::action::Level;
-use super::address::joined;
+use super::address::{Address, joined};
 use super::context::Context;
 use super::group::Group;
 use super::info::{Info, Role};
@@ -38,6 +38,42 @@ impl Identity {
 }
 
 impl Group {
+    /// Returns true if an outdated answer of a name server has led to another server of the group. The named one then counts as
+    /// silent, and without a report it gets no change of role, which would reach the wrong server.
+    pub(super) fn check_mistaken(&mut self, id: ServerId, info: &Info, cx: &mut Context) -> bool {
+        let named = self
+            .servers()
+            .find(|one| one.id == id)
+            .map(|one| &one.address);
+        let other = named.filter(|it| it.ip().is_none()).and_then(|named| {
+            let announced = Address::new(info.host.as_deref()?, named.port())?;
+            let is_other = |one: &Server| one.id != id && one.address.is(&announced);
+            (announced.ip().is_none() && self.servers().any(is_other)).then_some(announced)
+        });
+        let Some(server) = self.server_mut(id) else {
+            return false;
+        };
+        let Some(other) = other else {
+            server.mistaken = None;
+            return false;
+        };
+        if server.mistaken.is_none() {
+            let (named, other) = (server.address.host(), other.host());
+            let line = format!("{named} leads to the server {other}, so it counts as unreachable");
+            cx.log(Level::Warning, line);
+            (server.mistaken, server.info) = (Some(cx.now), None);
+        }
+        true
+    }
+
+    /// True if this address means the current primary. The name of a replica does not, even while both have one IP address.
+    pub(super) fn is_current(&self, address: &Address, cx: &Context) -> bool {
+        match self.replicas.iter().any(|one| one.address.is(address)) {
+            true => cx.names.is_same(self.current_address(), address),
+            false => cx.names.leads_to(self.current_address(), address),
+        }
+    }
+
     /// Updates the identity of a server that has just reported.
     pub(super) fn identify(&mut self, id: ServerId, info: &Info, cx: &mut Context) {
         // The keys come last, so without them the text may lack the group.

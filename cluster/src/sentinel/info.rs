@@ -43,6 +43,8 @@ pub(super) struct Info {
     pub(super) member: Option<Report>,
     /// Group of a server with `sentinels` or `with-sentinel`.
     pub(super) group: Option<String>,
+    /// `replica-announce-ip` of such a server.
+    pub(super) host: Option<String>,
     /// This primary has restarted, and lacks data that the listed replicas have.
     pub(super) is_outdated: bool,
     /// Current and former replication ID.
@@ -90,6 +92,7 @@ impl Info {
             "master_failover_state" => self.hands_over = Some(value != "no-failover"),
             "member_report" => self.member = value.parse().ok(),
             "sentinel_group" => self.group = Some(value.to_owned()),
+            "announced_host" => self.host = Some(value.to_owned()),
             "master_outdated" => self.is_outdated = value == "1",
             "master_replid" => self.history = Some(value.to_owned()),
             "master_replid2" => self.former = Some(value.to_owned()),

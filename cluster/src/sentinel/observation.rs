@@ -13,6 +13,9 @@ impl Group {
     /// Handles a reply to INFO.
     pub(super) fn take_info(&mut self, id: ServerId, text: &[u8], cx: &mut Context) {
         let info = Info::parse(text);
+        if self.check_mistaken(id, &info, cx) {
+            return;
+        }
         let is_primary = self.is_primary(id);
         // A text without a role is not that of a server, or was cut off.
         let Some((role, server)) = info.role.zip(self.server_mut(id)) else {

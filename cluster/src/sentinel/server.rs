@@ -126,6 +126,8 @@ pub(super) struct Server {
     /// This primary has restarted, and lacks data that the replicas in `listed` have.
     pub(super) is_outdated: bool,
     pub(super) identity: Identity,
+    /// Time since which its name leads to another server of the group.
+    pub(super) mistaken: Option<SteadyMillis>,
     /// Replication ID of its data.
     pub(super) history: Option<String>,
     /// Arguments of the SLAVEOF in the last transaction, unless the server has refused that command.
@@ -171,6 +173,7 @@ impl Server {
             has_keys: None,
             is_outdated: false,
             identity: Identity::default(),
+            mistaken: None,
             history: None,
             order: None,
             is_script_killed: false,

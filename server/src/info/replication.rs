@@ -60,6 +60,9 @@ pub(super) fn write(report: &Report, text: &mut Text) {
     backlog(report, &primary, text);
     if let Some(group) = state.guard.group() {
         text.line("sentinel_group", group);
+        if let Some(host) = &report.settings.replication.announce_ip {
+            text.line("announced_host", host.as_bytes().escape_ascii());
+        }
         text.switch("master_outdated", !claimants.is_empty());
     }
     if let Some((counted, member)) = member {

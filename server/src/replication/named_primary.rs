@@ -12,11 +12,13 @@
 //! A primary that the Sentinels consider down waits a moment: they may be promoting a replica, which would discard its writes.
 //!
 //! The check of the run ID is for addresses that lead to this server, but do not look like it, for example behind address translation.
+//! Neither it nor an address counts for the [name of another server](names_another): that may still lead to an address which has
+//! since been given to this one.
 
 pub(super) mod watch;
 
 use std::io::{self, ErrorKind, Write};
-use std::net::{IpAddr, SocketAddr, UdpSocket};
+use std::net::{IpAddr, Ipv4Addr, SocketAddr, UdpSocket};
 use std::sync::mpsc::{RecvTimeoutError, channel};
 use std::time::{Duration, Instant};
 
@@ -48,6 +50,8 @@ struct Named {
     is_failing: bool,
     /// Number of replicas that the Sentinel considers up.
     replicas: usize,
+    /// Addresses of all replicas that the Sentinel knows.
+    listed: Vec<Primary>,
 }
 
 /// Sentinels that a server can ask for its primary.
@@ -132,12 +136,12 @@ pub(crate) fn choose_role(
     sentinels.login.certificates = certificates.clone();
     let name = &sentinels.group.name;
     let named = settled_primary(&sentinels, settings);
-    match named.as_ref().map(|named| &named.primary) {
-        Ok(primary) if is_here(primary, settings) => {
+    match &named {
+        Ok(named) if is_named(named, settings) => {
             tracing::info!("Sentinel names this server as the primary of {name}");
             settings.replication.replicaof = None;
         }
-        Ok(primary) => {
+        Ok(Named { primary, .. }) => {
             tracing::info!("Sentinel names {} as the primary of {name}", shown(primary));
             settings.replication.replicaof = Some(primary.clone());
         }
@@ -160,7 +164,7 @@ pub(crate) fn choose_role(
 fn settled_primary(sentinels: &Sentinels, settings: &Settings) -> Result<Named, String> {
     let mut named = ask_all(sentinels)?;
     let end = Instant::now() + TIMEOUT;
-    while named.is_failing && is_here(&named.primary, settings) && Instant::now() < end {
+    while named.is_failing && is_named(&named, settings) && Instant::now() < end {
         std::thread::sleep(PAUSE);
         named = ask_all(sentinels).unwrap_or(named);
     }
@@ -233,8 +237,8 @@ fn ask(peer: &mut Peer, group: &[u8]) -> Result<Named, String> {
     let address = ask(&[b"SENTINEL", b"GET-MASTER-ADDR-BY-NAME", group])?;
     // A user that may not list the replicas still gets its role.
     let replicas = match ask(&[b"SENTINEL", b"REPLICAS", group]) {
-        Ok(Value::Array(all)) => all.iter().filter(|one| !has_flag(one, b"s_down")).count(),
-        _ => 0,
+        Ok(Value::Array(all)) => all,
+        _ => Vec::new(),
     };
     let epoch = field(&described, b"config-epoch").and_then(number);
     let named = match &address {
@@ -254,7 +258,18 @@ fn ask(peer: &mut Peer, group: &[u8]) -> Result<Named, String> {
         is_failing: has_flag(&described, b"s_down")
             || has_flag(&described, b"failover_in_progress"),
         primary: Primary { host, port },
-        replicas,
+        replicas: replicas
+            .iter()
+            .filter(|one| !has_flag(one, b"s_down"))
+            .count(),
+        listed: replicas.iter().filter_map(address_of).collect(),
+    })
+}
+
+fn address_of(described: &Value) -> Option<Primary> {
+    Some(Primary {
+        host: field(described, b"ip")?.text()?.into(),
+        port: number(field(described, b"port")?)?.try_into().ok()?,
     })
 }
 
@@ -276,6 +291,48 @@ pub(super) fn field<'v>(described: &'v Value, name: &[u8]) -> Option<&'v Value> 
     let mut pairs = words.chunks_exact(2);
     let pair = pairs.find(|pair| pair[0].text() == Some(name))?;
     Some(&pair[1])
+}
+
+/// True if the named primary is this server.
+fn is_named(named: &Named, settings: &Settings) -> bool {
+    is_here(&named.primary, settings) && !names_another(named, settings)
+}
+
+/// True if the primary has another host name than this server announces, unless that seems to be an alias: the group does not
+/// use both names side by side, and they have a common address.
+fn names_another(
+    Named {
+        primary, listed, ..
+    }: &Named,
+    settings: &Settings,
+) -> bool {
+    let is_name = |host: &Text| host.to_string().parse::<IpAddr>().is_err();
+    let is_equal = |one: &Text, other: &Text| one.as_bytes().eq_ignore_ascii_case(other.as_bytes());
+    let Some(own) = &settings.replication.announce_ip else {
+        return false;
+    };
+    if !is_name(own) || !is_name(&primary.host) || is_equal(own, &primary.host) {
+        return false;
+    }
+    let has_sentinel = |host| {
+        let mut all = settings
+            .replication
+            .sentinels
+            .iter()
+            .flat_map(|it| &it.sentinels);
+        all.any(|(one, _)| is_equal(one, host))
+    };
+    let is_replica = listed
+        .iter()
+        .any(|it| is_equal(&it.host, own) && it.port == primary.port);
+    if is_replica || has_sentinel(own) && has_sentinel(&primary.host) {
+        return true;
+    }
+    let (host, port) = (own.clone(), primary.port);
+    let own = addresses(&Primary { host, port }).unwrap_or_default();
+    // `localhost` never belongs to another machine.
+    let is_own = |it: &SocketAddr| own.contains(it) || it.ip() == Ipv4Addr::LOCALHOST;
+    !addresses(primary).is_ok_and(|found| found.iter().any(is_own))
 }
 
 /// True if the address is one that this server announces, or one of this machine with the server's port.

@@ -3,7 +3,7 @@
 //! The first answer may be missing or old: a Sentinel may start slowly, and one that was set up anew names the first primary of the
 //! group until it hears of later ones. So the server keeps asking for a while, until a client or a Sentinel sets its role.
 
-use super::{Inquiry, Login, Named, PAUSE, Peer, ask_all, is_here, shown};
+use super::{Inquiry, Login, Named, PAUSE, Peer, ask_all, is_named, names_another, shown};
 use crate::config::topic::replication::Primary;
 use crate::core::ServerCore;
 use crate::core::context::CoreContext;
@@ -23,7 +23,17 @@ const RUN_ID_TIMEOUT: Duration = Duration::from_secs(10);
 /// Begins the corrections, after the data is loaded.
 pub(in crate::replication) fn begin(context: &mut CoreContext, mut inquiry: Inquiry) {
     inquiry.answered = Instant::now();
-    check_address(context, inquiry.role.clone());
+    if let Some(primary) = inquiry.role.clone() {
+        // Without an answer this is the primary of the configuration.
+        let configured = Named {
+            epoch: 0,
+            primary,
+            is_failing: false,
+            replicas: 0,
+            listed: Vec::new(),
+        };
+        check_address(context, inquiry.named.clone().unwrap_or(configured));
+    }
     ask_again(context, inquiry);
 }
 
@@ -34,7 +44,7 @@ fn ask_again(context: &mut CoreContext, inquiry: Inquiry) {
         let answer = ask_all(&inquiry.sentinels).ok();
         let is_own = answer
             .as_ref()
-            .is_some_and(|named| inquiry.is_news(named) && is_here(&named.primary, &settings));
+            .is_some_and(|named| inquiry.is_news(named) && is_named(named, &settings));
         (inquiry, answer, is_own)
     };
     let then = |core: &mut ServerCore,
@@ -76,8 +86,10 @@ fn take_answer(context: &mut CoreContext, inquiry: &mut Inquiry, named: Named, i
         let (primary, group) = (shown(&named.primary), inquiry.group());
         tracing::info!("Sentinel names {primary} as the primary of {group}");
         inquiry.role.clone_from(&role);
-        follow_named(context, role.clone());
-        check_address(context, role);
+        follow_named(context, role);
+        if !is_own {
+            check_address(context, named.clone());
+        }
     }
     match &inquiry.named {
         Some(known) if known.epoch > named.epoch => return,
@@ -92,14 +104,20 @@ fn follow_named(context: &mut CoreContext, primary: Option<Primary>) {
 }
 
 /// Makes this server a primary if the address of its primary turns out to be its own.
-fn check_address(context: &mut CoreContext, primary: Option<Primary>) {
-    let Some(primary) = primary else { return };
-    let (login, asked) = (
-        Login::of(&context.settings, &context.process.tls.certificates),
-        primary.clone(),
-    );
-    let work =
-        move |process: &Process| run_id_of(&asked, &login).is_some_and(|id| id == process.run_id);
+fn check_address(context: &mut CoreContext, named: Named) {
+    let login = Login::of(&context.settings, &context.process.tls.certificates);
+    let (settings, primary) = (context.settings.clone(), named.primary.clone());
+    let work = move |process: &Process| {
+        let leads_here = run_id_of(&named.primary, &login).is_some_and(|id| id == process.run_id);
+        if leads_here && names_another(&named, &settings) {
+            tracing::warn!(
+                "{} leads to this server, which announces another name. It stays a replica, as the name server may be out of date",
+                shown(&named.primary)
+            );
+            return false;
+        }
+        leads_here
+    };
     let then = move |core: &mut ServerCore, is_own: bool| {
         let follows = core.context.settings.replication.replicaof.as_ref() == Some(&primary);
         if is_own && follows {
