@@ -1,8 +1,9 @@
 # Installs the programs that tests/run needs. `tests/run check` needs none of them.
 
 packages=(redis-server redis-tools tcl tcl-tls openssl procps psmisc python3 python3-venv ca-certificates dpkg-dev gcc libc6-dev make
-    podman runc conmon netavark uidmap iproute2 mawk tzdata)
-long_packages=(ruby-sidekiq valgrind pkg-config prometheus prometheus-redis-exporter chromium mmdebstrap debian-archive-keyring nftables)
+    podman runc conmon netavark uidmap iproute2 nftables mawk tzdata)
+long_packages=(ruby-sidekiq valgrind pkg-config prometheus prometheus-redis-exporter chromium mmdebstrap debian-archive-keyring qemu-user
+    binutils-aarch64-linux-gnu)
 
 as_root() {
     if [ "$(id -u)" = 0 ]; then "$@"; else sudo -n "$@"; fi

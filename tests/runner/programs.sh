@@ -9,7 +9,7 @@ on_epoll() {
 script_steps() {
     local script seconds
     for script; do
-        [ "$script" = tests/long/kubernetes ] && seconds=3600 || seconds=900
+        [[ $script = tests/long/@(kubernetes|portable) ]] && seconds=3600 || seconds=900
         [ "$script" != tests/real/newer ] || has_newer_servers "$script" || continue
         if [ -f "$script" ] && [ -x "$script" ]; then step "$script" timeout "$seconds" "$script"; fi
     done

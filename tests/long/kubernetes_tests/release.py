@@ -178,11 +178,22 @@ class Writer(threading.Thread):
             try:
                 with self.release.connect(host := self.release.owner(self.slot), seconds=1) as link:
                     while not self.is_stopping.wait(0.02):
-                        link.ask("SADD", self.key, number := time.monotonic_ns())
+                        self.add(link, number := time.monotonic_ns())
                         self.acknowledged[number] = time.monotonic()
             except (OSError, ReplyError) as error:
                 with open(self.release.folder / "writers.log", "a") as log:
                     print(datetime.datetime.now(), f"slot {self.slot} at {host}: {error}", file=log)
+
+    def add(self, link: Link, number: int) -> None:
+        """Follows ASK, as cluster clients do. A slot whose move was interrupted stays open until the Job runs again."""
+        try:
+            link.ask("SADD", self.key, number)
+        except ReplyError as error:
+            if not str(error).startswith("ASK "):
+                raise
+            with self.release.connect(str(error).split()[2].rpartition(":")[0], seconds=1) as target:
+                target.ask("ASKING")
+                target.ask("SADD", self.key, number)
 
     def await_more(self) -> None:
         """Waits for 20 further writes."""

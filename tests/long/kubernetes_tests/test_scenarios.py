@@ -6,9 +6,10 @@ import pathlib
 import subprocess
 import unittest
 from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
 
 from manual_pages import blocks
-from release import PATIENCE, Release, until, writing
+from release import PASSWORD, PATIENCE, Release, until, writing
 
 TLS = {"tls": {"existingSecret": "darter-tls", "requireClientCertificate": True}}
 
@@ -126,3 +127,31 @@ class ClusterTls(Installed, Restarts, Renewal):
         owners = [node[2] for low, high, node, *_ in ranges for _ in range(low, high + 1)]
         self.assertEqual([round(owners.count(owner) / 4096, 1) for owner in set(owners)], [1] * 4)
         self.assertRaisesRegex(AssertionError, "does not remove pods", self.release.apply, cluster={"shards": 3})
+
+
+class Rebalance(Installed):
+    values = Cluster.values
+
+    def test_restart_while_slots_move(self) -> None:
+        release = self.release
+        with writing(release), ThreadPoolExecutor() as pool:
+            upgrade = pool.submit(release.apply, cluster={"shards": 4})
+            until("the first moved slots", lambda: "cluster_size:4" in release.ask("darter-0", "CLUSTER", "INFO"))
+            self.assertFalse(upgrade.done())
+            for pod in "darter-0", "darter-6":
+                release.kubectl("delete", "pod", pod)
+            upgrade.result()
+
+    def test_an_open_slot_survives_a_restart_and_the_job_closes_it(self) -> None:
+        release = self.release
+        source, target = release.owner(0), release.owner(16000)
+        with writing(release):
+            release.ask(target, "CLUSTER", "SETSLOT", 0, "IMPORTING", release.ask(source, "CLUSTER", "MYID"))
+            release.ask(source, "CLUSTER", "SETSLOT", 0, "MIGRATING", release.ask(target, "CLUSTER", "MYID"))
+            keys = release.ask(source, "CLUSTER", "GETKEYSINSLOT", 0, 100)
+            release.ask(source, "MIGRATE", target, 6379, "", 0, 10_000, "AUTH", PASSWORD, "KEYS", *keys)
+            for pod in [pod for pod in release.pods() if release.address(pod) in (source, target)]:
+                release.kubectl("delete", "pod", pod)
+                release.settle()
+            release.apply()
+        self.assertEqual(release.owner(0), release.owner(16000))
