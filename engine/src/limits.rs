@@ -10,6 +10,8 @@ pub enum AccessPolicy {
     Recency,
     /// Logarithmic access counter that decays by the minute, for LFU policies.
     Frequency,
+    /// Time of the last write in seconds, for LRM policies.
+    Modification,
 }
 
 /// The keys that may be evicted.
@@ -27,7 +29,7 @@ pub enum Policy {
     /// No key is evicted; writes that need memory are refused.
     #[default]
     Never,
-    /// The least recently used key.
+    /// The least recently used or written key; see [`AccessPolicy`].
     Recency(Among),
     /// The least frequently used key.
     Frequency(Among),

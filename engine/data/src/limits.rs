@@ -1,5 +1,7 @@
 //! Size limits of the compact encodings of values.
 
+use crate::value::stream::producers::Retention;
+
 /// Values of the parameters; see the Redis parameters of the same names.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Limits {
@@ -31,6 +33,8 @@ pub struct Limits {
     pub stream_node_max_bytes: u64,
     /// `stream-node-max-entries`: maximum number of entries in a node of a stream; 0 for no limit.
     pub stream_node_max_entries: i64,
+    /// `stream-idmp-duration` and `stream-idmp-maxsize`.
+    pub stream_idmp: Retention,
 }
 
 impl Default for Limits {
@@ -49,6 +53,7 @@ impl Default for Limits {
             hll_sparse_max_bytes: 3000,
             stream_node_max_bytes: 4096,
             stream_node_max_entries: 100,
+            stream_idmp: Retention::default(),
         }
     }
 }

@@ -211,7 +211,7 @@ impl KeySpec {
                 let start = begin + first;
                 let fits = number
                     .checked_mul(step)
-                    .is_some_and(|width| start + width < args.len() + step);
+                    .is_some_and(|width| start.saturating_add(width) < args.len() + step);
                 if !fits {
                     return false;
                 }

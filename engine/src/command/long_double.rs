@@ -65,6 +65,40 @@ impl LongDouble {
         Some(LongDouble { negative, size })
     }
 
+    /// The greatest finite number.
+    pub const MAX: Self = LongDouble {
+        negative: false,
+        size: Size::Finite {
+            mantissa: u64::MAX,
+            exponent: EXPONENT_LIMIT - 64,
+        },
+    };
+
+    /// The number with the opposite sign.
+    pub const fn negated(self) -> Self {
+        LongDouble {
+            negative: !self.negative,
+            size: self.size,
+        }
+    }
+
+    /// False for both infinities.
+    pub fn is_finite(self) -> bool {
+        self.size != Size::Infinite
+    }
+
+    /// An integer that orders numbers by their values. It is 0 for both zeros.
+    pub fn rank(self) -> i128 {
+        let size = match self.size {
+            Size::Infinite => i128::MAX,
+            Size::Finite { mantissa: 0, .. } => 0,
+            Size::Finite { mantissa, exponent } => {
+                i128::from(exponent.abs_diff(i32::MIN)) << 64 | i128::from(mantissa)
+            }
+        };
+        if self.negative { -size } else { size }
+    }
+
     /// The sum, or `None` if it is not finite.
     pub fn checked_add(self, other: Self) -> Option<Self> {
         let (

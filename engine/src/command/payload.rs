@@ -5,6 +5,7 @@ use super::args::OwnedArgs;
 use super::error::CommandError;
 use super::look::Found;
 use crate::hyperloglog::Registers;
+use crate::shard::context::Ttl;
 use crate::shard::parcel::{Loan, Parcel};
 use crate::shard::shard_task::ShardTask;
 use crate::value::set::PackedMembers;
@@ -39,6 +40,8 @@ pub enum Payload {
     Lent(Loan),
     /// A count, of whatever the command counts.
     Count(u64),
+    /// Read: the key may be set. Decision: set it, with this expiry.
+    Expiry(Ttl),
     /// Words: the elements of a collection, or the elements of a list to create.
     Words(OwnedArgs),
     /// Results of lookups, see [`Following`].

@@ -7,6 +7,7 @@ use super::payload::Payload;
 use super::steps::Steps;
 use super::timeout::Timeout;
 use crate::resp::reply::ReplyWriter;
+use crate::time::UnixMillis;
 use crate::value::ValueRef;
 
 /// Description of a blocking command.
@@ -22,7 +23,9 @@ pub struct Waits {
     pub timeout: fn(&Args<'_>) -> Result<Timeout, CommandError>,
     /// True if the command at this key index can be served by the given value (`None` for a missing key). Invariant: the
     /// command then succeeds, unless another client changes the key first.
-    pub ready: fn(&Args<'_>, usize, Option<ValueRef<'_>>) -> bool,
+    pub ready: fn(&Args<'_>, usize, Option<ValueRef<'_>>, UnixMillis) -> bool,
+    /// True if the passing of time alone can make a key ready. Such keys are checked periodically.
+    pub is_timed: fn(&Args<'_>) -> bool,
     /// Reply of the command in MULTI, and of one that must not block, if there is no data.
     pub nothing: fn(&mut ReplyWriter<'_>),
     /// Arguments with which the command is blocked. Called after `decide` with the gathered payloads.

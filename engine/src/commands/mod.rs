@@ -15,6 +15,7 @@ mod lending;
 mod list;
 mod set;
 pub mod sorted_set;
+mod stored_result;
 mod stream;
 mod string;
 

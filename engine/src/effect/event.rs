@@ -23,6 +23,12 @@ pub enum EventClass {
     Stream,
     /// `m`: a read missed. Not part of `A`.
     KeyMiss,
+    /// `o`: a value was replaced as a whole. Not part of `A`.
+    Overwritten,
+    /// `c`: a value was replaced by one of another type. Not part of `A`.
+    TypeChanged,
+    /// `h` with one of `S`, `T`, `I` and `V`: events of hashes name their fields. No event has this class.
+    Fields,
     /// `n`: a new key. Not part of `A`.
     New,
 }
@@ -65,6 +71,21 @@ impl Event {
     };
     /// The key was set to a new string.
     pub const SET: Event = Event::string("set");
+
+    /// The key's integer was incremented.
+    pub const INCRBY: Event = Event::string("incrby");
+    /// The key's floating-point number was incremented.
+    pub const INCRBYFLOAT: Event = Event::string("incrbyfloat");
+    /// The key's value was replaced as a whole.
+    pub const OVERWRITTEN: Event = Event {
+        class: EventClass::Overwritten,
+        name: "overwritten",
+    };
+    /// The key's value was replaced by one of another type.
+    pub const TYPE_CHANGED: Event = Event {
+        class: EventClass::TypeChanged,
+        name: "type_changed",
+    };
 
     /// An event of class `g`.
     pub const fn generic(name: &'static str) -> Event {

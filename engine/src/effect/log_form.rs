@@ -92,7 +92,13 @@ impl ShardLog {
             return;
         }
         debug_assert!(!words.is_empty(), "a command has a name");
-        let entry: OwnedArgs = words.iter().copied().collect();
+        self.instead_owned(words.iter().copied().collect());
+    }
+
+    /// As [`ShardLog::instead`], without a copy. Invariant: the log is read.
+    #[inline]
+    pub(crate) fn instead_owned(&mut self, entry: OwnedArgs) {
+        debug_assert!(self.is_read, "entries are made only while the log is read");
         match &mut self.form {
             LogForm::Verbatim => self.form = LogForm::Instead(vec![entry]),
             LogForm::Instead(entries) => entries.push(entry),

@@ -31,4 +31,6 @@ pub struct Notice {
     pub key: Box<[u8]>,
     /// The event.
     pub event: Event,
+    /// The fields of a hash that it concerns, if [`EventClass::Fields`] is enabled.
+    pub fields: Box<[Box<[u8]>]>,
 }

@@ -124,6 +124,7 @@ impl Participant {
             command: asker.command,
             kind: waits.kind,
             ready: waits.ready,
+            is_timed: (waits.is_timed)(&args),
             db: asker.db,
             caller: asker.caller,
             args: words,
@@ -336,7 +337,7 @@ impl Participant {
         let args = waiter.args.as_args();
         let mut keys = waiter.keys.iter().copied();
         let key = keys.find(|key| args.at(*key) == &*name.key)?;
-        (waiter.ready)(&args, key, self.value_at(name, now)).then_some(key)
+        (waiter.ready)(&args, key, self.value_at(name, now), now).then_some(key)
     }
 
     /// True if a holder other than `holder` has locked or requested a key that the client's command needs. A command
@@ -416,7 +417,7 @@ impl Participant {
         };
         let args = waiter.args.as_args();
         waiter.keys.iter().zip(waiter.names()).any(|(key, name)| {
-            is_open(*key) && (waiter.ready)(&args, *key, self.value_at(&name, now))
+            is_open(*key) && (waiter.ready)(&args, *key, self.value_at(&name, now), now)
         })
     }
 

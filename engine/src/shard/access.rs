@@ -17,7 +17,7 @@ const NEW_COUNTER: u32 = 5;
 /// The bits of a new key.
 pub fn fresh(limits: &Limits, now: UnixMillis) -> u32 {
     match limits.access {
-        AccessPolicy::Recency => seconds(now),
+        AccessPolicy::Recency | AccessPolicy::Modification => seconds(now),
         AccessPolicy::Frequency => minutes(now) << 8 | NEW_COUNTER,
     }
 }
@@ -26,6 +26,7 @@ pub fn fresh(limits: &Limits, now: UnixMillis) -> u32 {
 pub fn touched(old: u32, limits: &Limits, now: UnixMillis, random: &mut Random) -> u32 {
     match limits.access {
         AccessPolicy::Recency => seconds(now),
+        AccessPolicy::Modification => old,
         AccessPolicy::Frequency => {
             let counter = frequency(old, limits, now);
             debug_assert!(counter <= 255, "the counter has 8 bits");

@@ -17,7 +17,7 @@ use super::string_guard::StringGuard;
 use super::{DbIndex, Shard};
 use crate::command::args::Args;
 use crate::command::error::CommandError;
-use crate::effect::event::Event;
+use crate::effect::event::{Event, EventClass};
 use crate::effect::log_form::ShardLog;
 use crate::keyspace::database::{Database, Look};
 use crate::keyspace::entry::{Entry, EntryHandle, EntryMut};
@@ -62,6 +62,7 @@ impl<'a> ShardContext<'a> {
             "the number of the database was checked"
         );
         shard.tracking.begin(caller.origin());
+        shard.command_time = now;
         let due_by = match caller.applies() {
             true => UnixMillis::default(),
             false => now,
@@ -509,6 +510,56 @@ impl<'a> ShardContext<'a> {
     /// As [`ShardContext::put`]. `own_access` replaces the access bits.
     #[inline]
     fn put_with_access(
+        &mut self,
+        key: &[u8],
+        value: NewValue<'_>,
+        ttl: Ttl,
+        own_access: Option<u32>,
+        event: Event,
+    ) {
+        let classes = self.shard.limits.notify;
+        if classes.contains(EventClass::Overwritten) | classes.contains(EventClass::TypeChanged) {
+            return self.store_reporting_overwrite(key, value, ttl, own_access, event);
+        }
+        self.store(key, value, ttl, own_access, event);
+    }
+
+    #[cold]
+    fn store_reporting_overwrite(
+        &mut self,
+        key: &[u8],
+        value: NewValue<'_>,
+        ttl: Ttl,
+        own_access: Option<u32>,
+        event: Event,
+    ) {
+        let is_increment = event == Event::INCRBY || event == Event::INCRBYFLOAT;
+        let old = self.peek(key).filter(|_| !is_increment);
+        let changes_type = old.map(|old| match &value {
+            NewValue::Owned(new) => new.as_ref().type_name() != old.value().type_name(),
+            _ => !matches!(old.value(), ValueRef::String(_)),
+        });
+        let report = |context: &mut Self| {
+            if changes_type.is_some() {
+                context.also(key, Event::OVERWRITTEN);
+            }
+            if changes_type == Some(true) {
+                context.also(key, Event::TYPE_CHANGED);
+            }
+        };
+        // In Redis only the events of RENAME, COPY and RESTORE come first.
+        let comes_first = event.class == EventClass::Generic;
+        if !comes_first {
+            report(self);
+        }
+        self.store(key, value, ttl, own_access, event);
+        if comes_first {
+            report(self);
+        }
+    }
+
+    #[inline(always)]
+    fn store(
         &mut self,
         key: &[u8],
         value: NewValue<'_>,

@@ -126,14 +126,15 @@ impl Shard {
     /// Deletes up to `most` expired fields of a hash, and the hash itself if it becomes empty. Returns the number of
     /// fields.
     fn expire_fields(&mut self, db: DbIndex, key: Key<'_>, now: UnixMillis, most: usize) -> usize {
-        let is_logged = self.log.is_read;
+        self.command_time = now;
+        let needs_names = self.log.is_read || self.reports_fields();
         let entry = self.database_mut(db).get_mut(key);
         let Some(ValueMut::Hash(hash)) = entry.and_then(EntryMut::into_value_mut) else {
             return 0;
         };
         let mut names = Vec::new();
         let gone = hash.expire_some(now, most, &mut |name| {
-            if is_logged {
+            if needs_names {
                 names.push(name.to_vec());
             }
         });
@@ -151,6 +152,7 @@ impl Shard {
             self.remove_now(db, key);
         }
         self.commit_unasked(db, key, Event::hash("hexpired"));
+        self.name_fields(|| names.iter().map(Vec::as_slice));
         if is_empty {
             self.notify(db, key, Event::DEL);
         }

@@ -143,7 +143,29 @@ impl<'s, T: Collection> Guard<'s, T> {
     }
 
     /// Records the write, with a notification.
+    #[inline]
     pub fn commit(mut self, event: Event) -> Survival {
+        self.record(event)
+    }
+
+    /// As [`Guard::commit`], for a write to these fields of a hash.
+    #[inline]
+    pub fn commit_fields<'a, I: IntoIterator<Item = &'a [u8]>>(
+        mut self,
+        event: Event,
+        names: impl FnOnce() -> I,
+    ) -> Survival {
+        let survival = self.record(event);
+        self.shard.name_fields(names);
+        survival
+    }
+
+    /// True if [`Guard::commit_fields`] uses the names.
+    pub fn reports_fields(&self) -> bool {
+        self.shard.reports_fields()
+    }
+
+    fn record(&mut self, event: Event) -> Survival {
         if self.state == State::New {
             self.shard.notify(self.db, self.key, Event::NEW);
         }

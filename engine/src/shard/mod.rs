@@ -23,14 +23,14 @@ pub(crate) mod undo_record;
 pub mod waiting;
 pub mod watch;
 
-use crate::effect::event::Event;
+use crate::effect::event::{Event, EventClass};
 use crate::effect::log_form::ShardLog;
 use crate::effect::notice::Notice;
 pub use crate::keyspace::DbIndex;
 use crate::keyspace::database::Database;
 use crate::keyspace::key::{HashSeed, Key};
 use crate::keyspace::retired::Retired;
-use crate::limits::Limits;
+use crate::limits::{AccessPolicy, Limits};
 use crate::random::Random;
 use crate::time::UnixMillis;
 use crate::value::string::shared::SharedBytes;
@@ -80,6 +80,8 @@ pub struct Shard {
     pub active_expire: bool,
     /// Reads the wall clock, for the few places at which the time of the tick may be too old. Returns 0 if there is no clock.
     pub wall_clock: fn() -> UnixMillis,
+    /// The time at which the current command or expiry runs.
+    command_time: UnixMillis,
     random: Random,
     notices: Vec<Notice>,
     /// Messages for the server's log, with details that clients don't get.
@@ -129,6 +131,7 @@ impl Shard {
             own_expiries: OwnExpiries::default(),
             active_expire: true,
             wall_clock: UnixMillis::default,
+            command_time: UnixMillis::default(),
             random: Random::new(random_seed),
             notices: Vec::new(),
             warnings: Vec::new(),
@@ -255,14 +258,32 @@ impl Shard {
         }
         self.tracking.touch(key.bytes());
         self.note_own_expiry(db, key);
+        self.note_write_time(db, key);
         if !self.waiting.is_empty() {
             self.waiting.touch(db, key.bytes());
+        }
+    }
+
+    /// Stores the time of a write in its key, if eviction goes by that.
+    #[inline]
+    fn note_write_time(&mut self, db: DbIndex, key: Key<'_>) {
+        if self.limits.access == AccessPolicy::Modification {
+            self.store_write_time(db, key);
+        }
+    }
+
+    #[cold]
+    fn store_write_time(&mut self, db: DbIndex, key: Key<'_>) {
+        let bits = access::fresh(&self.limits, self.command_time);
+        if let Some(mut entry) = self.database_mut(db).get_to_touch(key) {
+            entry.set_access(bits);
         }
     }
 
     /// Records a write without informing watchers; see [`guard::Guard::note`].
     pub(crate) fn note(&mut self, db: DbIndex, key: Key<'_>, event: Option<Event>) {
         self.changes += 1;
+        self.note_write_time(db, key);
         if !self.waiting.is_empty() {
             self.waiting.touch(db, key.bytes());
         }
@@ -276,8 +297,37 @@ impl Shard {
     #[inline]
     pub(crate) fn notify(&mut self, db: DbIndex, key: Key<'_>, event: Event) {
         if self.limits.notify.contains(event.class) {
-            let key = key.bytes().into();
-            self.notices.push(Notice { db, key, event });
+            self.queue_notice(db, key.bytes(), event);
+        }
+    }
+
+    #[inline(never)]
+    fn queue_notice(&mut self, db: DbIndex, key: &[u8], event: Event) {
+        self.notices.push(Notice {
+            db,
+            key: key.into(),
+            event,
+            fields: Box::default(),
+        });
+    }
+
+    /// True if the notifications of hashes name their fields.
+    #[inline]
+    pub(crate) fn reports_fields(&self) -> bool {
+        self.limits.notify.contains(EventClass::Fields)
+    }
+
+    /// Adds fields to the notification of a hash that was just queued.
+    #[inline]
+    pub(crate) fn name_fields<'a, I: IntoIterator<Item = &'a [u8]>>(
+        &mut self,
+        names: impl FnOnce() -> I,
+    ) {
+        let is_of_hash = |notice: &&mut Notice| notice.event.class == EventClass::Hash;
+        if self.reports_fields()
+            && let Some(notice) = self.notices.iter_mut().rfind(is_of_hash)
+        {
+            notice.fields = names().into_iter().map(Box::from).collect();
         }
     }
 

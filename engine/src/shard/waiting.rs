@@ -13,9 +13,10 @@
 //!   queues.
 //! - The queue of a touched key, put off or not, is marked as touched, unless it was removed since.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{Hash, Hasher};
 
+use crate::time::UnixMillis;
 use hashbrown::{Equivalent, HashMap};
 
 use super::caller::Caller;
@@ -68,7 +69,9 @@ pub struct Waiter {
     /// Kind of blocking command.
     pub kind: BlockingKind,
     /// Decides if a key can serve the command, see [`Waits::ready`](crate::command::waits::Waits::ready).
-    pub ready: fn(&Args<'_>, usize, Option<ValueRef<'_>>) -> bool,
+    pub ready: fn(&Args<'_>, usize, Option<ValueRef<'_>>, UnixMillis) -> bool,
+    /// True if the passing of time alone can make a key ready.
+    pub is_timed: bool,
     /// Its database.
     pub db: DbIndex,
     /// Properties of the client.
@@ -151,6 +154,8 @@ pub struct WaitTable {
     put_off: Vec<KeyName>,
     /// Number of waiters for which [`Waiter::is_distant`] is true.
     distant: usize,
+    /// Waiters for which [`Waiter::is_timed`] is true.
+    timed: BTreeSet<WaiterId>,
     next: Arrival,
 }
 
@@ -198,6 +203,15 @@ impl WaitTable {
         }
     }
 
+    /// Schedules a check of the keys that the passing of time may have made ready.
+    pub fn touch_timed(&mut self) {
+        let waiters = self.timed.iter().filter_map(|id| self.get(*id));
+        let names: Vec<KeyName> = waiters.flat_map(Waiter::names).collect();
+        for name in names {
+            self.touch(name.db, &name.key);
+        }
+    }
+
     /// Records a change of all keys of a database.
     pub fn touch_all(&mut self, db: DbIndex) {
         for (name, queue) in &mut self.queues {
@@ -242,6 +256,9 @@ impl WaitTable {
             debug_assert!(twice.is_none(), "keys are listed without duplicates");
             queue.woken_by_deletion += usize::from(waiter.kind.wakes_on_deletion());
         }
+        if waiter.is_timed {
+            self.timed.insert(waiter.id);
+        }
         self.distant += usize::from(waiter.is_distant());
         let twice = self.waiters.insert(waiter.id, (arrival, waiter));
         debug_assert!(twice.is_none(), "a blocked command has one entry");
@@ -250,6 +267,9 @@ impl WaitTable {
     /// Removes a waiter from all queues.
     pub fn remove(&mut self, id: WaiterId) -> Option<Waiter> {
         let (arrival, waiter) = self.waiters.remove(&id)?;
+        if waiter.is_timed {
+            self.timed.remove(&id);
+        }
         self.distant -= usize::from(waiter.is_distant());
         for name in waiter.names() {
             let Some(queue) = self.queues.get_mut(&name) else {
@@ -306,7 +326,8 @@ mod tests {
             id: WaiterId(id),
             command: CommandId::for_tests(1),
             kind,
-            ready: |_, _, _| true,
+            ready: |_, _, _, _| true,
+            is_timed: false,
             db: DbIndex(0),
             caller: Caller::default(),
             args: keys.iter().map(|key| key.as_bytes()).collect(),

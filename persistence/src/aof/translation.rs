@@ -9,6 +9,7 @@
 use std::io;
 use std::path::Path;
 
+use crate::rdb::values::version_for;
 use engine::command::args::OwnedArgs;
 use engine::effect::stream::encode;
 use engine::resp::double::precise_text;
@@ -139,7 +140,11 @@ impl Script {
                 self.command(&[b"JSON.SET", key, b"$", &document.root.view().to_text()])
             }
             ValueRef::Stream(_) | ValueRef::Bloom(_) => {
-                let payload = payload::dump(value.as_ref(), self.version, true);
+                // Servers that read the snapshot must read this file, too.
+                let payload = match version_for(value.as_ref(), self.version) > self.version {
+                    true => payload::dump_portably(value.as_ref()),
+                    false => payload::dump(value.as_ref(), self.version, true),
+                };
                 self.command(&[b"RESTORE", key, b"0", &payload]);
             }
         }

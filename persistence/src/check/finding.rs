@@ -160,12 +160,7 @@ fn of_snapshot(fault: &LoadFault) -> &'static str {
         }) => {
             "A later version wrote it, or bytes were changed. Load it with the version that wrote it, or use an earlier one."
         }
-        LoadFault::Broken(Fault {
-            kind: FaultKind::HandedBack,
-            ..
-        }) => {
-            "Let consumers claim those entries on the server that wrote it, and save a new snapshot."
-        }
+
         LoadFault::Broken(_) => {
             "Bytes were changed after it was written. Copy it from its source again, or use an earlier one."
         }

@@ -140,7 +140,9 @@ impl RestoreOptions {
     /// Access bits of the new key. `None` if they are those of any new key.
     fn access(&self, limits: &Limits, now: UnixMillis) -> Option<u32> {
         match (self.usage?, limits.access) {
-            (Usage::Idle(idle), AccessPolicy::Recency) => Some(access::idle_for(idle, now)),
+            (Usage::Idle(idle), AccessPolicy::Recency | AccessPolicy::Modification) => {
+                Some(access::idle_for(idle, now))
+            }
             (Usage::Frequency(counter), AccessPolicy::Frequency) => {
                 Some(access::with_frequency(counter, now))
             }

@@ -48,8 +48,7 @@ pub enum FaultKind {
     Group,
     /// A consumer occurs twice.
     Consumer,
-    /// Consumers have returned entries with XNACK, which is not supported.
-    HandedBack,
+
     /// Two consumers own the same pending entry.
     SharedEntry,
     /// A module's data is damaged.
@@ -73,10 +72,18 @@ impl fmt::Display for FaultKind {
             FaultKind::Length => "impossible length",
             FaultKind::StringEncoding => "unknown string encoding",
             FaultKind::Compression => "broken compressed string",
-            FaultKind::ValueType(28) => "arrays (value type 28), which this server does not support",
-            FaultKind::ValueType(23) => "Valkey's path hashes (value type 23), which this server does not support",
-            FaultKind::ValueType(33) => "compressed bitmaps (value type 33), which this server does not support",
-            FaultKind::ValueType(34 | 35) => "sets whose members expire (value types 34, 35), which this server does not support",
+            FaultKind::ValueType(28) => {
+                "arrays (value type 28), which this server does not support"
+            }
+            FaultKind::ValueType(23) => {
+                "Valkey's path hashes (value type 23), which this server does not support"
+            }
+            FaultKind::ValueType(33) => {
+                "compressed bitmaps (value type 33), which this server does not support"
+            }
+            FaultKind::ValueType(34 | 35) => {
+                "sets whose members expire (value types 34, 35), which this server does not support"
+            }
             FaultKind::ValueType(code) => return write!(f, "unknown value type {code}"),
             FaultKind::Listpack => "listpack integrity check failed",
             FaultKind::Ziplist => "ziplist integrity check failed",
@@ -90,14 +97,14 @@ impl fmt::Display for FaultKind {
             FaultKind::Stream => "inconsistent stream",
             FaultKind::Group => "inconsistent consumer group",
             FaultKind::Consumer => "Duplicate stream consumer detected",
-            FaultKind::HandedBack => {
-                "a consumer group has entries that were handed back by XNACK, which this server does not support"
-            }
             FaultKind::SharedEntry => "Stream consumer PEL entry already has a consumer assigned",
             FaultKind::Module => "broken module data",
             FaultKind::ModuleType(id) => {
                 let name = super::values::module::name(*id);
-                return write!(f, "a form of the module type '{name}' that this server does not support");
+                return write!(
+                    f,
+                    "a form of the module type '{name}' that this server does not support"
+                );
             }
             FaultKind::Payload => "wrong version or checksum",
         })

@@ -121,7 +121,7 @@ fn stream(layout: ValueType, reader: &mut Reader<'_>) -> Result<(), Fault> {
 }
 
 /// Skips the ids that a stream's producers sent.
-pub(super) fn producers(reader: &mut Reader<'_>) -> Result<(), Fault> {
+fn producers(reader: &mut Reader<'_>) -> Result<(), Fault> {
     numbers(2, reader)?;
     each(reader, |reader| {
         reader.skip_string()?;

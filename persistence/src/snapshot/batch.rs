@@ -150,7 +150,7 @@ impl Batch {
             }
         };
         let access = match (item.usage, limits.access) {
-            (Some(RawUsage::Idle(seconds)), AccessPolicy::Recency) => {
+            (Some(RawUsage::Idle(seconds)), AccessPolicy::Recency | AccessPolicy::Modification) => {
                 access::idle_for(seconds, now)
             }
             (Some(RawUsage::Frequency(count)), AccessPolicy::Frequency) => {

@@ -18,7 +18,7 @@ use crate::rdb::crc64::crc64;
 use crate::rdb::format::{ValueType, Version, opcode};
 use crate::rdb::reader::Reader;
 use crate::rdb::skip::{skip, skip_module};
-use crate::rdb::values::{active_times, module};
+use crate::rdb::values::{module, stream_tail};
 use crate::rdb::{Fault, FaultKind};
 
 /// Number of bytes to read at once.
@@ -443,9 +443,7 @@ impl RecordContext<'_> {
         };
         let start = self.start + reader.offset();
         skip(layout, reader)?;
-        if layout == ValueType::StreamListpacks2 {
-            active_times::skip(reader)?;
-        }
+        stream_tail::skip_appendices(layout, reader)?;
         Ok(Parsed::Key(
             name,
             layout,

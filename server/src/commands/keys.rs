@@ -81,10 +81,14 @@ fn looked_at(name: &str, words: &Args<'_>) -> Option<Vec<Found>> {
             1,
             if (3..words.len()).any(|at| words.is(at, "get")) {
                 READ_AND_CHANGED
+            } else if compares(words) {
+                KeyFlags::RW | KeyFlags::UPDATE
             } else {
                 WRITTEN
             },
         )]),
+        "delex" if words.len() == 2 => Some(vec![(1, KeyFlags::RM | KeyFlags::DELETE)]),
+        "delex" => Some(vec![(1, KeyFlags::RW | KeyFlags::DELETE)]),
         "bitfield" => Some(vec![(
             1,
             if only_reads(words) {
@@ -98,6 +102,12 @@ fn looked_at(name: &str, words: &Args<'_>) -> Option<Vec<Found>> {
         "migrate" => migrate(words),
         _ => None,
     }
+}
+
+/// True if SET has a condition on the old value.
+fn compares(words: &Args<'_>) -> bool {
+    let conditions = ["ifeq", "ifne", "ifdeq", "ifdne"];
+    (3..words.len()).any(|at| conditions.iter().any(|word| words.is(at, word)))
 }
 
 /// True if BITFIELD has no subcommand that writes.

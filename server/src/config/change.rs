@@ -332,6 +332,11 @@ mod tests {
                 }
                 Err(fault) => fault,
             };
+            // Redis 8 lists more choices.
+            let reply = reply
+                .replace("KEtmdn'", "KEtmdnocaSTIV'")
+                .replace("volatile-ttl, ", "volatile-ttl, volatile-lrm, ")
+                .replace(", noeviction", ", allkeys-lrm, noeviction");
             assert_eq!(ours, reply, "CONFIG SET {name} '{value}'");
             checked += 1;
         }

@@ -138,6 +138,7 @@ impl ServerCore {
         if self.context.steady >= self.cron.next_period {
             self.cron.next_period = SteadyMillis(self.context.steady.0 + PERIOD);
             modules::run(self, |module| module.periodic);
+            serve_timed(&mut self.context);
             self.context.statistics.sample(self.context.steady);
             return_memory(&mut self.context);
             self.defrag.check_fragmentation(&mut self.context);
@@ -178,6 +179,14 @@ impl ServerCore {
     pub(crate) fn next_short_wake(&self) -> Option<Instant> {
         let of_modules = modules::earliest(self, |module| module.short_deadline);
         modules::earlier(of_modules, self.defrag.next_defrag(&self.context))
+    }
+}
+
+/// Serves blocked clients for which entries have become idle. That is a write, so it pauses whenever expiry does.
+fn serve_timed(context: &mut CoreContext) {
+    if !context.engine.shard_ref().keeps_expired(context.now) {
+        context.engine.shard().waiting.touch_timed();
+        context.engine.serve_touched(context.now);
     }
 }
 

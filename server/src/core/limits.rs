@@ -4,6 +4,7 @@ use crate::config::Settings;
 use crate::config::topic::memory::EvictionPolicy;
 use engine::limits::{AccessPolicy, Limits};
 use engine::shard::eviction::{Among, Policy};
+use engine::value::stream::producers::Retention;
 
 /// Extracts the limits that commands use from the configuration.
 pub(crate) fn limits(settings: &Settings) -> Limits {
@@ -16,6 +17,8 @@ pub(crate) fn limits(settings: &Settings) -> Limits {
         max_bulk: settings.memory.proto_max_bulk_len,
         access: if policy.counts_frequency() {
             AccessPolicy::Frequency
+        } else if policy.ignores_reads() {
+            AccessPolicy::Modification
         } else {
             AccessPolicy::Recency
         },
@@ -47,6 +50,10 @@ pub(crate) fn limits(settings: &Settings) -> Limits {
             hll_sparse_max_bytes: sizes.hll_sparse_max_bytes,
             stream_node_max_bytes: sizes.stream_node_max_bytes,
             stream_node_max_entries: sizes.stream_node_max_entries,
+            stream_idmp: Retention {
+                seconds: sizes.stream_idmp_duration,
+                ids: sizes.stream_idmp_maxsize,
+            },
         },
         rdb_version: settings.snapshot.rdb_version,
         rdb_compression: settings.snapshot.rdbcompression,
@@ -56,11 +63,13 @@ pub(crate) fn limits(settings: &Settings) -> Limits {
 
 fn eviction(policy: EvictionPolicy) -> Policy {
     match policy {
-        EvictionPolicy::VolatileLru => Policy::Recency(Among::Volatile),
+        EvictionPolicy::VolatileLru | EvictionPolicy::VolatileLrm => {
+            Policy::Recency(Among::Volatile)
+        }
         EvictionPolicy::VolatileLfu => Policy::Frequency(Among::Volatile),
         EvictionPolicy::VolatileRandom => Policy::Random(Among::Volatile),
         EvictionPolicy::VolatileTtl => Policy::SoonestExpiry,
-        EvictionPolicy::AllkeysLru => Policy::Recency(Among::All),
+        EvictionPolicy::AllkeysLru | EvictionPolicy::AllkeysLrm => Policy::Recency(Among::All),
         EvictionPolicy::AllkeysLfu => Policy::Frequency(Among::All),
         EvictionPolicy::AllkeysRandom => Policy::Random(Among::All),
         EvictionPolicy::Noeviction => Policy::Never,

@@ -107,9 +107,7 @@ impl Refusal {
             }
             LoadFault::Databases(count) => format!("it needs more than {count} databases"),
             LoadFault::Broken(fault) => match fault.kind {
-                FaultKind::ValueType(_) | FaultKind::ModuleType(_) | FaultKind::HandedBack => {
-                    fault.kind.to_string()
-                }
+                FaultKind::ValueType(_) | FaultKind::ModuleType(_) => fault.kind.to_string(),
                 _ => return None,
             },
             LoadFault::Disk(_)

@@ -22,15 +22,56 @@ impl CorePubsub {
             return;
         }
         for notice in notices {
-            let Notice { db, key, event } = notice;
+            let Notice {
+                db,
+                key,
+                event,
+                fields,
+            } = &notice;
             if classes.has(EventClasses::KEYSPACE) {
-                let channel = channel("keyspace", db.0, &key);
+                let channel = channel("keyspace", db.0, key);
                 self.announce(context, channel, event.name.as_bytes());
             }
             if classes.has(EventClasses::KEYEVENT) {
                 let channel = channel("keyevent", db.0, event.name.as_bytes());
-                self.announce(context, channel, &key);
+                self.announce(context, channel, key);
             }
+            if !fields.is_empty() {
+                self.announce_fields(context, classes, &notice);
+            }
+        }
+    }
+
+    /// Publishes the fields of a hash that an event concerns. Each name follows its length, as in `1:a,2:bb`.
+    fn announce_fields(
+        &mut self,
+        context: &mut CoreContext,
+        classes: EventClasses,
+        notice: &Notice,
+    ) {
+        let (db, key, event) = (notice.db.0, &*notice.key, notice.event.name.as_bytes());
+        let measured = |name: &[u8]| [name.len().to_string().as_bytes(), name].join(&b':');
+        let pair = |one: &[u8], other: &[u8]| [one, other].join(&b'|');
+        let fields: Vec<_> = notice.fields.iter().map(|name| measured(name)).collect();
+        let fields = fields.join(&b',');
+        if classes.has(EventClasses::SUBKEYSPACE) {
+            let channel = channel("subkeyspace", db, key);
+            self.announce(context, channel, &pair(event, &fields));
+        }
+        if classes.has(EventClasses::SUBKEYEVENT) {
+            let channel = channel("subkeyevent", db, event);
+            self.announce(context, channel, &pair(&measured(key), &fields));
+        }
+        // A line feed ends the key in this channel's name, so a key that contains one has no such channel.
+        if classes.has(EventClasses::SUBKEYSPACE_ITEM) && !key.contains(&b'\n') {
+            for field in &notice.fields {
+                let channel = channel("subkeyspaceitem", db, &[key, field].join(&b'\n'));
+                self.announce(context, channel, event);
+            }
+        }
+        if classes.has(EventClasses::SUBKEYSPACE_EVENT) {
+            let channel = channel("subkeyspaceevent", db, &pair(event, key));
+            self.announce(context, channel, &fields);
         }
     }
 

@@ -131,7 +131,10 @@ fn cut_snapshot(context: &mut CoreContext, exclusive: Exclusive, mut beginning: 
 
 fn snapshot_encoding(context: &CoreContext, job: &Job) -> Encoding {
     let usage = match context.settings.memory.maxmemory_policy {
-        EvictionPolicy::AllkeysLru | EvictionPolicy::VolatileLru => Usage::Idle(context.now),
+        EvictionPolicy::AllkeysLru
+        | EvictionPolicy::VolatileLru
+        | EvictionPolicy::AllkeysLrm
+        | EvictionPolicy::VolatileLrm => Usage::Idle(context.now),
         EvictionPolicy::AllkeysLfu | EvictionPolicy::VolatileLfu => Usage::Frequency,
         _ => Usage::None,
     };

@@ -1,13 +1,15 @@
 //! The two servers under comparison, and a connection to each.
 
 use std::io::Result;
+use std::net::SocketAddr;
+use std::process::Command;
 
-use super::Outcome;
 use super::call::Call;
 use super::episode::Episode;
 use super::mismatch::Mismatch;
 use super::promise::{Both, Promise, Verdict, is_queued, judge};
 use super::reference::Reference;
+use super::{Options, Outcome};
 use crate::real::{Client, Reply, Server};
 
 /// Number of commands that are sent before replies are read.
@@ -87,14 +89,20 @@ impl Played {
 }
 
 impl Duel {
-    /// Starts Darter with `shards` shards, and a redis-server.
+    /// Starts Darter and a redis-server.
     ///
     /// # Panics
     /// If a server does not start.
-    pub fn start(shards: u16) -> Self {
-        let debug = ["--enable-debug-command", "yes"];
-        let ours = Side::new(Server::with_options(shards, &debug));
-        let mut theirs = Side::new(Server::reference(
+    pub fn start(options: &Options) -> Self {
+        let debug = [
+            "--enable-debug-command",
+            "yes",
+            "--repl-diskless-sync-delay",
+            "0",
+        ];
+        let ours = Side::new(Server::with_options(options.shards, &debug));
+        let mut theirs = Side::new(reference_server(
+            options,
             &[&debug[..], &["--appendonly", "no"]].concat(),
         ));
         let reference = Reference::of(&mut theirs.client);
@@ -103,6 +111,11 @@ impl Duel {
             theirs,
             reference,
         }
+    }
+
+    /// Addresses of Darter and of the redis-server.
+    pub(super) fn addresses(&self) -> [SocketAddr; 2] {
+        [self.ours.server.address(), self.theirs.server.address()]
     }
 
     /// Version of the redis-server.
@@ -314,4 +327,12 @@ fn batch_length(calls: &[Call]) -> usize {
 
 fn needs_next_reply(call: &Call) -> bool {
     matches!(call.promise, Promise::Drawn { .. }) || call.name() == "DEBUG"
+}
+
+/// Starts a server of the kind that Darter is compared with.
+pub(super) fn reference_server(options: &Options, flags: &[&str]) -> Server {
+    match &options.program {
+        Some(program) => Server::run(Command::new(program), flags),
+        None => Server::reference(flags),
+    }
 }

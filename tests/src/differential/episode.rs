@@ -283,6 +283,13 @@ impl Writer<'_> {
         if words[0] == b"LSET" && words.get(2).is_some_and(|index| is_beyond_32_bits(index)) {
             words[2] = b"-1".to_vec();
         }
+        // An accidental AGGREGATE COUNT is valid here, but not in 7.2.
+        let counts = |pair: &[Vec<u8>]| pair[0] == b"AGGREGATE" && pair[1] == b"COUNT";
+        if !self.repertoire.reference.is_newer()
+            && let Some(at) = words.windows(2).position(counts)
+        {
+            words[at + 1] = b"x".to_vec();
+        }
         let mut calls = match self.repertoire.reference.is_before_72() {
             true => self.consumers(&words),
             false => Vec::new(),

@@ -16,11 +16,27 @@ pub(super) fn expected(
     both: Both<'_>,
     next: Option<Both<'_>>,
 ) -> Option<(&'static str, Reply)> {
+    if reference.is_newer() {
+        return super::known_newer::reason(reference, call, both)
+            .map(|reason| (reason, both.ours.clone()));
+    }
+    if is_later_syntax(call, both) {
+        return Some((
+            "Redis 8 or Valkey 9 takes these arguments",
+            both.ours.clone(),
+        ));
+    }
     match reference.is_before_72() {
         true => as_72(call, both),
         false if call.name() == "ZSCAN" => scanned_scores(both.theirs),
         false => signed_scores(call, both, next?.theirs),
     }
+}
+
+/// True for a read that 7.2 refuses because it lacks the form.
+fn is_later_syntax(call: &Call, both: Both<'_>) -> bool {
+    let is_refused = matches!(both.theirs, Reply::Error(text) if text == "ERR syntax error");
+    is_refused && call.name() == "BITCOUNT" && call.words.len() == 3
 }
 
 /// After SORT a small sorted set of Redis is a skip list, whose scores ZSCAN shows with 17 digits.

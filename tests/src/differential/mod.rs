@@ -8,18 +8,21 @@
 //! - [`Duel`] runs them and compares the replies.
 //! - The redis-server is the one that the variable `REDIS_SERVER` names, or else the installed one: 7.2, or 7.0, whose replies
 //!   `known` converts to those of 7.2.
-//! - `known` lists all intended differences with their reasons.
+//! - Redis 8 and Valkey 9 get the commands of `repertoire::newer`.
+//! - `known` and `known_newer` list all intended differences with their reasons.
 //! - After a mismatch the commands are run again with fewer and fewer of them, until a short sequence remains.
 
 mod call;
 mod duel;
 mod episode;
 mod known;
+mod known_newer;
 mod mismatch;
 mod pool;
 mod promise;
 mod reference;
 mod repertoire;
+mod replicas;
 mod score;
 mod state;
 mod template;
@@ -28,9 +31,11 @@ pub use duel::Duel;
 pub use mismatch::Mismatch;
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::path::PathBuf;
 
 use episode::Episode;
 use repertoire::Repertoire;
+use replicas::Replicas;
 
 /// Options of a test run.
 #[derive(Clone, Debug)]
@@ -49,6 +54,10 @@ pub struct Options {
     pub groups: Vec<String>,
     /// Names of commands to leave out.
     pub without: Vec<String>,
+    /// The server to compare with, instead of `REDIS_SERVER`.
+    pub program: Option<PathBuf>,
+    /// Servers that follow Darter as replicas. If there are any, the data of all replicas is compared after each episode.
+    pub replicas: Vec<PathBuf>,
 }
 
 impl Default for Options {
@@ -61,6 +70,8 @@ impl Default for Options {
             episode: None,
             groups: Vec::new(),
             without: Vec::new(),
+            program: None,
+            replicas: Vec::new(),
         }
     }
 }
@@ -87,9 +98,10 @@ pub struct Outcome {
 /// Starts both servers, runs the test and stops them.
 ///
 /// # Panics
-/// If a server does not start.
+/// If a server does not start, or a replica has other data than it should.
 pub fn run(options: &Options) -> Outcome {
-    let mut duel = Duel::start(options.shards);
+    let mut duel = Duel::start(options);
+    let replicas = Replicas::start(&duel, options);
     let mut outcome = Outcome {
         reference: duel.reference().to_string(),
         ..Outcome::default()
@@ -100,7 +112,7 @@ pub fn run(options: &Options) -> Outcome {
         let episode = Episode::new(&repertoire, options.seed, number);
         let calls = episode.calls(&repertoire);
         match duel.play_episode(&episode, &calls, &mut outcome) {
-            None => {}
+            None => replicas.compare(&episode),
             Some(mismatch)
                 if outcome
                     .mismatches

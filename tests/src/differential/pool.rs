@@ -47,6 +47,8 @@ placeholders! {
     Seconds = "secs", Millis = "ms", AtSeconds = "atsecs", AtMillis = "atms", PastMillis = "pastms",
     Longitude = "lon", Latitude = "lat", Distance = "dist", Unit = "unit",
     AllKeys = "allkeys", SortBy = "sortby", SortGet = "sortget", Small = "small",
+    Few = "few", Digest = "digest", Fields = "fields", FieldPairs = "fieldpairs", Pairs = "npairs", Ids = "ids", Polygon = "polygon",
+    Nearby = "nearby",
 }
 
 /// Generator of random arguments. It remembers earlier ones, so that options fit them.
@@ -114,9 +116,28 @@ impl<'e> Pool<'e> {
                 }
                 return;
             }
+            Hole::Fields | Hole::FieldPairs | Hole::Pairs | Hole::Ids | Hole::Polygon => {
+                return self.list(hole, random, words);
+            }
             _ => self.word(hole, random),
         };
         words.push(word);
+    }
+
+    /// Appends a number, and as many items.
+    fn list(&mut self, hole: Hole, random: &mut Random, words: &mut Vec<Vec<u8>>) {
+        let (least, item): (u64, &[Hole]) = match hole {
+            Hole::Fields => (1, &[Hole::Few]),
+            Hole::FieldPairs => (1, &[Hole::Few, Hole::Small]),
+            Hole::Pairs => (1, &[Hole::Key, Hole::Few]),
+            Hole::Polygon => (3, &[Hole::Nearby, Hole::Nearby]),
+            _ => (1, &[Hole::Id]),
+        };
+        let count = least + random.below(4);
+        words.push(count.to_string().into_bytes());
+        for _ in 0..count {
+            words.extend(item.iter().map(|hole| self.word(*hole, random)));
+        }
     }
 
     fn keys(&self, count: u64, random: &mut Random, words: &mut Vec<Vec<u8>>) {
@@ -297,7 +318,19 @@ impl<'e> Pool<'e> {
             Hole::Unit => pick(random, &["m", "km", "km", "km", "mi", "ft", "KM", "x"]).into(),
             Hole::SortBy => pick(random, &["k*", "k*->m1", "k*->f", "none*", "*", "k*->"]).into(),
             Hole::SortGet => pick(random, &["#", "k*", "k*->m1", "none*", "k*->f"]).into(),
-            Hole::Keys | Hole::AllKeys | Hole::CountedKeys | Hole::Weights => Vec::new(),
+            Hole::Few => pick(random, &["a", "b", "c", "d"]).into(),
+            // Those of `a` and `b`, and an invalid one.
+            Hole::Digest => pick(random, &["e6c632b61e964e1f", "575A0B1C44D8843F", "e6"]).into(),
+            Hole::Nearby => format!("{:.6}", 10.0 + random.unit() * 4.0).into_bytes(),
+            Hole::Fields
+            | Hole::FieldPairs
+            | Hole::Pairs
+            | Hole::Ids
+            | Hole::Polygon
+            | Hole::Keys
+            | Hole::AllKeys
+            | Hole::CountedKeys
+            | Hole::Weights => Vec::new(),
         }
     }
 

@@ -176,6 +176,9 @@ fn is_whole_scan(call: &Call, ours: &Reply, theirs: &Reply) -> bool {
         && alike(ours, theirs)
         && match call.name().as_str() {
             "SCAN" | "SSCAN" => sorted(ours) == sorted(theirs),
+            _ if call.words.iter().any(|word| word == b"NOSCORES") => {
+                sorted(ours) == sorted(theirs)
+            }
             _ => sorted_pairs(ours) == sorted_pairs(theirs),
         }
 }
@@ -218,10 +221,20 @@ fn timeless(call: &Call, reply: &Reply) -> Reply {
                 }
             }
         }
+    } else if call.name() == "XREADGROUP" {
+        without_idle_times(&mut reply);
     } else {
         known::without_moments(&mut reply);
     }
     reply
+}
+
+/// Replaces the idle times of claimed entries.
+fn without_idle_times(reply: &mut Reply) {
+    match reply.elements_mut() {
+        [_, _, idle @ Reply::Integer(_), _] => *idle = Reply::Null,
+        elements => elements.iter_mut().for_each(without_idle_times),
+    }
 }
 
 #[cfg(test)]

@@ -10,6 +10,7 @@ pub(super) struct Reference {
     major: u32,
     minor: u32,
     patch: u32,
+    pub(super) is_valkey: bool,
 }
 
 impl Reference {
@@ -31,17 +32,24 @@ impl Reference {
         major: 7,
         minor: 2,
         patch: 0,
+        is_valkey: false,
     };
 
     fn read(info: &str) -> Option<Self> {
-        let mut lines = info.lines();
-        let version = lines.find_map(|line| line.strip_prefix("redis_version:"))?;
+        let field = |name| info.lines().find_map(|line| line.strip_prefix(name));
+        let version = field("valkey_version:").or(field("redis_version:"))?;
         let mut numbers = version.split('.').map(|number| number.parse().ok());
         Some(Reference {
             major: numbers.next()??,
             minor: numbers.next()??,
             patch: numbers.next()??,
+            is_valkey: field("valkey_version:").is_some(),
         })
+    }
+
+    /// True for Redis 8 and Valkey, with which only the commands and options that 7.2 lacks are compared.
+    pub(super) fn is_newer(self) -> bool {
+        self.major >= 8
     }
 
     /// True if it is older than Redis 7.2, with which Darter is compatible.

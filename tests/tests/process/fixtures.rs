@@ -97,14 +97,17 @@ fn snapshots_of_newer_servers_are_loaded() {
 
 #[test]
 #[ignore = "starts the program"]
-fn unsupported_contents_are_reported() {
+fn only_unsupported_contents_are_reported() {
     let folder = folder();
-    for (name, what) in [
-        ("redis-8.8.0-array.rdb", "arrays (value type 28)"),
-        ("redis-8.8.0-xnack.rdb", "handed back by XNACK"),
+    for (name, is_sound, what) in [
+        ("redis-8.8.0-array.rdb", false, "arrays (value type 28)"),
+        ("redis-8.8.0-xnack.rdb", true, " key"),
     ] {
         let (status, verdict) = tool(&["check", &folder.join(name).display().to_string()]);
-        assert!(status != 0 && verdict.contains(what), "{name}: {verdict}");
+        assert!(
+            (status == 0) == is_sound && verdict.contains(what),
+            "{name}: {verdict}"
+        );
     }
 }
 

@@ -23,6 +23,7 @@ mod http;
 mod job_queues;
 mod memory;
 mod migrate;
+mod newer_differential;
 mod order;
 mod recorded_commands;
 mod recovery;

@@ -109,9 +109,9 @@ fn a_replica_stops_before_a_command_that_it_cannot_run() {
     let mut client = connect(server.address());
     let cases = [
         ("VADD v VALUES 2 1 0 element", "VADD"),
-        ("SET k new IFEQ old", "SET"),
-        ("MULTI; SET k new; XADD s IDMP p 1 5-0 f v; EXEC", "XADD"),
-        ("MULTI; SET k new; DELEX k; EXEC", "DELEX"),
+        ("SET k new LATER old", "SET"),
+        ("MULTI; SET k new; XADD s LATER p 1 5-0 f v; EXEC", "XADD"),
+        ("MULTI; SET k new; ARSET a 0 v; EXEC", "ARSET"),
         ("MULTI; SET k new; SELECT 20; INCR n; EXEC", "INCR"),
         ("MOVE k 20", "MOVE"),
     ];
@@ -282,11 +282,11 @@ fn a_file_with_a_write_that_cannot_run_is_refused() {
     // `darter check` runs nothing, and does not know the limits of a server.
     for (lines, named, is_found_by_check) in [
         (
-            "SET k new IFEQ old",
+            "SET k new LATER old",
             "command 'SET' (ERR syntax error)",
             true,
         ),
-        ("MULTI; BITOP ONE bits k; EXEC", "command 'BITOP'", true),
+        ("MULTI; BITOP LATER bits k; EXEC", "command 'BITOP'", true),
         ("SELECT 16; DEL k", "`databases` is 16", false),
         (
             "SETRANGE k 1048575 x; APPEND k y",
@@ -472,7 +472,7 @@ fn a_backup_ends_before_a_command_that_cannot_be_restored() {
         });
         for line in [
             "SET k new",
-            "DEBUG REPLICATE SET k newer IFEQ new",
+            "DEBUG REPLICATE SET k newer LATER new",
             "SET k last",
         ] {
             ask(&mut writer, line);

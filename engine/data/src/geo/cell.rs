@@ -74,6 +74,26 @@ impl Cell {
         }
     }
 
+    /// Returns the smallest cells of which four by four cover the box with these corners.
+    pub(super) fn covering(
+        south_west: Position,
+        north_east: Position,
+    ) -> impl Iterator<Item = Cell> {
+        let corners = |step| [south_west, north_east].map(|corner| Cell::around(corner, step));
+        let are_near = |[low, high]: &[Cell; 2]| {
+            high.longitude - low.longitude < 4 && high.latitude - low.latitude < 4
+        };
+        let finest = (2..=Cell::FINEST).rev().map(corners).find(are_near);
+        let [low, high] = finest.unwrap_or_else(|| corners(1));
+        (low.longitude..=high.longitude).flat_map(move |longitude| {
+            (low.latitude..=high.latitude).map(move |latitude| Cell {
+                longitude,
+                latitude,
+                step: low.step,
+            })
+        })
+    }
+
     /// Returns the smallest cell with this number.
     #[inline]
     pub fn of_number(number: u64) -> Cell {

@@ -7,11 +7,13 @@
 mod cell;
 mod cover;
 mod distance;
+mod polygon;
 mod position;
 mod search;
 
 pub use cell::Cell;
 pub use distance::distance;
+pub use polygon::Polygon;
 pub use position::Position;
 pub use search::{Match, Search, Shape};
 

@@ -20,6 +20,7 @@ pub mod id_map;
 mod lag;
 pub mod node;
 pub mod past;
+pub mod producers;
 mod radix;
 pub mod range;
 pub mod rollback;
@@ -38,6 +39,8 @@ use id::StreamId;
 use id_map::IdMap;
 use node::{Entry, Node};
 use past::KeptPast;
+use producers::Producers;
+use std::sync::Arc;
 
 /// Maximum size in bytes of a node and of a single entry.
 const LARGEST_NODE: u64 = 1 << 30;
@@ -52,7 +55,9 @@ pub struct Stream {
     max_deleted: StreamId,
     entries_added: u64,
     /// Groups, sorted by name.
-    groups: Vec<Group>,
+    groups: Box<[Group]>,
+    /// Shared with copies and point-in-time reads until it changes.
+    producers: Option<Arc<Producers>>,
     past: KeptPast,
 }
 
@@ -281,13 +286,28 @@ impl Stream {
         Some(result)
     }
 
+    /// True if a group has yet to read or to acknowledge the entry with this id.
+    pub fn is_referenced(&self, id: StreamId) -> bool {
+        self.groups()
+            .any(|group| group.last_delivered < id || group.pending().get(id).is_some())
+    }
+
+    fn resize_groups(&mut self, resize: impl FnOnce(&mut Vec<Group>)) {
+        let mut groups = std::mem::take(&mut self.groups).into_vec();
+        resize(&mut groups);
+        self.groups = groups.into();
+    }
+
     /// Adds a group. Returns false if the name is taken.
     pub fn add_group(&mut self, group: Group) -> bool {
         self.note_group(group.name());
         match self.search_group(group.name()) {
             Ok(_) => false,
             Err(index) => {
-                self.groups.insert(index, group);
+                self.resize_groups(|groups| {
+                    groups.reserve_exact(1);
+                    groups.insert(index, group);
+                });
                 true
             }
         }
@@ -298,7 +318,7 @@ impl Stream {
         self.note_group(name);
         match self.search_group(name) {
             Ok(index) => {
-                self.groups.remove(index);
+                self.resize_groups(|groups| drop(groups.remove(index)));
                 true
             }
             Err(_) => false,
@@ -325,13 +345,14 @@ impl Collection for Stream {
         size_of::<Self>()
             + self.nodes.allocated()
             + nodes
-            + self.groups.capacity() * size_of::<Group>()
+            + self.groups.len() * size_of::<Group>()
             + groups
+            + self.producers().map_or(0, Producers::allocated)
     }
 
     fn release_some(&mut self, elements: usize) -> bool {
         self.end_past_read();
-        self.groups.pop();
+        self.resize_groups(|groups| drop(groups.pop()));
         let nodes = elements.div_ceil(64);
         self.nodes.release_some(nodes) && self.groups.is_empty()
     }

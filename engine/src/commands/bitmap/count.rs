@@ -34,7 +34,7 @@ pub(super) const BITCOUNT: Command = Command {
             "range",
             ArgumentKind::Block(&[
                 Argument::new("start", ArgumentKind::Integer),
-                Argument::new("end", ArgumentKind::Integer),
+                Argument::new("end", ArgumentKind::Integer).optional(),
                 RangeUnit::ARGUMENT,
             ]),
         )
@@ -63,10 +63,10 @@ fn range(args: &Args<'_>, len: usize) -> Result<Range<usize>, CommandError> {
     if args.len() == 2 {
         return Ok(0..len * 8);
     }
-    if !(4..=5).contains(&args.len()) {
+    if args.len() > 5 {
         return Err(CommandError::SYNTAX);
     }
-    let (start, end) = (integer(args.at(2))?, integer(args.at(3))?);
+    let (start, end) = (integer(args.at(2))?, args.get(3).map_or(Ok(-1), integer)?);
     if start < 0 && end < 0 && start > end {
         return Ok(0..0);
     }

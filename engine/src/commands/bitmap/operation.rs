@@ -7,6 +7,7 @@ use crate::command::keys::{KeyFlags, KeySpec};
 use crate::command::payload::Payload;
 use crate::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Run, Steps};
 use crate::command::syntax::Syntax;
+use crate::commands::stored_result::log_result;
 use crate::effect::event::Event;
 use crate::resp::reply::ReplyWriter;
 use crate::shard::context::ShardContext;
@@ -38,6 +39,10 @@ pub(super) const BITOP: Command = Command {
                 Argument::word("or", "OR"),
                 Argument::word("xor", "XOR"),
                 Argument::word("not", "NOT"),
+                Argument::word("diff", "DIFF").since("8.2.0"),
+                Argument::word("diff1", "DIFF1").since("8.2.0"),
+                Argument::word("andor", "ANDOR").since("8.2.0"),
+                Argument::word("one", "ONE").since("8.2.0"),
             ]),
         ),
         Argument::new("destkey", ArgumentKind::Key(0)),
@@ -57,6 +62,14 @@ enum Operation {
     Or,
     Xor,
     Not,
+    /// Bits of the first source that no other has.
+    Diff,
+    /// Bits of the other sources that the first lacks.
+    Diff1,
+    /// Bits of the first source that another has, too.
+    AndOr,
+    /// Bits that exactly one source has.
+    One,
 }
 
 impl Operation {
@@ -66,17 +79,27 @@ impl Operation {
             ("or", Self::Or),
             ("xor", Self::Xor),
             ("not", Self::Not),
+            ("diff", Self::Diff),
+            ("diff1", Self::Diff1),
+            ("andor", Self::AndOr),
+            ("one", Self::One),
         ];
         match words.into_iter().find(|(word, _)| args.is(1, word)) {
             Some((_, Self::Not)) if args.len() != 4 => Err(CommandError::new(
                 "ERR BITOP NOT must be called with a single source key.",
             )),
+            Some((word, Self::Diff | Self::Diff1 | Self::AndOr)) if args.len() < 5 => {
+                Err(CommandError::with(format!(
+                    "ERR BITOP {} must be called with at least two source keys.",
+                    word.to_ascii_uppercase()
+                )))
+            }
             Some((_, operation)) => Ok(operation),
             None => Err(CommandError::SYNTAX),
         }
     }
 
-    /// Combines `others` into `result`. The loops run over plain slices so that the compiler can vectorize them.
+    /// Combines `others` into `result`.
     fn run(self, mut result: Vec<u8>, others: &[Vec<u8>]) -> Vec<u8> {
         let longest = others
             .iter()
@@ -85,23 +108,45 @@ impl Operation {
             .unwrap_or(0)
             .max(result.len());
         result.resize(longest, 0);
-        for other in others {
-            let (shared, rest) = result.split_at_mut(other.len());
-            let pairs = shared.iter_mut().zip(other);
-            match self {
-                Self::And => {
-                    pairs.for_each(|(byte, other)| *byte &= other);
-                    rest.fill(0);
+        match self {
+            Self::And => {
+                combine(&mut result, others, |byte, other| byte & other);
+                let shortest = others.iter().map(Vec::len).min().unwrap_or(longest);
+                result[shortest..].fill(0);
+            }
+            Self::Or => combine(&mut result, others, |byte, other| byte | other),
+            Self::Xor => combine(&mut result, others, |byte, other| byte ^ other),
+            Self::Not => result.iter_mut().for_each(|byte| *byte = !*byte),
+            Self::Diff => combine(&mut result, others, |byte, other| byte & !other),
+            Self::Diff1 => return Self::Diff.run(Self::Or.run(Vec::new(), others), &[result]),
+            Self::AndOr => return Self::And.run(Self::Or.run(Vec::new(), others), &[result]),
+            Self::One => {
+                let mut repeated = vec![0; longest];
+                for other in others {
+                    for ((seen, repeated), other) in result.iter_mut().zip(&mut repeated).zip(other)
+                    {
+                        *repeated |= *seen & other;
+                        *seen |= other;
+                    }
                 }
-                Self::Or => pairs.for_each(|(byte, other)| *byte |= other),
-                Self::Xor => pairs.for_each(|(byte, other)| *byte ^= other),
-                Self::Not => {}
+                return Self::Diff.run(result, &[repeated]);
             }
         }
-        if matches!(self, Self::Not) {
-            result.iter_mut().for_each(|byte| *byte = !*byte);
-        }
         result
+    }
+
+    /// True if Redis 7.2 and Valkey lack the operation, so that its result is logged instead.
+    fn logs_result(self) -> bool {
+        !matches!(self, Self::And | Self::Or | Self::Xor | Self::Not)
+    }
+}
+
+/// Joins each of `others` into the start of `result`. The loop runs over plain slices so that the compiler can vectorize it.
+fn combine(result: &mut [u8], others: &[Vec<u8>], join: impl Fn(u8, u8) -> u8) {
+    for other in others {
+        for (byte, other) in result.iter_mut().zip(other) {
+            *byte = join(*byte, *other);
+        }
     }
 }
 
@@ -146,12 +191,14 @@ fn decide(
 }
 
 fn apply(context: &mut ShardContext<'_>, args: &Args<'_>, key: usize, payload: Payload) {
+    let key = args.at(key);
     match payload {
-        Payload::Value(parcel) => context.install(args.at(key), parcel, Event::SET),
-        Payload::Present => {
-            context.delete(args.at(key), Event::DEL);
-        }
-        _ => {}
+        Payload::Value(parcel) => context.install(key, parcel, Event::SET),
+        Payload::Present if context.delete(key, Event::DEL) => {}
+        _ => return,
+    }
+    if context.log().is_read && Operation::parse(args).is_ok_and(Operation::logs_result) {
+        log_result(context, key);
     }
 }
 

@@ -112,7 +112,7 @@ fn bitcount_and_bitpos() {
             ("bitcount k", ":26"),
             ("bitcount k 1 1", ":6"),
             ("bitcount k 5 30 BIT", ":17"),
-            ("bitcount k 0", "-ERR syntax error"),
+            ("bitcount k 0", ":26"),
             ("bitcount k 0 1 hello", "-ERR syntax error"),
             (
                 "bitcount k a 1",

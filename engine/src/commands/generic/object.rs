@@ -95,7 +95,8 @@ const IDLETIME: Command = row(
     "Returns the time since the last use of a key, in seconds",
     |context, args, reply| {
         let (limits, now) = (*context.limits(), context.now());
-        let tracked = limits.access == AccessPolicy::Recency || context.peek(args.at(2)).is_none();
+        let tracked =
+            limits.access != AccessPolicy::Frequency || context.peek(args.at(2)).is_none();
         with_entry(context, args, reply, |entry, reply| {
             reply.integer((access::idle_millis(entry.access(), now) / 1000) as i64);
         });

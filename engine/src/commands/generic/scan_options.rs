@@ -102,12 +102,16 @@ impl<'a> ScanOptions<'a> {
         Ok(())
     }
 
-    /// Parses the options of HSCAN. Also returns false if `NOVALUES` was given, true otherwise.
-    pub fn parse_for_fields(args: &Args<'a>, first: usize) -> Result<(Self, bool), CommandError> {
+    /// Parses the options of HSCAN or ZSCAN. Also returns false if the option `names_only` was given, true otherwise.
+    pub fn parse_for_pairs(
+        args: &Args<'a>,
+        first: usize,
+        names_only: &str,
+    ) -> Result<(Self, bool), CommandError> {
         let mut options = Self::default();
         let (mut at, mut with_values) = (first, true);
         while at < args.len() {
-            if args.is(at, "novalues") {
+            if args.is(at, names_only) {
                 with_values = false;
                 at += 1;
             } else {

@@ -7,6 +7,7 @@ use crate::resp::reply::ReplyWriter;
 use crate::value::sorted_set::{Draft, ScoreRange, SortedSet};
 use crate::value::string::IntBuffer;
 use std::cmp::Ordering;
+use std::ops::Range;
 
 /// Members with their distances. All member names and scores share one buffer, to avoid an allocation for each.
 pub(super) struct Hits {
@@ -27,9 +28,17 @@ impl Hits {
             members: Draft::new(),
             found: Vec::new(),
         };
+        let enough = query.count.filter(|_| query.any).unwrap_or(usize::MAX);
         if let (Some(center), Some(shape)) = (query.center, query.shape) {
-            let enough = query.count.filter(|_| query.any).unwrap_or(usize::MAX);
-            hits.collect(set, &Search::new(center, shape), enough);
+            let search = Search::new(center, shape);
+            hits.collect(set, search.scores(), |score| search.matches(score), enough);
+        } else if let Some(polygon) = &query.polygon {
+            hits.collect(
+                set,
+                polygon.scores(),
+                |score| polygon.matches(score),
+                enough,
+            );
         }
         // `COUNT` without an order means the nearest members.
         let order = match (query.order, query.count) {
@@ -40,14 +49,20 @@ impl Hits {
         hits
     }
 
-    fn collect(&mut self, set: &SortedSet, search: &Search, enough: usize) {
-        for scores in search.scores() {
+    fn collect(
+        &mut self,
+        set: &SortedSet,
+        ranges: impl Iterator<Item = Range<f64>>,
+        matches: impl Fn(f64) -> Option<Match>,
+        enough: usize,
+    ) {
+        for scores in ranges {
             let range = ScoreRange {
                 max_exclusive: true,
                 ..ScoreRange::between(scores.start, scores.end)
             };
             for (member, score) in set.walk(set.ranks_by_score(&range)) {
-                let Some(what) = search.matches(score) else {
+                let Some(what) = matches(score) else {
                     continue;
                 };
                 self.found.push(Found {

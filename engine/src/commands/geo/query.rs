@@ -10,7 +10,7 @@ use crate::command::args::Args;
 use crate::command::error::CommandError;
 use crate::command::number::integer;
 use crate::command::syntax::Syntax;
-use crate::geo::{Position, Shape};
+use crate::geo::{Polygon, Position, Shape};
 use crate::value::sorted_set::SortedSet;
 
 /// Command that searches. Each accepts different arguments.
@@ -67,6 +67,8 @@ pub(super) struct Query {
     /// `None` if the center is a member and the source does not exist.
     pub center: Option<Position>,
     pub shape: Option<Shape>,
+    /// `BYPOLYGON`, which takes the place of center and shape.
+    pub polygon: Option<Polygon>,
     pub unit: Unit,
     pub with_distance: bool,
     pub with_hash: bool,
@@ -91,6 +93,7 @@ impl Query {
         let mut query = Query {
             center: None,
             shape: None,
+            polygon: None,
             unit: Unit::METER,
             with_distance: false,
             with_hash: false,
@@ -193,6 +196,15 @@ impl Query {
     ) -> Result<usize, CommandError> {
         let left = args.len() - at - 1;
         let is = |word: &str, values: usize| args.is(at, word) && left >= values;
+        if is("bypolygon", 2) && *origin == Origin::Open && self.shape.is_none() {
+            let corners = corners(args, at + 1)?;
+            let words = 2 + 2 * corners.len();
+            self.polygon = Some(Polygon::new(corners));
+            return Ok(words);
+        }
+        if self.polygon.is_some() {
+            return Err(CommandError::SYNTAX);
+        }
         if is("frommember", 1) && *origin != Origin::Coordinates {
             if let Some(set) = source {
                 self.center = Some(position_of(set, args.at(at + 1)).ok_or(NO_MEMBER)?);
@@ -237,10 +249,11 @@ impl Query {
                 "ERR exactly one of {words} can be specified for {name}"
             ))
         };
-        if form.is_search() && origin == Origin::Open {
+        let needs_area = form.is_search() && self.polygon.is_none();
+        if needs_area && origin == Origin::Open {
             return Err(exactly_one("FROMMEMBER or FROMLONLAT"));
         }
-        if form.is_search() && self.shape.is_none() {
+        if needs_area && self.shape.is_none() {
             return Err(exactly_one("BYRADIUS and BYBOX"));
         }
         if self.any && self.count.is_none() {
@@ -250,6 +263,22 @@ impl Query {
         }
         Ok(())
     }
+}
+
+/// Parses the corners of a polygon, whose number is at index `at`.
+fn corners(args: &Args<'_>, at: usize) -> Result<Vec<Position>, CommandError> {
+    let count = integer(args.at(at))
+        .ok()
+        .and_then(|count| i32::try_from(count).ok());
+    let count = count.ok_or(CommandError::new("ERR invalid number of vertices"))?;
+    if count < 3 || count as usize > (args.len() - at - 1) / 2 {
+        return Err(CommandError::new(
+            "ERR GEOSEARCH BYPOLYGON must have at least 3 vertices",
+        ));
+    }
+    (0..count as usize)
+        .map(|corner| position(args, at + 1 + 2 * corner))
+        .collect()
 }
 
 /// Option that gave the center of a search.

@@ -1,4 +1,4 @@
-//! GEOSEARCH and GEOSEARCHSTORE: find the members within a circle or a box.
+//! GEOSEARCH and GEOSEARCHSTORE: find the members within a circle, a box or a polygon.
 
 use super::hits::Hits;
 use super::point::{LATITUDE, LONGITUDE};
@@ -10,6 +10,7 @@ use crate::command::flags::{Acl, Flags};
 use crate::command::keys::{KeyFlags, KeySpec};
 use crate::command::payload::Payload;
 use crate::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Run, Steps};
+use crate::commands::stored_result::log_result;
 use crate::effect::event::Event;
 use crate::random::Random;
 use crate::resp::reply::ReplyWriter;
@@ -33,7 +34,7 @@ pub(super) const GEOSEARCH: Command = Command {
         "geo",
         "6.2.0",
         COMPLEXITY,
-        "Returns the members of a geospatial index within a circle or a rectangle",
+        "Returns the members of a geospatial index within a circle, rectangle or polygon",
     )
     .arguments(&[
         Argument::key(),
@@ -64,7 +65,7 @@ pub(super) const GEOSEARCHSTORE: Command = Command {
         "geo",
         "6.2.0",
         COMPLEXITY,
-        "Stores the members of a geospatial index within a circle or a rectangle",
+        "Stores the members of a geospatial index within a circle, rectangle or polygon",
     )
     .arguments(&[
         Argument::new("destination", ArgumentKind::Key(0)),
@@ -97,7 +98,8 @@ const FROM: Argument = Argument::new(
         Argument::new("fromlonlat", ArgumentKind::Block(&[LONGITUDE, LATITUDE]))
             .token("FROMLONLAT"),
     ]),
-);
+)
+.optional();
 const BY: Argument = Argument::new(
     "by",
     ArgumentKind::OneOf(&[
@@ -114,6 +116,13 @@ const BY: Argument = Argument::new(
                 Argument::new("width", ArgumentKind::Double).token("BYBOX"),
                 Argument::new("height", ArgumentKind::Double),
                 UNIT,
+            ]),
+        ),
+        Argument::new(
+            "polygon",
+            ArgumentKind::Block(&[
+                Argument::new("num-vertices", ArgumentKind::Integer).token("BYPOLYGON"),
+                Argument::new("vertices", ArgumentKind::Block(&[LONGITUDE, LATITUDE])).multiple(),
             ]),
         ),
     ]),
@@ -229,9 +238,10 @@ pub(super) fn apply(
             context.install(args.at(key), parcel, Event::sorted_set(event));
             context.counts(count);
         }
-        Payload::Present => {
-            context.delete(args.at(key), Event::DEL);
-        }
-        _ => {}
+        Payload::Present if context.delete(args.at(key), Event::DEL) => {}
+        _ => return,
+    }
+    if context.log().is_read && (3..args.len()).any(|at| args.is(at, "bypolygon")) {
+        log_result(context, args.at(key));
     }
 }

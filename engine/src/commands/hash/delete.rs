@@ -45,10 +45,11 @@ fn hdel(
         reply.integer(0);
         return Ok(());
     };
-    let deleted = delete(&mut hash, args.skip(2));
+    let mut reported = Vec::new();
+    let deleted = delete(&mut hash, args.skip(2), &mut reported);
     if deleted > 0 {
         hash.counts(deleted);
-        hash.commit(EVENT);
+        hash.commit_fields(EVENT, || reported);
     } else {
         hash.leave();
     }
@@ -56,13 +57,18 @@ fn hdel(
     Ok(())
 }
 
-/// Deletes the named fields. Returns how many existed.
-pub(super) fn delete(hash: &mut Guard<'_, Hash>, names: Args<'_>) -> usize {
+/// Deletes the named fields. Returns how many existed, and adds those to `reported` if notifications name fields.
+fn delete<'a>(hash: &mut Guard<'_, Hash>, names: Args<'a>, reported: &mut Vec<&'a [u8]>) -> usize {
     hash.keep_fields(names.iter());
     let now = hash.due_by();
     let mut deleted = 0;
     for name in names.iter() {
-        deleted += usize::from(hash.remove(name, now));
+        if hash.remove(name, now) {
+            deleted += 1;
+            if hash.reports_fields() {
+                reported.push(name);
+            }
+        }
         if hash.is_empty() {
             break;
         }

@@ -4,7 +4,7 @@
 //! deletions.
 
 use super::delete;
-use super::fields::{FIELDS, names};
+use super::fields::{FIELDS, among_options, count, type_first};
 use super::lifetime::{Unit, log_text};
 use crate::command::args::Args;
 use crate::command::error::CommandError;
@@ -93,40 +93,35 @@ const fn row(
 const NOT_POSITIVE: CommandError =
     CommandError::new("ERR Parameter `numFields` should be greater than 0");
 
-/// Condition under which a field gets the new expiry.
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Condition {
-    Always,
-    /// `NX`: the field has no expiry.
-    None,
-    /// `XX`: the field has an expiry.
-    Any,
-    /// `GT`: the field's expiry is earlier than the new one.
-    Later,
-    /// `LT`: the field's expiry is later than the new one, or it has none.
-    Earlier,
+const NO_FIELD: CommandError =
+    CommandError::new("ERR FIELDS requires at least numfields and one field argument");
+const SEVERAL_CONDITIONS: CommandError =
+    CommandError::new("ERR Multiple condition flags specified");
+
+bitflags::bitflags! {
+    /// Conditions under which a field gets the new expiry.
+    #[derive(Clone, Copy, PartialEq, Eq)]
+    struct Condition: u8 {
+        /// The field has no expiry.
+        const NX = 1;
+        /// The field has an expiry.
+        const XX = 2;
+        /// The field's expiry is earlier than the new one.
+        const GT = 4;
+        /// The field's expiry is later than the new one, or it has none.
+        const LT = 8;
+    }
 }
 
 impl Condition {
-    fn at(args: &Args<'_>, at: usize) -> Condition {
-        let words = [
-            ("nx", Condition::None),
-            ("xx", Condition::Any),
-            ("gt", Condition::Later),
-            ("lt", Condition::Earlier),
-        ];
-        let found = words.into_iter().find(|(word, _)| args.is(at, word));
-        found.map_or(Condition::Always, |(_, condition)| condition)
-    }
-
     fn allows(self, present: Option<UnixMillis>, new: UnixMillis) -> bool {
-        match self {
-            Condition::Always => true,
-            Condition::None => present.is_none(),
-            Condition::Any => present.is_some(),
-            Condition::Later => present.is_some_and(|present| present < new),
-            Condition::Earlier => present.is_none_or(|present| present > new),
-        }
+        let met = match present {
+            None => Self::NX | Self::LT,
+            Some(present) if present < new => Self::XX | Self::GT,
+            Some(present) if present > new => Self::XX | Self::LT,
+            Some(_) => Self::XX,
+        };
+        met.contains(self)
     }
 }
 
@@ -140,9 +135,25 @@ enum Outcome {
 }
 
 fn condition_and_names<'a>(args: &Args<'a>) -> Result<(Condition, Args<'a>), CommandError> {
-    let condition = Condition::at(args, 3);
-    let first = 3 + usize::from(condition != Condition::Always);
-    Ok((condition, names(args, first, NOT_POSITIVE)?))
+    let mut condition = Condition::empty();
+    let width = |at| match at + 1 < args.len() {
+        true => count(args, at).ok_or(NOT_POSITIVE),
+        false => Err(NO_FIELD),
+    };
+    let names = among_options(args, 3, width, |at| {
+        let found = Condition::all()
+            .iter_names()
+            .find(|(name, _)| args.is(at, name));
+        condition.extend(found.map(|(_, flag)| flag));
+        Ok(usize::from(found.is_some()))
+    })?;
+    // Valkey takes XX together with GT or LT.
+    if condition.contains(Condition::GT | Condition::LT)
+        || condition.contains(Condition::NX) && condition != Condition::NX
+    {
+        return Err(SEVERAL_CONDITIONS);
+    }
+    Ok((condition, names))
 }
 
 fn expire(
@@ -153,8 +164,12 @@ fn expire(
     unit: Unit,
 ) -> Result<(), CommandError> {
     let key = args.at(1);
-    let at = unit.moment(args.at(2), context.now(), command)?;
-    let (condition, names) = condition_and_names(args)?;
+    let at = type_first(
+        unit.moment(args.at(2), context.now(), command),
+        context,
+        args,
+    )?;
+    let (condition, names) = type_first(condition_and_names(args), context, args)?;
     reply.array(names.len());
     let Some(mut hash) = context.edit::<Hash>(key)? else {
         names
@@ -218,7 +233,8 @@ pub(super) fn settle(mut hash: Guard<'_, Hash>, key: &[u8], done: &[&[u8]], at: 
         hash.log().instead(&[head, done].concat());
     }
     hash.counts(done.len());
-    hash.commit(if is_past { delete::EVENT } else { EVENT });
+    let event = if is_past { delete::EVENT } else { EVENT };
+    hash.commit_fields(event, || done.iter().copied());
 }
 
 /// Checks the time as milliseconds since 1970, the form of logs. No other unit admits a larger number.

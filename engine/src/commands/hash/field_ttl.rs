@@ -1,6 +1,6 @@
 //! HTTL, HPTTL, HEXPIRETIME and HPEXPIRETIME: return the expiry of fields.
 
-use super::fields::{FIELDS, NOT_POSITIVE, names};
+use super::fields::{FIELDS, names, type_first};
 use crate::command::args::Args;
 use crate::command::error::CommandError;
 use crate::command::flags::{Acl, Flags};
@@ -75,7 +75,7 @@ fn reply_expiries(
     reply: &mut ReplyWriter<'_>,
     number: impl Fn(UnixMillis, UnixMillis) -> i64,
 ) -> Result<(), CommandError> {
-    let names = names(args, 2, NOT_POSITIVE)?;
+    let names = type_first(names(args, 2), context, args)?;
     let now = context.due_by();
     let hash = context.read_as::<Hash>(args.at(1))?;
     reply.array(names.len());

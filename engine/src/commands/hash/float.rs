@@ -66,7 +66,7 @@ fn hincrbyfloat(
             text.as_bytes(),
         ]),
     }
-    hash.commit(Event::hash("hincrbyfloat"));
+    hash.commit_fields(Event::hash("hincrbyfloat"), || [name]);
     reply.bulk(text.as_bytes());
     Ok(())
 }

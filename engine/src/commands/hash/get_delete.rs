@@ -1,7 +1,7 @@
 //! HGETDEL: returns the values of fields and deletes the fields.
 
 use super::delete;
-use super::fields::{FIELDS, NOT_POSITIVE, names};
+use super::fields::{FIELDS, names, type_first};
 use crate::command::args::Args;
 use crate::command::error::CommandError;
 use crate::command::flags::{Acl, Flags};
@@ -38,7 +38,7 @@ fn hgetdel(
     args: &Args<'_>,
     reply: &mut ReplyWriter<'_>,
 ) -> Result<(), CommandError> {
-    let (key, names) = (args.at(1), names(args, 2, NOT_POSITIVE)?);
+    let (key, names) = (args.at(1), type_first(names(args, 2), context, args)?);
     reply.array(names.len());
     let Some(mut hash) = context.edit::<Hash>(key)? else {
         names.iter().for_each(|_| reply.null());
@@ -60,6 +60,6 @@ fn hgetdel(
     hash.log()
         .instead(&[&[b"HDEL", key], deleted.as_slice()].concat());
     hash.counts(deleted.len());
-    hash.commit(delete::EVENT);
+    hash.commit_fields(delete::EVENT, || deleted);
     Ok(())
 }

@@ -1,7 +1,7 @@
 //! HGETEX: returns the values of fields and sets or removes their expiry.
 
 use super::expire::settle;
-use super::fields::{FIELDS, NOT_POSITIVE, names};
+use super::fields::{FIELDS, among_options, count_for, type_first};
 use super::lifetime::Unit;
 use super::persist;
 use crate::command::args::Args;
@@ -48,15 +48,24 @@ enum Change {
     At(UnixMillis),
 }
 
-/// Parses the option. Also returns the index of the argument after it.
-fn option(args: &Args<'_>, now: UnixMillis) -> Result<(Change, usize), CommandError> {
-    if args.is(2, "persist") {
-        return Ok((Change::Persist, 3));
-    }
-    match Unit::of_option(args, 2) {
-        Some(unit) => Ok((Change::At(unit.moment(args.at(3), now, "hgetex")?), 4)),
-        None => Ok((Change::None, 2)),
-    }
+const ONE_EXPIRY: CommandError =
+    CommandError::new("ERR Only one of EX, PX, EXAT, PXAT or PERSIST arguments can be specified");
+
+/// Returns the change and the names of the fields.
+fn parse<'a>(args: &Args<'a>, now: UnixMillis) -> Result<(Change, Args<'a>), CommandError> {
+    let mut change = Change::None;
+    let width = |at| count_for("hgetex", args, at);
+    let names = among_options(args, 2, width, |at| {
+        let unit = Unit::of_option(args, at);
+        change = match unit {
+            None if !args.is(at, "persist") => return Ok(0),
+            _ if !matches!(change, Change::None) => return Err(ONE_EXPIRY),
+            None => Change::Persist,
+            Some(unit) => Change::At(unit.operand(args, at, now, "hgetex")?),
+        };
+        Ok(1 + usize::from(unit.is_some()))
+    })?;
+    Ok((change, names))
 }
 
 fn hgetex(
@@ -64,8 +73,8 @@ fn hgetex(
     args: &Args<'_>,
     reply: &mut ReplyWriter<'_>,
 ) -> Result<(), CommandError> {
-    let (change, first) = option(args, context.now())?;
-    let (key, names) = (args.at(1), names(args, first, NOT_POSITIVE)?);
+    let (change, names) = type_first(parse(args, context.now()), context, args)?;
+    let key = args.at(1);
     let Some(mut hash) = context.edit::<Hash>(key)? else {
         reply.array(names.len());
         names.iter().for_each(|_| reply.null());
@@ -89,7 +98,7 @@ fn hgetex(
             let head: &[&[u8]] = &[b"HPERSIST", key, b"FIELDS", count.as_bytes()];
             hash.log().instead(&[head, &done].concat());
             hash.counts(done.len());
-            hash.commit(persist::EVENT);
+            hash.commit_fields(persist::EVENT, || done);
         }
     }
     Ok(())
@@ -107,5 +116,5 @@ fn apply(hash: &mut Guard<'_, Hash>, name: &[u8], change: Change) -> bool {
 }
 
 pub(super) const SYNTAX: Syntax = (&["hgetex"], |args, _| {
-    names(args, option(args, UnixMillis::default())?.1, NOT_POSITIVE).map(drop)
+    parse(args, UnixMillis::default()).map(drop)
 });

@@ -60,7 +60,7 @@ fn hincrby(
         text.format(new).as_bytes(),
         NewExpiry::Keep,
     );
-    hash.commit(Event::hash("hincrby"));
+    hash.commit_fields(Event::hash("hincrby"), || [name]);
     reply.integer(new);
     Ok(())
 }

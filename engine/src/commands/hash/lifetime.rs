@@ -6,7 +6,8 @@ use crate::command::error::CommandError;
 use crate::command::number::integer;
 use crate::time::UnixMillis;
 
-/// Latest expiry of a field, in milliseconds since 1970: 46 bits, the year 4199.
+/// Latest expiry of a field, in milliseconds since 1970: 46 bits, the year 4199. Valkey takes later ones. They are
+/// reduced to this one, so that Redis can read logs and snapshots.
 const LATEST: i64 = (1 << 46) - 1;
 const NEGATIVE: CommandError = CommandError::new("ERR invalid expire time, must be >= 0");
 
@@ -36,7 +37,21 @@ impl Unit {
         found.map(|(_, unit)| unit)
     }
 
-    /// Returns the absolute expiry that `number` stands for. Errors: not an integer; negative; later than [`LATEST`] (the
+    /// Parses the number after the option at index `at`, as [`Unit::moment`] does.
+    pub(super) fn operand(
+        self,
+        args: &Args<'_>,
+        at: usize,
+        now: UnixMillis,
+        command: &str,
+    ) -> Result<UnixMillis, CommandError> {
+        let number = args
+            .get(at + 1)
+            .ok_or(CommandError::new("ERR missing expire time"))?;
+        self.moment(number, now, command)
+    }
+
+    /// Returns the absolute expiry that `number` stands for. Errors: not an integer; negative; beyond 64 bits (the
     /// message contains `command`).
     pub(super) fn moment(
         self,
@@ -57,7 +72,7 @@ impl Unit {
         let moment = number
             .checked_mul(millis)
             .and_then(|millis| millis.checked_add(start))
-            .filter(|moment| *moment <= LATEST);
+            .map(|moment| moment.min(LATEST));
         moment.map(UnixMillis).ok_or_else(|| {
             CommandError::with(format!("ERR invalid expire time in '{command}' command"))
         })

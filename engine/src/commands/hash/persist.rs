@@ -1,6 +1,6 @@
 //! HPERSIST: removes the expiry of fields.
 
-use super::fields::{FIELDS, NOT_POSITIVE, names};
+use super::fields::{FIELDS, names, type_first};
 use crate::command::args::Args;
 use crate::command::error::CommandError;
 use crate::command::flags::{Acl, Flags};
@@ -42,28 +42,29 @@ fn hpersist(
     args: &Args<'_>,
     reply: &mut ReplyWriter<'_>,
 ) -> Result<(), CommandError> {
-    let names = names(args, 2, NOT_POSITIVE)?;
+    let names = type_first(names(args, 2), context, args)?;
     reply.array(names.len());
     let Some(mut hash) = context.edit::<Hash>(args.at(1))? else {
         names.iter().for_each(|_| reply.integer(MISSING));
         return Ok(());
     };
     hash.keep_fields(names.iter());
-    let mut changed = false;
+    let mut changed = Vec::new();
     for name in names.iter() {
         reply.integer(match hash.get_timed(name, hash.due_by()) {
             None => MISSING,
             Some((_, None)) => HAD_NONE,
             Some((_, Some(_))) => {
-                changed |= persist(&mut hash, name);
+                persist(&mut hash, name);
+                changed.push(name);
                 PERSISTED
             }
         });
     }
-    if changed {
-        hash.commit(EVENT);
-    } else {
+    if changed.is_empty() {
         hash.leave();
+    } else {
+        hash.commit_fields(EVENT, || changed);
     }
     Ok(())
 }
@@ -80,6 +81,4 @@ pub(super) fn persist(hash: &mut Guard<'_, Hash>, name: &[u8]) -> bool {
     expires
 }
 
-pub(super) const SYNTAX: Syntax = (&["hpersist", "hgetdel"], |args, _| {
-    names(args, 2, NOT_POSITIVE).map(drop)
-});
+pub(super) const SYNTAX: Syntax = (&["hpersist", "hgetdel"], |args, _| names(args, 2).map(drop));

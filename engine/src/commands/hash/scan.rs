@@ -46,7 +46,7 @@ fn hscan(
         open_step(0, 0, reply);
         return Ok(());
     };
-    let (options, with_values) = ScanOptions::parse_for_fields(args, 3)?;
+    let (options, with_values) = ScanOptions::parse_for_pairs(args, 3, "novalues")?;
     let mut found = Vec::new();
     let (mut fields, mut seen) = (0, 0);
     for _ in 0..options.count.saturating_mul(STEPS_PER_FIELD) {

@@ -93,7 +93,7 @@ fn set_pairs(context: &mut ShardContext<'_>, args: &Args<'_>) -> Result<usize, C
         new += usize::from(set_field(&mut hash, name, value, NewExpiry::Clear));
     }
     hash.counts(args.len() / 2 - 1);
-    hash.commit(EVENT);
+    hash.commit_fields(EVENT, || args.skip(2).iter().step_by(2));
     Ok(new)
 }
 
@@ -107,7 +107,7 @@ fn hsetnx(
     if is_new {
         hash.keep_fields([args.at(2)]);
         set_field(&mut hash, args.at(2), args.at(3), NewExpiry::Clear);
-        hash.commit(EVENT);
+        hash.commit_fields(EVENT, || [args.at(2)]);
     } else {
         hash.leave();
     }

@@ -2,6 +2,7 @@
 
 use super::delete;
 use super::expire;
+use super::fields::{among_options, count_for};
 use super::lifetime::{Unit, log_text};
 use super::rules::set_field;
 use crate::command::args::Args;
@@ -16,8 +17,8 @@ use crate::resp::reply::ReplyWriter;
 use crate::shard::context::ShardContext;
 use crate::shard::guard::{Guard, Survival};
 use crate::time::UnixMillis;
+use crate::value::collection::Collection;
 use crate::value::hash::{Hash, NewExpiry};
-use crate::value::string::parse_int;
 
 pub(super) const HSETEX: Command = Command {
     name: "hsetex",
@@ -34,6 +35,11 @@ pub(super) const HSETEX: Command = Command {
     )
     .arguments(&[
         Argument::key(),
+        Argument::new(
+            "key-condition",
+            ArgumentKind::OneOf(&[Argument::word("nx", "NX"), Argument::word("xx", "XX")]),
+        )
+        .optional(),
         Argument::new(
             "condition",
             ArgumentKind::OneOf(&[Argument::word("fnx", "FNX"), Argument::word("fxx", "FXX")]),
@@ -64,8 +70,6 @@ const ONE_CONDITION: CommandError =
     CommandError::new("ERR Only one of FXX or FNX arguments can be specified");
 const ONE_EXPIRY: CommandError =
     CommandError::new("ERR Only one of EX, PX, EXAT, PXAT or KEEPTTL arguments can be specified");
-const NO_NUMBER: CommandError = CommandError::new("ERR invalid number of fields");
-const NO_FIELDS: CommandError = CommandError::new("ERR missing FIELDS argument");
 
 /// Condition on the given fields: none exists (`FNX`) or all exist (`FXX`).
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -76,6 +80,8 @@ enum Condition {
 
 /// Arguments after the key.
 struct Options<'a> {
+    /// Valkey's `XX` or `NX`: whether the key must exist.
+    key_exists: Option<bool>,
     condition: Option<Condition>,
     expiry: NewExpiry,
     /// Names and values, alternating.
@@ -84,68 +90,50 @@ struct Options<'a> {
 
 impl<'a> Options<'a> {
     fn parse(args: &Args<'a>, now: UnixMillis) -> Result<Options<'a>, CommandError> {
-        let (mut condition, mut expiry) = (None, None);
-        let mut at = 2;
-        while at < args.len() {
-            let new_condition = match () {
-                () if args.is(at, "fnx") => Some(Condition::None),
-                () if args.is(at, "fxx") => Some(Condition::All),
-                () => None,
-            };
+        let (mut key_exists, mut condition, mut expiry) = (None, None, None);
+        let width = |at| Ok(2 * count_for("hsetex", args, at)?);
+        let pairs = among_options(args, 2, width, |at| {
             let unit = Unit::of_option(args, at);
-            if args.is(at, "fields") {
-                return Ok(Options {
-                    condition,
-                    expiry: expiry.unwrap_or(NewExpiry::Clear),
-                    pairs: pairs(args, at + 1)?,
-                });
-            } else if new_condition.is_some() {
-                if condition.is_some() {
-                    return Err(ONE_CONDITION);
-                }
-                condition = new_condition;
-            } else if unit.is_some() || args.is(at, "keepttl") {
-                if expiry.is_some() {
-                    return Err(ONE_EXPIRY);
-                }
+            if unit.is_some() || args.is(at, "keepttl") {
                 expiry = Some(match unit {
+                    _ if expiry.is_some() => return Err(ONE_EXPIRY),
                     None => NewExpiry::Keep,
-                    Some(unit) => {
-                        at += 1;
-                        let number = args.get(at).ok_or(CommandError::NOT_AN_INTEGER)?;
-                        NewExpiry::At(unit.moment(number, now, "hsetex")?)
-                    }
+                    Some(unit) => NewExpiry::At(unit.operand(args, at, now, "hsetex")?),
                 });
+            } else if args.is(at, "fnx") || args.is(at, "fxx") {
+                condition = Some(match args.is(at, "fxx") {
+                    _ if condition.is_some() => return Err(ONE_CONDITION),
+                    true => Condition::All,
+                    false => Condition::None,
+                });
+            } else if args.is(at, "nx") || args.is(at, "xx") {
+                let exists = args.is(at, "xx");
+                if key_exists.replace(exists) == Some(!exists) {
+                    return Err(CommandError::SYNTAX);
+                }
             } else {
-                let word = String::from_utf8_lossy(args.at(at));
-                return Err(CommandError::with(format!("ERR unknown argument: {word}")));
+                return Ok(0);
             }
-            at += 1;
-        }
-        Err(NO_FIELDS)
+            Ok(1 + usize::from(unit.is_some()))
+        })?;
+        Ok(Options {
+            key_exists,
+            condition,
+            expiry: expiry.unwrap_or(NewExpiry::Clear),
+            pairs,
+        })
     }
 
     fn are_met(&self, hash: &Guard<'_, Hash>) -> bool {
         let now = hash.due_by();
         let mut names = self.pairs.iter().step_by(2);
         match self.condition {
+            _ if self.key_exists == Some(hash.is_empty()) => false,
             None => true,
             Some(Condition::None) => names.all(|name| hash.get(name, now).is_none()),
             Some(Condition::All) => names.all(|name| hash.get(name, now).is_some()),
         }
     }
-}
-
-/// Parses the pairs after their count, which is the argument at index `at`.
-fn pairs<'a>(args: &Args<'a>, at: usize) -> Result<Args<'a>, CommandError> {
-    let number = args.get(at).and_then(parse_int);
-    let number = number.and_then(|number| usize::try_from(number).ok());
-    let number = number.filter(|number| *number > 0).ok_or(NO_NUMBER)?;
-    let pairs = args.skip(at + 1);
-    if number.checked_mul(2) != Some(pairs.len()) {
-        return Err(CommandError::arity("hsetex"));
-    }
-    Ok(pairs)
 }
 
 fn hsetex(
@@ -177,9 +165,11 @@ fn hsetex(
     }
     log(&mut hash, key, &options);
     hash.counts(options.pairs.len() / 2);
-    let survival = hash.commit(Event::hash("hset"));
+    let names = || options.pairs.iter().step_by(2);
+    let survival = hash.commit_fields(Event::hash("hset"), names);
     if survival == Survival::Kept && matches!(options.expiry, NewExpiry::At(_)) {
         context.also(key, expire::EVENT);
+        context.shard().name_fields(names);
     }
     Ok(())
 }
@@ -195,7 +185,7 @@ fn delete_fields(mut hash: Guard<'_, Hash>, key: &[u8], pairs: Args<'_>) {
     hash.log()
         .instead(&[&[b"HDEL", key], deleted.as_slice()].concat());
     hash.counts(deleted.len());
-    hash.commit(delete::EVENT);
+    hash.commit_fields(delete::EVENT, || deleted);
 }
 
 fn log(hash: &mut Guard<'_, Hash>, key: &[u8], options: &Options<'_>) {
@@ -204,16 +194,24 @@ fn log(hash: &mut Guard<'_, Hash>, key: &[u8], options: &Options<'_>) {
     }
     let count = (options.pairs.len() / 2).to_string();
     let moment;
-    let mut words: Vec<&[u8]> = vec![b"HSETEX", key];
-    match options.expiry {
-        NewExpiry::Clear => {}
-        NewExpiry::Keep => words.push(b"KEEPTTL"),
+    let expires = |name| matches!(hash.get_timed(name, hash.due_by()), Some((_, Some(_))));
+    let mut words: Vec<&[u8]> = match options.expiry {
         NewExpiry::At(at) => {
             moment = log_text(at);
-            words.extend([b"PXAT".as_slice(), moment.as_bytes()]);
+            vec![
+                b"HSETEX",
+                key,
+                b"PXAT",
+                moment.as_bytes(),
+                b"FIELDS",
+                count.as_bytes(),
+            ]
         }
-    }
-    words.extend([b"FIELDS".as_slice(), count.as_bytes()]);
+        NewExpiry::Keep if options.pairs.iter().step_by(2).any(expires) => {
+            vec![b"HSETEX", key, b"KEEPTTL", b"FIELDS", count.as_bytes()]
+        }
+        NewExpiry::Keep | NewExpiry::Clear => vec![b"HSET", key],
+    };
     words.extend(options.pairs.iter());
     hash.log().instead(&words);
 }

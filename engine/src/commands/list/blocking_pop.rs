@@ -13,6 +13,7 @@ use crate::command::timeout::seconds;
 use crate::command::waits::{BlockingKind, Waits, same_words};
 use crate::resp::reply::ReplyWriter;
 use crate::shard::context::ShardContext;
+use crate::time::UnixMillis;
 use crate::value::ValueRef;
 use crate::value::collection::Variant;
 use crate::value::list::{End, List};
@@ -50,6 +51,7 @@ const FIRST: Waits = Waits {
     kind: BlockingKind::Pop,
     timeout: |args| seconds(args.at(args.len() - 1)),
     ready,
+    is_timed: |_| false,
     nothing: |reply| reply.null_array(),
     words: same_words,
 };
@@ -119,7 +121,7 @@ pub(super) const BLMPOP: Command = Command {
 };
 
 /// True if the key holds a list, so that a client blocked on it can be served.
-pub(super) fn ready(_: &Args<'_>, _: usize, value: Option<ValueRef<'_>>) -> bool {
+pub(super) fn ready(_: &Args<'_>, _: usize, value: Option<ValueRef<'_>>, _: UnixMillis) -> bool {
     matches!(value, Some(ValueRef::List(_)))
 }
 

@@ -48,6 +48,7 @@ pub(super) const BLMOVE: Command = Command {
             seconds(args.at(5))
         },
         ready,
+        is_timed: |_| false,
         nothing: |reply| reply.null(),
         words: same_words,
     }),
@@ -80,6 +81,7 @@ pub(super) const BRPOPLPUSH: Command = Command {
         kind: BlockingKind::Move,
         timeout: |args| seconds(args.at(3)),
         ready,
+        is_timed: |_| false,
         nothing: |reply| reply.null(),
         words: same_words,
     }),

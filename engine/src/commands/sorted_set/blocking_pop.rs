@@ -12,6 +12,7 @@ use crate::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Run, St
 use crate::command::timeout::seconds;
 use crate::command::waits::{BlockingKind, Waits, same_words};
 use crate::resp::reply::ReplyWriter;
+use crate::time::UnixMillis;
 use crate::value::ValueRef;
 
 const TAKES: KeyFlags = KeyFlags::RW.union(KeyFlags::ACCESS).union(KeyFlags::DELETE);
@@ -50,6 +51,7 @@ const LOWEST: Waits = Waits {
     kind: BlockingKind::Pop,
     timeout: |args| seconds(args.at(args.len() - 1)),
     ready,
+    is_timed: |_| false,
     nothing: |reply| reply.null_array(),
     words: same_words,
 };
@@ -130,7 +132,7 @@ pub(super) const BZMPOP: Command = Command {
     subcommands: &[],
 };
 
-fn ready(_: &Args<'_>, _: usize, value: Option<ValueRef<'_>>) -> bool {
+fn ready(_: &Args<'_>, _: usize, value: Option<ValueRef<'_>>, _: UnixMillis) -> bool {
     matches!(value, Some(ValueRef::SortedSet(_)))
 }
 

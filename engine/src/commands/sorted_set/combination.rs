@@ -26,13 +26,25 @@ enum Aggregate {
     Sum,
     Min,
     Max,
+    /// The sum of the weights, whatever the scores.
+    Count,
 }
 
 impl Aggregate {
+    /// The share of one source in a score.
+    #[inline]
+    fn weigh(self, score: f64, weight: f64) -> f64 {
+        if self == Aggregate::Count {
+            weight
+        } else {
+            score * weight
+        }
+    }
+
     #[inline]
     fn join(self, score: f64, other: f64) -> f64 {
         match self {
-            Aggregate::Sum => number_or_zero(score + other),
+            Aggregate::Sum | Aggregate::Count => number_or_zero(score + other),
             Aggregate::Min if other < score => other,
             Aggregate::Max if other > score => other,
             Aggregate::Min | Aggregate::Max => score,
@@ -136,6 +148,7 @@ fn aggregate(args: &Args<'_>, at: usize) -> Result<Aggregate, CommandError> {
         () if args.is(at, "sum") => Ok(Aggregate::Sum),
         () if args.is(at, "min") => Ok(Aggregate::Min),
         () if args.is(at, "max") => Ok(Aggregate::Max),
+        () if args.is(at, "count") => Ok(Aggregate::Count),
         () => Err(CommandError::SYNTAX),
     }
 }
@@ -186,7 +199,7 @@ impl Combination {
         let mut places: HashTable<usize> = HashTable::with_capacity(most);
         for (source, weight) in sources {
             source.each(|member, score| {
-                let score = number_or_zero(weight * score);
+                let score = number_or_zero(self.aggregate.weigh(score, *weight));
                 let hash = hasher.hash_one(member);
                 match places.find(hash, |place| draft.get(*place).1 == member) {
                     Some(place) => {
@@ -213,12 +226,14 @@ impl Combination {
             return;
         };
         smallest.each(|member, score| {
-            let mut score = number_or_zero(weight * score);
+            let mut score = number_or_zero(self.aggregate.weigh(score, *weight));
             for (other, weight) in others {
                 let Some(value) = other.score(member) else {
                     return true;
                 };
-                score = self.aggregate.join(score, value * weight);
+                score = self
+                    .aggregate
+                    .join(score, self.aggregate.weigh(value, *weight));
             }
             found(member, score)
         });

@@ -11,6 +11,7 @@ use crate::command::payload::Payload;
 use crate::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Run, Steps};
 use crate::command::syntax::Syntax;
 use crate::commands::lending::give_back;
+use crate::commands::stored_result::log_result;
 use crate::effect::event::Event;
 use crate::packed::element::Element;
 use crate::resp::reply::ReplyWriter;
@@ -42,6 +43,7 @@ const AGGREGATE: Argument = Argument::new(
         Argument::word("sum", "SUM"),
         Argument::word("min", "MIN"),
         Argument::word("max", "MAX"),
+        Argument::word("count", "COUNT").since("8.8.0"),
     ]),
 )
 .token("AGGREGATE")
@@ -322,7 +324,16 @@ fn apply(
     event: &'static str,
 ) {
     match payload {
-        Payload::Scored(draft) => store(context, args.at(key), draft, Event::sorted_set(event)),
+        Payload::Scored(draft) => {
+            let counts = |at| args.is(at - 1, "aggregate") && args.is(at, "count");
+            let logs_result = context.log().is_read
+                && (5..args.len()).any(counts)
+                && (!draft.is_empty() || context.exists(args.at(key)));
+            store(context, args.at(key), draft, Event::sorted_set(event));
+            if logs_result {
+                log_result(context, args.at(key));
+            }
+        }
         payload => give_back(context, args, key, payload),
     }
 }

@@ -24,7 +24,13 @@ pub(super) const ZSCAN: Command = walk(
         "O(1) for each call, O(N) for a complete iteration over N members",
         "Iterates over the members and scores of a sorted set, one batch per call",
     )
-    .arguments(&[Argument::key(), CURSOR, MATCH, COUNT]),
+    .arguments(&[
+        Argument::key(),
+        CURSOR,
+        MATCH,
+        COUNT,
+        Argument::word("noscores", "NOSCORES").optional(),
+    ]),
     zscan,
 );
 
@@ -35,15 +41,20 @@ fn zscan(
 ) -> Result<(), CommandError> {
     let from = cursor(args.at(2))?;
     let (mut next, mut found, mut is_indexed) = (0, Draft::new(), false);
+    let mut with_scores = true;
     // As Redis does, a missing key is answered before the options are parsed.
     if let Some(set) = context.read_as::<SortedSet>(args.at(1))? {
-        let options = ScanOptions::parse(args, 3, false)?;
+        let options;
+        (options, with_scores) = ScanOptions::parse_for_pairs(args, 3, "noscores")?;
         is_indexed = set.is_indexed();
         next = walk_some(set, from, &options, &mut found);
     }
-    open_step(next, found.len() * 2, reply);
+    open_step(next, found.len() * (1 + usize::from(with_scores)), reply);
     for (score, member) in found.iter() {
         reply.bulk(member);
+        if !with_scores {
+            continue;
+        }
         // For indexed sets ZSCAN prints scores with 17 digits, unlike all other commands. Redis does the same.
         if is_indexed {
             reply.bulk(precise_text(score).as_bytes());

@@ -1,6 +1,8 @@
 //! XADD: appends an entry, and can trim the stream.
 
 use super::entry_reply::write_id;
+use super::idempotence::{self, IDMP};
+use super::references::REFERENCES;
 use super::trim_option::{Options, Purpose, TRIM, log_exact};
 use crate::command::args::Args;
 use crate::command::error::CommandError;
@@ -11,6 +13,8 @@ use crate::command::syntax::Syntax;
 use crate::effect::event::Event;
 use crate::resp::reply::ReplyWriter;
 use crate::shard::context::ShardContext;
+use crate::shard::guard::Guard;
+use crate::time::UnixMillis;
 use crate::value::stream::id::StreamId;
 use crate::value::stream::{AddError, NewId, Stream};
 
@@ -43,6 +47,8 @@ pub(super) const XADD: Command = Command {
         Argument::word("nomkstream", "NOMKSTREAM")
             .optional()
             .since("6.2.0"),
+        REFERENCES.since("8.2.0"),
+        IDMP,
         TRIM.optional(),
         Argument::new(
             "id-selector",
@@ -94,7 +100,8 @@ fn xadd(
     args: &Args<'_>,
     reply: &mut ReplyWriter<'_>,
 ) -> Result<(), CommandError> {
-    let (options, wanted, words) = parse(args, context.caller().origin().is_none())?;
+    let is_recorded = context.caller().origin().is_none();
+    let (options, wanted, words) = parse(args, is_recorded)?;
     let (key, now) = (args.at(1), context.now());
     let mut guard = if options.needs_stream {
         let Some(guard) = context.edit::<Stream>(key)? else {
@@ -106,31 +113,120 @@ fn xadd(
         context.edit_or_create::<Stream>(key)?
     };
     guard.keep_mark();
-    let (stream, limits, _) = guard.parts();
-    let pairs = (0..words.len() / 2).map(|pair| (words.at(pair * 2), words.at(pair * 2 + 1)));
-    let id = match stream.add(wanted, now, pairs, limits) {
-        Ok(id) => id,
-        Err(error) => {
+    let outcome = if options.references.is_some() || options.idempotence_at != 0 {
+        add_in_general(
+            &mut guard,
+            args,
+            &options,
+            (wanted, words),
+            now,
+            is_recorded,
+        )
+    } else {
+        append(&mut guard, wanted, &words, now).map(|id| {
+            let trimmed = options.trim.map_or(0, |trim| trim.run(&mut guard));
+            let is_made = !matches!(wanted, NewId::Given(_));
+            if is_made || options.trim.is_some_and(|trim| trim.is_inexact()) {
+                let (stream, log) = guard.with_log();
+                log_exact(log, args, &options, stream, is_made.then_some(id));
+            }
+            (id, trimmed)
+        })
+    };
+    let (id, trimmed) = match outcome {
+        Ok(added) => added,
+        Err(reason) => {
             guard.leave();
-            return Err(match error {
-                AddError::Exhausted => EXHAUSTED,
-                AddError::NotAbove => NOT_ABOVE,
-                AddError::TooLarge => TOO_LARGE,
-            });
+            return reason.reply(reply);
         }
     };
-    let trimmed = options.trim.map_or(0, |trim| trim.run(&mut guard));
-    let is_made = !matches!(wanted, NewId::Given(_));
-    if is_made || options.trim.is_some_and(|trim| trim.is_inexact()) {
-        let (stream, log) = guard.with_log();
-        log_exact(log, args, &options, stream, is_made.then_some(id));
-    }
     guard.commit(Event::stream("xadd"));
     if trimmed > 0 {
         context.also(key, Event::stream("xtrim"));
     }
     write_id(id, reply);
     Ok(())
+}
+
+/// Reason why no entry was added.
+enum NotAdded {
+    Refused(AddError),
+    /// The message was added before, with this id if that is still known.
+    Repeated(Option<StreamId>),
+}
+
+impl NotAdded {
+    fn reply(self, reply: &mut ReplyWriter<'_>) -> Result<(), CommandError> {
+        match self {
+            Self::Refused(AddError::Exhausted) => return Err(EXHAUSTED),
+            Self::Refused(AddError::NotAbove) => return Err(NOT_ABOVE),
+            Self::Refused(AddError::TooLarge) => return Err(TOO_LARGE),
+            Self::Repeated(Some(id)) => write_id(id, reply),
+            Self::Repeated(None) => reply.null(),
+        }
+        Ok(())
+    }
+}
+
+#[inline(always)]
+fn append(
+    guard: &mut Guard<'_, Stream>,
+    wanted: NewId,
+    words: &Args<'_>,
+    now: UnixMillis,
+) -> Result<StreamId, NotAdded> {
+    let (stream, limits, _) = guard.parts();
+    let pairs = (0..words.len() / 2).map(|pair| (words.at(pair * 2), words.at(pair * 2 + 1)));
+    stream
+        .add(wanted, now, pairs, limits)
+        .map_err(NotAdded::Refused)
+}
+
+/// XADD with an option about references or repetitions. Logs the addition and the trim separately. Returns the id, and the
+/// number of trimmed entries.
+#[inline(never)]
+fn add_in_general(
+    guard: &mut Guard<'_, Stream>,
+    args: &Args<'_>,
+    options: &Options,
+    (wanted, words): (NewId, Args<'_>),
+    now: UnixMillis,
+    is_recorded: bool,
+) -> Result<(StreamId, u64), NotAdded> {
+    let key = args.at(1);
+    let option = idempotence::option_at(args, options.idempotence_at as usize);
+    let names = option.map(|option| (option.at(1), idempotence::token(&option, &words)));
+    // Logs have an addition with its id, and Redis's have a repetition with `*`. So a replay does not depend on the time.
+    if wanted == NewId::Auto
+        && let Some((producer, token)) = &names
+    {
+        let first = guard
+            .producers()
+            .and_then(|all| all.find(producer, token, now));
+        if first.is_some() || is_recorded {
+            guard.change_producers(Stream::count_duplicate);
+            return Err(NotAdded::Repeated(first));
+        }
+    }
+    let id = append(guard, wanted, &words, now)?;
+    if let Some((producer, token)) = &names {
+        idempotence::record(guard, (producer, token), id, now);
+    }
+    if guard.log().is_read {
+        let text = id.text();
+        let mut logged = vec![b"XADD", key];
+        logged.extend(option.iter().flat_map(Args::iter));
+        logged.push(text.bytes());
+        logged.extend(words.iter());
+        guard.log().instead(&logged);
+    }
+    let references = options.references.unwrap_or_default();
+    Ok((
+        id,
+        options
+            .trim
+            .map_or(0, |trim| trim.run_logged(guard, key, references)),
+    ))
 }
 
 pub(super) const SYNTAX: Syntax = (&["xadd"], |args, _| parse(args, true).map(drop));

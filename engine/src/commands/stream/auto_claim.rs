@@ -149,13 +149,13 @@ impl AutoClaim {
             inspections -= 1;
             cursor = group.pending().next(place);
             if !stream.has_entry(id) {
-                target.log_claim(log, group, id, pending, group.owner(pending).name());
+                target.log_dropped(log, group, id, pending);
                 group.acknowledge(id);
                 // Removing an entry invalidates the position, so it is looked up again.
                 cursor = group.pending().at_or_after(id);
                 deleted.push(id);
                 left -= 1;
-            } else if self.least_idle == 0 || pending.idle(self.now) >= self.least_idle {
+            } else if pending.is_idle_for(self.least_idle, self.now) {
                 let pending = group.claim(id, number, self.now, deliveries, self.now);
                 target.log_claim(log, group, id, &pending, consumer);
                 claimed.push(id);

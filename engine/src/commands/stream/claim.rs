@@ -235,9 +235,8 @@ impl Claim {
                 let Some(entry) = stream.entry(id) else {
                     if let Some(pending) = pending {
                         // The entry was deleted from the stream, so it is removed from the pending ones.
-                        let owner = group.owner(&pending).name();
-                        is_logged |= owner == consumer;
-                        target.log_claim(log, group, id, &pending, owner);
+                        is_logged |= !pending.is_released() && group.owner(&pending) == consumer;
+                        target.log_dropped(log, group, id, &pending);
                         group.acknowledge(id);
                         outcome.changes += 1;
                         has_moved &= !self.is_delivery;
@@ -272,7 +271,7 @@ impl Claim {
 
     fn may_claim(&self, pending: Option<Pending>) -> bool {
         match pending {
-            Some(pending) => self.least_idle == 0 || pending.idle(self.now) >= self.least_idle,
+            Some(pending) => pending.is_idle_for(self.least_idle, self.now),
             None => self.is_forced,
         }
     }

@@ -15,6 +15,24 @@ pub(super) fn write_id(id: StreamId, reply: &mut ReplyWriter<'_>) {
 #[inline]
 pub(super) fn write_entry(entry: &Entry<'_>, reply: &mut ReplyWriter<'_>) {
     reply.array(2);
+    write_id_and_pairs(entry, reply);
+}
+
+/// Writes an entry for XREADGROUP CLAIM, with its idle time and its number of earlier deliveries.
+pub(super) fn write_claimed(
+    entry: &Entry<'_>,
+    idle: i64,
+    deliveries: u64,
+    reply: &mut ReplyWriter<'_>,
+) {
+    reply.array(4);
+    write_id_and_pairs(entry, reply);
+    reply.integer(idle);
+    reply.integer(deliveries as i64);
+}
+
+#[inline(always)]
+fn write_id_and_pairs(entry: &Entry<'_>, reply: &mut ReplyWriter<'_>) {
     write_id(entry.id, reply);
     reply.array(entry.len() * 2);
     entry.each(|element| match element {

@@ -2,12 +2,21 @@
 
 use super::entry_reply::write_id;
 use crate::resp::reply::ReplyWriter;
+use crate::time::UnixMillis;
 use crate::value::collection::Collection;
 use crate::value::stream::Stream;
 use crate::value::stream::group::Group;
 
-/// Writes the seven fields that the short and the full reply begin with.
-pub(super) fn write_facts(stream: &Stream, reply: &mut ReplyWriter<'_>) {
+/// Writes the fields that the short and the full reply begin with, in a map that has `further` ones.
+///
+/// Some clients of Redis 7 fail on unknown fields. So those of Redis 8 appear only for a stream that uses their feature.
+pub(super) fn write_facts(
+    stream: &Stream,
+    further: usize,
+    now: UnixMillis,
+    reply: &mut ReplyWriter<'_>,
+) {
+    reply.map(further + if stream.producers().is_some() { 13 } else { 7 });
     reply.bulk(b"length");
     reply.count(stream.len());
     reply.bulk(b"radix-tree-keys");
@@ -22,6 +31,21 @@ pub(super) fn write_facts(stream: &Stream, reply: &mut ReplyWriter<'_>) {
     reply.integer(stream.entries_added() as i64);
     reply.bulk(b"recorded-first-entry-id");
     write_id(stream.first_id(), reply);
+    let Some(producers) = stream.producers() else {
+        return;
+    };
+    let (names, tokens) = producers.tracked(now);
+    for (name, number) in [
+        ("idmp-duration", producers.retention.seconds.into()),
+        ("idmp-maxsize", producers.retention.ids.into()),
+        ("pids-tracked", names as i64),
+        ("iids-tracked", tokens as i64),
+        ("iids-added", producers.totals.added as i64),
+        ("iids-duplicates", producers.totals.duplicates as i64),
+    ] {
+        reply.bulk(name.as_bytes());
+        reply.integer(number);
+    }
 }
 
 /// Writes a group's last delivered id, its number of read entries and its lag.

@@ -1,7 +1,10 @@
 //! Parsing of ids, with the error messages of Redis.
 
+use crate::command::args::Args;
 use crate::command::error::CommandError;
+use crate::command::spec::{Argument, ArgumentKind};
 use crate::value::stream::id::StreamId;
+use crate::value::string::parse_int;
 
 /// Error for a bad id.
 pub(super) const INVALID: CommandError =
@@ -50,5 +53,31 @@ pub(super) fn end(word: &[u8]) -> Result<StreamId, CommandError> {
             .previous()
             .ok_or(INVALID_END),
         word => id_or_edge(word, u64::MAX),
+    }
+}
+
+/// `IDS numids id ..` in COMMAND DOCS.
+pub(super) const IDS: Argument = Argument::new(
+    "ids",
+    ArgumentKind::Block(&[
+        Argument::new("numids", ArgumentKind::Integer),
+        Argument::new("id", ArgumentKind::String).multiple(),
+    ]),
+)
+.token("IDS");
+
+/// Returns the ids after their number, which is at index `at`.
+pub(super) fn counted<'a>(
+    args: &Args<'a>,
+    at: usize,
+    not_positive: CommandError,
+    too_few: CommandError,
+) -> Result<Args<'a>, CommandError> {
+    let count = parse_int(args.at(at))
+        .filter(|count| *count > 0)
+        .ok_or(not_positive)? as usize;
+    match count < args.len() - at {
+        true => Ok(args.few(at + 1, count)),
+        false => Err(too_few),
     }
 }

@@ -140,27 +140,27 @@ fn stream(
     args: &Args<'_>,
     reply: &mut ReplyWriter<'_>,
 ) -> Result<(), CommandError> {
+    let now = context.now();
     let stream = stream_at(context, args.at(2))?;
     let is_full = args.is(3, "FULL");
     match args.len() {
-        3 => write_short(stream, reply),
-        4 if is_full => write_full(stream, DEFAULT_COUNT as usize, reply),
+        3 => write_short(stream, now, reply),
+        4 if is_full => write_full(stream, now, DEFAULT_COUNT as usize, reply),
         6 if is_full && args.is(4, "COUNT") => {
             let most = match integer(args.at(5))? {
                 0 => usize::MAX,
                 ..0 => DEFAULT_COUNT as usize,
                 count => count as usize,
             };
-            write_full(stream, most, reply);
+            write_full(stream, now, most, reply);
         }
         _ => return Err(CommandError::subcommand_syntax("XINFO", args.at(1))),
     }
     Ok(())
 }
 
-fn write_short(stream: &Stream, reply: &mut ReplyWriter<'_>) {
-    reply.map(10);
-    write_facts(stream, reply);
+fn write_short(stream: &Stream, now: UnixMillis, reply: &mut ReplyWriter<'_>) {
+    write_facts(stream, 3, now, reply);
     reply.bulk(b"groups");
     reply.count(stream.groups().len());
     let mut edge = |name: &[u8], entry: Option<Entry<'_>>| {

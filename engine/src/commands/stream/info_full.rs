@@ -3,15 +3,20 @@
 use super::entry_reply::{write_entries, write_id};
 use super::facts::{write_facts, write_progress};
 use crate::resp::reply::ReplyWriter;
+use crate::time::UnixMillis;
 use crate::value::stream::Stream;
 use crate::value::stream::consumer::Consumer;
 use crate::value::stream::group::Group;
 use crate::value::stream::id::StreamId;
 
 /// Writes the full reply, with at most `most` elements in each list.
-pub(super) fn write_full(stream: &Stream, most: usize, reply: &mut ReplyWriter<'_>) {
-    reply.map(9);
-    write_facts(stream, reply);
+pub(super) fn write_full(
+    stream: &Stream,
+    now: UnixMillis,
+    most: usize,
+    reply: &mut ReplyWriter<'_>,
+) {
+    write_facts(stream, 2, now, reply);
     reply.bulk(b"entries");
     write_entries(stream.range(StreamId::MIN, StreamId::MAX), most, reply);
     reply.bulk(b"groups");
@@ -22,18 +27,24 @@ pub(super) fn write_full(stream: &Stream, most: usize, reply: &mut ReplyWriter<'
 }
 
 fn write_group(stream: &Stream, group: &Group, most: usize, reply: &mut ReplyWriter<'_>) {
-    reply.map(7);
+    let released = group.released_len();
+    reply.map(7 + usize::from(released > 0));
     reply.bulk(b"name");
     reply.bulk(group.name());
     write_progress(stream, group, reply);
     reply.bulk(b"pel-count");
     reply.count(group.pending().len());
+    // Left out otherwise, for the reason given at `write_facts`.
+    if released > 0 {
+        reply.bulk(b"nacked-count");
+        reply.count(released);
+    }
     reply.bulk(b"pending");
     reply.array(group.pending().len().min(most));
     for (id, pending) in group.pending().iter().take(most) {
         reply.array(4);
         write_id(id, reply);
-        reply.bulk(group.owner(pending).name());
+        reply.bulk(group.owner(pending));
         reply.integer(pending.delivered.0);
         reply.integer(pending.deliveries as i64);
     }

@@ -5,10 +5,12 @@ mod add;
 mod auto_claim;
 mod claim;
 mod delete;
+mod delete_referenced;
 mod entry_reply;
 mod facts;
 mod group;
 mod id_argument;
+mod idempotence;
 mod info;
 mod info_full;
 mod length;
@@ -18,6 +20,8 @@ mod range;
 mod read;
 mod read_group;
 mod read_options;
+mod references;
+mod release;
 mod set_id;
 pub(super) const SYNTAX: &[Syntax] = &[
     add::SYNTAX,
@@ -29,6 +33,11 @@ pub(super) const SYNTAX: &[Syntax] = &[
     auto_claim::SYNTAX,
     delete::SYNTAX,
     acknowledge::SYNTAX,
+    delete_referenced::DELETE_SYNTAX,
+    delete_referenced::ACKNOWLEDGE_SYNTAX,
+    release::SYNTAX,
+    idempotence::CONFIGURE_SYNTAX,
+    idempotence::RECORD_SYNTAX,
 ];
 
 #[cfg(test)]
@@ -55,4 +64,9 @@ pub(super) const FAMILY: &[&Command] = &[
     &group::XGROUP,
     &info::XINFO,
     &set_id::XSETID,
+    &delete_referenced::XDELEX,
+    &delete_referenced::XACKDEL,
+    &release::XNACK,
+    &idempotence::XCFGSET,
+    &idempotence::XIDMPRECORD,
 ];

@@ -136,13 +136,17 @@ impl<'a> Filter<'a> {
 
     fn write(&self, group: &Group, now: UnixMillis, reply: &mut ReplyWriter<'_>) {
         let is_wanted = |(id, pending): &(StreamId, &Pending)| {
-            *id <= self.end && (self.least_idle == 0 || pending.idle(now) >= self.least_idle)
+            *id <= self.end && pending.is_idle_for(self.least_idle, now)
         };
         let write = |(id, pending): (StreamId, &Pending), reply: &mut ReplyWriter<'_>| {
             reply.array(4);
             write_id(id, reply);
-            reply.bulk(group.owner(pending).name());
-            reply.integer(pending.idle(now).max(0));
+            reply.bulk(group.owner(pending));
+            reply.integer(if pending.is_released() {
+                -1
+            } else {
+                pending.idle(now).max(0)
+            });
             reply.integer(pending.deliveries as i64);
         };
         let Some(name) = self.consumer else {

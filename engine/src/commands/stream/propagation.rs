@@ -1,6 +1,7 @@
 //! Log entries for changes of consumer groups. They record the effect on each pending entry, so that a replay does not depend
 //! on time or on other reads.
 
+use crate::command::args::OwnedArgs;
 use crate::effect::log_form::ShardLog;
 use crate::value::stream::group::{Group, Pending};
 use crate::value::stream::id::StreamId;
@@ -46,6 +47,20 @@ impl GroupName<'_> {
         ]);
     }
 
+    /// Logs that a deleted entry is no longer pending.
+    pub(super) fn log_dropped(
+        self,
+        log: &mut ShardLog,
+        group: &Group,
+        id: StreamId,
+        pending: &Pending,
+    ) {
+        match pending.is_released() {
+            true => log_ids(log, &[b"XACK", self.key, self.group], &[id]),
+            false => self.log_claim(log, group, id, pending, group.owner(pending)),
+        }
+    }
+
     /// Logs the group's last delivered id and its number of read entries.
     pub(super) fn log_progress(self, log: &mut ShardLog, group: &Group) {
         if !log.is_read {
@@ -66,5 +81,14 @@ impl GroupName<'_> {
     /// Logs the creation of a consumer that has received nothing.
     pub(super) fn log_consumer(self, log: &mut ShardLog, consumer: &[u8]) {
         log.instead(&[b"XGROUP", b"CREATECONSUMER", self.key, self.group, consumer]);
+    }
+}
+
+/// Logs a command that ends with ids, unless there are none.
+pub(super) fn log_ids(log: &mut ShardLog, head: &[&[u8]], ids: &[StreamId]) {
+    if log.is_read && !ids.is_empty() {
+        let mut words: OwnedArgs = head.iter().copied().collect();
+        ids.iter().for_each(|id| words.push(id.text().bytes()));
+        log.instead_owned(words);
     }
 }

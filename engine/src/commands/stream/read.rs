@@ -11,6 +11,7 @@ use crate::command::timeout::Timeout;
 use crate::command::waits::{BlockingKind, Waits};
 use crate::resp::reply::{Protocol, ReplyWriter};
 use crate::shard::context::ShardContext;
+use crate::time::UnixMillis;
 use crate::value::ValueRef;
 use crate::value::stream::Stream;
 use crate::value::stream::id::StreamId;
@@ -44,6 +45,7 @@ const WAITS: Waits = Waits {
     kind: BlockingKind::Read,
     timeout,
     ready,
+    is_timed: |_| false,
     nothing: |reply| reply.null_array(),
     words,
 };
@@ -65,6 +67,10 @@ fn gather(context: &mut ShardContext<'_>, args: &Args<'_>, key: usize) -> Payloa
     };
     let after = match options.position(args, key, Reader::Anybody) {
         Ok(Position::After(id)) => id,
+        Ok(Position::Last) => stream
+            .last_entry_id()
+            .and_then(StreamId::previous)
+            .unwrap_or(stream.last_id()),
         Ok(_) => stream.last_id(),
         Err(_) => return Payload::Nothing,
     };
@@ -151,7 +157,7 @@ fn words(args: &Args<'_>, payloads: &mut [Payload]) -> OwnedArgs {
 }
 
 /// True if the stream at this key has entries for the reader.
-fn ready(args: &Args<'_>, key: usize, value: Option<ValueRef<'_>>) -> bool {
+fn ready(args: &Args<'_>, key: usize, value: Option<ValueRef<'_>>, _: UnixMillis) -> bool {
     let Some(ValueRef::Stream(stream)) = value else {
         return false;
     };
@@ -165,6 +171,7 @@ fn ready(args: &Args<'_>, key: usize, value: Option<ValueRef<'_>>) -> bool {
     let mut positions = same.filter_map(|key| options.position(args, key, Reader::Anybody).ok());
     positions.any(|position| match position {
         Position::After(id) => stream.has_entries_after(id),
+        Position::Last => stream.last_entry_id().is_some(),
         Position::End | Position::New => false,
     })
 }

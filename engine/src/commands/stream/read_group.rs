@@ -4,7 +4,7 @@
 //! delivered.
 
 use super::claim::{Outcome, settle};
-use super::entry_reply::{write_array, write_entry, write_id};
+use super::entry_reply::{write_array, write_claimed, write_entry, write_id};
 use super::propagation::GroupName;
 use super::read::{write_head, write_streams};
 use super::read_options::{BLOCK, COUNT, Position, ReadOptions, Reader, STREAMS, streams_behind};
@@ -22,8 +22,9 @@ use crate::time::UnixMillis;
 use crate::value::ValueRef;
 use crate::value::stream::Stream;
 use crate::value::stream::delivery::{Delivery, Kind};
-use crate::value::stream::group::Group;
+use crate::value::stream::group::{Deliveries, Group, Pending};
 use crate::value::stream::id::StreamId;
+use crate::value::stream::node::Entry;
 
 pub(super) const XREADGROUP: Command = Command {
     name: "xreadgroup",
@@ -51,6 +52,10 @@ pub(super) const XREADGROUP: Command = Command {
         .token("GROUP"),
         COUNT,
         BLOCK,
+        Argument::new("min-idle-time", ArgumentKind::Integer)
+            .token("CLAIM")
+            .optional()
+            .since("8.4.0"),
         Argument::word("noack", "NOACK").optional(),
         STREAMS,
     ]),
@@ -67,6 +72,9 @@ const WAITS: Waits = Waits {
     kind: BlockingKind::GroupRead,
     timeout,
     ready,
+    is_timed: |args| {
+        ReadOptions::parse(args, Reader::Member).is_ok_and(|options| options.claim.is_some())
+    },
     nothing: |reply| reply.null_array(),
     words: same_words,
 };
@@ -87,7 +95,7 @@ fn gather(context: &mut ShardContext<'_>, args: &Args<'_>, key: usize) -> Payloa
     let Ok(options) = ReadOptions::parse(args, Reader::Member) else {
         return Payload::Nothing;
     };
-    let protocol = context.caller().protocol;
+    let (protocol, now) = (context.caller().protocol, context.now());
     let name = args.at(key);
     let stream = match context.read_as::<Stream>(name) {
         Err(error) => return Payload::Refused(error),
@@ -103,6 +111,7 @@ fn gather(context: &mut ShardContext<'_>, args: &Args<'_>, key: usize) -> Payloa
         options: &options,
         stream,
         group,
+        now,
     };
     let delivery = match options.position(args, key, Reader::Member) {
         Ok(Position::After(id)) => {
@@ -110,8 +119,18 @@ fn gather(context: &mut ShardContext<'_>, args: &Args<'_>, key: usize) -> Payloa
             let ids = reader_of_group.write_history(id, &mut reply);
             Delivery::new(Kind::Again, ids, bytes)
         }
+        Ok(_) if options.claim.is_some() => {
+            write_head(name, &mut reply);
+            let (claimed, ids) = reader_of_group.write_idle_and_new(args, key, &mut reply);
+            if claimed.is_empty() && ids.is_empty() {
+                bytes.clear();
+            }
+            let mut delivery = Delivery::new(Kind::New, ids, bytes);
+            delivery.claimed = claimed;
+            delivery
+        }
         Ok(_) => {
-            let after = reader_of_group.new_after(args, key);
+            let (_, after) = reader_of_group.start(args, key);
             let ids = match after.next().filter(|_| stream.has_entries_after(after)) {
                 Some(first) => {
                     write_head(name, &mut reply);
@@ -131,23 +150,76 @@ struct GroupReader<'a> {
     options: &'a ReadOptions<'a>,
     stream: &'a Stream,
     group: &'a Group,
+    now: UnixMillis,
 }
 
 impl GroupReader<'_> {
-    /// Id after which new entries begin: the group's last delivered id, or the last one that the same command delivers for an
-    /// earlier mention of the key.
-    fn new_after(&self, args: &Args<'_>, key: usize) -> StreamId {
-        let mut after = self.group.last_delivered;
+    /// The entries that `CLAIM` takes, in their order. Deleted ones stay pending.
+    fn idle_entries(&self) -> impl Iterator<Item = (Entry<'_>, &Pending)> {
+        self.options.claim.into_iter().flat_map(move |least| {
+            let idle = self
+                .group
+                .longest_idle()
+                .take_while(move |(_, pending)| pending.idle(self.now).max(0) >= least);
+            idle.filter_map(|(id, pending)| Some((self.stream.entry(id)?, pending)))
+        })
+    }
+
+    /// Returns the number of idle entries to skip, and the id after which new entries begin. Both account for what the same
+    /// command delivers for an earlier mention of the key.
+    fn start(&self, args: &Args<'_>, key: usize) -> (usize, StreamId) {
+        let (mut skipped, mut after) = (0, self.group.last_delivered);
         for other in self.options.first_key..key {
             let is_earlier = args.at(other) == args.at(key)
                 && self.options.position(args, other, Reader::Member) == Ok(Position::New);
             if is_earlier && let Some(first) = after.next() {
                 let delivered = self.stream.range(first, StreamId::MAX);
-                let last = delivered.take(self.options.most).last();
+                let claimed = self
+                    .idle_entries()
+                    .skip(skipped)
+                    .take(self.options.most)
+                    .count();
+                skipped += claimed;
+                let last = delivered.take(self.options.most - claimed).last();
                 after = last.map_or(after, |entry| entry.id);
             }
         }
-        after
+        (skipped, after)
+    }
+
+    /// Writes the entries for `CLAIM`. Returns the ids of the idle ones and of the new ones.
+    fn write_idle_and_new(
+        &self,
+        args: &Args<'_>,
+        key: usize,
+        reply: &mut ReplyWriter<'_>,
+    ) -> (Vec<StreamId>, Vec<StreamId>) {
+        let (skipped, after) = self.start(args, key);
+        let (mut claimed, mut ids) = (Vec::new(), Vec::new());
+        write_array(reply, |reply| {
+            for (entry, pending) in self.idle_entries().skip(skipped).take(self.options.most) {
+                write_claimed(
+                    &entry,
+                    pending.idle(self.now).max(0),
+                    pending.deliveries,
+                    reply,
+                );
+                claimed.push(entry.id);
+            }
+            let new = after
+                .next()
+                .map(|first| self.stream.range(first, StreamId::MAX));
+            for entry in new
+                .into_iter()
+                .flatten()
+                .take(self.options.most - claimed.len())
+            {
+                write_claimed(&entry, 0, 0, reply);
+                ids.push(entry.id);
+            }
+            claimed.len() + ids.len()
+        });
+        (claimed, ids)
     }
 
     fn write_new(&self, first: StreamId, reply: &mut ReplyWriter<'_>) -> Vec<StreamId> {
@@ -239,7 +311,10 @@ fn apply(context: &mut ShardContext<'_>, args: &Args<'_>, key: usize, payload: P
         return;
     };
     guard.keep_progress(options.group, options.consumer);
-    guard.keep_pending(options.group, delivery.ids().iter().copied());
+    guard.keep_pending(
+        options.group,
+        delivery.ids().iter().chain(&delivery.claimed).copied(),
+    );
     let (stream, log) = guard.with_log();
     let target = GroupName {
         key: name,
@@ -262,7 +337,11 @@ fn deliver(
 ) -> Outcome {
     log.nothing();
     let (number, created) = group.visit(options.consumer, now);
-    let mut is_logged = false;
+    let mut is_logged = !delivery.claimed.is_empty();
+    for id in &delivery.claimed {
+        let pending = group.claim(*id, number, now, Deliveries::Count, now);
+        target.log_claim(log, group, *id, &pending, options.consumer);
+    }
     match delivery.kind() {
         // The number of repeated deliveries is not logged, as in Redis.
         Kind::Again => {
@@ -274,7 +353,7 @@ fn deliver(
             for id in delivery.ids() {
                 stream.advance(group, *id);
                 if !options.no_ack {
-                    let pending = *group.deliver(*id, number, now);
+                    let pending = group.deliver(*id, number, now);
                     target.log_claim(log, group, *id, &pending, options.consumer);
                     is_logged = true;
                 }
@@ -289,14 +368,14 @@ fn deliver(
         target.log_progress(log, group);
     }
     Outcome {
-        changes: usize::from(!delivery.ids().is_empty()),
+        changes: usize::from(!delivery.ids().is_empty()) + delivery.claimed.len(),
         created,
     }
 }
 
-/// True if the stream has new entries for the group, or if the group or stream was deleted, which ends the wait with an
+/// True if the stream has new or idle entries for the group, or if the group or stream was deleted, which ends the wait with an
 /// error.
-fn ready(args: &Args<'_>, _: usize, value: Option<ValueRef<'_>>) -> bool {
+fn ready(args: &Args<'_>, _: usize, value: Option<ValueRef<'_>>, now: UnixMillis) -> bool {
     let Ok(options) = ReadOptions::parse(args, Reader::Member) else {
         return false;
     };
@@ -305,6 +384,14 @@ fn ready(args: &Args<'_>, _: usize, value: Option<ValueRef<'_>>) -> bool {
     };
     match stream.group(options.group) {
         None => true,
-        Some(group) => stream.has_entries_after(group.last_delivered),
+        Some(group) => {
+            let reader = GroupReader {
+                options: &options,
+                stream,
+                group,
+                now,
+            };
+            stream.has_entries_after(group.last_delivered) || reader.idle_entries().next().is_some()
+        }
     }
 }

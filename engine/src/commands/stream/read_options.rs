@@ -15,6 +15,13 @@ const GROUP_OF_READ: CommandError = CommandError::new(
 const NOACK_OF_READ: CommandError = CommandError::new(
     "ERR The NOACK option is only supported by XREADGROUP. You called XREAD instead.",
 );
+const CLAIM_OF_READ: CommandError = CommandError::new(
+    "ERR The CLAIM option is only supported by XREADGROUP. You called XREAD instead.",
+);
+const INVALID_IDLE: CommandError =
+    CommandError::new("ERR min-idle-time is not an integer or out of range");
+const NEGATIVE_IDLE: CommandError =
+    CommandError::new("ERR min-idle-time must be a positive integer");
 const NO_GROUP: CommandError = CommandError::new("ERR Missing GROUP option for XREADGROUP");
 const UNBALANCED_READ: CommandError = CommandError::new(
     "ERR Unbalanced 'xread' list of streams: for each stream key an ID or '$' must be specified.",
@@ -75,6 +82,8 @@ pub(super) enum Position {
     After(StreamId),
     /// `$`: only entries that are added later.
     End,
+    /// `+`: the last entry, or else as `$`.
+    Last,
     /// `>`: entries that were not delivered to the group yet.
     New,
 }
@@ -89,6 +98,8 @@ pub(super) struct ReadOptions<'a> {
     pub consumer: &'a [u8],
     /// `NOACK`: delivered entries do not become pending.
     pub no_ack: bool,
+    /// `CLAIM`: pending entries that are idle for this many milliseconds are delivered first.
+    pub claim: Option<i64>,
     /// Index of the first key.
     pub first_key: usize,
     /// Number of keys.
@@ -106,6 +117,7 @@ impl<'a> ReadOptions<'a> {
             group: &[],
             consumer: &[],
             no_ack: false,
+            claim: None,
             first_key: 0,
             keys: 0,
         };
@@ -136,6 +148,14 @@ impl<'a> ReadOptions<'a> {
                     return Err(NOACK_OF_READ);
                 }
                 options.no_ack = true;
+            } else if more >= 1 && args.is(at, "CLAIM") {
+                at += 1;
+                options.claim = Some(match integer(args.at(at)) {
+                    _ if !is_member => return Err(CLAIM_OF_READ),
+                    Err(_) => return Err(INVALID_IDLE),
+                    Ok(..0) => return Err(NEGATIVE_IDLE),
+                    Ok(idle) => idle,
+                });
             } else {
                 return Err(CommandError::SYNTAX);
             }
@@ -183,6 +203,10 @@ impl<'a> ReadOptions<'a> {
         match (args.at(key + self.keys), reader) {
             (b"$", Reader::Anybody) => Ok(Position::End),
             (b"$", Reader::Member) => Err(LAST_OF_GROUP),
+            (b"+", Reader::Anybody) => Ok(Position::Last),
+            (b"+", Reader::Member) => {
+                Err(CommandError::with(LAST_OF_GROUP.line().replace('$', "+")))
+            }
             (b">", Reader::Anybody) => Err(NEW_OF_READ),
             (b">", Reader::Member) => Ok(Position::New),
             (word, reader) => Ok(match (id(word)?, reader) {

@@ -1,5 +1,6 @@
 //! XTRIM: deletes the oldest entries.
 
+use super::references::REFERENCES;
 use super::trim_option::{Options, Purpose, TRIM, log_exact};
 use crate::command::args::Args;
 use crate::command::error::CommandError;
@@ -25,7 +26,7 @@ pub(super) const XTRIM: Command = Command {
         "O(N) for N entries deleted",
         "Deletes the oldest entries of a stream",
     )
-    .arguments(&[Argument::key(), TRIM])
+    .arguments(&[Argument::key(), TRIM, REFERENCES.since("8.2.0")])
     .history(&[("6.2.0", "Takes the options `MINID` and `LIMIT`.")]),
     run: Run::OneShard(xtrim),
     subcommands: &[],
@@ -42,11 +43,14 @@ fn xtrim(
         return Ok(());
     };
     guard.keep_mark();
-    let trimmed = options.trim.map_or(0, |trim| trim.run(&mut guard));
+    let trimmed = options.trim.map_or(0, |trim| match options.references {
+        None => trim.run(&mut guard),
+        Some(references) => trim.run_logged(&mut guard, args.at(1), references),
+    });
     if trimmed == 0 {
         guard.leave();
     } else {
-        if options.trim.is_some_and(|trim| trim.is_inexact()) {
+        if options.references.is_none() && options.trim.is_some_and(|trim| trim.is_inexact()) {
             let (stream, log) = guard.with_log();
             log_exact(log, args, &options, stream, None);
         }

@@ -1,6 +1,9 @@
-//! Options of XADD and XTRIM: `MAXLEN|MINID [=|~] threshold [LIMIT count]`, and XADD's `NOMKSTREAM` and id.
+//! Options of XADD and XTRIM: `MAXLEN|MINID [=|~] threshold [LIMIT count]`, [`References`], and XADD's `NOMKSTREAM`,
+//! `IDMP` and id.
 
 use super::id_argument::{INVALID, id};
+use super::idempotence;
+use super::references::References;
 use crate::command::args::Args;
 use crate::command::error::CommandError;
 use crate::command::number::integer;
@@ -49,6 +52,10 @@ const LIMIT_ALONE: CommandError = CommandError::new(
 );
 const LIMIT_OF_EXACT: CommandError =
     CommandError::new("ERR syntax error, LIMIT cannot be used without the special ~ option");
+const TWO_TOKENS: CommandError =
+    CommandError::new("ERR syntax error, IDMP/IDMPAUTO specified multiple times");
+const TOKEN_WITH_ID: CommandError =
+    CommandError::new("ERR syntax error, IDMP/IDMPAUTO can be used only with auto-generated IDs");
 const NO_STRATEGY: CommandError =
     CommandError::new("ERR syntax error, XTRIM called without a trimming strategy");
 
@@ -75,6 +82,9 @@ pub(super) struct Trim {
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Options {
     pub trim: Option<Trim>,
+    pub references: Option<References>,
+    /// Index of `IDMP` or `IDMPAUTO`; 0 if there is none.
+    pub idempotence_at: u32,
     /// `NOMKSTREAM`: do not create the stream.
     pub needs_stream: bool,
     /// The new entry's id and its index. `None` if it is missing.
@@ -91,6 +101,8 @@ impl Options {
     ) -> Result<Options, CommandError> {
         let mut options = Options {
             trim: None,
+            references: None,
+            idempotence_at: 0,
             needs_stream: false,
             id: None,
         };
@@ -116,11 +128,16 @@ impl Options {
                 at += 1;
             } else if purpose == Purpose::Add && args.is(at, "NOMKSTREAM") {
                 options.needs_stream = true;
-            } else if purpose == Purpose::Add {
-                options.id = Some((new_id(args.at(at))?, at));
+            } else if purpose == Purpose::Add
+                && let Some(id) = new_id(args.at(at))
+            {
+                if options.idempotence_at != 0 && !is_recorded {
+                    return Err(TOKEN_WITH_ID);
+                }
+                options.id = Some((id, at));
                 break;
             } else {
-                return Err(CommandError::SYNTAX);
+                at += options.take_rare(args, at, purpose)?;
             }
             at += 1;
         }
@@ -130,6 +147,32 @@ impl Options {
             return Err(NO_STRATEGY);
         }
         Ok(options)
+    }
+
+    /// Parses an option about references or repetitions. Returns the number of its operands.
+    #[cold]
+    fn take_rare(
+        &mut self,
+        args: &Args<'_>,
+        at: usize,
+        purpose: Purpose,
+    ) -> Result<usize, CommandError> {
+        if self.references.is_none()
+            && let Some(references) = References::at(args, at)
+        {
+            self.references = Some(references);
+            return Ok(0);
+        }
+        if purpose == Purpose::Trim {
+            return Err(CommandError::SYNTAX);
+        }
+        let option = idempotence::option_at(args, at).ok_or(INVALID)?;
+        if self.idempotence_at != 0 {
+            return Err(TWO_TOKENS);
+        }
+        idempotence::check(&option)?;
+        self.idempotence_at = at as u32;
+        Ok(option.len() - 1)
     }
 
     fn set_limit(&mut self, limit: Option<(i64, usize)>) -> Result<(), CommandError> {
@@ -174,13 +217,28 @@ impl Trim {
 
     /// Trims the stream. Returns the number of deleted entries.
     pub(super) fn run(&self, stream: &mut Guard<'_, Stream>) -> u64 {
-        let precision = match (self.is_approximate, self.limit) {
+        let precision = self.precision(stream.limits());
+        stream.trim(self.keep, precision)
+    }
+
+    /// As [`Trim::run`], with regard to consumer groups. Logs its effects.
+    pub(super) fn run_logged(
+        &self,
+        stream: &mut Guard<'_, Stream>,
+        key: &[u8],
+        references: References,
+    ) -> u64 {
+        let precision = self.precision(stream.limits());
+        references.trim(stream, key, self.keep, precision)
+    }
+
+    fn precision(&self, limits: &Limits) -> Precision {
+        match (self.is_approximate, self.limit) {
             (false, _) => Precision::Exact,
             (true, Some(0)) => Precision::WholeNodes(None),
             (true, Some(limit)) => Precision::WholeNodes(Some(limit as u64)),
-            (true, None) => Precision::WholeNodes(Some(default_limit(stream.limits()))),
-        };
-        stream.trim(self.keep, precision)
+            (true, None) => Precision::WholeNodes(Some(default_limit(limits))),
+        }
     }
 
     /// True if a replay may delete other entries, because `~` depends on how entries are split into nodes.
@@ -197,9 +255,9 @@ fn default_limit(limits: &Limits) -> u64 {
     }
 }
 
-fn new_id(word: &[u8]) -> Result<NewId, CommandError> {
-    let (ms, sequence) = StreamId::parse_parts(word).ok_or(INVALID)?;
-    Ok(match sequence {
+fn new_id(word: &[u8]) -> Option<NewId> {
+    let (ms, sequence) = StreamId::parse_parts(word)?;
+    Some(match sequence {
         Sequence::Auto => NewId::AutoSequence(ms),
         Sequence::Missing => NewId::Given(StreamId::new(ms, 0)),
         Sequence::Given(seq) => NewId::Given(StreamId { ms, seq }),

@@ -57,7 +57,7 @@ fn incrbyfloat(
         key,
         text_value(text.as_bytes()),
         Ttl::Keep,
-        Event::string("incrbyfloat"),
+        Event::INCRBYFLOAT,
     );
     // Logs the result, as another machine's arithmetic may round differently. The key keeps its expiry.
     context
@@ -68,7 +68,7 @@ fn incrbyfloat(
 }
 
 /// The new value in a text encoding. Like Redis, INCRBYFLOAT never stores an integer encoding, even for whole numbers.
-fn text_value(text: &[u8]) -> NewValue<'_> {
+pub(super) fn text_value(text: &[u8]) -> NewValue<'_> {
     if text.len() <= NewValue::EMBEDDED_MAX {
         NewValue::Embedded(text)
     } else {

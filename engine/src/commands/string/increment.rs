@@ -99,8 +99,6 @@ fn decrby(
     add(context, args.at(1), by, reply)
 }
 
-const EVENT: Event = Event::string("incrby");
-
 fn add(
     context: &mut ShardContext<'_>,
     key: &[u8],
@@ -112,11 +110,11 @@ fn add(
         let new = old.checked_add(by).ok_or(CommandError::new(
             "ERR increment or decrement would overflow",
         ))?;
-        string.commit_int(new, EVENT);
+        string.commit_int(new, Event::INCRBY);
         reply.integer(new);
         return Ok(());
     }
-    context.put(key, NewValue::Int(by), Ttl::Clear, EVENT);
+    context.put(key, NewValue::Int(by), Ttl::Clear, Event::INCRBY);
     reply.integer(by);
     Ok(())
 }

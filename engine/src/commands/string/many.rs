@@ -59,14 +59,14 @@ fn mget(
     Ok(())
 }
 
-const PAIRS: &[Argument] = &[Argument::new(
+pub(super) const PAIRS: Argument = Argument::new(
     "data",
     ArgumentKind::Block(&[
         Argument::key(),
         Argument::new("value", ArgumentKind::String),
     ]),
 )
-.multiple()];
+.multiple();
 
 pub(super) const MSET: Command = Command {
     name: "mset",
@@ -89,7 +89,7 @@ pub(super) const MSET: Command = Command {
         "O(N) for N keys",
         "Sets the strings at several keys",
     )
-    .arguments(PAIRS),
+    .arguments(&[PAIRS]),
     run: Run::PerKey {
         validate: mset_pairs,
         part: mset,
@@ -143,7 +143,7 @@ pub(super) const MSETNX: Command = Command {
         "O(N) for N keys",
         "Sets the strings at several keys only if none of the keys exists",
     )
-    .arguments(PAIRS),
+    .arguments(&[PAIRS]),
     run: Run::ReadThenWrite(&Steps {
         gather: find,
         decide: fill_if_all_absent,

@@ -1,6 +1,9 @@
 //! String commands. A string that spells an integer is stored as one.
 
 mod append;
+mod bounded_increment;
+mod comparison;
+mod delete;
 mod expiry_option;
 mod float;
 mod get;
@@ -8,6 +11,7 @@ mod get_expire;
 mod increment;
 mod lcs;
 mod many;
+mod many_expiring;
 mod range;
 mod set;
 mod set_options;
@@ -39,10 +43,22 @@ pub(super) const FAMILY: &[&Command] = &[
     &increment::DECRBY,
     &float::INCRBYFLOAT,
     &lcs::LCS,
+    &comparison::DIGEST,
+    &delete::DELEX,
+    &delete::DELIFEQ,
+    &many_expiring::MSETEX,
+    &bounded_increment::INCREX,
 ];
 
-pub(super) const SYNTAX: &[Syntax] =
-    &[set::SYNTAX, get_expire::SYNTAX, many::SYNTAX, range::SYNTAX];
+pub(super) const SYNTAX: &[Syntax] = &[
+    set::SYNTAX,
+    get_expire::SYNTAX,
+    many::SYNTAX,
+    range::SYNTAX,
+    delete::SYNTAX,
+    many_expiring::SYNTAX,
+    bounded_increment::SYNTAX,
+];
 
 #[cfg(test)]
 mod tests;

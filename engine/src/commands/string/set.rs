@@ -1,5 +1,6 @@
 //! SET, its deprecated variants SETNX, SETEX and PSETEX, and GETSET.
 
+use super::comparison::{IFDEQ, IFDNE, IFEQ, IFNE};
 use super::expiry_option::{ExpiryOption, ExpiryUnit};
 use super::set_options::{Condition, SetOptions};
 use super::stored::{from_argument, reply_with_key};
@@ -44,13 +45,24 @@ pub(super) const SET: Command = Command {
         ("6.0.0", "Takes the option `KEEPTTL`."),
         ("6.2.0", "Takes the options `GET`, `EXAT` and `PXAT`."),
         ("7.0.0", "`GET` can be combined with `NX`."),
+        (
+            "8.4.0",
+            "Takes the options `IFEQ`, `IFNE`, `IFDEQ` and `IFDNE`.",
+        ),
     ])
     .arguments(&[
         Argument::key(),
         VALUE,
         Argument::new(
             "condition",
-            ArgumentKind::OneOf(&[Argument::word("nx", "NX"), Argument::word("xx", "XX")]),
+            ArgumentKind::OneOf(&[
+                Argument::word("nx", "NX"),
+                Argument::word("xx", "XX"),
+                IFEQ.since("8.4.0"),
+                IFNE.since("8.4.0"),
+                IFDEQ.since("8.4.0"),
+                IFDNE.since("8.4.0"),
+            ]),
         )
         .optional()
         .since("2.6.12"),
@@ -84,7 +96,7 @@ fn set_in_general(
     reply: &mut ReplyWriter<'_>,
 ) -> Result<(), CommandError> {
     let key = args.at(1);
-    let options = SetOptions::parse(args)?;
+    let options = SetOptions::parse(args, 3)?;
     let ttl = match options.expiry {
         ExpiryOption::At(unit, number) => Ttl::At(unit.moment(number, context.now(), "set")?),
         ExpiryOption::Keep => Ttl::Keep,
@@ -95,7 +107,11 @@ fn set_in_general(
     } else {
         options.condition != Condition::Always && context.exists(key)
     };
-    let allowed = options.condition.allows(present);
+    let mut allowed = options.condition.allows(present);
+    if allowed && let Some((comparison, operand)) = options.comparison {
+        let old = context.edit_string(key)?;
+        allowed = comparison.holds(old.as_ref().map(|old| old.get()), args.at(operand))?;
+    }
     if !options.returns_old {
         if allowed { reply.ok() } else { reply.null() }
     }
@@ -107,16 +123,17 @@ fn set_in_general(
 }
 
 #[inline]
-fn store(context: &mut ShardContext<'_>, key: &[u8], value: NewValue<'_>, ttl: Ttl) {
+pub(super) fn store(context: &mut ShardContext<'_>, key: &[u8], value: NewValue<'_>, ttl: Ttl) {
     context.put(key, value, ttl, Event::SET);
     if matches!(ttl, Ttl::At(_)) {
         context.also(key, Event::EXPIRE);
     }
 }
 
-/// Logs a relative expiry as an absolute one, and drops `GET`, which has no effect on a replay.
+/// Logs a relative expiry as an absolute one, and drops `GET` and comparisons, which have no effect on a replay.
 fn log_effect(context: &mut ShardContext<'_>, args: &Args<'_>, options: &SetOptions<'_>, ttl: Ttl) {
     match (options.expiry, ttl) {
+        _ if options.comparison.is_some() => log_plain(context, args.at(1), args.at(2), ttl),
         (ExpiryOption::At(unit, _), Ttl::At(at)) if unit != ExpiryUnit::UnixMillis => {
             log_with_expiry(context, args.at(1), args.at(2), at);
         }
@@ -133,6 +150,15 @@ fn log_effect(context: &mut ShardContext<'_>, args: &Args<'_>, options: &SetOpti
             context.log().instead(&words);
         }
         _ => {}
+    }
+}
+
+/// Logs a write as a SET without conditions.
+pub(super) fn log_plain(context: &mut ShardContext<'_>, key: &[u8], value: &[u8], ttl: Ttl) {
+    match ttl {
+        Ttl::Clear => context.log().instead(&[b"SET", key, value]),
+        Ttl::Keep => context.log().instead(&[b"SET", key, value, b"KEEPTTL"]),
+        Ttl::At(at) => log_with_expiry(context, key, value, at),
     }
 }
 
@@ -269,4 +295,4 @@ fn getset(
     Ok(())
 }
 
-pub(super) const SYNTAX: Syntax = (&["set"], |args, _| SetOptions::parse(args).map(drop));
+pub(super) const SYNTAX: Syntax = (&["set"], |args, _| SetOptions::parse(args, 3).map(drop));

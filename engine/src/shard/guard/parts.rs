@@ -18,6 +18,7 @@ use crate::value::set::Set;
 use crate::value::sorted_set::SortedSet;
 use crate::value::stream::Stream;
 use crate::value::stream::id::StreamId;
+use crate::value::stream::producers::Change;
 use crate::value::stream::trim::{Keep, Precision};
 
 /// The record, for steps on the key of a guard.
@@ -189,6 +190,18 @@ impl Guard<'_, Stream> {
             changed.into_iter().for_each(|node| steps.push(node));
         }
         removed
+    }
+
+    /// Lets `work` change the producers, and saves the changes that it reports.
+    pub fn change_producers(&mut self, work: impl FnOnce(&mut Stream, &mut dyn FnMut(Change))) {
+        if self.steps(|_| true).is_none() {
+            return work(self, &mut drop);
+        }
+        let mut changes = Vec::new();
+        work(self, &mut |change| changes.push(Former::Producers(change)));
+        if let Some((_, mut steps)) = self.steps(|_| true) {
+            changes.into_iter().for_each(|change| steps.push(change));
+        }
     }
 
     /// Saves the position of a group, and a consumer that is about to be created or to become active.

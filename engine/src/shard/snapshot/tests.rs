@@ -133,6 +133,7 @@ fn add_part(part: Part<'_>, to: &mut Stream) {
             nodes.push((first, node.clone()));
         }
         Part::Summary(summary) => counters = summary.counters,
+        Part::Producers(producers) => return drop(to.set_producers(producers.clone())),
         Part::Group(group) => {
             assert!(to.add_group(group.clone()));
             return;

@@ -38,7 +38,7 @@ impl Change {
     #[rustfmt::skip]
     pub(super) fn of(row: &Command) -> Change {
         match row.name {
-            "del" | "unlink" | "getdel" => Change::Deletion,
+            "del" | "unlink" | "getdel" | "delex" | "delifeq" => Change::Deletion,
             "expire" | "pexpire" | "expireat" | "pexpireat" | "persist" | "getex"
             | "incr" | "decr" | "incrby" | "decrby" | "append" | "setrange" | "setbit" | "bitfield"
             | "lpush" | "rpush" | "lpushx" | "rpushx" | "lpop" | "rpop" | "lmpop" | "blpop" | "brpop" | "blmpop"
@@ -48,6 +48,7 @@ impl Change {
             | "sadd" | "srem" | "smove" | "spop"
             | "zadd" | "zincrby" | "geoadd" | "zrem" | "zremrangebyrank" | "zremrangebyscore" | "zremrangebylex"
             | "zpopmin" | "zpopmax" | "zmpop" | "bzpopmin" | "bzpopmax" | "bzmpop"
+            | "xdelex" | "xackdel" | "xnack" | "xcfgset" | "xidmprecord"
             | "xadd" | "xtrim" | "xdel" | "xsetid" | "xack" | "xreadgroup" | "xclaim" | "xautoclaim" => Change::InPlace,
             _ => Change::Any,
         }

@@ -13,6 +13,7 @@ use crate::value::stream::Stream;
 use crate::value::stream::group::{Pending, Progress};
 use crate::value::stream::id::StreamId;
 use crate::value::stream::node::Node;
+use crate::value::stream::producers::Change;
 use crate::value::stream::rollback::Mark;
 use crate::value::{NewValue, ValueMut};
 
@@ -53,6 +54,8 @@ pub(in crate::shard) enum Former {
     Progress(Stored, Stored, Progress),
     /// An entry that a group has delivered.
     Pending(Stored, StreamId, Option<Pending>),
+    /// A change of the tokens that a stream keeps.
+    Producers(Change),
 }
 
 impl Former {
@@ -142,6 +145,7 @@ impl Former {
         const RESTORED: &str = "the group is restored";
         match self {
             Former::Mark(mark) => stream.rewind(mark),
+            Former::Producers(change) => stream.revert(change),
             Former::Node(first, node) => stream.restore_node(first, node),
             Former::Progress(group, consumer, progress) => {
                 let group = stream.group_mut(&stored[group]).expect(RESTORED);

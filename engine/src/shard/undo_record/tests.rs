@@ -37,6 +37,11 @@ const COMMANDS: &[&str] = &[
     "XGROUP CREATE X G 0 MKSTREAM", "XGROUP CREATE X G 0", "XGROUP DELCONSUMER X G C", "XGROUP SETID X G 0",
     "XREADGROUP GROUP G C COUNT 3 STREAMS X >", "XREADGROUP GROUP G C STREAMS X 0", "XACK X G D D D",
     "XCLAIM X G C 0 D D FORCE LASTID D", "XAUTOCLAIM X G C 0 D COUNT 2",
+    "XDELEX X DELREF IDS 2 D D", "XDELEX X ACKED IDS 2 D D", "XACKDEL X G DELREF IDS 2 D D", "XACKDEL X G ACKED IDS 2 D D",
+    "XTRIM X MAXLEN N ACKED", "XADD X DELREF MAXLEN N 1-* f E", "XNACK X G SILENT IDS 3 D D D FORCE",
+    "XREADGROUP GROUP G C COUNT 3 CLAIM N STREAMS X >", "XADD X IDMP C N 1-* f E", "XADD X IDMPAUTO C * f N",
+    "XCFGSET X IDMP-MAXSIZE N", "XIDMPRECORD X C N 9999999999999",
+    "DELEX T IFNE E", "DELEX K", "DELIFEQ T E", "SET T E IFNE E", "MSETEX 2 T E T N PX 400", "INCREX T UBOUND N PX 300",
     "SET T E", "SET T N PX 400", "MSET T E T N", "INCR T", "DECR T", "INCRBY T I", "DECRBY T I", "INCRBYFLOAT T 0.5",
     "APPEND T E", "SETRANGE T N E", "SETRANGE T 400 E", "SETBIT T 4000 1", "SETBIT T N 1", "BITFIELD T INCRBY u8 N N",
     "GETDEL T", "GETEX T PX 300", "PFADD T E", "PFCOUNT T",
@@ -86,9 +91,9 @@ fn shard_with_low_limits() -> Shard {
 
 fn describe_stream(stream: &Stream) -> String {
     let nodes: Vec<_> = stream.nodes().iter().collect();
-    let mut text = format!("{:?} {nodes:?}", stream.summary());
+    let mut text = format!("{:?} {nodes:?} {:?}", stream.summary(), stream.producers());
     for group in stream.groups() {
-        let pending: Vec<_> = group.pending().iter().collect();
+        let pending: Vec<_> = group.pending().iter().chain(group.longest_idle()).collect();
         let position = (group.name(), group.last_delivered, group.entries_read);
         write!(text, "{position:?} {pending:?}").unwrap();
         for consumer in group.consumers().iter() {
@@ -203,7 +208,7 @@ fn undone_commands_leave_the_former_state() {
     let seeds = std::env::var("UNDO_SEEDS").map_or(40, |seeds| seeds.parse().unwrap());
     let mut kinds = BTreeSet::new();
     (0..seeds).for_each(|seed| run_seed(seed, &mut kinds));
-    assert_eq!(kinds.len(), 14, "each kind of step is undone: {kinds:?}");
+    assert_eq!(kinds.len(), 15, "each kind of step is undone: {kinds:?}");
 }
 
 #[test]

@@ -90,9 +90,10 @@ fn stream_content(stream: &Stream) -> String {
         .iter()
         .map(|(id, node)| (id, node.bytes().to_vec()))
         .collect();
+    let producers = stream.producers();
     let groups: Vec<_> = stream.groups().map(group_content).collect();
     format!(
-        "{nodes:?} {} {} {} {} {} {groups:?}",
+        "{nodes:?} {} {} {} {} {} {groups:?} {producers:?}",
         stream.len(),
         stream.first_id(),
         stream.last_id(),
@@ -106,10 +107,11 @@ fn group_content(group: &Group) -> String {
         .pending()
         .iter()
         .map(|(id, pending)| {
-            let owner = group.owner(pending).name().to_vec();
+            let owner = group.owner(pending).to_vec();
             (id, pending.delivered, pending.deliveries, owner)
         })
         .collect();
+    let released = group.released();
     let consumers: Vec<_> = group
         .consumers()
         .iter()
@@ -124,7 +126,7 @@ fn group_content(group: &Group) -> String {
         })
         .collect();
     format!(
-        "{:?} {} {:?} {pending:?} {consumers:?}",
+        "{:?} {} {:?} {pending:?} {consumers:?} {released:?}",
         group.name(),
         group.last_delivered,
         group.entries_read
@@ -206,10 +208,21 @@ fn stream(steps: &[(u8, u8, u8)]) -> Value {
                     stream.delete(id);
                 }
             }
+            5 => stream
+                .group_mut(names[usize::from(*who % 2)])
+                .expect("both were made")
+                .release(id, (*entry).into()),
+            6 => stream.record_token(
+                (&[who % 3], &[entry % 8]),
+                id,
+                limits().stream_idmp,
+                at,
+                &mut drop,
+            ),
             _ => {
                 let group = stream.group_mut(names[usize::from(*who % 2)]);
                 let group = group.expect("both were made");
-                let (consumer, _) = group.visit(&[b'a' + who % 5], at);
+                let (consumer, _) = group.visit(&b"abcd"[..usize::from(who % 5)], at);
                 let count = Deliveries::Set((*entry).into());
                 group.claim(id, consumer, at, count, at);
                 group.last_delivered = id;
@@ -255,7 +268,7 @@ fn value() -> impl Strategy<Value = Value> {
         prop::collection::vec(any::<(u8, u8, u8)>(), 0..60).prop_map(|steps| {
             let steps = steps
                 .into_iter()
-                .map(|(step, entry, who)| (step % 5, entry, who));
+                .map(|(step, entry, who)| (step % 7, entry, who));
             stream(&steps.collect::<Vec<_>>())
         }),
     ]
@@ -481,6 +494,28 @@ proptest! {
             let again = round_trip(&value, Version::V12);
             prop_assert_eq!(content(&again), content(&value));
         }
+    }
+
+    #[test]
+    fn every_layout_keeps_all_state_of_a_stream(
+        steps in prop::collection::vec((0..7_u8, any::<u8>(), any::<u8>()), 0..30),
+        version in prop::sample::select(vec![10, 11, 13, 14, 80]).prop_map(Version),
+        (at, byte) in any::<(prop::sample::Index, u8)>(),
+    ) {
+        let value = stream(&steps);
+        let layout = values::layout(value.as_ref(), version);
+        let mut body = vec![layout.code()];
+        values::write(value.as_ref(), &mut Writer::new(&mut body, version, false));
+        body.push(0xff);
+        prop_assert_eq!(read_body(&body).map(|again| content(&again)), Ok(content(&value)));
+        let mut reader = Reader::new(&body[1..]);
+        prop_assert_eq!(crate::rdb::skip::skip(layout, &mut reader), Ok(()));
+        prop_assert!(read_body(&body[..=reader.offset()]).is_ok(), "it is sound without its appendices");
+        prop_assert_eq!(values::stream_tail::skip_appendices(layout, &mut reader), Ok(()));
+        prop_assert_eq!(reader.left(), 1);
+        let at = at.index(body.len());
+        body[at] = byte;
+        let _ = read_body(&body);
     }
 
     #[test]

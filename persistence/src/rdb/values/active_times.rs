@@ -43,7 +43,7 @@ impl ActiveTimes {
 }
 
 /// Skips the appendix in a file, if there is one. At least the end of the file follows a value.
-pub(crate) fn skip(reader: &mut Reader<'_>) -> Result<(), Fault> {
+pub(super) fn skip(reader: &mut Reader<'_>) -> Result<(), Fault> {
     match reader.skip_prefix(HEAD)? {
         true => reader.skip_string(),
         false => Ok(()),

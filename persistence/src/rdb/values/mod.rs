@@ -1,14 +1,16 @@
 //! Values in the RDB format. There is a file for each type, with its layouts, their encoder and decoder.
 
-pub(crate) mod active_times;
+mod active_times;
 mod hash;
 pub(crate) mod hash_template;
 mod list;
 pub(crate) mod module;
 pub mod pieces;
+mod producers;
 mod set;
 mod sorted_set;
 mod stream;
+pub(crate) mod stream_tail;
 mod string;
 
 use super::fault::{Fault, FaultKind};
@@ -59,6 +61,12 @@ impl Maker<'_> {
 /// Format version in which to write a value: the `requested` one, an earlier one if the value needs nothing newer, or the
 /// first one that can represent it.
 pub fn version_for(value: ValueRef<'_>, requested: Version) -> Version {
+    if let ValueRef::Stream(stream) = value
+        && requested < Version::VALKEY
+        && let Some(needed) = stream::needed_version(stream)
+    {
+        return needed;
+    }
     let expires = match value {
         ValueRef::Hash(hash) => hash.has_expiries(),
         ValueRef::String(_)
@@ -152,7 +160,7 @@ pub fn read(
         | ValueType::StreamListpacks2
         | ValueType::StreamListpacks3
         | ValueType::StreamListpacks4
-        | ValueType::StreamListpacks5 => kept(stream::read(layout, reader)?, empty),
+        | ValueType::StreamListpacks5 => kept(stream::read(layout, reader, maker)?, empty),
     }
 }
 

@@ -3,7 +3,7 @@
 //!
 //! Invariant: from the first call on, the value keeps a copy of everything that changes, so that its old state is written.
 
-use super::active_times::ActiveTimes;
+use super::stream_tail::Tail;
 use super::{ValueType, Version, Writer, hash, layout, list, module, sorted_set, stream};
 use engine::keyspace::entry::{Entry, EntryMut};
 use engine::value::{ValueMut, ValueRef};
@@ -32,8 +32,8 @@ pub fn is_long(entry: Entry<'_>) -> bool {
 pub struct Pieces {
     /// Earliest expiry of a hash's fields, if any expires. All others are stored relative to it.
     least: Option<i64>,
-    /// The appendix of a stream.
-    times: ActiveTimes,
+    /// The end of a stream.
+    tail: Tail,
 }
 
 impl Pieces {
@@ -66,7 +66,7 @@ impl Pieces {
         writer.number(entry.past_read_left().unwrap_or(0) as u64);
         Pieces {
             least,
-            times: ActiveTimes::default(),
+            tail: Tail::default(),
         }
     }
 
@@ -84,8 +84,8 @@ impl Pieces {
                 break;
             }
         }
-        if !has_more {
-            self.times.write(writer);
+        if !has_more && matches!(value, ValueMut::Stream(_)) {
+            std::mem::take(&mut self.tail).write(stream::layout(writer.version()), writer);
         }
         has_more
     }
@@ -93,7 +93,7 @@ impl Pieces {
 
 /// Writes some elements in their old state. Returns true if more follow.
 fn write_some(value: &mut ValueMut<'_>, pieces: &mut Pieces, writer: &mut Writer<'_>) -> bool {
-    let (least, times) = (pieces.least, &mut pieces.times);
+    let (least, tail) = (pieces.least, &mut pieces.tail);
     match value {
         ValueMut::String(string) => string.read_past(&mut |bytes| writer.raw(bytes)),
         ValueMut::Json(document) => module::json::write_some(document, writer),
@@ -105,7 +105,7 @@ fn write_some(value: &mut ValueMut<'_>, pieces: &mut Pieces, writer: &mut Writer
             members.read_past(&mut |member, score| sorted_set::write_member(member, score, writer))
         }
         ValueMut::Stream(stream) => {
-            stream.read_past(&mut |part| stream::write_part(part, times, writer))
+            stream.read_past(&mut |part| stream::write_part(part, tail, writer))
         }
     }
 }

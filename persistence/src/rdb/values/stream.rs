@@ -2,28 +2,26 @@
 //!
 //! ```text
 //! stream     nodes | node .. | entries | last id | first id* | greatest deleted id* | entries added* | groups | group ..
-//!            | producers***
+//!            | tail
 //! node       string of 16 bytes: the first id, high bytes first | listpack
 //! group      name | last delivered id | entries read* | pending | pending entry .. | consumers | consumer ..
-//!            | handed back**** | id in 16 bytes ..
+//!            | released*** | id in 16 bytes ..
 //! pending    id in 16 bytes, high bytes first | last delivery, i64, LE | deliveries
 //! consumer   name | seen, i64, LE | active, i64, LE** | pending | id in 16 bytes ..
 //!
 //! id         milliseconds | sequence number         as two numbers, unless stated otherwise
 //! *          since StreamListpacks2
 //! **         since StreamListpacks3; -1 for never
-//! ***        since StreamListpacks4: ids that producers sent, used to detect duplicates. No command here uses them, so they
-//!            are skipped.
-//! ****       since StreamListpacks5: pending entries without a consumer. Groups here cannot have any, so they are an error.
+//! ***        since StreamListpacks5: pending entries without a consumer, in the order of their release
 //! ```
 //!
-//! StreamListpacks2, which Redis 7.0 reads, has no place for the active times. They follow the value, see [`ActiveTimes`].
+//! State for which a layout has no place follows the value, see [`stream_tail`].
 
 use std::iter::once;
 
-use super::active_times::{self, ActiveTimes};
-use super::{Fault, FaultKind, Reader, ValueType, Version, Writer, listpack};
-use crate::rdb::skip::{has_active_times, producers};
+use super::stream_tail::{self, STAND_IN, Tail};
+use super::{Fault, FaultKind, Maker, Reader, ValueType, Version, Writer, listpack};
+use crate::rdb::skip::has_active_times;
 use engine::time::UnixMillis;
 use engine::value::collection::Collection;
 use engine::value::stream::Stream;
@@ -39,10 +37,19 @@ const UNKNOWN: u64 = u64::MAX;
 const RAW_ID: usize = 16;
 
 pub(super) fn layout(version: Version) -> ValueType {
-    if version >= ValueType::StreamListpacks3.since() {
-        ValueType::StreamListpacks3
-    } else {
-        ValueType::StreamListpacks2
+    match version {
+        Version::V14 => ValueType::StreamListpacks5,
+        Version::V13 => ValueType::StreamListpacks4,
+        _ if version >= Version::V11 => ValueType::StreamListpacks3,
+        _ => ValueType::StreamListpacks2,
+    }
+}
+
+/// The first version of Redis 8 that stores all state of the stream; `None` if it has none that Redis 7 lacks.
+pub(super) fn needed_version(stream: &Stream) -> Option<Version> {
+    match stream.groups().any(|group| group.released_len() > 0) {
+        true => Some(Version::V14),
+        false => stream.producers().map(|_| Version::V13),
     }
 }
 
@@ -52,12 +59,13 @@ pub(super) fn write(stream: &Stream, writer: &mut Writer<'_>) {
     let nodes = nodes.map(|(first, node)| Part::Node(first, node));
     let summary = once(Part::Summary(stream.summary()));
     let parts = nodes.chain(summary).chain(stream.groups().map(Part::Group));
-    let mut times = ActiveTimes::default();
-    parts.for_each(|part| write_part(part, &mut times, writer));
-    times.write(writer);
+    let parts = parts.chain(stream.producers().map(Part::Producers));
+    let mut tail = Tail::default();
+    parts.for_each(|part| write_part(part, &mut tail, writer));
+    tail.write(layout(writer.version()), writer);
 }
 
-pub(super) fn write_part(part: Part<'_>, times: &mut ActiveTimes, writer: &mut Writer<'_>) {
+pub(super) fn write_part(part: Part<'_>, tail: &mut Tail, writer: &mut Writer<'_>) {
     match part {
         Part::Node(first, node) => {
             writer.number(RAW_ID as u64);
@@ -72,16 +80,12 @@ pub(super) fn write_part(part: Part<'_>, times: &mut ActiveTimes, writer: &mut W
             writer.number(summary.counters.entries_added);
             writer.number(summary.groups as u64);
         }
-        Part::Group(group) => {
-            if layout(writer.version()) == ValueType::StreamListpacks2 {
-                times.add(group);
-            }
-            write_group(group, writer);
-        }
+        Part::Group(group) => write_group(group, tail, writer),
+        Part::Producers(producers) => tail.add_producers(producers),
     }
 }
 
-fn write_group(group: &Group, writer: &mut Writer<'_>) {
+fn write_group(group: &Group, tail: &mut Tail, writer: &mut Writer<'_>) {
     writer.string(group.name());
     write_id(group.last_delivered, writer);
     writer.number(group.entries_read.unwrap_or(UNKNOWN));
@@ -91,31 +95,72 @@ fn write_group(group: &Group, writer: &mut Writer<'_>) {
         writer.millis(pending.delivered.0);
         writer.number(pending.deliveries);
     }
+    let (layout, released) = (layout(writer.version()), group.released());
+    if layout == ValueType::StreamListpacks2 {
+        tail.times.add(group);
+    }
+    if layout == ValueType::StreamListpacks5 {
+        write_consumers(group, &[], writer);
+        return write_raw_ids(&released, writer);
+    }
+    if !released.is_empty() {
+        tail.add_released(group, &released);
+    }
+    write_consumers(group, &released, writer);
+}
+
+/// Writes the consumers of a group. [`STAND_IN`] gets the entries `released`, and is added if necessary.
+fn write_consumers(group: &Group, released: &[StreamId], writer: &mut Writer<'_>) {
+    let write_head =
+        |name, seen: UnixMillis, active: Option<UnixMillis>, writer: &mut Writer<'_>| {
+            writer.string(name);
+            writer.millis(seen.0);
+            if has_active_times(layout(writer.version())) {
+                writer.millis(active.map_or(-1, |at| at.0));
+            }
+        };
     let consumers = group.consumers();
-    writer.number(consumers.len() as u64);
+    let adds_stand_in = !released.is_empty() && consumers.find(STAND_IN).is_none();
+    writer.number(consumers.len() as u64 + u64::from(adds_stand_in));
+    if adds_stand_in {
+        write_head(STAND_IN, UnixMillis(0), None, writer);
+        write_raw_ids(released, writer);
+    }
     for consumer in consumers.iter() {
-        writer.string(consumer.name());
-        writer.millis(consumer.seen.0);
-        if layout(writer.version()) == ValueType::StreamListpacks3 {
-            writer.millis(consumer.active.map_or(-1, |at| at.0));
-        }
-        writer.number(consumer.pending.len() as u64);
-        for (id, ()) in consumer.pending.iter() {
+        write_head(consumer.name(), consumer.seen, consumer.active, writer);
+        let further = if consumer.name() == STAND_IN {
+            released
+        } else {
+            &[]
+        };
+        writer.number((consumer.pending.len() + further.len()) as u64);
+        let own = consumer.pending.iter().map(|(id, ())| id);
+        for id in own.chain(further.iter().copied()) {
             writer.raw(&raw_id(id));
         }
     }
+}
+
+/// Writes a number of ids, each in 16 bytes.
+pub(super) fn write_raw_ids(ids: &[StreamId], writer: &mut Writer<'_>) {
+    writer.number(ids.len() as u64);
+    ids.iter().for_each(|id| writer.raw(&raw_id(*id)));
 }
 
 fn raw_id(id: StreamId) -> [u8; RAW_ID] {
     (u128::from(id.ms) << 64 | u128::from(id.seq)).to_be_bytes()
 }
 
-fn write_id(id: StreamId, writer: &mut Writer<'_>) {
+pub(super) fn write_id(id: StreamId, writer: &mut Writer<'_>) {
     writer.number(id.ms);
     writer.number(id.seq);
 }
 
-pub(super) fn read(layout: ValueType, reader: &mut Reader<'_>) -> Result<Stream, Fault> {
+pub(super) fn read(
+    layout: ValueType,
+    reader: &mut Reader<'_>,
+    maker: &Maker<'_>,
+) -> Result<Stream, Fault> {
     let nodes = read_nodes(reader)?;
     let fault = reader.fault(FaultKind::Stream);
     let len = reader.number()?;
@@ -146,12 +191,7 @@ pub(super) fn read(layout: ValueType, reader: &mut Reader<'_>) -> Result<Stream,
             return Err(fault);
         }
     }
-    if let ValueType::StreamListpacks4 | ValueType::StreamListpacks5 = layout {
-        producers(reader)?;
-    }
-    if layout == ValueType::StreamListpacks2 {
-        active_times::read(reader, &mut stream)?;
-    }
+    stream_tail::read(layout, reader, &mut stream, maker.limits.stream_idmp)?;
     Ok(stream)
 }
 
@@ -168,12 +208,12 @@ fn read_nodes(reader: &mut Reader<'_>) -> Result<Vec<(StreamId, Node)>, Fault> {
     Ok(nodes)
 }
 
-fn from_raw(id: [u8; RAW_ID]) -> StreamId {
+pub(super) fn from_raw(id: [u8; RAW_ID]) -> StreamId {
     let id = u128::from_be_bytes(id);
     StreamId::new((id >> 64) as u64, id as u64)
 }
 
-fn id(reader: &mut Reader<'_>) -> Result<StreamId, Fault> {
+pub(super) fn id(reader: &mut Reader<'_>) -> Result<StreamId, Fault> {
     Ok(StreamId::new(reader.number()?, reader.number()?))
 }
 
@@ -199,12 +239,14 @@ fn read_group(layout: ValueType, reader: &mut Reader<'_>, stream: &Stream) -> Re
         read_consumer(layout, reader, &mut group, &pending)?;
     }
     if layout == ValueType::StreamListpacks5 {
-        let fault = reader.fault(FaultKind::HandedBack);
-        if reader.number()? > 0 {
-            return Err(fault);
+        for _ in 0..reader.count(RAW_ID)? {
+            let id = from_raw(reader.array()?);
+            let found = pending.binary_search_by(|unowned| unowned.id.cmp(&id)).ok();
+            let found = found.filter(|_| group.pending().get(id).is_none());
+            group.release(id, pending[found.ok_or(fault)?].deliveries);
         }
     }
-    // Each pending entry must belong to exactly one consumer.
+    // Each pending entry must be released, or belong to exactly one consumer.
     if group.pending().len() == pending.len() {
         Ok(group)
     } else {

@@ -31,6 +31,10 @@ topic! {
         stream_node_max_bytes: u64 = 4096, "stream-node-max-bytes", SIZE;
         /// Largest number of entries in a stream node.
         stream_node_max_entries: i64 = 100, "stream-node-max-entries", WIDE_NATURAL;
+        /// Time in seconds for which XADD recognizes a repeated `IDMP` id, unless XCFGSET sets another for the stream.
+        stream_idmp_duration: u32 = 100, "stream-idmp-duration", Kind::Integer(1, 86_400), [OWN];
+        /// Number of such ids that a stream keeps for each producer, unless XCFGSET sets another.
+        stream_idmp_maxsize: u32 = 100, "stream-idmp-maxsize", Kind::Integer(1, 10_000), [OWN];
         /// Uses idle time to resize hash tables.
         activerehashing: bool = true, "activerehashing", Kind::Switch, ignored "hash tables are resized in small steps while they are used";
         /// Frequency of background tasks per second, from 1 to 500.

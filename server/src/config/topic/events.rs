@@ -10,7 +10,7 @@ topic! {
     pub struct Events in events {
         /// Classes of keyspace events that are published, one letter each; an empty value publishes none.
         notify_keyspace_events: EventClasses = EventClasses::NONE, "notify-keyspace-events",
-            Kind::Special("[Ag$lshzxeKEtmdn]");
+            Kind::Special("[Ag$lshzxeKEtmdnocaSTIV]");
         /// Longest delay in milliseconds with which a busy core batches Pub/Sub messages into fewer sends; 0 disables batching.
         pubsub_gather_ms: u32 = 25, "pubsub-gather-ms", Kind::Integer(0, 1000), [OWN];
     }
@@ -18,10 +18,10 @@ topic! {
 
 /// Set of event classes.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub struct EventClasses(u16);
+pub struct EventClasses(u32);
 
-/// Letters of the classes, in the order in which they are shown. `A` replaces all except `K`, `E` and `m`.
-const LETTERS: [(u8, EventClasses); 14] = [
+/// Letters of the classes, in the order in which they are shown. `A` replaces those up to `n`.
+const LETTERS: [(u8, EventClasses); 21] = [
     (b'g', EventClasses::GENERIC),
     (b'$', EventClasses::STRING),
     (b'l', EventClasses::LIST),
@@ -32,10 +32,17 @@ const LETTERS: [(u8, EventClasses); 14] = [
     (b'e', EventClasses::EVICTED),
     (b't', EventClasses::STREAM),
     (b'd', EventClasses::MODULE),
+    (b'a', EventClasses::ARRAY),
     (b'n', EventClasses::NEW),
+    (b'o', EventClasses::OVERWRITTEN),
+    (b'c', EventClasses::TYPE_CHANGED),
     (b'K', EventClasses::KEYSPACE),
     (b'E', EventClasses::KEYEVENT),
     (b'm', EventClasses::MISS),
+    (b'S', EventClasses::SUBKEYSPACE),
+    (b'T', EventClasses::SUBKEYEVENT),
+    (b'I', EventClasses::SUBKEYSPACE_ITEM),
+    (b'V', EventClasses::SUBKEYSPACE_EVENT),
 ];
 
 impl EventClasses {
@@ -69,7 +76,21 @@ impl EventClasses {
     pub const MODULE: Self = Self(1 << 12);
     /// New keys; not part of `A`.
     pub const NEW: Self = Self(1 << 13);
-    /// All classes except missing and new keys: the letter `A`.
+    /// Values that are replaced as a whole; not part of `A`.
+    pub const OVERWRITTEN: Self = Self(1 << 14);
+    /// Values that are replaced by another type; not part of `A`.
+    pub const TYPE_CHANGED: Self = Self(1 << 15);
+    /// Redis's arrays, which this server lacks. The letter has no effect.
+    pub const ARRAY: Self = Self(1 << 16);
+    /// Publishes changed fields to the channel of their key.
+    pub const SUBKEYSPACE: Self = Self(1 << 17);
+    /// Publishes changed fields to the channel of the event.
+    pub const SUBKEYEVENT: Self = Self(1 << 18);
+    /// Publishes to the channel of each changed field.
+    pub const SUBKEYSPACE_ITEM: Self = Self(1 << 19);
+    /// Publishes changed fields to the channel of the event on their key.
+    pub const SUBKEYSPACE_EVENT: Self = Self(1 << 20);
+    /// The classes of the letter `A`.
     pub const ALL: Self = Self(
         Self::GENERIC.0
             | Self::STRING.0
@@ -85,7 +106,7 @@ impl EventClasses {
 
     /// Events that shards must report; none if they would be published to no channel.
     pub fn mask(self) -> EventMask {
-        const CLASSES: [(EventClasses, EventClass); 11] = [
+        const CLASSES: &[(EventClasses, EventClass)] = &[
             (EventClasses::GENERIC, EventClass::Generic),
             (EventClasses::STRING, EventClass::String),
             (EventClasses::LIST, EventClass::List),
@@ -97,12 +118,22 @@ impl EventClasses {
             (EventClasses::STREAM, EventClass::Stream),
             (EventClasses::MISS, EventClass::KeyMiss),
             (EventClasses::NEW, EventClass::New),
+            (EventClasses::OVERWRITTEN, EventClass::Overwritten),
+            (EventClasses::TYPE_CHANGED, EventClass::TypeChanged),
         ];
+        let of_fields = Self::SUBKEYSPACE.0
+            | Self::SUBKEYEVENT.0
+            | Self::SUBKEYSPACE_ITEM.0
+            | Self::SUBKEYSPACE_EVENT.0;
+        let mut mask = EventMask::default();
+        if self.has(Self::HASH) && self.0 & of_fields != 0 {
+            mask = mask.with(EventClass::Hash).with(EventClass::Fields);
+        }
         if !self.has(Self::KEYSPACE) && !self.has(Self::KEYEVENT) {
-            return EventMask::default();
+            return mask;
         }
         let wanted = CLASSES.iter().filter(|(own, _)| self.has(*own));
-        wanted.fold(EventMask::default(), |mask, (_, class)| mask.with(*class))
+        wanted.fold(mask, |mask, (_, class)| mask.with(*class))
     }
 
     /// True if this set contains all of `other`.
@@ -118,7 +149,11 @@ impl Value for EventClasses {
             classes |= match LETTERS.iter().find(|(known, _)| known == letter) {
                 Some((_, class)) => class.0,
                 None if *letter == b'A' => Self::ALL.0,
-                None => return Err("Invalid event class character. Use 'Ag$lshzxeKEtmdn'.".into()),
+                None => {
+                    return Err(
+                        "Invalid event class character. Use 'Ag$lshzxeKEtmdnocaSTIV'.".into(),
+                    );
+                }
             };
         }
         *self = Self(classes);
@@ -127,7 +162,9 @@ impl Value for EventClasses {
 
     fn show(&self) -> Vec<u8> {
         let all = self.has(Self::ALL);
-        let inside_all = |class: EventClasses| Self::ALL.has(class) || class == Self::NEW;
+        let inside_all = |class: EventClasses| {
+            Self::ALL.has(class) || class == Self::NEW || class == Self::ARRAY
+        };
         let letters = LETTERS
             .iter()
             .filter(|(_, class)| self.has(*class) && !(all && inside_all(*class)));

@@ -16,12 +16,16 @@ choice! {
         VolatileRandom = "volatile-random",
         /// The key that expires first.
         VolatileTtl = "volatile-ttl",
+        /// The least recently written among keys with an expiry.
+        VolatileLrm = "volatile-lrm",
         /// The least recently used of all keys.
         AllkeysLru = "allkeys-lru",
         /// The least frequently used of all keys.
         AllkeysLfu = "allkeys-lfu",
         /// A random one of all keys.
         AllkeysRandom = "allkeys-random",
+        /// The least recently written of all keys.
+        AllkeysLrm = "allkeys-lrm",
         /// None: commands that need more memory are refused.
         Noeviction = "noeviction",
     }
@@ -30,7 +34,14 @@ choice! {
 impl EvictionPolicy {
     /// True if the choice depends on the use of each key.
     pub fn looks_at_use(self) -> bool {
-        matches!(self, Self::AllkeysLru | Self::VolatileLru) || self.counts_frequency()
+        matches!(self, Self::AllkeysLru | Self::VolatileLru)
+            || self.counts_frequency()
+            || self.ignores_reads()
+    }
+
+    /// True if only writes count as uses.
+    pub fn ignores_reads(self) -> bool {
+        matches!(self, Self::AllkeysLrm | Self::VolatileLrm)
     }
 
     /// True if the number of uses matters, not the time of the last one.

@@ -36,16 +36,21 @@ fn writes_of_later_versions_are_refused() {
     );
     assert_eq!(verdict("A\r\nB", 0), "Unknown command 'A??B'");
     for line in [
-        "SET k new IFEQ old",
-        "BITOP ONE bits k",
-        "ZUNIONSTORE d 2 a b AGGREGATE COUNT",
-        "XADD s IDMP producer 1 5-0 f v",
-        "XADD s KEEPREF MAXLEN = 5 5-0 f v",
-        "XTRIM s MAXLEN = 5 ACKED",
-        "HPEXPIREAT h 4102444800000 FIELDS 1 f NX",
-        "HPEXPIREAT h 140737488355328 FIELDS 1 f",
-        "HSETEX h NX FIELDS 1 f v",
-        "GEOSEARCHSTORE d s BYPOLYGON 3 0 0 0 1 1 1",
+        "SET k new LATER old",
+        "BITOP LATER bits k",
+        "ZUNIONSTORE d 2 a b AGGREGATE LATER",
+        "XADD s LATER producer 1 5-0 f v",
+        "XTRIM s MAXLEN = 5 LATER",
+        "HPEXPIREAT h 4102444800000 FIELDS 1 f LATER",
+        "HSETEX h LATER FIELDS 1 f v",
+        "GEOSEARCHSTORE d s LATER 3 0 0 0 1 1 1",
+        "DELEX k LATER v",
+        "MSETEX 1 k v LATER",
+        "INCREX k LATER",
+        "XDELEX s LATER IDS 1 1",
+        "XACKDEL s g LATER IDS 1 1",
+        "XNACK s g FAIL IDS 1 1 LATER",
+        "XCFGSET s LATER 1",
         "RESTORE k 0 \x1c\0\x0e\0checksum",
         "RESTORE k 0 \x22\0\x11\0checksum",
         "FUNCTION LOAD nonsense",
@@ -94,4 +99,22 @@ fn commands_of_slot_moves_are_translated() {
         verdict("CLUSTER SYNCSLOTS FINISH STATE success", 0),
         "nothing"
     );
+}
+
+#[test]
+fn options_of_redis_8_and_valkey_9_are_admitted() {
+    for line in [
+        "SET k new IFEQ old",
+        "BITOP ONE bits k",
+        "ZUNIONSTORE d 2 a b AGGREGATE COUNT",
+        "XADD s IDMP producer 1 5-0 f v",
+        "XADD s KEEPREF MAXLEN = 5 5-0 f v",
+        "XTRIM s MAXLEN = 5 ACKED",
+        "HPEXPIREAT h 4102444800000 FIELDS 1 f NX",
+        "HPEXPIREAT h 140737488355328 FIELDS 1 f",
+        "HSETEX h NX FIELDS 1 f v",
+        "GEOSEARCHSTORE d s BYPOLYGON 3 0 0 0 1 1 1",
+    ] {
+        assert_eq!(verdict(line, 0), "runs", "{line}");
+    }
 }

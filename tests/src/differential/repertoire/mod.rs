@@ -7,6 +7,7 @@ mod hash;
 mod hyperloglog;
 mod lex;
 mod list;
+mod newer;
 mod set;
 mod sort;
 mod sorted_set;
@@ -72,7 +73,10 @@ impl Repertoire {
         missing: &mut BTreeSet<String>,
     ) -> Self {
         let (mut names, reference) = (BTreeSet::new(), duel.reference());
-        let mut groups = all();
+        let mut groups = match reference.is_newer() {
+            true => newer::groups(reference.is_valkey),
+            false => all(),
+        };
         groups.retain(|group| {
             options.groups.is_empty() || options.groups.iter().any(|name| name == group.name)
         });
@@ -118,7 +122,9 @@ impl Repertoire {
                 .without
                 .iter()
                 .any(|unwanted| unwanted.eq_ignore_ascii_case(name));
-            if ours && theirs && is_wanted {
+            // Later versions have other encodings and digests.
+            let is_comparable = !reference.is_newer() || !["OBJECT", "DEBUG"].contains(&name);
+            if ours && theirs && is_wanted && is_comparable {
                 names.insert(name.to_owned());
             }
         }

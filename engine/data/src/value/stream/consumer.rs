@@ -22,6 +22,11 @@ pub struct Consumer {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ConsumerNumber(u32);
 
+impl ConsumerNumber {
+    /// The owner of a released entry.
+    pub(super) const NOBODY: ConsumerNumber = ConsumerNumber(u32::MAX);
+}
+
 /// All consumers of a group.
 #[derive(Clone, Debug, Default)]
 pub struct Consumers {

@@ -19,6 +19,8 @@ pub enum Kind {
 pub struct Delivery {
     kind: Kind,
     ids: Vec<StreamId>,
+    /// Idle entries that the consumer takes over before it gets the others.
+    pub claimed: Vec<StreamId>,
     reply: Vec<u8>,
 }
 
@@ -26,7 +28,12 @@ impl Delivery {
     /// `reply` is the stream's part of the client's reply, encoded in the client's protocol. It is empty if the reply
     /// omits the stream.
     pub fn new(kind: Kind, ids: Vec<StreamId>, reply: Vec<u8>) -> Delivery {
-        Delivery { kind, ids, reply }
+        Delivery {
+            kind,
+            ids,
+            claimed: Vec::new(),
+            reply,
+        }
     }
 
     /// Reason for returning the entries.

@@ -1,9 +1,12 @@
 //! Consumer groups: the last delivered id, and the entries that were delivered but not acknowledged.
 //!
 //! Invariant: an id is pending in the group for a consumer exactly if it is in that consumer's own set, and in no other
-//! consumer's.
+//! consumer's. An entry that XNACK has released is pending for no consumer, and counts as delivered at the time 0.
 
-use super::consumer::{Consumer, ConsumerNumber, Consumers};
+use std::collections::BTreeSet;
+use std::sync::OnceLock;
+
+use super::consumer::{ConsumerNumber, Consumers};
 use super::id::StreamId;
 use super::id_map::IdMap;
 use crate::time::UnixMillis;
@@ -16,9 +19,31 @@ pub struct Pending {
     /// Number of deliveries of the entry.
     pub deliveries: u64,
     consumer: ConsumerNumber,
+    /// Orders the deliveries of one millisecond, and the releases. It wraps around.
+    turn: u32,
 }
 
+/// Greatest number of deliveries.
+pub const MOST_DELIVERIES: u64 = i64::MAX as u64;
+
+/// Sort key of a pending entry: released ones first, then by the time of delivery.
+type IdleRank = (bool, UnixMillis, u32, StreamId);
+
 impl Pending {
+    /// True if no consumer owns the entry.
+    pub fn is_released(&self) -> bool {
+        self.consumer == ConsumerNumber::NOBODY
+    }
+
+    /// True if the entry is released, or was not delivered for at least `least` milliseconds.
+    pub fn is_idle_for(&self, least: i64, now: UnixMillis) -> bool {
+        least == 0 || self.is_released() || self.idle(now) >= least
+    }
+
+    fn rank(&self, id: StreamId) -> IdleRank {
+        (!self.is_released(), self.delivered, self.turn, id)
+    }
+
     /// Time since the last delivery in milliseconds.
     pub fn idle(&self, now: UnixMillis) -> i64 {
         now.0.saturating_sub(self.delivered.0)
@@ -56,6 +81,10 @@ pub struct Group {
     pub entries_read: Option<u64>,
     pending: IdMap<Pending>,
     consumers: Consumers,
+    /// Index of the pending entries. It is built at its first use, so other groups don't pay for it.
+    by_idle: OnceLock<BTreeSet<IdleRank>>,
+    /// The last turn that a pending entry got.
+    turn: u32,
 }
 
 impl Group {
@@ -67,6 +96,8 @@ impl Group {
             entries_read,
             pending: IdMap::default(),
             consumers: Consumers::default(),
+            by_idle: OnceLock::new(),
+            turn: 0,
         }
     }
 
@@ -85,9 +116,103 @@ impl Group {
         &self.consumers
     }
 
-    /// Returns the consumer for which an entry is pending.
-    pub fn owner(&self, pending: &Pending) -> &Consumer {
-        self.consumers.at(pending.consumer)
+    /// Returns the name of the consumer for which an entry is pending; it is empty for a released entry.
+    pub fn owner(&self, pending: &Pending) -> &[u8] {
+        match pending.is_released() {
+            true => b"",
+            false => self.consumers.at(pending.consumer).name(),
+        }
+    }
+
+    /// Iterates over the pending entries, from the one that has been idle for longest.
+    pub fn longest_idle(&self) -> impl Iterator<Item = (StreamId, &Pending)> {
+        let build = || {
+            self.pending
+                .iter()
+                .map(|(id, pending)| pending.rank(id))
+                .collect()
+        };
+        let ranks = self.by_idle.get_or_init(build).iter();
+        ranks.map(|(.., id)| {
+            (
+                *id,
+                self.pending
+                    .get(*id)
+                    .expect("the index has pending entries"),
+            )
+        })
+    }
+
+    /// Number of released entries.
+    pub fn released_len(&self) -> usize {
+        let owned = self.consumers.iter().map(|consumer| consumer.pending.len());
+        self.pending.len() - owned.sum::<usize>()
+    }
+
+    /// Returns the released entries in the order of their release.
+    pub fn released(&self) -> Vec<StreamId> {
+        let released = self
+            .pending
+            .iter()
+            .filter(|(_, pending)| pending.is_released());
+        let mut turns: Vec<_> = released
+            .take(self.released_len())
+            .map(|(id, pending)| (pending.turn, id))
+            .collect();
+        turns.sort_unstable();
+        turns.into_iter().map(|(_, id)| id).collect()
+    }
+
+    /// Makes an entry pending for no consumer.
+    pub fn release(&mut self, id: StreamId, deliveries: u64) {
+        self.assign(id, ConsumerNumber::NOBODY, UnixMillis(0), deliveries);
+    }
+
+    #[inline]
+    fn assign(
+        &mut self,
+        id: StreamId,
+        consumer: ConsumerNumber,
+        delivered: UnixMillis,
+        deliveries: u64,
+    ) -> Pending {
+        self.turn = self.turn.wrapping_add(1);
+        let pending = Pending {
+            delivered,
+            deliveries,
+            consumer,
+            turn: self.turn,
+        };
+        self.store(id, pending);
+        pending
+    }
+
+    #[inline]
+    fn store(&mut self, id: StreamId, pending: Pending) {
+        let old = self.pending.insert(id, pending);
+        self.reindex(id, old, Some(pending));
+        if old.map(|old| old.consumer) == Some(pending.consumer) {
+            return;
+        }
+        if let Some(old) = old.filter(|old| !old.is_released()) {
+            self.consumers.at_mut(old.consumer).pending.remove(id);
+        }
+        if !pending.is_released() {
+            self.consumers
+                .at_mut(pending.consumer)
+                .pending
+                .insert(id, ());
+        }
+    }
+
+    #[inline]
+    fn reindex(&mut self, id: StreamId, old: Option<Pending>, new: Option<Pending>) {
+        if let Some(index) = self.by_idle.get_mut() {
+            if let Some(old) = old {
+                index.remove(&old.rank(id));
+            }
+            index.extend(new.map(|new| new.rank(id)));
+        }
     }
 
     pub(super) fn consumers_mut(&mut self) -> &mut Consumers {
@@ -119,7 +244,8 @@ impl Group {
     pub fn remove_consumer(&mut self, name: &[u8]) -> Option<usize> {
         let consumer = self.consumers.remove(name)?;
         for (id, ()) in consumer.pending.iter() {
-            self.pending.remove(id);
+            let old = self.pending.remove(id);
+            self.reindex(id, old, None);
         }
         Some(consumer.pending.len())
     }
@@ -127,26 +253,20 @@ impl Group {
     /// Records the delivery of a new entry to a consumer. The entry can be pending already if the group's last
     /// delivered id was set back.
     #[inline]
-    pub fn deliver(&mut self, id: StreamId, consumer: ConsumerNumber, now: UnixMillis) -> &Pending {
-        let pending = Pending {
-            delivered: now,
-            deliveries: 1,
-            consumer,
-        };
-        if let Some(old) = self.pending.insert(id, pending) {
-            self.consumers.at_mut(old.consumer).pending.remove(id);
-        }
-        let consumer = self.consumers.at_mut(consumer);
-        consumer.pending.insert(id, ());
-        consumer.active = Some(now);
-        self.pending.get(id).expect("it was just put there")
+    pub fn deliver(&mut self, id: StreamId, consumer: ConsumerNumber, now: UnixMillis) -> Pending {
+        self.consumers.at_mut(consumer).active = Some(now);
+        self.assign(id, consumer, now, 1)
     }
 
     /// Records that a consumer has read one of its pending entries again.
     pub fn deliver_again(&mut self, id: StreamId, now: UnixMillis) {
         if let Some(pending) = self.pending.get_mut(id) {
-            pending.delivered = now;
-            pending.deliveries += 1;
+            let old = *pending;
+            self.turn = self.turn.wrapping_add(1);
+            (pending.delivered, pending.turn) = (now, self.turn);
+            pending.deliveries = one_more(old.deliveries);
+            let new = *pending;
+            self.reindex(id, Some(old), Some(new));
         }
     }
 
@@ -159,32 +279,23 @@ impl Group {
         deliveries: Deliveries,
         now: UnixMillis,
     ) -> Pending {
-        let old = self.pending.get(id).copied();
-        let before = old.map_or(1, |old| old.deliveries);
-        let pending = Pending {
-            delivered,
-            deliveries: match deliveries {
-                Deliveries::Count => before.saturating_add(1),
-                Deliveries::Keep => before,
-                Deliveries::Set(count) => count,
-            },
-            consumer,
+        let before = self.pending.get(id).map_or(1, |old| old.deliveries);
+        let deliveries = match deliveries {
+            Deliveries::Count => one_more(before),
+            Deliveries::Keep => before,
+            Deliveries::Set(count) => count,
         };
-        self.pending.insert(id, pending);
-        if old.map(|old| old.consumer) != Some(consumer) {
-            if let Some(old) = old {
-                self.consumers.at_mut(old.consumer).pending.remove(id);
-            }
-            self.consumers.at_mut(consumer).pending.insert(id, ());
-        }
         self.consumers.at_mut(consumer).active = Some(now);
-        pending
+        self.assign(id, consumer, delivered, deliveries)
     }
 
     /// Removes an entry from the pending ones. Returns its last state if it was pending.
     pub fn acknowledge(&mut self, id: StreamId) -> Option<Pending> {
         let pending = self.pending.remove(id)?;
-        self.consumers.at_mut(pending.consumer).pending.remove(id);
+        self.reindex(id, Some(pending), None);
+        if !pending.is_released() {
+            self.consumers.at_mut(pending.consumer).pending.remove(id);
+        }
         Some(pending)
     }
 
@@ -216,14 +327,20 @@ impl Group {
     pub fn restore_pending(&mut self, id: StreamId, pending: Option<Pending>) {
         self.acknowledge(id);
         if let Some(pending) = pending {
-            self.pending.insert(id, pending);
-            let consumer = self.consumers.at_mut(pending.consumer);
-            consumer.pending.insert(id, ());
+            self.store(id, pending);
         }
     }
 
     /// Memory in bytes, including the group itself.
     pub fn allocated(&self) -> usize {
-        size_of::<Group>() + self.name.len() + self.pending.allocated() + self.consumers.allocated()
+        size_of::<Group>()
+            + self.name.len()
+            + self.pending.allocated()
+            + self.consumers.allocated()
+            + self.by_idle.get().map_or(0, BTreeSet::len) * size_of::<IdleRank>()
     }
+}
+
+fn one_more(deliveries: u64) -> u64 {
+    deliveries.saturating_add(1).min(MOST_DELIVERIES)
 }

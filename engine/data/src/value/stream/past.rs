@@ -1,16 +1,18 @@
 //! Point-in-time reads of streams. They return the nodes ordered by id, then a summary of the whole stream, then the
-//! groups ordered by name.
+//! groups ordered by name, and the producers if there are any.
 //!
 //! Nodes and groups are visited in the order of their keys. Before one is changed, removed or added ahead of the
 //! reader, the stream saves the original under its key, or the fact that there was none.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use super::Stream;
 use super::group::Group;
 use super::id::StreamId;
 use super::id_map::PairIndex;
 use super::node::Node;
+use super::producers::Producers;
 use super::stored::Counters;
 use crate::table::past::PastReads;
 
@@ -36,6 +38,8 @@ pub enum Part<'a> {
     Summary(Summary),
     /// Consumer group.
     Group(&'a Group),
+    /// Tokens of recent entries.
+    Producers(&'a Producers),
 }
 
 /// State of a point-in-time read.
@@ -45,6 +49,7 @@ struct Past {
     /// Summary of that moment, until the reader has received it.
     summary: Option<Summary>,
     groups: Ahead<Box<[u8]>, Group>,
+    producers: Option<Arc<Producers>>,
 }
 
 /// Point-in-time read of a stream, if one is active. A clone of the stream has none.
@@ -185,6 +190,9 @@ impl Stream {
         }
         let has_more = past.nodes.left > 0 || past.summary.is_some() || past.groups.left > 0;
         if !has_more {
+            if let Some(producers) = &past.producers {
+                reader(Part::Producers(producers));
+            }
             self.end_past_read();
         }
         has_more
@@ -198,6 +206,7 @@ impl PastReads for Stream {
                 nodes: Ahead::of(self.nodes.len()),
                 summary: Some(self.summary()),
                 groups: Ahead::of(self.groups.len()),
+                producers: self.producers.clone(),
             }));
         }
     }

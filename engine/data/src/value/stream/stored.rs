@@ -56,7 +56,8 @@ impl Stream {
             first_id: StreamId::MIN,
             max_deleted: counters.max_deleted,
             entries_added: counters.entries_added,
-            groups: Vec::new(),
+            groups: Box::default(),
+            producers: None,
             past: KeptPast::default(),
         };
         stream.renew_first_id();

@@ -360,7 +360,7 @@ proptest! {
             let pending: Vec<_> = group
                 .pending()
                 .iter()
-                .map(|(id, pending)| (id, group.owner(pending).name()[0], pending.deliveries))
+                .map(|(id, pending)| (id, group.owner(pending)[0], pending.deliveries))
                 .collect();
             let expected: Vec<_> = model.iter().map(|(id, (owner, count))| (*id, *owner, *count)).collect();
             prop_assert_eq!(pending, expected);

@@ -70,6 +70,39 @@ impl Stream {
         removed
     }
 
+    /// Returns the entries that a trim removes if it spares some. As in Redis, it ends with the first node that it would not
+    /// remove whole, and before a node that could take it past `limit` entries.
+    pub fn surplus(
+        &self,
+        keep: Keep,
+        limit: Option<u64>,
+        is_spared: impl Fn(StreamId) -> bool,
+    ) -> Vec<StreamId> {
+        let mut ids = Vec::new();
+        let may_remove = |entries: usize, last: StreamId| match keep {
+            Keep::Last(count) => self.len - entries as u64 >= count,
+            Keep::From(start) => last < start,
+        };
+        for (first, node) in self.nodes.iter() {
+            let with_node = ids.len() + node.living();
+            if limit.is_some_and(|limit| with_node as u64 > limit) {
+                break;
+            }
+            for entry in node.walk(first).filter(|entry| !entry.is_deleted()) {
+                if !may_remove(ids.len() + 1, entry.id) {
+                    return ids;
+                }
+                if !is_spared(entry.id) {
+                    ids.push(entry.id);
+                }
+            }
+            if !may_remove(with_node, node.last_id(first)) {
+                break;
+            }
+        }
+        ids
+    }
+
     fn trim_first_node(&mut self, keep: Keep) -> u64 {
         let Some(place) = self.nodes.first() else {
             return 0;

@@ -1,0 +1,169 @@
+//! Sends the commands that came after Redis 7.2 with random arguments to Darter, Redis 8.8 and Valkey 9.1, and compares the
+//! replies and the data of replicas. `DIFFERENTIAL_SEED` and `DIFFERENTIAL_COMMANDS` override the defaults.
+
+use std::path::PathBuf;
+use std::process::Command;
+
+use darter_tests::differential::{Options, run};
+use darter_tests::real::crowd::{ask, connect, number};
+use darter_tests::real::filling::say;
+use darter_tests::real::replicas::until;
+use darter_tests::real::{Client, Reply, Server};
+
+fn program(variable: &str) -> PathBuf {
+    std::env::var_os(variable)
+        .unwrap_or_else(|| panic!("{variable} names no server"))
+        .into()
+}
+
+fn compare(with: &str, replicas: &[&str], groups: &[&str], without: &[&str]) {
+    let outcome = run(&Options {
+        seed: number("DIFFERENTIAL_SEED", 1),
+        commands: number("DIFFERENTIAL_COMMANDS", 40_000),
+        program: Some(program(with)),
+        replicas: replicas.iter().copied().map(program).collect(),
+        groups: groups.iter().map(ToString::to_string).collect(),
+        without: without.iter().map(ToString::to_string).collect(),
+        ..Options::default()
+    });
+    assert!(outcome.missing.is_empty(), "{:?}", outcome.missing);
+    let mismatches: String = outcome.mismatches.iter().map(ToString::to_string).collect();
+    assert!(mismatches.is_empty(), "{mismatches}");
+    assert!(outcome.errors * 2 < outcome.commands);
+}
+
+#[test]
+#[ignore = "starts servers"]
+fn replies_and_replicas_equal_those_of_redis_8() {
+    compare("REDIS8_SERVER", &["REDIS8_SERVER"], &[], &[]);
+}
+
+#[test]
+#[ignore = "starts servers"]
+fn replies_and_replicas_equal_those_of_valkey() {
+    compare(
+        "VALKEY_SERVER",
+        &["VALKEY_SERVER", "REDIS8_SERVER"],
+        &[],
+        &[],
+    );
+}
+
+#[test]
+#[ignore = "starts servers"]
+fn redis_7_and_valkey_follow_the_commands_of_redis_8() {
+    compare(
+        "REDIS8_SERVER",
+        &["REDIS_SERVER", "VALKEY_SERVER"],
+        &["string", "sorted_set", "stream"],
+        &["XNACK"],
+    );
+}
+
+/// Copies the key `s` by a full sync, and makes the replica a primary.
+fn sync(from: &Server, to: &Server) -> Client {
+    let (mut primary, mut replica) = (connect(from.address()), connect(to.address()));
+    ask(&mut primary, "CONFIG SET repl-diskless-sync-delay 0");
+    ask(
+        &mut replica,
+        &format!("REPLICAOF 127.0.0.1 {}", from.address().port()),
+    );
+    ask(&mut primary, "SET mark 1");
+    assert_eq!(ask(&mut primary, "WAIT 1 20000").number(), Some(1));
+    ask(&mut replica, "REPLICAOF NO ONE");
+    replica
+}
+
+#[test]
+#[ignore = "starts servers"]
+fn tokens_and_released_entries_move_between_servers() {
+    let start = |variable| Server::run(Command::new(program(variable)), &[]);
+    let (redis, first, second) = (start("REDIS8_SERVER"), Server::start(2), Server::start(3));
+    let mut origin = connect(redis.address());
+    for line in [
+        "XADD s 1 f v",
+        "XADD s 2 f v",
+        "XCFGSET s IDMP-DURATION 9000",
+        "XGROUP CREATE s g 0",
+        "XREADGROUP GROUP g c STREAMS s >",
+        "XNACK s g FAIL IDS 2 2 1",
+    ] {
+        assert!(!matches!(ask(&mut origin, line), Reply::Error(_)), "{line}");
+    }
+    let id = ask(&mut origin, "XADD s IDMP p 1 * f v");
+    let state = ask(&mut origin, "XINFO STREAM s FULL");
+    sync(&redis, &first);
+    let mut darter = sync(&first, &second);
+    let Reply::Bulk(Some(payload)) = ask(&mut darter, "DUMP s") else {
+        panic!("the stream is missing")
+    };
+    assert!(say(&mut origin, &[b"RESTORE", b"s", b"0", &payload, b"REPLACE"]).is_ok());
+    for variable in ["REDIS_SERVER", "VALKEY_SERVER"] {
+        let (source, older) = (Server::start(1), start(variable));
+        assert!(
+            say(
+                &mut connect(source.address()),
+                &[b"RESTORE", b"s", b"0", &payload]
+            )
+            .is_ok()
+        );
+        let claimed = ask(
+            &mut sync(&source, &older),
+            "XCLAIM s g d 1000000 1 2 JUSTID",
+        );
+        assert_eq!(claimed.to_string(), r#"["1-0", "2-0"]"#, "{variable}");
+    }
+    for client in [&mut origin, &mut darter] {
+        assert_eq!(ask(client, "XINFO STREAM s FULL"), state);
+        assert_eq!(ask(client, "XADD s IDMP p 1 * f v"), id);
+        let claimed = ask(
+            client,
+            "XREADGROUP GROUP g d COUNT 1 CLAIM 1000000 STREAMS s >",
+        );
+        assert_eq!(claimed.leaves()[1].to_string(), r#""2-0""#);
+    }
+}
+
+#[test]
+#[ignore = "starts servers"]
+fn append_only_files_keep_tokens_and_released_entries() {
+    let server = Server::with_options(2, &["--appendonly", "yes", "--enable-debug-command", "yes"]);
+    let mut client = connect(server.address());
+    for line in [
+        "XADD s 1 f v",
+        "XCFGSET s IDMP-DURATION 9000",
+        "XGROUP CREATE s g 0",
+        "XNACK s g FAIL IDS 1 1 FORCE",
+    ] {
+        ask(&mut client, line);
+    }
+    let id = ask(&mut client, "XADD s IDMPAUTO p * f v");
+    for preamble in [None, Some("yes"), Some("no")] {
+        if let Some(preamble) = preamble {
+            assert!(
+                ask(
+                    &mut client,
+                    &format!("CONFIG SET aof-use-rdb-preamble {preamble}")
+                )
+                .is_ok()
+            );
+            assert!(matches!(ask(&mut client, "BGREWRITEAOF"), Reply::Simple(_)));
+            until("the rewrite has ended", || {
+                let info = ask(&mut client, "INFO persistence").to_string();
+                [
+                    "aof_rewrite_in_progress:0",
+                    "aof_rewrite_scheduled:0",
+                    "aof_last_bgrewrite_status:ok",
+                ]
+                .iter()
+                .all(|line| info.contains(line))
+            });
+        }
+        assert!(ask(&mut client, "DEBUG LOADAOF").is_ok());
+        assert_eq!(ask(&mut client, "XADD s IDMPAUTO p * f v"), id);
+        assert_eq!(
+            ask(&mut client, "XPENDING s g - + 9").to_string(),
+            r#"[["1-0", "", -1, 0]]"#
+        );
+    }
+}
