@@ -13,6 +13,7 @@ mod eviction;
 mod fill;
 mod growth;
 mod hits;
+mod json;
 mod members;
 mod memory;
 mod mset;
@@ -138,11 +139,13 @@ pub enum Scenario {
     Cluster,
     /// Memory and latency with `activedefrag`.
     Defrag,
+    /// Cost, memory and growth of JSON documents.
+    Json,
 }
 
 impl Scenario {
     /// All scenarios in the order in which they run.
-    pub const ALL: [Scenario; 30] = [
+    pub const ALL: [Scenario; 31] = [
         Scenario::Applications,
         Scenario::Logged,
         Scenario::Scaling,
@@ -173,6 +176,7 @@ impl Scenario {
         Scenario::Cores,
         Scenario::Cluster,
         Scenario::Defrag,
+        Scenario::Json,
     ];
 
     /// Name on the command line.
@@ -208,6 +212,7 @@ impl Scenario {
             Scenario::Cores => "cores",
             Scenario::Cluster => "cluster",
             Scenario::Defrag => "defrag",
+            Scenario::Json => "json",
         }
     }
 
@@ -247,6 +252,7 @@ impl Scenario {
             Scenario::Cores => cores::run(plan),
             Scenario::Cluster => cluster::run(plan),
             Scenario::Defrag => defrag::run(plan),
+            Scenario::Json => json::run(plan),
         }
     }
 }

@@ -133,6 +133,10 @@ bitflags::bitflags! {
         const TRANSACTION = 1 << 19;
         /// Commands that manage or run scripts and functions.
         const SCRIPTING = 1 << 20;
+        /// JSON commands.
+        const JSON = 1 << 21;
+        /// Bloom filter commands.
+        const BLOOM = 1 << 22;
     }
 }
 
@@ -161,7 +165,7 @@ impl Acl {
 
     /// Names without the `@`, in Redis's order.
     pub fn names(self) -> impl Iterator<Item = &'static str> {
-        const NAMES: [&str; 21] = [
+        const NAMES: [&str; 23] = [
             "keyspace",
             "read",
             "write",
@@ -183,6 +187,8 @@ impl Acl {
             "connection",
             "transaction",
             "scripting",
+            "json",
+            "bloom",
         ];
         NAMES
             .into_iter()

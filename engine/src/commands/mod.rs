@@ -1,6 +1,7 @@
 //! Commands that run on shards, by family. The `FAMILY` list in each family's `mod.rs` names its commands.
 
 mod bitmap;
+mod bloom;
 #[cfg(test)]
 mod changes;
 #[cfg(test)]
@@ -10,6 +11,7 @@ pub mod generic;
 mod geo;
 mod hash;
 mod hyperloglog;
+mod json;
 pub mod keyspace_admin;
 mod lending;
 mod list;
@@ -35,6 +37,8 @@ pub fn families() -> impl Iterator<Item = &'static Command> {
         stream::FAMILY,
         generic::FAMILY,
         list::FAMILY,
+        json::FAMILY,
+        bloom::FAMILY,
         keyspace_admin::FAMILY,
     ];
     families.into_iter().flatten().copied()
@@ -52,6 +56,8 @@ pub fn syntax() -> impl Iterator<Item = Syntax> {
         stream::SYNTAX,
         generic::SYNTAX,
         list::SYNTAX,
+        json::SYNTAX,
+        bloom::SYNTAX,
         keyspace_admin::SYNTAX,
     ];
     families.into_iter().flatten().copied()

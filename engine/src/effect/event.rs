@@ -21,6 +21,8 @@ pub enum EventClass {
     Evicted,
     /// `t`
     Stream,
+    /// `d`: JSON documents and Bloom filters, which are modules' types in Redis.
+    Module,
     /// `m`: a read missed. Not part of `A`.
     KeyMiss,
     /// `o`: a value was replaced as a whole. Not part of `A`.
@@ -131,6 +133,14 @@ impl Event {
     pub const fn sorted_set(name: &'static str) -> Event {
         Event {
             class: EventClass::SortedSet,
+            name,
+        }
+    }
+
+    /// An event of class `d`.
+    pub const fn module(name: &'static str) -> Event {
+        Event {
+            class: EventClass::Module,
             name,
         }
     }

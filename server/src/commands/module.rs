@@ -1,4 +1,4 @@
-//! MODULE. Redis modules can't be loaded, so the list is always empty.
+//! MODULE. Redis modules can't be loaded, so the list has only those that are built in.
 
 use engine::command::args::Args;
 use engine::command::error::CommandError;
@@ -9,6 +9,7 @@ use engine::resp::reply::ReplyWriter;
 
 use super::row::{container, row};
 use crate::commands::call::{Answered, Call, Handler};
+use crate::config::built_in::{self, BUILT_IN};
 
 pub(super) const MODULE: Command = container(
     "module",
@@ -16,7 +17,7 @@ pub(super) const MODULE: Command = container(
         "server",
         "4.0.0",
         "Depends on the subcommand",
-        "Reports modules, which this server does not support",
+        "Reports the modules that are built in",
     ),
     &[&HELP, &LIST, &LOAD, &LOADEX, &UNLOAD],
 );
@@ -88,36 +89,48 @@ const UNLOAD: Command = row(
     &Handler(refuse_unload),
     Arity::Exactly(3),
     CHANGES,
-    Docs::new(
-        "server",
-        "4.0.0",
-        "O(1)",
-        "Refuses to unload a module, as none is loaded",
-    )
-    .arguments(&[Argument::new("name", ArgumentKind::String)]),
+    Docs::new("server", "4.0.0", "O(1)", "Refuses to unload a module")
+        .arguments(&[Argument::new("name", ArgumentKind::String)]),
 );
 
 type Done = Result<Answered, CommandError>;
 
 fn list(_: &mut Call<'_>, _: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
-    reply.array(0);
+    write_list(reply);
     Ok(Answered::Now)
+}
+
+/// Writes the modules as MODULE LIST and HELLO show them.
+pub(super) fn write_list(reply: &mut ReplyWriter<'_>) {
+    reply.array(BUILT_IN.len());
+    for module in BUILT_IN {
+        reply.map(4);
+        reply.bulk(b"name");
+        reply.bulk(module.name.as_bytes());
+        reply.bulk(b"ver");
+        reply.integer(built_in::VERSION);
+        reply.bulk(b"path");
+        reply.bulk(b"");
+        reply.bulk(b"args");
+        reply.array(0);
+    }
 }
 
 fn refuse_load(_: &mut Call<'_>, _: &Args<'_>, _: &mut ReplyWriter<'_>) -> Done {
     Err(CommandError::new("ERR Module loading is not supported"))
 }
 
-fn refuse_unload(_: &mut Call<'_>, _: &Args<'_>, _: &mut ReplyWriter<'_>) -> Done {
-    Err(CommandError::new(
-        "ERR Error unloading module: no such module with that name",
-    ))
+fn refuse_unload(_: &mut Call<'_>, args: &Args<'_>, _: &mut ReplyWriter<'_>) -> Done {
+    Err(CommandError::new(match built_in::named(args.at(2)) {
+        Some(_) => "ERR Error unloading module: the module is built in",
+        None => "ERR Error unloading module: no such module with that name",
+    }))
 }
 
 fn show_help(_: &mut Call<'_>, _: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
     let lines = [
         "LIST",
-        "    Lists loaded modules: none, as none can be loaded.",
+        "    Lists the built-in modules. Others can't be loaded.",
     ];
     help("MODULE", &lines, reply);
     Ok(Answered::Now)

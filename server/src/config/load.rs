@@ -193,6 +193,13 @@ impl Loader {
             (b"include", 1) => self.include(&directive)?,
             (b"rename-command", 2) => deferred.renamed_commands.push(directive),
             (b"user", 1..) => deferred.users.push(directive),
+            (b"loadmodule", words @ 1..) if super::built_in::has_file(&directive.words[0]) => {
+                if words > 1 {
+                    return Err(
+                        directive.refused("this module is built in, and takes no arguments")
+                    );
+                }
+            }
             (b"loadmodule", 1..) => return Err(directive.refused(NO_MODULES)),
             (b"sentinel", 1..) if self.is_sentinel => deferred.sentinel.push(directive),
             (b"sentinel", _) => return Err(directive.refused(NO_SENTINEL)),
@@ -744,6 +751,8 @@ mod tests {
                 "start it with --sentinel",
             ),
             ("loadmodule /m.so a b", "can't load modules"),
+            ("loadmodule /rejson/redisearch.so", "can't load modules"),
+            ("loadmodule redisbloom.so ERROR_RATE 0.1", "no arguments"),
             ("m.level 3", "can't load modules"),
             ("rdma-port 6380", "only '0' is accepted"),
         ] {

@@ -10,6 +10,7 @@
 //! All modules except [`load`] and [`rewrite`] are pure functions, but a percentage for `maxmemory` reads the container's limit.
 //! Sending replies, distributing new settings and applying them are done elsewhere in the server.
 
+pub(crate) mod built_in;
 pub mod catalogue;
 pub mod change;
 pub mod command_line;

@@ -18,6 +18,7 @@ pub(crate) mod families;
 pub(crate) mod key_sizes;
 mod keyspace;
 mod memory;
+mod modules;
 mod other_sources;
 mod persistence;
 mod replication;

@@ -63,12 +63,11 @@ pub(super) const SECTIONS: &[Section] = &[
         replication::write,
     ),
     section("CPU", &["cpu"], Shown::Default, cpu::write),
-    // Always empty, as there are no modules.
     section(
         "Modules",
         &["modules", "module_list"],
         Shown::Default,
-        |_, _| (),
+        super::modules::write,
     ),
     section(
         "Commandstats",

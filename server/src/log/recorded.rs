@@ -90,6 +90,11 @@ impl Refusal {
             "ERR string exceeds",
             "ERR Bad data format",
             "ERR DUMP payload",
+            "ERR JSON limit",
+            "ERR recursion limit",
+            "ERR Insufficient memory",
+            "ERR problem inserting",
+            "ERR received bad data",
             "NOSCRIPT",
         ];
         let is_limit = limits.iter().any(|it| error.starts_with(it.as_bytes()));

@@ -68,6 +68,8 @@ fn keys_of_each_type_are_moved() {
         "'HSET', i, 'a', i, 'b', v",
         "'RPUSH', i, v, i",
         "'SADD', i, v, i",
+        "'JSON.SET', i, '$', cjson.encode({i, v})",
+        "'BF.INSERT', i, 'CAPACITY', #v, 'ITEMS', i",
         "'ZADD', i, i, v",
         "'XADD', i, '1-1', 'a', v",
     ] {

@@ -21,6 +21,7 @@ mod handover;
 mod hostile_clients;
 mod http;
 mod job_queues;
+mod json_and_bloom;
 mod memory;
 mod migrate;
 mod newer_differential;

@@ -107,12 +107,16 @@ pub(crate) fn whole(value: f64) -> Option<i64> {
 
 /// Formats a number with 17 significant digits, which suffice to distinguish any two numbers, like C's `%.17g`.
 pub fn precise_text(value: f64) -> String {
-    const DIGITS: i32 = 17;
+    general_text(value, 17)
+}
+
+/// Formats a number as `%g` of printf does, with this number of significant digits.
+pub fn general_text(value: f64, precision: usize) -> String {
     if !value.is_finite() || value == 0.0 {
         let text = DoubleText::new(value);
         return String::from_utf8_lossy(text.as_bytes()).into_owned();
     }
-    let scientific = format!("{:.16e}", value.abs());
+    let scientific = format!("{:.*e}", precision - 1, value.abs());
     let (digits, power) = scientific.split_once('e').unwrap_or((&scientific, "0"));
     let power: i32 = power.parse().unwrap_or(0);
     let digits: String = digits.chars().filter(|char| *char != '.').collect();
@@ -121,7 +125,7 @@ pub fn precise_text(value: f64) -> String {
         "" => format!("{sign}{whole}"),
         fraction => format!("{sign}{whole}.{fraction}"),
     };
-    if !(-4..DIGITS).contains(&power) {
+    if !(-4..precision as i32).contains(&power) {
         let mantissa = without_zeros(&digits[..1], &digits[1..]);
         let sign = if power < 0 { '-' } else { '+' };
         return format!("{mantissa}e{sign}{:02}", power.abs());

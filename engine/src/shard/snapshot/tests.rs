@@ -71,7 +71,7 @@ impl Open {
             ValueRef::Set(_) => Value::Set(Box::default()),
             ValueRef::SortedSet(_) => Value::SortedSet(Box::default()),
             ValueRef::Stream(_) => Value::Stream(Box::default()),
-            ValueRef::Json(_) | ValueRef::Bloom(_) => unreachable!("these tests create none"),
+            ValueRef::Json(_) | ValueRef::Bloom(_) => unreachable!("these are saved at once here"),
         };
         Open {
             key: entry.key().to_vec(),
@@ -148,7 +148,10 @@ const SHORT: usize = 3;
 impl Sink for Camera {
     fn is_long(&self, entry: Entry<'_>) -> bool {
         let value = entry.value();
-        entry.can_keep_past() && (value.elements() > SHORT || matches!(value, ValueRef::String(_)))
+        let has_elements = !matches!(value, ValueRef::Json(_) | ValueRef::Bloom(_));
+        entry.can_keep_past()
+            && has_elements
+            && (value.elements() > SHORT || matches!(value, ValueRef::String(_)))
     }
 
     fn piece(&mut self, mut entry: EntryMut<'_>) -> bool {

@@ -45,6 +45,7 @@ impl Change {
             | "lmove" | "rpoplpush" | "blmove" | "brpoplpush" | "ltrim" | "lrem" | "lset" | "linsert"
             | "hset" | "hmset" | "hsetnx" | "hsetex" | "hdel" | "hgetdel" | "hgetex" | "hincrby" | "hincrbyfloat"
             | "hexpire" | "hpexpire" | "hexpireat" | "hpexpireat" | "hpersist"
+            | "bf.reserve" | "bf.add" | "bf.madd" | "bf.insert"
             | "sadd" | "srem" | "smove" | "spop"
             | "zadd" | "zincrby" | "geoadd" | "zrem" | "zremrangebyrank" | "zremrangebyscore" | "zremrangebylex"
             | "zpopmin" | "zpopmax" | "zmpop" | "bzpopmin" | "bzpopmax" | "bzmpop"

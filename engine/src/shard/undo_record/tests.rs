@@ -17,7 +17,7 @@ const DB: DbIndex = DbIndex(0);
 
 /// Commands with placeholders: `L`, `H`, `S`, `Z`, `X` and `T` are keys that mostly hold a list, hash, set, sorted set,
 /// stream or string, and `K` is any of them. `E` is an element, `N` a small count, `I` a signed index, `D` a stream id, `W`
-/// an end of a list, `G` a group and `C` a consumer.
+/// an end of a list, `G` a group, `C` a consumer, `B` a Bloom filter and `J` a JSON document.
 #[rustfmt::skip]
 const COMMANDS: &[&str] = &[
     "RPUSH L E E E E E E", "LPUSH L E E E E", "LPUSHX L E", "RPUSHX L E E", "LPOP L", "RPOP L", "LPOP L N", "RPOP L N",
@@ -45,6 +45,8 @@ const COMMANDS: &[&str] = &[
     "SET T E", "SET T N PX 400", "MSET T E T N", "INCR T", "DECR T", "INCRBY T I", "DECRBY T I", "INCRBYFLOAT T 0.5",
     "APPEND T E", "SETRANGE T N E", "SETRANGE T 400 E", "SETBIT T 4000 1", "SETBIT T N 1", "BITFIELD T INCRBY u8 N N",
     "GETDEL T", "GETEX T PX 300", "PFADD T E", "PFCOUNT T",
+    "BF.RESERVE B 0.1 2", "BF.ADD B E", "BF.MADD B E E E", "BF.INSERT B CAPACITY 1 ITEMS E E", "BF.LOADCHUNK B 9 E",
+    "JSON.SET J $ [[1],2]", "JSON.ARRAPPEND J $ N [3]", "JSON.NUMINCRBY J $..* I", "JSON.DEL J $[0]", "JSON.MSET J $[0] N J $ []",
     "DEL K", "UNLINK K K", "EXPIRE K N", "PEXPIRE K 700", "EXPIREAT K 1711800009", "PEXPIREAT K 1", "PERSIST K", "EXISTS K",
     "RENAME K K", "COPY K K REPLACE", "SORT K ALPHA STORE L",
 ];
@@ -66,7 +68,7 @@ fn command(random: &mut Random) -> String {
         "I" => (below(17) as i64 - 8).to_string(),
         "D" => format!("1-{}", below(16)),
         "W" => ["LEFT", "RIGHT"][below(2)].to_owned(),
-        "G" | "C" => format!("{word}{}", below(2)),
+        "G" | "C" | "B" | "J" => format!("{word}{}", below(2)),
         _ => word.to_owned(),
     };
     pattern.split(' ').map(word).collect::<Vec<_>>().join(" ")
@@ -120,7 +122,12 @@ fn describe(value: ValueRef<'_>) -> String {
         ValueRef::Json(document) => {
             parts.push(document.root.view().to_text().escape_ascii().to_string())
         }
-        ValueRef::Bloom(bloom) => parts.push(format!("{bloom:?}")),
+        ValueRef::Bloom(bloom) => parts.extend(
+            bloom
+                .filters()
+                .iter()
+                .map(|filter| format!("{:?}", (bloom.summary(), filter.shape(), filter.bitmap()))),
+        ),
     }
     if value.encoding() == "hashtable" {
         parts.sort();
@@ -208,7 +215,7 @@ fn undone_commands_leave_the_former_state() {
     let seeds = std::env::var("UNDO_SEEDS").map_or(40, |seeds| seeds.parse().unwrap());
     let mut kinds = BTreeSet::new();
     (0..seeds).for_each(|seed| run_seed(seed, &mut kinds));
-    assert_eq!(kinds.len(), 15, "each kind of step is undone: {kinds:?}");
+    assert_eq!(kinds.len(), 16, "each kind of step is undone: {kinds:?}");
 }
 
 #[test]
@@ -231,6 +238,7 @@ fn shard_with_large_values() -> Shard {
     let mut shard = shard();
     for key in 0..2 {
         run(&mut shard, &format!("SETRANGE T{key} 100000 x"));
+        run(&mut shard, &format!("BF.RESERVE B{key} 0.01 200000"));
         for n in 1..=600 {
             run(&mut shard, &format!("RPUSH L{key} {}", "l".repeat(200)));
             run(&mut shard, &format!("HSET H{key} {n} {n}"));

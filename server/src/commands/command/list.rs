@@ -9,11 +9,11 @@ use engine::resp::reply::ReplyWriter;
 use super::Done;
 use crate::commands::call::{Answered, Call};
 use crate::commands::listing::is_listed;
+use crate::config::built_in;
 
 enum Filter<'a> {
     Everything,
-    /// Matches nothing, as there are no modules.
-    Module,
+    Module(&'a [u8]),
     Category(&'a [u8]),
     Pattern(&'a [u8]),
 }
@@ -22,7 +22,8 @@ impl Filter<'_> {
     fn admits(&self, id: CommandId) -> bool {
         match self {
             Filter::Everything => true,
-            Filter::Module => false,
+            Filter::Module(name) => built_in::named(name)
+                .is_some_and(|module| table().row(id).acl.contains(module.commands)),
             Filter::Category(category) => table()
                 .row(id)
                 .acl()
@@ -52,7 +53,7 @@ pub(super) fn list(_: &mut Call<'_>, args: &Args<'_>, reply: &mut ReplyWriter<'_
 fn filter<'a>(args: &Args<'a>) -> Result<Filter<'a>, CommandError> {
     match args.len() {
         2 => Ok(Filter::Everything),
-        5 if args.is(2, "filterby") && args.is(3, "module") => Ok(Filter::Module),
+        5 if args.is(2, "filterby") && args.is(3, "module") => Ok(Filter::Module(args.at(4))),
         5 if args.is(2, "filterby") && args.is(3, "aclcat") => Ok(Filter::Category(args.at(4))),
         5 if args.is(2, "filterby") && args.is(3, "pattern") => Ok(Filter::Pattern(args.at(4))),
         _ => Err(CommandError::SYNTAX),

@@ -176,7 +176,10 @@ fn describe(call: &Call<'_>, reply: &mut ReplyWriter<'_>) {
         reply.bulk(if is_replica { b"replica" } else { b"master" });
     }
     reply.bulk(b"modules");
-    reply.array(0);
+    match is_sentinel {
+        true => reply.array(0),
+        false => crate::commands::module::write_list(reply),
+    }
     if let Some(zone) = zone {
         reply.bulk(b"availability_zone");
         reply.bulk(zone.as_bytes());

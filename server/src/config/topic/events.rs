@@ -115,6 +115,7 @@ impl EventClasses {
             (EventClasses::SORTED_SET, EventClass::SortedSet),
             (EventClasses::EXPIRED, EventClass::Expired),
             (EventClasses::EVICTED, EventClass::Evicted),
+            (EventClasses::MODULE, EventClass::Module),
             (EventClasses::STREAM, EventClass::Stream),
             (EventClasses::MISS, EventClass::KeyMiss),
             (EventClasses::NEW, EventClass::New),

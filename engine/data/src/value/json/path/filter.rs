@@ -138,6 +138,7 @@ impl<'a> Search<'a, '_> {
                 }
                 Some(one.cmp(&other))
             }
+            (Kind::Array | Kind::Object, _) if relation != Relation::Equal => None,
             (Kind::Boolean, Kind::Boolean) => Some(one.boolean().cmp(&other.boolean())),
             (Kind::Integer | Kind::Float, _) => one
                 .number()

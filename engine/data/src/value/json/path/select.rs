@@ -7,7 +7,7 @@ use crate::value::json::{Json, Kind};
 /// Maximum depth of the recursion. A filter can begin again at the root, so the document's depth is no bound.
 const MOST_DEPTH: usize = 256;
 /// Cost of a match in steps, as the caller usually stores it.
-pub(super) const MATCH_STEPS: usize = 16;
+const MATCH_STEPS: usize = 16;
 
 /// Number of steps that the paths of a command may still take. A short path such as `$..*..*..*` can describe far more work
 /// than the document has values. A step takes about as long as the visit of one value.
@@ -15,12 +15,14 @@ pub(super) const MATCH_STEPS: usize = 16;
 pub struct Budget(usize);
 
 impl Budget {
-    /// No limit.
-    pub const UNLIMITED: Budget = Budget(usize::MAX);
-
     /// Enough to visit and select every value of a document.
     pub fn of(root: Json<'_>) -> Budget {
         Budget((16 << 20) + 32 * root.memory())
+    }
+
+    /// A multiple of this budget.
+    pub fn times(self, factor: usize) -> Budget {
+        Budget(self.0 * factor)
     }
 
     /// Takes steps from the budget.
@@ -151,7 +153,10 @@ impl<'a> Search<'a, '_> {
         found: Receiver<'_, 'a>,
     ) -> Flow {
         // A lookup may search one packed value or run.
-        self.budget.spend(1 + value.memory().min(512) / 32)?;
+        self.budget.spend(match value {
+            Json::Packed(bytes) => 1 + bytes.len() / 16,
+            Json::Tree(_) => 16,
+        })?;
         let mut children = value.children().enumerate();
         match selector {
             Selector::Name(name) => value

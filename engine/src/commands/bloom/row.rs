@@ -1,0 +1,51 @@
+//! What the commands of Bloom filters have in common.
+
+use crate::command::error::CommandError;
+use crate::command::flags::{Acl, Flags};
+use crate::command::keys::{KeyFlags, KeySpec};
+use crate::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Handler, Run};
+
+pub(super) type Done<T = ()> = Result<T, CommandError>;
+
+pub(super) const NOT_FOUND: CommandError = CommandError::new("ERR not found");
+
+pub(super) const KEY: Argument = Argument::key();
+pub(super) const ITEM: Argument = Argument::new("item", ArgumentKind::String);
+
+pub(super) const READS: Flags = Flags::READONLY.union(Flags::FAST);
+pub(super) const WRITES: Flags = Flags::WRITE.union(Flags::DENYOOM);
+
+pub(super) const fn docs(
+    complexity: &'static str,
+    summary: &'static str,
+    arguments: &'static [Argument],
+) -> Docs {
+    Docs::new("bf", "8.0.0", complexity, summary).arguments(arguments)
+}
+
+pub(super) const fn row(
+    name: &'static str,
+    arity: Arity,
+    flags: Flags,
+    handler: Handler,
+    docs: Docs,
+) -> Command {
+    const READ: &[KeySpec] = &[KeySpec::at(1, KeyFlags::RO.union(KeyFlags::ACCESS))];
+    const WRITTEN: &[KeySpec] = &[KeySpec::at(1, KeyFlags::RW.union(KeyFlags::UPDATE))];
+    let keys = if flags.contains(Flags::WRITE) {
+        WRITTEN
+    } else {
+        READ
+    };
+    Command {
+        name,
+        arity,
+        flags,
+        acl: Acl::BLOOM,
+        keys,
+        tips: &[],
+        docs,
+        run: Run::OneShard(handler),
+        subcommands: &[],
+    }
+}

@@ -1,0 +1,162 @@
+//! Changes of arrays.
+
+use smallvec::SmallVec;
+
+use super::access::{self, Done, NO_ARRAY, nearest};
+use super::edit::{Edit, Growth, reply_outcomes};
+use super::row::{GROWS, INDEX, KEY, PATH, START, STOP, VALUE, docs, row};
+use crate::command::args::Args;
+use crate::command::error::CommandError;
+use crate::command::flags::Flags;
+use crate::command::spec::{Arity, Command};
+use crate::resp::reply::ReplyWriter;
+use crate::shard::context::ShardContext;
+use crate::value::json::path::Path;
+use crate::value::json::{Json, Kind, Node};
+
+pub(super) const ARRAPPEND: Command = row(
+    "json.arrappend",
+    Arity::AtLeast(4),
+    GROWS,
+    |context, args, reply| insert(None, context, args, reply),
+    docs(
+        "Appends to the arrays at a path",
+        &[KEY, PATH, VALUE.multiple()],
+    ),
+);
+
+pub(super) const ARRINSERT: Command = row(
+    "json.arrinsert",
+    Arity::AtLeast(5),
+    GROWS,
+    |context, args, reply| insert(Some(access::integer(args.at(3))?), context, args, reply),
+    docs(
+        "Inserts into the arrays at a path",
+        &[KEY, PATH, INDEX, VALUE.multiple()],
+    ),
+);
+
+pub(super) const ARRPOP: Command = row(
+    "json.arrpop",
+    Arity::AtLeast(2),
+    Flags::WRITE,
+    pop,
+    docs(
+        "Removes and returns an element of each array at a path",
+        &[KEY, PATH.optional(), INDEX.optional()],
+    ),
+);
+
+pub(super) const ARRTRIM: Command = row(
+    "json.arrtrim",
+    Arity::Exactly(5),
+    Flags::WRITE,
+    trim,
+    docs(
+        "Keeps a range of each array at a path",
+        &[KEY, PATH, START, STOP],
+    ),
+);
+
+fn is_array(value: Json<'_>) -> bool {
+    value.kind() == Kind::Array
+}
+
+/// Inserts before `index`, or at the end.
+fn insert(
+    index: Option<i64>,
+    context: &mut ShardContext<'_>,
+    args: &Args<'_>,
+    reply: &mut ReplyWriter<'_>,
+) -> Done {
+    let (first, event) = if index.is_some() {
+        (4, "json.arrinsert")
+    } else {
+        (3, "json.arrappend")
+    };
+    let path = access::path(args.at(2))?;
+    let values = args
+        .skip(first)
+        .iter()
+        .map(|text| access::value(text, context.seed()));
+    let values: SmallVec<[Node; 1]> = values.collect::<Done<_>>()?;
+    let edit = Edit::existing(context, args.at(1))?;
+    let matches = edit.find(&path, is_array, Growth::by_children(&values))?;
+    let lengths = edit.apply(&matches, event, &mut |array, seed| {
+        let len = array.view().len() as i64;
+        let start = index.map_or(len, |index| if index < 0 { len + index } else { index });
+        if !(0..=len).contains(&start) {
+            return Err(CommandError::new("ERR index out of bounds"));
+        }
+        for (position, value) in (start as usize..).zip(&values) {
+            array.insert(position, value.clone(), seed);
+        }
+        Ok(len as usize + values.len())
+    })?;
+    reply_outcomes(
+        lengths,
+        path.is_legacy(),
+        NO_ARRAY,
+        reply,
+        ReplyWriter::count,
+    )
+}
+
+pub(super) fn pop_arguments<'a>(args: &Args<'a>) -> Done<(Path<'a>, i64)> {
+    access::at_most(args, 4)?;
+    Ok((
+        access::path(args.get(2).unwrap_or(b"."))?,
+        args.get(3).map_or(Ok(-1), access::integer)?,
+    ))
+}
+
+fn pop(context: &mut ShardContext<'_>, args: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
+    let (path, index) = pop_arguments(args)?;
+    let edit = Edit::existing(context, args.at(1))?;
+    let matches = edit.find(&path, is_array, Growth::default())?;
+    let texts = edit.apply(&matches, "json.arrpop", &mut |array, seed| {
+        let at = nearest(index, array.view().len());
+        let text = array
+            .view()
+            .children()
+            .nth(at)
+            .map(|(_, element)| element.to_text());
+        Ok(text.inspect(|_| array.remove(at..at + 1, seed)))
+    })?;
+    reply_outcomes(
+        texts,
+        path.is_legacy(),
+        NO_ARRAY,
+        reply,
+        |reply, text| match text {
+            Some(text) => reply.bulk(&text),
+            None => reply.null(),
+        },
+    )
+}
+
+fn trim(context: &mut ShardContext<'_>, args: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
+    let path = access::path(args.at(2))?;
+    let (start, stop) = (access::integer(args.at(3))?, access::integer(args.at(4))?);
+    let edit = Edit::existing(context, args.at(1))?;
+    let matches = edit.find(&path, is_array, Growth::default())?;
+    let lengths = edit.apply(&matches, "json.arrtrim", &mut |array, seed| {
+        let len = array.view().len();
+        let end = len.min(nearest(stop, len) + 1);
+        let first = end.min(if start < 0 {
+            nearest(start, len)
+        } else {
+            start as usize
+        });
+        array.remove(end..len, seed);
+        array.remove(0..first, seed);
+        Ok(end - first)
+    })?;
+    reply_outcomes(
+        lengths,
+        path.is_legacy(),
+        NO_ARRAY,
+        reply,
+        ReplyWriter::count,
+    )
+}

@@ -1,0 +1,73 @@
+//! JSON commands, with the replies of RedisJSON 8.8. [`crate::value::json`] contains documents and paths.
+//!
+//! A path that begins with `$` gets an array with an element for each match, null where the type does not fit. A legacy path
+//! gets one reply: a read that of the first match, a write that of the last fitting one.
+
+mod access;
+mod array;
+mod delete;
+mod edit;
+mod get;
+mod inspect;
+mod row;
+mod scalar;
+mod set;
+
+use crate::command::spec::Command;
+use crate::command::syntax::Syntax;
+
+pub(super) const FAMILY: &[&Command] = &[
+    &set::SET,
+    &set::MSET,
+    &set::MERGE,
+    &get::GET,
+    &get::MGET,
+    &delete::DEL,
+    &delete::FORGET,
+    &delete::CLEAR,
+    &scalar::NUMINCRBY,
+    &scalar::NUMMULTBY,
+    &scalar::NUMPOWBY,
+    &scalar::TOGGLE,
+    &scalar::STRAPPEND,
+    &array::ARRAPPEND,
+    &array::ARRINSERT,
+    &array::ARRPOP,
+    &array::ARRTRIM,
+    &inspect::TYPE,
+    &inspect::STRLEN,
+    &inspect::ARRLEN,
+    &inspect::ARRINDEX,
+    &inspect::OBJLEN,
+    &inspect::OBJKEYS,
+    &inspect::RESP,
+    &inspect::DEBUG,
+];
+
+/// Later versions of RedisJSON extend paths and options, but not JSON: values are not parsed twice.
+pub(super) const SYNTAX: &[Syntax] = &[
+    (&["json.set"], |args, _| set::Request::parse(args).map(drop)),
+    (&["json.mset"], |args, _| set::check_triples(args)),
+    (&["json.del", "json.forget", "json.clear"], |args, _| {
+        access::last_path(args, 2).map(drop)
+    }),
+    (&["json.strappend"], |args, _| {
+        scalar::append_path(args).map(drop)
+    }),
+    (&["json.arrpop"], |args, _| {
+        array::pop_arguments(args).map(drop)
+    }),
+    (
+        &[
+            "json.merge",
+            "json.numincrby",
+            "json.nummultby",
+            "json.numpowby",
+            "json.toggle",
+            "json.arrappend",
+            "json.arrinsert",
+            "json.arrtrim",
+        ],
+        |args, _| access::path(args.at(2)).map(drop),
+    ),
+];

@@ -1,0 +1,203 @@
+//! Changes of numbers, booleans and strings.
+
+use super::access::{self, Done, EXPECTED_STRING};
+use super::edit::{Edit, Growth, reply_outcomes};
+use super::row::{GROWS, KEY, PATH, VALUE, docs, row};
+use crate::command::args::Args;
+use crate::command::error::CommandError;
+use crate::command::flags::Flags;
+use crate::command::spec::{Argument, ArgumentKind, Arity, Command};
+use crate::resp::reply::{Protocol, ReplyWriter};
+use crate::shard::context::ShardContext;
+use crate::value::json::path::Path;
+use crate::value::json::{Kind, Number};
+
+const WITH_NUMBER: &[Argument] = &[KEY, PATH, Argument::new("number", ArgumentKind::Double)];
+
+pub(super) const NUMINCRBY: Command = row(
+    "json.numincrby",
+    Arity::Exactly(4),
+    Flags::WRITE,
+    |context, args, reply| SUM.run(context, args, reply),
+    docs("Adds to the numbers at a path", WITH_NUMBER),
+);
+
+pub(super) const NUMMULTBY: Command = row(
+    "json.nummultby",
+    Arity::Exactly(4),
+    Flags::WRITE,
+    |context, args, reply| PRODUCT.run(context, args, reply),
+    docs("Multiplies the numbers at a path", WITH_NUMBER),
+);
+
+pub(super) const NUMPOWBY: Command = row(
+    "json.numpowby",
+    Arity::Exactly(4),
+    Flags::WRITE,
+    |context, args, reply| POWER.run(context, args, reply),
+    docs("Raises the numbers at a path to a power", WITH_NUMBER),
+);
+
+pub(super) const TOGGLE: Command = row(
+    "json.toggle",
+    Arity::Exactly(3),
+    Flags::WRITE,
+    toggle,
+    docs("Inverts the booleans at a path", &[KEY, PATH]),
+);
+
+pub(super) const STRAPPEND: Command = row(
+    "json.strappend",
+    Arity::AtLeast(3),
+    GROWS,
+    append,
+    docs(
+        "Appends to the strings at a path",
+        &[KEY, PATH.optional(), VALUE],
+    ),
+);
+
+/// An arithmetic operation.
+struct Operation {
+    event: &'static str,
+    integers: fn(i64, i64) -> Option<i64>,
+    floats: fn(f64, f64) -> f64,
+}
+
+const SUM: Operation = Operation {
+    event: "json.numincrby",
+    integers: i64::checked_add,
+    floats: |one, other| one + other,
+};
+const PRODUCT: Operation = Operation {
+    event: "json.nummultby",
+    integers: i64::checked_mul,
+    floats: |one, other| one * other,
+};
+const POWER: Operation = Operation {
+    event: "json.numpowby",
+    integers: |base, exponent| base.checked_pow(exponent.try_into().ok()?),
+    floats: f64::powf,
+};
+
+impl Operation {
+    fn result(&self, one: Number, other: Number) -> Done<Number> {
+        if let (Number::Signed(one), Number::Signed(other)) = (one, other) {
+            return (self.integers)(one, other)
+                .map(Number::Signed)
+                .ok_or(CommandError::new("ERR numeric overflow"));
+        }
+        let result = (self.floats)(one.to_float(), other.to_float());
+        result
+            .is_finite()
+            .then_some(Number::Float(result))
+            .ok_or(CommandError::new("ERR result is not a number"))
+    }
+
+    fn run(
+        &self,
+        context: &mut ShardContext<'_>,
+        args: &Args<'_>,
+        reply: &mut ReplyWriter<'_>,
+    ) -> Done {
+        const NO_NUMBER: CommandError =
+            CommandError::new("ERR Path does not exist or does not contains a number");
+        let path = access::path(args.at(2))?;
+        let operand = access::value(args.at(3), context.seed())?.view().number();
+        let edit = Edit::existing(context, args.at(1))?;
+        let matches = edit.find(&path, |value| value.kind().is_number(), Growth::default())?;
+        let results = edit.apply(&matches, self.event, &mut |node, _| {
+            let (old, operand) = node
+                .view()
+                .number()
+                .zip(operand)
+                .ok_or(CommandError::new("bad input number"))?;
+            self.result(old, operand)
+                .inspect(|result| *node = (*result).into())
+        })?;
+        if reply.protocol() == Protocol::Resp3 {
+            return reply_outcomes(results, false, NO_NUMBER, reply, |reply, number| {
+                access::reply_number(number, reply)
+            });
+        }
+        let mut text = Vec::with_capacity(32);
+        match path.is_legacy() {
+            true => results
+                .iter()
+                .flatten()
+                .next_back()
+                .ok_or(NO_NUMBER)?
+                .print(&mut text),
+            false => print_numbers(&results, &mut text),
+        }
+        reply.bulk(&text);
+        Ok(())
+    }
+}
+
+fn print_numbers(numbers: &[Option<Number>], text: &mut Vec<u8>) {
+    text.push(b'[');
+    for number in numbers {
+        match number {
+            Some(number) => number.print(text),
+            None => text.extend(b"null"),
+        }
+        text.push(b',');
+    }
+    text.pop_if(|last| *last == b',');
+    text.push(b']');
+}
+
+fn toggle(context: &mut ShardContext<'_>, args: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
+    let path = access::path(args.at(2))?;
+    let edit = Edit::existing(context, args.at(1))?;
+    let matches = edit.find(
+        &path,
+        |value| value.kind() == Kind::Boolean,
+        Growth::default(),
+    )?;
+    let values = edit.apply(&matches, "json.toggle", &mut |node, _| {
+        let value = node.view().boolean() == Some(false);
+        *node = value.into();
+        Ok(value)
+    })?;
+    let no_match = CommandError::new("ERR Path does not exist or not a bool");
+    reply_outcomes(
+        values,
+        path.is_legacy(),
+        no_match,
+        reply,
+        |reply, value| match path.is_legacy() {
+            true => reply.bulk(if value { b"true" } else { b"false" }),
+            false => reply.integer(value.into()),
+        },
+    )
+}
+
+pub(super) fn append_path<'a>(args: &Args<'a>) -> Done<Path<'a>> {
+    access::last_path(&args.few(0, args.len() - 1), 2)
+}
+
+fn append(context: &mut ShardContext<'_>, args: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
+    let path = append_path(args)?;
+    let value = access::value(args.at(args.len() - 1), context.seed())?;
+    let edit = Edit::existing(context, args.at(1))?;
+    let matches = edit.find(
+        &path,
+        |value| value.kind() == Kind::String,
+        Growth::by(&value),
+    )?;
+    let more = value.view().string();
+    let lengths = edit.apply(&matches, "json.strappend", &mut |node, _| {
+        node.push_str(more.as_ref().ok_or(EXPECTED_STRING)?);
+        Ok(node.view().len())
+    })?;
+    let no_match = CommandError::new("ERR Path does not exist or not a string");
+    reply_outcomes(
+        lengths,
+        path.is_legacy(),
+        no_match,
+        reply,
+        ReplyWriter::count,
+    )
+}

@@ -1,0 +1,305 @@
+//! JSON.SET, JSON.MERGE and JSON.MSET: writes that can create a key or a member.
+
+use super::access::{self, Done, WRONG_TYPE};
+use super::edit::{Bounds, Edit, Growth, Matches};
+use super::row::{GROWS, KEY, PATH, VALUE, WRITTEN_KEY, docs, row};
+use crate::command::args::Args;
+use crate::command::error::CommandError;
+use crate::command::keys::KeySpec;
+use crate::command::payload::Payload;
+use crate::command::spec::{Argument, ArgumentKind, Arity, Command, Run, Steps};
+use crate::effect::event::Event;
+use crate::resp::reply::ReplyWriter;
+use crate::shard::context::{ShardContext, Ttl};
+use crate::shard::parcel::Parcel;
+use crate::value::json::path::Path;
+use crate::value::json::{Json, Kind, Node, Precision};
+use crate::value::{NewValue, Value, ValueRef};
+
+const CONDITIONS: &[Argument] = &[Argument::word("nx", "NX"), Argument::word("xx", "XX")];
+
+pub(super) const SET: Command = row(
+    "json.set",
+    Arity::AtLeast(4),
+    GROWS,
+    set,
+    docs(
+        "Sets a document, or the values at a path",
+        &[
+            KEY,
+            PATH,
+            VALUE,
+            Argument::new("condition", ArgumentKind::OneOf(CONDITIONS)).optional(),
+            Argument::new("precision", ArgumentKind::String)
+                .token("FPHA")
+                .optional(),
+        ],
+    ),
+);
+
+pub(super) const MERGE: Command = row(
+    "json.merge",
+    Arity::Exactly(4),
+    GROWS,
+    merge,
+    docs(
+        "Applies a merge patch to the values at a path",
+        &[KEY, PATH, VALUE],
+    ),
+);
+
+pub(super) const MSET: Command = Command {
+    name: "json.mset",
+    keys: &[KeySpec::range(1, -1, 3, WRITTEN_KEY)],
+    docs: docs(
+        "Sets values in several documents",
+        &[Argument::new("triple", ArgumentKind::Block(&[KEY, PATH, VALUE])).multiple()],
+    ),
+    run: Run::ReadThenWrite(&Steps {
+        gather,
+        decide,
+        apply,
+    }),
+    ..SET
+};
+
+/// A write without its key and value.
+pub(super) struct Request<'a> {
+    path: Path<'a>,
+    may_add: bool,
+    may_replace: bool,
+    merges: bool,
+    precision: Option<Precision>,
+}
+
+/// The place of a write.
+enum Target<'n> {
+    /// The condition is not met, or there is no object for the new member.
+    Nowhere,
+    Key,
+    Values(Matches),
+    /// A new member of this object.
+    Member(Matches, &'n str),
+}
+
+impl<'a> Request<'a> {
+    fn new(path: &'a [u8]) -> Done<Self> {
+        Ok(Request {
+            path: access::path(path)?,
+            may_add: true,
+            may_replace: true,
+            merges: false,
+            precision: None,
+        })
+    }
+
+    pub(super) fn parse(args: &Args<'a>) -> Done<Self> {
+        let (mut request, mut words) = (Request::new(args.at(2))?, args.skip(4).iter());
+        while let Some(word) = words.next() {
+            let has_condition = !(request.may_add && request.may_replace);
+            match &word.to_ascii_lowercase()[..] {
+                b"nx" if !has_condition => request.may_replace = false,
+                b"xx" if !has_condition => request.may_add = false,
+                b"fpha" => {
+                    request.precision = Some(precision(
+                        words
+                            .next()
+                            .ok_or_else(|| CommandError::arity("json.set"))?,
+                    )?)
+                }
+                _ => return Err(CommandError::SYNTAX),
+            }
+        }
+        Ok(request)
+    }
+
+    /// Finds the place for `value` in a document, or in a missing key.
+    fn target(&self, root: Option<Json<'_>>, value: &Node, bounds: Bounds) -> Done<Target<'_>> {
+        let root = match (root, self.path.is_root()) {
+            (None, _) if !self.may_add => return Ok(Target::Nowhere),
+            (None, true) => return Ok(Target::Key),
+            (None, false) => {
+                return Err(CommandError::new(
+                    "ERR new objects must be created at the root",
+                ));
+            }
+            (Some(_), true) if !self.may_replace => return Ok(Target::Nowhere),
+            (Some(_), true) if !self.merges => return Ok(Target::Key),
+            (Some(root), _) => root,
+        };
+        let mut matches = Matches::find(&self.path, root, bounds, |_| true)?;
+        if self.may_replace && !matches.is_empty() {
+            bounds.admit(root, &matches, Growth::by(value))?;
+            return Ok(Target::Values(matches));
+        }
+        if self.may_add && !self.path.is_singular() {
+            return Err(CommandError::new("Err wrong static path"));
+        }
+        if !self.may_add || !matches.is_empty() {
+            return Ok(Target::Nowhere);
+        }
+        let name = self
+            .path
+            .last_name()
+            .ok_or(CommandError::new("ERR array index out of range"))?;
+        self.path
+            .select_parents(root, &mut bounds.budget(root), &mut |location, parent| {
+                matches.push((parent.kind() == Kind::Object).then_some(location));
+                false
+            })?;
+        bounds.admit(
+            root,
+            &matches,
+            Growth::by_children(std::slice::from_ref(value)),
+        )?;
+        Ok(if matches.is_empty() {
+            Target::Nowhere
+        } else {
+            Target::Member(matches, name)
+        })
+    }
+
+    /// Returns false if the value has no place.
+    fn write(
+        &self,
+        context: &mut ShardContext<'_>,
+        key: &[u8],
+        value: Node,
+        event: &'static str,
+    ) -> Done<bool> {
+        let bounds = Bounds::of(context);
+        let edit = Edit::open(context, key)?;
+        let (matches, name) = match self.target(edit.as_ref().map(Edit::root), &value, bounds)? {
+            Target::Nowhere => return Ok(false),
+            Target::Key => {
+                drop(edit);
+                context.put(
+                    key,
+                    NewValue::Owned(document(value)),
+                    Ttl::Keep,
+                    Event::module(event),
+                );
+                return Ok(true);
+            }
+            Target::Values(matches) => (matches, None),
+            Target::Member(object, name) => (object, Some(name)),
+        };
+        edit.ok_or(access::NO_KEY)?
+            .apply(&matches, event, &mut |node, seed| {
+                match name {
+                    Some(name) => node.set_member(name.as_bytes(), value.clone(), seed),
+                    None if self.merges => node.merge(value.view(), seed),
+                    None => *node = value.clone(),
+                }
+                Ok(())
+            })?;
+        Ok(true)
+    }
+
+    fn run(
+        &self,
+        event: &'static str,
+        context: &mut ShardContext<'_>,
+        args: &Args<'_>,
+        reply: &mut ReplyWriter<'_>,
+    ) -> Done {
+        let mut value = access::value(args.at(3), context.seed())?;
+        if let Some(precision) = self.precision {
+            value = precision
+                .round_arrays(value.view(), context.seed())
+                .ok_or_else(|| out_of_range(precision))?;
+        }
+        match self.write(context, args.at(1), value, event)? {
+            true => reply.ok(),
+            false => reply.null(),
+        }
+        Ok(())
+    }
+}
+
+fn precision(word: &[u8]) -> Done<Precision> {
+    match &word.to_ascii_lowercase()[..] {
+        b"fp16" => Ok(Precision::Half),
+        b"bf16" => Ok(Precision::Brain),
+        b"fp32" => Ok(Precision::Single),
+        b"fp64" => Ok(Precision::Double),
+        _ => Err(CommandError::new("ERR invalid FPHA type")),
+    }
+}
+
+fn out_of_range(precision: Precision) -> CommandError {
+    let name = match precision {
+        Precision::Half => "F16",
+        Precision::Brain => "BF16",
+        Precision::Single => "F32",
+        Precision::Double => "F64",
+    };
+    CommandError::with(format!("value out of range for {name}"))
+}
+
+fn document(root: Node) -> Value {
+    Value::Json(Box::new(root.into()))
+}
+
+fn set(context: &mut ShardContext<'_>, args: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
+    Request::parse(args)?.run("json.set", context, args, reply)
+}
+
+fn merge(context: &mut ShardContext<'_>, args: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
+    let request = Request {
+        merges: true,
+        ..Request::new(args.at(2))?
+    };
+    request.run("json.merge", context, args, reply)
+}
+
+pub(super) fn check_triples(args: &Args<'_>) -> Done {
+    check_count(args)?;
+    args.skip(2)
+        .iter()
+        .step_by(3)
+        .try_for_each(|path| access::path(path).map(drop))
+}
+
+fn check_count(args: &Args<'_>) -> Done {
+    (args.len() % 3 == 1)
+        .then_some(())
+        .ok_or_else(|| CommandError::arity("json.mset"))
+}
+
+/// Checks a triple against the document as it is before the command, and returns its value if that has a place.
+fn gather(context: &mut ShardContext<'_>, args: &Args<'_>, key: usize) -> Payload {
+    let mut check = || {
+        check_count(args)?;
+        let (request, bounds) = (Request::new(args.at(key + 1))?, Bounds::of(context));
+        let value = access::value(args.at(key + 2), context.seed())?;
+        let root = match context.peek(args.at(key)).map(|entry| entry.value()) {
+            None => None,
+            Some(ValueRef::Json(document)) => Some(document.root.view()),
+            Some(_) => return Err(WRONG_TYPE),
+        };
+        Ok(match request.target(root, &value, bounds)? {
+            Target::Nowhere => Payload::Nothing,
+            _ => Payload::Value(Parcel::new(document(value), None)),
+        })
+    };
+    check().unwrap_or_else(Payload::Refused)
+}
+
+fn decide(_: &Args<'_>, payloads: &mut [Payload], reply: &mut ReplyWriter<'_>) -> Done {
+    super::get::refuse_all_or_none(payloads)?;
+    reply.ok();
+    Ok(())
+}
+
+fn apply(context: &mut ShardContext<'_>, args: &Args<'_>, key: usize, payload: Payload) {
+    if let Payload::Value(Parcel {
+        value: Value::Json(value),
+        ..
+    }) = payload
+        && let Ok(request) = Request::new(args.at(key + 1))
+    {
+        // An earlier triple for the same key may have taken away the place. Then this one is skipped, as in RedisJSON.
+        drop(request.write(context, args.at(key), value.root, "json.mset"));
+    }
+}

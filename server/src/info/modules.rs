@@ -1,0 +1,11 @@
+//! The section Modules.
+
+use super::{Report, Text};
+use crate::config::built_in::{BUILT_IN, BuiltIn, VERSION};
+
+pub(super) fn write(_: &Report, text: &mut Text) {
+    for BuiltIn { name, .. } in BUILT_IN {
+        let rest = "api=1,filters=0,usedby=[],using=[],options=[]";
+        text.line("module", format_args!("name={name},ver={VERSION},{rest}"));
+    }
+}
