@@ -193,6 +193,10 @@ fn confirmed_changes_survive_a_kill_during_the_next_save() {
             has(confirmed) || has(confirmed + 1),
             "{confirmed}: {fields}"
         );
+        // On a busy disk no further save may end before the kill.
+        confirmed += 1;
+        let first = format!("SENTINEL SET group quorum {confirmed}");
+        assert!(ask(&mut client, &first).is_ok());
         let changes = std::thread::spawn(move || {
             let mut set = |quorum| client.ask(&format!("SENTINEL SET group quorum {quorum}"));
             while set(confirmed + 1).is_ok_and(|reply| reply.is_ok()) {
@@ -205,7 +209,6 @@ fn confirmed_changes_survive_a_kill_during_the_next_save() {
         confirmed = changes.join().expect("the client does not panic");
         sentinel.restart();
     }
-    assert!(confirmed > 1);
 }
 
 /// Process of the Sentinel at this address, if one answers.
