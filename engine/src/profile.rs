@@ -7,6 +7,7 @@ use crate::command::execute::key_positions;
 use crate::command::table::{CommandId, table};
 use crate::key::slot::Slot;
 use crate::random::Random;
+use data::resp::spliced::bulk_len;
 
 /// Number of keys that a [`Ranking`] holds at most.
 const RANKED: usize = 2048;
@@ -174,16 +175,8 @@ impl Profile {
 
 /// Bytes of a command in RESP.
 pub fn request_len(args: &Args<'_>) -> usize {
-    head_len(args.len()) + args.iter().map(|word| bulk_len(word.len())).sum::<usize>()
-}
-
-/// Bytes of a bulk string of this length in RESP.
-pub fn bulk_len(length: usize) -> usize {
-    head_len(length) + length + "\r\n".len()
-}
-
-fn head_len(number: usize) -> usize {
-    "*0\r\n".len() + number.checked_ilog10().unwrap_or(0) as usize
+    let head = "*0\r\n".len() + args.len().checked_ilog10().unwrap_or(0) as usize;
+    head + args.iter().map(bulk_len).sum::<usize>()
 }
 
 #[cfg(test)]

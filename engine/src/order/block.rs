@@ -594,7 +594,7 @@ impl Block {
             Answer::Shared(span) => self
                 .shared
                 .get(span)
-                .map_or(0, |string| crate::profile::bulk_len(string.len())),
+                .map_or(0, |string| data::resp::spliced::bulk_len(string)),
             Answer::None | Answer::Deferred => 0,
         }
     }

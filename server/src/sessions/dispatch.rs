@@ -18,6 +18,7 @@ use crate::core::waiting::Waiting;
 use crate::monitoring::note_time;
 use crate::scripting::trace_report::publish_script_traces;
 use crate::tracking::invalidation::notify_readers;
+use data::resp::spliced::bulk_len;
 use engine::command::args::{Args, OwnedArgs};
 use engine::command::error::CommandError;
 use engine::command::flags::Flags;
@@ -25,7 +26,6 @@ use engine::command::spec::Run;
 use engine::command::table::{CommandId, table};
 use engine::key::slot::Slot;
 use engine::order::core::{Queued, Request, Submitted};
-use engine::profile::bulk_len;
 use engine::resp::outgoing::LARGE;
 use engine::resp::reply::ReplyWriter;
 use engine::shard::waiting::WaiterId;
@@ -159,7 +159,7 @@ impl ServerCore {
                     let mut replied = reply.len();
                     self.context.statistics.check_reply(id, reply);
                     if let Some(string) = self.context.engine.take_shared_reply() {
-                        replied = bulk_len(string.len());
+                        replied = bulk_len(&string);
                         connection.out.push_shared(string);
                     }
                     note_time(&mut self.context, connection, id, took, replied, args);
@@ -192,7 +192,7 @@ impl ServerCore {
                 let shared = self.context.engine.take_shared_reply();
                 let replied = shared
                     .as_ref()
-                    .map_or(scratch.len(), |string| bulk_len(string.len()));
+                    .map_or(scratch.len(), |string| bulk_len(string));
                 note_time(&mut self.context, connection, id, took, replied, args);
                 self.context.statistics.check_reply(id, &scratch);
                 let Connection { pipeline, out, .. } = connection;
