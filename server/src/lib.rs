@@ -13,6 +13,7 @@ pub mod info;
 pub mod launch;
 pub mod listeners;
 pub mod log;
+mod memcached;
 mod migration;
 pub mod monitoring;
 mod peers;

@@ -50,6 +50,12 @@ pub const LISTENERS: &[Listener] = &[
         address: |settings| Address::of_port(settings.tls.port),
         accept: None,
     },
+    Listener {
+        name: "memcached",
+        parameter: "memcached-port",
+        address: |settings| Address::of_port(settings.network.memcached_port),
+        accept: Some(crate::memcached::accept),
+    },
 ];
 
 /// Opens the sockets of all listeners. Returns a list for each core.
@@ -106,6 +112,11 @@ fn open_some(
     cores: u16,
     state: impl Fn(&Listener) -> Option<Port>,
 ) -> Result<Vec<Vec<Opened>>, CannotListen> {
+    if settings.listens_on(settings.network.memcached_port) {
+        return Err(CannotListen(
+            "memcached-port must differ from port and tls-port.".to_owned(),
+        ));
+    }
     let mut lists: Vec<Vec<Opened>> = (0..cores).map(|_| Vec::new()).collect();
     for (row, listener) in LISTENERS.iter().enumerate() {
         let Some(state) = state(listener) else {

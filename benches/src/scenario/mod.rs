@@ -15,6 +15,7 @@ mod growth;
 mod hits;
 mod json;
 mod members;
+mod memcached;
 mod memory;
 mod mset;
 mod pubsub;
@@ -123,6 +124,8 @@ pub enum Scenario {
     Eviction,
     /// Hit rate with eviction.
     Hits,
+    /// Processor time and memory of `memcached-port`, beside memcached.
+    Memcached,
     /// Cost of a replica, and its speed.
     Replication,
     /// Cost of `replicas-before-reply`.
@@ -168,6 +171,7 @@ impl Scenario {
         Scenario::Scripts,
         Scenario::Eviction,
         Scenario::Hits,
+        Scenario::Memcached,
         Scenario::Replication,
         Scenario::Members,
         Scenario::Stall,
@@ -202,6 +206,7 @@ impl Scenario {
             Scenario::Snapshot => "snapshot",
             Scenario::Pubsub => "pubsub",
             Scenario::Hits => "hits",
+            Scenario::Memcached => "memcached",
             Scenario::Replication => "replication",
             Scenario::Members => "members",
             Scenario::Eviction => "eviction",
@@ -242,6 +247,7 @@ impl Scenario {
             Scenario::Snapshot => snapshot::run(plan),
             Scenario::Pubsub => pubsub::run(plan),
             Scenario::Hits => hits::run(plan),
+            Scenario::Memcached => memcached::run(plan),
             Scenario::Replication => replication::run(plan),
             Scenario::Members => members::run(plan),
             Scenario::Eviction => eviction::run(plan),

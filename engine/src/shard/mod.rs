@@ -2,6 +2,7 @@
 
 pub mod access;
 pub mod caller;
+pub mod cas;
 pub mod context;
 pub mod defrag;
 pub mod eviction;

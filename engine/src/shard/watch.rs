@@ -3,6 +3,7 @@
 //! Invariant: a watcher is in `keys_of` exactly while it watches at least one key here. `dirty` contains only such
 //! watchers.
 
+use super::cas::{Token, Tokens};
 use hashbrown::{HashMap, HashSet};
 
 use crate::keyspace::DbIndex;
@@ -44,13 +45,25 @@ pub struct WatchTable {
     dirty: HashSet<WatcherId, foldhash::fast::RandomState>,
     /// Watchers that became dirty since [`WatchTable::begin_notes`].
     noted: Option<Vec<WatcherId>>,
+    /// The same changes end the tokens of compare-and-swap. None before the first.
+    tokens: Option<Box<Tokens>>,
 }
 
 impl WatchTable {
-    /// True if no key is watched. Writes check only this in the common case.
+    /// True if no key is watched or has had a token. Writes check only this in the common case.
     #[inline]
     pub fn is_empty(&self) -> bool {
-        self.by_key.is_empty()
+        self.by_key.is_empty() && self.tokens.is_none()
+    }
+
+    /// The tokens of compare-and-swap.
+    pub fn tokens(&mut self) -> &mut Tokens {
+        self.tokens.get_or_insert_default()
+    }
+
+    /// The token of a key in database 0.
+    pub fn token(&self, key: &[u8]) -> Option<Token> {
+        self.tokens.as_ref()?.get(key)
     }
 
     /// Number of watched keys.
@@ -91,6 +104,9 @@ impl WatchTable {
 
     /// Records a change of a key. `exists` is true if the key exists afterwards.
     pub fn touch(&mut self, db: DbIndex, key: &[u8], exists: bool) {
+        if let (DbIndex(0), Some(tokens)) = (db, &mut self.tokens) {
+            tokens.remove(key);
+        }
         if self.by_key.is_empty() {
             return;
         }
@@ -146,6 +162,9 @@ impl WatchTable {
         mut before: impl FnMut(&[u8]) -> Presence,
         mut after: impl FnMut(&[u8]) -> Presence,
     ) {
+        if let (DbIndex(0), Some(tokens)) = (db, &mut self.tokens) {
+            tokens.clear();
+        }
         for ((_, key), watches) in self.by_key.iter_mut().filter(|((of, _), _)| *of == db) {
             let (was, becomes) = (before(key), after(key));
             if was == Presence::Missing && becomes == Presence::Missing {

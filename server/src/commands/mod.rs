@@ -48,6 +48,7 @@ const FAMILIES: &[&[&Command]] = &[
     &[&hot_keys::HOTKEYS],
     &[&info::INFO],
     &[&latency::LATENCY],
+    crate::memcached::commands::FAMILY,
     &[&memory::MEMORY],
     &[&migrate::MIGRATE],
     ::persistence::commands::ROWS,

@@ -15,6 +15,7 @@ use super::ServerCore;
 use super::context::{CoreContext, mark_dirty};
 use super::output::Output;
 use crate::pubsub::batching::Batching;
+use crate::sessions::Hold;
 use runtime::net::ConnId;
 use std::time::Duration;
 
@@ -80,7 +81,7 @@ fn take_replies(
 ) -> Vec<ConnId> {
     let (outgoing, counts) = (&mut context.outgoing, &mut context.statistics.counts);
     let limits = &context.settings.memory.client_output_buffer_limit;
-    let (mut over_limit, mut subscribers) = (Vec::new(), 0);
+    let (mut over_limit, mut unburdened, mut subscribers) = (Vec::new(), Vec::new(), 0);
     for conn in outgoing.dirty.drain(..) {
         let Some(connection) = context.connections.get_mut(conn) else {
             continue;
@@ -88,6 +89,13 @@ fn take_replies(
         connection.output.unlist();
         if outgoing.coalescing.holds(connection, context.steady) || batching.holds(connection) {
             continue;
+        }
+        if let Some(codec) = &mut connection.memcached {
+            crate::memcached::translate_replies(codec, &mut connection.out);
+            // No send will report room for a client whose replies were all dropped.
+            if connection.hold == Hold::Output && connection.owed() == 0 {
+                unburdened.push(conn);
+            }
         }
         if !connection.out.is_empty() {
             subscribers += usize::from(connection.pubsub.note_sent());
@@ -115,5 +123,8 @@ fn take_replies(
     }
     outgoing.coalescing.forget_sent(&context.connections);
     batching.end(subscribers, context.clock.moment);
+    for conn in unburdened {
+        context.release(conn, Hold::Output);
+    }
     over_limit
 }

@@ -119,6 +119,8 @@ pub struct Process {
     pub busy: Busy,
     command_logs: [Mutex<SlowLog>; 3],
     pub(crate) hot_keys: Mutex<Searches>,
+    /// Time of memcached's delayed `flush_all`.
+    pub(crate) delayed_flush: Mutex<Option<UnixMillis>>,
     latency: Mutex<Latency>,
     next_client: AtomicU64,
     clients: AtomicUsize,
@@ -174,6 +176,7 @@ impl Process {
             busy: Busy::new(cores),
             command_logs: Default::default(),
             hot_keys: Mutex::default(),
+            delayed_flush: Mutex::default(),
             latency: Mutex::default(),
             next_client: AtomicU64::new(1),
             clients: AtomicUsize::new(0),

@@ -33,7 +33,8 @@ pub struct TooFewFiles {
 /// Number of open files that the server needs besides those of its clients.
 fn beside_clients(settings: &Settings, cores: u16) -> u64 {
     // Each core has a listening socket for each address and port.
-    let ports = 1 + u64::from(settings.tls.port != 0);
+    let ports =
+        1 + u64::from(settings.tls.port != 0) + u64::from(settings.network.memcached_port != 0);
     let sockets = ports * settings.network.bind.0.len().max(1) as u64;
     RESERVED + u64::from(cores) * (OF_A_CORE + sockets) + crate::http::open_files(settings)
 }

@@ -118,6 +118,7 @@ impl Connection {
             pending: _,
             client_size: _,
             options: _,
+            memcached: _,
             cluster: _,
         } = self;
         blocked.is_none()

@@ -377,6 +377,15 @@ impl ServerCore {
         connection.socket.traffic.received += bytes.len() as u64;
         self.context.statistics.counts.reads += 1;
         self.follow_balance(&mut connection, bytes.len());
+        let commands;
+        let bytes = match &mut connection.memcached {
+            None => bytes,
+            Some(codec) => {
+                commands = codec
+                    .translate_requests(bytes, self.context.settings.network.memcached_item_max);
+                &commands
+            }
+        };
         if connection.input.bytes.is_empty() && !must_wait(&mut self.context, &mut connection) {
             let Served { used, need } = self.serve(&mut connection, bytes);
             if used < bytes.len() && connection.hold != Hold::Closing {

@@ -29,6 +29,12 @@ impl Connection {
 }
 
 impl CoreContext {
+    /// Sends a new connection this reply, and closes it.
+    pub(crate) fn refuse_connection(&mut self, conn: ConnId, reply: String) {
+        self.act(Output::Send(conn, reply.into_bytes()));
+        self.act(Output::CloseAfterSend(conn));
+    }
+
     /// Closes `conn` as soon as its pending replies are sent.
     pub(crate) fn close_after_reply(&mut self, conn: ConnId) {
         if let Some(mut connection) = self.connections.take(conn) {
@@ -76,6 +82,20 @@ impl ServerCore {
         local: PeerAddr,
         descriptor: Option<i32>,
     ) {
+        match self.admit_client(conn, peer, local, descriptor) {
+            Ok(connection) => self.context.connections.put(connection),
+            Err(why) => self.context.refuse_connection(conn, format!("-{why}\r\n")),
+        }
+    }
+
+    /// Creates the state of a new client. Errors: the reason to refuse it.
+    pub(crate) fn admit_client(
+        &mut self,
+        conn: ConnId,
+        peer: PeerAddr,
+        local: PeerAddr,
+        descriptor: Option<i32>,
+    ) -> Result<Box<Connection>, &'static str> {
         let context = &mut self.context;
         context.statistics.counts.connections_received += 1;
         if !context
@@ -83,12 +103,12 @@ impl ServerCore {
             .admit_client(context.settings.network.maxclients as usize)
         {
             context.statistics.counts.rejected_connections += 1;
-            return refuse_connection(context, conn, b"-ERR max number of clients reached\r\n");
+            return Err("ERR max number of clients reached");
         }
         if is_protected_from(context, &peer) {
             context.process.client_gone();
             context.statistics.counts.rejected_connections += 1;
-            return refuse_connection(context, conn, PROTECTED.as_bytes());
+            return Err(PROTECTED);
         }
         let id = context.process.next_client_id();
         let user = context.users.users.default_user().clone();
@@ -97,7 +117,7 @@ impl ServerCore {
         connection.socket.descriptor = descriptor.unwrap_or(-1);
         connection.mobility = Mobility::new(descriptor.is_some() && context.process.cores > 1);
         self.sessions.measure_memory(&mut connection);
-        context.connections.put(Box::new(connection));
+        Ok(Box::new(connection))
     }
 
     /// The client has reset its connection. Commands that waited only for a handover or for their turn still run, as they would
@@ -216,19 +236,14 @@ impl ServerCore {
     }
 }
 
-fn refuse_connection(context: &mut CoreContext, conn: ConnId, why: &[u8]) {
-    context.act(Output::Send(conn, why.to_vec()));
-    context.act(Output::CloseAfterSend(conn));
-}
-
 fn is_protected_from(context: &CoreContext, peer: &PeerAddr) -> bool {
     let is_open = context.users.users.default_user().needs_no_password();
     context.settings.network.protected_mode && is_open && !peer.is_local()
 }
 
-const PROTECTED: &str = "-DENIED Darter is running in protected mode because protected mode is enabled and no password is \
+const PROTECTED: &str = "DENIED Darter is running in protected mode because protected mode is enabled and no password is \
 set for the default user. In this mode connections are only accepted from the loopback interface. To connect from other \
 computers, do one of the following: 1) Disable protected mode with 'CONFIG SET protected-mode no' from the loopback \
 interface, and make sure the server is not reachable from the internet; use CONFIG REWRITE to make the change \
 permanent. 2) Set protected-mode to no in the configuration file and restart. 3) Start the server with the flag \
-'--protected-mode no'. 4) Set a password for the default user with requirepass.\r\n";
+'--protected-mode no'. 4) Set a password for the default user with requirepass.";

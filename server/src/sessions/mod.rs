@@ -194,6 +194,8 @@ pub struct Connection {
     pub(crate) monitoring: ClientMonitoring,
     /// Modes set by READONLY and ASKING.
     pub(crate) cluster: ClientCluster,
+    /// Set for a client of `memcached-port`.
+    pub(crate) memcached: Option<Box<crate::memcached::codec::Codec>>,
 }
 
 impl Connection {
@@ -212,6 +214,7 @@ impl Connection {
             conn,
             core,
             id,
+            memcached: None,
             socket: ClientSocket {
                 traffic: socket::Traffic::default(),
                 descriptor: -1,
@@ -318,6 +321,7 @@ impl Connection {
             + self.tracked.as_ref().map_or(0, |own| own.memory())
             + self.transaction.memory()
             + self.options.memory()
+            + self.memcached.as_ref().map_or(0, |codec| codec.memory())
     }
 
     /// Time since the last data transfer in either direction.

@@ -111,6 +111,11 @@ impl Settings {
                 "not allowed in cluster mode, whose elections may choose a replica without these writes: use WAIT",
             ),
             (
+                self.network.memcached_port != 0,
+                "memcached-port",
+                "not allowed in cluster mode, as its clients follow no redirections",
+            ),
+            (
                 self.cluster.emulated,
                 "cluster-emulated",
                 "not allowed with cluster-enabled",

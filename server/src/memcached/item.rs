@@ -1,0 +1,144 @@
+//! Items as keys: a string if the client's flags are 0, else a hash with the fields `v` (data) and `f` (flags).
+//!
+//! Changes are logged as commands of Redis, so files and replicas need not know of memcached.
+
+use engine::command::error::CommandError;
+use engine::effect::event::Event;
+use engine::keyspace::entry::Entry;
+use engine::packed::element::Element;
+use engine::packed::listpack::Listpack;
+use engine::shard::context::{ShardContext, Ttl};
+use engine::time::UnixMillis;
+use engine::value::collection::Collection;
+use engine::value::hash::{Hash, Rules};
+use engine::value::string::StringRef;
+use engine::value::{NewValue, Value, ValueRef};
+use persistence::rdb::format::Version;
+use persistence::rdb::payload;
+
+/// Longest lifetime in seconds. A larger number is a Unix time.
+const LONGEST_LIFETIME: i32 = 30 * 86_400;
+
+#[derive(Clone, Copy)]
+pub(super) struct Item<'a> {
+    pub(super) data: Element<'a>,
+    pub(super) flags: u32,
+    pub(super) expiry: Option<UnixMillis>,
+}
+
+/// The time at which an item with this lifetime expires.
+pub(super) fn expiry(lifetime: i32, now: UnixMillis) -> Option<UnixMillis> {
+    match lifetime {
+        0 => None,
+        ..=LONGEST_LIFETIME => Some(UnixMillis(now.0 + i64::from(lifetime) * 1000)),
+        _ => Some(UnixMillis(i64::from(lifetime) * 1000)),
+    }
+}
+
+impl<'a> Item<'a> {
+    /// Errors: WRONGTYPE, if the key has another value.
+    pub(super) fn of(entry: Entry<'a>, now: UnixMillis) -> Result<Self, CommandError> {
+        let found = match entry.value() {
+            ValueRef::String(StringRef::Int(number)) => Some((Element::Int(number), 0)),
+            ValueRef::String(StringRef::Embedded(bytes) | StringRef::Raw(bytes)) => {
+                Some((Element::Bytes(bytes), 0))
+            }
+            ValueRef::Hash(hash) if hash.len() == 2 => {
+                let flags = hash
+                    .get(b"f", now)
+                    .and_then(|flags| flags.as_int()?.try_into().ok());
+                hash.get(b"v", now).zip(flags)
+            }
+            _ => None,
+        };
+        let (data, flags) = found.ok_or(CommandError::WRONG_TYPE)?;
+        Ok(Item {
+            data,
+            flags,
+            expiry: entry.expiry(),
+        })
+    }
+}
+
+/// Stores an item, whatever the key held before.
+pub(super) fn put(
+    context: &mut ShardContext<'_>,
+    key: &[u8],
+    data: &[u8],
+    flags: u32,
+    expiry: Option<UnixMillis>,
+) {
+    if expiry.is_some_and(|at| at <= context.now()) {
+        return delete(context, key);
+    }
+    let (ttl, mut digits) = (expiry.map_or(Ttl::Clear, Ttl::At), itoa::Buffer::new());
+    let at = digits.format(expiry.map_or(0, |at| at.0)).as_bytes();
+    if flags == 0 {
+        context.put(key, NewValue::from_bytes(data), ttl, Event::SET);
+        let words: [&[u8]; 5] = [b"SET", key, data, b"PXAT", at];
+        return context
+            .log()
+            .instead(&words[..if expiry.is_some() { 5 } else { 3 }]);
+    }
+    // Packed at any length of the data, as a table would take more memory than most items. Unlike HSET, RESTORE keeps that.
+    let mut pack = Listpack::new();
+    [
+        &b"f"[..],
+        itoa::Buffer::new().format(flags).as_bytes(),
+        b"v",
+        data,
+    ]
+    .into_iter()
+    .for_each(|word| pack.push_back(word));
+    let (now, limits) = (context.now(), &context.limits().values.clone());
+    let hash = Hash::from_listpack(
+        pack,
+        &mut Rules {
+            now,
+            limits,
+            random: context.random(),
+        },
+    );
+    let value = Value::Hash(Box::new(hash.expect("the two fields differ")));
+    if context.log().is_read {
+        let payload = payload::dump(value.as_ref(), Version::V10, false);
+        context
+            .log()
+            .instead(&[b"RESTORE", key, at, &payload, b"REPLACE", b"ABSTTL"]);
+    }
+    context.put(key, NewValue::Owned(value), ttl, Event::hash("hset"));
+}
+
+pub(super) fn delete(context: &mut ShardContext<'_>, key: &[u8]) {
+    if context.delete(key, Event::DEL) {
+        context.log().instead(&[b"DEL", key]);
+    }
+}
+
+/// Changes the expiry of an item. It keeps its token.
+pub(super) fn touch(context: &mut ShardContext<'_>, key: &[u8], expiry: Option<UnixMillis>) {
+    if context
+        .peek(key)
+        .is_none_or(|entry| entry.expiry() == expiry)
+    {
+        return;
+    }
+    let token = context.shard().watch.token(key);
+    match expiry {
+        Some(at) if at <= context.now() => return delete(context, key),
+        Some(at) => context.log().instead(&[
+            b"PEXPIREAT",
+            key,
+            itoa::Buffer::new().format(at.0).as_bytes(),
+        ]),
+        None => context.log().instead(&[b"PERSIST", key]),
+    }
+    context.set_expiry(
+        key,
+        expiry,
+        expiry.map_or(Event::PERSIST, |_| Event::EXPIRE),
+    );
+    if let Some(token) = token {
+        context.shard().watch.tokens().set(key, token);
+    }
+}

@@ -1,0 +1,67 @@
+//! `memcached-port`: the text and meta commands of memcached, on the keys of database 0.
+//!
+//! ```text
+//!   socket ──> codec ──> MC.READ key line ──> gates, shards, log ──> a bulk string with the reply ──> codec ──> socket
+//! ```
+//!
+//! Between the two ends of its codec, a connection is an ordinary client. So limits, permissions, pauses, the order among cores and
+//! held replies need no code here, and other clients pay one test for each read and each send.
+
+pub(crate) mod codec;
+pub(crate) mod commands;
+mod item;
+mod operations;
+mod request;
+mod stats;
+
+use engine::resp::outgoing::Outgoing;
+use runtime::net::{ConnId, PeerAddr};
+
+use crate::core::ServerCore;
+use crate::core::modules::Module;
+use codec::Codec;
+
+/// The version of memcached whose protocol this is. Clients choose features by it.
+const VERSION: &str = "1.6.18";
+
+/// Largest value of `memcached-item-max`.
+pub(crate) const LARGEST_ITEM: usize = 512 << 20;
+
+/// Runs a delayed `flush_all`.
+pub(crate) const MODULE: Module = Module {
+    periodic: commands::flush_if_due,
+    ..Module::IDLE
+};
+
+/// Accepts a new client of `memcached-port`, or refuses it.
+pub(crate) fn accept(
+    core: &mut ServerCore,
+    conn: ConnId,
+    peer: PeerAddr,
+    local: PeerAddr,
+    descriptor: Option<i32>,
+) {
+    match core.admit_client(conn, peer, local, descriptor) {
+        Ok(mut connection) => {
+            connection.memcached = Some(Box::new(Codec::new(!connection.login.is_authenticated())));
+            core.context.connections.put(connection);
+        }
+        Err(why) => core
+            .context
+            .refuse_connection(conn, format!("SERVER_ERROR {why}\r\n")),
+    }
+}
+
+/// Translates the replies of a client of `memcached-port` just before they are sent. There may be no bytes left.
+#[inline(never)]
+pub(crate) fn translate_replies(codec: &mut Codec, out: &mut Outgoing) {
+    let mut translated = Vec::with_capacity(out.len());
+    for full in out.take_full() {
+        codec.translate_replies(&full.into_buffer(), &mut translated);
+    }
+    codec.translate_replies(&out.tail, &mut translated);
+    match translated.len() <= out.tail.capacity() {
+        true => out.tail.clone_from(&translated),
+        false => out.tail = translated,
+    }
+}
