@@ -51,11 +51,11 @@ impl Version {
     }
 
     /// Version to write when this one is requested: at least 12 if hash fields expire, at most 11 otherwise. Version 12 adds
-    /// nothing else, and fewer servers can read it.
+    /// nothing else, and fewer servers can read it. Redis's later versions stay, as they change the layout of streams.
     pub fn where_fields_expire(self, they_do: bool) -> Version {
         match they_do {
             true => self.max(Version::V12),
-            false => self.min(Version::V11),
+            false if (Version::V13..=Version::NEWEST).contains(&self) => self, false => self.min(Version::V11),
         }
     }
 }

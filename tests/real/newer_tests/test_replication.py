@@ -88,6 +88,14 @@ class Chains(NewerTest):
             self.assertEqual(sum(int(server.fields("INFO", "stats")["sync_full"]) for server in servers), len(servers) - 1)
         print(f"{rounds * 500} writes to each primary", end=" ", flush=True)
 
+    def test_redis_gets_the_new_state_of_streams(self) -> None:
+        darter = self.cluster.server(DARTER, ["--rdb-version", "14"])
+        first, *_ = run(darter, "XADD x IDMP p 1 * a b; XGROUP CREATE x g 0; XREADGROUP GROUP g c STREAMS x >")
+        run(darter, f"XNACK x g FAIL IDS 1 {first}")
+        redis = self.follow(REDIS8, darter)
+        self.assert_equal_data(darter, redis)
+        self.assertEqual(run(redis, "REPLICAOF NO ONE; XADD x IDMP p 1 * a b")[1], first)
+
     def test_their_append_only_files_load(self) -> None:
         for program, own in ((REDIS8, OF_REDIS), (VALKEY, OF_VALKEY)):
             server, _ = self.filled(program, COMMON + own, "--appendonly", "yes")

@@ -25,7 +25,7 @@ topic! {
         rdbcompression: bool = true, "rdbcompression", Kind::Switch;
         /// Version of the snapshot format: 10 as in Redis 7.0, or 11 as in 7.2. Version 12 (Redis 7.4) is always used for
         /// hashes with expiring fields, and only for these: 12 has the same effect as 11.
-        rdb_version: u16 = 10, "rdb-version", Kind::Integer(10, 12), [OWN];
+        rdb_version: u16 = 10, "rdb-version", Kind::Integer(10, 14), [OWN];
         /// Appends a checksum to snapshots, and verifies it when loading.
         rdbchecksum: bool = true, "rdbchecksum", Kind::Switch, [IMMUTABLE];
         /// Sources of values that are checked in depth when they are loaded.
