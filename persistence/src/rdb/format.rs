@@ -55,7 +55,8 @@ impl Version {
     pub fn where_fields_expire(self, they_do: bool) -> Version {
         match they_do {
             true => self.max(Version::V12),
-            false if (Version::V13..=Version::NEWEST).contains(&self) => self, false => self.min(Version::V11),
+            false if (Version::V13..=Version::NEWEST).contains(&self) => self,
+            false => self.min(Version::V11),
         }
     }
 }
