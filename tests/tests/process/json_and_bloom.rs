@@ -175,6 +175,7 @@ fn a_document_takes_about_as_much_memory_as_its_text() {
                 )
             ),
             format!("[{}]", items(count, "0.#1")),
+            format!("{{{}}}", items(count, r#""k#":1"#)),
             format!("[{}]", items(count, "1")),
             format!("{{{}}}", items(count, r#""field#":"value#""#)),
             format!("\"{}\"", items(count, "#")),

@@ -1,7 +1,7 @@
 //! The index of a wide object: a hash table from names to the positions of their members, with linear probing.
 //!
-//! A cell has 32 bits: the position in as few as the table's size needs, and a part of the name's hash in the others. Names are
-//! not stored. Cells are in pages, which copies of the document share.
+//! A cell has up to 4 bytes: the position in as few bits as the table's size needs, and a part of the name's hash in the others.
+//! Names are not stored. Cells are in pages, which copies of the document share.
 
 use std::sync::Arc;
 
@@ -11,12 +11,16 @@ use crate::table::hash::{HashSeed, hash};
 use crate::table::size_class::size_class;
 
 const PAGE_CELLS: usize = if cfg!(test) { 16 } else { 4096 };
+/// Number of hash bits in a cell that make most comparisons of names unnecessary.
+const HASH_BITS: u32 = 6;
 const FREE: u32 = u32::MAX;
 const REMOVED: u32 = u32::MAX - 1;
 
 #[derive(Clone, Debug)]
 pub(super) struct Names {
-    pages: Vec<Arc<Vec<u32>>>,
+    pages: Vec<Arc<Vec<u8>>>,
+    /// Number of bytes in a cell. The higher bytes of a `u32` are not stored, and have all bits set.
+    width: usize,
     cells: usize,
     /// Number of cells that are not `FREE`. Invariant: it is less than `cells`.
     used: usize,
@@ -26,14 +30,17 @@ pub(super) struct Names {
 }
 
 impl Names {
-    /// An empty table of at least `cells` cells.
+    /// An empty table of `cells` cells.
     pub(super) fn new(cells: usize, seed: HashSeed) -> Names {
-        let (full, rest) = (cells / PAGE_CELLS, size_class(cells % PAGE_CELLS * 4) / 4);
-        let cells = full * PAGE_CELLS + rest;
-        let sizes = std::iter::repeat_n(PAGE_CELLS, full).chain([rest]);
-        let mask = u32::try_from((cells + 2).next_power_of_two() - 1);
+        let positions = (cells + 2).next_power_of_two();
+        let width = (positions.ilog2() + HASH_BITS).div_ceil(8).min(4) as usize;
+        let sizes = std::iter::repeat_n(PAGE_CELLS, cells / PAGE_CELLS).chain([cells % PAGE_CELLS]);
+        let mask = u32::try_from(positions - 1);
         Names {
-            pages: sizes.map(|size| Arc::new(vec![FREE; size])).collect(),
+            pages: sizes
+                .map(|size| Arc::new(vec![u8::MAX; size * width]))
+                .collect(),
+            width,
             cells,
             used: 0,
             mask: mask.expect("the size of a document is limited"),
@@ -47,8 +54,13 @@ impl Names {
     }
 
     pub(super) fn memory(&self) -> usize {
-        let page = size_of::<usize>() + ARC_BYTES + size_of::<Vec<u32>>();
-        size_class(ARC_BYTES + size_of::<Self>()) + self.pages.len() * page + self.cells * 4
+        let rest = self.cells % PAGE_CELLS;
+        let full = self.cells - rest;
+        let page = size_of::<usize>() + ARC_BYTES + size_of::<Vec<u8>>();
+        size_class(ARC_BYTES + size_of::<Self>())
+            + self.pages.len() * page
+            + full * self.width
+            + size_class(rest * self.width)
     }
 
     /// The hash bits of a name's cell, and the indices and contents of the cells in which it may be.
@@ -57,13 +69,22 @@ impl Names {
         let home = (((hash >> 32) * self.cells as u64) >> 32) as usize;
         let order = (home..self.cells).chain(0..home);
         (
-            hash as u32 & !self.mask,
-            order.map(|at| (at, self.pages[at / PAGE_CELLS][at % PAGE_CELLS])),
+            (hash | u64::MAX << (8 * self.width)) as u32 & !self.mask,
+            order.map(|at| (at, self.get(at))),
         )
     }
 
+    fn get(&self, at: usize) -> u32 {
+        let bytes = &self.pages[at / PAGE_CELLS][at % PAGE_CELLS * self.width..][..self.width];
+        bytes
+            .iter()
+            .rfold(u32::MAX, |cell, byte| cell << 8 | u32::from(*byte))
+    }
+
     fn set(&mut self, at: usize, cell: u32) {
-        Arc::make_mut(&mut self.pages[at / PAGE_CELLS])[at % PAGE_CELLS] = cell;
+        let page = Arc::make_mut(&mut self.pages[at / PAGE_CELLS]);
+        page[at % PAGE_CELLS * self.width..][..self.width]
+            .copy_from_slice(&cell.to_le_bytes()[..self.width]);
     }
 
     /// Positions of the members that may have this name.
