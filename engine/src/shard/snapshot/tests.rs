@@ -71,7 +71,7 @@ impl Open {
             ValueRef::Set(_) => Value::Set(Box::default()),
             ValueRef::SortedSet(_) => Value::SortedSet(Box::default()),
             ValueRef::Stream(_) => Value::Stream(Box::default()),
-            ValueRef::Json(_) | ValueRef::Bloom(_) => unreachable!("these are saved at once here"),
+            ValueRef::Json(_) | ValueRef::Bloom(_) => entry.value().to_owned(),
         };
         Open {
             key: entry.key().to_vec(),
