@@ -5,10 +5,30 @@ use std::collections::BTreeMap;
 use darter_tests::command_table::{Value, ask_ours};
 
 const DOCUMENTS: &str = include_str!("../../data/command_table/documents.tsv");
-/// Arguments that newer versions of Redis have added.
-const ADDED: [&str; 2] = [
+/// Arguments that newer versions of Redis or Valkey have added.
+const ADDED: &[&str] = &[
     ", maxage integer token=MAXAGE since=7.4.0 flags=[optional]",
     ", novalues pure-token token=NOVALUES flags=[optional]",
+    ", diff pure-token token=DIFF since=8.2.0",
+    ", diff1 pure-token token=DIFF1 since=8.2.0",
+    ", andor pure-token token=ANDOR since=8.2.0",
+    ", one pure-token token=ONE since=8.2.0",
+    ", ifeq-value string token=IFEQ since=8.4.0",
+    ", ifne-value string token=IFNE since=8.4.0",
+    ", ifdeq-digest string token=IFDEQ since=8.4.0",
+    ", ifdne-digest string token=IFDNE since=8.4.0",
+    ", count pure-token token=COUNT since=8.8.0",
+    ", noscores pure-token token=NOSCORES flags=[optional]",
+    ", min-idle-time integer token=CLAIM since=8.4.0 flags=[optional]",
+    ", polygon block (num-vertices integer token=BYPOLYGON, vertices block flags=[multiple] (longitude double, latitude double))",
+    ", condition oneof since=8.2.0 flags=[optional] (keepref pure-token token=KEEPREF, delref pure-token token=DELREF, acked pure-token token=ACKED)",
+    ", idmp oneof since=8.6.0 flags=[optional] (pid string token=IDMPAUTO, idmp-block block token=IDMP (pid string, iid string))",
+];
+/// Facts that they have changed, each with its form in 7.2.
+const CHANGED: [(&str, &str); 3] = [
+    ("7.0.0,8.4.0", "7.0.0"),
+    ("end integer flags=[optional], unit", "end integer, unit"),
+    ("from oneof flags=[optional]", "from oneof"),
 ];
 
 /// Fields of a map with their values.
@@ -81,6 +101,9 @@ fn documented_arguments_are_those_of_redis() {
         let mut mine = ours.remove(command).unwrap_or_default();
         for added in ADDED {
             mine = mine.replace(added, "");
+        }
+        for (new, old) in CHANGED {
+            mine = mine.replace(new, old);
         }
         if mine != theirs {
             wrong += &format!("{command}\n  ours   {mine}\n  theirs {theirs}\n");

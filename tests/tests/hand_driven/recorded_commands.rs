@@ -43,8 +43,10 @@ fn the_checks_of_writes_agree_with_their_handlers() {
             !is_refused || has_no_effect,
             "{line} is refused, but gives {reply}"
         );
+        // Logs have XADD IDMP with the generated id, which clients may not give.
+        let is_form_of_logs = reply.contains("only with auto-generated IDs");
         assert!(
-            is_refused || !reply.starts_with("-ERR syntax"),
+            is_refused || is_form_of_logs || !reply.starts_with("-ERR syntax"),
             "{line} is admitted"
         );
         refusals += u64::from(is_refused);

@@ -83,7 +83,7 @@ pub(super) fn count(args: &Args<'_>, at: usize) -> Option<usize> {
 
 /// As [`count`], with the errors of HGETEX and HSETEX.
 pub(super) fn count_for(command: &str, args: &Args<'_>, at: usize) -> Result<usize, CommandError> {
-    if at + 1 >= args.len() {
+    if at >= args.len() {
         return Err(CommandError::arity(command));
     }
     count(args, at).ok_or(CommandError::new("ERR invalid number of fields"))
