@@ -420,7 +420,10 @@ fn bad_arguments_are_refused() {
                 "HSETEX h FNX KEEPTTL FIELDS 1",
                 "-ERR wrong number of arguments",
             ),
-            ("HSETEX h FNX EX 5 FIELDS", "-ERR invalid number of fields"),
+            (
+                "HSETEX h FNX EX 5 FIELDS",
+                "-ERR wrong number of arguments for 'hsetex' command",
+            ),
         ],
     );
 }
