@@ -1,4 +1,10 @@
 {{- /* Refuses values and changes that would lose data or stop all writes. */}}
+{{- if and .Values.tls.requireClientCertificate (not .Values.tls.existingSecret) }}
+  {{- fail "tls.requireClientCertificate needs tls.existingSecret" }}
+{{- end }}
+{{- if regexMatch "(?mi)^\\s*((tls-|http-|cluster-)?port|dir)\\s" .Values.config }}
+  {{- fail "config must not set ports or dir, as the Services, probes and volumes rely on them" }}
+{{- end }}
 {{- if eq .Values.architecture "sentinel" }}
   {{- $confirming := int .Values.sentinel.replicasBeforeReply }}
   {{- if and (not .Values.persistence.enabled) (eq $confirming 0) }}

@@ -16,6 +16,12 @@ VARIANTS = (
 REFUSED = {
     "architecture=ring": "architecture",
     "cluster.shard=4": "shard",
+    "maxmemory=1Gi": "maxmemory",
+    "maxmemory=150%": "maxmemory",
+    "resources.limit.memory=2Gi": "limit",
+    "persistence.size=8GB": "size",
+    "tls.requireClientCertificate=true": "needs tls.existingSecret",
+    "config=port 7000": "must not set ports",
     "architecture=cluster,persistence.enabled=false": "needs persistence",
     "architecture=sentinel,sentinel.replicasBeforeReply=2": "must exceed",
     "architecture=sentinel,sentinel.replicasBeforeReply=0,persistence.enabled=false": "at least 1",
