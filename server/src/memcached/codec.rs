@@ -4,6 +4,7 @@
 //! gives its reply a place among the others, and lets the limits of buffers apply.
 
 use std::collections::VecDeque;
+use std::sync::Once;
 
 use engine::resp::elements::{bulk, element_len};
 use engine::resp::reply::{Protocol, ReplyWriter};
@@ -20,6 +21,8 @@ const LONGEST_LINE: usize = 2048;
 const LONGEST_GET: usize = 4 << 20;
 /// Capacity of a buffer that is kept between requests.
 const KEPT: usize = 16 << 10;
+/// First byte of a request in the binary protocol, which has no line end to wait for.
+const BINARY_MAGIC: &[u8] = &[0x80];
 const UNAUTHENTICATED: Refusal = "CLIENT_ERROR unauthenticated";
 
 /// The use of a reply.
@@ -38,6 +41,8 @@ enum Expected {
         is_last: bool,
     },
     Login,
+    /// A login with `noreply`, which only reports a failure.
+    QuietLogin,
     Stats,
     Version,
 }
@@ -62,6 +67,7 @@ pub(crate) struct Codec {
     partial: Vec<u8>,
     awaited: Awaited,
     expected: VecDeque<Expected>,
+    has_begun: bool,
     needs_login: bool,
     /// True if an error has ended the reply to the current `get`.
     has_failed: bool,
@@ -143,11 +149,11 @@ impl Codec {
             expected == Expected::Item { is_last: false } && (is_over || error.is_some());
         match (expected, error) {
             _ if is_over => {}
-            (Expected::Nothing, _) => {}
+            (Expected::Nothing, _) | (Expected::QuietLogin, None) => {}
             (Expected::Line(text), _) | (Expected::Success(text), None) => line(&[text.as_bytes()]),
             (Expected::Version, _) => line(&[b"VERSION ", VERSION.as_bytes()]),
             (Expected::Login, None) => line(&[b"STORED"]),
-            (Expected::Login, Some(_)) => {
+            (Expected::Login | Expected::QuietLogin, Some(_)) => {
                 self.needs_login = true;
                 line(&[b"CLIENT_ERROR authentication failure"]);
             }
@@ -203,6 +209,17 @@ impl Translation<'_> {
     /// Translates the first request. Returns its length, or None if it is incomplete.
     fn request(&mut self, input: &[u8]) -> Option<usize> {
         self.codec.awaited = Awaited::Line;
+        if input.starts_with(BINARY_MAGIC) && !self.codec.has_begun {
+            static WARNING: Once = Once::new();
+            WARNING.call_once(|| {
+                tracing::warn!(
+                    "A client of memcached-port uses the binary protocol: set it to text or meta"
+                )
+            });
+            self.close();
+            return Some(input.len());
+        }
+        self.codec.has_begun = true;
         let end = input.iter().position(|byte| *byte == b'\n');
         let is_get = has_many_keys(&input[..end.unwrap_or(input.len()).min(LONGEST_LINE)])
             && !self.codec.needs_login;
@@ -234,12 +251,13 @@ impl Translation<'_> {
             && words(line).next_back() == Some(b"noreply")
             && !words(line).eq([&b"delete"[..], b"noreply"])
         {
-            let replies = self
-                .codec
-                .expected
-                .range_mut(before..)
-                .filter(|it| !matches!(it, Expected::Login | Expected::Version));
-            replies.for_each(|expected| *expected = Expected::Nothing);
+            for expected in self.codec.expected.range_mut(before..) {
+                *expected = match *expected {
+                    Expected::Login => Expected::QuietLogin,
+                    Expected::Version => continue,
+                    _ => Expected::Nothing,
+                };
+            }
         }
         Some(length)
     }
