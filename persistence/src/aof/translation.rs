@@ -75,7 +75,7 @@ impl Script {
     fn take<R: io::Read>(&mut self, mut reader: SnapshotReader<R>) -> Result<(), LoadFault> {
         loop {
             match reader.next_record()? {
-                Record::Aux(..) | Record::Dropped(_) => {}
+                Record::Aux(..) | Record::Dropped(..) => {}
                 Record::Function(source) => self.command(&[b"FUNCTION", b"LOAD", &source]),
                 Record::Key(key) => self.key(&key)?,
                 Record::End => break,

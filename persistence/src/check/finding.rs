@@ -224,7 +224,7 @@ fn snapshot_line(fault: &LoadFault, f: &mut fmt::Formatter<'_>) -> fmt::Result {
             f,
             "the checksum is {expected:016x}, but that of the content is {found:016x}"
         ),
-        LoadFault::Module(name) => write!(f, "a value of the module {name}"),
+        LoadFault::Module(name) => write!(f, "a value of the module {name}, which Darter lacks"),
         fault => write!(f, "{fault}"),
     }
 }

@@ -71,7 +71,7 @@ impl Inspector<'_> {
             match record {
                 Record::Aux(name, text) => facts.note_aux(&name, &text),
                 Record::Function(_) => facts.functions += 1,
-                Record::Dropped(what) => _ = facts.dropped.insert(what),
+                Record::Dropped(what, _) => _ = facts.dropped.insert(what),
                 Record::End => break,
                 Record::Key(key) => {
                     decode(&key)?;

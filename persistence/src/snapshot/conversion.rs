@@ -100,6 +100,7 @@ impl Conversion<'_> {
         mut reader: SnapshotReader<impl Read>,
         out: impl Write,
     ) -> Result<(), LoadFault> {
+        reader.drop_missing_types();
         let mut header = Header::empty(self.target.version);
         header.aux.push(("ctime", self.now.seconds().to_string()));
         let mut out = SnapshotStream::begin(out, &header, true)?;
@@ -108,9 +109,9 @@ impl Conversion<'_> {
             let mut writer = Writer::new(&mut bytes, self.target.version, true);
             match reader.next_record()? {
                 Record::Aux(..) => {}
-                Record::Dropped(what) => (self.lose)(Loss {
+                Record::Dropped(what, key) => (self.lose)(Loss {
                     what: &what,
-                    key: None,
+                    key: key.as_ref().map(|(name, db)| (&name[..], *db)),
                 }),
                 Record::Function(source) => self.library(&source, &mut writer),
                 Record::Key(key) => {

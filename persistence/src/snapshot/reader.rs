@@ -17,7 +17,7 @@ use super::load_fault::LoadFault;
 use crate::rdb::crc64::crc64;
 use crate::rdb::format::{ValueType, Version, opcode};
 use crate::rdb::reader::Reader;
-use crate::rdb::skip::{skip, skip_module};
+use crate::rdb::skip::{skip, skip_array, skip_module};
 use crate::rdb::values::{module, stream_tail};
 use crate::rdb::{Fault, FaultKind};
 
@@ -29,6 +29,8 @@ const MAGIC: usize = 9;
 const NAMES: [&[u8; 5]; 2] = [b"REDIS", b"VALKE"];
 /// First version with a checksum.
 const CHECKSUM_SINCE: u16 = 5;
+/// Value type of the arrays of Redis 8.8.
+const ARRAY: u8 = 28;
 /// Value types of modules.
 const MODULES: [u8; 2] = [6, 7];
 
@@ -84,8 +86,9 @@ pub enum Record<'a> {
     Function(Vec<u8>),
     /// A key with its value.
     Key(RawKey<'a>),
-    /// Description of a record that has no effect here. Its loss must be reported.
-    Dropped(String),
+    /// Description of a record that has no effect here. Its loss must be reported. After [`SnapshotReader::drop_missing_types`] it
+    /// may be a key, whose name and database follow.
+    Dropped(String, Option<(Vec<u8>, u32)>),
     /// End of the snapshot.
     End,
 }
@@ -97,6 +100,7 @@ enum Parsed {
     /// A record without a result for the caller: an attribute of the following keys, or a hint.
     Skipped,
     Dropped(String),
+    DroppedKey(String, Vec<u8>),
     Key(Bytes, ValueType, Bytes),
     End,
 }
@@ -126,6 +130,7 @@ pub struct SnapshotReader<R: Read> {
     crc: u64,
     /// Position in the buffer up to which `crc` was computed.
     summed: usize,
+    drops_missing_types: bool,
     verifies: bool,
     version: Version,
     databases: u32,
@@ -148,6 +153,7 @@ impl<R: Read> SnapshotReader<R> {
             before: 0,
             crc: 0,
             summed: 0,
+            drops_missing_types: false,
             verifies,
             version: Version::V10,
             databases,
@@ -158,6 +164,11 @@ impl<R: Read> SnapshotReader<R> {
         };
         reader.version = reader.magic()?;
         Ok(reader)
+    }
+
+    /// Reports arrays and the values of unknown modules as dropped, instead of refusing the file.
+    pub fn drop_missing_types(&mut self) {
+        self.drops_missing_types = true;
     }
 
     /// Number of bytes parsed so far.
@@ -212,7 +223,11 @@ impl<R: Read> SnapshotReader<R> {
             let start = self.offset();
             match self.parse()? {
                 Parsed::Skipped => {}
-                Parsed::Dropped(what) => return Ok(Record::Dropped(what)),
+                Parsed::Dropped(what) => return Ok(Record::Dropped(what, None)),
+                Parsed::DroppedKey(what, name) => {
+                    self.attributes = Attributes::default();
+                    return Ok(Record::Dropped(what, Some((name, self.db))));
+                }
                 Parsed::Aux(name, text) => return Ok(Record::Aux(name, text)),
                 Parsed::Function(source) => return Ok(Record::Function(source)),
                 Parsed::End => {
@@ -255,6 +270,7 @@ impl<R: Read> SnapshotReader<R> {
                 version: self.version,
                 bytes: &self.buffer[self.at..],
                 templates: &mut self.templates,
+                drops_missing_types: self.drops_missing_types,
                 db: self.db,
                 attributes: self.attributes,
             };
@@ -357,6 +373,7 @@ struct RecordContext<'a> {
     /// The buffer from the start of the record on.
     bytes: &'a [u8],
     templates: &'a mut Templates,
+    drops_missing_types: bool,
     db: u32,
     attributes: Attributes,
 }
@@ -414,6 +431,14 @@ impl RecordContext<'_> {
                 let (layout, value) = self.templates.resolve(code, self.bytes, reader)?;
                 return Ok(Parsed::Key(name, layout, Bytes::Unpacked(value)));
             }
+            ARRAY if self.drops_missing_types && !self.version.is_valkey() => {
+                let name = reader.string()?.into_owned();
+                skip_array(reader)?;
+                return Ok(Parsed::DroppedKey(
+                    "arrays, which Darter lacks".to_owned(),
+                    name,
+                ));
+            }
             code => return self.key(code, reader),
         }
         Ok(Parsed::Skipped)
@@ -426,8 +451,20 @@ impl RecordContext<'_> {
         };
         if MODULES.contains(&code) {
             let start = reader.clone();
-            reader.skip_string()?;
-            let id = reader.number()?;
+            let (name, id) = (reader.string()?, reader.number()?);
+            if self.drops_missing_types
+                && code == ValueType::Module.code()
+                && !module::is_built_in(id)
+            {
+                skip_module(reader)?;
+                return Ok(Parsed::DroppedKey(
+                    format!(
+                        "values of the type {}, which Darter lacks",
+                        module::name(id)
+                    ),
+                    name.into_owned(),
+                ));
+            }
             if code != ValueType::Module.code() || !module::is_built_in(id) {
                 return Err(LoadFault::Module(module::name(id)));
             }

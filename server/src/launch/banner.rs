@@ -12,7 +12,8 @@ pub fn announce(loaded: &Loaded, configured: bool) {
     tracing::info!("oO0OoO0OoO0Oo Darter is starting oO0OoO0OoO0Oo");
     let (bits, pid) = (usize::BITS, std::process::id());
     tracing::info!(
-        "Darter version={VERSION}, compatible with Redis 7.2, bits={bits}, pid={pid}, just started"
+        "Darter version={VERSION}, compatible with Redis {}, bits={bits}, pid={pid}, just started",
+        crate::identity::redis_version()
     );
     if configured {
         tracing::info!("Configuration loaded");
@@ -44,7 +45,7 @@ fn logo(mode: &str, port: u16, shards: usize, pid: u32) -> String {
     format!(
         r"
       __      __
-   __/  \    /  \__      Darter {VERSION} ({} bit), compatible with Redis 7.2
+   __/  \    /  \__      Darter {VERSION} ({} bit), compatible with Redis
   (__    \  /    __)
      \____\/____/        Running in {mode} mode
   ========()=======>>    Port: {port}

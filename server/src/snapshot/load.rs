@@ -198,7 +198,7 @@ impl<'p> Router<'p> {
                     }
                 }
                 Record::Aux(name, text) => self.aux(&name, &text),
-                Record::Dropped(what) => {
+                Record::Dropped(what, _) => {
                     if dropped.insert(what.clone()) {
                         tracing::warn!("The snapshot contains {what}, which this server drops");
                     }

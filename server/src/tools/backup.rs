@@ -1,6 +1,7 @@
 //! `darter backup`: a dated, verified copy of a running server's data.
 
 use std::path::{Path, PathBuf};
+use std::process::ExitCode;
 use std::time::Duration;
 
 use persistence::backup::INVENTORY;
@@ -22,7 +23,7 @@ Everything is synced and verified value by value before the folder gets its fina
 Without --files, the data is received as by a replica, from any host. A server that does not support replication is always
 copied by its files.
 
-Exit status: 0 the backup is complete, 1 it failed, or lacks what is listed.";
+Exit status: 0 the backup is complete, 1 it failed, 3 it lacks what --for-version lists.";
 
 #[derive(Debug, clap::Args)]
 #[command(after_help = DETAILS)]
@@ -44,7 +45,7 @@ pub(super) struct Arguments {
     login: LoginArguments,
 }
 
-pub(super) fn run(arguments: &Arguments) -> Result<(), String> {
+pub(super) fn run(arguments: &Arguments) -> Result<ExitCode, String> {
     if arguments.files && arguments.seconds > 0 {
         return Err("--files and --for don't go together".to_owned());
     }
@@ -56,7 +57,7 @@ pub(super) fn run(arguments: &Arguments) -> Result<(), String> {
     };
     let (folder, credentials) = (&arguments.dir, arguments.login.credentials()?);
     let mut progress = ProgressLine::new();
-    let path = match write(folder, &wanted, &credentials, &mut progress) {
+    let (path, losses) = match write(folder, &wanted, &credentials, &mut progress) {
         Err(why)
             if why == UNKNOWN_COMMAND && wanted.follow.is_zero() && wanted.target.is_none() =>
         {
@@ -77,20 +78,28 @@ pub(super) fn run(arguments: &Arguments) -> Result<(), String> {
         result => result,
     }?;
     progress.clear();
+    if !losses.is_empty() {
+        say(format_args!(
+            "{}: the backup is verified, but lacks\n  {}",
+            path.display(),
+            losses.join("\n  ")
+        ));
+        return Ok(ExitCode::from(3));
+    }
     say(format_args!(
         "{}: the backup is whole and verified",
         path.display()
     ));
-    Ok(())
+    Ok(ExitCode::SUCCESS)
 }
 
-/// Writes a backup into `folder`. Returns its path.
+/// Writes a backup into `folder`. Returns its path, and what a conversion has left out.
 fn write(
     folder: &Path,
     wanted: &BackupOptions,
     credentials: &Credentials,
     progress: &mut ProgressLine,
-) -> Result<PathBuf, String> {
+) -> Result<(PathBuf, Vec<String>), String> {
     let mut client = Client::connect(&wanted.address, credentials)?;
     progress.observe(|| Client::connect(&wanted.address, credentials));
     let target = folder.join(now().as_name());
@@ -117,12 +126,7 @@ fn write(
     draft.write(INVENTORY, text.as_bytes()).map_err(cannot)?;
     let path = draft.finish().map_err(cannot)?;
     match refusal {
-        None if losses.is_empty() => Ok(path),
-        None => Err(format!(
-            "{} is written and verified, but without what that server can't hold:\n  {}",
-            path.display(),
-            losses.join("\n  ")
-        )),
+        None => Ok((path, losses)),
         Some(refusal) => Err(format!(
             "{} has only the writes before a command that no Darter could restore: {refusal}",
             path.display()

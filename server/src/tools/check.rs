@@ -116,7 +116,7 @@ pub(super) fn first_fault(folder: &Path, line: &mut ProgressLine) -> Option<Stri
             Verdict::Broken(finding) => format!("at byte {}: {finding}", finding.offset),
             Verdict::Unreadable(error) => error.to_string(),
         };
-        first.get_or_insert_with(|| format!("{} is broken {fault}", name(&path)));
+        first.get_or_insert_with(|| format!("{} can't be loaded {fault}", name(&path)));
     });
     match is_empty {
         true => Some("there is no data".to_owned()),

@@ -93,7 +93,12 @@ pub(super) fn text_of(reply: Value) -> Result<String, String> {
 }
 
 fn refused(why: &[u8]) -> String {
-    format!("the server refuses: {}", String::from_utf8_lossy(why))
+    let hint = if why.starts_with(b"NOAUTH") {
+        " Use --password-file or DARTER_PASSWORD."
+    } else {
+        ""
+    };
+    format!("the server refuses: {}{hint}", String::from_utf8_lossy(why))
 }
 
 /// A blocking connection to a server.

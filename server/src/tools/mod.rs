@@ -54,7 +54,9 @@ enum Tool {
 pub fn run(program: &OsStr, arguments: &[OsString]) -> Option<ExitCode> {
     let (name, arguments) = select(program, arguments)?;
     Some(match parse(name, arguments) {
-        Ok(Tool::Backup(arguments)) => ended(backup::run(&arguments)),
+        Ok(Tool::Backup(arguments)) => {
+            backup::run(&arguments).unwrap_or_else(|why| ended(Err(why)))
+        }
         Ok(Tool::Check(arguments)) => check::run(&arguments),
         Ok(Tool::Restore(arguments)) => ended(restore::run(&arguments)),
         Ok(Tool::Completions { shell }) => {

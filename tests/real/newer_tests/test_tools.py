@@ -22,6 +22,13 @@ class Backups(NewerTest):
             status, text, server = self.move(server, program, "--for-version", version)
             self.assertEqual((status, data(server)), (0, expected), text)
 
+    def test_types_that_darter_lacks_are_listed(self) -> None:
+        source = self.cluster.server(REDIS8)
+        run(source, "VADD v VALUES 1 1 a; ARSET a 0 x 1.5 -3 a-longer-text; ARINSERT a y; EXPIRE a 99; EXPIRE v 99; MSET k 1 l 2 m 3")
+        status, text, valkey = self.move(source, VALKEY, "--for-version", "valkey-9.1")
+        self.assertRegex(text, 'arrays.*"a"\n.*vectorset.*"v"')
+        self.assertEqual((status, data(valkey)), (3, {(0, "k"): (-1, "1"), (0, "l"): (-1, "2"), (0, "m"): (-1, "3")}))
+
     def test_what_a_server_cannot_hold_is_listed(self) -> None:
         source = self.cluster.server(DARTER)
         run(self.connect(source), f"JSON.SET j $ [1]; BF.ADD f a; XADD i IDMP p 1 * a b; {DATA}")
@@ -29,7 +36,7 @@ class Backups(NewerTest):
         status, text, old = self.move(source, "redis-server", "--for-version", "7.0")
         for line in ('JSON documents: 1 key, "j"', 'filters: 1 key, "f"', 'fields: 1 key, "h"', 'streams: 1 key, "i"', "name=mine"):
             self.assertIn(line, text)
-        self.assertEqual((status, sorted(old.ask("KEYS", "*")), old.ask("HLEN", "h")), (1, ["h", "i", "s", "x"], 2))
+        self.assertEqual((status, sorted(old.ask("KEYS", "*")), old.ask("HLEN", "h")), (3, ["h", "i", "s", "x"], 2))
         _, text, redis = self.move(source, REDIS8, "--for-version", "8.8", "--modules", "none")
         self.assertNotRegex(text, "fields|streams")
         self.assertEqual(run(redis, "XADD i IDMP p 1 * a b; XLEN i")[1], 1)

@@ -470,3 +470,6 @@ impl<'a> Iterator for Fields<'a> {
         }
     }
 }
+
+/// Latest expiry of a field that Redis accepts, in milliseconds since 1970.
+pub const LATEST_EXPIRY: i64 = (1 << 46) - 1;

@@ -5,10 +5,8 @@ use crate::command::args::Args;
 use crate::command::error::CommandError;
 use crate::command::number::integer;
 use crate::time::UnixMillis;
+use crate::value::hash::LATEST_EXPIRY;
 
-/// Latest expiry of a field, in milliseconds since 1970: 46 bits, the year 4199. Valkey takes later ones. They are
-/// reduced to this one, so that Redis can read logs and snapshots.
-const LATEST: i64 = (1 << 46) - 1;
 const NEGATIVE: CommandError = CommandError::new("ERR invalid expire time, must be >= 0");
 
 /// Unit of an expiry's number, and its start: now or 1970.
@@ -72,7 +70,7 @@ impl Unit {
         let moment = number
             .checked_mul(millis)
             .and_then(|millis| millis.checked_add(start))
-            .map(|moment| moment.min(LATEST));
+            .map(|moment| moment.min(LATEST_EXPIRY));
         moment.map(UnixMillis).ok_or_else(|| {
             CommandError::with(format!("ERR invalid expire time in '{command}' command"))
         })

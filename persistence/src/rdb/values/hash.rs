@@ -21,7 +21,7 @@ use crate::rdb::{ziplist, zipmap};
 use engine::packed::element::Element;
 use engine::time::UnixMillis;
 use engine::value::collection::Collection;
-use engine::value::hash::{Hash, NewExpiry, Rules};
+use engine::value::hash::{Hash, LATEST_EXPIRY, NewExpiry, Rules};
 
 /// Layout of a hash. If none of its fields expires any more, it is the layout without expiries.
 pub(super) fn layout(hash: &Hash, version: Version) -> ValueType {
@@ -177,7 +177,8 @@ fn moment(reader: &mut Reader<'_>) -> Result<NewExpiry, Fault> {
     let fault = reader.fault(FaultKind::Length);
     match reader.millis()? {
         -1 => Ok(NewExpiry::Clear),
-        at @ 1.. => Ok(NewExpiry::At(UnixMillis(at))),
+        // Redis would refuse a snapshot with a later time.
+        at @ 1.. => Ok(NewExpiry::At(UnixMillis(at.min(LATEST_EXPIRY)))),
         _ => Err(fault),
     }
 }

@@ -118,7 +118,7 @@ fn load(bytes: &[u8], shard: &mut Shard) -> Result<usize, LoadFault> {
         match reader.next_record()? {
             Record::Key(key) => batch.push(&key),
             Record::End => break,
-            Record::Aux(..) | Record::Function(_) | Record::Dropped(_) => {}
+            Record::Aux(..) | Record::Function(_) | Record::Dropped(..) => {}
         }
     }
     let mut kept = 0;
@@ -177,7 +177,7 @@ fn values_can_be_decoded_before_they_reach_their_shard() {
         match reader.next_record().expect("the data is valid") {
             Record::Key(key) => batch.push(&key),
             Record::End => break,
-            Record::Aux(..) | Record::Function(_) | Record::Dropped(_) => continue,
+            Record::Aux(..) | Record::Function(_) | Record::Dropped(..) => continue,
         }
         batch.decode(&mut maker);
         let loaded = batch.load(0, &mut shard_two, UnixMillis(0), Duplicates::Refuse);
@@ -302,7 +302,9 @@ fn all_kinds_of_records_are_read_or_skipped() {
     let file = b"REDIS0012\xf7\x05\x02\x01\x05\x03abc\x04\0\0\0\0\0\0\0\0\0\xf4\x01\x02\x03\xfb\x05\x01\xfe\x03\
         \xfd\x10\0\0\0\xf8\x05\0\x01a\x01b\xf9\x07\0\x01c\xc0\x05\xff\0\0\0\0\0\0\0\0";
     let mut reader = reader(file).expect("it begins well");
-    assert!(matches!(reader.next_record(), Ok(Record::Dropped(what)) if what.contains("module")));
+    assert!(
+        matches!(reader.next_record(), Ok(Record::Dropped(what, _)) if what.contains("module"))
+    );
     let Ok(Record::Key(key)) = reader.next_record() else {
         panic!("the first key is there")
     };
