@@ -234,7 +234,7 @@ impl Database {
     }
 
     /// Like [`Database::put`], but computes expiry and access clock from those of the existing entry, if there is one.
-    #[inline]
+    #[inline(always)]
     pub fn put_with(
         &mut self,
         key: Key<'_>,
@@ -242,12 +242,14 @@ impl Database {
         expiry: impl FnOnce(Option<UnixMillis>) -> Option<UnixMillis>,
         access: impl FnOnce(Option<u32>) -> u32,
     ) -> bool {
-        let NewValue::Owned(Value::Hash(hash)) = &mut value else {
-            return self.store(key, value, expiry, access);
+        let alarm = match &mut value {
+            NewValue::Owned(Value::Hash(hash)) => {
+                // A recorded alarm belongs to the key that held the hash before.
+                hash.set_alarm(None);
+                hash.take_alarm()
+            }
+            _ => None,
         };
-        // A recorded alarm belongs to the key that held the hash before.
-        hash.set_alarm(None);
-        let alarm = hash.take_alarm();
         let was_there = self.store(key, value, expiry, access);
         if let Some(at) = alarm {
             self.wake_for_fields(key, at);
@@ -255,7 +257,7 @@ impl Database {
         was_there
     }
 
-    #[inline]
+    #[inline(always)]
     fn store(
         &mut self,
         key: Key<'_>,
