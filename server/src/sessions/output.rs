@@ -24,8 +24,8 @@ pub(crate) struct ClientOutput {
     pub(super) closes: bool,
     /// Start of the current delay for reply coalescing.
     pub(super) delayed_since: Option<SteadyMillis>,
-    /// Time since which the output exceeds its soft limit.
-    over_soft_limit_since: Option<SteadyMillis>,
+    /// Time since which the output exceeds its soft limit. Boxed, as few clients ever do.
+    over_soft_limit_since: Option<Box<SteadyMillis>>,
     /// Smallest size limit that was given to unanswered commands. A longer reply may be incomplete, so the connection is closed
     /// then.
     bound: ReplyBound,
@@ -148,7 +148,10 @@ impl Connection {
             self.output.over_soft_limit_since = None;
             return false;
         }
-        let since = self.output.over_soft_limit_since.get_or_insert(now);
+        let since = self
+            .output
+            .over_soft_limit_since
+            .get_or_insert_with(|| now.into());
         now.0 - since.0 > i64::from(limit.soft_seconds) * 1000
     }
 }
