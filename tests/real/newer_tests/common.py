@@ -35,13 +35,15 @@ class NewerTest(unittest.TestCase):
         return replica
 
     def assert_equal_data(self, primary: Node, *replicas: Node) -> None:
+        """If the first replica is of the primary's own kind, its data counts: Redis 8.8 does not replicate all effects of DELREF."""
+        reference = replicas[0] if replicas[0].program == primary.program else primary
         mark = str(primary.ask("INCR", "mark"))
         for replica in replicas:
             until(f"{replica} to have all writes", lambda: replica.ask("GET", "mark") == mark)
             self.assertEqual(replica.fields("INFO", "stats")["unexpected_error_replies"], "0", replica.last_words())
-            expected, found = data(primary), data(replica)
+            expected, found = data(reference), data(replica)
             for key in expected | found:
-                self.assertEqual(expected.get(key), found.get(key), f"{key} on {primary} and {replica}")
+                self.assertEqual(expected.get(key), found.get(key), f"{key} on {reference} and {replica}")
 
 
 def run(server: Node | Link, commands: str) -> list[Any]:

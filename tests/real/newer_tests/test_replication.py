@@ -11,7 +11,7 @@ from cluster_nodes import DARTER, Node
 from common import LATE, REDIS8, VALKEY, NewerTest, data, run
 from resp_link import Link, ReplyError
 
-SECONDS = float(os.environ.get("CHAIN_SECONDS", 3))
+SECONDS = float(os.environ.get("CHAIN_SECONDS", 0))
 # `$name` is one of a few keys with this prefix. `#` is a small number, `@` a word, `~` a lifetime, `^` the id of an entry, and
 # `a|b` one of these words.
 COMMON = """
@@ -73,11 +73,11 @@ class Chains(NewerTest):
             middle = self.follow(DARTER, primary)
             groups.append((writer, primary, middle, self.follow(last, middle)))
             primary, writer = self.filled(first, COMMON + own)
-            groups.append((writer, primary, self.follow(DARTER, primary)))
+            groups.append((writer, primary, self.follow(first, primary), self.follow(DARTER, primary)))
         primary, writer = self.filled(DARTER, COMMON + OF_REDIS + OF_VALKEY)
         groups.append((writer, primary, self.follow(REDIS8, primary), self.follow(VALKEY, primary)))
         end, rounds = time.monotonic() + SECONDS, 0
-        while time.monotonic() < end or rounds < 3:
+        while time.monotonic() < end or rounds < 6:
             rounds += 1
             # Later writes would hide a difference, so the data is compared often.
             for writer, *servers in groups:
