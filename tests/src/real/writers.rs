@@ -1,5 +1,5 @@
 //! Clients that write random data until they are stopped: all types, transactions, scripts and keys with an expiry. They only
-//! use commands that redis-server 7.0 has.
+//! write what redis-server 7.0 can hold.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -44,11 +44,18 @@ impl Writers {
     }
 }
 
-/// True for commands that redis-server 7.0 does not have.
+/// True for commands whose effect no command of redis-server 7.0 has.
 fn is_newer(words: &[Vec<u8>]) -> bool {
     let name = words[0].to_ascii_lowercase();
     let name = String::from_utf8_lossy(&name).into_owned();
     name.starts_with('h') && (name.contains("expire") || name.contains("persist"))
+        || name.starts_with("json.")
+        || name.starts_with("bf.")
+        || ["hsetex", "hgetex", "xnack", "xcfgset", "xidmprecord"].contains(&&*name)
+        || name == "xadd"
+            && words
+                .iter()
+                .any(|word| word.to_ascii_lowercase().starts_with(b"idmp"))
 }
 
 const SCRIPT: &[u8] =
