@@ -296,7 +296,11 @@ impl Driver {
             let (has_ended, descriptor) = (arrival.has_ended(), arrival.stream.socket.as_raw_fd());
             let conn = ops.adopt(arrival.stream);
             let (peer, local) = (PeerAddr::Inet(arrival.peer), PeerAddr::Inet(arrival.local));
-            self.core.accept(conn, peer, local, Some(descriptor));
+            let accept = match arrival.local.port() == self.core.context.settings.tls.plain_port {
+                true => crate::forwarding::accept,
+                false => ServerCore::accept,
+            };
+            accept(&mut self.core, conn, peer, local, Some(descriptor));
             if let Some(client) = self.core.context.connections.get_mut(conn) {
                 client.socket.is_tls = true;
             }

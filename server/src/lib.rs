@@ -7,6 +7,7 @@ pub mod commands;
 pub mod config;
 pub mod core;
 pub mod driver;
+mod forwarding;
 mod http;
 pub mod identity;
 pub mod info;

@@ -56,6 +56,18 @@ pub const LISTENERS: &[Listener] = &[
         address: |settings| Address::of_port(settings.network.memcached_port),
         accept: Some(crate::memcached::accept),
     },
+    Listener {
+        name: "plain",
+        parameter: "plain-port",
+        address: |settings| Address::of_port(settings.plain.port),
+        accept: Some(crate::forwarding::accept),
+    },
+    Listener {
+        name: "plain-tls",
+        parameter: "plain-tls-port",
+        address: |settings| Address::of_port(settings.tls.plain_port),
+        accept: None,
+    },
 ];
 
 /// Opens the sockets of all listeners. Returns a list for each core.
@@ -116,6 +128,13 @@ fn open_some(
         return Err(CannotListen(
             "memcached-port must differ from port and tls-port.".to_owned(),
         ));
+    }
+    for port in [settings.plain.port, settings.tls.plain_port] {
+        let is_there = |it: &&Listener| (it.address)(settings) == Some(Address::Port(port));
+        if let [one, other, ..] = LISTENERS.iter().filter(is_there).collect::<Vec<_>>()[..] {
+            let (one, other) = (one.parameter, other.parameter);
+            return Err(CannotListen(format!("{other} must differ from {one}.")));
+        }
     }
     let mut lists: Vec<Vec<Opened>> = (0..cores).map(|_| Vec::new()).collect();
     for (row, listener) in LISTENERS.iter().enumerate() {

@@ -70,13 +70,14 @@ impl Passwords {
     pub fn admit(&self, password: &[u8]) -> bool {
         match self {
             Passwords::Any => true,
-            Passwords::Of(hashes) => {
-                let hash = PasswordHash::of(password);
-                hashes
-                    .iter()
-                    .fold(false, |found, known| found | known.equals(&hash))
-            }
+            Passwords::Of(_) => self.admit_hash(PasswordHash::of(password)),
         }
+    }
+
+    /// True if `hash` is that of one of the passwords.
+    pub fn admit_hash(&self, hash: PasswordHash) -> bool {
+        let hashes = self.hashes().iter();
+        hashes.fold(false, |found, known| found | known.equals(&hash))
     }
 
     /// Adds a password. If any was accepted before, now only this one is.

@@ -277,7 +277,7 @@ fn end_subscriptions(core: &mut ServerCore, is_lost: impl Fn(Slot) -> bool) {
     let subscribers = context
         .connections
         .iter()
-        .filter(|it| it.pubsub.len(Kind::ShardChannel) > 0);
+        .filter(|it| it.pubsub.len(Kind::ShardChannel) > 0 && !it.forwarding.is_plain());
     for conn in subscribers.map(|it| it.conn).collect::<Vec<_>>() {
         let Some(mut client) = context.connections.take(conn) else {
             continue;

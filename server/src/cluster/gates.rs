@@ -131,7 +131,9 @@ fn route(
     let route = match view.route(command.slot, access, service) {
         route if !command.is_mixed => route,
         route @ (Route::Later | Route::Refused(Refusal::Unserved)) => route,
-        _ if !settings.cluster.cross_slot => Route::Refused(Refusal::CrossSlot),
+        _ if !settings.cluster.cross_slot && !candidate.connection.forwarding.takes_part() => {
+            Route::Refused(Refusal::CrossSlot)
+        }
         route => across_slots(view, &keys, route),
     };
     match route {

@@ -20,7 +20,7 @@ pub(crate) type LocalView = Rc<Arc<View>>;
 
 /// Kind of a command, as far as a cluster treats it specially.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Kind {
+pub(crate) enum Kind {
     Ordinary,
     /// An ordinary command with one key, which is the argument with this index.
     OneKey(u8),
@@ -72,7 +72,7 @@ fn only_key(row: &Command) -> Option<u8> {
 
 impl Kind {
     #[inline]
-    pub(super) fn of(command: CommandId) -> Kind {
+    pub(crate) fn of(command: CommandId) -> Kind {
         KINDS[command.index()]
     }
 
@@ -86,7 +86,7 @@ impl Kind {
 
     /// Refuses commands that need another database, or keys that they don't name.
     #[inline]
-    pub(super) fn check(self, args: &Args<'_>) -> Result<(), CommandError> {
+    pub(crate) fn check(self, args: &Args<'_>) -> Result<(), CommandError> {
         let line = match self {
             Kind::Select if integer(args.at(1)).is_ok_and(|db| db != 0) => {
                 "ERR SELECT is not allowed in cluster mode"
@@ -124,7 +124,7 @@ fn check_sort(args: &Args<'_>) -> Result<(), CommandError> {
 
 /// Calls `visit` for each key and each sharded channel of a command.
 #[inline]
-pub(super) fn each_key(command: CommandId, args: &Args<'_>, mut visit: impl FnMut(&[u8])) {
+pub(crate) fn each_key(command: CommandId, args: &Args<'_>, mut visit: impl FnMut(&[u8])) {
     let row = table().row(command);
     match Kind::of(command) {
         Kind::Debug => {}

@@ -45,6 +45,7 @@ const FAMILIES: &[&[&Command]] = &[
     &[&config::CONFIG],
     connection::FAMILY,
     &[&debug::DEBUG],
+    &[&crate::forwarding::owner::FORWARD],
     &[&hot_keys::HOTKEYS],
     &[&info::INFO],
     &[&latency::LATENCY],

@@ -43,6 +43,8 @@ settings! {
     threads: threads::Threads,
     /// Redis Cluster.
     cluster: cluster::Cluster,
+    /// The port for clients that know neither clusters nor Sentinels.
+    plain: plain::Plain,
     /// Scripts and functions.
     scripting: scripting::Scripting,
     /// Slow log and latency statistics.

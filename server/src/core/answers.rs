@@ -148,7 +148,7 @@ impl ServerCore {
         };
         let blocked = connection.blocked.as_ref();
         let refusal = blocked
-            .filter(|blocked| blocked.place() == client.place)
+            .filter(|blocked| blocked.place() == client.place && !blocked.awaits_owner())
             .and_then(|blocked| {
                 let moved = || {
                     let cluster = self.cluster.as_ref()?;
@@ -157,6 +157,15 @@ impl ServerCore {
                 let refusal = blocked.refused(client.place, &reply).cloned();
                 refusal.or_else(|| moved().map(Refusal::Redirect))
             });
+        if let Some(Refusal::Role(error) | Refusal::Redirect(error)) = &refusal
+            && connection.forwarding.takes_part()
+        {
+            let conn = connection.conn;
+            if let Some(reply) = crate::forwarding::gates::revise_wait(self, conn, error) {
+                self.answer(client, reply);
+            }
+            return;
+        }
         // A blocked command ends with an empty reply only if its client has closed the sending side.
         let is_dropped =
             reply.is_empty() && blocked.is_some_and(|blocked| blocked.place() == client.place);

@@ -46,6 +46,7 @@ pub(crate) mod working_memory;
 
 use crate::cluster::core_state::CoreCluster;
 use crate::config::Settings;
+use crate::forwarding::core_state::CoreForwarding;
 use crate::log::core_state::CoreLog;
 use crate::log::shipping::{holds_replies, ship_writes};
 use crate::migration::core_state::CoreMigration;
@@ -93,6 +94,8 @@ pub struct ServerCore {
     pub(crate) sentinel: Option<Box<CoreSentinel>>,
     /// Set in cluster mode.
     pub(crate) cluster: Option<Box<CoreCluster>>,
+    /// Set once a client of `plain-port` has needed it.
+    pub(crate) forwarding: Option<Box<CoreForwarding>>,
     pub(crate) cron: cron::Cron,
     defrag: defrag::CoreDefrag,
     pub(crate) checks: hanging::Checks,
@@ -118,6 +121,7 @@ impl ServerCore {
             peers: Links::default(),
             sentinel: None,
             cluster: None,
+            forwarding: None,
             cron: Default::default(),
             defrag: Default::default(),
             checks: Default::default(),

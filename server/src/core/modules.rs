@@ -13,7 +13,7 @@ use engine::time::SteadyMillis;
 use std::time::Instant;
 
 /// All modules, in the order in which each step calls them.
-const MODULES: [Module; 16] = [
+const MODULES: [Module; 17] = [
     // Save points precede a rewrite, and both precede a full sync: only one snapshot runs at a time.
     crate::snapshot::MODULE,
     crate::aof::MODULE,
@@ -32,6 +32,7 @@ const MODULES: [Module; 16] = [
     crate::http::MODULE,
     crate::memcached::MODULE,
     crate::migration::MODULE,
+    crate::forwarding::MODULE,
     crate::peers::MODULE,
     crate::tls::MODULE,
 ];

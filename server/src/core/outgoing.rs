@@ -24,7 +24,7 @@ pub(crate) struct Outgoing {
     pub(super) resumable: Vec<(ConnId, Hold)>,
     /// Connections that were held and may continue.
     pub(super) ready: VecDeque<ConnId>,
-    pub(super) buffers: ReplyBuffers,
+    pub(crate) buffers: ReplyBuffers,
     /// True while messages wait for room in the mesh. No client is served meanwhile.
     pub(crate) is_flush_blocked: bool,
 }

@@ -14,7 +14,7 @@ const LARGE_AGAIN: i64 = 10;
 const COSTLY: usize = 16 << 10;
 
 /// Empty buffers for replies.
-pub(super) struct ReplyBuffers {
+pub(crate) struct ReplyBuffers {
     spares: Spares<Vec<u8>>,
     /// Time at which a large buffer was last sent.
     last_large: SteadyMillis,
@@ -32,7 +32,7 @@ impl Default for ReplyBuffers {
 impl ReplyBuffers {
     /// Returns an empty buffer.
     #[inline]
-    pub(super) fn take(&mut self) -> Vec<u8> {
+    pub(crate) fn take(&mut self) -> Vec<u8> {
         self.spares.take()
     }
 

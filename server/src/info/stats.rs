@@ -134,6 +134,14 @@ stats! {
     core_visits: "total_core_visits" => counter "darter_core_visits_total",
     /// Times that a client has moved to another core.
     client_handovers: "total_client_handovers" => counter "darter_client_handovers_total",
+    /// Commands of `plain-port` that were forwarded.
+    forwarded: "total_forwarded_commands" => counter "darter_forwarded_commands_total",
+    /// Attempts to forward a command that were repeated.
+    forwarding_retries: "total_forwarding_retries" => counter "darter_forwarding_retries_total",
+    /// Forwarded commands that no server has run within `plain-timeout`.
+    forwarding_timeouts: "total_forwarding_timeouts" => counter "darter_forwarding_timeouts_total",
+    /// Forwarded writes whose reply was lost.
+    forwarding_uncertain: "total_forwarding_uncertain" => counter "darter_forwarding_uncertain_total",
     /// Logins with a wrong password.
     denied_logins: "acl_access_denied_auth" => counter "redis_acl_access_denied_auth_total",
     /// Requests for a command that is not allowed.

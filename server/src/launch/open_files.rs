@@ -33,8 +33,13 @@ pub struct TooFewFiles {
 /// Number of open files that the server needs besides those of its clients.
 fn beside_clients(settings: &Settings, cores: u16) -> u64 {
     // Each core has a listening socket for each address and port.
-    let ports =
-        1 + u64::from(settings.tls.port != 0) + u64::from(settings.network.memcached_port != 0);
+    let further = [
+        settings.tls.port,
+        settings.network.memcached_port,
+        settings.plain.port,
+        settings.tls.plain_port,
+    ];
+    let ports = 1 + further.into_iter().filter(|port| *port != 0).count() as u64;
     let sockets = ports * settings.network.bind.0.len().max(1) as u64;
     RESERVED + u64::from(cores) * (OF_A_CORE + sockets) + crate::http::open_files(settings)
 }
@@ -46,7 +51,10 @@ fn beside_clients(settings: &Settings, cores: u16) -> u64 {
 pub fn make_room(settings: &Settings, cores: u16) -> Result<(), TooFewFiles> {
     let beside = beside_clients(settings, cores);
     let needed = u64::from(settings.network.maxclients) + beside;
-    let optional = u64::from(settings.cluster.enabled) * OF_THE_BUS
+    // Each client of `plain-port` may block on a link of its own.
+    let forwards = settings.plain.port != 0 || settings.tls.plain_port != 0;
+    let optional = u64::from(forwards) * u64::from(settings.network.maxclients)
+        + u64::from(settings.cluster.enabled) * OF_THE_BUS
         + u64::from(settings.tls.is_used()) * OF_HANDSHAKES;
     if optional > 0 {
         // Most servers need far fewer, so a low hard limit is no reason to refuse clients.

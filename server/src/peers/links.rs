@@ -16,6 +16,8 @@ use crate::core::ServerCore;
 use crate::core::context::CoreContext;
 use crate::core::output::Output;
 use crate::core::process::Process;
+use crate::forwarding::events::link_event;
+use crate::forwarding::owner::accept_own;
 use crate::replication::replica::link::primary_event;
 use crate::sentinel::core_state::sentinel_event;
 use crate::tls::Certificates;
@@ -26,11 +28,13 @@ use runtime::net::{CloseReason, ConnId, PeerAddr, Stream};
 use std::collections::{HashMap, VecDeque};
 use std::io;
 use std::net::{IpAddr, SocketAddr};
-use std::os::fd::AsRawFd;
+use std::os::fd::{AsRawFd, OwnedFd};
+use std::os::unix::net::UnixStream;
+use std::path::Path;
 use std::time::Duration;
 
 /// ID of a link of this core. It is never reused.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(crate) struct PeerId(u64);
 
 /// Module that uses a link and receives its events.
@@ -40,6 +44,8 @@ pub(crate) enum Owner {
     Replica,
     /// A link of the Sentinel.
     Sentinel(LinkId),
+    /// A link for the commands of `plain-port`.
+    Forwarding,
 }
 
 /// Destination of a link.
@@ -113,6 +119,8 @@ enum Stage {
     Resolving,
     /// The link is in [`Links::due`].
     Due,
+    /// The same for a link to this very server.
+    DueToSelf,
     Connecting {
         ends: Ends,
         until: SteadyMillis,
@@ -172,7 +180,7 @@ impl Links {
         let conn = match self.links.remove(&id)?.stage {
             Stage::Connecting { ends, .. } => ends.conn,
             Stage::Connected(conn) => conn,
-            Stage::Resolving | Stage::Due => return None,
+            Stage::Resolving | Stage::Due | Stage::DueToSelf => return None,
         };
         self.of_conns.remove(&conn);
         Some(conn)
@@ -265,6 +273,16 @@ impl Links {
         id
     }
 
+    /// Starts a link to this very server. It is a pair of sockets, and so depends on no listener, password or certificate.
+    pub(crate) fn connect_to_self(&mut self, owner: Owner) -> PeerId {
+        let id = self.add(owner, "", None);
+        self.links
+            .entry(id)
+            .and_modify(|link| link.stage = Stage::DueToSelf);
+        self.due.push(id);
+        id
+    }
+
     /// Ends a link at once. Its owner receives no more events.
     pub(crate) fn hang_up(&mut self, context: &mut CoreContext, id: PeerId) {
         if let Some(conn) = self.remove(id) {
@@ -280,7 +298,11 @@ impl Links {
     /// Ends the connections that were opened without TLS, after `tls-replication` was turned on. Their owners connect again.
     pub(crate) fn close_plain(&self, context: &mut CoreContext) {
         for (conn, id) in &self.of_conns {
-            if self.links.get(id).is_some_and(|link| !link.is_encrypted) {
+            if self
+                .links
+                .get(id)
+                .is_some_and(|link| !link.is_encrypted && link.tried.is_some())
+            {
                 context.act(Output::Close(*conn));
             }
         }
@@ -303,6 +325,10 @@ pub(crate) fn open_links(core: &mut ServerCore, mut adopt: impl FnMut(Stream) ->
         let Some(link) = core.peers.links.get_mut(&id) else {
             continue;
         };
+        if matches!(link.stage, Stage::DueToSelf) {
+            open_pair(core, id, &mut adopt);
+            continue;
+        }
         link.is_encrypted = core.context.settings.tls.replication;
         let certificates = &core.context.process.tls.certificates;
         match link.open(core.context.steady, certificates, &mut adopt) {
@@ -316,6 +342,28 @@ pub(crate) fn open_links(core: &mut ServerCore, mut adopt: impl FnMut(Stream) ->
             }
         }
     }
+}
+
+#[cold]
+fn open_pair(core: &mut ServerCore, id: PeerId, adopt: &mut impl FnMut(Stream) -> ConnId) {
+    let (near, far) = match UnixStream::pair() {
+        Ok(pair) => pair,
+        Err(error) => return end_link(core, id, error.to_string()),
+    };
+    let address = PeerAddr::Unix(Path::new("self").into());
+    accept_own(core, adopt(OwnedFd::from(far).into()), address.clone());
+    let ends = Ends {
+        descriptor: near.as_raw_fd(),
+        conn: adopt(OwnedFd::from(near).into()),
+        peer: address.clone(),
+        local: address,
+    };
+    core.peers.of_conns.insert(ends.conn, id);
+    let until = core.context.steady;
+    core.peers
+        .links
+        .entry(id)
+        .and_modify(|link| link.stage = Stage::Connecting { ends, until });
 }
 
 /// Handles the establishment of a connection that this server has opened.
@@ -398,6 +446,7 @@ fn tell_owner(core: &mut ServerCore, id: PeerId, event: PeerEvent<'_>) {
 
 fn pass_event(core: &mut ServerCore, owner: Owner, id: PeerId, event: PeerEvent<'_>) {
     match owner {
+        Owner::Forwarding => link_event(core, id, event),
         Owner::Replica => primary_event(core, id, event),
         Owner::Sentinel(link) => sentinel_event(core, link, id, event),
     }

@@ -2,7 +2,7 @@
 //!
 //! | User | Connection |
 //! |---|---|
-//! | the link of a replica to its primary, those of a Sentinel | `links`: driven by the core's sockets, never blocks |
+//! | the link of a replica to its primary, those of a Sentinel and of `plain-port` | `links`: driven by the core's sockets, never blocks |
 //! | MIGRATE, `darter backup`, questions to Sentinels at the start | `blocking`: for threads that may wait |
 
 pub(crate) mod blocking;

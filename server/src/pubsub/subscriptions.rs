@@ -82,7 +82,7 @@ impl Subscribed {
         }
     }
 
-    fn names(&self, kind: Kind) -> &HashSet<Box<[u8]>> {
+    pub(super) fn names(&self, kind: Kind) -> &HashSet<Box<[u8]>> {
         match kind {
             Kind::Channel => &self.channels,
             Kind::Pattern => &self.patterns,

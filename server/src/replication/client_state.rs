@@ -38,6 +38,11 @@ impl ClientReplication {
         self.written = None;
     }
 
+    /// Notes that the only command whose reply would wait for replicas has not run.
+    pub(crate) fn forget_unconfirmed(&mut self) {
+        self.unconfirmed = None;
+    }
+
     /// Replication offset that covers all writes of this client, 0 if there are none. `None` if it is not determined.
     pub(crate) fn written(&self) -> Option<ReplicationOffset> {
         self.written

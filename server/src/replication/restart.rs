@@ -114,7 +114,7 @@ impl Guard {
 
     /// Consequence for clients while this server is a primary.
     #[inline]
-    pub(super) fn standing(&self) -> Standing {
+    pub(crate) fn standing(&self) -> Standing {
         match self.standing.load(Ordering::Acquire) {
             0 => Standing::Trusted,
             1 => Standing::Waiting,
@@ -138,7 +138,7 @@ impl Guard {
 
     /// True if the history `offered` is that of a stranger, and would replace keys. `linked` is the history of this replica if it has
     /// had a link to the same address. Otherwise only the Sentinels can tell a stranger from a primary without the parameter.
-    pub(super) fn is_foreign(&self, linked: Option<ReplicationId>, offered: ReplicationId) -> bool {
+    pub(crate) fn is_foreign(&self, linked: Option<ReplicationId>, offered: ReplicationId) -> bool {
         let Some(mark) = self.mark().filter(|mark| !offered.has_mark(*mark)) else {
             return false;
         };

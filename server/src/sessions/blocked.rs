@@ -10,6 +10,7 @@ use crate::acl;
 use crate::acl::check::Occasion;
 use crate::core::ServerCore;
 use crate::core::context::CoreContext;
+use crate::forwarding::sending;
 use crate::log::copy_waits::cancel_copy_wait;
 use crate::replication::primary::wait::cancel_replica_wait;
 use engine::command::args::{Args, OwnedArgs};
@@ -35,6 +36,8 @@ enum Awaited {
     Copies,
     /// The process ends (SHUTDOWN).
     End,
+    /// Another server answers the forwarded command.
+    Owner,
 }
 
 /// State of a blocked command.
@@ -63,6 +66,16 @@ impl Blocked {
     /// Slot of the command in the connection's pipeline.
     pub(crate) fn place(&self) -> u32 {
         self.place
+    }
+
+    /// True if the command was forwarded.
+    pub(crate) fn awaits_owner(&self) -> bool {
+        matches!(self.awaited, Awaited::Owner)
+    }
+
+    /// Notes that the command waits on at another server, for the rest of its time.
+    pub(crate) fn await_owner(&mut self) {
+        (self.awaited, self.refusal) = (Awaited::Owner, None);
     }
 }
 
@@ -166,6 +179,18 @@ impl CoreSessions {
         self.hold_until(connection, Awaited::Copies, place, deadline);
     }
 
+    /// Blocks `connection` until its forwarded command is answered. The reply gets the next slot of the pipeline.
+    pub(crate) fn begin_wait_for_owner(
+        &mut self,
+        context: &CoreContext,
+        connection: &mut Connection,
+        timeout: Timeout,
+    ) {
+        let deadline = deadline_after(context, Some(timeout));
+        let place = connection.pipeline.next_place();
+        self.hold_until(connection, Awaited::Owner, place, deadline);
+    }
+
     /// Blocks `connection` until the process ends. A reply, if the process does not end, gets the next slot of the pipeline.
     pub(crate) fn begin_wait_for_end(&mut self, connection: &mut Connection) {
         let place = connection.pipeline.next_place();
@@ -227,6 +252,7 @@ impl ServerCore {
             Awaited::Replicas => cancel_replica_wait(self, conn, why),
             Awaited::Copies => cancel_copy_wait(self, conn, why),
             Awaited::End => false,
+            Awaited::Owner => sending::cancel_wait(self, conn, why, false),
         }
     }
 
@@ -266,8 +292,12 @@ impl ServerCore {
             };
             if let Some(blocked) = &mut connection.blocked {
                 blocked.deadline = None;
-                let awaited = blocked.awaited;
-                self.cancel_wait(conn, awaited, UnblockReason::Timeout);
+                match blocked.awaited {
+                    Awaited::Owner => {
+                        sending::cancel_wait(self, conn, UnblockReason::Timeout, true)
+                    }
+                    awaited => self.cancel_wait(conn, awaited, UnblockReason::Timeout),
+                };
             }
         }
     }
@@ -372,7 +402,8 @@ impl ServerCore {
     }
 
     fn refuse_wait(&mut self, conn: ConnId, refusal: Refusal) {
-        let Some(blocked) = blocked_mut(&mut self.context, conn) else {
+        let Some(blocked) = blocked_mut(&mut self.context, conn).filter(|it| !it.awaits_owner())
+        else {
             return;
         };
         let awaited = blocked.awaited;

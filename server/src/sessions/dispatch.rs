@@ -85,23 +85,8 @@ impl ServerCore {
         muted: bool,
     ) {
         let row = table().row(id);
-        match self.pass_gates(connection, id, args, slot) {
-            Ok(()) => {}
-            Err(Stop::Error(error)) if row.name == "exec" => {
-                return refuse_exec(&mut self.context, connection, &error, muted);
-            }
-            Err(Stop::Error(error)) => {
-                return refuse_command(&mut self.context, connection, Some(id), &error, muted);
-            }
-            Err(Stop::Redirect(error)) => {
-                if row.name == "exec" {
-                    connection.end_queue();
-                    end_watch(&mut self.context, connection);
-                }
-                return refuse_command(&mut self.context, connection, Some(id), &error, muted);
-            }
-            Err(Stop::Hold(reason)) => return hold_back(connection, id, args, muted, reason),
-            Err(Stop::Closing) => return,
+        if let Err(stop) = self.pass_gates(connection, id, args, slot) {
+            return stop_command(&mut self.context, connection, id, args, muted, stop);
         }
         if row.flags.intersects(WRITES) {
             connection.replication.note_write();
@@ -329,6 +314,37 @@ impl ServerCore {
             reply.error(error.line());
             Answered::Now
         })
+    }
+}
+
+/// Handles a command that a gate has stopped.
+#[inline(never)]
+fn stop_command(
+    context: &mut CoreContext,
+    connection: &mut Connection,
+    id: CommandId,
+    args: &Args<'_>,
+    muted: bool,
+    stop: Stop,
+) {
+    let is_exec = table().row(id).name == "exec";
+    match stop {
+        Stop::Error(error) if is_exec => refuse_exec(context, connection, &error, muted),
+        Stop::Error(error) | Stop::Redirect(error) => {
+            if is_exec {
+                connection.end_queue();
+                end_watch(context, connection);
+            }
+            refuse_command(context, connection, Some(id), &error, muted);
+        }
+        Stop::Hold(reason) => hold_back(connection, id, args, muted, reason),
+        Stop::Answered(reply) => respond(connection, muted, |writer| writer.raw(reply)),
+        Stop::Forwarded => {
+            connection.last_command = Some(id);
+            connection.pipeline.wait(id, muted);
+        }
+        Stop::Closing => {}
+        Stop::Admitted => unreachable!("`pass_gates` lets such a command pass"),
     }
 }
 

@@ -11,13 +11,13 @@ const FEWEST: usize = 8;
 /// Maximum number of commands that may run at the same time.
 const MOST: usize = 4096;
 /// Estimated reply size of a new client, in bytes.
-const AT_FIRST: usize = 512 << 10;
+const AT_FIRST: u32 = 512 << 10;
 
 /// Estimated reply size of a client.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Expectation {
     /// Size in bytes of the largest recent reply. It decays by an eighth with each smaller reply.
-    largest: usize,
+    largest: u32,
 }
 
 impl Default for Expectation {
@@ -30,13 +30,13 @@ impl Expectation {
     /// Updates the estimate with a reply of `len` bytes.
     #[inline]
     pub(crate) fn learn(&mut self, len: usize) {
-        self.largest = len.max(self.largest - self.largest / 8);
+        self.largest = (len.min(BUDGET) as u32).max(self.largest - self.largest / 8);
     }
 
     /// Maximum number of commands that may run on other cores at the same time.
     #[inline]
     pub(crate) fn most_under_way(&self) -> usize {
-        (BUDGET / self.largest.max(1)).clamp(FEWEST, MOST)
+        (BUDGET / self.largest.max(1) as usize).clamp(FEWEST, MOST)
     }
 }
 

@@ -101,6 +101,7 @@ impl Connection {
             replication,
             monitoring,
             mobility,
+            forwarding,
             conn: _,
             core: _,
             id: _,
@@ -127,6 +128,7 @@ impl Connection {
             && tracked.is_none()
             && !replication.is_link()
             && !monitoring.is_on()
+            && !forwarding.has_leases()
             && *mobility != Mobility::Fixed
     }
 
@@ -142,6 +144,7 @@ impl Connection {
             login: self.login.clone(),
             options: self.options.clone(),
             cluster: self.cluster,
+            forwarding: self.forwarding.stand_in(),
             socket,
             ..Connection::new(conn, core, id, peer, local, self.socket.since, user)
         }

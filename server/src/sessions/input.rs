@@ -38,6 +38,9 @@ pub(super) const GO_ON_BELOW: usize = MOST_OWED / 2;
 /// request may be longer.
 const READ_AHEAD: usize = 1 << 20;
 
+/// The same for a client of `plain-port`. It may be held for each command, and each time its input is moved.
+const FORWARDING_READ_AHEAD: usize = 16 << 10;
+
 /// An input buffer of at least this capacity, in bytes, is returned to the kernel as soon as it is empty.
 const HUGE: usize = 32 << 20;
 
@@ -343,7 +346,9 @@ impl CoreContext {
                 );
                 connection.input.bytes.extend_from_slice(&behind);
             }
-            let paused = std::mem::take(&mut connection.input.is_paused);
+            // Otherwise each short hold would let more input in than has run. See `serve_ready`.
+            let paused =
+                hold != Hold::Forwarding && std::mem::take(&mut connection.input.is_paused);
             connection.input.is_ready = true;
             self.make_ready(conn);
             if paused {
@@ -559,6 +564,15 @@ impl ServerCore {
             if let Some(mut connection) = self.context.connections.take(conn) {
                 connection.input.is_ready = false;
                 self.serve_input(&mut connection);
+                if connection.input.is_paused
+                    && connection.forwarding.is_plain()
+                    && !matches!(connection.hold, Hold::Forwarding | Hold::Handover)
+                {
+                    connection.input.is_paused = false;
+                    // Its silence was not its own, so it has not given up.
+                    connection.socket.last_active = self.context.steady;
+                    self.context.act(Output::ResumeReceive(conn));
+                }
                 if connection.input.large.is_some() {
                     // The buffer may have shrunk, without a reply that leads to a new measurement.
                     self.sessions.measure_memory(&mut connection);
@@ -708,7 +722,9 @@ fn check_query_buffer(context: &mut CoreContext, connection: &mut Connection) {
             hold,
             Hold::Answer | Hold::UnderWay | Hold::Earlier | Hold::OpenSlot | Hold::Handover
         );
-    if waiting > READ_AHEAD && too_fast && !connection.input.is_paused {
+    let is_much =
+        waiting > FORWARDING_READ_AHEAD && (waiting > READ_AHEAD || hold == Hold::Forwarding);
+    if is_much && too_fast && !connection.input.is_paused {
         connection.input.is_paused = true;
         context.act(Output::PauseReceive(connection.conn));
     }

@@ -155,6 +155,12 @@ impl ServerCore {
             return;
         };
         connection.input.end();
+        // Its commands must not run after a failover, as it may have repeated them on another connection by then.
+        if connection.forwarding.has_jobs()
+            && connection.idle(self.context.steady) >= GIVEN_UP_AFTER
+        {
+            return self.kill(conn);
+        }
         match connection.has_given_up(self.context.steady) {
             true => self.context.close_after_reply(conn),
             false => self.context.make_ready(conn),

@@ -28,6 +28,7 @@ use crate::cluster::client_state::ClientCluster;
 use crate::commands::client::client_state::ClientOptions;
 use crate::config::topic::memory::OutputBufferLimits;
 use crate::core::modules::{Module, earlier};
+use crate::forwarding::client_state::ClientForwarding;
 use crate::monitoring::client_state::ClientMonitoring;
 use crate::pubsub::client_state::ClientPubsub;
 use crate::replication::client_state::ClientReplication;
@@ -106,6 +107,8 @@ pub enum Hold {
     Cluster,
     /// A command on a slot that is being moved waits until it is known whether its keys are here.
     OpenSlot,
+    /// A command of `plain-port` waits until earlier ones are answered by other servers.
+    Forwarding,
     /// PING waits because another core hangs.
     HangingCore,
     /// A command is blocked until a key is ready, replicas acknowledge, data is durable, or the process ends.
@@ -133,6 +136,7 @@ impl Hold {
                 | Hold::Load
                 | Hold::WriteBlock
                 | Hold::Cluster
+                | Hold::Forwarding
                 | Hold::HangingCore
                 | Hold::Blocked
         )
@@ -194,6 +198,8 @@ pub struct Connection {
     pub(crate) monitoring: ClientMonitoring,
     /// Modes set by READONLY and ASKING.
     pub(crate) cluster: ClientCluster,
+    /// Set for a client of `plain-port`, and for a link that carries commands of such clients.
+    pub(crate) forwarding: ClientForwarding,
     /// Set for a client of `memcached-port`.
     pub(crate) memcached: Option<Box<crate::memcached::codec::Codec>>,
 }
@@ -215,6 +221,7 @@ impl Connection {
             core,
             id,
             memcached: None,
+            forwarding: ClientForwarding::default(),
             socket: ClientSocket {
                 traffic: socket::Traffic::default(),
                 descriptor: -1,
@@ -321,6 +328,7 @@ impl Connection {
             + self.tracked.as_ref().map_or(0, |own| own.memory())
             + self.transaction.memory()
             + self.options.memory()
+            + self.forwarding.memory()
             + self.memcached.as_ref().map_or(0, |codec| codec.memory())
     }
 
@@ -336,6 +344,8 @@ impl Connection {
             || self.monitoring.is_on()
             || self.pubsub.is_subscribed()
             || self.hold.is_for_others()
+            || self.forwarding.is_link()
+            || self.forwarding.has_jobs()
     }
 
     /// Adds the reply of the command in slot `place` of the pipeline. If the connection was held and may continue now, returns

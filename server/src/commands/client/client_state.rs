@@ -44,6 +44,12 @@ impl ClientOptions {
         self.name = name.into();
     }
 
+    /// Marks the connection as a link of `plain-port` in CLIENT LIST, and takes over the mode of its clients.
+    pub(crate) fn serve_as_link(&mut self, no_touch: bool) {
+        self.set_name(b"plain-port");
+        self.no_touch = no_touch;
+    }
+
     /// True if commands do not update the access times of keys.
     #[inline]
     pub(crate) fn no_touch(&self) -> bool {

@@ -97,8 +97,10 @@ fn kill(call: &mut Call<'_>, args: &Args<'_>, _: &mut ReplyWriter<'_>) -> Done {
         Filter::read(&args.skip(2), &call.core.context.users.users, true)?
     };
     let (asker, conn) = (call.connection.id, call.connection.conn);
+    // Sentinels send this form so that clients look for the new primary. Those of `plain-port` need not.
+    let spares_plain = args.len() == 4 && args.is(2, "type");
     Ok(call.ask_all(
-        move |core| kill_clients(core, &filter, asker),
+        move |core| kill_clients(core, &filter, asker, spares_plain),
         move |core, killed: Vec<Killed>, reply| {
             let count: usize = killed.iter().map(|killed| killed.count).sum();
             match (is_old_form, count) {
@@ -121,12 +123,13 @@ struct Killed {
     asker: bool,
 }
 
-fn kill_clients(core: &mut ServerCore, filter: &Filter, asker: u64) -> Killed {
+fn kill_clients(core: &mut ServerCore, filter: &Filter, asker: u64, spares_plain: bool) -> Killed {
     let context = &mut core.context;
     let now = context.steady;
     let matching = context
         .connections
         .iter()
+        .filter(|client| !(spares_plain && client.forwarding.takes_part()))
         .filter(|client| filter.matches(client, asker, now));
     let matching: Vec<_> = matching.map(|client| (client.conn, client.id)).collect();
     for (conn, _) in matching.iter().filter(|(_, id)| *id != asker) {

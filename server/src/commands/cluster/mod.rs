@@ -3,7 +3,7 @@
 pub(crate) mod deletion;
 mod help;
 mod run;
-mod scan;
+pub(crate) mod scan;
 mod slot_stats;
 mod subcommands;
 

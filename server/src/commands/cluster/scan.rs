@@ -2,6 +2,8 @@
 //!
 //! A cursor is `process-{tag}-position`. It is routed like a key, so its tag leads to the owner of the slot. A position has a meaning
 //! only in the process that returned it. Any other begins the slot again.
+//!
+//! SCAN on `plain-port` works in the same way. Its cursor has to be a number: 16 bits of slot, 32 of position, 16 of process.
 
 use std::sync::{Arc, LazyLock};
 
@@ -11,7 +13,7 @@ use engine::command::error::CommandError;
 use engine::command::flags::{Acl, Flags};
 use engine::command::keys::{KeyFlags, KeySpec};
 use engine::command::spec::{Argument, ArgumentKind, Arity, Command, Docs};
-use engine::commands::generic::scan_options::{COUNT, MATCH, ScanOptions};
+use engine::commands::generic::scan_options::{COUNT, MATCH, ScanOptions, cursor};
 use engine::resp::reply::ReplyWriter;
 use engine::shard::DbIndex;
 
@@ -58,6 +60,9 @@ pub(super) const CLUSTERSCAN: Command = Command {
 /// A position has its slot above this number of bits.
 const WITHIN_SLOT: u32 = 48;
 
+/// The bits of a numeric cursor that name the process.
+const PROCESS_BITS: u64 = 0xffff;
+
 /// For each slot, a number that belongs to it as a hash tag.
 static TAGS: LazyLock<Vec<u32>> = LazyLock::new(|| {
     let (mut tags, mut missing) = (vec![0; Slot::COUNT.into()], Slot::COUNT);
@@ -81,6 +86,8 @@ struct Request {
     /// The slots that this call may visit.
     slots: SlotSet,
     db: DbIndex,
+    /// Set if cursors are numbers: the position at which the call has begun.
+    numeric_from: Option<u64>,
 }
 
 /// The progress of a call.
@@ -141,6 +148,7 @@ fn scan(call: &mut Call<'_>, args: &Args<'_>, _: &mut ReplyWriter<'_>) -> Done {
         only,
         slots,
         db: call.connection.db,
+        numeric_from: None,
     });
     continue_scan(
         &mut call.core.context,
@@ -149,6 +157,40 @@ fn scan(call: &mut Call<'_>, args: &Args<'_>, _: &mut ReplyWriter<'_>) -> Done {
         Vec::new(),
         call.waiting,
     );
+    Ok(Answered::Later)
+}
+
+/// The slot in which SCAN on `plain-port` continues.
+pub(crate) fn slot_of_cursor(word: &[u8]) -> Result<Slot, CommandError> {
+    Slot::new((cursor(word)? >> WITHIN_SLOT) as u16).ok_or(CommandError::new("ERR invalid cursor"))
+}
+
+fn process_bits(context: &CoreContext) -> u64 {
+    u64::from_str_radix(process_name(context), 16).unwrap_or(0) & PROCESS_BITS
+}
+
+/// SCAN for a client of `plain-port`. It stops before a slot of which some keys have left.
+pub(crate) fn scan_by_slots(call: &mut Call<'_>, args: &Args<'_>) -> Done {
+    let (number, slot) = (cursor(args.at(1))?, slot_of_cursor(args.at(1))?);
+    let position = match number & PROCESS_BITS == process_bits(&call.core.context) {
+        true => number & !PROCESS_BITS,
+        false => start_of(slot.index()),
+    };
+    let left = ScanOptions::parse(args, 2, true)?.count;
+    let moving = call
+        .core
+        .cluster
+        .iter()
+        .flat_map(|it| it.view.migrating.keys().copied());
+    let request = Arc::new(Request {
+        options: OwnedArgs::copy(&args.skip(2)),
+        only: None,
+        slots: served_slots(call.core).difference(&moving.collect()),
+        db: call.connection.db,
+        numeric_from: Some(position),
+    });
+    let (context, progress) = (&mut call.core.context, Progress { position, left });
+    continue_scan(context, request, progress, Vec::new(), call.waiting);
     Ok(Answered::Later)
 }
 
@@ -181,8 +223,11 @@ fn continue_scan(
             .slot()
             .filter(|slot| request.only.is_none_or(|only| only == *slot));
         let (process, within) = (process_name(&core.context), progress.position % start_of(1));
-        let cursor = next.map_or("0".to_owned(), |slot| {
-            format!("{process}-{{{}}}-{within}", TAGS[slot.index()])
+        let cursor = next.map_or("0".to_owned(), |slot| match request.numeric_from {
+            Some(_) => {
+                (progress.position & !PROCESS_BITS | process_bits(&core.context)).to_string()
+            }
+            None => format!("{process}-{{{}}}-{within}", TAGS[slot.index()]),
         });
         core.reply_to(waiting, |_, reply| {
             reply.array(2);
@@ -197,9 +242,11 @@ fn continue_scan(
 impl Request {
     /// The slot in which this call continues; None if it is over.
     fn next_slot(&self, progress: Progress) -> Option<Slot> {
+        // A numeric cursor is rounded down, which must not undo the whole call.
+        let is_stuck = self.numeric_from == Some(progress.position & !PROCESS_BITS);
         progress
             .slot()
-            .filter(|slot| progress.left > 0 && self.slots.contains(*slot))
+            .filter(|slot| (progress.left > 0 || is_stuck) && self.slots.contains(*slot))
     }
 }
 

@@ -165,15 +165,20 @@ fn describe(call: &Call<'_>, reply: &mut ReplyWriter<'_>) {
     if is_sentinel {
         reply.bulk(b"sentinel");
     } else {
+        let is_plain = call.connection.forwarding.is_plain();
         let is_cluster = call.core.context.settings.cluster.answers_as_cluster();
-        reply.bulk(if is_cluster {
+        reply.bulk(if is_cluster && !is_plain {
             b"cluster"
         } else {
             b"standalone"
         });
         reply.bulk(b"role");
         let is_replica = call.core.context.process.replication.following.is_replica();
-        reply.bulk(if is_replica { b"replica" } else { b"master" });
+        reply.bulk(if is_replica && !is_plain {
+            b"replica"
+        } else {
+            b"master"
+        });
     }
     reply.bulk(b"modules");
     match is_sentinel {

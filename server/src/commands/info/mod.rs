@@ -5,6 +5,7 @@ use crate::core::ServerCore;
 use crate::core::context::CoreContext;
 use crate::core::waiting::Waiting;
 
+use crate::forwarding::as_single_server;
 use crate::info::collect::{core_metrics, info_report};
 use crate::info::key_sizes::{KeySizes, count_key_sizes};
 use crate::info::section::Wanted;
@@ -50,17 +51,31 @@ fn info(
     _: &mut ReplyWriter<'_>,
 ) -> Result<Answered, CommandError> {
     let (wanted, waiting) = (Wanted::read(args), call.waiting);
+    let is_plain = call.connection.forwarding.takes_part();
     if wanted.holds_key_sizes() {
-        let then =
-            move |core: &mut ServerCore, sizes| answer(&mut core.context, waiting, wanted, sizes);
+        let then = move |core: &mut ServerCore, sizes| {
+            answer(&mut core.context, waiting, wanted, sizes, is_plain)
+        };
         count_key_sizes(&mut call.core.context, Box::new(then));
     } else {
-        answer(&mut call.core.context, waiting, wanted, KeySizes::default());
+        answer(
+            &mut call.core.context,
+            waiting,
+            wanted,
+            KeySizes::default(),
+            is_plain,
+        );
     }
     Ok(Answered::Later)
 }
 
-fn answer(context: &mut CoreContext, waiting: Waiting, wanted: Wanted, key_sizes: KeySizes) {
+fn answer(
+    context: &mut CoreContext,
+    waiting: Waiting,
+    wanted: Wanted,
+    key_sizes: KeySizes,
+    is_plain: bool,
+) {
     let with_commands = wanted.holds_commands();
     // Clients compare `master_repl_offset` with that of a replica to learn whether it has their writes.
     let shows_offset = wanted.holds_replication();
@@ -68,7 +83,13 @@ fn answer(context: &mut CoreContext, waiting: Waiting, wanted: Wanted, key_sizes
     let write = move |core: &mut ServerCore, cores, reply: &mut ReplyWriter<'_>| {
         let mut report = info_report(core, cores);
         report.key_sizes = key_sizes;
-        reply.verbatim("txt", report.text(&wanted).as_bytes());
+        let text = report.text(&wanted);
+        let text = if is_plain {
+            as_single_server(text)
+        } else {
+            text
+        };
+        reply.verbatim("txt", text.as_bytes());
         Ok(())
     };
     match shows_offset && may_lag_in_offset(context) && matches!(waiting, Waiting::Client(_)) {

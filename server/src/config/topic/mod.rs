@@ -72,6 +72,7 @@ pub mod lazy_free;
 pub mod memory;
 pub mod network;
 pub mod newer;
+pub mod plain;
 pub mod replication;
 pub mod scripting;
 pub mod security;

@@ -21,6 +21,8 @@ topic! {
     pub struct Tls in tls {
         /// TCP port for TLS connections; 0 disables them.
         port: u16 = 0, "tls-port", PORT;
+        /// Like plain-port, for clients with TLS. Specific to Darter.
+        plain_port: u16 = 0, "plain-tls-port", PORT, [IMMUTABLE | OWN];
         /// Certificate file in PEM format.
         cert_file: Option<Text> = None, "tls-cert-file", Kind::Text, [VOLATILE];
         /// Private key file of the certificate in PEM format.
@@ -73,7 +75,7 @@ topic! {
 impl Tls {
     /// True if some connections are encrypted.
     pub fn is_used(&self) -> bool {
-        self.port != 0 || self.replication || self.cluster || self.http
+        self.port != 0 || self.plain_port != 0 || self.replication || self.cluster || self.http
     }
 }
 

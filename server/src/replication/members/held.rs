@@ -119,7 +119,14 @@ impl CoreReplication {
         let failed = self.release_confirmed(context, outputs);
         for conn in &failed {
             context.statistics.counts.unconfirmed_disconnections += 1;
-            outputs.push(Output::Send(*conn, UNCONFIRMED.to_vec()));
+            // On a link of `plain-port` the error could reach another client, which has only read.
+            if !context
+                .connections
+                .get(*conn)
+                .is_some_and(|it| it.forwarding.is_link())
+            {
+                outputs.push(Output::Send(*conn, UNCONFIRMED.to_vec()));
+            }
             outputs.push(Output::CloseAfterSend(*conn));
         }
         failed

@@ -317,8 +317,9 @@ fn take_role(core: &mut ServerCore) {
     let context = &mut core.context;
     let waiting = context.connections.iter().filter(|it| it.blocked.is_some());
     let is_planned = context.process.replication.failover().is_under_way();
-    for conn in waiting.map(|it| it.conn).collect::<Vec<_>>() {
-        match is_planned {
+    let waiting = waiting.map(|it| (it.conn, it.forwarding.takes_part()));
+    for (conn, follows) in waiting.collect::<Vec<_>>() {
+        match is_planned && !follows {
             // Workers of Celery end at the error, but reconnect after a closed connection, as in any other switch of Sentinel.
             true => core.drop_wait(conn),
             false => core.refuse_any_wait(conn, UNBLOCKED),

@@ -33,6 +33,8 @@ use crate::config::Settings;
 use crate::core::ServerCore;
 use crate::core::hanging::gates::HANGING_CORE;
 use crate::core::process::Process;
+use crate::forwarding::gates::{PLAIN, revise};
+use crate::forwarding::owner::LINK;
 use crate::log::gates::{DURING_SLOW_SCRIPT, SLOW_DISK};
 use crate::migration::gates::{MIGRATE_ALONE, WRITE_BLOCK};
 use crate::monitoring::gates::MONITOR;
@@ -54,13 +56,15 @@ pub(crate) use candidate::Candidate;
 
 /// All gates, in the order in which a command passes them. Clients see this order: the first gate that refuses a command
 /// decides the error.
-static GATES: [&Gate; 24] = [
+static GATES: [&Gate; 26] = [
     &FROM_REPLICA,
+    &LINK,
     &MIGRATE_ALONE,
     &transaction::NO_MULTI,
     &permission::PERMISSION,
     &SUBSCRIBER,
     &protected::PROTECTED,
+    &PLAIN,
     &CLUSTER,
     &REDIRECT,
     &READ_ONLY,
@@ -82,7 +86,7 @@ static GATES: [&Gate; 24] = [
 ];
 
 /// The active gates of a cluster node in its usual state.
-const ONLY_CLUSTER: GateSet = GateSet(1 << 6);
+const ONLY_CLUSTER: GateSet = GateSet(1 << 8);
 
 /// Gates that a blocked command passes again when the role of the server has changed.
 const GATES_OF_ROLE: [&Gate; 2] = [&READ_ONLY, &STALE_DATA];
@@ -117,6 +121,12 @@ pub(crate) enum Stop {
     Hold(Hold),
     /// The connection is being closed. There is no reply.
     Closing,
+    /// The gate has dealt with the command. This is its reply, if any.
+    Answered(&'static [u8]),
+    /// Another server runs the command. Its reply gets the next slot of the pipeline.
+    Forwarded,
+    /// The later gates don't apply, and the command runs.
+    Admitted,
 }
 
 impl From<CommandError> for Stop {
@@ -202,7 +212,11 @@ impl ServerCore {
             args,
         };
         let mut gates = active.into_iter();
-        gates.try_for_each(|gate| (gate.check)(&mut candidate))
+        let decision = gates.try_for_each(|gate| (gate.check)(&mut candidate));
+        match candidate.connection.forwarding.takes_part() {
+            true => revise(&mut candidate, decision),
+            false => decision,
+        }
     }
 
     /// Checks again whether a blocked command suits the role of the server.

@@ -28,7 +28,7 @@ pub(crate) struct Queue {
     /// Commands in the order in which they were queued.
     pub(crate) commands: Vec<QueuedCommand>,
     /// True if a command was refused instead of being queued. Then EXEC fails.
-    pub(super) has_failed: bool,
+    pub(crate) has_failed: bool,
     /// Database of the last queued SELECT, if the permissions of the client are checked.
     pub(crate) selected: Option<DbIndex>,
     bytes: usize,

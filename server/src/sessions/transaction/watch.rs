@@ -2,6 +2,7 @@
 
 use super::exec::request_of;
 use crate::core::context::CoreContext;
+use crate::forwarding::transaction::end_remote_watch;
 use crate::sessions::Connection;
 use engine::command::args::Args;
 use engine::order::core::Watching;
@@ -36,6 +37,9 @@ pub(crate) fn watch_keys(context: &mut CoreContext, connection: &mut Connection,
 
 /// Stops watching all keys of `connection`.
 pub(crate) fn end_watch(context: &mut CoreContext, connection: &mut Connection) {
+    if connection.forwarding.is_plain() {
+        end_remote_watch(context, connection);
+    }
     let state = connection.transaction.0.as_mut();
     if let Some(watching) = state.and_then(|state| state.watching.take()) {
         context.engine.submit_unwatch(&watching);

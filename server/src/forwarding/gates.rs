@@ -1,0 +1,312 @@
+//! Gate of `plain-port`: decides whether a command runs here, becomes a job, or waits for earlier jobs.
+
+use cluster::slots::Slot;
+use engine::command::args::Args;
+use engine::command::error::CommandError;
+use engine::command::spec::Run;
+use engine::command::table::{CommandId, table};
+use engine::command::timeout::Timeout;
+use engine::resp::reply::{Protocol, ReplyWriter};
+use runtime::net::ConnId;
+
+use super::class::Class;
+use super::client_state::update_identity;
+use super::core_state::current;
+use super::jobs::{Job, JobKind};
+use super::links::Origin;
+use super::topology::{Goal, NoOwner, Node};
+use super::wire::{write_args, write_control, write_words};
+use super::{feeds, local_reads, owner, parts, sending, transaction};
+use crate::cluster::routing::{Kind, each_key};
+use crate::commands::cluster::scan::slot_of_cursor;
+use crate::core::ServerCore;
+use crate::sessions::Hold;
+use crate::sessions::gates::flags::WRITES;
+use crate::sessions::gates::{Candidate, Gate, Stop, When};
+
+/// Forwards the commands whose data this server does not own.
+pub(crate) const PLAIN: Gate = Gate {
+    when: When::Client(|client| client.forwarding.is_plain()),
+    check,
+};
+
+pub(super) const SEVERAL_NODES: CommandError = CommandError::new(
+    "CROSSSLOT Keys in request are on several nodes, so it can't be atomic. Give them one hash tag",
+);
+
+const NO_CLUSTER: CommandError =
+    CommandError::new("ERR This instance has cluster support disabled");
+const ROLE_OF_PRIMARY: &[u8] = b"*3\r\n$6\r\nmaster\r\n:0\r\n*0\r\n";
+
+fn check(candidate: &mut Candidate<'_>) -> Result<(), Stop> {
+    let (class, is_cluster) = (
+        Class::of(candidate.command),
+        candidate.core.cluster.is_some(),
+    );
+    if is_cluster {
+        Kind::of(candidate.command).check(candidate.args)?;
+    }
+    update_identity(candidate.connection);
+    match class {
+        Class::Cluster => Err(NO_CLUSTER.into()),
+        Class::Refused => Err(only_on_main_port(candidate.command, "").into()),
+        _ if candidate.is_queued() => transaction::queue(candidate, class),
+        Class::Independent => Ok(()),
+        Class::Role => Err(Stop::Answered(ROLE_OF_PRIMARY)),
+        Class::Data | Class::Cursor => route(candidate),
+        Class::Publish if !is_cluster => route(candidate),
+        Class::Exec => transaction::exec(candidate),
+        _ => {
+            after_all_jobs(candidate)?;
+            match class {
+                Class::Watch => transaction::watch(candidate),
+                Class::Scan => Err(scan(candidate)),
+                Class::Wait => parts::wait(candidate),
+                Class::Everywhere(merge) => parts::everywhere(candidate, merge),
+                Class::ShardSubscribe if is_cluster => feeds::subscribe(candidate),
+                Class::ShardUnsubscribe if is_cluster => feeds::unsubscribe(candidate),
+                _ => Ok(()),
+            }
+        }
+    }
+}
+
+/// The error for a command that `plain-port` does not serve under a `condition`.
+pub(super) fn only_on_main_port(command: CommandId, condition: &str) -> CommandError {
+    let name = table().full_name(command);
+    CommandError::with(format!(
+        "ERR '{name}' is not available on plain-port{condition}. Use the main port"
+    ))
+}
+
+/// Holds a command until the client's jobs are answered.
+pub(super) fn after_all_jobs(candidate: &Candidate<'_>) -> Result<(), Stop> {
+    match candidate.connection.forwarding.has_jobs() {
+        true => Err(Stop::Hold(Hold::Forwarding)),
+        false => Ok(()),
+    }
+}
+
+/// Adds the slots of a command, or of a transaction, to `goal`.
+#[inline]
+pub(super) fn with_keys(candidate: &Candidate<'_>, mut goal: Goal) -> Goal {
+    if candidate.core.cluster.is_some() {
+        candidate.for_each(|command, args| each_key(command, args, |key| goal.add(Slot::of(key))));
+    }
+    goal
+}
+
+/// Decides about a command or a transaction that runs on one server.
+pub(super) fn route(candidate: &mut Candidate<'_>) -> Result<(), Stop> {
+    let (goal, writes) = (
+        with_keys(candidate, Goal::Primary),
+        candidate.has_any(WRITES),
+    );
+    if timeout_of(candidate.command, candidate.args).is_some() {
+        after_all_jobs(candidate)?;
+    }
+    let reads_here = candidate.core.context.settings.plain.local_reads
+        && !writes
+        && local_reads::may_read(candidate, &goal);
+    candidate.connection.cluster.reads_replicas = reads_here;
+    let (state, context) = current(candidate.core);
+    let node = match state.topology.resolve(&goal) {
+        _ if reads_here => &Node::Here,
+        Ok(node) => node,
+        Err(why) => {
+            after_all_jobs(candidate)?;
+            return Err(match why {
+                NoOwner::Several => parts::split(candidate),
+                NoOwner::Unknown => forward(candidate, goal),
+            });
+        }
+    };
+    let plain = candidate.connection.forwarding.plain();
+    if !plain
+        .jobs
+        .admits(node, writes, state.version, context.settings.plain.ordered)
+    {
+        return Err(Stop::Hold(Hold::Forwarding));
+    }
+    match reads_here || *node == Node::Here && owner::obstacle(candidate).is_none() {
+        true => Ok(()),
+        false => Err(forward(candidate, goal)),
+    }
+}
+
+/// The timeout of a command that may block on keys.
+pub(super) fn timeout_of(command: CommandId, args: &Args<'_>) -> Option<Timeout> {
+    let Run::Blocking(waits) = table().row(command).run else {
+        return None;
+    };
+    (waits.timeout)(args)
+        .ok()
+        .filter(|timeout| *timeout != Timeout::None)
+}
+
+/// A job for the client's next reply.
+pub(super) fn job_for(candidate: &Candidate<'_>, request: Vec<u8>, goal: Goal) -> Job {
+    let place = candidate.connection.pipeline.next_place();
+    Job {
+        writes: candidate.has_any(WRITES),
+        ..Job::new(place, request, goal, candidate.core.context.steady)
+    }
+}
+
+/// Makes a job of a command or a transaction.
+pub(super) fn forward(candidate: &mut Candidate<'_>, goal: Goal) -> Stop {
+    let (class, mut request) = (Class::of(candidate.command), Vec::new());
+    if class == Class::Exec {
+        write_control(&mut request, "MULTI");
+    }
+    candidate.for_each(|command, args| {
+        keep_script(candidate.core, command, args);
+        write_args(&mut request, args);
+    });
+    let mut job = job_for(candidate, request, goal);
+    let (core, client) = (&mut *candidate.core, &mut *candidate.connection);
+    if class == Class::Exec {
+        write_words(&mut job.request, &[candidate.args.at(0)]);
+        let queued = client.end_queue().map_or(0, |queue| queue.commands.len());
+        let is_watched = client.forwarding.plain().watch.is_some();
+        // A refusal for a missing script would end the watch.
+        (job.kind, job.with_scripts) = (JobKind::Exec { queued, is_watched }, is_watched);
+    } else if class == Class::Watch {
+        job.kind = JobKind::Watch;
+    } else if let Some(timeout) = timeout_of(candidate.command, candidate.args) {
+        job.kind = JobKind::Blocking;
+        core.sessions
+            .begin_wait_for_owner(&core.context, client, timeout);
+    }
+    sending::submit(core, client, job);
+    Stop::Forwarded
+}
+
+/// Applies a command to this server's cache of scripts, too, from which any later owner gets them.
+pub(super) fn keep_script(core: &ServerCore, command: CommandId, args: &Args<'_>) {
+    let text = match table().full_name(command) {
+        "eval" | "eval_ro" => args.at(1),
+        "script|load" => args.at(2),
+        "script|flush" => return core.context.process.scripts.flush(),
+        _ => return,
+    };
+    // The owner reports a script that does not compile.
+    let _ = core.scripting.pool.borrow_mut().load(text);
+}
+
+fn scan(candidate: &mut Candidate<'_>) -> Stop {
+    let goal = match slot_of_cursor(candidate.args.at(1)) {
+        Err(error) => return error.into(),
+        Ok(slot) if candidate.core.cluster.is_some() => Goal::Slot(slot),
+        Ok(_) => Goal::Primary,
+    };
+    let mut request = Vec::new();
+    let mut writer = ReplyWriter::new(&mut request, Protocol::Resp2);
+    writer.array(1 + candidate.args.len());
+    writer.bulk(b"FORWARD");
+    writer.bulk(b"SCAN");
+    candidate
+        .args
+        .skip(1)
+        .iter()
+        .for_each(|arg| writer.bulk(arg));
+    let job = job_for(candidate, request, goal);
+    sending::submit(candidate.core, candidate.connection, job);
+    Stop::Forwarded
+}
+
+/// True for an error of a gate that a failover or a slot move causes.
+fn is_transient(error: &CommandError) -> bool {
+    matches!(
+        error.code(),
+        "MOVED"
+            | "ASK"
+            | "TRYAGAIN"
+            | "CLUSTERDOWN"
+            | "REDIRECT"
+            | "READONLY"
+            | "MASTERDOWN"
+            | "LOADING"
+            | "OUTDATED"
+            | "NOREPLICAS"
+    )
+}
+
+/// Revises the decision of all gates about a command of `plain-port` or of a link. Neither gets an error that soon passes.
+pub(crate) fn revise(
+    candidate: &mut Candidate<'_>,
+    decision: Result<(), Stop>,
+) -> Result<(), Stop> {
+    let (class, is_link) = (
+        Class::of(candidate.command),
+        candidate.connection.forwarding.is_link(),
+    );
+    let error = match &decision {
+        Err(Stop::Admitted) => return Ok(()),
+        Err(Stop::Redirect(error)) if is_link => error,
+        Err(Stop::Error(error) | Stop::Redirect(error)) if is_transient(error) => error,
+        Ok(()) if !is_link && class != Class::Publish && candidate.has_any(WRITES) => {
+            let origin = Origin {
+                node: Node::Here,
+                process: 0,
+            };
+            candidate.connection.forwarding.plain().note_write(&origin);
+            return decision;
+        }
+        _ => return decision,
+    };
+    if is_link {
+        let refusal = owner::refusal_for(candidate.core, error);
+        return Err(owner::refuse(candidate, &refusal));
+    }
+    match class {
+        Class::Independent => Ok(()),
+        Class::Exec if transaction::is_watching(candidate.connection) => {
+            Err(transaction::abort(candidate))
+        }
+        _ if class != Class::Wait && owner::is_needed(candidate) => {
+            let goal = with_keys(candidate, Goal::Primary);
+            Err(forward(candidate, goal))
+        }
+        _ => decision,
+    }
+}
+
+/// Handles a command that was blocked on this server, which no longer owns its data. Returns its reply, unless it waits on.
+pub(crate) fn revise_wait(
+    core: &mut ServerCore,
+    conn: ConnId,
+    error: &CommandError,
+) -> Option<Vec<u8>> {
+    let mut client = core.context.connections.take(conn)?;
+    let mut reply = None;
+    if client.pipeline.depth() == 1 && client.out.is_empty() {
+        client.replication.forget_unconfirmed();
+    }
+    if client.forwarding.is_link() {
+        owner::fence(&mut core.context, &mut client);
+        reply = Some(owner::refusal_for(core, error).line().into_bytes());
+    } else if let (Some(command), Some(blocked)) = (client.last_command, &mut client.blocked) {
+        if Class::of(command) == Class::Wait {
+            reply = Some(parts::unconfirmed(command).to_vec());
+        } else {
+            let (args, mut goal, mut request) = (client.pending.args(), Goal::Primary, Vec::new());
+            if core.cluster.is_some() {
+                each_key(command, &args, |key| goal.add(Slot::of(key)));
+            }
+            write_args(&mut request, &args);
+            blocked.await_owner();
+            let job = Job {
+                kind: JobKind::Blocking,
+                writes: table().row(command).flags.intersects(WRITES),
+                failures: 1,
+                ..Job::new(blocked.place(), request, goal, core.context.steady)
+            };
+            sending::submit(core, &mut client, job);
+            // The client may have closed its sending side meanwhile.
+            core.context.make_ready(conn);
+        }
+    }
+    core.context.connections.put(client);
+    reply
+}

@@ -1,0 +1,229 @@
+//! The forwarded commands of one client, and the rule that keeps their order.
+//!
+//! A link keeps the order of its commands. Commands for different servers are under way together only if none of them writes. So
+//! `SET job ..` and `LPUSH queue job` in one pipeline take effect in this order, as on one server.
+
+use std::collections::VecDeque;
+
+use engine::time::SteadyMillis;
+
+use super::topology::{Goal, Node};
+use super::wire::Redirection;
+use crate::peers::links::PeerId;
+
+/// With this many bytes of unanswered requests, a client's next command waits.
+const MOST_BYTES: usize = 1 << 20;
+
+/// What a job needs besides its request.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum JobKind {
+    Ordinary,
+    /// A transaction of `queued` commands.
+    Exec {
+        queued: usize,
+        is_watched: bool,
+    },
+    Watch,
+    /// A command that may block on keys.
+    Blocking,
+    /// WAIT or WAITAOF, with the reply which says that nothing is confirmed.
+    Wait(&'static [u8]),
+}
+
+impl JobKind {
+    /// True if the job needs a link of its own.
+    pub(super) fn needs_lease(self) -> bool {
+        !matches!(
+            self,
+            JobKind::Ordinary
+                | JobKind::Exec {
+                    is_watched: false,
+                    ..
+                }
+        )
+    }
+
+    pub(super) fn blocks(self) -> bool {
+        matches!(self, JobKind::Blocking | JobKind::Wait(_))
+    }
+}
+
+/// A command that runs by a link.
+#[derive(Debug)]
+pub(super) struct Job {
+    /// Slot of its reply in the client's pipeline.
+    pub(super) place: u32,
+    pub(super) request: Vec<u8>,
+    pub(super) goal: Goal,
+    pub(super) kind: JobKind,
+    /// True if it must not run twice.
+    pub(super) writes: bool,
+    /// Start of its `plain-timeout`.
+    pub(super) since: SteadyMillis,
+    /// The link that carries it; None while it waits.
+    pub(super) link: Option<PeerId>,
+    /// Number of attempts that have failed.
+    pub(super) failures: u32,
+    /// The server for the next attempt, instead of the owner.
+    pub(super) redirection: Option<Redirection>,
+    /// True if the texts of its scripts are sent along.
+    pub(super) with_scripts: bool,
+}
+
+impl Job {
+    pub(super) fn new(place: u32, request: Vec<u8>, goal: Goal, since: SteadyMillis) -> Job {
+        Job {
+            place,
+            request,
+            goal,
+            kind: JobKind::Ordinary,
+            writes: false,
+            since,
+            link: None,
+            failures: 0,
+            redirection: None,
+            with_scripts: false,
+        }
+    }
+
+    fn memory(&self) -> usize {
+        size_of::<Job>() + self.request.capacity()
+    }
+}
+
+/// Where the jobs have gone since the client last had none.
+#[derive(Debug, Default, PartialEq, Eq)]
+enum Lane {
+    #[default]
+    Empty,
+    One(Node, PeerId),
+    Several,
+    /// A job has had to wait, or runs alone. No command follows until all jobs are answered.
+    Closed,
+}
+
+/// The unanswered jobs of a client, by consecutive numbers.
+#[derive(Debug, Default)]
+pub(super) struct Jobs {
+    first: u64,
+    /// None for an answered job, which is never the first.
+    queue: VecDeque<Option<Job>>,
+    /// Number of jobs that are on a link.
+    sent: usize,
+    bytes: usize,
+    lane: Lane,
+    has_write: bool,
+    /// Version of the topology by which the jobs were sent.
+    version: u64,
+}
+
+impl Jobs {
+    pub(super) fn is_empty(&self) -> bool {
+        self.queue.is_empty()
+    }
+
+    pub(super) fn has_sent(&self) -> bool {
+        self.sent > 0
+    }
+
+    pub(super) fn has_write(&self) -> bool {
+        self.has_write
+    }
+
+    pub(super) fn memory(&self) -> usize {
+        self.bytes
+    }
+
+    /// True if a command may go to `node` now. Without `is_ordered` only the order on each node is kept.
+    pub(super) fn admits(&self, node: &Node, writes: bool, version: u64, is_ordered: bool) -> bool {
+        match &self.lane {
+            Lane::Empty => true,
+            Lane::Closed => false,
+            _ if version != self.version || self.bytes >= MOST_BYTES => false,
+            Lane::One(own, _) if own == node => true,
+            _ => !is_ordered || !(writes || self.has_write),
+        }
+    }
+
+    /// The link of all jobs, if they have gone to `node`.
+    pub(super) fn link_to(&self, node: &Node) -> Option<PeerId> {
+        match &self.lane {
+            Lane::One(own, link) if own == node => Some(*link),
+            _ => None,
+        }
+    }
+
+    /// The numbers of the jobs. The next job gets the end of the range.
+    pub(super) fn numbers(&self) -> std::ops::Range<u64> {
+        self.first..self.first + self.queue.len() as u64
+    }
+
+    /// Adds a job that was sent at once.
+    pub(super) fn push_sent(&mut self, mut job: Job, node: &Node, link: PeerId, version: u64) {
+        match self.lane {
+            Lane::Empty => self.lane = Lane::One(node.clone(), link),
+            Lane::One(_, own) if own != link => self.lane = Lane::Several,
+            _ => {}
+        }
+        job.link = Some(link);
+        self.sent += 1;
+        self.version = version;
+        self.push(job);
+    }
+
+    /// Adds a job that is sent later.
+    pub(super) fn push_waiting(&mut self, job: Job) {
+        self.lane = Lane::Closed;
+        self.push(job);
+    }
+
+    fn push(&mut self, job: Job) {
+        self.has_write |= job.writes;
+        self.bytes += job.memory();
+        self.queue.push_back(Some(job));
+    }
+
+    fn slot(&mut self, number: u64) -> Option<&mut Option<Job>> {
+        self.queue.get_mut(number.checked_sub(self.first)? as usize)
+    }
+
+    pub(super) fn get(&mut self, number: u64) -> Option<&mut Job> {
+        self.slot(number)?.as_mut()
+    }
+
+    pub(super) fn iter(&self) -> impl Iterator<Item = &Job> {
+        self.queue.iter().flatten()
+    }
+
+    pub(super) fn note_sent(&mut self, number: u64, link: PeerId) {
+        if let Some(job) = self.get(number) {
+            (job.link, job.redirection) = (Some(link), None);
+            self.sent += 1;
+        }
+    }
+
+    /// Lets a sent job wait for another attempt.
+    pub(super) fn take_back(&mut self, number: u64) -> Option<&mut Job> {
+        self.get(number)?.link.take()?;
+        self.sent -= 1;
+        self.lane = Lane::Closed;
+        self.get(number)
+    }
+
+    /// Removes a job that is answered.
+    pub(super) fn remove(&mut self, number: u64) -> Option<Job> {
+        const KEPT: usize = 16;
+        let job = self.slot(number)?.take()?;
+        self.sent -= usize::from(job.link.is_some());
+        self.bytes -= job.memory();
+        while let Some(None) = self.queue.front() {
+            self.queue.pop_front();
+            self.first += 1;
+        }
+        if self.queue.is_empty() {
+            (self.lane, self.has_write) = (Lane::Empty, false);
+            self.queue.shrink_to(KEPT);
+        }
+        Some(job)
+    }
+}

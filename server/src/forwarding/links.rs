@@ -1,0 +1,280 @@
+//! The links of a core, in a pool for each server and identity. There is no I/O here.
+//!
+//! ```text
+//!   Opening ─> Idle ─> Shared: by all clients of the pool
+//!               ^ └──> Leased, Feed, Probe: for one purpose
+//!               └──────┘
+//! ```
+//!
+//! Invariant: commands are written only to a link whose greeting is answered. So a failed connection leaves none in doubt.
+
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::sync::Arc;
+
+use engine::time::SteadyMillis;
+use runtime::net::ConnId;
+
+use super::client_state::Identity;
+use super::topology::Node;
+use super::wire::Frames;
+use crate::peers::links::PeerId;
+
+/// With this many bytes of unanswered requests a link takes no more. Those of closed clients count, too.
+const MOST_BYTES: usize = 8 << 20;
+/// A link takes no more while a reply is this many milliseconds late. If its server is dead, writes that were held back can still
+/// go to the successor.
+const SUSPECT_AFTER: i64 = 250;
+/// Largest number of connections that a pool opens at the same time.
+const MOST_OPENING: usize = 32;
+/// Pause after a connection has failed, in milliseconds.
+const RECONNECT_AFTER: i64 = 100;
+
+/// What the links of a pool have in common.
+pub(super) type PoolKey = (Node, Arc<Identity>);
+
+/// The server that has answered.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) struct Origin {
+    pub(super) node: Node,
+    /// Differs after a restart; 0 for this server.
+    pub(super) process: u64,
+}
+
+/// Purpose of a link.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Usage {
+    /// This number of replies to the greeting is missing.
+    Opening(u8),
+    Idle,
+    Shared,
+    /// For a blocking command or the watched keys of one client.
+    Leased,
+    /// For the sharded channels of this client.
+    Feed(ConnId),
+    /// For the question about the replication offset.
+    Probe,
+}
+
+/// A job whose reply is missing.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Expected {
+    pub(super) conn: ConnId,
+    pub(super) job: u64,
+    /// Number of replies before its own: one for each queued command.
+    pub(super) skipped: usize,
+    pub(super) bytes: usize,
+    pub(super) sent_at: SteadyMillis,
+}
+
+/// A connection to a main port.
+pub(super) struct Link {
+    pub(super) origin: Origin,
+    pub(super) identity: Arc<Identity>,
+    pub(super) usage: Usage,
+    /// None until it is established.
+    pub(super) conn: Option<ConnId>,
+    /// Requests of this tick.
+    pub(super) out: Vec<u8>,
+    pub(super) frames: Frames,
+    expected: VecDeque<Expected>,
+    bytes: usize,
+    /// True between a refusal and the reply to FORWARD RESUME.
+    pub(super) is_resuming: bool,
+    /// True while its command may block for any time.
+    pub(super) may_block: bool,
+    /// Last time at which its server was an owner. One that only imports a slot never was.
+    pub(super) owner_at: Option<SteadyMillis>,
+    /// Time of the last reply, or of the first request after it.
+    pub(super) active_at: SteadyMillis,
+}
+
+impl Link {
+    pub(super) fn key(&self) -> PoolKey {
+        (self.origin.node.clone(), self.identity.clone())
+    }
+
+    pub(super) fn has_room(&self, now: SteadyMillis) -> bool {
+        self.expected.is_empty()
+            || self.bytes < MOST_BYTES && now.0 - self.active_at.0 < SUSPECT_AFTER
+    }
+
+    pub(super) fn expects_replies(&self) -> bool {
+        !self.expected.is_empty()
+    }
+
+    pub(super) fn expect(&mut self, expected: Expected) {
+        if self.expected.is_empty() {
+            self.active_at = expected.sent_at;
+        }
+        self.bytes += expected.bytes;
+        self.expected.push_back(expected);
+    }
+
+    /// Counts a reply. Returns the job that it answers.
+    pub(super) fn count_reply(&mut self) -> Option<Expected> {
+        let first = self.expected.front_mut()?;
+        if first.skipped > 0 {
+            first.skipped -= 1;
+            return None;
+        }
+        self.bytes -= first.bytes;
+        self.expected.pop_front()
+    }
+
+    /// Removes all jobs, as none of them will be answered.
+    pub(super) fn take_expected(&mut self) -> VecDeque<Expected> {
+        self.bytes = 0;
+        std::mem::take(&mut self.expected)
+    }
+}
+
+/// Reason why a link could not be opened.
+#[derive(Clone, Debug)]
+pub(super) struct Failure {
+    pub(super) why: String,
+    /// True if waiting does not help, as the server has refused the login.
+    pub(super) is_final: bool,
+}
+
+#[derive(Default)]
+struct Pool {
+    shared: Option<PeerId>,
+    idle: Vec<PeerId>,
+    opening: usize,
+    /// Clients that have found no link.
+    waiters: BTreeSet<ConnId>,
+    /// Set if the last attempt has failed, with its time.
+    failure: Option<(Failure, SteadyMillis)>,
+}
+
+/// The links of a core.
+#[derive(Default)]
+pub(super) struct Links {
+    pools: BTreeMap<PoolKey, Pool>,
+    pub(super) all: BTreeMap<PeerId, Link>,
+    /// Links with requests of this tick.
+    pub(super) unsent: Vec<PeerId>,
+    /// Links to open at the end of this tick.
+    pub(super) wanted: Vec<PoolKey>,
+    /// Links to close at the end of this tick.
+    pub(super) ended: Vec<PeerId>,
+}
+
+impl Links {
+    /// Finds a link for `conn`. Without one it is None while a link is being opened; the client is among the waiters then.
+    pub(super) fn acquire(
+        &mut self,
+        key: PoolKey,
+        usage: Usage,
+        conn: ConnId,
+        now: SteadyMillis,
+    ) -> Result<Option<PeerId>, Failure> {
+        let pool = match self.pools.get_mut(&key) {
+            Some(pool) => pool,
+            None => self.pools.entry(key.clone()).or_default(),
+        };
+        if usage == Usage::Shared && pool.shared.is_some() {
+            return Ok(pool.shared);
+        }
+        if let Some(id) = pool.idle.pop()
+            && let Some(link) = self.all.get_mut(&id)
+        {
+            (link.usage, link.active_at) = (usage, now);
+            pool.shared = pool.shared.or((usage == Usage::Shared).then_some(id));
+            return Ok(Some(id));
+        }
+        let most = match &pool.failure {
+            Some((failure, at)) if now.0 - at.0 < RECONNECT_AFTER => return Err(failure.clone()),
+            None if matches!(usage, Usage::Leased | Usage::Feed(_)) => MOST_OPENING,
+            _ => 1,
+        };
+        pool.waiters.insert(conn);
+        if pool.opening < most.min(pool.waiters.len()) {
+            pool.opening += 1;
+            self.wanted.push(key);
+        }
+        Ok(None)
+    }
+
+    /// Adds a link that was wanted.
+    pub(super) fn add(&mut self, id: PeerId, (node, identity): PoolKey, now: SteadyMillis) {
+        let link = Link {
+            origin: Origin { node, process: 0 },
+            identity,
+            usage: Usage::Opening(1),
+            conn: None,
+            out: Vec::new(),
+            frames: Frames::default(),
+            expected: VecDeque::new(),
+            bytes: 0,
+            is_resuming: false,
+            may_block: false,
+            owner_at: None,
+            active_at: now,
+        };
+        self.all.insert(id, link);
+    }
+
+    /// Ends the opening of a link. Returns the clients that have waited for it.
+    pub(super) fn end_opening(
+        &mut self,
+        id: PeerId,
+        result: Result<(), Failure>,
+        now: SteadyMillis,
+    ) -> BTreeSet<ConnId> {
+        let Some(pool) = self
+            .all
+            .get(&id)
+            .and_then(|link| self.pools.get_mut(&link.key()))
+        else {
+            return BTreeSet::new();
+        };
+        pool.opening -= 1;
+        pool.failure = result.err().map(|failure| (failure, now));
+        let waiters = std::mem::take(&mut pool.waiters);
+        match pool.failure {
+            None => self.release(id),
+            Some(_) => _ = self.close(id),
+        }
+        waiters
+    }
+
+    /// A link to whose `out` the caller appends.
+    #[inline]
+    pub(super) fn writable(&mut self, id: PeerId) -> Option<&mut Link> {
+        let link = self.all.get_mut(&id)?;
+        if link.out.is_empty() {
+            self.unsent.push(id);
+        }
+        Some(link)
+    }
+
+    /// Returns a link without unanswered commands to its pool.
+    pub(super) fn release(&mut self, id: PeerId) {
+        if let Some(link) = self.all.get_mut(&id) {
+            debug_assert!(!link.expects_replies() && link.usage != Usage::Idle);
+            (link.usage, link.may_block) = (Usage::Idle, false);
+            self.pools.entry(link.key()).or_default().idle.push(id);
+        }
+    }
+
+    /// Removes a link. The caller deals with its jobs.
+    pub(super) fn close(&mut self, id: PeerId) -> Option<Link> {
+        let link = self.all.remove(&id)?;
+        if let Some(pool) = self.pools.get_mut(&link.key()) {
+            pool.shared.take_if(|shared| *shared == id);
+            pool.idle.retain(|idle| *idle != id);
+        }
+        self.ended.push(id);
+        Some(link)
+    }
+
+    /// Forgets the pools of former servers and users.
+    pub(super) fn drop_empty_pools(&mut self, now: SteadyMillis) {
+        self.pools.retain(|_, pool| {
+            let is_recent = |(_, at): &(_, SteadyMillis)| now.0 - at.0 < 10 * RECONNECT_AFTER;
+            let has_links = pool.shared.is_some() || !pool.idle.is_empty() || pool.opening > 0;
+            has_links || pool.failure.as_ref().is_some_and(is_recent)
+        });
+    }
+}

@@ -1,0 +1,330 @@
+//! The owner's end of a link: the command FORWARD, and the refusal of commands that have to run elsewhere or later.
+
+use cluster::redirect;
+use cluster::slots::Slot;
+use engine::command::args::Args;
+use engine::command::error::{CommandError, printed};
+use engine::command::flags::{Acl, Flags};
+use engine::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Run};
+use engine::command::table::{CommandId, table};
+use engine::resp::reply::{Protocol, ReplyWriter};
+use replication::restart::Standing;
+use runtime::net::{ConnId, PeerAddr};
+
+use super::class::Class;
+use super::topology::Address;
+use super::wire::{RESUMED, Redirection, Refusal};
+use crate::acl::check::{Occasion, admit};
+use crate::acl::password::PasswordHash;
+use crate::cluster::routing::each_key;
+use crate::commands::call::{Answered, Call, Handler};
+use crate::commands::cluster::scan::{scan_by_slots, slot_of_cursor};
+use crate::commands::listing::{is_script, listed};
+use crate::core::ServerCore;
+use crate::core::context::CoreContext;
+use crate::log::shipping::ask_all_and_merge_log;
+use crate::scripting::script::Sha;
+use crate::sessions::Connection;
+use crate::sessions::database_number::database_number;
+use crate::sessions::gates::{Candidate, Gate, Stop, When};
+use crate::sessions::transaction::watch::end_watch;
+
+/// FORWARD request [argument ..]; see [`super::wire`].
+pub(crate) const FORWARD: Command = Command {
+    name: "forward",
+    arity: Arity::AtLeast(2),
+    flags: Flags::ADMIN
+        .union(Flags::NOSCRIPT)
+        .union(Flags::NO_MULTI)
+        .union(Flags::LOADING)
+        .union(Flags::STALE)
+        .union(Flags::ALLOW_BUSY)
+        .union(Flags::SKIP_MONITOR)
+        .union(Flags::SKIP_SLOWLOG),
+    acl: Acl::empty(),
+    keys: &[],
+    tips: &[],
+    docs: Docs::new(
+        "server",
+        "1.0.0",
+        "O(1)",
+        "Controls a connection by which another server forwards commands",
+    )
+    .arguments(&[
+        Argument::new("request", ArgumentKind::String),
+        Argument::new("argument", ArgumentKind::String)
+            .optional()
+            .multiple(),
+    ])
+    .internal(),
+    run: Run::Session(&Handler(forward)),
+    subcommands: &[],
+};
+
+/// Refuses the commands of a link that this server can't run now, and skips those that follow. It precedes the check of
+/// permissions, as the link's user need not be allowed to run FORWARD.
+pub(crate) const LINK: Gate = Gate {
+    when: When::Client(|client| client.forwarding.is_link()),
+    check,
+};
+
+const NO_REPLY: Stop = Stop::Answered(b"");
+
+/// State of a link at the owner's end.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum IncomingLink {
+    /// It comes from this very server, so FORWARD OPEN needs no login.
+    Own,
+    Serving,
+    /// FORWARD SCRIPTS applies to the next command, which is not refused for a missing script.
+    WithScripts,
+    /// A command was refused. All are skipped until FORWARD RESUME.
+    Fenced,
+}
+
+/// Accepts the other end of a link of this server to itself.
+pub(crate) fn accept_own(core: &mut ServerCore, conn: ConnId, address: PeerAddr) {
+    core.accept(conn, address.clone(), address, None);
+    if let Some(client) = core.context.connections.get_mut(conn) {
+        client.forwarding.begin_link(IncomingLink::Own);
+        // The greeting may be longer than a request before a login.
+        client.set_user(client.login.user().clone(), true);
+    }
+}
+
+fn forward(
+    call: &mut Call<'_>,
+    args: &Args<'_>,
+    reply: &mut ReplyWriter<'_>,
+) -> Result<Answered, CommandError> {
+    let link = call.connection.forwarding.link().copied();
+    match (link, args.len()) {
+        (None | Some(IncomingLink::Own), 6..) if args.is(1, "open") => open(call, args, reply),
+        (Some(_), 3..) if args.is(1, "scan") => {
+            let (client, args) = (&call.connection, args.skip(1));
+            let scan = listed(b"scan").ok_or(CommandError::SYNTAX)?;
+            admit(
+                client.login.user(),
+                client.db,
+                scan,
+                &args,
+                Occasion::Called,
+            )
+            .map_err(|it| it.error)?;
+            scan_by_slots(call, &args)
+        }
+        (Some(_), 2) if args.is(1, "offset") => {
+            ask_all_and_merge_log(
+                &mut call.core.context,
+                call.waiting,
+                |_| (),
+                |core, _, reply| {
+                    let history = core.context.process.replication.history();
+                    reply.simple(&format!("{} {}", history.id(), history.offset().0));
+                    Ok(())
+                },
+            );
+            Ok(Answered::Later)
+        }
+        _ => Err(CommandError::SYNTAX),
+    }
+}
+
+/// FORWARD OPEN. The sender has to know the hash of a password: users of the same name on two servers may be different ones, and
+/// the permission for FORWARD must not include those of all users.
+fn open(
+    call: &mut Call<'_>,
+    args: &Args<'_>,
+    reply: &mut ReplyWriter<'_>,
+) -> Result<Answered, CommandError> {
+    let (context, client) = (&call.core.context, &mut *call.connection);
+    let db = database_number(args.at(4), context.settings.general.databases)?;
+    if call.core.cluster.is_some() && db.0 != 0 {
+        return Err(CommandError::DB_OUT_OF_RANGE);
+    }
+    let user = context.users.users.find(args.at(2)).filter(|user| {
+        let mut hashes = args.skip(6).iter().filter_map(PasswordHash::read);
+        client.forwarding.is_link()
+            || user.is_open()
+            || user.is_enabled() && hashes.any(|hash| user.passwords().admit_hash(hash))
+    });
+    let user = user.ok_or_else(|| {
+        let name = printed(args.at(2));
+        CommandError::with(format!(
+            "WRONGPASS user '{name}' is missing there, is disabled, or has other passwords"
+        ))
+    })?;
+    client.forwarding.begin_link(IncomingLink::Serving);
+    client.set_user(user.clone(), true);
+    client.set_protocol(if args.is(3, "3") {
+        Protocol::Resp3
+    } else {
+        Protocol::Resp2
+    });
+    client.db = db;
+    client.options.serve_as_link(args.is(5, "1"));
+    let history = context.process.replication.history().id();
+    let node = call
+        .core
+        .cluster
+        .as_ref()
+        .and_then(|cluster| cluster.view.me);
+    let node = node.as_ref().map_or("", |id| id.as_str());
+    reply.simple(format!("{} {history} {node}", context.process.run_id).trim_end());
+    Ok(Answered::Now)
+}
+
+fn check(candidate: &mut Candidate<'_>) -> Result<(), Stop> {
+    let (is_control, is_queued) = (candidate.row().name == FORWARD.name, candidate.is_queued());
+    let Some(link) = candidate.connection.forwarding.link() else {
+        return Ok(());
+    };
+    let has_scripts = match *link {
+        IncomingLink::Fenced if is_control && candidate.args.is(1, "resume") => {
+            *link = IncomingLink::Serving;
+            return Err(Stop::Answered(RESUMED));
+        }
+        IncomingLink::Fenced => return Err(NO_REPLY),
+        _ if is_queued => return Ok(()),
+        _ if is_control => return Err(control(candidate)),
+        _ => std::mem::replace(link, IncomingLink::Serving) == IncomingLink::WithScripts,
+    };
+    if Class::of(candidate.command) == Class::Wait {
+        // The client's writes have come by other links.
+        candidate.connection.replication.note_write();
+    }
+    let no_script = || (!has_scripts && candidate.any(lacks_script)).then_some(Refusal::NoScript);
+    match obstacle(candidate).or_else(no_script) {
+        Some(refusal) => Err(refuse(candidate, &refusal)),
+        None => Ok(()),
+    }
+}
+
+/// Handles FORWARD on a link.
+fn control(candidate: &mut Candidate<'_>) -> Stop {
+    let (core, client, args) = (
+        &mut *candidate.core,
+        &mut *candidate.connection,
+        candidate.args,
+    );
+    match args.at(1) {
+        b"MULTI" => client.begin_queue(),
+        b"ASKING" => client.cluster.ask(),
+        b"UNWATCH" => end_watch(&mut core.context, client),
+        // It has had its effect by waiting behind a blocked command.
+        b"CANCEL" => {}
+        b"SCRIPTS" => {
+            client.forwarding.begin_link(IncomingLink::WithScripts);
+            for text in args.skip(2).iter() {
+                // The command that names the script reports that it is missing.
+                let _ = core.scripting.pool.borrow_mut().load(text);
+            }
+        }
+        b"SCAN" | b"OFFSET" => {
+            let slot = args.get(2).and_then(|cursor| slot_of_cursor(cursor).ok());
+            let refusal = as_replica(core).or_else(|| without_data(core, slot));
+            return refusal.map_or(Stop::Admitted, |refusal| refuse(candidate, &refusal));
+        }
+        _ => return Stop::Admitted,
+    }
+    NO_REPLY
+}
+
+/// The refusal of a primary that may lack keys, or keys of this slot.
+fn without_data(core: &ServerCore, slot: Option<Slot>) -> Option<Refusal> {
+    let view = core.cluster.as_ref().map(|cluster| &cluster.view);
+    let is_settled = view.zip(slot).is_none_or(|(view, slot)| {
+        view.is_ok && view.mine.contains(slot) && !view.migrating.contains_key(&slot)
+    });
+    let process = &core.context.process;
+    let is_trusted = process.replication.guard.standing() == Standing::Trusted;
+    (!is_settled || !is_trusted || process.loading.is_under_way())
+        .then(|| Refusal::Later("the keys are being moved or loaded".to_owned()))
+}
+
+fn lacks_script(core: &ServerCore, command: CommandId, args: &Args<'_>) -> bool {
+    is_script(command)
+        && table().row(command).name.starts_with("evalsha")
+        && Sha::parse(args.at(1)).is_some_and(|sha| core.context.process.scripts.get(sha).is_none())
+}
+
+/// True if a command, or one of a transaction, has to run at the owner of the data.
+pub(super) fn is_needed(candidate: &Candidate<'_>) -> bool {
+    candidate.any(|core, command, _| Class::of(command).needs_owner(core.cluster.is_some()))
+}
+
+#[inline]
+fn as_replica(core: &ServerCore) -> Option<Refusal> {
+    if !core.context.process.replication.following.is_replica() {
+        return None;
+    }
+    let primary = Address::of_primary(&core.context.settings).filter(|_| core.cluster.is_none());
+    Some(match primary {
+        Some(address) => Refusal::Elsewhere(Redirection {
+            address,
+            asks: false,
+        }),
+        None => Refusal::Later("the owner has become a replica".to_owned()),
+    })
+}
+
+/// A reason not to run a command here that the gates of the main port don't know. A replica would serve old data. While MIGRATE
+/// moves a slot, a script could stop halfway at a key that has left, and a watched key could change elsewhere.
+#[inline]
+pub(super) fn obstacle(candidate: &Candidate<'_>) -> Option<Refusal> {
+    as_replica(candidate.core).or_else(|| {
+        let migrating = &candidate.core.cluster.as_ref()?.view.migrating;
+        let needs_whole_slot = |_: &ServerCore, command, args: &Args<'_>| {
+            let mut is_moving = false;
+            if is_script(command) || Class::of(command) == Class::Watch {
+                each_key(command, args, |key| {
+                    is_moving |= migrating.contains_key(&Slot::of(key))
+                });
+            }
+            is_moving
+        };
+        (!migrating.is_empty() && candidate.any(needs_whole_slot))
+            .then(|| Refusal::Later("the slot is being moved".to_owned()))
+    })
+}
+
+/// The refusal that replaces an error of a gate. A redirection names the address for nodes instead of that for clients.
+pub(super) fn refusal_for(core: &ServerCore, error: &CommandError) -> Refusal {
+    let redirection = || {
+        let slot = Slot::new(error.line().split(' ').nth(1)?.parse().ok()?)?;
+        let (target, asks) = match (error.code(), core.cluster.as_ref()?.view.other_place(slot)?) {
+            ("MOVED", redirect::Refusal::Moved(_, target)) => (target, false),
+            ("ASK", redirect::Refusal::Ask(_, target)) => (target, true),
+            _ => return None,
+        };
+        let address = Address::of_node(target, &core.context.settings);
+        Some(Refusal::Elsewhere(Redirection { address, asks }))
+    };
+    redirection().unwrap_or_else(|| Refusal::Later(error.line().to_owned()))
+}
+
+/// Refuses a command of a link.
+pub(super) fn refuse(candidate: &mut Candidate<'_>, refusal: &Refusal) -> Stop {
+    fence(&mut candidate.core.context, candidate.connection);
+    candidate.connection.reply_now(refusal.line().as_bytes());
+    NO_REPLY
+}
+
+/// Skips the next commands of a link, and ends all that the refused one has begun.
+pub(super) fn fence(context: &mut CoreContext, link: &mut Connection) {
+    link.forwarding.begin_link(IncomingLink::Fenced);
+    link.cluster = Default::default();
+    link.end_queue();
+    end_watch(context, link);
+}
+
+/// Refuses the blocked commands of links that have sent more, which can only be FORWARD CANCEL.
+pub(super) fn cancel_waits(core: &mut ServerCore) {
+    let is_cancelled = |it: &&Connection| {
+        it.blocked.is_some() && it.forwarding.is_link() && it.input.unparsed() > 0
+    };
+    let links = core.context.connections.iter().filter(is_cancelled);
+    for conn in links.map(|link| link.conn).collect::<Vec<_>>() {
+        core.refuse_any_wait(conn, CommandError::new("UNBLOCKED the wait was cancelled"));
+    }
+}

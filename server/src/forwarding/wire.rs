@@ -1,0 +1,290 @@
+//! The protocol of a link: RESP, with a command and a type of reply of its own.
+//!
+//! | Request | Reply | Meaning |
+//! |---|---|---|
+//! | `FORWARD OPEN user protocol db no-touch [hash ..]` | `+run-id history [node]` | the connection is a link for such clients |
+//! | `FORWARD RESUME` | `?RESUMED` | commands run again after a refusal |
+//! | `FORWARD MULTI`, `UNWATCH`, `ASKING` | none | as these commands, but they can't fail |
+//! | `FORWARD SCRIPTS [text ..]` | none | all that the sender has of the scripts which the next command names |
+//! | `FORWARD CANCEL` | none | the blocked command before it is to be refused |
+//! | `FORWARD OFFSET` | `+history offset` | a position of the replication stream after all acknowledged writes |
+//! | `FORWARD SCAN cursor ..` | that of SCAN | SCAN with a cursor that is valid on every server |
+//!
+//! A refusal is a line that begins with `?`. An error would not do: a script can write, and then return any error.
+
+use std::sync::Arc;
+
+use cluster::nodes::NodeId;
+use engine::command::args::Args;
+use engine::resp::reply::{Protocol, ReplyWriter};
+
+use super::topology::{Address, Node};
+
+/// The reply to FORWARD RESUME.
+pub(super) const RESUMED: &[u8] = b"?RESUMED\r\n";
+
+/// Reason why the owner has not run a command.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) enum Refusal {
+    /// Another server has the data.
+    Elsewhere(Redirection),
+    /// The owner lacks the script.
+    NoScript,
+    /// The command can't run now, with the reason.
+    Later(String),
+}
+
+/// The server to try next.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) struct Redirection {
+    pub(super) address: Arc<Address>,
+    /// True if that server only imports the slot.
+    pub(super) asks: bool,
+}
+
+impl Redirection {
+    pub(super) fn node(&self) -> Node {
+        Node::At(self.address.clone())
+    }
+}
+
+impl Refusal {
+    pub(super) fn line(&self) -> String {
+        match self {
+            Refusal::Elsewhere(Redirection { address, asks }) => {
+                let code = if *asks { "ASK" } else { "MOVED" };
+                let id = address.id.as_ref().map_or("-", NodeId::as_str);
+                format!("?{code} {} {} {id}\r\n", address.host, address.port)
+            }
+            Refusal::NoScript => "?NOSCRIPT\r\n".to_owned(),
+            Refusal::Later(why) => format!("?LATER {why}\r\n"),
+        }
+    }
+
+    /// Parses a line that begins with `?`. An unknown reason is one to try later.
+    pub(super) fn parse(line: &[u8]) -> Refusal {
+        let text = text_of(line);
+        match text.split(' ').collect::<Vec<_>>()[..] {
+            ["NOSCRIPT"] => Refusal::NoScript,
+            [code @ ("MOVED" | "ASK"), host, port, id] => Refusal::Elsewhere(Redirection {
+                address: Arc::new(Address {
+                    port: port.parse().unwrap_or(0),
+                    host: host.to_owned(),
+                    id: NodeId::parse(id.as_bytes()),
+                }),
+                asks: code == "ASK",
+            }),
+            _ => Refusal::Later(text.trim_start_matches("LATER ").to_owned()),
+        }
+    }
+}
+
+/// The text of a reply of one line.
+pub(super) fn text_of(line: &[u8]) -> String {
+    String::from_utf8_lossy(line.get(1..).unwrap_or_default().trim_ascii_end()).into_owned()
+}
+
+/// Appends a request.
+pub(super) fn write_words(out: &mut Vec<u8>, words: &[&[u8]]) {
+    let mut writer = ReplyWriter::new(out, Protocol::Resp2);
+    writer.array(words.len());
+    words.iter().for_each(|word| writer.bulk(word));
+}
+
+/// Appends a client's request.
+pub(super) fn write_args(out: &mut Vec<u8>, args: &Args<'_>) {
+    const HEADER: usize = 16;
+    out.reserve(HEADER + args.iter().map(|arg| arg.len() + HEADER).sum::<usize>());
+    let mut writer = ReplyWriter::new(out, Protocol::Resp2);
+    writer.array(args.len());
+    args.iter().for_each(|arg| writer.bulk(arg));
+}
+
+/// Appends FORWARD with one argument.
+pub(super) fn write_control(out: &mut Vec<u8>, word: &str) {
+    write_words(out, &[b"FORWARD", word.as_bytes()]);
+}
+
+/// An encoded error reply.
+pub(super) fn error_reply(line: &str) -> Vec<u8> {
+    let mut reply = Vec::new();
+    ReplyWriter::new(&mut reply, Protocol::Resp2).error(line);
+    reply
+}
+
+/// The reply of an aborted transaction, and of a blocked command whose time is over.
+pub(super) fn null_array(protocol: Protocol) -> &'static [u8] {
+    match protocol {
+        Protocol::Resp2 => b"*-1\r\n",
+        Protocol::Resp3 => b"_\r\n",
+    }
+}
+
+/// The bytes of a link are no replies.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) struct Malformed;
+
+/// Cuts the bytes of a link into replies, without decoding them. No byte is examined twice, however long a reply is.
+#[derive(Debug, Default)]
+pub(super) struct Frames {
+    /// The beginning of a reply.
+    partial: Vec<u8>,
+    /// Start of its next element.
+    next: usize,
+    /// Number of that element's bytes that are known to hold no line end.
+    searched: usize,
+    /// Number of its elements that have not begun.
+    missing: usize,
+}
+
+impl Frames {
+    /// Passes each reply that `bytes` complete to `take`.
+    pub(super) fn cut(
+        &mut self,
+        bytes: &[u8],
+        mut take: impl FnMut(&[u8]),
+    ) -> Result<(), Malformed> {
+        let mut rest = bytes;
+        if !self.partial.is_empty() {
+            let mut partial = std::mem::take(&mut self.partial);
+            let known = partial.len();
+            partial.extend_from_slice(bytes);
+            let Some(len) = self.measure(&partial)? else {
+                self.partial = partial;
+                return Ok(());
+            };
+            take(&partial[..len]);
+            rest = &bytes[len - known..];
+        }
+        while !rest.is_empty() {
+            (self.next, self.searched, self.missing) = (0, 0, 1);
+            let Some(len) = self.measure(rest)? else {
+                self.partial = rest.to_vec();
+                break;
+            };
+            take(&rest[..len]);
+            rest = &rest[len..];
+        }
+        Ok(())
+    }
+
+    /// Length of the reply with which `bytes` begin, if it is complete.
+    fn measure(&mut self, bytes: &[u8]) -> Result<Option<usize>, Malformed> {
+        while self.missing > 0 {
+            let element = bytes.get(self.next..).unwrap_or_default();
+            let mut pairs = element[self.searched..].windows(2);
+            let Some(end) = pairs.position(|pair| pair == b"\r\n") else {
+                self.searched = element.len().saturating_sub(1);
+                return Ok(None);
+            };
+            let line = &element[..std::mem::take(&mut self.searched) + end];
+            let (payload, elements) = match line {
+                [b'$' | b'*', b'-', b'1'] => (0, 0),
+                [b'$' | b'=', digits @ ..] => (length(digits)? + 2, 0),
+                [b'*' | b'~' | b'>', digits @ ..] => (0, length(digits)?),
+                [b'%', digits @ ..] => (0, 2 * length(digits)?),
+                [b'|', digits @ ..] => (0, 2 * length(digits)? + 1),
+                [b'+' | b'-' | b':' | b'_' | b'#' | b',' | b'(' | b'?', ..] => (0, 0),
+                _ => return Err(Malformed),
+            };
+            self.next += line.len() + 2 + payload;
+            self.missing = (self.missing - 1).checked_add(elements).ok_or(Malformed)?;
+        }
+        Ok((self.next <= bytes.len()).then_some(self.next))
+    }
+}
+
+fn length(digits: &[u8]) -> Result<usize, Malformed> {
+    let is_number = (1..=12).contains(&digits.len()) && digits.iter().all(u8::is_ascii_digit);
+    let add = |number, digit: &u8| 10 * number + usize::from(digit - b'0');
+    is_number
+        .then(|| digits.iter().fold(0, add))
+        .ok_or(Malformed)
+}
+
+#[cfg(test)]
+mod tests {
+    use engine::random::Random;
+    use engine::resp::elements::element_len;
+
+    use super::*;
+
+    fn write_any(dice: &mut Random, depth: u32, reply: &mut ReplyWriter<'_>) {
+        let count = dice.below(4) as usize;
+        let inner = match dice.below(if depth < 3 { 9 } else { 6 }) {
+            0 => return reply.bulk(&b"\r\n?MOVED\r\n".repeat(count)),
+            1 => return reply.null(),
+            2 => return reply.null_array(),
+            3 => return reply.error("MOVED 1 a:1"),
+            4 => return reply.double(1.5),
+            5 => return reply.verbatim("txt", b"a\r\nb"),
+            6 => {
+                reply.map(count);
+                2 * count
+            }
+            _ => {
+                reply.array(count);
+                count
+            }
+        };
+        (0..inner).for_each(|_| write_any(dice, depth + 1, reply));
+    }
+
+    fn replies(dice: &mut Random) -> Vec<Vec<u8>> {
+        let reply = |protocol| {
+            let mut bytes = Vec::new();
+            write_any(dice, 0, &mut ReplyWriter::new(&mut bytes, protocol));
+            bytes
+        };
+        let protocols = [Protocol::Resp2, Protocol::Resp3].repeat(4);
+        protocols.into_iter().map(reply).collect()
+    }
+
+    /// The replies before the first fault.
+    fn cut(bytes: &[u8], dice: &mut Random) -> Vec<Vec<u8>> {
+        let (mut frames, mut found) = (Frames::default(), Vec::new());
+        let mut pieces = bytes.chunks(1 + dice.below(40) as usize);
+        let _ = pieces.try_for_each(|piece| frames.cut(piece, |it| found.push(it.to_vec())));
+        found
+    }
+
+    #[test]
+    fn replies_are_found_wherever_the_network_cuts_them() {
+        for seed in 0..2000 {
+            let dice = &mut Random::new(seed);
+            let replies = replies(dice);
+            assert_eq!(cut(&replies.concat(), dice), replies, "seed {seed}");
+        }
+    }
+
+    #[test]
+    fn damaged_bytes_yield_only_whole_replies() {
+        for seed in 0..5000 {
+            let dice = &mut Random::new(seed);
+            let mut bytes = replies(dice).concat();
+            let at = dice.below(bytes.len() as u64) as usize;
+            let byte = b"9-\r\n$*%|x"[dice.below(9) as usize];
+            bytes.splice(at..at, vec![byte; 1 << dice.below(6)]);
+            for reply in cut(&bytes, dice) {
+                assert_eq!(element_len(&reply), Some(reply.len()), "seed {seed}");
+            }
+        }
+    }
+
+    #[test]
+    fn refusals_survive_the_wire() {
+        let elsewhere = |id, asks| {
+            let (host, port) = ("::1".to_owned(), 7000);
+            let address = Arc::new(Address { port, host, id });
+            Refusal::Elsewhere(Redirection { address, asks })
+        };
+        for refusal in [
+            elsewhere(None, false),
+            elsewhere(Some(NodeId::draw(&mut Random::new(1))), true),
+            Refusal::NoScript,
+            Refusal::Later("MOVED a b c".to_owned()),
+        ] {
+            assert_eq!(Refusal::parse(refusal.line().as_bytes()), refusal);
+        }
+    }
+}
