@@ -3,7 +3,7 @@
 packages=(redis-server redis-tools tcl tcl-tls openssl procps psmisc python3 python3-venv ca-certificates dpkg-dev gcc libc6-dev make
     podman runc conmon netavark uidmap iproute2 nftables mawk tzdata memcached libmemcached-tools python3-pylibmc python3-pymemcache)
 long_packages=(ruby-sidekiq valgrind pkg-config prometheus prometheus-redis-exporter chromium mmdebstrap debian-archive-keyring qemu-user
-    binutils-aarch64-linux-gnu)
+    binutils-aarch64-linux-gnu ruby-redis-namespace nutcracker)
 
 as_root() {
     if [ "$(id -u)" = 0 ]; then "$@"; else sudo -n "$@"; fi
@@ -33,7 +33,7 @@ install_packages() {
     as_root apt-get install -qq -y --no-install-recommends "$@" >"$CARGO_TARGET_DIR/apt.log" 2>&1 || status=$?
     [ "$ours" = no ] || as_root rm -f "$policy"
     [ "$status" = 0 ] || tail -n 20 "$CARGO_TARGET_DIR/apt.log"
-    for service in redis-server memcached prometheus prometheus-redis-exporter; do
+    for service in redis-server memcached nutcracker prometheus prometheus-redis-exporter; do
         case " $* " in *" $service "*) as_root service "$service" stop >/dev/null 2>&1 || true ;; esac
     done
     return "$status"

@@ -1,0 +1,199 @@
+"""Clients keep their connections while slots move and primaries change, hang or die."""
+
+import contextlib
+import os
+import select
+import socket
+import time
+
+from cluster_nodes import DARTER, PATIENCE, Node, open_slot, until
+from common import THIRDS, A, B, C, Client, PlainTest, await_figure, await_writes, forwarding, frozen, writing
+from resp_link import tag_of
+
+ROUNDS = int(os.environ.get("PLAIN_ROUNDS", 1))
+
+
+class Changes(PlainTest):
+    @contextlib.contextmanager
+    def waiting(self, nodes: list):
+        """A client of each node is blocked, one watches and one is subscribed while the owner of the tag A changes."""
+        blocked, watchers, subscribers = ([self.connect(node) for node in nodes] for _ in range(3))
+        for client, watcher, subscriber in zip(blocked, watchers, subscribers):
+            client.send(f"BLPOP {A}jobs 0")
+            watcher(f"WATCH {A}watched")
+            subscriber(f"SSUBSCRIBE {A}")
+        until("blocked clients", lambda: sum(node.figure("blocked_clients") for node in nodes) >= 2 * len(nodes) - 1)
+        yield
+        other = self.connect(nodes[0])
+        other(f"INCR {A}watched", f"RPUSH {A}jobs" + " job" * len(nodes))
+        for client, watcher, subscriber in zip(blocked, watchers, subscribers):
+            self.assertEqual(client.read(), [f"{A}jobs", "job"])
+            self.assertIsNone(watcher("MULTI", f"INCR {A}watched", "EXEC"))
+            until("a message", lambda: other(f"SPUBLISH {A} news") >= 0 and select.select([subscriber.socket], [], [], 0)[0])
+            self.assertEqual(subscriber.read(), ["smessage", A, "news"])
+        for client in blocked + watchers + subscribers:
+            client.close()
+
+    def test_a_cluster(self) -> None:
+        cluster = self.new_servers(node_timeout=3000)
+        cluster.form([DARTER] * 3, [DARTER])
+        owner, other, _, replica = nodes = cluster.nodes
+        with writing(nodes, (A, tag_of(1), B)) as writers:
+            for _ in range(ROUNDS):
+                for move in cluster.moves():
+                    for source, target in ((owner, other), (other, owner)):
+                        with self.waiting(nodes):
+                            move(THIRDS[0], source, target)
+                        await_writes(writers)
+                with self.waiting(nodes):
+                    cluster.promote(replica)
+                owner, replica = replica, owner
+        survivors = [node for node in nodes if node is not owner]
+        with writing(survivors, (A, B, C), kills=True, loses=True) as writers, frozen(owner):
+            await_writes(writers)
+        cluster.settle()
+        survivors = [node for node in nodes if node is not replica]
+        with writing(survivors, (A, B, C), kills=True, loses=True):
+            cluster.kill(replica)
+
+    def test_a_group_with_sentinels(self) -> None:
+        group = self.new_servers()
+        group.watch("--replicas-before-reply", "1", "--appendonly", "yes")
+        with writing(group.nodes, (A,)):
+            for _ in range(ROUNDS):
+                with self.waiting(group.nodes):
+                    primary = group.switch()
+        with writing([node for node in group.nodes if node is not primary], (A,), kills=True):
+            group.kill(primary)
+
+    def test_a_half_moved_slot(self) -> None:
+        cluster = self.new_servers()
+        cluster.form([DARTER] * 2)
+        source, target = cluster.nodes
+        clients = [self.connect(node) for node in cluster.nodes]
+        clients[0](f"MSET {A}moved 1 {A}left 2")
+        open_slot(THIRDS[0], source, target, [f"{A}moved"])
+        script = f"EVAL \"redis.call('incr', KEYS[1]) return redis.call('get', '{A}moved')\" 1 {A}left"
+        for node, client in zip(cluster.nodes, clients):
+            self.assertEqual(client.all(f"GET {A}moved", f"GET {A}left", "MULTI", f"GET {A}moved", "EXEC"), ["1", "2", "OK", "QUEUED", ["1"]])
+            self.assertIsNone(client(f"BLPOP {A}moved {A}left 0.05"))
+            node.set("plain-timeout", 500)
+            self.assertRegex(client(script), "^-UNAVAILABLE.*being moved")
+            node.set("plain-timeout", 60_000)
+            client.send(f"MGET {A}moved {A}left")
+        cluster.move_by_keys(THIRDS[0], source, target)
+        self.assertEqual([client.read() for client in clients], [["1", "2"]] * 2)
+
+
+class Pair(PlainTest):
+    """A primary and a replica, whose roles the test changes."""
+
+    def setUp(self) -> None:
+        self.servers = self.new_servers()
+        self.primary = self.servers.replicate()
+        self.replica = self.servers.replicate(self.primary)
+        self.client = self.connect(self.replica)
+
+    def kill_primary(self) -> None:
+        self.primary.stop()
+        until("the end of the link", lambda: self.replica.fields("INFO")["master_link_status"] == "down")
+
+    def test_a_write_without_a_reply_is_not_repeated(self) -> None:
+        reader, worker = self.connect(self.replica), self.connect(self.replica)
+        worker.send("BLPOP jobs 0")
+        await_figure(self.primary, "blocked_clients", 1)
+        self.assertEqual((self.client("INCR n", "WAIT 1 0"), reader("GET n")), (1, "1"))
+        with frozen(self.primary):
+            with forwarding(self.replica, 2):
+                self.client.send("INCR n")
+                reader.send("GET n")
+            self.kill_primary()
+        self.assertRegex(self.client.read(), "^-UNCERTAIN")
+        self.assertRaises(ConnectionResetError, worker.read)
+        self.replica.ask("REPLICAOF", "NO", "ONE")
+        self.assertEqual((reader.read(), self.client("GET n")), ("1", "1"))
+        self.assertEqual(self.replica.figure("total_forwarding_uncertain"), 2)
+
+    def test_later_writes_are_kept_from_a_silent_primary(self) -> None:
+        # The replica moves both clients to one core, where they share a link.
+        self.replica.set("local-client-shards", 1)
+        later = self.connect(self.replica)
+        for client in (self.client, later) * 50:
+            client("GET n")
+        with frozen(self.primary):
+            for client in (self.client, later):
+                with forwarding(self.replica, 1):
+                    client.send("INCR n")
+                time.sleep(0.3)
+            self.replica.ask("REPLICAOF", "NO", "ONE")
+            self.assertEqual(later.read(), 1)
+            self.assertRegex(self.client.read(), "^-UNCERTAIN.*replaced")
+
+    def test_a_silent_primary_ends_commands_at_the_timeout(self) -> None:
+        writer = self.connect(self.replica)
+        self.assertEqual(writer("GET n"), self.client("GET n"))
+        self.replica.set("plain-timeout", 300, "plain-disconnect-uncertain", "yes")
+        with frozen(self.primary):
+            self.assertRaises(ConnectionResetError, writer, "INCR n")
+            self.assertRegex(self.client("GET n"), "^-UNAVAILABLE")
+
+    def test_commands_wait_for_a_primary_unless_their_client_gives_up(self) -> None:
+        self.kill_primary()
+        self.assertEqual(self.client.all("PING", "BLPOP jobs 0.05"), ["PONG", None])
+        with forwarding(self.replica, 2):
+            self.client.send("INCR n", "INCR n")
+            (impatient := self.connect(self.replica)).send("INCRBY n 100")
+        time.sleep(0.2)
+        impatient.socket.shutdown(socket.SHUT_WR)
+        self.assertRaises(ConnectionResetError, impatient.read)
+        self.replica.ask("REPLICAOF", "NO", "ONE")
+        self.assertEqual([self.client.read(), self.client.read(), self.client("GET n")], [1, 2, "2"])
+
+    def test_wait_does_not_confirm_a_write_that_a_restart_has_lost(self) -> None:
+        self.client("INCR n")
+        self.kill_primary()
+        self.primary.options += ["--dbfilename", "other.rdb"]
+        self.primary.start()
+        until("the replica", lambda: self.servers.is_online(self.replica))
+        self.assertEqual(self.client.all("WAIT 1 0", "INCR n", "WAIT 1 0"), [0, 1, 1])
+
+    def test_a_scan_and_a_timeout_go_on_after_a_switch(self) -> None:
+        keys = {f"{A}{number}" for number in range(500)}
+        cursor, found = self.client(*(f"SET {key} 1" for key in keys), "SCAN 0 COUNT 200")
+        (blocked := self.connect(self.primary)).send("BLPOP jobs 1")
+        self.primary.ask("FAILOVER")
+        until("the switch", lambda: self.replica.primary_port() is None)
+        self.assertEqual(set(found + self.client(f"SCAN {cursor} COUNT 1000")[1]), keys)
+        self.assertIsNone(blocked.read())
+
+    def test_a_replica_that_lags_forwards_the_reads_of_writers(self) -> None:
+        self.replica.set("plain-local-reads", "yes")
+        # The last of a chain forwards to its top, but gets its data from the middle.
+        last = self.servers.replicate(self.replica)
+        last.set("plain-local-reads", "yes", "local-client-shards", 3)
+        client = self.connect(last)
+        client("SET n 0")
+        with frozen(self.replica):
+            client("SET n 1")
+            for _ in range(20):
+                time.sleep(0.005)
+                self.assertEqual(client("GET n"), "1")
+
+    def test_links_log_in_as_the_replica_does(self) -> None:
+        self.primary.ask("ACL", "SETUSER", "replica", "on", ">secret", "+psync", "+replconf", "+ping")
+        self.replica.set("masteruser", "replica", "masterauth", "secret")
+        self.assertRegex(self.client("INCR n"), "^-ERR Can't forward.*NOPERM")
+        self.primary.ask("ACL", "SETUSER", "replica", "+forward")
+        for node in self.servers.nodes:
+            node.set("requirepass", "word")
+        client = self.connect(self.replica)
+        self.assertRegex(client("INCR n"), "^-NOAUTH")
+        until("a link", lambda: client("AUTH word", "INCR n") == 1)
+        with contextlib.closing(Client(self.primary.port, PATIENCE)) as link:
+            self.assertRegex(link("AUTH replica secret", "FORWARD OPEN default 2 0 0"), "^-WRONGPASS")
+
+    def test_redis_as_the_primary_is_reported(self) -> None:
+        redis = self.enterContext(Node("redis-server", self.servers.folder / "redis", self.servers.next_port))
+        redis.await_ready()
+        self.replica.ask("REPLICAOF", "127.0.0.1", redis.port)
+        self.assertRegex(self.client("INCR n"), "^-ERR Can't forward.*no Darter")
