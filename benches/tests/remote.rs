@@ -75,6 +75,15 @@ fn scenarios_without_their_tools_are_counted() {
 }
 
 #[test]
+#[ignore = "starts servers and nutcracker"]
+fn soak_forwarding_is_compared_with_twemproxy() {
+    let text = output(&mut load("--scenario plain"));
+    for name in ["darter", "twemproxy"] {
+        assert_eq!(figures(&text, name).len(), 4, "{text}");
+    }
+}
+
+#[test]
 #[ignore = "starts servers under valgrind"]
 fn soak_cache_lines_pass_only_between_several_shards() {
     let text = output(&mut load("--scenario counts --seconds 1 --row getset16"));

@@ -43,7 +43,7 @@ pub(super) fn run(plan: &Plan) -> Result<Table, Failure> {
 }
 
 /// Starts a cluster of `count` primaries, and waits until it serves.
-fn form(
+pub(super) fn form(
     contestant: &Contestant,
     count: usize,
     shards: u16,
@@ -51,29 +51,44 @@ fn form(
 ) -> Result<Vec<Running>, Failure> {
     let mut nodes: Vec<Running> = Vec::new();
     for number in 0..count {
-        let bus = free_port()?.to_string();
-        let contestant = contestant.with(&["--cluster-enabled", "yes", "--cluster-port", &bus]);
-        let node = Running::start(&contestant, shards, processors)?;
+        let node = start_node(contestant, shards, processors, nodes.first())?;
         let (first, end) = (SLOTS * number / count, SLOTS * (number + 1) / count);
         order(&node, &format!("ADDSLOTSRANGE {first} {}", end - 1))?;
-        if let Some(member) = nodes.first() {
-            order(
-                member,
-                &format!("MEET 127.0.0.1 {} {bus}", node.address.port()),
-            )?;
-        }
         nodes.push(node);
     }
-    let end = Instant::now() + TIME_TO_FORM;
-    for node in &nodes {
-        while !order(node, "INFO")?.contains("cluster_state:ok") {
-            if Instant::now() > end {
-                return Err(format!("the cluster of {} does not serve", node.name).into());
-            }
-            std::thread::sleep(Duration::from_millis(100));
-        }
-    }
+    nodes.iter().try_for_each(await_service)?;
     Ok(nodes)
+}
+
+/// Starts a node without slots, which joins the cluster of `member`.
+pub(super) fn start_node(
+    contestant: &Contestant,
+    shards: u16,
+    processors: &Processors,
+    member: Option<&Running>,
+) -> Result<Running, Failure> {
+    let bus = free_port()?.to_string();
+    let contestant = contestant.with(&["--cluster-enabled", "yes", "--cluster-port", &bus]);
+    let node = Running::start(&contestant, shards, processors)?;
+    if let Some(member) = member {
+        order(
+            member,
+            &format!("MEET 127.0.0.1 {} {bus}", node.address.port()),
+        )?;
+    }
+    Ok(node)
+}
+
+/// Waits until a node serves.
+pub(super) fn await_service(node: &Running) -> Result<(), Failure> {
+    let end = Instant::now() + TIME_TO_FORM;
+    while !order(node, "INFO")?.contains("cluster_state:ok") {
+        if Instant::now() > end {
+            return Err(format!("the cluster of {} does not serve", node.name).into());
+        }
+        std::thread::sleep(Duration::from_millis(100));
+    }
+    Ok(())
 }
 
 /// Sends a subcommand of CLUSTER.

@@ -18,6 +18,7 @@ mod members;
 mod memcached;
 mod memory;
 mod mset;
+mod plain;
 mod pubsub;
 mod release;
 mod replication;
@@ -126,6 +127,8 @@ pub enum Scenario {
     Hits,
     /// Processor time and memory of `memcached-port`, beside memcached.
     Memcached,
+    /// Processor time of a command that `plain-port` forwards, beside twemproxy.
+    Plain,
     /// Cost of a replica, and its speed.
     Replication,
     /// Cost of `replicas-before-reply`.
@@ -148,7 +151,7 @@ pub enum Scenario {
 
 impl Scenario {
     /// All scenarios in the order in which they run.
-    pub const ALL: [Scenario; 32] = [
+    pub const ALL: [Scenario; 33] = [
         Scenario::Applications,
         Scenario::Logged,
         Scenario::Scaling,
@@ -172,6 +175,7 @@ impl Scenario {
         Scenario::Eviction,
         Scenario::Hits,
         Scenario::Memcached,
+        Scenario::Plain,
         Scenario::Replication,
         Scenario::Members,
         Scenario::Stall,
@@ -207,6 +211,7 @@ impl Scenario {
             Scenario::Pubsub => "pubsub",
             Scenario::Hits => "hits",
             Scenario::Memcached => "memcached",
+            Scenario::Plain => "plain",
             Scenario::Replication => "replication",
             Scenario::Members => "members",
             Scenario::Eviction => "eviction",
@@ -248,6 +253,7 @@ impl Scenario {
             Scenario::Pubsub => pubsub::run(plan),
             Scenario::Hits => hits::run(plan),
             Scenario::Memcached => memcached::run(plan),
+            Scenario::Plain => plain::run(plan),
             Scenario::Replication => replication::run(plan),
             Scenario::Members => members::run(plan),
             Scenario::Eviction => eviction::run(plan),
