@@ -54,7 +54,7 @@ pub enum Service {
 pub enum Route<'v> {
     /// It runs on this node.
     Here,
-    /// It waits for the next view: this node's claim to the slot is being saved.
+    /// It waits for the next view: this node's claim to the slot is being saved, or the slot is changing its owner.
     Later,
     /// The decision depends on [`Access::presence`].
     NeedsPresence,

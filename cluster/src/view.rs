@@ -32,8 +32,12 @@ pub struct View {
     pub replica_of: Option<NodeId>,
     /// Slots that this node serves as their owner.
     pub mine: SlotSet,
-    /// Slots that this node will serve as soon as its claim to them is durable.
+    /// Slots whose clients wait for the next view: this node's claim to them is being saved, or they are `paused`.
     pub claiming: SlotSet,
+    /// The part of `claiming` that this node owns, but is handing over or taking over.
+    pub paused: SlotSet,
+    /// Slots whose keys are here only because of an atomic move. Clients must not see them.
+    pub hidden: SlotSet,
     /// Slots of this node's primary, which it may serve to readers. Empty on a primary.
     pub copied: SlotSet,
     /// Slots whose keys are being moved to another node.
@@ -58,6 +62,8 @@ impl View {
             replica_of: None,
             mine: SlotSet::default(),
             claiming: SlotSet::default(),
+            paused: SlotSet::default(),
+            hidden: SlotSet::default(),
             copied: SlotSet::default(),
             migrating: BTreeMap::new(),
             importing: BTreeMap::new(),

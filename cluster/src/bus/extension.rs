@@ -14,18 +14,21 @@
 //!     6, 7  port, TLS port for clients 2              likewise
 //!   0x4454  open slots: version 8, then for each      Darter's own, only sent to Darters
 //!           move: imports 8, node 40, slots 2048
+//!   0x4455  note about an atomic move, see note.rs    likewise
 //! ```
 //!
 //! Type 4 of Redis 8 is a secret. It is no address, and is skipped like unknown types.
 
 use super::bytes::{Reader, put_text, until_zero};
 use super::message::MessageFault;
+use super::note::Note;
 use crate::nodes::{ClientEndpoint, GroupId, HostName, NodeId, NodeName};
 use crate::slots::{Direction, Move, Moves, SlotSet};
 
 const HEAD: usize = 8;
 /// Type of the open slots, far from the numbers that Redis and Valkey count up.
 const MOVES: u16 = 0x4454;
+const NOTE: u16 = 0x4455;
 
 /// Extensions of a message.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -42,6 +45,8 @@ pub struct Extensions {
     pub group: Option<GroupId>,
     /// Open slots of the sender.
     pub moves: Option<Moves>,
+    /// Message about an atomic move.
+    pub note: Option<Box<Note>>,
 }
 
 impl Extensions {
@@ -65,8 +70,15 @@ impl Extensions {
         if let Some(moves) = &self.moves {
             write_moves(moves, out);
         }
+        if let Some(note) = &self.note {
+            let data = note.encode();
+            write_head(NOTE, data.len(), out);
+            out.extend(data);
+        }
         let names = usize::from(self.host_name.is_some()) + usize::from(self.name.is_some());
-        let others = usize::from(self.group.is_some()) + usize::from(self.moves.is_some());
+        let others = usize::from(self.group.is_some())
+            + usize::from(self.moves.is_some())
+            + usize::from(self.note.is_some());
         let count =
             names + self.forgotten.len() + others + write_for_clients(&self.for_clients, out);
         u16::try_from(count).expect("few nodes are forgotten at a time")
@@ -100,6 +112,7 @@ impl Extensions {
                 5 => all.for_clients.ipv6 = String::from_utf8_lossy(until_zero(data)).parse().ok(),
                 6 => all.for_clients.port = Reader(data).u16().unwrap_or(0),
                 7 => all.for_clients.tls_port = Reader(data).u16().unwrap_or(0),
+                NOTE => all.note = Note::read(Reader(data)).map(Box::new),
                 MOVES => all.moves = read_moves(Reader(data)),
                 _ => {}
             }

@@ -14,6 +14,7 @@ mod header;
 mod kind;
 mod link_id;
 mod message;
+mod note;
 
 pub use extension::Extensions;
 pub use frames::{Frames, StreamFault};
@@ -22,6 +23,7 @@ pub use header::{Header, MessageFlags};
 pub use kind::Kind;
 pub use link_id::LinkId;
 pub use message::{Body, Heartbeat, Message, MessageFault, Publication};
+pub use note::{Note, Step};
 
 #[cfg(test)]
 mod tests;

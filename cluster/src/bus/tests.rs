@@ -86,6 +86,7 @@ fn extensions() -> impl Strategy<Value = Extensions> {
     let forgotten = vec((id(), any::<u64>()), 0..3);
     let others = (proptest::option::of(id()), proptest::option::of(moves()));
     (names, forgotten, others).prop_map(|((host, name), forgotten, (group, moves))| Extensions {
+        note: None,
         for_clients: host.as_ref().map_or_else(Default::default, |text| {
             crate::nodes::ClientEndpoint {
                 ipv4: Some([10, 0, 0, text.len() as u8].into()),

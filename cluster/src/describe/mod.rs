@@ -2,6 +2,7 @@
 //! without a cluster can describe itself as a cluster of one node.
 
 mod info;
+mod jobs;
 mod line;
 mod links;
 mod nodes;
@@ -10,6 +11,7 @@ mod shards;
 mod slots;
 
 pub use info::info;
+pub use jobs::jobs;
 pub use line::{Form, line};
 pub use links::{LinkInfo, Traffic, links};
 pub use nodes::{failure_reports, nodes, replicas};

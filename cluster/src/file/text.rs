@@ -6,7 +6,7 @@ use engine::time::UnixMillis;
 
 use crate::describe::{Form, line};
 use crate::nodes::{Address, Endpoint, GroupId, HostName, NodeFlags, NodeId, NodeInfo, NodeName};
-use crate::slots::{Slot, SlotSet};
+use crate::slots::{Job, Slot, SlotSet};
 
 /// Number of fields before the slots.
 const FIELDS: usize = 8;
@@ -20,6 +20,10 @@ pub struct NodesFile {
     pub current_epoch: u64,
     /// Epoch of the last vote.
     pub last_vote_epoch: u64,
+    /// Slots in which atomic moves may have left keys.
+    pub strays: SlotSet,
+    /// The running atomic move.
+    pub job: Option<Job>,
     /// A server has written the text, and its last line is missing. So further nodes may be missing, too.
     pub may_lack_nodes: bool,
     /// Missing or unusable parts of the text that do not keep Redis from reading it.
@@ -49,8 +53,17 @@ impl NodesFile {
     pub fn write(&self) -> String {
         let lines = self.nodes.iter().map(|node| line(node, Form::File) + "\n");
         let (current, vote) = (self.current_epoch, self.last_vote_epoch);
-        let vars = format!("vars currentEpoch {current} lastVoteEpoch {vote}\n");
-        lines.chain([vars]).collect()
+        let mut vars = format!("vars currentEpoch {current} ");
+        // These precede the vote, by which a complete file is recognized.
+        if !self.strays.is_empty() {
+            vars += &format!("darterStrays {} ", self.strays.text(","));
+        }
+        if let Some(job) = &self.job {
+            vars += &format!("darterMove {job} ");
+        }
+        lines
+            .chain([format!("{vars}lastVoteEpoch {vote}\n")])
+            .collect()
     }
 
     /// Parses a text that Darter, Redis, Valkey or a deployment tool has written. `uses_tls` is the parameter `tls-cluster`: Redis 7.0 writes only
@@ -63,6 +76,8 @@ impl NodesFile {
             nodes: Vec::new(),
             current_epoch: 0,
             last_vote_epoch: 0,
+            strays: SlotSet::default(),
+            job: None,
             may_lack_nodes: false,
             flaws: Vec::new(),
         };
@@ -140,6 +155,10 @@ impl NodesFile {
                 self.current_epoch = flaws.number(value);
             } else if name.eq_ignore_ascii_case("lastVoteEpoch") {
                 self.last_vote_epoch = flaws.number(value);
+            } else if *name == "darterStrays" {
+                self.strays = SlotSet::parse(value).ok_or("darterStrays is malformed")?;
+            } else if *name == "darterMove" {
+                self.job = Some(Job::parse(value).ok_or("darterMove is malformed")?);
             }
         }
         Ok(())

@@ -4,9 +4,10 @@ use std::sync::Arc;
 
 use engine::time::SteadyMillis;
 
+use super::Task;
 use crate::bus::{LinkId, Publication};
 use crate::nodes::{Address, Endpoint, NodeId};
-use crate::slots::SlotSet;
+use crate::slots::{JobName, SlotSet};
 use crate::view::View;
 
 /// Number of a save. A later save has a greater number.
@@ -97,6 +98,8 @@ pub enum Action {
     ResumeWrites,
     /// Delete the keys of slots that now belong to another node. Their subscribers and blocked clients are redirected.
     DeleteSlots(SlotSet),
+    /// Work on the data of an atomic move.
+    Transfer(JobName, Task),
     /// Delete all data.
     DeleteAll,
     /// Deliver a message to this node's subscribers.

@@ -157,6 +157,7 @@ impl Machine {
             && self.now.steady >= self.service.abstains_until
             && self.is_data_recent()
             && !self.searches_for_voters(primary)
+            && !self.doubts_slots_of_primary()
             && !is_ahead;
         let wait = self.wait_for_others(primary, failed);
         is_allowed.then(|| SteadyMillis(failed.max(not_before).0 + wait))
@@ -339,6 +340,7 @@ impl Machine {
         self.table.me_mut().config_epoch = epoch;
         self.note_first_slots(NodeKey::ME);
         self.inherit_moves(from);
+        self.request_sweep();
         self.data.is_ahead = false;
         self.election = Election::Claiming { from, cause };
     }

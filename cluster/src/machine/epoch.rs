@@ -29,12 +29,12 @@ impl Machine {
     pub(super) fn resolve_collision(&mut self, sender: NodeKey, config_epoch: u64) {
         let (me, other) = (self.me(), &self.table[sender]);
         let is_collision = me.is_primary() && other.is_primary() && me.config_epoch == config_epoch;
-        if !is_collision || me.id >= other.id {
+        if !is_collision || me.id >= other.id || self.is_in_doubt() {
             return;
         }
-        // A replica may have replaced this node, and a new epoch would take the slots back from it.
+        // A replica may have replaced this node, and a new epoch would take the slots back from it. So may the source of a move.
         let has_replicas = self.table.replicas_of(NodeKey::ME).next().is_some();
-        if has_replicas && !self.is_backed() {
+        if (has_replicas || self.has_unconfirmed_import()) && !self.is_backed() {
             return;
         }
         self.take_next_epoch();

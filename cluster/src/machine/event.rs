@@ -8,9 +8,10 @@ use super::action::{ClientId, SaveId};
 use super::order::{Facts, Order};
 use super::settings::Settings;
 use super::source::Source;
+use super::transfer::Progress;
 use crate::bus::{LinkId, Publication};
 use crate::nodes::NodeId;
-use crate::slots::SlotSet;
+use crate::slots::{JobName, SlotSet};
 
 /// Current time. The wall clock is only used in gossip and in replies, so that its steps do no harm.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -115,6 +116,8 @@ pub enum Event<'a> {
         /// End of the stream.
         offset: u64,
     },
+    /// Result of [`super::Action::Transfer`].
+    Transfer(JobName, Progress),
     /// The configuration has changed.
     Configured(Settings),
     /// An operator's command. Answered with [`super::Action::Reply`].

@@ -40,6 +40,9 @@ impl Machine {
         if kind == Kind::Pong && matches!(link, LinkId::Opened(_)) {
             self.take_reply(sender, &header, doubts_me);
         }
+        if let Some(note) = beat.extensions.note {
+            self.take_note(sender, *note);
+        }
         // The reply comes last, so that it contains what the message has changed.
         if kind != Kind::Pong && self.is_open(link) && !self.is_taking_over(sender) {
             let reply = self.reply_to_heartbeat(kind, Some(sender));

@@ -95,7 +95,8 @@ impl Machine {
     /// Offset for the headers of a primary that has paused writes.
     pub(super) fn paused_offset(&self) -> Option<u64> {
         match self.manual_failover {
-            ManualFailover::Pausing { offset, .. } => offset,
+            // The replica has to know first which slots it takes over.
+            ManualFailover::Pausing { offset, .. } if self.running_job().is_none() => offset,
             _ => None,
         }
     }

@@ -17,6 +17,7 @@
 //! | `Follow`, `Promote` | changes the role of the server; after `Promote` also `Promoted`, once the last step is done |
 //! | `Verdict`, `Unlink` | lets the replica's connection continue with PSYNC, or closes it |
 //! | `PauseWrites` | holds back writes on all cores; then `WritesPaused`, once all earlier writes are in the replication stream |
+//! | `Transfer` | works on the data of an atomic move, see [`Task`] |
 //! | `DeleteSlots`, `DeleteAll`, `Deliver`, `Reply`, `Log` | what they say |
 //!
 //! Everything that other nodes must be able to rely on is durable before they learn it: votes, epochs, and claims to slots. The
@@ -54,6 +55,7 @@ mod settings;
 mod source;
 mod start;
 mod tick;
+mod transfer;
 mod vote;
 
 use engine::random::Random;
@@ -65,6 +67,7 @@ pub use order::{Facts, FailoverMode, Needs, Order, SlotChange};
 pub use settings::{Seed, Settings};
 pub use source::{Content, Identity, Source};
 pub use start::Start;
+pub use transfer::{Progress, Task};
 
 use crate::bus::Kind;
 use crate::describe::Counters;
@@ -82,6 +85,7 @@ use role::Data;
 use save::Saves;
 use search::Search;
 use service::Service;
+use transfer::Transfers;
 
 /// Interval of [`Event::Tick`] in milliseconds.
 pub const TICK: i64 = 100;
@@ -106,6 +110,7 @@ pub struct Machine {
     open: OpenSlots,
     /// The open slots as other nodes learn them.
     moves: Moves,
+    transfers: Transfers,
     forgotten: Forgotten,
     epochs: Epochs,
     handshakes: Handshakes,
@@ -163,6 +168,7 @@ impl Machine {
             Event::Reached(source) => self.check_source(*source),
             Event::Promoted { epoch } => self.promoted(epoch),
             Event::WritesPaused { offset } => self.writes_paused(offset),
+            Event::Transfer(name, progress) => self.take_progress(name, progress),
             Event::Configured(settings) => self.configure(settings),
             Event::Ordered {
                 client,
@@ -190,6 +196,7 @@ impl Machine {
             self.update_moves();
         }
         self.step_restart();
+        self.step_transfers(is_tick);
         self.step_manual_failover();
         self.step_election();
         if is_tick || self.view_is_old {

@@ -45,6 +45,10 @@ pub enum Order {
     FlushSlots,
     /// CLUSTER SETSLOT.
     SetSlot(Slot, SlotChange),
+    /// CLUSTER MIGRATESLOTS: slots with their targets.
+    MigrateSlots(Vec<(SlotSet, NodeId)>),
+    /// CLUSTER CANCELSLOTMIGRATIONS.
+    CancelMigrations,
     /// CLUSTER BUMPEPOCH.
     BumpEpoch,
     /// CLUSTER SET-CONFIG-EPOCH.
@@ -104,7 +108,9 @@ impl Order {
     pub fn needs(&self) -> Needs {
         match self {
             Order::FlushSlots | Order::Replicate(_) | Order::Reset { .. } => Needs::Keys,
-            Order::SetSlot(slot, SlotChange::Node(_)) => Needs::KeysIn(*slot),
+            Order::SetSlot(slot, SlotChange::Node(_) | SlotChange::Importing(_)) => {
+                Needs::KeysIn(*slot)
+            }
             _ => Needs::Nothing,
         }
     }
@@ -148,6 +154,7 @@ impl Machine {
     }
 
     fn apply(&mut self, order: Order, facts: Facts) -> Reply {
+        self.check_beside_moves(&order, facts)?;
         match order {
             Order::Meet(Endpoint {
                 address,
@@ -168,6 +175,8 @@ impl Machine {
             }
             Order::FlushSlots => self.owners.release_all(NodeKey::ME),
             Order::SetSlot(slot, change) => self.set_slot(slot, change, facts)?,
+            Order::MigrateSlots(moves) => self.queue_exports(moves)?,
+            Order::CancelMigrations => self.cancel_exports()?,
             Order::BumpEpoch => {
                 let word = if self.bump_epoch() { "BUMPED" } else { "STILL" };
                 return Ok(format!("{word} {}", self.me().config_epoch));
@@ -374,6 +383,7 @@ impl Machine {
     /// Forgets all nodes and slots.
     fn reset(&mut self, is_hard: bool) {
         self.reset_failover();
+        self.reset_transfers();
         self.leave_group();
         self.open.close_all();
         self.end_handshakes();

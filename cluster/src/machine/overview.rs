@@ -159,6 +159,12 @@ impl Machine {
                 .map(|(slot, key)| (*slot, target(key)))
                 .collect()
         };
+        if let Some(paused) = self.paused_slots() {
+            view.paused = paused.intersection(&view.mine);
+            view.mine = view.mine.difference(paused);
+            view.claiming = view.claiming.union(&view.paused);
+        }
+        view.hidden = self.hidden_slots();
         view.migrating = open(&self.open.migrating);
         view.importing = open(&self.open.importing);
         self.out.push(Action::SetView(Arc::new(view)));

@@ -55,7 +55,10 @@ impl Machine {
             self.table[claimant].health = Health::Suspected;
         }
         self.owners.assign(&won, claimant);
-        self.owners.set_claimed(claimant, slots);
+        // A message from before an import may arrive after the claim.
+        if config_epoch >= self.table[claimant].config_epoch {
+            self.owners.set_claimed(claimant, slots);
+        }
         if !won.is_empty() {
             self.touch();
             self.note_first_slots(claimant);
@@ -92,7 +95,9 @@ impl Machine {
             self.log(Level::Notice, line);
             self.follow(claimant);
         } else if mine == NodeKey::ME {
-            self.out.push(Action::DeleteSlots(lost));
+            self.request_sweep();
+            self.out
+                .push(Action::DeleteSlots(lost.difference(&self.transfers.strays)));
         }
     }
 

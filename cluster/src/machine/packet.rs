@@ -109,6 +109,8 @@ impl Machine {
         node.contact.is_yielding = header.message_flags.contains(MessageFlags::YIELDING);
         if header.primary.is_none() && header.config_epoch > node.config_epoch {
             node.config_epoch = header.config_epoch;
+            // Slots that it has given away must not be passed on under its new epoch.
+            self.owners.set_claimed(sender, &header.slots);
             self.touch();
         }
         if self.me().primary() == Some(sender) && !self.table[sender].contact.is_starting {

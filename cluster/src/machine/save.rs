@@ -35,6 +35,8 @@ struct Running {
 #[derive(Debug, Default)]
 pub(super) struct Saves {
     last: u64,
+    /// Number of the last save that has succeeded.
+    finished: u64,
     running: Option<Running>,
     /// Time at which the next save is due.
     due: Option<SteadyMillis>,
@@ -45,6 +47,16 @@ pub(super) struct Saves {
 }
 
 impl Saves {
+    /// Number of the save that begins next.
+    pub(super) fn next(&self) -> u64 {
+        self.last + 1
+    }
+
+    /// True if the save with this number has succeeded, or a later one.
+    pub(super) fn has_finished(&self, number: u64) -> bool {
+        self.finished >= number
+    }
+
     /// Requests a save for a change that nothing waits for.
     pub(super) fn request_soon(&mut self, now: SteadyMillis) {
         self.due.get_or_insert(SteadyMillis(now.0 + DELAY));
@@ -100,6 +112,8 @@ impl Machine {
             nodes: self.describe_nodes(),
             current_epoch: self.epochs.current,
             last_vote_epoch: self.epochs.last_vote,
+            strays: self.transfers.strays.clone(),
+            job: self.running_job().cloned(),
             may_lack_nodes: false,
             flaws: Vec::new(),
         };
@@ -112,7 +126,7 @@ impl Machine {
         let Some(running) = self.saves.running.take_if(|running| running.save == save) else {
             return;
         };
-        self.saves.fault = None;
+        (self.saves.fault, self.saves.finished) = (None, save.0);
         let before = self.durable_claim();
         self.durable = running.claim;
         self.finish_claiming();

@@ -188,6 +188,9 @@ impl Machine {
             extensions.group = Some(self.me().group);
             let is_darter = to.is_some_and(|to| !self.table[to].contact.delays_elections);
             extensions.moves = is_darter.then(|| self.moves.clone());
+            extensions.note = to
+                .filter(|_| is_darter)
+                .and_then(|to| self.standing_note(to));
         }
         Heartbeat {
             gossip: self.gossip(to, gossip),

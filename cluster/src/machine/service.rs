@@ -129,6 +129,9 @@ impl Machine {
     }
 
     fn take_fence(&mut self) {
+        if self.is_in_doubt() {
+            return;
+        }
         let fence = self.service.fence_above.take();
         if fence.is_some_and(|epoch| self.epochs.current > epoch) && self.is_voter() {
             self.take_next_epoch();
@@ -211,7 +214,8 @@ impl Machine {
     /// Sends PINGs to primaries, so that a majority sends something within two thirds of the node timeout. In large clusters the regular
     /// PINGs are too few for that, because most signs of life come by gossip.
     pub(super) fn ping_majority(&mut self) {
-        if !self.is_voter() {
+        // The target of a move needs them as soon as it has its first slots.
+        if !self.is_voter() && self.running_job().is_none() {
             return;
         }
         let now = self.now.steady;

@@ -69,6 +69,7 @@ impl Machine {
             owners: Owners::default(),
             open: OpenSlots::default(),
             moves: Default::default(),
+            transfers: Default::default(),
             forgotten: Forgotten::default(),
             epochs: Epochs::default(),
             handshakes: Default::default(),
@@ -155,6 +156,11 @@ impl Machine {
         if let Some(primary) = self.me().primary() {
             self.data.is_of_group = self.settings.replica_validity_factor == 0;
             self.request_replication(primary);
+        }
+        self.transfers.strays = file.strays;
+        self.request_sweep();
+        if let Some(job) = file.job {
+            self.resume_job(job);
         }
     }
 }

@@ -147,6 +147,21 @@ impl SlotSet {
         ranges
     }
 
+    /// The ranges as text, such as `0-9,20-20`.
+    pub fn text(&self, separator: &str) -> String {
+        let range = |(first, last): (Slot, Slot)| format!("{}-{}", first.index(), last.index());
+        Vec::from_iter(self.ranges().into_iter().map(range)).join(separator)
+    }
+
+    /// Parses slots and ranges that are separated by commas.
+    pub fn parse(text: &str) -> Option<SlotSet> {
+        let slot = |word: &str| Slot::new(word.parse().ok()?);
+        text.split(',').try_fold(SlotSet::default(), |all, range| {
+            let (first, last) = range.split_once('-').unwrap_or((range, range));
+            Some(all.union(&SlotSet::range(slot(first)?, slot(last)?)))
+        })
+    }
+
     /// First slot from `from` on that is in the set, or not in it if all bits of `flip` are set.
     fn next(&self, from: u16, flip: u64) -> Option<u16> {
         let mut index = usize::from(from / 64);

@@ -18,8 +18,8 @@ const FEATURES: [(&str, &str); 9] = [
     ("top-k lists", "@topk topk."),
     ("t-digests", "@tdigest tdigest."),
     (
-        "atomic slot moves",
-        "cluster|cancelslotmigrations cluster|getslotmigrations cluster|migrateslots cluster|migration cluster|syncslots",
+        "atomic slot moves with Redis or Valkey",
+        "cluster|migration cluster|syncslots",
     ),
 ];
 

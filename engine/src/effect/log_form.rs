@@ -51,6 +51,8 @@ pub struct ShardLog {
     /// Set when a reply may leave although other shards have yet to record the command's writes. The server clears it.
     pub has_writes_under_way: bool,
     readers: Readers,
+    /// True if the server reads the merged log itself.
+    is_tapped: bool,
     /// The log position of the running command.
     pub(crate) position: EntryPosition,
     form: LogForm,
@@ -67,7 +69,13 @@ impl ShardLog {
     /// Adds or removes a reader.
     pub fn set_reader(&mut self, reader: Reader, reads: bool) {
         self.readers.set(reader, reads);
-        self.is_read = self.readers.any();
+        self.resume();
+    }
+
+    /// Begins or ends recording for the server itself, whatever readers there are.
+    pub fn set_tapped(&mut self, is_tapped: bool) {
+        self.is_tapped = is_tapped;
+        self.resume();
     }
 
     /// The readers of the log.
@@ -83,7 +91,7 @@ impl ShardLog {
 
     /// Resumes recording, if there is a reader.
     pub fn resume(&mut self) {
-        self.is_read = self.readers.any();
+        self.is_read = self.readers.any() || self.is_tapped;
     }
 
     /// Logs `words` instead of the running command. Further calls add further commands.
@@ -115,7 +123,7 @@ impl ShardLog {
     /// Limits the log entries of the command that has just run to these readers. Deletions of expired keys go to all.
     pub(crate) fn keep_own_for(&mut self, readers: Readers) {
         self.kept_from = Readers::ALL.without(readers);
-        if !self.readers.among(readers).any() {
+        if !(self.readers.among(readers).any() || self.is_tapped && readers.any()) {
             self.form = LogForm::Instead(Vec::new());
         }
     }

@@ -166,6 +166,11 @@ impl<'a> ShardContext<'a> {
         self.shard.database(self.db)
     }
 
+    /// The slots that commands on the whole keyspace skip.
+    pub fn hidden(&self) -> &super::hidden::HiddenSlots {
+        &self.shard.hidden
+    }
+
     /// The slots of this shard.
     pub fn owned_slots(&self) -> &OwnedSlots {
         &self.shard.owned_slots

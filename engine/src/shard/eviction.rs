@@ -81,7 +81,7 @@ impl Shard {
         while let Some(Candidate { db, key, .. }) = self.pool.0.pop() {
             let at = Key::new(&key, self.seed);
             let is_there = self.is_candidate(db, at);
-            if is_there && may_go(&key) {
+            if is_there && may_go(&key) && !self.hidden.hides(&key) {
                 return Some((db, key));
             }
         }

@@ -104,7 +104,7 @@ impl Shard {
             if self.is_kept_for_walk(db, at) {
                 self.database_mut(db).prioritize_in_walk(at);
                 kept.push(key);
-            } else if is_free(&key) {
+            } else if is_free(&key) && !self.hidden.hides(&key) {
                 gone += expire(self, at, most - gone);
             } else {
                 kept.push(key);

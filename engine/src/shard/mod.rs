@@ -8,6 +8,7 @@ pub mod defrag;
 pub mod eviction;
 pub mod expiry;
 pub mod guard;
+pub mod hidden;
 pub(crate) mod known_key;
 pub mod load;
 pub mod meter;
@@ -77,6 +78,8 @@ pub struct Shard {
     pub keep_expired_until: UnixMillis,
     /// On a replica, keys that it expires itself.
     pub own_expiries: OwnExpiries,
+    /// Slots whose keys belong to another server.
+    pub hidden: hidden::HiddenSlots,
     /// True while active expiry runs (DEBUG SET-ACTIVE-EXPIRE).
     pub active_expire: bool,
     /// Reads the wall clock, for the few places at which the time of the tick may be too old. Returns 0 if there is no clock.
@@ -130,6 +133,7 @@ impl Shard {
             more_elements: 0,
             keep_expired_until: UnixMillis::default(),
             own_expiries: OwnExpiries::default(),
+            hidden: Default::default(),
             active_expire: true,
             wall_clock: UnixMillis::default,
             command_time: UnixMillis::default(),
@@ -375,6 +379,7 @@ impl Shard {
         self.watch.replace(db, before, |_| Presence::Missing);
         self.waiting.touch_all(db);
         self.tracking.flushed();
+        self.hidden.was_flushed = true;
         self.clear(db, lazily);
     }
 

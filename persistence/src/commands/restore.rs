@@ -205,7 +205,7 @@ fn read(context: &mut ShardContext<'_>, payload: &[u8]) -> Result<Value, Command
     let mut maker = Maker {
         limits: &limits.values,
         seed: context.seed(),
-        now: context.now(),
+        now: context.due_by(),
         random: &mut Random::new(context.random().next_u64()),
     };
     payload::read_version(bytes, payload::version_of(payload), &mut maker).map_err(|fault| {

@@ -30,7 +30,7 @@ pub fn dump_portably(value: ValueRef<'_>) -> Vec<u8> {
 }
 
 /// Appends the footer.
-pub(super) fn seal(mut payload: Vec<u8>, version: Version) -> Vec<u8> {
+pub(crate) fn seal(mut payload: Vec<u8>, version: Version) -> Vec<u8> {
     payload.extend_from_slice(&version.0.to_le_bytes());
     payload.extend_from_slice(&crc64(0, &payload).to_le_bytes());
     payload

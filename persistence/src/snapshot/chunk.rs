@@ -82,6 +82,11 @@ pub trait Outlet: Send {
         Vec::new()
     }
 
+    /// False for keys that the snapshot leaves out.
+    fn wants(&self, _key: &[u8]) -> bool {
+        true
+    }
+
     /// Receives a chunk.
     fn take(&mut self, chunk: Chunk);
 
@@ -196,6 +201,9 @@ impl Encoding {
 
 impl<O: Outlet> Sink for ChunkMaker<O> {
     fn entry(&mut self, mut entry: EntryMut<'_>) {
+        if !self.outlet.wants(entry.key()) {
+            return self.outlet.note_key();
+        }
         if self.keys == 0 {
             self.bytes = self.begin();
         }
@@ -214,7 +222,7 @@ impl<O: Outlet> Sink for ChunkMaker<O> {
     }
 
     fn is_long(&self, entry: Entry<'_>) -> bool {
-        is_long(entry)
+        is_long(entry) && self.outlet.wants(entry.key())
     }
 
     fn piece(&mut self, entry: EntryMut<'_>) -> bool {

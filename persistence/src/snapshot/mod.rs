@@ -11,6 +11,7 @@
 
 pub mod batch;
 pub mod chunk;
+pub mod commands;
 pub mod conversion;
 pub mod file;
 pub mod header;

@@ -6,6 +6,7 @@ use super::open_slots::{OpenSlots, use_turns};
 use super::routing::{LocalView, each_key};
 use super::settings::{BusSettings, endpoint_kind};
 use super::slot_keys::count_in_slot;
+use super::transfer::{Export, Import, begin_task, continue_transfer};
 use crate::core::ServerCore;
 use crate::core::context::CoreContext;
 use crate::core::waiting::Waiting;
@@ -23,6 +24,7 @@ use engine::command::table::table;
 use engine::order::ShardId;
 use engine::resp::reply::ReplyWriter;
 use engine::shard::DbIndex;
+use engine::time::SteadyMillis;
 use std::collections::VecDeque;
 use std::rc::Rc;
 use std::sync::Arc;
@@ -47,6 +49,16 @@ pub(crate) struct CoreCluster {
     pub(super) lost: Option<SlotSet>,
     /// On core 0: true while some of these keys are being deleted.
     pub(super) is_deleting: bool,
+    /// On core 0: earliest time for the next deletion.
+    pub(super) deletes_from: SteadyMillis,
+    /// On core 0: the atomic move of which this node is the source.
+    pub(super) export: Option<Export>,
+    /// On core 0: the one of which it is the target.
+    pub(super) import: Option<Import>,
+    /// On core 0: number of running transactions with imported data.
+    pub(super) importing: usize,
+    /// True while scripts may still use the paused slots. They may have been admitted before the pause, and can't wait.
+    has_script_grace: bool,
 }
 
 impl CoreCluster {
@@ -61,12 +73,24 @@ impl CoreCluster {
             is_on_duty: false,
             lost: None,
             is_deleting: false,
+            deletes_from: SteadyMillis(0),
+            export: None,
+            import: None,
+            importing: 0,
+            has_script_grace: false,
         }
     }
 
     /// True if there is work for the end of the next tick.
     pub(crate) fn has_work(&self) -> bool {
-        self.open_slots.has_granted() || self.may_begin_duty() && !self.duties.is_empty()
+        self.open_slots.has_granted()
+            || self.may_begin_duty() && !self.duties.is_empty()
+            || self.export.as_ref().is_some_and(Export::has_work)
+    }
+
+    /// End of the rest between two deletions.
+    pub(super) fn next_deletion(&self, context: &CoreContext) -> Option<SteadyMillis> {
+        Some(self.deletes_from).filter(|at| *at > context.steady)
     }
 
     pub(super) fn may_begin_duty(&self) -> bool {
@@ -165,6 +189,7 @@ fn run_node(core: &mut ServerCore) {
         take_bus_messages(core);
         node(&mut core.cluster).run_duties(&mut core.context);
         delete_lost_keys(core);
+        continue_transfer(core);
     }
     use_turns(core);
     let is_full = |core: &ServerCore| {
@@ -222,6 +247,7 @@ fn take_bus_messages(core: &mut ServerCore) {
                 .get_or_insert_default()
                 .extend(slots.iter()),
             ToCore::Verdict(attempt, verdict) => take_verdict(core, attempt, verdict),
+            ToCore::Transfer(name, task) => begin_task(core, name, task),
             ToCore::Unlink => _ = kill_link(core),
             ToCore::Duty(duty) => node(&mut core.cluster).take_duty(&mut core.context, duty),
         }
@@ -233,12 +259,38 @@ fn take_view(core: &mut ServerCore, view: Arc<View>) {
         view.me.map(|id| id.as_bytes().to_vec());
     let view = Rc::new(view);
     let former = std::mem::replace(&mut node(&mut core.cluster).view, view.clone());
-    core.scripting.pool.borrow_mut().set_view(view.clone());
+    if view.paused != former.paused {
+        node(&mut core.cluster).has_script_grace = !view.paused.is_disjoint(&former.mine);
+    }
+    set_script_view(core);
+    if view.hidden != former.hidden {
+        let engine = &mut core.context.engine;
+        let is_here = |slot: &Slot| engine.placement().of_slot(*slot) == engine.me();
+        let slots = view.hidden.iter().filter(is_here).collect();
+        engine.shard().hidden.slots = slots;
+    }
     redirect_blocked(core, &view);
     end_subscriptions(core, |slot| {
         is_served(&former, slot) && !is_served(&view, slot)
     });
     core.context.release_all(Hold::Cluster);
+}
+
+fn set_script_view(core: &mut ServerCore) {
+    let cluster = node(&mut core.cluster);
+    let mut view = cluster.view.clone();
+    if cluster.has_script_grace {
+        let view = Arc::make_mut(Rc::make_mut(&mut view));
+        view.mine = view.mine.union(&view.paused);
+        view.claiming = view.claiming.difference(&view.paused);
+    }
+    core.scripting.pool.borrow_mut().set_view(view);
+}
+
+/// Keeps scripts that begin from now on out of the paused slots.
+pub(super) fn end_script_grace(core: &mut ServerCore) {
+    node(&mut core.cluster).has_script_grace = false;
+    set_script_view(core);
 }
 
 /// Redirects the clients that wait for keys which this node does not serve any more.

@@ -56,5 +56,6 @@ pub(crate) fn describe(process: &Process, settings: &Settings, local: &PeerAddr)
         overview,
         traffic: HashMap::new(),
         overflows: 0,
+        jobs: Vec::new(),
     }
 }

@@ -8,8 +8,8 @@ use std::sync::atomic::{AtomicBool, AtomicI64, AtomicUsize, Ordering};
 use std::sync::mpsc::Sender;
 
 use cluster::bus::{LinkId, Publication};
-use cluster::machine::{Facts, Order, SaveId, Source, Stored};
-use cluster::slots::SlotSet;
+use cluster::machine::{Facts, Order, Progress, SaveId, Source, Stored, Task};
+use cluster::slots::{JobName, SlotSet};
 use cluster::view::View;
 use engine::order::ShardId;
 use engine::time::SteadyMillis;
@@ -60,6 +60,8 @@ pub(crate) enum ToBus {
     Loaded(Box<Stored>),
     /// The replica has connected to the address of its primary.
     Reached(Box<Source>),
+    /// Result of [`ToCore::Transfer`].
+    Transfer(JobName, Progress),
     /// A save of nodes.conf has ended.
     Saved(SaveId, io::Result<()>),
     /// The name to which a link leads has this address, or none.
@@ -81,6 +83,8 @@ pub(crate) enum ToCore {
     Describe(Asker, Question, Box<Description>),
     /// The keys of these slots are to be deleted.
     Lost(SlotSet),
+    /// Work on the data of an atomic move.
+    Transfer(JobName, Task),
     /// The answer to [`ToBus::Reached`] for the connection with this number.
     Verdict(u64, Result<(), String>),
     /// The replica's connection leads to another node than its primary.

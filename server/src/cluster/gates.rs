@@ -159,7 +159,9 @@ fn across_slots<'v>(view: &'v View, keys: &[Box<[u8]>], first: Route<'v>) -> Rou
     let owner = |slot: &Slot| view.owner(*slot).map(|owner| owner.id);
     let is_open =
         |slot: &Slot| view.migrating.contains_key(slot) || view.importing.contains_key(slot);
-    if slots
+    if slots.iter().any(|slot| view.claiming.contains(*slot)) {
+        Route::Later
+    } else if slots
         .windows(2)
         .any(|pair| owner(&pair[0]) != owner(&pair[1]))
     {

@@ -7,35 +7,41 @@ use crate::core::ServerCore;
 use crate::core::own_units::own_command;
 use cluster::slots::{Slot, SlotSet};
 use engine::shard::DbIndex;
+use engine::time::SteadyMillis;
 
-/// Number of keys that are deleted at once, by all cores together.
-const BATCH: usize = 1024;
+/// Number of keys that each core deletes at once, and at most once in a millisecond.
+const BATCH: usize = 64;
+
+/// Some keys of a core, in the order of their slots.
+type Found = Vec<Box<[u8]>>;
 
 /// On core 0: looks for the next keys to delete, if there may be any.
 pub(super) fn delete_lost_keys(core: &mut ServerCore) {
-    if node(&mut core.cluster).is_deleting {
+    let cluster = node(&mut core.cluster);
+    if cluster.is_deleting || cluster.importing > 0 || core.context.steady < cluster.deletes_from {
         return;
     }
     let Some(slots) = slots_to_clear(core) else {
         return;
     };
-    node(&mut core.cluster).is_deleting = true;
-    let (most, searched) = (
-        BATCH.div_ceil(core.context.process.cores.into()),
-        slots.clone(),
-    );
+    let cluster = node(&mut core.cluster);
+    (cluster.is_deleting, cluster.deletes_from) = (true, SteadyMillis(core.context.steady.0 + 1));
+    let searched = slots.clone();
     let find = move |core: &mut ServerCore| {
         let (database, mut keys) = (
             core.context.engine.shard_ref().database(DbIndex(0)),
             Vec::new(),
         );
-        for slot in slots.iter() {
-            keys.extend(keys_in(database, slot, most - keys.len()));
+        let mut slots = slots.iter();
+        while keys.len() < BATCH
+            && let Some(slot) = slots.next()
+        {
+            keys.extend(keys_in(database, slot, BATCH - keys.len()));
         }
         keys
     };
     core.context.ask_each(find, move |core, found| {
-        delete_found(core, &searched, &found.concat());
+        delete_found(core, &searched, &found)
     });
 }
 
@@ -59,18 +65,26 @@ fn slots_to_clear(core: &mut ServerCore) -> Option<SlotSet> {
     cluster.lost.clone()
 }
 
-fn delete_found(core: &mut ServerCore, searched: &SlotSet, keys: &[Box<[u8]>]) {
+fn delete_found(core: &mut ServerCore, searched: &SlotSet, found: &[Found]) {
     node(&mut core.cluster).is_deleting = false;
-    if keys.is_empty() {
-        let lost = &mut node(&mut core.cluster).lost;
-        *lost = lost.as_ref().map(|lost| lost.difference(searched));
-        return;
-    }
+    let first = found
+        .iter()
+        .filter_map(|keys| Some(Slot::of(keys.first()?)))
+        .min();
+    let empty = searched
+        .iter()
+        .take_while(|slot| Some(*slot) != first)
+        .collect();
+    let lost = &mut node(&mut core.cluster).lost;
+    *lost = lost.as_ref().map(|lost| lost.difference(&empty));
     // The view or the role may have changed during the search.
     let Some(slots) = slots_to_clear(core) else {
         return;
     };
-    let keys = keys.iter().filter(|key| slots.contains(Slot::of(key)));
+    let keys = found
+        .iter()
+        .flatten()
+        .filter(|key| slots.contains(Slot::of(key)));
     let keys: Vec<&[u8]> = keys.map(|key| &**key).collect();
     if !keys.is_empty() {
         node(&mut core.cluster).is_deleting = true;

@@ -30,6 +30,7 @@ mod settings;
 pub(crate) mod slot_keys;
 pub(crate) mod source;
 pub(crate) mod start;
+pub(crate) mod transfer;
 
 use crate::core::modules::Module;
 
@@ -38,5 +39,6 @@ pub(crate) const MODULE: Module = Module {
     start: core_state::start_cluster,
     before_clients: core_state::run_cluster,
     has_work: |core| core.cluster.as_ref().is_some_and(|it| it.has_work()),
+    deadline: |core| core.cluster.as_ref()?.next_deletion(&core.context),
     ..Module::IDLE
 };

@@ -4,6 +4,7 @@ use std::collections::HashMap;
 
 use cluster::bus::LinkId;
 use cluster::describe::{self, Overview, Traffic};
+use cluster::slots::JobReport;
 use engine::command::args::Args;
 use engine::command::error::CommandError;
 use engine::resp::reply::ReplyWriter;
@@ -20,6 +21,8 @@ pub(crate) struct Description {
     pub(super) traffic: HashMap<LinkId, Traffic>,
     /// Number of links that were closed because of `cluster-link-sendbuf-limit`.
     pub(super) overflows: u64,
+    /// The atomic moves, if the question is about them.
+    pub(super) jobs: Vec<JobReport>,
 }
 
 /// A subcommand that only reads the state.
@@ -30,6 +33,7 @@ enum Subject {
     Slots,
     Shards,
     Links,
+    Jobs,
     MyId,
     MyGroup,
     /// The replicas of the node with this id.
@@ -55,6 +59,7 @@ impl Question {
             b"slots" => Subject::Slots,
             b"shards" => Subject::Shards,
             b"links" => Subject::Links,
+            b"getslotmigrations" => Subject::Jobs,
             b"myid" => Subject::MyId,
             b"myshardid" => Subject::MyGroup,
             b"replicas" | b"slaves" => Subject::Replicas(args.get(2)?.into()),
@@ -66,6 +71,10 @@ impl Question {
             with_tls: socket.is_tls,
             is_ipv6: socket.is_ipv6(),
         })
+    }
+
+    pub(super) fn is_about_jobs(&self) -> bool {
+        matches!(self.subject, Subject::Jobs)
     }
 
     /// Writes the reply.
@@ -90,6 +99,7 @@ impl Question {
             }
             Subject::Slots => describe::slots(overview, kind, self.with_tls, reply),
             Subject::Shards => describe::shards(overview, kind, reply),
+            Subject::Jobs => describe::jobs(&description.jobs, reply),
             Subject::Links => {
                 let traffic = |link| description.traffic.get(&link).copied().unwrap_or_default();
                 describe::links(overview, traffic, reply);

@@ -51,11 +51,31 @@ impl CoreContext {
         watching: Option<Watching>,
         then: impl FnOnce(&mut ServerCore, Option<Vec<Vec<u8>>>) + 'static,
     ) {
+        let request = self.begin_own_unit(Box::new(then));
+        self.engine.submit_exec(request, commands, watching);
+    }
+
+    /// As [`CoreContext::run_as_one`], but as for the stream of a primary: no key counts as expired.
+    pub(crate) fn apply_as_one(
+        &mut self,
+        commands: Vec<Queued>,
+        then: impl FnOnce(&mut ServerCore, Vec<Vec<u8>>) + 'static,
+    ) {
+        let mut request = self.begin_own_unit(Box::new(|core, replies| {
+            then(
+                core,
+                replies.expect("only a watched key aborts a transaction"),
+            )
+        }));
+        request.caller = Caller::applying();
+        self.engine.submit_exec(request, commands, None);
+    }
+
+    fn begin_own_unit(&mut self, then: Then) -> Request {
         self.tasks.own_units.next = self.tasks.own_units.next.wrapping_add(1);
         let unit = self.tasks.own_units.next;
-        self.tasks.own_units.open.insert(unit, Box::new(then));
-        let request = self.own_request(unit);
-        self.engine.submit_exec(request, commands, watching);
+        self.tasks.own_units.open.insert(unit, then);
+        self.own_request(unit)
     }
 
     /// Watches keys of `db`. Changes count from the next [`CoreContext::run_as_one`] of this tick on.

@@ -241,7 +241,8 @@ fn admit_unlisted(
     admitted.map_err(|error| Refusal::new(args, Some(&error)))
 }
 
-fn by_original_name(args: &Args<'_>) -> Option<CommandId> {
+/// The command with this name, also if `rename-command` has changed it.
+pub(crate) fn by_original_name(args: &Args<'_>) -> Option<CommandId> {
     let is_named = |id: &CommandId| {
         let mut words = table().full_name(*id).split('|').enumerate();
         !table().row(*id).is_container() && words.all(|(at, word)| args.is(at, word))

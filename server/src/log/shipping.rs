@@ -7,6 +7,7 @@
 
 use super::core_state::CoreLog;
 use crate::aof::state::Phase;
+use crate::cluster::transfer::tap_log;
 use crate::config::topic::append_only::AppendFsync;
 use crate::core::ServerCore;
 use crate::core::context::CoreContext;
@@ -255,6 +256,8 @@ pub(crate) fn merge_log(core: &mut ServerCore) {
         }
     }
     if is_passed_on {
+        tap_log(core, &batch);
+        let context = &mut core.context;
         let excerpt = core.replication.feed_log(context, &batch);
         record_fed(context, batch.below);
         if context.process.append_only.append(batch, excerpt) {

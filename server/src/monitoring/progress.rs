@@ -41,6 +41,7 @@ impl Progress {
         let running = process.saves.running()?;
         let activity = match running.purpose {
             Purpose::Rewrite => "Rewriting the append-only file",
+            Purpose::Slots => "Sending slots to another node",
             Purpose::Replicas => "Sending a snapshot to replicas",
             _ => "Writing a snapshot",
         };

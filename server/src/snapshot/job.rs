@@ -3,10 +3,12 @@
 use std::path::PathBuf;
 use std::sync::Arc;
 
+use cluster::slots::SlotSet;
 use engine::effect::readers::Reader;
 use engine::order::{Exclusive, ShardId};
 use engine::shard::Shard;
 use persistence::rdb::format::Version;
+use persistence::snapshot::chunk::Chunk;
 use persistence::snapshot::file::Target;
 use replication::primary::SnapshotForm;
 
@@ -28,19 +30,21 @@ pub enum Purpose {
     Rewrite,
     /// A full sync that is streamed to replicas, without a file.
     Replicas,
+    /// The keys of slots that move to another node.
+    Slots,
 }
 
 impl Purpose {
     /// True if the snapshot becomes the file that the next start loads (`dbfilename`).
     pub fn is_dump(self) -> bool {
-        !matches!(self, Purpose::Rewrite | Purpose::Replicas)
+        !matches!(self, Purpose::Rewrite | Purpose::Replicas | Purpose::Slots)
     }
 
     /// True if no client waits for the snapshot.
     pub(super) fn is_in_background(self) -> bool {
         matches!(
             self,
-            Purpose::Background | Purpose::Rewrite | Purpose::Replicas
+            Purpose::Background | Purpose::Rewrite | Purpose::Replicas | Purpose::Slots
         )
     }
 
@@ -67,6 +71,8 @@ pub fn record_from(mark: u64, reader: Reader) -> AtCut {
 pub enum Destination {
     /// A file.
     File(Target),
+    /// A function that receives the keys of these slots, and returns false if it has failed.
+    Slots(SlotSet, Box<dyn FnMut(&Chunk) -> bool + Send>),
     /// Replicas, without a file.
     Replicas {
         /// Writer that sends the snapshot to the replicas.
@@ -93,6 +99,7 @@ impl Job {
     pub(super) fn version(&self, settings: &Settings) -> Version {
         match self.form.is_for_valkey {
             true => Version::VALKEY,
+            false if self.purpose == Purpose::Slots => Version::V10,
             false => Version(settings.snapshot.rdb_version),
         }
     }

@@ -1,6 +1,6 @@
 //! Snapshots from the view of the core that started them: locks, cut, start of the writer thread, and end.
 
-use super::job::{Ended, Job, Outcome, Purpose};
+use super::job::{Destination, Ended, Job, Outcome, Purpose};
 use super::transfer::Transfer;
 use super::writer;
 use crate::config::topic::memory::EvictionPolicy;
@@ -57,6 +57,9 @@ pub fn begin_save(
     let Some(transfer) = saves.claim(job.purpose, context.steady, most) else {
         return false;
     };
+    if let Destination::Slots(slots, _) = &job.destination {
+        transfer.slots.get_or_init(|| slots.clone());
+    }
     let state = &context.process.replication;
     let has_history = job.purpose.is_dump() && state.primary().backlog().is_some();
     let mut beginning = Beginning {
@@ -140,7 +143,7 @@ fn snapshot_encoding(context: &CoreContext, job: &Job) -> Encoding {
     };
     Encoding {
         version: job.version(&context.settings),
-        compresses: context.settings.snapshot.rdbcompression,
+        compresses: context.settings.snapshot.rdbcompression && job.purpose != Purpose::Slots,
         usage,
     }
 }

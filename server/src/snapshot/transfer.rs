@@ -4,10 +4,11 @@
 
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU32, AtomicU64, AtomicUsize, Ordering};
 use std::sync::mpsc::Sender;
+use std::sync::{Arc, OnceLock};
 
+use cluster::slots::{Slot, SlotSet};
 use engine::order::ShardId;
 use engine::shard::Shard;
 use persistence::rdb::format::Version;
@@ -111,6 +112,8 @@ pub struct Transfer {
     keys: Box<[Count]>,
     /// Number of chunks that each core has sent to the writer thread.
     chunks: Box<[Count]>,
+    /// The only slots to save, if it is set.
+    pub(super) slots: OnceLock<SlotSet>,
     cut: Mutex<Cut>,
     outcome: Mutex<Option<Outcome>>,
 }
@@ -131,6 +134,7 @@ impl Transfer {
             walkers: AtomicUsize::new(0),
             keys: (0..cores).map(|_| Count::default()).collect(),
             chunks: (0..cores).map(|_| Count::default()).collect(),
+            slots: OnceLock::new(),
             cut: Mutex::default(),
             outcome: Mutex::default(),
         }
@@ -313,6 +317,13 @@ struct Pipe {
 }
 
 impl Outlet for Pipe {
+    fn wants(&self, key: &[u8]) -> bool {
+        self.transfer
+            .slots
+            .get()
+            .is_none_or(|slots| slots.contains(Slot::of(key)))
+    }
+
     fn buffer(&mut self) -> Vec<u8> {
         // A buffer counts as `ROOM` bytes until its chunk is sent.
         self.transfer.add_buffers(ROOM as i64);

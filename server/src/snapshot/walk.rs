@@ -93,7 +93,9 @@ impl CoreSnapshots {
         }
         let (slice, has_time) = match running.purpose {
             Purpose::Foreground | Purpose::Final | Purpose::Reload => (LONG_SLICE, false),
-            Purpose::Background | Purpose::Rewrite | Purpose::Replicas => (SLICE, true),
+            Purpose::Background | Purpose::Rewrite | Purpose::Replicas | Purpose::Slots => {
+                (SLICE, true)
+            }
         };
         if has_time && clients_come_first(context, &mut walk) {
             walk.is_resting = true;

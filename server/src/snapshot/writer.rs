@@ -26,6 +26,7 @@ pub(super) fn write(
 ) -> Outcome {
     let result = match destination {
         Destination::File(target) => to_file(disk, target, header, chunks, transfer),
+        Destination::Slots(_, send) => to_function(send, chunks, transfer),
         Destination::Replicas { pipe, has_checksum } => {
             let stream = SnapshotStream::begin(pipe, header, has_checksum);
             let sent = stream.and_then(|stream| send(stream, chunks, transfer));
@@ -61,6 +62,25 @@ fn to_file(
             Err(())
         }
     }
+}
+
+fn to_function(
+    mut send: impl FnMut(&Chunk) -> bool,
+    chunks: &mut Chunks<'_>,
+    transfer: &Transfer,
+) -> Result<Outcome, ()> {
+    for chunk in chunks {
+        let has_failed = !transfer.is_given_up() && !send(&chunk);
+        transfer.written(chunk);
+        if has_failed {
+            return Err(());
+        }
+    }
+    Ok(if transfer.is_given_up() {
+        transfer.given_up()
+    } else {
+        Outcome::Saved
+    })
 }
 
 fn fill(

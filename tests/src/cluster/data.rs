@@ -51,7 +51,7 @@ impl Data {
     }
 
     /// Numbers and slots of the logged writes that are not deleted.
-    fn writes(&self) -> impl Iterator<Item = (u32, Slot)> {
+    pub(super) fn writes(&self) -> impl Iterator<Item = (u32, Slot)> {
         self.log.iter().filter_map(|entry| match entry {
             Entry::Write { number, slot } if self.has(*number) => Some((*number, *slot)),
             _ => None,

@@ -15,7 +15,7 @@ pub enum Failure {
     LostWrite(String),
     /// A replica copies another server than its primary.
     WrongSource(String),
-    /// Clients can't reach the target of a move.
+    /// Clients can't reach the target of a move, or it has left keys or paused slots behind.
     BrokenMove(String),
     /// The nodes do not agree although the troubles are over.
     Disagreement(String),

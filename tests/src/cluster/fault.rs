@@ -37,6 +37,16 @@ pub enum Fault {
     RestartTrusted,
     /// Nodes do not learn each other's open slots.
     MovesUnknown,
+    /// Cores serve the slots that an atomic move has paused.
+    PausedServed,
+    /// A source sends no changes once the target has caught up.
+    TailDropped,
+    /// A target does not wait until its replicas have the copy.
+    CopyUnreplicated,
+    /// A restarted node does not know its atomic move.
+    JobForgotten,
+    /// It does not know either in which slots moves may have left keys.
+    StraysForgotten,
 }
 
 impl Fault {
@@ -50,6 +60,16 @@ impl Fault {
         (Fault::AddressTrusted, 0),
         (Fault::RestartTrusted, 0),
         (Fault::MovesUnknown, 0),
+    ];
+
+    /// The same for the runs around atomic moves.
+    pub const OF_MOVES: [(Fault, u64); 6] = [
+        (Fault::PausedServed, 0),
+        (Fault::TailDropped, 0),
+        (Fault::StraysForgotten, 0),
+        (Fault::CopyUnreplicated, 0),
+        (Fault::SavedEarly, 0),
+        (Fault::JobForgotten, 0),
     ];
 
     /// True if replicas learn nothing about the data of their primary.

@@ -19,11 +19,13 @@ mod failure;
 mod fault;
 mod incidents;
 mod live;
+pub mod moves;
 mod operators;
 #[cfg(test)]
 mod scenarios;
 mod server;
 mod traffic;
+mod transfers;
 mod troubles;
 mod world;
 
@@ -101,15 +103,19 @@ fn play(
     trace: Option<Vec<String>>,
 ) -> (Result<Figures, Failure>, Vec<String>) {
     let mut world = World::new(seed, fault, trace);
-    let result = catch_unwind(AssertUnwindSafe(|| {
+    let result = guarded(|| {
         world.form_cluster()?;
         world.be_troubled(troubles)?;
         world.come_to_rest()
-    }));
-    let result = result.unwrap_or_else(|panic| {
+    });
+    (result, world.into_trace())
+}
+
+/// Turns a panic into a failure.
+fn guarded<T>(play: impl FnOnce() -> Result<T, Failure>) -> Result<T, Failure> {
+    catch_unwind(AssertUnwindSafe(play)).unwrap_or_else(|panic| {
         let text = panic.downcast_ref::<String>().map(String::as_str);
         let text = text.or_else(|| panic.downcast_ref::<&str>().copied());
         Err(Failure::Panic(text.unwrap_or("of unknown kind").to_owned()))
-    });
-    (result, world.into_trace())
+    })
 }

@@ -6,12 +6,13 @@ use std::sync::Arc;
 use cluster::file::{Found, choose};
 use cluster::machine::{Machine, Replication, SaveId, Settings, Start, Sync};
 use cluster::nodes::{Endpoint, NodeId};
-use cluster::slots::Slot;
+use cluster::slots::{JobName, Slot};
 use cluster::view::View;
 use engine::time::SteadyMillis;
 
 use super::copies::Link;
 use super::data::Data;
+use super::transfers::Work;
 
 /// State of the server's replication.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -62,6 +63,7 @@ pub(super) struct Server {
     pub(super) source: Endpoint,
     pub(super) link: Link,
     pub(super) data: Data,
+    pub(super) work: Option<(JobName, Work)>,
     /// A client has written since the start.
     pub(super) is_written: bool,
     pub(super) view: Arc<View>,
@@ -88,6 +90,7 @@ impl Server {
             source: Endpoint::default(),
             link: Link::Resting { until: 0 },
             is_written: false,
+            work: None,
             data: Data::new(number as u64 + 1),
             view: Arc::new(View::unserved()),
             serves_until: SteadyMillis(0),

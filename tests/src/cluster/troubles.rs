@@ -98,7 +98,6 @@ impl Mix {
     }
 
     /// Properties of a run whose troubles are given by a test.
-    #[cfg(test)]
     pub(super) fn scripted(primaries: usize, replicas: usize, node_timeout: i64) -> Mix {
         Mix {
             primaries,

@@ -10,7 +10,7 @@ use cluster::machine::{
     TICK,
 };
 use cluster::nodes::{Address, NodeId};
-use cluster::slots::SlotSet;
+use cluster::slots::{JobName, SlotSet};
 use cluster::view::View;
 use engine::random::Random;
 use engine::time::{SteadyMillis, UnixMillis};
@@ -53,6 +53,7 @@ enum Item {
     SavedEarly { save: SaveId },
     Promoted { epoch: u64 },
     Paused,
+    Work(JobName),
     View(Arc<View>),
 }
 
@@ -179,6 +180,11 @@ impl World {
         self.queue.push(self.now + delay, (server, life, item));
     }
 
+    pub(super) fn schedule_work(&mut self, server: usize, name: JobName) {
+        let delay = 2 * self.delay();
+        self.schedule(delay, server, Item::Work(name));
+    }
+
     fn delay(&mut self) -> i64 {
         1 + self.dice.below(self.latency) as i64
     }
@@ -215,6 +221,7 @@ impl World {
     fn handle(&mut self, server: usize, item: Item) {
         match item {
             Item::Tick => self.tick(server),
+            Item::Work(name) => self.continue_work(server, name),
             Item::Loaded => self.loaded(server),
             Item::Dial { link, target } => self.dial(server, link, target),
             Item::Connected { link } => {
@@ -364,6 +371,7 @@ impl World {
                 Action::ResumeWrites => self.servers[server].is_paused = false,
                 Action::DeleteSlots(slots) => self.servers[server].data.delete(slots),
                 Action::DeleteAll => self.servers[server].data = Data::new(self.dice.next_u64()),
+                Action::Transfer(name, task) => self.begin_task(server, name, task),
                 Action::Deliver { .. } => {}
                 Action::Reply { reply, .. } => self.answers[server] = Some(reply),
                 Action::Log { line, .. } => self.say(|_| format!("{server}: {line}")),
@@ -489,7 +497,7 @@ impl World {
         }
     }
 
-    fn break_conns_of(&mut self, server: usize) {
+    pub(super) fn break_conns_of(&mut self, server: usize) {
         for socket in self.network.sockets_of(server) {
             self.break_conn(socket.conn());
         }
@@ -509,6 +517,11 @@ impl World {
     fn set_view(&mut self, server: usize, view: Arc<View>) {
         match self.fault {
             Fault::ViewLate => self.schedule(LATE, server, Item::View(view)),
+            Fault::PausedServed => {
+                let mut view = Arc::unwrap_or_clone(view);
+                view.mine = view.mine.union(&view.paused);
+                self.servers[server].view = Arc::new(view);
+            }
             Fault::ViewKept if !self.servers[server].view.mine.is_empty() => {}
             _ => self.servers[server].view = view,
         }
@@ -521,6 +534,14 @@ impl World {
         let state = match self.servers[server].start_state() {
             Start::File(mut file) if self.fault == Fault::VoteForgotten => {
                 file.last_vote_epoch = 0;
+                Start::File(file)
+            }
+            Start::File(mut file) if self.fault == Fault::JobForgotten => {
+                file.job = None;
+                Start::File(file)
+            }
+            Start::File(mut file) if self.fault == Fault::StraysForgotten => {
+                (file.strays, file.job) = Default::default();
                 Start::File(file)
             }
             state => state,
@@ -551,7 +572,7 @@ impl World {
         self.say(|_| format!("{server} crashes, noticed: {is_noticed}"));
         let it = &mut self.servers[server];
         (it.machine, it.promotion, it.is_paused) = (None, None, false);
-        it.disk.saving = None;
+        (it.disk.saving, it.work) = (None, None);
         it.data.flush();
         it.life += 1;
         it.frozen_until = 0;

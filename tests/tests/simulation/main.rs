@@ -2,6 +2,7 @@
 
 mod cluster;
 mod members;
+mod moves;
 mod order;
 mod replication;
 mod sentinel;

@@ -1,6 +1,6 @@
 //! Parses the words of a command.
 
-use super::{Address, Endpoint, FailoverMode, NodeId, Order, Slot, SlotChange, refuse};
+use super::{Address, Endpoint, FailoverMode, NodeId, Order, Slot, SlotChange, SlotSet, refuse};
 
 const NO_INTEGER: &str = "value is not an integer or out of range";
 
@@ -18,6 +18,8 @@ impl Order {
             (b"delslotsrange", slots) => parse_ranges(slots, &name).map(Order::DeleteSlots),
             (b"flushslots", []) => Ok(Order::FlushSlots),
             (b"setslot", [slot, rest @ ..]) => parse_change(slot, rest),
+            (b"migrateslots", words) => parse_moves(words),
+            (b"cancelslotmigrations", []) => Ok(Order::CancelMigrations),
             (b"bumpepoch", []) => Ok(Order::BumpEpoch),
             (b"set-config-epoch", [epoch]) => parse_epoch(epoch),
             (b"replicate", [id]) => parse_id(id).map(Order::Replicate),
@@ -172,4 +174,37 @@ fn parse_change(slot: &[u8], words: &[&[u8]]) -> Result<Order, String> {
         }
     };
     Ok(Order::SetSlot(slot, change))
+}
+
+/// Parses `SLOTSRANGE first last .. NODE id`, once or more.
+fn parse_moves(mut words: &[&[u8]]) -> Result<Order, String> {
+    let mut moves = Vec::new();
+    // With more moves, one slot is in two of them.
+    while moves.len() <= usize::from(Slot::COUNT)
+        && let [token, rest @ ..] = words
+    {
+        let end = rest
+            .iter()
+            .position(|word| word.eq_ignore_ascii_case(b"node"));
+        let Some((ranges @ [_, ..], [_, id, rest @ ..])) = end.map(|end| rest.split_at(end)) else {
+            return refuse("syntax error");
+        };
+        if !token.eq_ignore_ascii_case(b"slotsrange") {
+            return refuse("syntax error");
+        }
+        if ranges.len() % 2 == 1 {
+            return refuse("No end slot for final slot range");
+        }
+        let listed = parse_ranges(ranges, b"migrateslots")?;
+        let slots: SlotSet = listed.iter().copied().collect();
+        if slots.len() < listed.len() {
+            return refuse("Slot ranges in migrations overlap");
+        }
+        let Some(target) = NodeId::parse(id) else {
+            return refuse(&format!("Invalid node name: {}", text(id)));
+        };
+        moves.push((slots, target));
+        words = rest;
+    }
+    Ok(Order::MigrateSlots(moves))
 }

@@ -38,7 +38,7 @@ fn keys(
 ) -> Result<(), CommandError> {
     let pattern = args.at(1);
     if is_literal(pattern) {
-        let found = context.exists(pattern);
+        let found = !context.hidden().hides(pattern) && context.exists(pattern);
         reply.array(found.into());
         if found {
             reply.bulk(pattern);
@@ -50,7 +50,10 @@ fn keys(
     let mut list = ReplyWriter::new(&mut encoded, protocol);
     context.database().for_each(&mut |entry: Entry<'_>| {
         let expired = entry.expiry().is_some_and(|at| at <= now);
-        if !expired && matches(pattern, entry.key(), Case::Exact) {
+        if !expired
+            && matches(pattern, entry.key(), Case::Exact)
+            && !context.hidden().hides(entry.key())
+        {
             count += 1;
             list.bulk(entry.key());
         }

@@ -48,16 +48,12 @@ fn offer(
 ) -> Result<(), CommandError> {
     let mut random = Random::new(context.random().next_u64());
     let mut tries = MAX_TRIES;
-    while let Some(key) = context
-        .database()
-        .random(|| random.next_u64())
-        .map(|entry| entry.key().to_vec())
-    {
+    while let Some(key) = context.hidden().random_key(context.database(), &mut random) {
         // `exists` deletes an expired key, so the loop ends. While expiry is paused the key stays, and `tries` ends the loop.
         tries -= u32::from(context.keeps_expired());
         if context.exists(&key) || tries == 0 {
             reply.array(3);
-            reply.count(context.database().len());
+            reply.count(context.hidden().visible_len(context.database()));
             reply.integer((random.next_u64() >> 1) as i64);
             reply.bulk(&key);
             return Ok(());

@@ -98,6 +98,9 @@ fn walk(
             .database()
             .scan(next, Slot::COUNT, &mut |entry: Entry<'_>| {
                 found.seen += 1;
+                if context.hidden().hides(entry.key()) {
+                    return;
+                }
                 if entry.expiry().is_some_and(|at| at <= now) {
                     found.expired.push(entry.key().into());
                 } else if options.matches(entry.key())

@@ -28,6 +28,6 @@ fn size(
     _: &Args<'_>,
     reply: &mut ReplyWriter<'_>,
 ) -> Result<(), CommandError> {
-    reply.count(context.database().len());
+    reply.count(context.hidden().visible_len(context.database()));
     Ok(())
 }

@@ -92,6 +92,7 @@ fn delete_keys(context: &mut ShardContext<'_>, slot: Slot) {
     let (db, mut keys) = (context.db(), Vec::<Box<[u8]>>::new());
     let database = context.database();
     database.for_each_in_slot(slot, &mut |entry| keys.push(entry.key().into()));
+    context.shard().hidden.was_flushed |= !keys.is_empty() && context.hidden().contains(slot);
     for key in keys {
         if context.delete(&key, Event::DEL) {
             context.log().expired(db, &key, false);

@@ -137,7 +137,7 @@ impl Bus<'_> {
     fn turn(&mut self) {
         let before = steady_now();
         let mut timeout = self.next_tick.0 - before.0;
-        if before < self.watches_offset_until {
+        if before < self.watches_offset_until || self.machine.awaits_offset() {
             timeout = timeout.min(WATCH_PERIOD);
         }
         let news = self.sockets.turn(timeout);
@@ -257,7 +257,10 @@ impl Bus<'_> {
         match message {
             ToBus::Order(asker, order, facts) => self.order(Orderer::Client(asker), order, facts),
             ToBus::Question(asker, question) => {
-                let description = Box::new(self.describe());
+                let mut description = Box::new(self.describe());
+                if question.is_about_jobs() {
+                    description.jobs = self.machine.job_reports();
+                }
                 self.for_core
                     .push(ToCore::Describe(asker, question, description));
             }
@@ -270,6 +273,7 @@ impl Bus<'_> {
             ToBus::Configure(settings) => self.configure(*settings),
             ToBus::Arrived(arrival) if arrival.has_ended() || !self.settings.machine.uses_tls => {}
             ToBus::Arrived(arrival) => self.accept(arrival.stream, arrival.input),
+            ToBus::Transfer(name, progress) => self.on(Event::Transfer(name, progress)),
             ToBus::Followed => self.role.end_change(),
             ToBus::Promoted { epoch } => {
                 self.role.end_change();
@@ -322,6 +326,7 @@ impl Bus<'_> {
             overview: self.machine.overview(now()),
             traffic: self.sockets.traffic().collect(),
             overflows: self.overflows,
+            jobs: Vec::new(),
         }
     }
 
@@ -335,6 +340,7 @@ impl Bus<'_> {
         for slot in slots
             .difference(&view.mine)
             .difference(&view.claiming)
+            .difference(&view.hidden)
             .iter()
         {
             match view.owner(slot) {

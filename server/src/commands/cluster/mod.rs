@@ -2,6 +2,7 @@
 
 pub(crate) mod deletion;
 mod help;
+mod moves;
 mod run;
 pub(crate) mod scan;
 mod slot_stats;
@@ -107,7 +108,11 @@ fn set_mode(
 /// The slots whose keys this server has, as their owner or its replica.
 pub(super) fn served_slots(core: &ServerCore) -> SlotSet {
     core.cluster.as_ref().map_or_else(SlotSet::all, |cluster| {
-        cluster.view.mine.union(&cluster.view.copied)
+        cluster
+            .view
+            .mine
+            .union(&cluster.view.copied)
+            .union(&cluster.view.paused)
     })
 }
 

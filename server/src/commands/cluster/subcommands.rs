@@ -132,6 +132,10 @@ pub(super) const ROWS: &[&Command] = &[
     )),
     &RESET,
     &super::deletion::FLUSHSLOT,
+    &super::moves::CANCELSLOTMIGRATIONS,
+    &super::moves::GETSLOTMIGRATIONS,
+    &super::moves::IMPORTSLOTS,
+    &super::moves::MIGRATESLOTS,
     &super::slot_stats::SLOT_STATS,
     &constant(change(
         "saveconfig",

@@ -109,8 +109,10 @@ fn bgsave(call: &mut Call<'_>, args: &Args<'_>, reply: &mut ReplyWriter<'_>) -> 
     let in_exec = matches!(waiting, Waiting::Piece(..));
     match purpose_under_way(&call.core.context) {
         Some(Purpose::Background | Purpose::Replicas) => return Err(UNDER_WAY),
-        Some(Purpose::Rewrite) if !is_patient && !in_exec => return Err(OTHER_UNDER_WAY),
-        Some(Purpose::Rewrite) => {}
+        Some(Purpose::Rewrite | Purpose::Slots) if !is_patient && !in_exec => {
+            return Err(OTHER_UNDER_WAY);
+        }
+        Some(Purpose::Rewrite | Purpose::Slots) => {}
         _ if in_exec => {}
         _ => {
             call.core

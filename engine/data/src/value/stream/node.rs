@@ -56,8 +56,9 @@ impl<'a> Entry<'a> {
         self.fields == 0
     }
 
+    /// True if the entry is dead.
     #[inline]
-    pub(super) fn is_deleted(&self) -> bool {
+    pub fn is_deleted(&self) -> bool {
         self.flags & DELETED != 0
     }
 

@@ -1,0 +1,81 @@
+//! Stray keys: the copy of a move that has failed, and the originals of one that has succeeded.
+//!
+//! A node and its replicas save the slots of their moves, and remember them until their group holds them. Keys in these slots are
+//! hidden, and a primary deletes them: after a move, after its election, and after each start, as an older snapshot has them again.
+
+use super::{Action, Machine};
+use crate::nodes::NodeKey;
+use crate::slots::SlotSet;
+
+impl Machine {
+    pub(super) fn add_strays(&mut self, slots: &SlotSet) {
+        self.transfers.strays = self.transfers.strays.union(slots);
+        self.save_transfers();
+    }
+
+    fn save_transfers(&mut self) {
+        self.transfers.needed_save = self.saves.next();
+        self.saves.request_now(self.now.steady);
+        self.view_is_old = true;
+    }
+
+    pub(super) fn are_transfers_saved(&self) -> bool {
+        self.saves.has_finished(self.transfers.needed_save)
+    }
+
+    /// Has the stray keys deleted, once the current owners are saved.
+    pub(in crate::machine) fn request_sweep(&mut self) {
+        if !self.transfers.strays.is_empty() {
+            self.transfers.needs_sweep = true;
+            self.save_transfers();
+        }
+    }
+
+    /// The slots whose keys belong here.
+    fn held_by_group(&self) -> SlotSet {
+        let mut held = self.held_by(self.me().primary().unwrap_or(NodeKey::ME));
+        held.extend(
+            self.open
+                .importing
+                .keys()
+                .chain(self.open.migrating.keys())
+                .copied(),
+        );
+        held
+    }
+
+    /// The slots whose keys are strays, or a copy in progress.
+    pub(in crate::machine) fn hidden_slots(&self) -> SlotSet {
+        match self.transfers.strays.is_empty() {
+            true => self.transfers.strays.clone(),
+            false => self.transfers.strays.difference(&self.held_by_group()),
+        }
+    }
+
+    pub(super) fn tend_strays(&mut self) {
+        let is_due = self.transfers.needs_sweep
+            && self.are_transfers_saved()
+            && !self.is_starting()
+            && !self.is_forgetful();
+        if !is_due && (!self.view_is_old || self.transfers.strays.is_empty()) {
+            return;
+        }
+        let recorded = self.transfers.record.as_ref().map(|record| &record.job);
+        let moving = self
+            .running_job()
+            .or(recorded)
+            .map(|job| job.slots.clone())
+            .unwrap_or_default();
+        let settled = self
+            .held_by_group()
+            .difference(self.owners.unclaimed())
+            .difference(&moving);
+        self.transfers.strays = self.transfers.strays.difference(&settled);
+        self.transfers.needs_sweep &= !is_due;
+        let slots = self.hidden_slots().difference(&moving);
+        if is_due && self.me().is_primary() && !slots.is_empty() {
+            self.update_view();
+            self.out.push(Action::DeleteSlots(slots));
+        }
+    }
+}

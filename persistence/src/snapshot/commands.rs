@@ -1,0 +1,330 @@
+//! Turns the chunks of a snapshot into commands that create their keys on a running server.
+//!
+//! A short value becomes one RESTORE. A long one becomes many short commands, so that neither that server nor its replicas stall.
+//! Only JSON documents and Bloom filters are always restored at once.
+
+use std::collections::HashMap;
+
+use engine::packed::listpack::Listpack;
+use engine::resp::reply::{Protocol, ReplyWriter};
+use engine::value::stream::id::StreamId;
+use engine::value::stream::node::Node;
+
+use super::chunk::{Chunk, Part};
+use crate::rdb::format::{ValueType, Version, opcode};
+use crate::rdb::reader::Reader;
+use crate::rdb::skip::skip;
+use crate::rdb::values::stream_tail::skip_appendices;
+use crate::rdb::{Fault, FaultKind, payload};
+
+/// Encoded size in bytes from which on a value is split.
+const LONG: usize = 256 << 10;
+/// Size in bytes at which a command for a part of a value is complete.
+const PIECE: usize = 16 << 10;
+
+/// Receiver of the commands. It may block.
+pub trait Commands {
+    /// False for keys that are left out.
+    fn wants(&self, key: &[u8]) -> bool;
+    /// Receives a command.
+    fn put(&mut self, words: &[&[u8]]);
+}
+
+/// Appends a command in the form of a request.
+pub fn encode(words: &[&[u8]], out: &mut Vec<u8>) {
+    let mut writer = ReplyWriter::new(out, Protocol::Resp2);
+    writer.array(words.len());
+    words.iter().for_each(|word| writer.bulk(word));
+}
+
+/// Converter for the chunks of one snapshot of database 0, in the order in which each shard has made them.
+#[derive(Default)]
+pub struct CommandMaker {
+    /// The incomplete value of each source.
+    open: HashMap<u32, LongValue>,
+}
+
+impl CommandMaker {
+    /// Converts a chunk.
+    ///
+    /// # Errors
+    /// It is malformed.
+    pub fn take(&mut self, chunk: &Chunk, out: &mut impl Commands) -> Result<(), Fault> {
+        let mut reader = Reader::new(&chunk.bytes);
+        let mut value = match chunk.part {
+            // A stream can only be skipped if a byte follows it.
+            Part::Whole => return whole_entries(&[&chunk.bytes[..], &[opcode::EOF]].concat(), out),
+            Part::First => LongValue::new(Head::read(&mut reader)?),
+            Part::Middle | Part::Last => self
+                .open
+                .remove(&chunk.source.number)
+                .ok_or(reader.fault(FaultKind::Truncated))?,
+        };
+        value.take(
+            &chunk.bytes[reader.offset()..],
+            chunk.part == Part::Last,
+            out,
+        )?;
+        if chunk.part != Part::Last {
+            self.open.insert(chunk.source.number, value);
+        }
+        Ok(())
+    }
+}
+
+fn whole_entries(bytes: &[u8], out: &mut impl Commands) -> Result<(), Fault> {
+    let mut reader = Reader::new(bytes);
+    while reader.left() > 1 {
+        let (head, start) = (Head::read(&mut reader)?, reader.offset());
+        skip(head.layout, &mut reader)?;
+        skip_appendices(head.layout, &mut reader)?;
+        match &bytes[start..reader.offset()] {
+            _ if !out.wants(&head.key) => {}
+            value if value.len() < LONG => head.restore(value, out),
+            value => LongValue::new(head).take(value, true, out)?,
+        }
+    }
+    Ok(())
+}
+
+/// The part of an entry that precedes its value.
+struct Head {
+    key: Vec<u8>,
+    layout: ValueType,
+    expiry: Option<String>,
+    /// An option of RESTORE with its value.
+    usage: Option<(&'static [u8], String)>,
+}
+
+impl Head {
+    fn read(reader: &mut Reader<'_>) -> Result<Head, Fault> {
+        let (mut expiry, mut usage) = (None, None);
+        loop {
+            match reader.byte()? {
+                opcode::SELECT_DB => _ = reader.number()?,
+                opcode::EXPIRE_MILLIS => expiry = Some(reader.millis()?.max(1).to_string()),
+                opcode::IDLE => usage = Some((&b"IDLETIME"[..], reader.number()?.to_string())),
+                opcode::FREQ => usage = Some((&b"FREQ"[..], reader.byte()?.to_string())),
+                code => {
+                    let layout = ValueType::from_code(code)
+                        .ok_or(reader.fault(FaultKind::ValueType(code)))?;
+                    return Ok(Head {
+                        key: reader.string()?.into_owned(),
+                        layout,
+                        expiry,
+                        usage,
+                    });
+                }
+            }
+        }
+    }
+
+    fn restore(&self, value: &[u8], out: &mut impl Commands) {
+        let code = self.layout.code();
+        // RESTORE logs a payload of a newer version in a form that all servers read.
+        let is_newer = code > ValueType::StreamListpacks2.code();
+        let payload = payload::seal(
+            [&[code], value].concat(),
+            if is_newer { Version::V14 } else { Version::V10 },
+        );
+        let expiry = self.expiry.as_deref().unwrap_or("0").as_bytes();
+        match &self.usage {
+            None => out.put(&[b"RESTORE", &self.key, expiry, &payload, b"ABSTTL"]),
+            Some((option, usage)) => out.put(&[
+                b"RESTORE",
+                &self.key,
+                expiry,
+                &payload,
+                b"ABSTTL",
+                option,
+                usage.as_bytes(),
+            ]),
+        }
+    }
+}
+
+/// A value that arrives in parts, which may end anywhere.
+struct LongValue {
+    head: Head,
+    /// Bytes that are not converted yet.
+    rest: Vec<u8>,
+    /// None until the number of elements is read. Then the time to which the expiries of fields are relative.
+    least: Option<i64>,
+    /// Arguments of the next command, and their size.
+    words: Vec<Vec<u8>>,
+    size: usize,
+    /// Fields among them that expire.
+    expiring: Vec<(Vec<u8>, i64)>,
+}
+
+impl LongValue {
+    fn new(head: Head) -> Self {
+        LongValue {
+            head,
+            rest: Vec::new(),
+            least: None,
+            words: Vec::new(),
+            size: 0,
+            expiring: Vec::new(),
+        }
+    }
+
+    /// The command that adds elements. None if the value is needed as a whole.
+    fn command(&self) -> Option<&'static [u8]> {
+        let is_plain = || self.least.is_some() || Reader::new(&self.rest).number().is_ok();
+        match self.head.layout {
+            ValueType::String if is_plain() => Some(b"APPEND"),
+            ValueType::Hash | ValueType::HashMetadata => Some(b"HSET"),
+            ValueType::Set => Some(b"SADD"),
+            ValueType::SortedSet2 => Some(b"ZADD"),
+            ValueType::ListQuicklist2 => Some(b"RPUSH"),
+            _ => None,
+        }
+    }
+
+    fn take(&mut self, bytes: &[u8], is_last: bool, out: &mut impl Commands) -> Result<(), Fault> {
+        if !out.wants(&self.head.key) {
+            return Ok(());
+        }
+        self.rest.extend_from_slice(bytes);
+        let Some(command) = self.command() else {
+            return if is_last {
+                self.convert_whole(out)
+            } else {
+                Ok(())
+            };
+        };
+        let rest = std::mem::take(&mut self.rest);
+        let (mut reader, mut used) = (Reader::new(&rest), 0);
+        while used < rest.len() {
+            match self.read_element(&mut reader) {
+                Ok(()) => used = reader.offset(),
+                Err(fault) if is_last => return Err(fault),
+                Err(_) => break,
+            }
+            if self.size >= PIECE || self.head.layout == ValueType::String {
+                self.flush(command, out);
+            }
+        }
+        self.flush(command, out);
+        self.rest = rest;
+        self.rest.drain(..used);
+        if let Some(expiry) = self.head.expiry.as_ref().filter(|_| is_last) {
+            out.put(&[b"PEXPIREAT", &self.head.key, expiry.as_bytes()]);
+        }
+        Ok(())
+    }
+
+    /// Reads the number of elements, or the next element. An error changes nothing.
+    fn read_element(&mut self, reader: &mut Reader<'_>) -> Result<(), Fault> {
+        let is_timed = self.head.layout == ValueType::HashMetadata;
+        let Some(least) = self.least else {
+            let least = if is_timed { reader.millis()? } else { 0 };
+            return reader.number().map(|_| self.least = Some(least));
+        };
+        let start = reader.offset();
+        match self.head.layout {
+            ValueType::String => self
+                .words
+                .push(reader.bytes(reader.left().min(LONG))?.to_vec()),
+            ValueType::Set => self.words.push(reader.string()?.into_owned()),
+            ValueType::SortedSet2 => {
+                let (member, score) = (reader.string()?, f64::from_le_bytes(reader.array()?));
+                self.words
+                    .extend([format!("{score:?}").into_bytes(), member.into_owned()]);
+            }
+            ValueType::ListQuicklist2 => match reader.number()? {
+                1 => self.words.push(reader.string()?.into_owned()),
+                _ => self
+                    .words
+                    .extend(listpack(reader)?.iter().map(|it| it.to_vec())),
+            },
+            _ => {
+                let offset = if is_timed { reader.number()? } else { 0 };
+                let (name, value) = (reader.string()?, reader.string()?);
+                if offset > 0 {
+                    self.expiring
+                        .push((name.to_vec(), least.saturating_add_unsigned(offset - 1)));
+                }
+                self.words.extend([name.into_owned(), value.into_owned()]);
+            }
+        }
+        self.size += reader.offset() - start;
+        Ok(())
+    }
+
+    fn flush(&mut self, command: &[u8], out: &mut impl Commands) {
+        if !self.words.is_empty() {
+            put_with(&[command, &self.head.key], &self.words, out);
+        }
+        for (name, at) in self.expiring.drain(..) {
+            out.put(&[
+                b"HPEXPIREAT",
+                &self.head.key,
+                at.to_string().as_bytes(),
+                b"FIELDS",
+                b"1",
+                &name,
+            ]);
+        }
+        self.words.clear();
+        self.size = 0;
+    }
+
+    fn convert_whole(&self, out: &mut impl Commands) -> Result<(), Fault> {
+        match self.head.layout {
+            ValueType::StreamListpacks2
+            | ValueType::StreamListpacks3
+            | ValueType::StreamListpacks4
+            | ValueType::StreamListpacks5 => self.convert_stream(out)?,
+            _ => self.head.restore(&self.rest, out),
+        }
+        Ok(())
+    }
+
+    /// Restores the stream without its entries, and adds these afterwards. Commands could not create all state of its groups.
+    fn convert_stream(&self, out: &mut impl Commands) -> Result<(), Fault> {
+        let (mut reader, key) = (Reader::new(&self.rest), &self.head.key[..]);
+        let (count, mut nodes) = (reader.count(2)?, reader.clone());
+        (0..2 * count).try_for_each(|_| reader.skip_string())?;
+        reader.number()?;
+        let mut id = || Ok::<_, Fault>(format!("{}-{}", reader.number()?, reader.number()?));
+        let (last, _first, deleted) = (id()?, id()?, id()?);
+        let added = reader.number()?.to_string();
+        // The number of nodes, and the eight numbers above.
+        self.head
+            .restore(&[&[0; 9], &self.rest[reader.offset()..]].concat(), out);
+        for _ in 0..count {
+            let fault = nodes.fault(FaultKind::Stream);
+            let first = u128::from_be_bytes((*nodes.string()?).try_into().map_err(|_| fault)?);
+            let node = Node::from_listpack(listpack(&mut nodes)?).ok_or(fault)?;
+            for entry in node
+                .walk(StreamId::new((first >> 64) as u64, first as u64))
+                .filter(|it| !it.is_deleted())
+            {
+                let mut words = vec![format!("{}-{}", entry.id.ms, entry.id.seq).into_bytes()];
+                entry.each(|element| words.push(element.to_vec()));
+                put_with(&[b"XADD", key], &words, out);
+            }
+        }
+        out.put(&[
+            b"XSETID",
+            key,
+            last.as_bytes(),
+            b"ENTRIESADDED",
+            added.as_bytes(),
+            b"MAXDELETEDID",
+            deleted.as_bytes(),
+        ]);
+        Ok(())
+    }
+}
+
+fn put_with(first: &[&[u8]], more: &[Vec<u8>], out: &mut impl Commands) {
+    let words = first.iter().copied().chain(more.iter().map(Vec::as_slice));
+    out.put(&words.collect::<Vec<_>>());
+}
+
+fn listpack(reader: &mut Reader<'_>) -> Result<Listpack, Fault> {
+    Listpack::from_bytes(reader.string()?.into_owned()).ok_or(reader.fault(FaultKind::Listpack))
+}

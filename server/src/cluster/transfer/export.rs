@@ -1,0 +1,301 @@
+//! The source's work: a snapshot of the slots, then the tail in rounds that get shorter, then the rest while the slots are paused.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::{Duration, Instant};
+
+use cluster::machine::Progress;
+use cluster::nodes::Endpoint;
+use cluster::slots::{JobName, SlotSet};
+use engine::order::ShardId;
+use engine::resp::elements::{bulk, integer};
+use engine::shard::{DbIndex, Shard};
+use parking_lot::Mutex;
+use persistence::log::Batch;
+use persistence::snapshot::chunk::Chunk;
+use persistence::snapshot::commands::{CommandMaker, encode};
+
+use super::link::Link;
+use super::tail::Tail;
+use super::{after_running_commands, fail, report};
+use crate::cluster::core_state::{end_script_grace, node};
+use crate::core::ServerCore;
+use crate::core::own_units::own_command;
+use crate::snapshot::job::{Destination, Job, Outcome, Purpose};
+use crate::snapshot::save::begin_save;
+
+/// A round of this duration shows that the pause will be short.
+const SHORT_ROUND: Duration = Duration::from_millis(5);
+/// Size in bytes below which rounds need not get any smaller. Their duration then depends on the distance to the target.
+const SMALL_ROUND: usize = 512 << 10;
+/// Number of times that a script can be undone and queued again: for the locks of its keys, and for all locks.
+const SCRIPT_RESTARTS: usize = 2;
+
+pub(in crate::cluster) struct Export {
+    pub(super) name: JobName,
+    stage: Stage,
+    /// The mark of the cut, until the log has reached it.
+    mark: Option<u64>,
+    tail: Tail,
+    link: Arc<Mutex<Link>>,
+    /// True while a thread uses the link.
+    is_sending: bool,
+    is_stopped: Arc<AtomicBool>,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Stage {
+    /// Contains the size of the last round.
+    CatchingUp(usize),
+    Following,
+    /// The tail is complete.
+    Closed,
+    Sent,
+}
+
+impl Export {
+    /// True if a round can begin.
+    pub(in crate::cluster) fn has_work(&self) -> bool {
+        !self.is_sending
+            && match self.stage {
+                Stage::CatchingUp(_) | Stage::Closed => true,
+                Stage::Following => !self.tail.commands.is_empty(),
+                Stage::Sent => false,
+            }
+    }
+}
+
+fn export(core: &mut ServerCore, name: JobName) -> Option<&mut Export> {
+    node(&mut core.cluster)
+        .export
+        .as_mut()
+        .filter(|it| it.name == name)
+}
+
+pub(super) fn begin(core: &mut ServerCore, name: JobName, slots: SlotSet, endpoint: &Endpoint) {
+    let link = Link::new(&core.context, name, slots.clone(), endpoint);
+    let mark = core.context.process.append_only.next_mark();
+    node(&mut core.cluster).export = Some(Export {
+        name,
+        stage: Stage::CatchingUp(usize::MAX),
+        mark: Some(mark),
+        tail: Tail::new(slots.clone()),
+        is_sending: true,
+        is_stopped: link.is_stopped.clone(),
+        link: Arc::new(Mutex::new(link)),
+    });
+    core.context
+        .when_free(move |core| send_snapshot(core, name, slots, mark));
+}
+
+fn send_snapshot(core: &mut ServerCore, name: JobName, slots: SlotSet, mark: u64) {
+    let Some(running) = export(core, name) else {
+        return;
+    };
+    let (link, mut maker) = (running.link.clone(), CommandMaker::default());
+    let send = move |chunk: &Chunk| {
+        let mut link = link.lock();
+        if let Err(fault) = maker.take(chunk, &mut *link) {
+            link.fault = Some(format!("A value can't be converted: {fault}"));
+        }
+        link.fault.is_none()
+    };
+    let job = Job {
+        purpose: Purpose::Slots,
+        destination: Destination::Slots(slots.clone(), Box::new(send)),
+        form: Default::default(),
+        at_cut: Some(Arc::new(move |shard: &mut Shard, me| {
+            shard.log.set_tapped(true);
+            if me == ShardId(0) {
+                shard.log.mark(mark);
+            }
+        })),
+    };
+    // Another core may have been faster.
+    if !begin_save(
+        &mut core.context,
+        job,
+        |_| (),
+        move |core, ended| end_snapshot(core, name, ended.outcome),
+    ) {
+        core.context
+            .when_free(move |core| send_snapshot(core, name, slots, mark));
+    }
+}
+
+fn end_snapshot(core: &mut ServerCore, name: JobName, outcome: Outcome) {
+    let Some(running) = export(core, name) else {
+        return;
+    };
+    let why = match outcome {
+        Outcome::Saved => return running.is_sending = false,
+        Outcome::TooLarge => "The copy needs more than snapshot-memory-limit",
+        Outcome::Failed | Outcome::GivenUp => "The snapshot of the slots was aborted",
+    };
+    let fault = running.link.lock().fault.clone();
+    fail(core, name, fault.unwrap_or_else(|| why.to_owned()));
+}
+
+/// Adds a batch of the merged log to the tail of the running export, if there is one.
+#[inline]
+pub(crate) fn tap_log(core: &mut ServerCore, batch: &Batch) {
+    let Some(running) = core.cluster.as_mut().and_then(|it| it.export.as_mut()) else {
+        return;
+    };
+    let start = match batch
+        .marks
+        .iter()
+        .find(|(mark, _)| Some(*mark) == running.mark)
+    {
+        Some((_, at)) => *at,
+        None if running.mark.is_some() => return,
+        None => 0,
+    };
+    running.mark = None;
+    let limit = core
+        .context
+        .settings
+        .memory
+        .client_output_buffer_limit
+        .replica
+        .hard;
+    let (name, result) = (running.name, running.tail.add(&batch.bytes[start..]));
+    let why = match result {
+        Err(why) => why,
+        Ok(()) if limit == 0 || running.tail.size() as u64 <= limit => return,
+        Ok(()) => "The writes during the copy exceed client-output-buffer-limit for replicas. Move fewer slots at a time".to_owned(),
+    };
+    tracing::warn!("Move {name}: {why}");
+    fail(core, name, why);
+}
+
+/// Begins the next round, if there is a reason for one.
+pub(super) fn send_tail(core: &mut ServerCore) {
+    let Some(running) = node(&mut core.cluster)
+        .export
+        .as_mut()
+        .filter(|it| it.has_work())
+    else {
+        return;
+    };
+    let (name, stage, link) = (running.name, running.stage, running.link.clone());
+    let commands = std::mem::take(&mut running.tail.commands);
+    let (size, began) = (commands.len(), Instant::now());
+    running.is_sending = true;
+    let end = move |core: &mut ServerCore, result| {
+        let Some(running) = export(core, name) else {
+            return;
+        };
+        running.is_sending = false;
+        match (result, stage) {
+            (Err(why), _) => fail(core, name, why),
+            (Ok(bytes), Stage::CatchingUp(last))
+                if began.elapsed() < SHORT_ROUND || (last..SMALL_ROUND).contains(&size) =>
+            {
+                running.stage = Stage::Following;
+                report(core, name, Progress::CaughtUp(bytes));
+            }
+            (Ok(_), Stage::CatchingUp(_)) => running.stage = Stage::CatchingUp(size),
+            (Ok(bytes), Stage::Closed) => {
+                running.stage = Stage::Sent;
+                report(core, name, Progress::Sent(bytes));
+            }
+            (Ok(_), Stage::Following | Stage::Sent) => {}
+        }
+    };
+    if let Err(error) = core
+        .context
+        .on_thread(move |_| link.lock().complete(&commands), end)
+    {
+        fail(core, name, format!("Can't start a thread: {error}"));
+    }
+}
+
+/// Closes the tail after the last command that was admitted before the pause.
+pub(super) fn finish(core: &mut ServerCore, name: JobName) {
+    await_commands(core, name, SCRIPT_RESTARTS);
+}
+
+fn await_commands(core: &mut ServerCore, name: JobName, restarts: usize) {
+    if export(core, name).is_none() {
+        return;
+    }
+    // A core answers after it has taken the view and has sent its earlier commands, so these precede the locks.
+    let answer = move |core: &mut ServerCore| {
+        if restarts == 0 {
+            end_script_grace(core);
+        }
+    };
+    core.context.ask_each(answer, move |core, _| {
+        after_running_commands(
+            &mut core.context,
+            |_| (),
+            move |core| match restarts {
+                0 => close_tail(core, name),
+                _ => await_commands(core, name, restarts - 1),
+            },
+        );
+    });
+}
+
+/// Ends the tail with a new copy of the stale keys.
+fn close_tail(core: &mut ServerCore, name: JobName) {
+    let Some(running) = export(core, name) else {
+        return;
+    };
+    let keys = running.tail.close();
+    if keys.is_empty() {
+        return running.stage = Stage::Closed;
+    }
+    let reads = keys
+        .iter()
+        .flat_map(|key| ["dump", "pexpiretime"].map(|it| own_command(it, DbIndex(0), &[key])));
+    core.context
+        .apply_as_one(reads.collect(), move |core, replies| {
+            let Some(running) = export(core, name) else {
+                return;
+            };
+            let commands = &mut running.tail.commands;
+            for (key, [dump, expiry]) in keys.iter().zip(replies.as_chunks().0) {
+                match (bulk(dump), integer(expiry)) {
+                    (_, Some(-2)) => encode(&[b"UNLINK", key], commands),
+                    (Some(payload), Some(at)) => {
+                        encode(
+                            &[
+                                b"RESTORE",
+                                key,
+                                at.max(0).to_string().as_bytes(),
+                                payload,
+                                b"ABSTTL",
+                                b"REPLACE",
+                            ],
+                            commands,
+                        );
+                    }
+                    _ => {
+                        return fail(
+                            core,
+                            name,
+                            format!("The key {} can't be read", key.escape_ascii()),
+                        );
+                    }
+                }
+            }
+            running.stage = Stage::Closed;
+        });
+}
+
+pub(super) fn stop(core: &mut ServerCore) {
+    if let Some(running) = node(&mut core.cluster).export.take() {
+        running.is_stopped.store(true, Ordering::Relaxed);
+        core.context
+            .process
+            .saves
+            .give_up(|purpose| purpose == Purpose::Slots);
+        after_running_commands(
+            &mut core.context,
+            |shard| shard.log.set_tapped(false),
+            |_| (),
+        );
+    }
+}

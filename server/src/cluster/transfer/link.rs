@@ -1,0 +1,182 @@
+//! The source's connection to the target. Its calls block, so they run on other threads than the cores.
+//!
+//! The commands form one stream of bytes, which is cut anywhere. So no limit of a request applies to a value.
+
+use std::io::{self, ErrorKind, Write};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::{Duration, Instant};
+
+use cluster::nodes::Endpoint;
+use cluster::slots::{JobName, Slot, SlotSet};
+use data::resp::value::Value;
+use data::resp::value_reader::ValueLimits;
+use persistence::snapshot::commands::{Commands, encode};
+
+use crate::config::Settings;
+use crate::core::context::CoreContext;
+use crate::core::process::Process;
+use crate::peers::blocking::{BlockingPeer, PeerOptions};
+use crate::peers::resolve::resolve;
+
+/// Bytes in one request. The target's other clients wait while it runs.
+const REQUEST: usize = 32 << 10;
+/// Number of requests that may lack their reply.
+const WINDOW: usize = 16;
+/// Interval at which a waiting thread checks whether the move has ended.
+const GLANCE: Duration = Duration::from_millis(100);
+
+/// Sender of a move's commands. It connects at the first one.
+pub(super) struct Link {
+    name: JobName,
+    slots: SlotSet,
+    endpoint: Endpoint,
+    process: Arc<Process>,
+    settings: Arc<Settings>,
+    pub(super) is_stopped: Arc<AtomicBool>,
+    peer: Option<BlockingPeer>,
+    unsent: Vec<u8>,
+    sent: u64,
+    unanswered: usize,
+    /// The first error. Nothing is sent after it.
+    pub(super) fault: Option<String>,
+}
+
+impl Link {
+    pub(super) fn new(
+        context: &CoreContext,
+        name: JobName,
+        slots: SlotSet,
+        endpoint: &Endpoint,
+    ) -> Self {
+        Link {
+            name,
+            slots,
+            endpoint: endpoint.clone(),
+            process: context.process.clone(),
+            settings: context.settings.clone(),
+            is_stopped: Arc::default(),
+            peer: None,
+            unsent: Vec::new(),
+            sent: 0,
+            unanswered: 0,
+            fault: None,
+        }
+    }
+
+    /// Sends encoded commands, and waits until the target has applied everything. Returns the number of all bytes so far.
+    pub(super) fn complete(&mut self, commands: &[u8]) -> Result<u64, String> {
+        let unsent = std::mem::take(&mut self.unsent);
+        self.send(&unsent, WINDOW);
+        self.send(commands, 0);
+        self.fault.clone().map_or(Ok(self.sent), Err)
+    }
+
+    fn send(&mut self, bytes: &[u8], window: usize) {
+        if self.fault.is_none() {
+            let result = bytes
+                .chunks(REQUEST)
+                .try_for_each(|part| self.send_part(part));
+            let error = result.and_then(|()| self.await_replies(window)).err();
+            self.fault = error.map(|error| format!("Can't send the data to the target: {error}"));
+        }
+    }
+
+    fn send_part(&mut self, part: &[u8]) -> io::Result<()> {
+        if self.peer.is_none() {
+            self.connect()?;
+        }
+        let (name, offset) = (self.name, self.sent.to_string());
+        self.sent += part.len() as u64;
+        self.request(&[
+            b"CLUSTER",
+            b"IMPORTSLOTS",
+            name.as_bytes(),
+            offset.as_bytes(),
+            part,
+        ])?;
+        self.await_replies(WINDOW)
+    }
+
+    /// Connects and logs in as a replica does.
+    fn connect(&mut self) -> io::Result<()> {
+        let (settings, host) = (self.settings.clone(), self.endpoint.address_text());
+        let uses_tls = settings.tls.replication || settings.tls.cluster || self.endpoint.port == 0;
+        let timeout = Duration::from_millis(settings.cluster.node_timeout.max(5000) as u64);
+        let limits = ValueLimits {
+            depth: 0,
+            elements: 0,
+            bytes: 64 << 10,
+        };
+        let addresses = resolve(host, self.endpoint.port_for(uses_tls))?;
+        let session = self.process.tls.certificates.session_if(uses_tls, host)?;
+        let peer = BlockingPeer::connect(
+            &addresses,
+            session,
+            PeerOptions {
+                timeout,
+                buffer: 4 << 10,
+                limits,
+            },
+        )?;
+        self.peer.insert(peer).set_timeout(GLANCE, timeout)?;
+        match (
+            &settings.replication.masteruser,
+            &settings.replication.masterauth,
+        ) {
+            (Some(user), Some(password)) => {
+                self.request(&[b"AUTH", user.as_bytes(), password.as_bytes()])?
+            }
+            (None, Some(password)) => self.request(&[b"AUTH", password.as_bytes()])?,
+            // A long request would only close a connection that needs a password.
+            (_, None) => self.request(&[b"PING"])?,
+        }
+        self.await_replies(0)
+    }
+
+    fn request(&mut self, words: &[&[u8]]) -> io::Result<()> {
+        let mut bytes = Vec::new();
+        encode(words, &mut bytes);
+        self.unanswered += 1;
+        self.peer
+            .as_mut()
+            .ok_or(ErrorKind::NotConnected)?
+            .write_all(&bytes)
+    }
+
+    fn await_replies(&mut self, window: usize) -> io::Result<()> {
+        let (began, timeout) = (Instant::now(), u64::from(self.settings.replication.timeout));
+        while self.unanswered > window {
+            if self.is_stopped.load(Ordering::Relaxed) || began.elapsed().as_secs() > timeout {
+                return Err(ErrorKind::TimedOut.into());
+            }
+            match self.peer.as_mut().ok_or(ErrorKind::NotConnected)?.reply() {
+                Ok(Value::Error(why)) => {
+                    return Err(io::Error::other(String::from_utf8_lossy(&why)));
+                }
+                Ok(_) => self.unanswered -= 1,
+                Err(error) if error.kind() == ErrorKind::WouldBlock => {}
+                Err(error) => return Err(error),
+            }
+        }
+        Ok(())
+    }
+}
+
+impl Commands for Link {
+    fn wants(&self, key: &[u8]) -> bool {
+        self.slots.contains(Slot::of(key))
+    }
+
+    fn put(&mut self, words: &[&[u8]]) {
+        encode(words, &mut self.unsent);
+        if self.unsent.len() >= REQUEST {
+            let mut unsent = std::mem::take(&mut self.unsent);
+            let whole = unsent.len() - unsent.len() % REQUEST;
+            self.send(&unsent[..whole], WINDOW);
+            unsent.drain(..whole);
+            unsent.shrink_to(2 * REQUEST);
+            self.unsent = unsent;
+        }
+    }
+}

@@ -1,0 +1,115 @@
+//! The tail of a move: the writes to its slots after the snapshot's cut, taken from the merged log.
+//!
+//! With `cluster-cross-slot`, a command may need a key that the target lacks. The moving keys that it changes are then stale there.
+//! They count as keys that stay, and are copied again at the end.
+
+use std::collections::HashSet;
+
+use cluster::slots::{Slot, SlotSet};
+use engine::command::args::Args;
+use engine::command::keys::KeyFlags;
+use engine::command::spec::Run;
+use engine::command::table::table;
+use persistence::aof::commands::{CommandReader, Next};
+use persistence::snapshot::commands::encode;
+
+use crate::commands::keys::found_at_all;
+use crate::log::recorded::by_original_name;
+
+/// Approximate memory for a stale key besides its name, in bytes.
+const STALE_KEY: usize = 48;
+
+#[derive(Default)]
+pub(super) struct Tail {
+    slots: SlotSet,
+    /// Commands that are not sent yet.
+    pub(super) commands: Vec<u8>,
+    stale: HashSet<Box<[u8]>>,
+    stale_bytes: usize,
+    /// True once only expiry and eviction can change the slots.
+    is_closed: bool,
+}
+
+impl Tail {
+    pub(super) fn new(slots: SlotSet) -> Self {
+        Tail {
+            slots,
+            ..Tail::default()
+        }
+    }
+
+    /// Memory in bytes.
+    pub(super) fn size(&self) -> usize {
+        self.commands.len() + self.stale_bytes
+    }
+
+    /// Ends the tail. Returns the stale keys.
+    pub(super) fn close(&mut self) -> Vec<Box<[u8]>> {
+        self.is_closed = true;
+        self.stale.drain().collect()
+    }
+
+    /// Adds whole commands of the log.
+    ///
+    /// # Errors
+    /// The reason why the copy can't follow.
+    pub(super) fn add(&mut self, mut log: &[u8]) -> Result<(), String> {
+        let (mut reader, mut spans) = (CommandReader::default(), Vec::new());
+        while !log.is_empty() {
+            let Ok(Next::Command { consumed }) = reader.next(log, &mut spans) else {
+                return Err("The log is malformed".to_owned());
+            };
+            self.add_command(&Args::new(log, &spans), &log[..consumed])?;
+            log = &log[consumed..];
+        }
+        Ok(())
+    }
+
+    fn add_command(&mut self, args: &Args<'_>, encoded: &[u8]) -> Result<(), String> {
+        let id = table()
+            .resolve(args)
+            .ok()
+            .or_else(|| by_original_name(args));
+        let row = table().row(id.ok_or("The log has an unknown command")?);
+        let mut keys = match row.run {
+            Run::Session(_) => return Ok(()),
+            Run::EveryShard { .. } => {
+                return Err(format!("{} has run on the source", row.name.to_uppercase()));
+            }
+            _ => found_at_all(row, args),
+        };
+        let named = keys.len();
+        keys.retain(|(at, _)| {
+            self.slots.contains(Slot::of(args.at(*at))) && !self.stale.contains(args.at(*at))
+        });
+        match row.run {
+            _ if keys.is_empty() => {}
+            _ if self.is_closed && matches!(row.name, "del" | "unlink" | "hdel") => {}
+            _ if self.is_closed => {
+                return Err(format!(
+                    "{} has changed a paused slot",
+                    row.name.to_uppercase()
+                ));
+            }
+            _ if keys.len() == named => self.commands.extend_from_slice(encoded),
+            Run::PerKey { width, .. } if args.len() == 1 + named * width => {
+                let places =
+                    std::iter::once(0).chain(keys.iter().flat_map(|(at, _)| *at..at + width));
+                encode(
+                    &places.map(|at| args.at(at)).collect::<Vec<_>>(),
+                    &mut self.commands,
+                );
+            }
+            _ => {
+                for (at, _) in keys
+                    .into_iter()
+                    .filter(|(_, flags)| !flags.contains(KeyFlags::RO))
+                {
+                    self.stale_bytes += args.at(at).len() + STALE_KEY;
+                    self.stale.insert(args.at(at).into());
+                }
+            }
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,108 @@
+//! The subcommands of CLUSTER for atomic moves of slots. All but IMPORTSLOTS run on the bus thread.
+
+use cluster::slots::JobName;
+use engine::command::args::Args;
+use engine::command::error::CommandError;
+use engine::command::flags::Flags;
+use engine::command::number::integer;
+use engine::command::spec::{Argument, ArgumentKind, Arity, Command, Docs};
+use engine::order::ShardId;
+use engine::resp::reply::ReplyWriter;
+
+use super::deletion::RANGE;
+use super::{Done, HANDLER, require_cluster};
+use crate::cluster::exchange::Asker;
+use crate::cluster::transfer::import::receive;
+use crate::commands::call::{Answered, Call, Handler};
+use crate::commands::row::row;
+
+const FLAGS: Flags = Flags::ADMIN
+    .union(Flags::STALE)
+    .union(Flags::NO_ASYNC_LOADING);
+
+const MOVE: &[Argument] = &[
+    Argument::word("slotsrange", "SLOTSRANGE"),
+    Argument::new("range", ArgumentKind::Block(RANGE)).multiple(),
+    Argument::new("node-id", ArgumentKind::String).token("NODE"),
+];
+
+pub(super) const MIGRATESLOTS: Command = row(
+    "migrateslots",
+    &HANDLER,
+    Arity::AtLeast(4),
+    FLAGS,
+    Docs::new(
+        "cluster",
+        "9.0.0",
+        "O(N) for N slots",
+        "Begins to move slots of this node to others atomically",
+    )
+    .arguments(&[Argument::new("move", ArgumentKind::Block(MOVE)).multiple()]),
+);
+
+pub(super) const GETSLOTMIGRATIONS: Command = Command {
+    tips: &["nondeterministic_output"],
+    ..row(
+        "getslotmigrations",
+        &HANDLER,
+        Arity::Exactly(2),
+        Flags::ADMIN.union(Flags::STALE).union(Flags::LOADING),
+        Docs::new(
+            "cluster",
+            "9.0.0",
+            "O(N) for N moves",
+            "Lists the running and recent atomic moves of slots",
+        ),
+    )
+};
+
+pub(super) const CANCELSLOTMIGRATIONS: Command = row(
+    "cancelslotmigrations",
+    &HANDLER,
+    Arity::Exactly(2),
+    FLAGS,
+    Docs::new(
+        "cluster",
+        "9.0.0",
+        "O(N) for N moves",
+        "Cancels the atomic moves of this node's slots",
+    ),
+);
+
+pub(super) const IMPORTSLOTS: Command = row(
+    "importslots",
+    &Handler(import),
+    Arity::Exactly(5),
+    Flags::ADMIN
+        .union(Flags::WRITE)
+        .union(Flags::DENYOOM)
+        .union(Flags::NOSCRIPT)
+        .union(Flags::NO_MULTI),
+    Docs::new(
+        "cluster",
+        "1.0.0",
+        "O(N) for N bytes",
+        "Carries the data of an atomic move from its source to its target",
+    )
+    .arguments(&[
+        Argument::new("name", ArgumentKind::String),
+        Argument::new("offset", ArgumentKind::Integer),
+        Argument::new("data", ArgumentKind::String),
+    ])
+    .internal(),
+);
+
+fn import(call: &mut Call<'_>, args: &Args<'_>, _: &mut ReplyWriter<'_>) -> Done {
+    require_cluster(call)?;
+    let name = JobName::parse(args.at(2)).filter(|_| call.core.cluster.is_some());
+    let name = name.ok_or(CommandError::new("ERR No such move runs on the target"))?;
+    let (offset, bytes) = (integer(args.at(3))? as u64, args.at(4).to_vec());
+    let asker = Asker {
+        core: call.core.context.me(),
+        waiting: call.waiting,
+    };
+    call.core.context.tell_one(ShardId(0), move |core| {
+        receive(core, asker, name, offset, &bytes)
+    });
+    Ok(Answered::Later)
+}

@@ -1,0 +1,216 @@
+//! Short runs around atomic moves: the first trouble strikes at a random step of a move, and up to two more follow.
+//!
+//! Besides the checks of all runs: each move ends, and no primary keeps a key of another's slot. Unless a replica is elected, which
+//! may lack the last writes, no write at all is lost, and no slot is ever served twice.
+
+use std::collections::BTreeMap;
+
+use cluster::machine::{FailoverMode, Order};
+use cluster::slots::{Slot, SlotSet};
+use engine::random::Random;
+
+use super::clients::{STEP, slots};
+use super::server::Role;
+use super::troubles::Mix;
+use super::world::World;
+use super::{Failure, Fault, guarded};
+
+/// The states of a source, in their order.
+pub const STATES: [&str; 6] = [
+    "connecting",
+    "snapshotting",
+    "replicating",
+    "failover-paused",
+    "failover-granted",
+    "success",
+];
+
+/// How often each state of the source was struck, and how often moves had each outcome.
+pub type Tally = BTreeMap<String, usize>;
+
+/// Runs a seed. Returns its result, and its log if `is_traced`.
+pub fn run(seed: u64, fault: Fault, is_traced: bool) -> (Result<Tally, Failure>, Vec<String>) {
+    let mut dice = Random::new(seed ^ 0x5107_0000_0000);
+    let (primaries, replicas) =
+        [(3, 0), (3, 2), (3, 2), (3, 3), (4, 2), (3, 5)][dice.below(6) as usize];
+    let mut mix = Mix::scripted(primaries, replicas, 600);
+    (mix.requires_coverage, mix.allows_migration) = (dice.below(2) == 0, dice.below(2) == 0);
+    let mut world = World::of_mix(mix, dice, fault, is_traced.then(Vec::new));
+    let result = guarded(|| world.play_moves());
+    (result, world.into_trace())
+}
+
+impl World {
+    fn play_moves(&mut self) -> Result<Tally, Failure> {
+        let mut tally = Tally::new();
+        self.form_cluster()?;
+        self.await_replicas()?;
+        // With four primaries, the target may be empty, or the source may give all its slots.
+        let is_large = self.mix.primaries > 3;
+        if is_large && !self.mix.allows_migration && self.chance(50) {
+            self.order_move(1, 3, true);
+            self.run(1000)?;
+        }
+        let gives_all = is_large && self.chance(50);
+        // Most can go wrong while the owner changes.
+        let earlier = &STATES[..[0, 1, 2, 3, 3, 4, 4, 4, 4, 5][self.dice.below(10) as usize]];
+        self.order_move(0, 1, gives_all);
+        while self.chance(25) {
+            let [source, target] = [(); 2].map(|()| self.dice.below(3) as usize);
+            self.order_move(source, target, false);
+        }
+        let end = self.now + 10_000;
+        while earlier.contains(&self.first_state()) {
+            assert!(self.now < end, "a move without troubles is stuck");
+            self.run_with_writes(1)?;
+        }
+        let delay = self
+            .dice
+            .below(self.latency * if earlier.len() < 4 { 8 } else { 2 });
+        self.run_with_writes(delay)?;
+        tally.insert(format!("struck in {}", self.first_state()), 1);
+        for _ in 0..=self.dice.below(3) {
+            self.strike();
+            let most = [10, 200, 1000, 3000][self.dice.below(4) as usize];
+            let millis = self.dice.below(most);
+            self.run_with_writes(millis)?;
+        }
+        self.check_outcome(&mut tally)?;
+        Ok(tally)
+    }
+
+    /// State of the first move of server 0.
+    fn first_state(&self) -> &'static str {
+        let reports = self.servers[0]
+            .machine
+            .iter()
+            .flat_map(|it| it.job_reports());
+        reports.last().map_or("none", |it| it.state)
+    }
+
+    fn order_move(&mut self, source: usize, target: usize, gives_all: bool) {
+        let mine = self.servers[source].view.mine.clone();
+        let used: Vec<Slot> = slots().filter(|slot| mine.contains(*slot)).collect();
+        let some: SlotSet = used
+            .into_iter()
+            .filter(|slot| slot.index() % (3 * STEP) == 0 || self.chance(40))
+            .collect();
+        if let Some(id) = self.servers[target].id().filter(|_| !some.is_empty()) {
+            self.order(
+                source,
+                Order::MigrateSlots(vec![(if gives_all { mine } else { some }, id)]),
+            );
+        }
+    }
+
+    /// Lets time pass, with more writes to both ends than their ticks bring.
+    fn run_with_writes(&mut self, millis: u64) -> Result<(), Failure> {
+        let (end, mut pause) = (self.now + millis as i64, 0);
+        while self.now < end {
+            pause += 1;
+            self.run(pause.min(end - self.now))?;
+            let server = self.dice.below(2 * self.latency) as usize;
+            if server < 2 && self.is_awake(server) {
+                self.serve_clients(server);
+            }
+            let slot = Slot::new(0).expect("the slot exists");
+            let serving = self
+                .servers
+                .iter()
+                .filter(|it| it.serves(slot, self.now, false));
+            if self.checks.figures.promotions == 0 && serving.count() > 1 {
+                return Err(Failure::ServedTwice(format!("slot 0 at {}", self.now)));
+            }
+        }
+        Ok(())
+    }
+
+    fn strike(&mut self) {
+        let count = self.servers.len() as u64;
+        let among = if self.chance(70) { 2 } else { count };
+        let [server, other] = [among, count].map(|count| self.dice.below(count) as usize);
+        let (number, is_so) = (self.dice.next_u64(), self.chance(60));
+        match self.dice.below(14) {
+            _ if !self.is_up(server) => self.start(server),
+            0..=2 => self.crash(server, is_so),
+            3 | 4 => {
+                self.crash(server, is_so);
+                self.start(server);
+            }
+            5 => self.split(|it| it == server),
+            6 => self.split(|it| number >> it & 1 == 0),
+            7 => {
+                self.say(|_| format!("cut from {server} to {other}"));
+                self.network.cut(server, other);
+            }
+            8 => {
+                self.say(|_| format!("{server} freezes for {}", number % 3000));
+                self.freeze(server, (number % 3000) as i64);
+            }
+            9 => {
+                self.say(|_| format!("all cuts end, the links of {server} break"));
+                self.break_conns_of(server);
+                self.heal();
+            }
+            10 => {
+                self.say(|_| format!("{server}: disk is slow: {is_so}, else fails"));
+                let disk = &mut self.servers[server].disk;
+                (disk.slowness, disk.is_failing) = (if is_so { 3000 } else { 5 }, !is_so);
+                disk.has_failed |= !is_so;
+            }
+            11 if self.is_awake(0) => _ = self.order(0, Order::CancelMigrations),
+            _ => {
+                let replica = (self.mix.primaries + server) % self.servers.len();
+                if self.is_awake(replica) {
+                    self.order(replica, Order::Failover(FailoverMode::Normal));
+                }
+            }
+        }
+    }
+
+    fn check_outcome(&mut self, tally: &mut Tally) -> Result<(), Failure> {
+        self.recover()?;
+        let settled = self.wait_until("all moves end", 15_000, |world| {
+            world.remnant().is_none() && world.disagreement().is_none()
+        });
+        settled.map_err(|failure| self.remnant().map_or(failure, Failure::BrokenMove))?;
+        self.mix.is_calm = self.checks.figures.promotions == 0;
+        self.check_writes()?;
+        tally.insert("elections".to_owned(), self.checks.figures.promotions);
+        let reports = self
+            .servers
+            .iter()
+            .flat_map(|it| &it.machine)
+            .flat_map(|it| it.job_reports());
+        for report in reports.filter(|it| it.is_export) {
+            let is_witnessed = report.message == "The target has failed";
+            *tally
+                .entry(
+                    if is_witnessed {
+                        "taken back"
+                    } else {
+                        report.state
+                    }
+                    .to_owned(),
+                )
+                .or_default() += 1;
+        }
+        Ok(())
+    }
+
+    /// Something that a move has left behind.
+    fn remnant(&mut self) -> Option<String> {
+        self.servers
+            .iter_mut()
+            .enumerate()
+            .find_map(|(server, it)| {
+                it.data.flush();
+                let mut reports = it.machine.iter().flat_map(|it| it.job_reports());
+                let open =
+                    reports.find(|it| !matches!(it.state, "success" | "failed" | "cancelled"));
+                let strays = it.data.slots().difference(&it.view.mine);
+                (open.is_some() || it.role == Role::Primary && !strays.is_empty())
+                    .then(|| format!("{server} has the move {open:?}, and keys in {strays:?}"))
+            })
+    }
+}

@@ -1,0 +1,58 @@
+//! Runs the simulation of atomic moves for many seeds. It has the variables of `cluster.rs`.
+#![allow(
+    clippy::print_stdout,
+    reason = "figures are for whoever runs it by hand"
+)]
+
+use std::ops::Range;
+
+use darter_tests::cluster::moves::{STATES, Tally, run};
+use darter_tests::cluster::{Failure, Fault};
+use darter_tests::seeds;
+
+/// Default number of seeds.
+const SEEDS: u64 = 300;
+/// Number of seeds within which an injected fault must be detected.
+const ENOUGH: u64 = 20_000;
+
+fn search(seeds: Range<u64>, fault: Fault) -> (Option<(u64, Failure)>, Tally) {
+    let add = |all: &mut Tally, one: Tally| {
+        one.into_iter()
+            .for_each(|(name, count)| *all.entry(name).or_default() += count);
+    };
+    seeds::search(seeds, |seed| run(seed, fault, false).0, add)
+}
+
+#[test]
+fn slots_have_one_owner_and_no_write_is_lost_or_doubled() {
+    let seeds = seeds::seeds(SEEDS);
+    let (failed, tally) = search(seeds.clone(), Fault::None);
+    println!("seeds {seeds:?}: {tally:?}");
+    if let Some((seed, failure)) = failed {
+        panic!(
+            "SIM_SEED={seed}: {failure}\n{}",
+            run(seed, Fault::None, true).1.join("\n")
+        );
+    }
+
+    let outcomes = ["success", "failed", "cancelled", "elections"].map(str::to_owned);
+    for name in STATES
+        .map(|it| format!("struck in {it}"))
+        .iter()
+        .chain(&outcomes)
+    {
+        assert!(
+            seeds.end - seeds.start < SEEDS || tally.get(name) > Some(&5),
+            "too rare: {name}"
+        );
+    }
+}
+
+#[test]
+fn every_injected_fault_is_detected() {
+    for (fault, first) in Fault::OF_MOVES {
+        let found = search(first..first + ENOUGH, fault).0;
+        let (seed, failure) = found.unwrap_or_else(|| panic!("{fault:?} is not detected"));
+        println!("{fault:?}: seed {seed}, {failure}");
+    }
+}
