@@ -38,6 +38,7 @@ The environment variable DARTER_DEFAULTS may name a file that is read before all
 
 If the first argument names a tool, that runs instead of the server; `darter TOOL --help` describes it:
 
+  darter cluster ACTION   moves the slots of a cluster: rebalance, or drain NODE
   darter backup DIR       writes a dated, verified copy of a running server's data
   darter restore BACKUP   creates a data folder from a backup, also for a point in time
   darter check FILE..     checks snapshots, append-only files and data folders for damage

@@ -1,4 +1,4 @@
-//! Command-line tools: `darter check`, `darter backup` and `darter restore`. They run in the main thread, without cores.
+//! Command-line tools: `darter check`, `backup`, `restore` and `cluster`. They run in the main thread, without cores.
 //!
 //! Results are printed to standard output, errors and progress to standard error.
 
@@ -6,6 +6,7 @@ mod backup;
 mod check;
 mod check_server;
 mod client;
+mod cluster;
 mod for_version;
 mod key_list;
 mod login;
@@ -44,6 +45,9 @@ enum Tool {
     Backup(backup::Arguments),
     /// Checks snapshots, append-only files and data folders for damage, or a running server before a move
     Check(check::Arguments),
+    /// Moves slots between the primaries of a cluster, while clients continue
+    #[command(subcommand)]
+    Cluster(cluster::Arguments),
     /// Creates a data folder from a backup
     Restore(restore::Arguments),
     /// Prints the completions of the tools for a shell
@@ -58,6 +62,7 @@ pub fn run(program: &OsStr, arguments: &[OsString]) -> Option<ExitCode> {
             backup::run(&arguments).unwrap_or_else(|why| ended(Err(why)))
         }
         Ok(Tool::Check(arguments)) => check::run(&arguments),
+        Ok(Tool::Cluster(arguments)) => ended(cluster::run(&arguments)),
         Ok(Tool::Restore(arguments)) => ended(restore::run(&arguments)),
         Ok(Tool::Completions { shell }) => {
             let written = io::stdout().write_all(&completions(shell));

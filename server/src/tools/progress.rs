@@ -66,7 +66,16 @@ impl ProgressLine {
         self.bar.take().inspect(|bar| bar.finish_and_clear());
     }
 
-    fn is_due(&self) -> bool {
+    /// Prints a line above the bar.
+    pub(super) fn say(&self, line: impl fmt::Display) {
+        match &self.bar {
+            Some(bar) => bar.suspend(|| super::say(line)),
+            None => super::say(line),
+        }
+    }
+
+    /// True if the next update would be shown.
+    pub(super) fn is_due(&self) -> bool {
         self.is_seen && self.last.elapsed() >= OFTEN
     }
 
@@ -109,7 +118,7 @@ fn new_bar(what: String, done: u64, all: Option<u64>) -> ProgressBar {
 }
 
 /// The finished parts and all parts of the work that INFO reports.
-fn parts_of(info: &str) -> Option<(u64, u64)> {
+pub(super) fn parts_of(info: &str) -> Option<(u64, u64)> {
     let number = |name| {
         info.lines()
             .find_map(|line| line.strip_prefix(name)?.parse().ok())

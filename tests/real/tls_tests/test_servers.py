@@ -145,6 +145,17 @@ class Clusters(TlsTest):
         self.assertRaisesRegex(ReplyError, f"MOVED 0 {replica.address}$", third.ask, "GET", key)
         self.assertEqual(replica.ask("GET", key), "kept")
 
+    def test_an_atomic_move_uses_tls_and_needs_a_darter(self) -> None:
+        self.cluster.form([DARTER, DARTER], [DARTER])
+        source, target, _ = self.cluster.nodes
+        source.ask("SET", tag_of(0), LONG)
+        subprocess.check_output([DARTER, "cluster", "drain", source.address, *CLI], timeout=PATIENCE)
+        self.assertTrue(target.ask("GET", tag_of(0)) == LONG)
+        other = self.start("cluster-enabled", "yes", program=PEER)
+        target.ask("CLUSTER", "MEET", "127.0.0.1", other.port)
+        until("the meeting", lambda: other.id in target.ask("CLUSTER", "NODES"))
+        self.assertRaisesRegex(ReplyError, "no Darter", target.ask, "CLUSTER", "MIGRATESLOTS", "SLOTSRANGE", 0, 0, "NODE", other.id)
+
     def test_a_node_without_a_valid_certificate_can_not_join(self) -> None:
         member = self.start("cluster-enabled", "yes", "tls-auth-clients", "no")
         stranger = self.start("cluster-enabled", "yes", *identity("stranger"), program=PEER)

@@ -36,6 +36,7 @@ mod runaway_scripts;
 mod scripts;
 mod sentinel;
 mod sentinel_mode;
+mod slot_moves;
 mod slow_disks;
 mod snapshots;
 mod starts;
