@@ -49,8 +49,16 @@ pub(super) fn form(
     shards: u16,
     processors: &Processors,
 ) -> Result<Vec<Running>, Failure> {
-    let mut nodes: Vec<Running> = Vec::new();
-    for number in 0..count {
+    form_of(&vec![(contestant, processors); count], shards)
+}
+
+/// The same with a program and processors for each primary.
+pub(super) fn form_of(
+    members: &[(&Contestant, &Processors)],
+    shards: u16,
+) -> Result<Vec<Running>, Failure> {
+    let (mut nodes, count) = (Vec::<Running>::new(), members.len());
+    for (number, (contestant, processors)) in members.iter().enumerate() {
         let node = start_node(contestant, shards, processors, nodes.first())?;
         let (first, end) = (SLOTS * number / count, SLOTS * (number + 1) / count);
         order(&node, &format!("ADDSLOTSRANGE {first} {}", end - 1))?;
@@ -92,7 +100,7 @@ pub(super) fn await_service(node: &Running) -> Result<(), Failure> {
 }
 
 /// Sends a subcommand of CLUSTER.
-fn order(node: &Running, line: &str) -> Result<String, Failure> {
+pub(super) fn order(node: &Running, line: &str) -> Result<String, Failure> {
     let words = std::iter::once("CLUSTER").chain(line.split(' '));
     let words: Vec<&[u8]> = words.map(str::as_bytes).collect();
     Ok(String::from_utf8(node.connect()?.ask(&words)?)?)

@@ -17,6 +17,7 @@ mod json;
 mod members;
 mod memcached;
 mod memory;
+mod moves;
 mod mset;
 mod plain;
 mod pubsub;
@@ -143,6 +144,8 @@ pub enum Scenario {
     Cores,
     /// Cost of cluster mode.
     Cluster,
+    /// Duration of a move of slots, and the latency during it.
+    Moves,
     /// Memory and latency with `activedefrag`.
     Defrag,
     /// Cost, memory and growth of JSON documents.
@@ -151,7 +154,7 @@ pub enum Scenario {
 
 impl Scenario {
     /// All scenarios in the order in which they run.
-    pub const ALL: [Scenario; 33] = [
+    pub const ALL: [Scenario; 34] = [
         Scenario::Applications,
         Scenario::Logged,
         Scenario::Scaling,
@@ -183,6 +186,7 @@ impl Scenario {
         Scenario::Drivers,
         Scenario::Cores,
         Scenario::Cluster,
+        Scenario::Moves,
         Scenario::Defrag,
         Scenario::Json,
     ];
@@ -221,6 +225,7 @@ impl Scenario {
             Scenario::Drivers => "drivers",
             Scenario::Cores => "cores",
             Scenario::Cluster => "cluster",
+            Scenario::Moves => "moves",
             Scenario::Defrag => "defrag",
             Scenario::Json => "json",
         }
@@ -263,6 +268,7 @@ impl Scenario {
             Scenario::Drivers => drivers::run(plan),
             Scenario::Cores => cores::run(plan),
             Scenario::Cluster => cluster::run(plan),
+            Scenario::Moves => moves::run(plan),
             Scenario::Defrag => defrag::run(plan),
             Scenario::Json => json::run(plan),
         }
