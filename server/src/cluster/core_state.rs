@@ -353,6 +353,6 @@ fn end_subscriptions(core: &mut ServerCore, is_lost: impl Fn(Slot) -> bool) {
 }
 
 /// True if subscribers of a slot's channels may stay on this node.
-fn is_served(view: &View, slot: Slot) -> bool {
+pub(crate) fn is_served(view: &View, slot: Slot) -> bool {
     view.mine.contains(slot) || view.copied.contains(slot) || view.claiming.contains(slot)
 }

@@ -121,6 +121,8 @@ pub struct Process {
     pub(crate) hot_keys: Mutex<Searches>,
     /// Time of memcached's delayed `flush_all`.
     pub(crate) delayed_flush: Mutex<Option<UnixMillis>>,
+    /// Number of links by which other servers forward commands to this one.
+    pub(crate) incoming_links: AtomicUsize,
     latency: Mutex<Latency>,
     next_client: AtomicU64,
     clients: AtomicUsize,
@@ -177,6 +179,7 @@ impl Process {
             command_logs: Default::default(),
             hot_keys: Mutex::default(),
             delayed_flush: Mutex::default(),
+            incoming_links: AtomicUsize::new(0),
             latency: Mutex::default(),
             next_client: AtomicU64::new(1),
             clients: AtomicUsize::new(0),

@@ -7,6 +7,7 @@ use super::ServerCore;
 use super::graceful_shutdown::shutdown_deadline;
 use super::process::Process;
 use super::shutdown::ShutdownOptions;
+use crate::forwarding::owner::await_end_of_links;
 use crate::replication::successor::{Search, is_replica};
 use engine::time::SteadyMillis;
 use parking_lot::Mutex;
@@ -76,7 +77,7 @@ impl ServerCore {
                 settings: &settings,
                 is_awaited: &|| attempt.lock().as_ref().is_some_and(is_this),
             };
-            search.run()
+            search.run().map(|()| await_end_of_links(process))
         };
         let then = move |core: &mut ServerCore, result: Result<(), &'static str>| {
             let why = result.err().unwrap_or("this server was promoted again");

@@ -41,6 +41,8 @@ pub(super) enum Class {
 pub(super) enum Merge {
     /// All are equal.
     First,
+    /// One that is no error, if there is one.
+    Success,
     Sum,
     Concat,
     /// One that is not null.
@@ -59,6 +61,7 @@ fn classify(command: CommandId) -> Class {
         "ping" | "echo" | "multi" => Class::Independent,
         "hscan" | "sscan" | "zscan" => Class::Cursor,
         "spublish" | "function|list" | "function|dump" => Class::Data,
+        "script|kill" | "function|kill" => Class::Everywhere(Merge::Success),
         "dbsize" => Class::Everywhere(Merge::Sum),
         "keys" => Class::Everywhere(Merge::Concat),
         "randomkey" => Class::Everywhere(Merge::Any),

@@ -57,6 +57,13 @@ pub(super) struct Plain {
 }
 
 impl Plain {
+    /// The reason not to send the blocked command any more. A short timeout does not end one that only waits for a new link, as its
+    /// data may be there.
+    pub(super) fn end_of_wait(&self) -> Option<UnblockReason> {
+        let is_over = self.is_late && !self.obstacle.is_empty();
+        self.cancelled.or(is_over.then_some(UnblockReason::Timeout))
+    }
+
     /// Records that a server has accepted a write.
     pub(super) fn note_write(&mut self, origin: &Origin) {
         // An earlier process at the same address stays, as its writes may be lost.

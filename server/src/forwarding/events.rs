@@ -172,31 +172,32 @@ fn take_refusal(core: &mut ServerCore, id: PeerId, refusal: Refusal) {
         return;
     };
     let client = context.connections.get_mut(first.conn);
-    let watch = client.and_then(|client| client.forwarding.plain().watch.as_ref());
-    if watch.is_some_and(|watch| watch.lease == Some(id)) {
+    let mut plain = client.map(|client| client.forwarding.plain());
+    let goal = plain
+        .as_mut()
+        .and_then(|plain| Some(plain.jobs.get(first.job)?.goal.clone()));
+    if plain.and_then(|plain| plain.watch.as_ref()?.lease) == Some(id) {
         state.links.close(id);
     } else if is_leased {
         state.links.release(id);
     }
-    for skipped in jobs {
-        if let Some(client) = context.connections.get_mut(skipped.conn)
-            && client
-                .forwarding
-                .plain()
-                .jobs
-                .take_back(skipped.job)
-                .is_some()
-            && skipped.conn != first.conn
-        {
-            match &refusal {
-                // The reason may apply to all of them.
-                Refusal::Later(_) => {
-                    state
-                        .agenda
-                        .add_retry(skipped.conn, context.steady, context.steady)
-                }
-                _ => state.agenda.add(skipped.conn, context.steady),
+    let (agenda, now) = (&mut state.agenda, context.steady);
+    for Expected { conn, job, .. } in jobs {
+        let Some(client) = context.connections.get_mut(conn) else {
+            continue;
+        };
+        let plain = client.forwarding.plain();
+        let Some(job) = plain.jobs.take_back(job).filter(|_| conn != first.conn) else {
+            continue;
+        };
+        match &refusal {
+            Refusal::Later(why) if goal.as_ref() == Some(&job.goal) => {
+                plain.obstacle.clone_from(why);
+                agenda.add_retry(conn, job.since, now);
             }
+            // The reason may apply to other slots, too.
+            Refusal::Later(_) => agenda.add_retry(conn, now, now),
+            _ => agenda.add(conn, now),
         }
     }
     if let (Refusal::Elsewhere(redirection), None) = (&refusal, &state.view)
@@ -307,7 +308,9 @@ fn expiry(context: &CoreContext, link: &mut Link, is_owner: bool) -> Option<&'st
         _ if is_replaced => Some("it is silent, and has been replaced"),
         _ if link.expects_replies() => (!link.may_block && is_overdue(context, link.active_at))
             .then_some("it was silent for plain-timeout"),
-        Usage::Idle | Usage::Shared => (silence >= UNUSED_KEPT).then_some("it is not used"),
+        Usage::Idle | Usage::Shared | Usage::Retries => {
+            (silence >= UNUSED_KEPT).then_some("it is not used")
+        }
         Usage::Leased | Usage::Feed(_) => None,
     }
 }

@@ -17,6 +17,7 @@ use super::links::Usage;
 use super::sending::{is_overdue, not_admitted, unavailable};
 use super::topology::Node;
 use super::wire::{text_of, write_words};
+use crate::cluster::core_state::is_served;
 use crate::core::ServerCore;
 use crate::core::context::CoreContext;
 use crate::peers::links::PeerId;
@@ -77,7 +78,7 @@ impl Feeds {
 /// True if the messages of a channel reach this node anyway.
 fn is_local(state: &CoreForwarding, channel: &[u8]) -> bool {
     let (view, slot) = (state.view.as_ref(), Slot::of(channel));
-    view.is_some_and(|view| view.mine.contains(slot) || view.copied.contains(slot))
+    view.is_some_and(|view| is_served(view, slot))
 }
 
 /// Holds SSUBSCRIBE until the owners have confirmed, so that no later message is missed.

@@ -36,6 +36,8 @@ pub(super) const SEVERAL_NODES: CommandError = CommandError::new(
 
 const NO_CLUSTER: CommandError =
     CommandError::new("ERR This instance has cluster support disabled");
+const CHANGING_OWNER: CommandError = CommandError::new("the slot is changing its owner");
+const PAUSED: CommandError = CommandError::new("the owner has paused its clients");
 const ROLE_OF_PRIMARY: &[u8] = b"*3\r\n$6\r\nmaster\r\n:0\r\n*0\r\n";
 
 fn check(candidate: &mut Candidate<'_>) -> Result<(), Stop> {
@@ -243,6 +245,14 @@ pub(crate) fn revise(
     );
     let error = match &decision {
         Err(Stop::Admitted) => return Ok(()),
+        // On a link the hold would delay other slots, and for a client it would ignore `plain-timeout`.
+        Err(Stop::Hold(Hold::Cluster)) => &CHANGING_OWNER,
+        // A pause may end with the process, which would leave the command in doubt.
+        Err(Stop::Hold(Hold::Pause))
+            if is_link && !transaction::is_watching(candidate.connection) =>
+        {
+            &PAUSED
+        }
         Err(Stop::Redirect(error)) if is_link => error,
         Err(Stop::Error(error) | Stop::Redirect(error)) if is_transient(error) => error,
         Ok(()) if !is_link && class != Class::Publish && candidate.has_any(WRITES) => {

@@ -24,6 +24,8 @@ pub(super) enum JobKind {
         is_watched: bool,
     },
     Watch,
+    /// SCRIPT KILL or FUNCTION KILL, which must not wait behind the script.
+    Kill,
     /// A command that may block on keys.
     Blocking,
     /// WAIT or WAITAOF, with the reply which says that nothing is confirmed.
@@ -38,6 +40,18 @@ impl JobKind {
             JobKind::Ordinary
                 | JobKind::Exec {
                     is_watched: false,
+                    ..
+                }
+        )
+    }
+
+    /// True if the job has to use the link that watches the client's keys.
+    pub(super) fn needs_watch(self) -> bool {
+        matches!(
+            self,
+            JobKind::Watch
+                | JobKind::Exec {
+                    is_watched: true,
                     ..
                 }
         )

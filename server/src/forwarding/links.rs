@@ -1,7 +1,7 @@
 //! The links of a core, in a pool for each server and identity. There is no I/O here.
 //!
 //! ```text
-//!   Opening ─> Idle ─> Shared: by all clients of the pool
+//!   Opening ─> Idle ─> Shared, Retries: for all clients of the pool
 //!               ^ └──> Leased, Feed, Probe: for one purpose
 //!               └──────┘
 //! ```
@@ -47,6 +47,8 @@ pub(super) enum Usage {
     Opening(u8),
     Idle,
     Shared,
+    /// Shared by the clients whose commands were refused. Each further refusal holds up all commands of its link.
+    Retries,
     /// For a blocking command or the watched keys of one client.
     Leased,
     /// For the sharded channels of this client.
@@ -138,7 +140,7 @@ pub(super) struct Failure {
 
 #[derive(Default)]
 struct Pool {
-    shared: Option<PeerId>,
+    shared: Vec<(Usage, PeerId)>,
     idle: Vec<PeerId>,
     opening: usize,
     /// Clients that have found no link.
@@ -173,14 +175,16 @@ impl Links {
             Some(pool) => pool,
             None => self.pools.entry(key.clone()).or_default(),
         };
-        if usage == Usage::Shared && pool.shared.is_some() {
-            return Ok(pool.shared);
+        if let Some((_, id)) = pool.shared.iter().find(|(other, _)| *other == usage) {
+            return Ok(Some(*id));
         }
         if let Some(id) = pool.idle.pop()
             && let Some(link) = self.all.get_mut(&id)
         {
             (link.usage, link.active_at) = (usage, now);
-            pool.shared = pool.shared.or((usage == Usage::Shared).then_some(id));
+            if matches!(usage, Usage::Shared | Usage::Retries) {
+                pool.shared.push((usage, id));
+            }
             return Ok(Some(id));
         }
         let most = match &pool.failure {
@@ -239,6 +243,13 @@ impl Links {
         waiters
     }
 
+    /// True if the link is open, and leads to this server.
+    pub(super) fn leads_to(&self, id: PeerId, node: &Node) -> bool {
+        self.all
+            .get(&id)
+            .is_some_and(|link| link.origin.node == *node)
+    }
+
     /// A link to whose `out` the caller appends.
     #[inline]
     pub(super) fn writable(&mut self, id: PeerId) -> Option<&mut Link> {
@@ -262,7 +273,7 @@ impl Links {
     pub(super) fn close(&mut self, id: PeerId) -> Option<Link> {
         let link = self.all.remove(&id)?;
         if let Some(pool) = self.pools.get_mut(&link.key()) {
-            pool.shared.take_if(|shared| *shared == id);
+            pool.shared.retain(|(_, shared)| *shared != id);
             pool.idle.retain(|idle| *idle != id);
         }
         self.ended.push(id);
@@ -273,7 +284,7 @@ impl Links {
     pub(super) fn drop_empty_pools(&mut self, now: SteadyMillis) {
         self.pools.retain(|_, pool| {
             let is_recent = |(_, at): &(_, SteadyMillis)| now.0 - at.0 < 10 * RECONNECT_AFTER;
-            let has_links = pool.shared.is_some() || !pool.idle.is_empty() || pool.opening > 0;
+            let has_links = !pool.shared.is_empty() || !pool.idle.is_empty() || pool.opening > 0;
             has_links || pool.failure.as_ref().is_some_and(is_recent)
         });
     }

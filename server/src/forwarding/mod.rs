@@ -45,7 +45,10 @@ pub(crate) const MODULE: Module = Module {
         }
     },
     deadline: |core| core.forwarding.as_ref()?.agenda.first(),
-    client_closed: events::forget_client,
+    client_closed: |core, client| {
+        events::forget_client(core, client);
+        owner::forget_link(&core.context, client);
+    },
     ..Module::IDLE
 };
 

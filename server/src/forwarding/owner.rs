@@ -1,5 +1,8 @@
 //! The owner's end of a link: the command FORWARD, and the refusal of commands that have to run elsewhere or later.
 
+use std::sync::atomic::Ordering;
+use std::time::{Duration, Instant};
+
 use cluster::redirect;
 use cluster::slots::Slot;
 use engine::command::args::Args;
@@ -22,6 +25,7 @@ use crate::commands::cluster::scan::{scan_by_slots, slot_of_cursor};
 use crate::commands::listing::{is_script, listed};
 use crate::core::ServerCore;
 use crate::core::context::CoreContext;
+use crate::core::process::Process;
 use crate::log::shipping::ask_all_and_merge_log;
 use crate::scripting::script::Sha;
 use crate::sessions::Connection;
@@ -92,6 +96,30 @@ pub(crate) fn accept_own(core: &mut ServerCore, conn: ConnId, address: PeerAddr)
     }
 }
 
+/// True for a link that [`accept_own`] has not accepted: that reports no descriptor.
+fn is_from_other_server(client: &Connection) -> bool {
+    client.forwarding.is_link() && client.socket.descriptor >= 0
+}
+
+/// Counts the end of a link.
+pub(super) fn forget_link(context: &CoreContext, client: &Connection) {
+    if is_from_other_server(client) {
+        context
+            .process
+            .incoming_links
+            .fetch_sub(1, Ordering::Relaxed);
+    }
+}
+
+/// Blocks a thread of a former primary until the other servers have turned to its successor, and closed their links. If the
+/// process ended before, they could not know that it has refused their last writes.
+pub(crate) fn await_end_of_links(process: &Process) {
+    let end = Instant::now() + Duration::from_secs(3);
+    while process.incoming_links.load(Ordering::Relaxed) > 0 && Instant::now() < end {
+        std::thread::sleep(Duration::from_millis(10));
+    }
+}
+
 fn forward(
     call: &mut Call<'_>,
     args: &Args<'_>,
@@ -155,6 +183,12 @@ fn open(
         ))
     })?;
     client.forwarding.begin_link(IncomingLink::Serving);
+    if is_from_other_server(client) {
+        context
+            .process
+            .incoming_links
+            .fetch_add(1, Ordering::Relaxed);
+    }
     client.set_user(user.clone(), true);
     client.set_protocol(if args.is(3, "3") {
         Protocol::Resp3

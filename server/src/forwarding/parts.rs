@@ -122,7 +122,11 @@ pub(super) fn split(candidate: &mut Candidate<'_>) -> Stop {
 /// Decides about a command for all primaries.
 pub(super) fn everywhere(candidate: &mut Candidate<'_>, merge: Merge) -> Result<(), Stop> {
     let (state, context) = current(candidate.core);
-    if state.view.is_none() {
+    let kind = match merge {
+        Merge::Success => JobKind::Kill,
+        _ => JobKind::Ordinary,
+    };
+    if state.view.is_none() && kind == JobKind::Ordinary {
         return route(candidate);
     }
     let (goals, may_split) = (state.topology.all_primaries(), context.settings.plain.split);
@@ -130,7 +134,7 @@ pub(super) fn everywhere(candidate: &mut Candidate<'_>, merge: Merge) -> Result<
         return Err(NOT_SPLIT.into());
     }
     keep_script(candidate.core, candidate.command, candidate.args);
-    let jobs = copies(candidate, goals, JobKind::Ordinary);
+    let jobs = copies(candidate, goals, kind);
     Err(begin(
         candidate,
         jobs,
@@ -219,6 +223,14 @@ pub(super) fn take_reply(
 
 impl Parts {
     fn merged(mut self, writes: bool) -> Vec<u8> {
+        if self.merge == Merge::Success {
+            let rank = |reply: &Vec<u8>| (is_error(reply), reply.starts_with(b"-NOTBUSY"));
+            return self
+                .replies
+                .into_iter()
+                .min_by_key(rank)
+                .unwrap_or_default();
+        }
         if let Some(failed) = self.replies.iter().find(|reply| is_error(reply)) {
             return match writes && self.replies.iter().any(|reply| reply != failed) {
                 true => [
@@ -269,7 +281,7 @@ impl Parts {
                         .unwrap_or(&self.replies[0]),
                 );
             }
-            (Merge::First, _) => return self.replies.swap_remove(0),
+            (Merge::First | Merge::Success, _) => return self.replies.swap_remove(0),
         }
         merged
     }

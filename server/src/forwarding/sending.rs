@@ -53,7 +53,7 @@ pub(super) fn submit(core: &mut ServerCore, client: &mut Connection, job: Job) {
         return plain.jobs.push_sent(job, node, link, state.version);
     }
     // A later command that a gate refuses could end the watch too early.
-    if job.kind.needs_lease() && !job.kind.blocks() {
+    if job.kind.needs_watch() {
         client.hold = Hold::Forwarding;
     }
     plain.jobs.push_waiting(job);
@@ -223,37 +223,20 @@ fn attempt(
     (conn, number): (ConnId, u64),
     node: Result<Node, NoOwner>,
 ) -> Attempt {
+    let end_of_wait = plain.end_of_wait();
     let Some(job) = plain.jobs.get(number) else {
         return Attempt::Sent;
     };
-    // A short timeout must not end a command that only waits for a new link: its data may be there.
-    let is_over = plain.is_late && !plain.obstacle.is_empty();
-    if let Some(why) = plain
-        .cancelled
-        .or(is_over.then_some(UnblockReason::Timeout))
-    {
+    if let Some(why) = end_of_wait {
         return Attempt::Ended(cancelled_reply(job.kind, why, protocol).to_vec());
     }
     if is_overdue(context, job.since) {
         context.statistics.counts.forwarding_timeouts += 1;
         return Attempt::Ended(error_reply(&unavailable(&plain.obstacle)));
     }
-    let watches = job.kind.needs_lease() && !job.kind.blocks();
-    let lease = plain
-        .watch
-        .as_ref()
-        .and_then(|watch| watch.lease)
-        .filter(|_| watches);
-    let link = match (lease, node) {
-        (Some(lease), node)
-            if state
-                .links
-                .all
-                .get(&lease)
-                .is_some_and(|it| node.as_ref() == Ok(&it.origin.node)) =>
-        {
-            Ok(Some(lease))
-        }
+    let watch = plain.watch.as_ref().filter(|_| job.kind.needs_watch());
+    let link = match (watch.and_then(|watch| watch.lease), node) {
+        (Some(lease), Ok(node)) if state.links.leads_to(lease, &node) => Ok(Some(lease)),
         (Some(lease), _) => {
             state.links.close(lease);
             return Attempt::Ended(match job.kind {
@@ -267,14 +250,13 @@ fn attempt(
             is_final: false,
         }),
         (None, Ok(node)) => {
-            let usage = if job.kind.needs_lease() {
-                Usage::Leased
-            } else {
-                Usage::Shared
+            let usage = match job.kind.needs_lease() {
+                true => Usage::Leased,
+                false if plain.obstacle.is_empty() => Usage::Shared,
+                false => Usage::Retries,
             };
-            state
-                .links
-                .acquire((node, plain.identity.clone()), usage, conn, context.steady)
+            let key = (node, plain.identity.clone());
+            state.links.acquire(key, usage, conn, context.steady)
         }
     };
     match (link, job.kind) {
@@ -342,7 +324,7 @@ pub(crate) fn cancel_wait(
     for job in plain.jobs.iter() {
         if let Some(link) = job.link.and_then(|link| state.links.writable(link)) {
             (link.may_block, link.active_at) = (false, context.steady);
-            if !is_due || job.failures > 0 {
+            if !is_due || job.failures > 0 || !plain.obstacle.is_empty() {
                 write_control(&mut link.out, "CANCEL");
             }
         }

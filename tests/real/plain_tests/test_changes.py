@@ -3,6 +3,7 @@
 import contextlib
 import os
 import select
+import signal
 import socket
 import time
 
@@ -48,6 +49,12 @@ class Changes(PlainTest):
                 with self.waiting(nodes):
                     cluster.promote(replica)
                 owner, replica = replica, owner
+        owner.set("shutdown-on-sigterm", "failover")
+        with writing([node for node in nodes if node is not owner], (A,)):
+            owner.stop(signal.SIGTERM)
+        owner.start()
+        cluster.settle()
+        owner, replica = replica, owner
         survivors = [node for node in nodes if node is not owner]
         with writing(survivors, (A, B, C), kills=True, loses=True) as writers, frozen(owner):
             await_writes(writers)
@@ -63,8 +70,27 @@ class Changes(PlainTest):
             for _ in range(ROUNDS):
                 with self.waiting(group.nodes):
                     primary = group.switch()
+        for _ in range(ROUNDS):
+            primary.set("shutdown-on-sigterm", "failover")
+            with writing([node for node in group.nodes if node is not primary], (A,)):
+                primary.stop(signal.SIGTERM)
+            primary.start()
+            primary = group.agreed_primary(instead_of=primary)
         with writing([node for node in group.nodes if node is not primary], (A,), kills=True):
             group.kill(primary)
+
+    def test_a_dead_node_delays_only_its_keys(self) -> None:
+        cluster = self.new_servers(node_timeout=2000)
+        cluster.options += ["--cluster-require-full-coverage", "no"]
+        cluster.form([DARTER] * 3)
+        owner, front, _ = cluster.nodes
+        name, client = owner.id, self.connect(front)
+        with writing([front], (B, C)):
+            owner.stop()
+            until("the failure", lambda: front.view()[name][0] == "master,fail")
+            client.send(f"INCR {A}")
+        owner.start()
+        self.assertEqual(client.read(), 1)
 
     def test_a_half_moved_slot(self) -> None:
         cluster = self.new_servers()

@@ -111,6 +111,23 @@ class Anywhere:
             self.assertEqual(self.client(*lines), reply)
         self.assertRegex(self.client("SCRIPT FLUSH", run), "^-NOSCRIPT")
 
+    def test_a_script_is_killed_through_any_server(self) -> None:
+        self.configure(self.owner, "busy-reply-threshold", "10")
+        for node in (self.front, self.owner):
+            self.client.send(f'EVAL "while true do end" 1 {A}')
+            other = self.connect(node)
+            until("the kill", lambda: other("SCRIPT KILL") == "OK")
+            self.assertIn("killed", self.client.read())
+
+    def test_a_paused_write_delays_no_read(self) -> None:
+        self.owner.ask("CLIENT", "PAUSE", 2000 * PATIENCE, "WRITE")
+        self.addCleanup(self.owner.ask, "CLIENT", "UNPAUSE")
+        with forwarding(self.front, 1):
+            self.client.send(f"INCR {A}")
+        self.assertEqual({self.connect(self.front)(f"GET {A}") for _ in range(20)}, {None})
+        self.owner.ask("CLIENT", "UNPAUSE")
+        self.assertEqual(self.client.read(), 1)
+
     def test_all_keys_are_found(self) -> None:
         self.assertIsNone(self.client("RANDOMKEY"))
         keys = sorted(f"{tag}{number}" for number in range(300) for tag in ("", A))
