@@ -12,6 +12,7 @@ pub mod limits;
 pub mod order;
 pub mod profile;
 pub mod shard;
+pub mod tier;
 
 /// The layer below, under the paths of this crate: whoever runs commands needs both.
 pub use data::{

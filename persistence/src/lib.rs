@@ -9,3 +9,4 @@ pub mod log;
 pub mod moment;
 pub mod rdb;
 pub mod snapshot;
+pub mod tier;

@@ -26,6 +26,8 @@ use crate::listeners::{Accept, LISTENERS};
 use crate::log::shipping::waits_for_disk;
 use crate::peers::links::{link_closed, link_connected, open_links};
 use crate::sessions::input::Awaited;
+use crate::tier::file::DiskFile;
+use crate::tier::io::TierIo;
 use crate::tls::failures::explain;
 use crate::tls::handshakes::{self, Arrival, Destination};
 use bursts::Bursts;
@@ -36,6 +38,7 @@ use runtime::lending::{Peers, Visit};
 use runtime::mesh::{Mail as MeshMail, MonotonicClock, Port, Visible};
 use runtime::net::{CloseReason, ConnId, ListenerId, NetEvent, NetOps, PeerAddr};
 use std::os::fd::AsRawFd;
+use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
@@ -88,6 +91,7 @@ pub struct Driver {
     bursts: Bursts,
     /// TLS clients that the next tick takes over.
     arrivals: Vec<Arrival>,
+    tier: Option<Box<TierIo>>,
 }
 
 // SAFETY: a core is not `Send` by itself, because it has a Lua state, `Rc`s and closures. All of them are created by this core
@@ -117,7 +121,14 @@ impl Driver {
             awaits_answer: false,
             bursts: Bursts::default(),
             arrivals: Vec::new(),
+            tier: None,
         }
+    }
+
+    /// The same driver, whose shard has a tier if there is a file.
+    pub(crate) fn with_tier(mut self, file: Option<Arc<DiskFile>>) -> Self {
+        self.tier = file.map(|file| TierIo::open(&mut self.core, file));
+        self
     }
 
     /// Takes the logical time and runs the messages that precede it. Has an effect once a tick.
@@ -387,6 +398,9 @@ impl Driver {
         let wait = (self.next_wake.0 - self.core.context.steady.0).clamp(1, 1000);
         let wake = now + Duration::from_millis(wait as u64);
         let until = self.core.next_short_wake().map_or(wake, |at| at.min(wake));
+        if self.tier.as_ref().is_some_and(|tier| tier.is_busy()) {
+            return Next::Listen(until);
+        }
         // Other clients' commands keep the core busy while the disk writes.
         if waits_for_disk(&self.core.context)
             && self.bursts.are_usual(&self.core.context.statistics.counts)
@@ -448,6 +462,8 @@ impl CoreTask for Driver {
                     self.core.receive_directly(conn, read);
                 }
             }
+            // The tick takes all results.
+            NetEvent::FileRead => {}
             NetEvent::Ended { conn } => self.core.ended(conn),
             NetEvent::Progressed { conn } => self.core.progressed(conn),
             NetEvent::Sent { conn, buf, .. } => self.sent(ops, conn, buf),
@@ -461,9 +477,15 @@ impl CoreTask for Driver {
         if !self.arrivals.is_empty() || context.process.tls.arrivals.has_any(context.me()) {
             self.accept_arrivals(ops);
         }
+        if let Some(tier) = &mut self.tier {
+            tier.finish_jobs(&mut self.core.context, ops);
+        }
         self.core.work_on();
         loans::deliver(self, ops, peers);
         self.core.conclude_tick();
+        if let Some(tier) = &mut self.tier {
+            tier.start_jobs(&mut self.core.context, ops);
+        }
         self.reconfigure(ops);
         self.core.sessions.report_load(&mut self.core.context);
         self.core.send_off_clients(|conn| ops.detach(conn));

@@ -25,6 +25,7 @@ pub mod sentinel;
 pub mod serve;
 pub mod sessions;
 pub mod snapshot;
+pub mod tier;
 mod tls;
 pub mod tools;
 pub mod tracking;

@@ -69,6 +69,7 @@ fn run(launched: &mut Launched) -> Result<(), String> {
     };
     let certificates = Certificates::load(&settings.tls)?;
     open_files::prepare(&mut settings, cores)?;
+    let tier_files = crate::tier::file::create_all(&settings, if is_sentinel { 0 } else { cores })?;
     let lists = listeners::open(&settings, cores).map_err(|why| why.0)?;
     sentinel::reap_orphans()?;
     let child = launched.child.take();
@@ -118,7 +119,7 @@ fn run(launched: &mut Launched) -> Result<(), String> {
         if let Some(sentinel) = sentinel.lock().take() {
             begin_sentinel(&mut server, sentinel);
         }
-        Driver::new(server, port, opened)
+        Driver::new(server, port, opened).with_tier(tier_files.get(usize::from(core.0)).cloned())
     })
     .map_err(|error| error.to_string())?;
     logging::set_role(match settings.replication.replicaof {

@@ -15,6 +15,8 @@ use std::time::Duration;
 
 use engine::keyspace::key::HashSeed;
 use engine::order::{ShardId, Stamp, Tag};
+use engine::shard::tiering::{Offloading, TierFigures};
+use engine::tier::Job;
 use engine::time::{SteadyMillis, UnixMillis};
 use persistence::disk::MemoryDisk;
 use runtime::net::{ConnId, Detachment, PeerAddr};
@@ -25,6 +27,8 @@ use server::core::mail::{Answer, Mail, Request};
 use server::core::process::Process;
 use server::core::visit::is_brief;
 use server::core::{Output, ServerCore};
+
+use crate::memory_tier::{Health, MemoryTier};
 
 /// Wall-clock time at the start of a server, in November 2023.
 pub const START: UnixMillis = UnixMillis(1_700_000_000_000);
@@ -78,6 +82,9 @@ pub struct HandDriven {
     sleeping: Option<usize>,
     now: UnixMillis,
     steady: SteadyMillis,
+    /// With `tier-dir`: the file of each core, and its jobs that have not run.
+    tiers: Vec<(Arc<MemoryTier>, Vec<Job>)>,
+    holds_reads: bool,
 }
 
 impl HandDriven {
@@ -90,8 +97,20 @@ impl HandDriven {
         process.disk = Arc::new(MemoryDisk::default());
         let process = Arc::new(process);
         let core = |shard| ServerCore::new(shard, process.clone(), settings.clone());
+        let mut cores: Vec<ServerCore> = ShardId::first(shards).map(core).collect();
+        let open_tier = |core| {
+            let file = Arc::new(MemoryTier::default());
+            server::tier::open(core, file.clone());
+            (file, Vec::new())
+        };
         HandDriven {
-            cores: ShardId::first(shards).map(core).collect(),
+            tiers: cores
+                .iter_mut()
+                .filter(|_| settings.tier.dir.is_some())
+                .map(open_tier)
+                .collect(),
+            holds_reads: false,
+            cores,
             inboxes: ShardId::first(shards).map(|_| Inbox::default()).collect(),
             clients: Vec::new(),
             time: 1,
@@ -201,6 +220,48 @@ impl HandDriven {
         self.settle();
     }
 
+    /// Lets reads of the tier wait, or run again.
+    pub fn hold_reads(&mut self, holds: bool) {
+        self.holds_reads = holds;
+        self.settle();
+    }
+
+    /// Sets the behaviour of the tier's disk.
+    pub fn set_health(&mut self, health: Health) {
+        self.tiers
+            .iter()
+            .for_each(|(file, _)| file.set_health(health));
+    }
+
+    /// The figures of all tiers.
+    pub fn tier_figures(&self) -> TierFigures {
+        let mut sum = TierFigures::default();
+        self.cores
+            .iter()
+            .for_each(|core| sum.add(core.context.engine.shard_ref().tier_figures()));
+        sum
+    }
+
+    /// Runs the jobs of a core's tier, the last one first.
+    fn run_jobs(&mut self, index: usize) {
+        let Some((file, jobs)) = self.tiers.get_mut(index) else {
+            return;
+        };
+        let engine = &mut self.cores[index].context.engine;
+        // A time slice ends by the real clock, on which no test may depend.
+        while matches!(engine.offload_some(self.now), Offloading::Moved(_)) {}
+        jobs.extend(std::iter::from_fn(|| {
+            engine.shard().tier.as_mut()?.next_job()
+        }));
+        let due: Vec<Job> = jobs
+            .extract_if(.., |job| !(self.holds_reads && matches!(job, Job::Read(_))))
+            .collect();
+        for job in due.into_iter().rev() {
+            engine.shard().finish_job(job.run(&**file));
+            self.inboxes[index].is_notified = true;
+        }
+    }
+
     /// Makes a core hang, or lets all run again.
     pub fn hang(&mut self, core: Option<usize>) {
         self.hanging = core;
@@ -299,6 +360,7 @@ impl HandDriven {
     }
 
     fn finish_turn(&mut self, index: usize) {
+        self.run_jobs(index);
         self.flush(index);
         self.hand_out(index);
         for other in (0..self.cores.len()).filter(|other| *other != index) {
@@ -338,7 +400,7 @@ impl HandDriven {
         core.continue_tick(Stamp(self.time), true);
         core.end_visit();
         self.flush(index);
-        if self.cores[index].needs_owner_before(planned) {
+        if self.cores[index].needs_owner_before(planned) || !self.tiers.is_empty() {
             self.sleeping.take_if(|core| *core == index);
             self.inboxes[index].is_notified = true;
         }
@@ -399,4 +461,10 @@ fn adopt(clients: &mut [Client], socket: &OwnedFd, core: usize) -> ConnId {
     let client = client.expect("the socket was detached");
     (client.core, client.detached) = (core, None);
     client.conn
+}
+
+/// The same settings with a tier to which all values move.
+pub fn with_cold_values(mut settings: Settings) -> Settings {
+    (settings.tier.dir, settings.tier.always) = (Some(".".into()), true);
+    settings
 }

@@ -6,6 +6,7 @@ pub mod differential;
 pub mod fuzz;
 pub mod hand_driven;
 pub mod members;
+pub mod memory_tier;
 mod network;
 pub mod real;
 pub mod replication;

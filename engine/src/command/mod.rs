@@ -19,6 +19,7 @@ pub mod steps;
 pub mod syntax;
 pub mod table;
 pub mod timeout;
+pub mod value_use;
 pub mod waits;
 
 pub use crate::resp::args;

@@ -65,6 +65,8 @@ pub enum Payload {
     Delivery(Box<Delivery>),
     /// A task of the server, see [`crate::order::block::OpKind::ShardTask`].
     ShardTask(ShardTask),
+    /// The key's value is cold, and the disk did not return it. No step of a command sees this.
+    Unreadable,
     /// The key holds a type that the command can't use.
     WrongType,
     /// The command fails with this error, which only the shard could detect.

@@ -67,9 +67,11 @@ impl Core {
     fn is_small(&self, op: &Op, key: &[u8]) -> bool {
         let shard = self.shard_ref();
         let entry = shard.database(op.db).get(Key::new(key, shard.seed()));
-        entry.is_none_or(|entry| match entry.value() {
-            ValueRef::String(_) => entry.allocated() <= MOST_BYTES,
-            collection => collection.elements() <= MOST_ELEMENTS,
+        entry.is_none_or(|entry| match entry.hot_value() {
+            // The command only begins to wait.
+            None => true,
+            Some(ValueRef::String(_)) => entry.allocated() <= MOST_BYTES,
+            Some(collection) => collection.elements() <= MOST_ELEMENTS,
         })
     }
 }

@@ -17,7 +17,7 @@ use super::hops::{APPLIED, GROUP, LENT, LOOKED_UP, TURN, UNLOCKED};
 use super::key_copies::KeyCopies;
 use super::links::Linked;
 use super::participant::{EvictionResult, Participant};
-use super::plan::{Owners, Plan, first_key_at, plan};
+use super::plan::{Owners, Plan, first_key_at, plan_on};
 use super::requests::Requests;
 use super::scattered::ScatteredTable;
 use super::slow::{Measured, Slow};
@@ -142,6 +142,8 @@ pub struct Core {
     /// Blocking commands of this core's clients.
     pub(super) waits: HashMap<WaiterId, Wait, foldhash::fast::RandomState>,
     pub(super) next_waiter: u64,
+    /// Scripts that have waited for cold values, with their shards.
+    pub(super) repeats: Vec<(ShardId, Block)>,
 }
 
 impl Core {
@@ -167,6 +169,7 @@ impl Core {
             slow: Vec::new(),
             profile: Profile::default(),
             waits: HashMap::default(),
+            repeats: Vec::new(),
             next_waiter: u64::from(me.0) << 48,
         }
     }
@@ -330,7 +333,7 @@ impl Core {
             match op.reply_to {
                 ReplyTo::Nobody | ReplyTo::NobodyOf { .. } => {}
                 ReplyTo::Client(client) if matches!(op.kind, OpKind::Script(_)) => {
-                    if self.take_script_answer(client, &block, index) {
+                    if self.take_script_answer(client, &mut block, index) {
                         reply(client, block.take_reply(index));
                     }
                 }
@@ -432,11 +435,10 @@ impl Core {
             let Some(command) = queued.command else {
                 return Unit::session(queued.db, here);
             };
-            match plan(
+            match plan_on(
+                self.shard_ref(),
                 table().row(command),
                 &queued.args.as_args(),
-                &self.placement,
-                here,
             ) {
                 Ok(plan) => Unit::new(command, queued.db, queued.args, plan, shards),
                 Err(error) => {
@@ -686,6 +688,7 @@ impl Core {
             unit.took += took;
             unit.ended = unit.ended.max(ended);
             match (&unit.plan, &mut unit.lookups, payload) {
+                (_, _, Payload::Unreadable) => unit.is_unreadable = true,
                 (_, Some(lookups), Payload::Found(found)) => {
                     lookups.take((part - LOOKED_UP) as usize, found)
                 }

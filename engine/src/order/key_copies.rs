@@ -191,7 +191,7 @@ impl Participant {
         let key = Key::new(key, self.shard.seed());
         match self.shard.database(db).get(key) {
             None => Payload::Nothing,
-            Some(entry) if is_too_large(entry.value()) => Payload::Present,
+            Some(entry) if entry.hot_value().is_none_or(is_too_large) => Payload::Present,
             Some(entry) => Payload::Value(Parcel::copy(entry)),
         }
     }

@@ -324,6 +324,7 @@ impl Participant {
         now: UnixMillis,
     ) -> Option<WaiterId> {
         let (now, mut from) = (self.time_of_service(name, now), 0);
+        self.shard.fetch_blocking(name.db, &name.key, now).ok()?;
         while let Some((arrival, id, _)) = self.next_ready(name, from, now) {
             from = arrival + 1;
             let waiter = self.shard.waiting.get_mut(id)?;

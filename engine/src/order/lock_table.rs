@@ -116,6 +116,11 @@ impl LockTable {
         }
     }
 
+    /// True if a request names `key`, granted or not.
+    pub fn is_named(&self, key: LockKey) -> bool {
+        self.queues.contains_key(&key)
+    }
+
     /// True if `key` is locked, alone or with the whole shard.
     pub fn is_held(&self, key: LockKey) -> bool {
         let first = self.queues.get(&key).and_then(|queue| queue.first());

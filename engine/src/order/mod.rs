@@ -8,6 +8,7 @@
 pub mod block;
 pub mod borrowing;
 mod brief;
+mod cold;
 pub mod core;
 pub mod exclusive;
 mod hops;

@@ -12,6 +12,7 @@ use hashbrown::HashMap;
 
 use super::block::{Answer, Block, Group, OpKind};
 use super::borrowing::LoanRole;
+use super::cold::{Admission, ColdWaits, needs_cold};
 use super::links::Links;
 use super::lock_table::{Holder, LockKey, LockKeys, LockTable, Scope};
 use super::logged::Now;
@@ -39,7 +40,7 @@ use crate::spares::room_for;
 use crate::time::UnixMillis;
 
 /// First id of holders that are no transactions: operations that wait for a lock but do not keep it.
-const PASSING: u64 = 1 << 63;
+pub(super) const PASSING: u64 = 1 << 63;
 
 /// Circumstances in which operations run.
 #[derive(Clone, Copy)]
@@ -100,6 +101,7 @@ pub struct Participant {
     /// Copies of other shards' keys, see [`super::key_copies`]. Allocated when the first copy arrives.
     pub(super) copies: Option<Box<Shard>>,
     pub(super) loan: LoanRole,
+    pub(super) cold: ColdWaits,
     /// Kept between blocks for its memory.
     lookahead: Option<Box<Lookahead>>,
 }
@@ -125,6 +127,7 @@ impl Participant {
             snapshot_reservations: Vec::new(),
             copies: None,
             loan: LoanRole::None,
+            cold: ColdWaits::default(),
             lookahead: None,
         }
     }
@@ -132,6 +135,7 @@ impl Participant {
     /// Frees reserve memory, and the room that a burst of waiting operations has left.
     pub(super) fn release_unused(&mut self) {
         self.release_copies();
+        self.cold.release_unused();
         self.locks.release_unused();
         self.parked.shrink_to(room_for(self.parked.len()));
         self.watched.shrink_to(room_for(self.watched.len()));
@@ -155,9 +159,16 @@ impl Participant {
 
     /// True if a command of this core's own client may run right now, outside any block.
     #[inline]
-    pub fn may_run(&self, command: &Command, db: DbIndex, args: &Args<'_>) -> bool {
+    pub fn may_run(
+        &self,
+        command: &Command,
+        db: DbIndex,
+        args: &Args<'_>,
+        now: UnixMillis,
+    ) -> bool {
         (self.locks.is_empty() || self.locks.is_free(&self.scope_of(command, args)))
             && !self.awaits_snapshot(command, db, args)
+            && (self.shard.tier.is_none() || !needs_cold(&self.shard, command, db, args, now))
     }
 
     /// Takes the blocks that were produced since the last call, with the core that each one goes to.
@@ -228,7 +239,10 @@ impl Participant {
             let op = &block.ops[index];
             self.at(first.after(op.submission));
             let count = match op.kind {
-                OpKind::Run(command) if self.is_unhindered() => {
+                OpKind::Run(command)
+                    if self.is_unhindered()
+                        && (self.shard.tier.is_none() || self.is_hot(block, index, known, now)) =>
+                {
                     self.run_unhindered(command, block, index, known, now);
                     1
                 }
@@ -339,6 +353,10 @@ impl Participant {
         }
         match block.ops[first].kind {
             OpKind::Unlock(transaction) => {
+                debug_assert!(
+                    !self.is_stalled(Holder(transaction.0)),
+                    "stalled operations are awaited"
+                );
                 self.end_script(Holder(transaction.0), true);
                 self.end(std::iter::once(Holder(transaction.0)), now);
                 block.done_mut(first).answer = Answer::Reply { start: 0, len: 0 };
@@ -516,10 +534,14 @@ impl Participant {
             now,
         };
         self.run_ops(&mut parked.block, 0, count, turn);
-        (parked.from, parked.block, parked.keeps)
+        (
+            parked.from,
+            parked.block,
+            parked.keeps || self.is_stalled(holder),
+        )
     }
 
-    fn run_ops(&mut self, block: &mut Block, first: usize, count: usize, turn: Turn) {
+    pub(super) fn run_ops(&mut self, block: &mut Block, first: usize, count: usize, turn: Turn) {
         self.run_ops_here(block, first, count, turn);
         block.ended = self.shard.meter.ended();
     }
@@ -532,6 +554,13 @@ impl Participant {
                 "{:?} runs without the locks of its keys",
                 block.ops[index].kind
             );
+            if self.shard.tier.is_some() {
+                match self.admit(block, first..end, index, turn) {
+                    Admission::Runs => {}
+                    Admission::Settled => continue,
+                    Admission::Stalled => return,
+                }
+            }
             let (start, changes) = (block.replies.len(), self.shard.changes);
             // A server task may start to record the log.
             if self.shard.log.is_read || matches!(block.ops[index].kind, OpKind::ShardTask) {
@@ -576,7 +605,7 @@ impl Participant {
     /// Returns the time at which an operation runs. While one holder has locked the whole shard, time stands still for
     /// its operations, so that all commands of a script agree on which keys have expired.
     #[inline]
-    fn time_of(&mut self, kind: OpKind, now: UnixMillis) -> UnixMillis {
+    pub(super) fn time_of(&mut self, kind: OpKind, now: UnixMillis) -> UnixMillis {
         if !matches!(
             kind,
             OpKind::RunHeld(_) | OpKind::Gather { .. } | OpKind::LookUp(_) | OpKind::Apply { .. }
@@ -788,7 +817,13 @@ impl Participant {
         }
     }
 
-    fn scope_of_ops(&self, block: &Block, first: usize, count: usize, watched: LockKeys) -> Scope {
+    pub(super) fn scope_of_ops(
+        &self,
+        block: &Block,
+        first: usize,
+        count: usize,
+        watched: LockKeys,
+    ) -> Scope {
         let mut all = watched;
         for op in &block.ops[first..first + count] {
             let (OpKind::Run(command)

@@ -2,6 +2,7 @@
 
 use super::block::{Block, Client, OpKind, ReplyTo};
 use super::borrowing::LoanRole;
+use super::cold::{MANY_VALUES, READ_FIRST};
 use super::core::{Core, Queued, Request, Submitted};
 use super::lock_table::{Holder, QueuePosition};
 use super::participant::{Participant, Turn};
@@ -35,8 +36,8 @@ pub(super) struct Paused {
 }
 
 impl Participant {
-    /// Runs a script on unlocked keys. If the script pauses, it is answered later through the result of `block`,
-    /// which is called only then and returns the script's operation alone.
+    /// Runs a script on unlocked keys. If it pauses or meets a cold value, it is answered later through the result of
+    /// `block`, which is called only then and returns the script's operation alone.
     pub(super) fn run_script(
         &mut self,
         start: Start<'_>,
@@ -53,8 +54,10 @@ impl Participant {
         let mut uncommitted = Uncommitted::default();
         uncommitted.begin(&mut self.shard);
         let reach = Reach::Here(standing, &mut uncommitted);
-        let script_shard = ScriptShard::new(&mut self.shard, &self.locks, reach, now);
-        let mut ran = script_runner.run(start, &mut script_shard.during(self.loan), out);
+        let mut script_shard =
+            ScriptShard::new(&mut self.shard, &self.locks, reach, now).during(self.loan);
+        let mut ran = script_runner.run(start, &mut script_shard, out);
+        let missed = script_shard.missed;
         if ran == ScriptResult::Pauses && self.loan == LoanRole::Lender {
             script_runner.cancel();
             out.extend_from_slice(REFUSED);
@@ -64,6 +67,11 @@ impl Participant {
         uncommitted.end(&mut self.shard);
         match ran {
             ScriptResult::Ended => uncommitted.commit(&mut self.shard),
+            ScriptResult::NeedsAllLocks if !missed.is_empty() => {
+                uncommitted.undo(&mut self.shard);
+                self.fetch_for_script(from, block(), missed);
+                return ScriptResult::Pauses;
+            }
             ScriptResult::NeedsAllLocks | ScriptResult::NeedsOwnThread => {
                 uncommitted.undo(&mut self.shard)
             }
@@ -101,6 +109,9 @@ impl Participant {
         let mut script_shard = ScriptShard::new(&mut self.shard, &self.locks, reach, paused.now);
         let mut reply = Vec::new();
         let ran = script_runner.go_on(&mut script_shard, &mut reply);
+        if !script_shard.missed.is_empty() {
+            reply = MANY_VALUES.to_vec();
+        }
         paused.uncommitted.end(&mut self.shard);
         paused.place = self.shard.log.position;
         if ran == ScriptResult::Pauses {
@@ -150,6 +161,7 @@ impl Participant {
         };
         let mut reply = Vec::new();
         let ran = self.run_script(start, turn, &mut reply, || block.split_out(index, 1));
+        self.unpin_script(turn.from, &block.ops[index]);
         match block.replies.is_empty() {
             true => block.replies = reply,
             false => block.replies.extend_from_slice(&reply),
@@ -256,7 +268,7 @@ impl Core {
     pub(super) fn take_script_answer(
         &mut self,
         client: Client,
-        block: &Block,
+        block: &mut Block,
         index: usize,
     ) -> bool {
         let op = &block.ops[index];
@@ -264,14 +276,21 @@ impl Core {
             return true;
         };
         match block.reply(index) {
-            [] => {
+            answer @ ([] | MANY_VALUES) => {
                 let unit = Queued {
                     command: Some(command),
                     db: op.db,
                     args: OwnedArgs::copy(&args),
                 };
-                let outcome = Outcome::NeedsAllLocks(op.caller, unit);
+                let outcome = match answer {
+                    [] => Outcome::NeedsAllLocks(op.caller, unit),
+                    _ => Outcome::NeedsManyValues(op.caller, unit),
+                };
                 self.finished.push((client, outcome));
+            }
+            [READ_FIRST, low, high] => {
+                let shard = ShardId(u16::from_le_bytes([*low, *high]));
+                self.repeats.push((shard, block.split_out(index, 1)));
             }
             [refusal, low, high] if [*refusal] == *REFUSED => {
                 let shard = ShardId(u16::from_le_bytes([*low, *high]));

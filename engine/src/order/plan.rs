@@ -7,9 +7,11 @@ use crate::command::args::Args;
 use crate::command::error::CommandError;
 use crate::command::execute::{first_key_word, key_positions};
 use crate::command::keys::Begin;
+use crate::command::spec::Reach;
 use crate::command::spec::{Command, Run};
 use crate::key::placement::Placement;
 use crate::key::slot::Slot;
+use crate::shard::Shard;
 
 /// The shards that run a command.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -84,6 +86,23 @@ pub fn plan(
         Run::Script => Ok(steps(command, args, placement, here)),
         Run::Session(_) => Err(CommandError::new("ERR this command needs a connection")),
         Run::Container => Err(CommandError::arity(command.name)),
+    }
+}
+
+/// As [`plan`], on the core of `shard`. With a tier, keys that a command finds in the data are always looked up in steps of their
+/// own, as these can wait for the disk.
+#[inline]
+pub(super) fn plan_on(
+    shard: &Shard,
+    command: &Command,
+    args: &Args<'_>,
+) -> Result<Plan, CommandError> {
+    let slots = shard.owned_slots();
+    match command.run {
+        Run::Follow(_) if shard.tier.is_some() && command.run.reach(args) != Reach::Nowhere => {
+            Ok(Plan::Steps(placed_keys(command, args, slots.placement())))
+        }
+        _ => plan(command, args, slots.placement(), slots.me()),
     }
 }
 

@@ -20,11 +20,12 @@
 use std::sync::Arc;
 
 use super::borrowing::{Borrowed, LoanRole};
+use super::cold::{Missed, needs_of};
 use super::core::Core;
 use super::exclusive::Exclusive;
 use super::key_copies::{Call, KeyCopies};
 use super::lock_table::{Holder, LockKey, LockTable, QueuePosition, Scope};
-use super::plan::{Plan, plan};
+use super::plan::{Plan, plan_on};
 use super::stamp::ShardId;
 use super::transaction::join_parts;
 use super::undo::{ScriptState, Uncommitted, meets_other_databases};
@@ -136,6 +137,8 @@ pub struct ScriptShard<'a> {
     /// Other shards on which a script with all locks can run commands.
     borrowed: Option<&'a mut dyn Borrowed>,
     loan: LoanRole,
+    /// The cold values for which the last command could not run.
+    pub(super) missed: Missed,
 }
 
 impl<'a> ScriptShard<'a> {
@@ -152,6 +155,7 @@ impl<'a> ScriptShard<'a> {
             now,
             borrowed: None,
             loan: LoanRole::None,
+            missed: Missed::default(),
         }
     }
 
@@ -194,7 +198,7 @@ impl<'a> ScriptShard<'a> {
         }
         let owned_slots = self.shard.owned_slots();
         let (me, shards) = (owned_slots.me(), owned_slots.placement().shards());
-        let plan = match plan(row, args, owned_slots.placement(), me) {
+        let plan = match plan_on(self.shard, row, args) {
             Ok(plan) => plan,
             Err(error) => {
                 ReplyWriter::new(out, caller.protocol).error(error.line());
@@ -203,7 +207,7 @@ impl<'a> ScriptShard<'a> {
         };
         match plan {
             Plan::One(shard) if shard == me && self.may_touch(row, args) => {
-                if !self.keep_former(row, db, args) {
+                if self.misses(row, db, args) || !self.keep_former(row, db, args) {
                     return Called::Elsewhere;
                 }
                 self.run(row, db, caller, args, out);
@@ -236,6 +240,14 @@ impl<'a> ScriptShard<'a> {
         }
     }
 
+    /// True if a command needs a cold value.
+    fn misses(&mut self, row: &Command, db: DbIndex, args: &Args<'_>) -> bool {
+        if self.shard.tier.is_some() {
+            self.missed = Missed::of(&needs_of(self.shard, row, db, args, None, self.now), args);
+        }
+        !self.missed.is_empty()
+    }
+
     fn run_borrowed(
         &mut self,
         home: ShardId,
@@ -249,16 +261,18 @@ impl<'a> ScriptShard<'a> {
         else {
             return Called::Elsewhere;
         };
+        let mut called = Called::Elsewhere;
         let mut run = |lender: &mut Core| {
             let (lender, reach) = (&mut lender.participant, Reach::Everything(*place, ran));
             let now = lender.stopped_time(self.now);
             let mut there = ScriptShard::new(&mut lender.shard, &lender.locks, reach, now);
-            there.run(row, db, caller, args, out);
+            if !there.misses(row, db, args) {
+                there.run(row, db, caller, args, out);
+                called = Called::Done;
+            }
         };
-        match borrowed.with(home, &mut run) {
-            true => Called::Done,
-            false => Called::Elsewhere,
-        }
+        borrowed.with(home, &mut run);
+        called
     }
 
     fn run_on_copies(&mut self, call: &Call<'_>, out: &mut Vec<u8>) -> Called {

@@ -260,6 +260,10 @@ impl Participant {
             return Look::Later;
         }
         let now = self.time_of_service(name, now);
+        // Only SWAPDB or a load brings a cold value to a key with blocked clients.
+        if self.shard.fetch_blocking(name.db, &name.key, now).is_err() {
+            return Look::Done;
+        }
         if self.value_at(name, now).is_none() {
             self.delete_if_expired(name, now);
         }
@@ -328,7 +332,7 @@ impl Participant {
         let key = Key::new(&name.key, self.shard.seed());
         let entry = self.shard.database(name.db).get(key)?;
         let is_alive = entry.expiry().is_none_or(|at| at > now);
-        is_alive.then(|| entry.value())
+        entry.hot_value().filter(|_| is_alive)
     }
 
     /// The index of the key `name` among the client's words, if the key's value can serve the client.
@@ -449,7 +453,25 @@ impl Participant {
         // The meter is still timing the command that unblocked this one.
         let began = self.shard.meter.now();
         let mut context = ShardContext::new(&mut self.shard, db, now, caller);
-        attempt(&mut context, row, waits, &words.as_args(), is_open, out);
+        let mut fetch = |at| {
+            context
+                .shard()
+                .fetch_blocking(db, words.as_args().at(at), now)
+        };
+        match key_positions(row.keys, &words.as_args())
+            .into_iter()
+            .try_for_each(&mut fetch)
+        {
+            Ok(()) => drop(attempt(
+                &mut context,
+                row,
+                waits,
+                &words.as_args(),
+                is_open,
+                out,
+            )),
+            Err(error) => drop(super::core::answer_error(&error, out)),
+        }
         self.record(changes, db, &words.as_args());
         let took = self.shard.meter.now().wrapping_sub(began);
         self.shard.meter.record(command, took);

@@ -2,7 +2,7 @@
 
 use super::block::{OpKind, ReplyTo};
 use super::core::{Core, Request, Submitted, answer_error};
-use super::plan::{Plan, only_key, plan};
+use super::plan::{Plan, only_key, plan_on};
 use super::script::is_script;
 use super::stamp::ShardId;
 use super::transaction::Unit;
@@ -91,7 +91,7 @@ impl Core {
         if is_script(row) {
             return self.submit_script(request, command, args, out);
         }
-        let plan = match plan(row, args, &self.placement, self.me()) {
+        let plan = match plan_on(self.shard_ref(), row, args) {
             Ok(plan) => plan,
             Err(error) => return answer_error(&error, out),
         };
@@ -161,7 +161,7 @@ impl Core {
     ) -> bool {
         shard != self.me()
             || request.must_travel
-            || !self.participant.may_run(row, request.db, args)
+            || !self.participant.may_run(row, request.db, args, request.now)
     }
 
     /// Begins a transaction of one command.

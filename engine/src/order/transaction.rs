@@ -27,6 +27,7 @@ use crate::resp::elements::{array_elements, integer, is_error};
 use crate::resp::reply::ReplyWriter;
 use crate::shard::DbIndex;
 use crate::shard::context::Caller;
+use crate::shard::tiering::UNREADABLE;
 use crate::shard::waiting::WaiterId;
 use crate::value::string::shared::SharedBytes;
 
@@ -59,6 +60,8 @@ pub enum Outcome {
     Undone(Exclusive),
     /// A script was undone, as it needs more than one shard. The caller has to run it again under all locks.
     NeedsAllLocks(Caller, Queued),
+    /// The same for a script that needs many cold values. That says nothing about its next run.
+    NeedsManyValues(Caller, Queued),
 }
 
 /// One command of a transaction.
@@ -84,6 +87,8 @@ pub(super) struct Unit {
     pub waits: Option<OwnedArgs>,
     /// The client of this command, if that is not the transaction's client.
     pub caller: Option<Caller>,
+    /// True if the disk did not return one of its values.
+    pub is_unreadable: bool,
 }
 
 impl Unit {
@@ -114,6 +119,7 @@ impl Unit {
             ended: 0,
             waits: None,
             caller: None,
+            is_unreadable: false,
         }
     }
 
@@ -132,6 +138,7 @@ impl Unit {
             ended: 0,
             waits: None,
             caller: None,
+            is_unreadable: false,
         }
     }
 
@@ -160,6 +167,9 @@ impl Unit {
     /// Ends the current round of lookups, if there is one, and prepares the next. Returns true if there is a next
     /// round.
     pub(super) fn look_further(&mut self, placement: &Placement) -> bool {
+        if self.is_unreadable {
+            return false;
+        }
         if let Some(lookups) = self.lookups.take() {
             self.payloads.push(Payload::Found(lookups.join()));
         }
@@ -184,6 +194,15 @@ impl Unit {
         let Some(steps) = row.run.steps() else { return };
         debug_assert!(self.reply.is_empty(), "a command is decided once");
         let mut reply = ReplyWriter::bounded(&mut self.reply, caller.protocol, caller.bound);
+        if self.is_unreadable {
+            // Only loans have to return. RENAME, which also moves its value out, reads no other.
+            let others = self
+                .payloads
+                .iter_mut()
+                .filter(|payload| !matches!(payload, Payload::Lent(_)));
+            others.for_each(|payload| *payload = Payload::Nothing);
+            return reply.error(UNREADABLE.line());
+        }
         if let Err(error) = (steps.decide)(&self.args.as_args(), &mut self.payloads, &mut reply) {
             reply.truncate(0);
             reply.error(error.line());

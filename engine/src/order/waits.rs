@@ -196,7 +196,7 @@ impl Core {
             Plan::One(shard)
                 if shard == self.me()
                     && !request.must_travel
-                    && self.participant.may_run(row, request.db, args) =>
+                    && self.participant.may_run(row, request.db, args, request.now) =>
             {
                 return self.try_at_home(id, wait, request.now, args, out);
             }

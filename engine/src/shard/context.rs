@@ -3,6 +3,7 @@
 //! Invariants:
 //! - A handler never sees an expired key. Access to such a key deletes it first, unless CLIENT PAUSE prevents that.
 //! - Every change ends in `Shard::commit`, which the methods here call. A handler has no other way to write.
+//! - The values that a command needs are in memory, see [`crate::command::value_use`].
 //! - All keys of a command belong to this shard, as the planner has checked.
 
 use std::ptr::NonNull;
@@ -381,6 +382,19 @@ impl<'a> ShardContext<'a> {
         }
     }
 
+    /// The length of the value at `key`, which has the type with this name; 0 for a missing key. Errors: WRONGTYPE.
+    pub fn read_len(&mut self, key: &[u8], type_name: &str) -> Result<usize, CommandError> {
+        let due_by = self.due_by;
+        let Some(entry) = self.read(key) else {
+            return Ok(0);
+        };
+        match (entry.outline(), entry.hot_value()) {
+            (outline, _) if outline.type_name != type_name => Err(CommandError::WRONG_TYPE),
+            (_, Some(ValueRef::Hash(hash))) => Ok(hash.live_len(due_by)),
+            (outline, _) => Ok(outline.len),
+        }
+    }
+
     /// The collection at `key` for a command that reads it. Errors: WRONGTYPE.
     #[inline]
     pub fn read_as<T: Collection>(&mut self, key: &[u8]) -> Result<Option<&T>, CommandError> {
@@ -541,8 +555,8 @@ impl<'a> ShardContext<'a> {
         let is_increment = event == Event::INCRBY || event == Event::INCRBYFLOAT;
         let old = self.peek(key).filter(|_| !is_increment);
         let changes_type = old.map(|old| match &value {
-            NewValue::Owned(new) => new.as_ref().type_name() != old.value().type_name(),
-            _ => !matches!(old.value(), ValueRef::String(_)),
+            NewValue::Owned(new) => new.as_ref().type_name() != old.outline().type_name,
+            _ => old.outline().type_name != "string",
         });
         let report = |context: &mut Self| {
             if changes_type.is_some() {

@@ -55,10 +55,10 @@ impl Pool {
 }
 
 impl Shard {
-    /// True if there is a memory limit. Without one, commands check only this.
+    /// True if there is a memory limit that eviction has to keep. Without one, commands check only this.
     #[inline]
     pub fn has_memory_limit(&self) -> bool {
-        self.limits.max_memory > 0
+        self.limits.max_memory > 0 && !self.is_relieved
     }
 
     /// True if memory use exceeds the limit.

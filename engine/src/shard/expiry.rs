@@ -76,8 +76,18 @@ impl Shard {
         is_free: &impl Fn(&[u8]) -> bool,
     ) -> usize {
         let take = |shard: &mut Shard| shard.database_mut(db).take_due_fields(now);
-        let expire =
-            |shard: &mut Shard, key: Key<'_>, most| shard.expire_fields(db, key, now, most);
+        let expire = |shard: &mut Shard, key: Key<'_>, most| match shard
+            .database(db)
+            .get(key)
+            .and_then(|entry| entry.cold())
+        {
+            // The hash is scheduled again when it is in memory.
+            Some(cold) => {
+                shard.fetch(key.bytes(), cold.extent, true);
+                1
+            }
+            None => shard.expire_fields(db, key, now, most),
+        };
         let (gone, kept) = self.expire_due(db, most, is_free, take, expire);
         for key in kept {
             let key = Key::new(&key, self.seed);

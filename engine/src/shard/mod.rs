@@ -20,6 +20,7 @@ pub mod snapshot;
 pub mod stage;
 pub mod stats;
 pub mod string_guard;
+pub mod tiering;
 pub mod tracking;
 pub(crate) mod undo_record;
 pub mod waiting;
@@ -30,10 +31,12 @@ use crate::effect::log_form::ShardLog;
 use crate::effect::notice::Notice;
 pub use crate::keyspace::DbIndex;
 use crate::keyspace::database::Database;
+use crate::keyspace::database::Discarded;
 use crate::keyspace::key::{HashSeed, Key};
 use crate::keyspace::retired::Retired;
 use crate::limits::{AccessPolicy, Limits};
 use crate::random::Random;
+use crate::shard::tiering::{Tier, tier_of};
 use crate::time::UnixMillis;
 use crate::value::string::shared::SharedBytes;
 use eviction::{Gauge, Pool};
@@ -111,6 +114,10 @@ pub struct Shard {
     undo: Option<Box<UndoRecord>>,
     /// An empty record for the next script.
     spare_undo: Option<Box<UndoRecord>>,
+    /// The values that are on a disk.
+    pub tier: Option<Box<Tier>>,
+    /// True while the tier keeps memory within `maxmemory`, so that no key is evicted and no write refused.
+    pub is_relieved: bool,
 }
 
 impl Shard {
@@ -153,6 +160,8 @@ impl Shard {
             owned_slots: OwnedSlots::whole(),
             undo: None,
             spare_undo: None,
+            tier: None,
+            is_relieved: false,
         }
     }
 
@@ -395,7 +404,7 @@ impl Shard {
         if lazily {
             self.retired.push(retired);
         } else {
-            while !retired.drop_some(usize::MAX) {}
+            while !free_retired(&mut retired, 1 << 16, &mut self.tier) {}
         }
     }
 
@@ -446,13 +455,17 @@ impl Shard {
     /// Queues the large values that a change of the database has left for freeing.
     #[inline]
     pub(crate) fn collect_discarded(&mut self, db: DbIndex) {
-        retire_discarded(&mut self.databases[db.0 as usize], &mut self.retired);
+        retire_discarded(
+            &mut self.databases[db.0 as usize],
+            &mut self.retired,
+            &mut self.tier,
+        );
     }
 
     /// Frees up to `entries` entries or elements. Returns true if there are more.
     pub fn free_some(&mut self, entries: usize) -> bool {
         if let Some(retired) = self.retired.last_mut() {
-            let is_gone = retired.drop_some(entries);
+            let is_gone = free_retired(retired, entries, &mut self.tier);
             self.stats.lazy_freed += retired.take_freed();
             if is_gone {
                 self.retired.pop();
@@ -474,10 +487,32 @@ impl Shard {
 
 /// Queues the large values that a database has left for freeing.
 #[inline]
-fn retire_discarded(database: &mut Database, retired: &mut Vec<Retired>) {
-    while let Some(value) = database.take_discarded() {
-        retired.push(Retired::of_value(value));
+fn retire_discarded(
+    database: &mut Database,
+    retired: &mut Vec<Retired>,
+    tier: &mut Option<Box<Tier>>,
+) {
+    while let Some(discarded) = database.take_discarded() {
+        retire(discarded, retired, tier);
     }
+}
+
+#[cold]
+fn retire(discarded: Discarded, retired: &mut Vec<Retired>, tier: &mut Option<Box<Tier>>) {
+    match discarded {
+        Discarded::Value(value) => retired.push(Retired::of_value(value)),
+        Discarded::Extent(extent) => tier_of(tier).release(extent),
+    }
+}
+
+/// Frees about `entries` entries, with their room on the disk. Returns true when nothing is left.
+fn free_retired(retired: &mut Retired, entries: usize, tier: &mut Option<Box<Tier>>) -> bool {
+    let is_gone = retired.drop_some(entries);
+    retired
+        .take_extents()
+        .into_iter()
+        .for_each(|extent| tier_of(tier).release(extent));
+    is_gone
 }
 
 fn presence(database: &Database, key: Key<'_>, now: UnixMillis) -> Presence {

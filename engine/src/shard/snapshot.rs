@@ -22,6 +22,9 @@ impl Shard {
                 self.is_walking = true;
             }
         }
+        if let Some(tier) = self.tier.as_mut().filter(|_| self.is_walking) {
+            tier.begin_scan();
+        }
     }
 
     /// True while a snapshot is running on this shard, even if it was cancelled.
@@ -56,16 +59,20 @@ impl Shard {
     /// Saves some entries, or a part of one. Returns true if there are more.
     pub fn walk_some(&mut self) -> bool {
         // A database with a partly saved entry comes first, as the sink takes one entry at a time. Then come the former
-        // databases, as their memory can be freed afterwards.
+        // databases, as their memory can be freed afterwards. Cold values come last.
         let aside = self.set_aside.iter_mut().rev();
         let walked = aside
             .chain(&mut self.databases)
             .filter(|db| db.is_walking());
-        let next = walked.min_by_key(|db| !db.is_within_entry());
+        let next = walked.min_by_key(|db| (!db.is_within_entry(), db.awaits_cold()));
         self.is_walking = next.is_some();
-        if let Some(database) = next {
-            database.walk_some();
-            retire_discarded(database, &mut self.retired);
+        match next {
+            Some(database) if database.awaits_cold() => self.scan_some(),
+            Some(database) => {
+                database.walk_some();
+                retire_discarded(database, &mut self.retired, &mut self.tier);
+            }
+            None => self.tier.iter_mut().for_each(|tier| tier.end_scan()),
         }
         let seen = self.set_aside.extract_if(.., |aside| !aside.is_walking());
         self.retired.extend(seen.map(|mut aside| aside.take_all()));
@@ -80,6 +87,7 @@ impl Shard {
     pub fn give_up_snapshot(&mut self) {
         let databases = self.databases.iter_mut().chain(&mut self.set_aside);
         databases.for_each(Database::give_up_walk);
+        self.tier.iter_mut().for_each(|tier| tier.end_scan());
     }
 }
 

@@ -25,6 +25,7 @@ use std::ops::Range;
 use hashbrown::HashTable;
 
 use super::parcel::Parcel;
+use super::tiering::tier_of;
 use super::{DbIndex, Shard};
 use crate::keyspace::database::Database;
 use crate::keyspace::key::Key;
@@ -81,7 +82,7 @@ impl UndoRecord {
     /// Adds a step. Invariant: the entry of `key` is not saved whole.
     pub(super) fn push(&mut self, db: DbIndex, key: Key<'_>, former: Former) {
         match former {
-            Former::Entry(_) => {
+            Former::Entry(_) | Former::Cold(..) => {
                 let place = (key.hash(), self.steps.len());
                 self.whole
                     .insert_unique(key.hash(), place, |(hash, _)| *hash);
@@ -143,9 +144,29 @@ impl Shard {
     /// Copies the entry of `key` if changes are recorded.
     #[inline]
     pub(super) fn keep_whole(&mut self, db: DbIndex, key: Key<'_>) {
-        if let Some(record) = &mut self.undo {
+        if self.undo.is_some()
+            && !self.keep_cold(db, key)
+            && let Some(record) = &mut self.undo
+        {
             record.keep_whole(&self.databases[db.0 as usize], db, key);
         }
+    }
+
+    /// Saves the entry of `key` if its value is cold, by a further reference to it. Returns true if it is cold.
+    fn keep_cold(&mut self, db: DbIndex, key: Key<'_>) -> bool {
+        let database = self.database(db);
+        if database.cold_len() > 0
+            && let Some(entry) = database.get(key)
+            && let Some(cold) = entry.cold()
+        {
+            let former = Former::Cold(cold, entry.expiry(), entry.access());
+            if let Some(record) = self.record_for(db, key) {
+                record.push(db, key, former);
+                tier_of(&mut self.tier).retain(cold.extent);
+            }
+            return true;
+        }
+        false
     }
 
     /// Saves the expiry of `key` if changes are recorded.
@@ -183,6 +204,9 @@ impl Shard {
 
     /// Deletes `key` by moving its entry into the record. Returns true if the key existed.
     pub(super) fn remove_into_record(&mut self, db: DbIndex, key: Key<'_>) -> bool {
+        if self.keep_cold(db, key) {
+            return self.remove_now(db, key);
+        }
         let Some(removed) = self.database_mut(db).remove(key) else {
             return false;
         };
@@ -210,7 +234,9 @@ impl Shard {
     /// Frees the saved values, large ones in slices.
     pub(crate) fn discard_record(&mut self, mut record: Box<UndoRecord>) {
         for step in record.steps.drain(..) {
-            if let Former::Entry(Some(parcel)) = step.former
+            if let Former::Cold(cold, ..) = step.former {
+                tier_of(&mut self.tier).release(cold.extent);
+            } else if let Former::Entry(Some(parcel)) = step.former
                 && parcel.value.as_ref().is_large()
             {
                 self.retired.push(Retired::of_value(parcel.value));

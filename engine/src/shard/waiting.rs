@@ -98,6 +98,14 @@ impl Waiter {
         !self.is_local && self.kind.is_distant()
     }
 
+    /// The key of this shard to which it moves an element.
+    fn target(&self) -> Option<KeyName> {
+        (self.is_local && self.kind == BlockingKind::Move).then(|| KeyName {
+            db: self.db,
+            key: self.args.as_args().at(2).into(),
+        })
+    }
+
     /// The keys on which it is blocked here.
     pub fn names(&self) -> Vec<KeyName> {
         let args = self.args.as_args();
@@ -150,6 +158,8 @@ struct Queue {
 pub struct WaitTable {
     queues: Map<KeyName, Queue>,
     waiters: Map<WaiterId, (Arrival, Waiter)>,
+    /// Keys to which waiters will move an element, with the number of these waiters.
+    targets: Map<KeyName, usize>,
     touched: Vec<KeyName>,
     put_off: Vec<KeyName>,
     /// Number of waiters for which [`Waiter::is_distant`] is true.
@@ -190,6 +200,13 @@ impl WaitTable {
     /// Number of blocked clients.
     pub fn len(&self) -> usize {
         self.waiters.len()
+    }
+
+    /// True if a blocked client needs the value of this key in order to be served.
+    pub(super) fn needs(&self, db: DbIndex, key: &[u8]) -> bool {
+        !self.is_empty()
+            && (self.queues.contains_key(&KeyRef(db, key))
+                || self.targets.contains_key(&KeyRef(db, key)))
     }
 
     /// Records a change of a key.
@@ -259,6 +276,9 @@ impl WaitTable {
         if waiter.is_timed {
             self.timed.insert(waiter.id);
         }
+        if let Some(target) = waiter.target() {
+            *self.targets.entry(target).or_default() += 1;
+        }
         self.distant += usize::from(waiter.is_distant());
         let twice = self.waiters.insert(waiter.id, (arrival, waiter));
         debug_assert!(twice.is_none(), "a blocked command has one entry");
@@ -269,6 +289,11 @@ impl WaitTable {
         let (arrival, waiter) = self.waiters.remove(&id)?;
         if waiter.is_timed {
             self.timed.remove(&id);
+        }
+        if let Some(target) = waiter.target()
+            && let Some(count @ 2..) = self.targets.remove(&target)
+        {
+            self.targets.insert(target, count - 1);
         }
         self.distant -= usize::from(waiter.is_distant());
         for name in waiter.names() {

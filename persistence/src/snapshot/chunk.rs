@@ -1,15 +1,21 @@
 //! Encodes the entries of one database of a shard as chunks of a snapshot. A long value gets chunks of its own and is encoded
 //! piece by piece, in between other entries.
 
+use std::borrow::Cow;
+
+use engine::keyspace::HashSeed;
 use engine::keyspace::entry::{Entry, EntryMut};
+use engine::keyspace::walk::Head;
 use engine::keyspace::walk::Sink;
 use engine::shard::access;
 use engine::time::UnixMillis;
 
 use crate::rdb::format::{ValueType, Version, opcode};
+use crate::rdb::reader::Reader;
 use crate::rdb::values;
 use crate::rdb::values::pieces::{Pieces, is_long};
 use crate::rdb::writer::Writer;
+use crate::tier::Stored;
 
 /// Size at which a chunk is sent, in bytes.
 const FULL: usize = 128 << 10;
@@ -95,6 +101,9 @@ pub trait Outlet: Send {
 
     /// Called after the last chunk. If the outlet is dropped without this call, the snapshot was aborted.
     fn end(&mut self);
+
+    /// Called in its place if a value could not be read.
+    fn fail(&mut self) {}
 }
 
 /// A long entry that is being encoded.
@@ -146,6 +155,14 @@ impl<O: Outlet> ChunkMaker<O> {
         bytes
     }
 
+    fn end_entry(&mut self) {
+        self.keys += 1;
+        self.outlet.note_key();
+        if self.bytes.len() >= FULL {
+            self.flush();
+        }
+    }
+
     fn flush(&mut self) {
         let (bytes, keys) = (
             std::mem::take(&mut self.bytes),
@@ -186,15 +203,37 @@ impl Encoding {
     fn write(self, entry: Entry<'_>, bytes: &mut Vec<u8>) {
         let mut writer = self.writer(bytes);
         let layout = values::layout(entry.value(), self.version);
-        write_head(entry, layout, self.usage, &mut writer);
+        write_head(entry.into(), layout, self.usage, &mut writer);
         values::write(entry.value(), &mut writer);
+    }
+
+    /// Encodes an entry with a cold value, which is decoded only if the version needs another layout.
+    fn write_cold(self, head: Head<'_>, stored: &Stored<'_>, bytes: &mut Vec<u8>) -> Option<()> {
+        let mut writer = self.writer(bytes);
+        if !stored.suits(self.version) {
+            let value = stored.value(HashSeed(0))?;
+            write_head(
+                head,
+                values::layout(value.as_ref(), self.version),
+                self.usage,
+                &mut writer,
+            );
+            values::write(value.as_ref(), &mut writer);
+            return Some(());
+        }
+        write_head(head, stored.layout, self.usage, &mut writer);
+        match stored.is_one_string() {
+            true => writer.string(&Reader::new(stored.bytes).string().ok()?),
+            false => writer.raw(stored.bytes),
+        }
+        Some(())
     }
 
     /// Writes everything that precedes the elements of a long entry.
     fn begin_pieces(self, entry: Entry<'_>, bytes: &mut Vec<u8>) -> Pieces {
         let mut writer = self.writer(bytes);
         let layout = Pieces::layout(entry, self.version);
-        write_head(entry, layout, self.usage, &mut writer);
+        write_head(entry.into(), layout, self.usage, &mut writer);
         Pieces::begin(entry, &mut writer)
     }
 }
@@ -214,11 +253,45 @@ impl<O: Outlet> Sink for ChunkMaker<O> {
         } else {
             self.encoding.write(entry.entry(), &mut self.bytes);
         }
-        self.keys += 1;
-        self.outlet.note_key();
-        if self.bytes.len() >= FULL {
-            self.flush();
+        self.end_entry();
+    }
+
+    fn cold(&mut self, head: Head<'_>, bytes: Cow<'_, [u8]>) -> bool {
+        if !self.outlet.wants(head.key) {
+            self.outlet.note_key();
+            return true;
         }
+        let Some(stored) = Stored::parse(&bytes) else {
+            return false;
+        };
+        if stored.bytes.len() >= FULL && stored.suits(self.encoding.version) {
+            let (mut first, len) = (self.begin(), stored.bytes.len());
+            write_head(
+                head,
+                stored.layout,
+                self.encoding.usage,
+                &mut self.encoding.writer(&mut first),
+            );
+            self.send(first, 0, Part::First);
+            // The value takes the place of a buffer, so it is not copied.
+            drop(self.outlet.buffer());
+            let mut value = bytes.into_owned();
+            value.truncate(len);
+            self.send(value, 1, Part::Last);
+            self.outlet.note_key();
+            return true;
+        }
+        if self.keys == 0 {
+            self.bytes = self.begin();
+        }
+        self.encoding
+            .write_cold(head, &stored, &mut self.bytes)
+            .map(|()| self.end_entry())
+            .is_some()
+    }
+
+    fn fail(mut self: Box<Self>) {
+        self.outlet.fail();
     }
 
     fn is_long(&self, entry: Entry<'_>) -> bool {
@@ -256,8 +329,8 @@ impl<O: Outlet> Sink for ChunkMaker<O> {
 }
 
 /// Writes the expiry, usage, type and key, which precede a value.
-fn write_head(entry: Entry<'_>, layout: ValueType, usage: Usage, writer: &mut Writer<'_>) {
-    if let Some(expiry) = entry.expiry() {
+fn write_head(head: Head<'_>, layout: ValueType, usage: Usage, writer: &mut Writer<'_>) {
+    if let Some(expiry) = head.expiry {
         writer.raw(&[opcode::EXPIRE_MILLIS]);
         writer.millis(expiry.0);
     }
@@ -265,10 +338,10 @@ fn write_head(entry: Entry<'_>, layout: ValueType, usage: Usage, writer: &mut Wr
         Usage::None => {}
         Usage::Idle(now) => {
             writer.raw(&[opcode::IDLE]);
-            writer.number(access::idle_millis(entry.access(), now) / 1000);
+            writer.number(access::idle_millis(head.access, now) / 1000);
         }
-        Usage::Frequency => writer.raw(&[opcode::FREQ, entry.access() as u8]),
+        Usage::Frequency => writer.raw(&[opcode::FREQ, head.access as u8]),
     }
     writer.raw(&[layout.code()]);
-    writer.string(entry.key());
+    writer.string(head.key);
 }

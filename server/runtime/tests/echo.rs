@@ -99,7 +99,7 @@ impl CoreTask for Echo {
                 ops.close_after_send(conn);
             }
             NetEvent::Received { conn, bytes } => self.answer(conn, bytes),
-            NetEvent::Connected { .. } | NetEvent::Progressed { .. } => {}
+            NetEvent::Connected { .. } | NetEvent::Progressed { .. } | NetEvent::FileRead => {}
             NetEvent::Ended { conn } => {
                 self.flush(ops);
                 ops.close_after_send(conn);

@@ -37,6 +37,8 @@ settings! {
     security: security::Security,
     /// Limits of memory and clients, eviction.
     memory: memory::Memory,
+    /// Values on a disk.
+    tier: tier::Tier,
     /// Background deletion.
     lazy_free: lazy_free::LazyFree,
     /// Shards and threads.

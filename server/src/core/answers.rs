@@ -114,6 +114,10 @@ impl ServerCore {
                 Outcome::Undone(exclusive) => self
                     .scripting
                     .retry_under_all_locks(&mut self.context, exclusive),
+                Outcome::NeedsManyValues(caller, unit) => {
+                    self.scripting
+                        .run_again_for_values(&mut self.context, client, caller, unit)
+                }
                 Outcome::NeedsAllLocks(caller, unit) => self.scripting.run_again_under_all_locks(
                     &mut self.context,
                     client,

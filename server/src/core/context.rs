@@ -110,6 +110,9 @@ impl CoreContext {
         let shard = self.engine.shard();
         shard.stats = ShardStats::default();
         shard.meter.reset();
+        if let Some(tier) = &mut shard.tier {
+            tier.counts = Default::default();
+        }
         self.engine.profile.slots.fill(Default::default());
     }
 

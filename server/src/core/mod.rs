@@ -96,6 +96,8 @@ pub struct ServerCore {
     pub(crate) cluster: Option<Box<CoreCluster>>,
     /// Set once a client of `plain-port` has needed it.
     pub(crate) forwarding: Option<Box<CoreForwarding>>,
+    /// Set with `tier-dir`.
+    pub(crate) tier: Option<Box<crate::tier::CoreTier>>,
     pub(crate) cron: cron::Cron,
     defrag: defrag::CoreDefrag,
     pub(crate) checks: hanging::Checks,
@@ -122,6 +124,7 @@ impl ServerCore {
             sentinel: None,
             cluster: None,
             forwarding: None,
+            tier: None,
             cron: Default::default(),
             defrag: Default::default(),
             checks: Default::default(),

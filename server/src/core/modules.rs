@@ -13,10 +13,11 @@ use engine::time::SteadyMillis;
 use std::time::Instant;
 
 /// All modules, in the order in which each step calls them.
-const MODULES: [Module; 17] = [
+const MODULES: [Module; 18] = [
     // Save points precede a rewrite, and both precede a full sync: only one snapshot runs at a time.
     crate::snapshot::MODULE,
     crate::aof::MODULE,
+    crate::tier::MODULE,
     crate::sentinel::MODULE,
     // A closed client's wait ends while the other modules still know the client.
     crate::sessions::MODULE,

@@ -80,6 +80,8 @@ pub struct Process {
     pub tracking: SharedTracking,
     /// Memory use of all cores and threads.
     pub budget: Budget,
+    /// State of the values on a disk.
+    pub(crate) tier: crate::tier::shared::SharedTier,
     /// Rounds of active defragmentation.
     pub defrag: Rounds,
     /// Threads for blocking work.
@@ -156,6 +158,7 @@ impl Process {
             directory: Directory::default(),
             tracking: SharedTracking::new(cores),
             budget: Budget::new(cores),
+            tier: Default::default(),
             defrag: Rounds::default(),
             workers: Workers::default(),
             writers: Workers::nice(),

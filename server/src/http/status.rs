@@ -50,6 +50,7 @@ pub(super) fn write(facts: &Facts<'_>) -> String {
         "appendOnly": process.append_only.phase() != Phase::Off,
         "history": history(facts.history),
         "cores": cores(facts),
+        "tier": settings.tier.dir.as_ref().map(|_| tier(report)),
         "commands": costly_commands(report),
         "slow": slow_commands(report),
         "primary": primary(report),
@@ -90,6 +91,19 @@ fn cores(facts: &Facts<'_>) -> Value {
         })
     };
     facts.report.cores.iter().enumerate().map(core).collect()
+}
+
+fn tier(report: &Report) -> Value {
+    let tier = &report.sum.tier;
+    json!({
+        "keys": tier.keys,
+        "live": tier.live_bytes,
+        "files": tier.file_bytes,
+        "limit": report.settings.tier_max_bytes(),
+        "reads": tier.reads,
+        "waits": tier.write_waits,
+        "errors": tier.errors,
+    })
 }
 
 fn costly_commands(report: &Report) -> Value {

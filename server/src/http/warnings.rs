@@ -10,6 +10,7 @@ use crate::config::topic::memory::EvictionPolicy;
 use crate::config::topic::threads::IoBackend;
 use crate::replication::refusals::lacks_replicas;
 use crate::replication::replica::following::ReplicationRole;
+use crate::tier::shared::Trouble;
 use crate::tls::renewal::WARNING_DAYS;
 
 /// Time in seconds without an acknowledgement from which a replica lags. Replicas send one every second.
@@ -77,6 +78,24 @@ pub(super) const WARNINGS: &[Warning] = &[
         },
     },
     Warning {
+        name: "tier_failing",
+        problem: Trouble::Failing.description(),
+        remedy: "Free space on it, or fail over to a replica. The log has the error.",
+        applies: |facts| facts.report.tier_trouble() == Some(Trouble::Failing),
+    },
+    Warning {
+        name: "tier_full",
+        problem: Trouble::Full.description(),
+        remedy: "Raise tier-max-size, or delete keys. Until then maxmemory-policy applies.",
+        applies: |facts| facts.report.tier_trouble() == Some(Trouble::Full),
+    },
+    Warning {
+        name: "keys_fill_memory",
+        problem: Trouble::KeysFillMemory.description(),
+        remedy: "Raise maxmemory, or lower tier-min-value. Until then maxmemory-policy applies.",
+        applies: |facts| facts.report.tier_trouble() == Some(Trouble::KeysFillMemory),
+    },
+    Warning {
         name: "memory_full",
         problem: "Over 90 % of maxmemory is used, and no keys are evicted",
         remedy: "Writes fail at the limit. Raise maxmemory, delete keys, or choose a maxmemory-policy.",
@@ -87,6 +106,7 @@ pub(super) const WARNINGS: &[Warning] = &[
             );
             let used = (report.usage.used as u64).saturating_sub(exempt);
             memory.maxmemory_policy == EvictionPolicy::Noeviction
+                && report.settings.tier.dir.is_none()
                 && is_near(used, memory.maxmemory.bytes())
         },
     },

@@ -56,6 +56,7 @@ pub(crate) fn core_metrics(core: &mut ServerCore, with_commands: bool) -> Metric
         },
         errors: statistics.errors.clone(),
         shard: shard.stats,
+        tier: shard.tier_figures(),
         counts: statistics.counts,
         rates: statistics.rates.per_second(),
         gauges: core_gauges(core),

@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use engine::key::slot::Slot;
+use engine::keyspace::cold::Outline;
 use engine::shard::{DbIndex, Shard};
-use engine::value::ValueRef;
 
 use super::{Report, Text};
 use crate::core::ServerCore;
@@ -27,16 +27,16 @@ impl KeySizes {
         self.0.entry(name).or_insert([0; 65])
     }
 
-    fn add(&mut self, db: u32, value: ValueRef<'_>) {
-        let (name, size) = match value {
-            ValueRef::String(string) => ("strings_sizes", string.len()),
-            ValueRef::List(_) => ("lists_items", value.elements()),
-            ValueRef::Set(_) => ("sets_items", value.elements()),
-            ValueRef::SortedSet(_) => ("zsets_items", value.elements()),
-            ValueRef::Hash(_) => ("hashes_items", value.elements()),
+    fn add(&mut self, db: u32, value: Outline) {
+        let name = match value.type_name {
+            "string" => "strings_sizes",
+            "list" => "lists_items",
+            "set" => "sets_items",
+            "zset" => "zsets_items",
+            "hash" => "hashes_items",
             _ => return,
         };
-        self.histogram((db, name))[(usize::BITS - size.leading_zeros()) as usize] += 1;
+        self.histogram((db, name))[(usize::BITS - value.len.leading_zeros()) as usize] += 1;
     }
 
     fn add_slice(&mut self, shard: &Shard, from: Position) -> Position {
@@ -45,7 +45,7 @@ impl KeySizes {
             cursor = shard
                 .database(DbIndex(db))
                 .scan(cursor, Slot::COUNT, &mut |entry| {
-                    self.add(db, entry.value())
+                    self.add(db, entry.outline())
                 });
             if cursor == 0 {
                 db = Some(db + 1).filter(|next| *next < shard.limits.databases)?;

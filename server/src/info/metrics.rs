@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use engine::counters;
 use engine::shard::meter::{CommandTime, Spread};
 use engine::shard::stats::ShardStats;
+use engine::shard::tiering::TierFigures;
 
 use super::cpu::CpuTime;
 use super::statistics::{CommandCount, OverLimit};
@@ -110,6 +111,7 @@ pub(crate) struct Metrics {
     /// Number of error replies by error code.
     pub(crate) errors: BTreeMap<String, u64>,
     pub(crate) shard: ShardStats,
+    pub(crate) tier: TierFigures,
     pub(crate) counts: Counts,
     /// Recent rates of the counters per second.
     pub(crate) rates: Counts,
@@ -146,6 +148,7 @@ impl Metrics {
             *self.errors.entry(code.clone()).or_default() += count;
         }
         self.shard.add(other.shard);
+        self.tier.add(other.tier);
         self.counts.add(other.counts);
         self.rates.add(other.rates);
         self.gauges.add(other.gauges);

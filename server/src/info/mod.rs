@@ -25,6 +25,7 @@ mod replication;
 mod sentinel;
 mod server;
 mod text;
+mod tiering;
 
 use std::sync::Arc;
 

@@ -50,6 +50,12 @@ pub(super) const SECTIONS: &[Section] = &[
     section("Clients", &["clients"], Shown::Default, clients::write),
     section("Memory", &["memory"], Shown::Default, memory::write),
     section(
+        "Tiering",
+        &["tiering"],
+        Shown::Default,
+        super::tiering::write,
+    ),
+    section(
         "Persistence",
         &["persistence"],
         Shown::Default,

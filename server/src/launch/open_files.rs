@@ -9,7 +9,7 @@ use crate::config::Settings;
 /// Descriptors reserved for files, replicas, pipes and libraries.
 const RESERVED: u64 = 32;
 
-/// Descriptors of a core: its ring, its waker, and four in reserve.
+/// Descriptors of a core: its ring, its waker, the file of its tier, and three in reserve.
 const OF_A_CORE: u64 = 6;
 
 /// Descriptors of the cluster bus: two links with each of 1000 nodes.

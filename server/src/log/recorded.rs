@@ -96,6 +96,7 @@ impl Refusal {
             "ERR problem inserting",
             "ERR received bad data",
             "NOSCRIPT",
+            "IOERR",
         ];
         let is_limit = limits.iter().any(|it| error.starts_with(it.as_bytes()));
         is_limit.then(|| Refusal {

@@ -171,12 +171,13 @@ pub(crate) fn is_session(id: CommandId) -> bool {
     matches!(table().row(id).run, Run::Session(_))
 }
 
-/// Converts a command to a step. A blocking command runs as in MULTI, where it returns at once.
+/// Converts a command to a step. A blocking command runs as in MULTI, where it returns at once. So does a script, which then
+/// has all locks: with fewer it might run again, after later steps.
 pub(crate) fn step(id: CommandId, db: DbIndex, args: OwnedArgs) -> Step {
     if is_session(id) {
         return Step::Session(id, args);
     }
-    if !table().row(id).flags.contains(Flags::BLOCKING) {
+    if !table().row(id).flags.contains(Flags::BLOCKING) && !is_script(id) {
         return Step::Command(id, db, args);
     }
     Step::Exec(vec![queued(id, db, args)])
@@ -224,7 +225,7 @@ pub(super) fn replay_some(core: &mut ServerCore) {
         return;
     }
     let process = core.context.process.clone();
-    while core.log.replaying.under_way < MOST_UNDER_WAY {
+    while core.log.replaying.under_way < MOST_UNDER_WAY && !crate::tier::holds_data(&core.context) {
         let is_early = matches!(core.log.replaying.steps.peek(), Some(Step::Session(..)));
         if is_early && core.log.replaying.under_way > 0 {
             break;

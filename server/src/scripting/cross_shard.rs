@@ -222,6 +222,20 @@ impl CoreScripts {
         caller: Caller,
         unit: Queued,
     ) {
+        if let Some(command) = unit.command {
+            self.pool.borrow_mut().watch(command, &unit.args.as_args());
+        }
+        self.run_again_for_values(context, client, caller, unit);
+    }
+
+    /// Runs a script again under all locks, where it can wait for cold values. Its next run tries fewer locks again.
+    pub(crate) fn run_again_for_values(
+        &mut self,
+        context: &mut CoreContext,
+        client: Client,
+        caller: Caller,
+        unit: Queued,
+    ) {
         let request = Request {
             client,
             caller,
@@ -229,7 +243,7 @@ impl CoreScripts {
             must_travel: true,
             now: context.now,
         };
-        self.run_script_under_all_locks(context, request, unit);
+        self.run_under_all_locks(context, request, vec![unit], false, None);
     }
 
     /// Runs a script under all locks and records which of its arguments are keys.

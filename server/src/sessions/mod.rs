@@ -98,6 +98,8 @@ pub enum Hold {
     Pause,
     /// A write waits because the disk does not keep up with the append-only file.
     Disk,
+    /// A write waits until values have moved to the tier.
+    Memory,
     /// Data has been loading for less than 100 ms. Commands wait for its end instead of getting a LOADING error. They also wait
     /// while a restarted primary finds out whether its replicas have more data.
     Load,
@@ -133,6 +135,7 @@ impl Hold {
             self,
             Hold::Pause
                 | Hold::Disk
+                | Hold::Memory
                 | Hold::Load
                 | Hold::WriteBlock
                 | Hold::Cluster

@@ -30,6 +30,9 @@ impl CoreSnapshots {
         }
         let end = Instant::now() + SLICE;
         while Instant::now() < end {
+            if crate::tier::holds_load(context) {
+                return false;
+            }
             let next = self.decoding.take().or_else(|| {
                 let batch = context.process.loading.take(context.me())?;
                 Some(Decoding { batch, next: 0 })
@@ -38,6 +41,9 @@ impl CoreSnapshots {
                 return false;
             };
             self.decode(context, decoding);
+            if crate::tier::has_jobs(context) {
+                break;
+            }
         }
         true
     }

@@ -349,6 +349,10 @@ impl Outlet for Pipe {
     fn end(&mut self) {
         self.has_ended = true;
     }
+
+    fn fail(&mut self) {
+        self.transfer.fail();
+    }
 }
 
 impl Drop for Pipe {

@@ -6,6 +6,7 @@ use super::job::Purpose;
 use super::transfer::Transfer;
 use crate::core::context::CoreContext;
 use crate::log::shipping::waits_for_disk;
+use crate::tier;
 use engine::time::SteadyMillis;
 use runtime::run_delay::RunDelay;
 use std::sync::Arc;
@@ -87,7 +88,7 @@ impl CoreSnapshots {
         let is_awaited = context.engine.has_snapshot_reservations();
         if walk.transfer.is_given_up() {
             context.engine.shard().give_up_snapshot();
-        } else if !is_awaited && !may_walk(context, &walk) {
+        } else if !is_awaited && !may_walk(context, &walk) || tier::holds_snapshot(context) {
             self.walk = Some(walk);
             return false;
         }
@@ -162,8 +163,13 @@ fn walk_for(context: &mut CoreContext, walk: &mut Walk, slice: Slice) -> bool {
     let (end, chunks) = (Instant::now() + slice.time, transfer.chunks_of(me));
     let is_over = || transfer.chunks_of(me) - chunks >= slice.chunks || Instant::now() >= end;
     let delay = i64::from(context.settings.testing.rdb_key_save_delay);
+    let had_jobs = tier::has_jobs(context);
     while context.engine.walk_some(context.now) {
-        if delay != 0 && apply_save_delay(context, walk, delay) || is_over() {
+        if delay != 0 && apply_save_delay(context, walk, delay)
+            || is_over()
+            || tier::holds_snapshot(context)
+            || !had_jobs && tier::has_jobs(context)
+        {
             return true;
         }
     }

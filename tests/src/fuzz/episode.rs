@@ -13,6 +13,7 @@ use server::config::topic::security::Allowed;
 
 use super::scripts::{Scripts, user_command};
 use super::{Lines, whole_elements};
+use crate::hand_driven::with_cold_values;
 use crate::hand_driven::{ClientId, HandDriven};
 
 /// Number of commands of an episode.
@@ -73,6 +74,43 @@ pub fn scripts_agree(seed: u64) -> Figures {
     figures
 }
 
+/// Runs the episode of `seed` with values in memory and with cold ones, and compares the data, also after a snapshot.
+///
+/// # Panics
+/// As [`digests_agree`].
+pub fn cold_values_agree(seed: u64) -> Figures {
+    let [mut hot, mut cold] =
+        [Settings::default(), with_cold_values(Settings::default())].map(|settings| {
+            let mut episode = Episode::with(seed, 1 + (seed % 3) as u16, settings);
+            if seed.is_multiple_of(2) {
+                episode.play_scripts();
+            }
+            episode.play();
+            episode
+        });
+
+    assert_eq!(hot.digest(), cold.digest(), "seed {seed}");
+    let client = cold.server.connect();
+    assert_eq!(cold.server.ask(client, "DEBUG RELOAD"), "+OK\r\n");
+    assert_eq!(
+        hot.digest(),
+        cold.digest(),
+        "seed {seed}, after the snapshot"
+    );
+    let keys = cold.server.tier_figures().keys;
+    cold.server.ask(client, "FLUSHALL");
+    cold.server.pass(100);
+    assert_eq!(
+        cold.server.tier_figures().live_bytes,
+        0,
+        "seed {seed}: a record has outlived its key"
+    );
+    Figures {
+        keys,
+        ..cold.figures
+    }
+}
+
 struct Episode {
     seed: u64,
     shards: u16,
@@ -85,7 +123,10 @@ struct Episode {
 
 impl Episode {
     fn new(seed: u64, shards: u16) -> Self {
-        let mut settings = Settings::default();
+        Episode::with(seed, shards, Settings::default())
+    }
+
+    fn with(seed: u64, shards: u16, mut settings: Settings) -> Self {
         settings.security.enable_debug_command = Allowed::Yes;
         // Limits a value to 1 MiB, also when a command sets a bit far behind its end.
         settings.memory.proto_max_bulk_len = 1 << 20;

@@ -8,7 +8,7 @@ pub mod recorded;
 mod scripts;
 
 pub use bytes::same_in_pieces;
-pub use episode::{Figures, digests_agree, scripts_agree};
+pub use episode::{Figures, cold_values_agree, digests_agree, scripts_agree};
 pub use lines::Lines;
 
 use engine::resp::elements::element_len;

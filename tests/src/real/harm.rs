@@ -256,3 +256,23 @@ long syscall(long number, long a, long b, long c, long d, long e, long f) {
 pub fn with_few_rings(folder: &Path) -> Command {
     with_library(FEW_RINGS, folder, folder)
 }
+
+/// C library whose writes at an offset wait while the file `fault` exists. Only the tier writes in this way.
+const HANGING_TIER: &str = r#"
+#define _GNU_SOURCE
+#include <stdlib.h>
+#include <sys/syscall.h>
+#include <unistd.h>
+ssize_t pwrite64(int file, const void *bytes, size_t count, off64_t offset) {
+    while (access(getenv("FAULT"), F_OK) == 0) usleep(1000);
+    return syscall(SYS_pwrite64, file, bytes, count, offset);
+}
+"#;
+
+/// Command for the binary whose tier writes nothing while the file `fault` exists. Temporary files are created in `folder`.
+///
+/// # Panics
+/// If there is no C compiler.
+pub fn with_hanging_tier(folder: &Path, fault: &Path) -> Command {
+    with_library(HANGING_TIER, folder, fault)
+}

@@ -199,7 +199,13 @@ impl Client {
             now: NOW,
         };
         match operation {
-            Operation::Run(command) => self.run(core, request, logical, &command.words(names)),
+            Operation::Run(command) => {
+                let reads = core.shard_ref().tier_figures().reads;
+                self.run(core, request, logical, &command.words(names));
+                self.alone.take_if(|_| {
+                    fault == Fault::ScriptOvertaken && core.shard_ref().tier_figures().reads > reads
+                });
+            }
             Operation::Watch(keys) => self.watch(
                 core,
                 request,
@@ -359,7 +365,9 @@ impl Client {
                 drop(ended);
                 return self.begin_anew(core, place, unit.expect("the unit is uncommitted"));
             }
-            Outcome::NeedsAllLocks(_, unit) => return self.begin_anew(core, place, unit),
+            Outcome::NeedsAllLocks(_, unit) | Outcome::NeedsManyValues(_, unit) => {
+                return self.begin_anew(core, place, unit);
+            }
         };
         self.answer(place, &reply);
     }

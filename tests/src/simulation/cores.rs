@@ -10,10 +10,12 @@ use engine::order::borrowing::LoanRole;
 use engine::order::core::Core;
 use engine::order::{LogicalTime, ShardId, Stamp, Tag};
 use engine::random::Random;
+use engine::shard::Shard;
 use engine::shard::waiting::WaiterId;
 use engine::shard::watch::WatcherId;
 
 use super::client::{Client, NOW};
+use super::disk::Disk;
 use super::eviction::{Eviction, evicts, take_evictions};
 use super::fault::Fault;
 use super::history::Moment;
@@ -59,6 +61,7 @@ pub(super) struct SimCore {
     pub has_loan_time: bool,
     /// Number of its deliveries.
     pub deliveries: usize,
+    disk: Option<Disk>,
 }
 
 /// Context for a step of a core.
@@ -78,8 +81,9 @@ pub(super) struct Surroundings<'w> {
 }
 
 impl SimCore {
-    pub(super) fn new(me: usize, cores: usize, engine: Core) -> Self {
+    pub(super) fn new(me: usize, cores: usize, mut engine: Core, has_tier: bool) -> Self {
         SimCore {
+            disk: has_tier.then(|| Disk::install(engine.shard())),
             me,
             engine,
             time: LogicalTime::default(),
@@ -102,6 +106,10 @@ impl SimCore {
             && !self.engine.has_snapshot_reservations()
             && !self.engine.has_outgoing()
             && !self.engine.has_paused()
+            && self
+                .disk
+                .as_ref()
+                .is_none_or(|disk| disk.is_idle(&self.engine))
             && self
                 .outbox
                 .iter()
@@ -298,6 +306,10 @@ impl SimCore {
             return false;
         };
         let (stamp, sender, place, block) = self.inbox.remove(index);
+        if fault == Fault::ColdRetried && fetch_for(self.engine.shard(), &block) {
+            self.inbox.push((self.time.now(), sender, place, block));
+            return true;
+        }
         let tag = Tag {
             stamp,
             sender: ShardId(sender as u16),
@@ -367,6 +379,9 @@ impl SimCore {
     }
 
     fn collect(&mut self, around: &mut Surroundings<'_>) -> Phase {
+        if let Some(disk) = &mut self.disk {
+            disk.step(&mut self.engine, around.dice, around.fault);
+        }
         if self.engine.has_paused() && around.dice.below(3) == 0 {
             self.engine.go_on_paused(NOW);
             self.take_finished(around);
@@ -514,4 +529,20 @@ fn with_fault(mut block: Block, fault: Fault) -> Block {
         _ => {}
     }
     block
+}
+
+/// Fetches the values that the plain commands of a block name. Returns true if one was cold.
+fn fetch_for(shard: &mut Shard, block: &Block) -> bool {
+    let before = shard.tier_figures().keys;
+    for op in block
+        .ops
+        .iter()
+        .filter(|op| matches!(op.kind, OpKind::Run(_)))
+    {
+        block
+            .args(op)
+            .iter()
+            .for_each(|word| drop(shard.fetch_blocking(op.db, word, NOW)));
+    }
+    shard.tier_figures().keys < before
 }

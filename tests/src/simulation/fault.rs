@@ -41,6 +41,14 @@ pub enum Fault {
     LenderBehind,
     /// A borrower serves clients at its new logical time while their earlier commands are not delivered yet.
     ServedBeforeDelivery,
+    /// A command on a cold value is submitted again later, instead of keeping its position.
+    ColdRetried,
+    /// A client goes on while its program waits for a cold value outside the order.
+    ScriptOvertaken,
+    /// The value of a locked key leaves memory.
+    LockedOffloaded,
+    /// A buffer of the tier is dropped although the file lacks its bytes.
+    BufferDroppedEarly,
     /// Replies are sent before the flush of their tick. This is harmless unless clients are blocked: everything a reply tells
     /// has been run, or its keys stay locked until the flush arrives. But a client must not learn that it stopped waiting
     /// before its shards do. Only one run in some thousands detects this, so not every search must.
@@ -49,7 +57,7 @@ pub enum Fault {
 
 impl Fault {
     /// Faults that the checks must detect.
-    pub const NOTICEABLE: [Fault; 18] = [
+    pub const NOTICEABLE: [Fault; 22] = [
         Fault::NoFlagWait,
         Fault::StampBeforeFlag,
         Fault::StampsNotCompared,
@@ -68,7 +76,23 @@ impl Fault {
         Fault::AnsweredUntold,
         Fault::LenderBehind,
         Fault::ServedBeforeDelivery,
+        Fault::ColdRetried,
+        Fault::ScriptOvertaken,
+        Fault::LockedOffloaded,
+        Fault::BufferDroppedEarly,
     ];
+
+    /// True if the shards of the run with this seed have a tier.
+    pub(super) fn has_tier(self, seed: u64) -> bool {
+        match self {
+            Fault::None => seed % 2 == 1,
+            Fault::ColdRetried
+            | Fault::ScriptOvertaken
+            | Fault::LockedOffloaded
+            | Fault::BufferDroppedEarly => true,
+            _ => false,
+        }
+    }
 
     /// True if cores may borrow each other in a run with this fault. Most faults are injected into messages.
     pub(super) fn allows_loans(self) -> bool {

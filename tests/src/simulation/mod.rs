@@ -10,6 +10,7 @@ mod client;
 mod command;
 mod cores;
 mod cross_shard_run;
+mod disk;
 mod eviction;
 mod fault;
 mod following;
@@ -82,6 +83,8 @@ pub struct Figures {
     pub deliveries: usize,
     /// Number of evicted keys.
     pub evicted: usize,
+    /// Number of cold values that commands have waited for.
+    pub fetched: u64,
     /// Number of states in the search for a linear order.
     pub states_searched: usize,
 }
@@ -98,6 +101,7 @@ impl Figures {
         self.undone += one.undone;
         self.deliveries += one.deliveries;
         self.evicted += one.evicted;
+        self.fetched += one.fetched;
         self.states_searched += one.states_searched;
     }
 }
@@ -109,6 +113,7 @@ pub fn run(seed: u64, fault: Fault) -> Result<Figures, Failure> {
         let steps = world.run_to_the_end()?;
         let (served, left) = world.waits();
         let (undone, deliveries) = (world.undone(), world.deliveries());
+        let fetched = world.fetched();
         let history = world.into_history()?;
         let states_searched = linear::search(&history)?;
         Ok(Figures {
@@ -121,6 +126,7 @@ pub fn run(seed: u64, fault: Fault) -> Result<Figures, Failure> {
             undone,
             deliveries,
             evicted: history.evictions.iter().map(Vec::len).sum(),
+            fetched,
             states_searched,
         })
     }))

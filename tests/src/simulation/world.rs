@@ -86,7 +86,7 @@ impl World {
             }
             let mut engine = Core::new(ShardId(index as u16), placement.clone(), shard);
             engine.set_script_runner(Box::new(StandIn::new(fault)));
-            SimCore::new(index, cores, engine)
+            SimCore::new(index, cores, engine, fault.has_tier(seed))
         };
         let mut value = 0;
         let clients = 2 + dice.below(CLIENTS as u64 - 1);
@@ -189,6 +189,14 @@ impl World {
         self.clients.iter().map(|client| client.undone).sum()
     }
 
+    /// Number of cold values that commands have waited for.
+    pub(super) fn fetched(&self) -> u64 {
+        self.cores
+            .iter()
+            .map(|core| core.engine.shard_ref().tier_figures().reads)
+            .sum()
+    }
+
     /// Number of deliveries to borrowed shards.
     pub(super) fn deliveries(&self) -> usize {
         self.cores.iter().map(|core| core.deliveries).sum()
@@ -241,6 +249,10 @@ impl World {
                 ("watches", !core.engine.shard_ref().watch.is_empty()),
                 ("waiters", !core.engine.shard_ref().waiting.is_empty()),
                 ("waits", core.engine.open_waits() > 0),
+                (
+                    "records",
+                    !super::disk::counts_agree(core.engine.shard_ref()),
+                ),
             ];
             if let Some((what, _)) = left.iter().find(|(_, is_left)| *is_left) {
                 return Err(Failure::Leak(format!("{what} on core {number}")));
@@ -268,6 +280,9 @@ impl World {
                 Vec::new(),
             );
             let shard = core.engine.shard();
+            shard
+                .fetch_blocking(DbIndex(0), name.as_bytes(), NOW)
+                .expect("the value is in the file");
             execute(
                 shard,
                 row,

@@ -40,11 +40,15 @@ impl fmt::Display for Mismatch {
     }
 }
 
-/// Runs `transcript` on a new server with `shards` cores.
+/// Runs `transcript` on a new server with `shards` cores. `adjust` may change its settings.
 ///
 /// # Errors
 /// The first mismatch.
-pub fn run(transcript: &Transcript, shards: u16) -> Result<(), Mismatch> {
+pub fn run(
+    transcript: &Transcript,
+    shards: u16,
+    adjust: fn(Settings) -> Settings,
+) -> Result<(), Mismatch> {
     let fail = |line, expected: Vec<String>, got| Mismatch {
         path: transcript.path.clone(),
         line,
@@ -55,7 +59,7 @@ pub fn run(transcript: &Transcript, shards: u16) -> Result<(), Mismatch> {
     let settings =
         settings(transcript).map_err(|why| fail(1, vec!["parameters".into()], vec![why]))?;
     let mut session = Session {
-        server: HandDriven::new(shards, settings),
+        server: HandDriven::new(shards, adjust(settings)),
         clients: BTreeMap::new(),
         speaks: 1,
     };

@@ -8,7 +8,9 @@
     reason = "figures are for whoever runs it by hand"
 )]
 
-use darter_tests::fuzz::{Figures, Lines, digests_agree, same_in_pieces, scripts_agree};
+use darter_tests::fuzz::{
+    Figures, Lines, cold_values_agree, digests_agree, same_in_pieces, scripts_agree,
+};
 use darter_tests::real::crowd::number;
 
 /// Default number of commands.
@@ -63,4 +65,14 @@ fn damaged_requests_get_the_same_replies_in_pieces() {
     let replies: usize = (first..first + wanted).map(same_in_pieces).sum();
     println!("seeds {first}..{}: {replies} replies", first + wanted);
     assert!(replies > 0);
+}
+
+#[test]
+fn cold_values_give_the_same_data() {
+    let (sum, _) = add_up(
+        number("FUZZ_SEED", 1),
+        number("FUZZ_ITERATIONS", ITERATIONS).div_ceil(3),
+        cold_values_agree,
+    );
+    assert!(sum.keys > 0, "no value was cold");
 }

@@ -12,5 +12,6 @@ mod info;
 mod periodic;
 mod recorded_commands;
 mod served_under_locks;
+mod tiering;
 mod transcripts;
 mod visits;

@@ -10,6 +10,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
+use darter_tests::hand_driven::with_cold_values;
 use darter_tests::transcript::{Action, Transcript, read_all, run};
 use engine::command::table::table;
 
@@ -53,7 +54,7 @@ fn every_transcript_succeeds() {
         // A failure with more shards adds no information.
         let mismatch = [1, 2, 7]
             .iter()
-            .find_map(|shards| run(transcript, *shards).err());
+            .find_map(|shards| run(transcript, *shards, |settings| settings).err());
         match (mismatch, waiting.remove(name(transcript, &folder).as_ref())) {
             (Some(mismatch), None) => wrong += &format!("\n{mismatch}"),
             (None, Some(what)) => {
@@ -75,6 +76,23 @@ fn every_transcript_succeeds() {
         "{} transcripts, of which these failed:\n{wrong}",
         picked.len()
     );
+}
+
+#[test]
+fn every_transcript_succeeds_with_cold_values() {
+    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("transcripts");
+    let transcripts = read_all(&folder).unwrap_or_else(|errors| panic!("{}", errors.join("\n")));
+    let mismatch = |transcript| {
+        [1, 3]
+            .iter()
+            .find_map(|shards| run(transcript, *shards, with_cold_values).err())
+    };
+    let wrong: Vec<String> = transcripts
+        .iter()
+        .filter_map(mismatch)
+        .map(|it| it.to_string())
+        .collect();
+    assert!(wrong.is_empty(), "{}", wrong.join("\n"));
 }
 
 /// Full names of the commands that a transcript uses and that its file name covers.

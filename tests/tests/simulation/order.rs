@@ -14,7 +14,7 @@ use darter_tests::seeds::{self, number};
 use darter_tests::simulation::{Failure, Fault, Figures, run};
 
 /// Default number of seeds for each test.
-const SEEDS: u64 = 400;
+const SEEDS: u64 = 600;
 /// Number of seeds within which an injected fault must be detected.
 const ENOUGH: u64 = 5000;
 
@@ -45,6 +45,10 @@ fn all_observations_have_a_linear_order() {
     assert!(
         seeds.end - seeds.start < SEEDS || figures.deliveries > SEEDS as usize,
         "hardly any request was delivered to a borrowed shard"
+    );
+    assert!(
+        seeds.end - seeds.start < SEEDS || figures.fetched > SEEDS,
+        "hardly any value was cold"
     );
 }
 

@@ -8,12 +8,15 @@
 //! - For an entry with mark `Exact`, the wheel has a position at its expiry; for one with mark `Early`, an earlier
 //!   position.
 
+mod cold;
 mod defrag;
 mod snapshot;
 
+pub use cold::Offloaded;
 pub use defrag::Pass;
 
 use super::chunk::{self, Chunk, SlotTable};
+use super::cold::Extent;
 use super::entry::{Detached, Entry, EntryBox, EntryMut, WheelMark};
 use super::expiry_wheel::{Due, ExpiryWheel, KeyId, Step};
 use super::field_wheel::{self, FieldWheel};
@@ -49,6 +52,15 @@ pub enum Look<'a> {
     Alive(Entry<'a>),
 }
 
+/// What is left of a deleted or overwritten key for the owner of the database to free.
+#[derive(Debug)]
+pub enum Discarded {
+    /// A large value.
+    Value(Value),
+    /// The room of a cold value.
+    Extent(Extent),
+}
+
 /// Keys of one numbered database that belong to one shard.
 pub struct Database {
     seed: HashSeed,
@@ -65,8 +77,9 @@ pub struct Database {
     since_sweep: u32,
     /// Expiry times of hash fields.
     field_wheel: FieldWheel,
-    /// Large values of deleted or overwritten keys, for [`Database::take_discarded`].
-    discarded: Vec<Value>,
+    /// Large and cold values of deleted or overwritten keys, for [`Database::take_discarded`].
+    discarded: Vec<Discarded>,
+    cold: cold::ColdKeys,
 }
 
 impl Database {
@@ -84,6 +97,7 @@ impl Database {
             since_sweep: 0,
             field_wheel: FieldWheel::default(),
             discarded: Vec::new(),
+            cold: Default::default(),
         }
     }
 
@@ -118,8 +132,10 @@ impl Database {
 
     /// Frees an entry that was removed. A large value is kept for [`Database::take_discarded`].
     fn discard(&mut self, entry: EntryBox) {
-        if entry.entry().value().is_large() {
-            self.discarded.push(entry.detach().value);
+        if entry.entry().is_cold() {
+            self.cold.discard(entry.entry(), &mut self.discarded);
+        } else if entry.entry().value().is_large() {
+            self.discarded.push(Discarded::Value(entry.detach().value));
         }
     }
 
@@ -283,8 +299,10 @@ impl Database {
             self.expiring += usize::from(expiry.is_some());
             self.expiring -= usize::from(old.is_some());
             let mark = reschedule(&mut self.wheel, &key, entry.entry(), expiry);
-            if entry.value().is_large() {
-                self.discarded.push(entry.take_value());
+            if entry.entry().is_cold() {
+                self.cold.discard(entry.entry(), &mut self.discarded);
+            } else if entry.value().is_large() {
+                self.discarded.push(Discarded::Value(entry.take_value()));
             }
             entry.set_access(access);
             entry.replace(value, expiry, mark, &self.slabs);
@@ -316,7 +334,7 @@ impl Database {
         gone.is_some()
     }
 
-    /// Removes a key and returns its contents.
+    /// Removes a key and returns its contents. Invariant: its value is not cold.
     pub fn remove(&mut self, key: Key<'_>) -> Option<Detached> {
         let mut entry = self.take(key)?;
         if let Some(walk) = &mut self.walk {
@@ -341,10 +359,10 @@ impl Database {
         true
     }
 
-    /// Returns a large value of a deleted or overwritten key, which the caller frees. Must be called after changes and
+    /// Returns the rest of a deleted or overwritten key, which the caller frees. Must be called after changes and
     /// after snapshot steps.
     #[inline]
-    pub fn take_discarded(&mut self) -> Option<Value> {
+    pub fn take_discarded(&mut self) -> Option<Discarded> {
         self.discarded.pop()
     }
 
@@ -494,6 +512,9 @@ impl Database {
     /// finds only stale ones, the answer is true although there may be no such hash.
     pub fn has_expiring_fields(&mut self) -> bool {
         const MOST_SWEPT: usize = 128;
+        if self.cold.with_alarm > 0 {
+            return true;
+        }
         for _ in 0..MOST_SWEPT {
             if self.field_wheel.len() == 0 {
                 return false;
@@ -522,6 +543,9 @@ impl Database {
 
     /// Schedules a hash again whose due fields the caller could not delete yet.
     pub fn fields_stay_due(&mut self, key: Key<'_>) {
+        if let Some(at) = self.get(key).and_then(|entry| entry.cold()?.alarm) {
+            return self.wake_for_fields(key, at);
+        }
         let hash = self.get_to_touch(key).and_then(field_wheel::hash);
         if let Some(at) = hash.and_then(Collection::take_alarm) {
             self.wake_for_fields(key, at);
@@ -680,6 +704,7 @@ impl Database {
         let wheel = std::mem::replace(&mut self.wheel, ExpiryWheel::starting_at(time));
         self.field_wheel = FieldWheel::default();
         self.slabs = Slabs::default();
+        self.cold = Default::default();
         Retired::new(std::mem::take(&mut self.chunks), wheel)
     }
 

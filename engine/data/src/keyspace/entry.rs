@@ -7,6 +7,7 @@
 //! +--------+--------------+---------------+---------------+-----+------------------------------------------+
 //!
 //! lengths: one byte if below 255, else 255 and four bytes. All numbers little-endian.
+//! cold.rs has the form of a value that is on a disk.
 //! ```
 //!
 //! Invariants:
@@ -23,6 +24,7 @@ mod kind;
 pub use edit::{EntryHandle, EntryMut};
 pub(super) use header::WheelMark;
 
+use super::cold::{self, Cold, Outline};
 use super::key::HashSeed;
 use super::slabs::{self, Slabs};
 use crate::table::cell::Cell;
@@ -256,7 +258,38 @@ impl<'a> Entry<'a> {
         self.header().epoch()
     }
 
-    /// True if the value is a hash with fields that have expired at `now`.
+    /// True if the value is on a disk.
+    #[inline]
+    pub fn is_cold(&self) -> bool {
+        self.header().kind() == Kind::Cold
+    }
+
+    /// Describes the value if it is on a disk.
+    #[inline]
+    pub fn cold(&self) -> Option<Cold> {
+        self.is_cold().then(|| Cold::read(self.cold_bytes()))
+    }
+
+    /// Returns the value if it is in memory.
+    #[inline]
+    pub fn hot_value(&self) -> Option<ValueRef<'a>> {
+        (!self.is_cold()).then(|| self.value())
+    }
+
+    /// Type, encoding and length of the value, wherever it is.
+    #[inline]
+    pub fn outline(&self) -> Outline {
+        self.cold()
+            .map_or_else(|| Outline::of(self.value()), |cold| cold.outline())
+    }
+
+    #[cold]
+    fn cold_bytes(&self) -> &'a [u8] {
+        let at = self.value_at();
+        self.bytes_at(at, Cold::stored_len(self.bytes_at(at, cold::FIXED)))
+    }
+
+    /// True if the value is a hash in memory with fields that have expired at `now`.
     #[inline]
     pub fn has_due_fields(&self, now: UnixMillis) -> bool {
         self.header().kind() == Kind::Hash
@@ -267,7 +300,7 @@ impl<'a> Entry<'a> {
     pub fn allocated(&self) -> usize {
         let heap = match self.long_string() {
             Some(string) => size_of::<LongString>() + string.allocated(),
-            None => self.value().collection_bytes(),
+            None => self.hot_value().map_or(0, |value| value.collection_bytes()),
         };
         block_size(self.header(), self.len()) + heap + TABLE_SHARE
     }
@@ -286,7 +319,7 @@ impl<'a> Entry<'a> {
     fn past_reads(&self) -> Option<&'a dyn PastReads> {
         match self.long_string() {
             Some(string) => Some(string),
-            None => self.value().past_reads(),
+            None => self.hot_value()?.past_reads(),
         }
     }
 
@@ -340,6 +373,7 @@ impl<'a> Entry<'a> {
         let (start, length) = match header.embedded_len() {
             Some(length) => (at, length),
             None if header.kind() == Kind::InlineRaw => self.run_at(at),
+            None if header.kind() == Kind::Cold => (at, self.cold_bytes().len()),
             None => (at, 8),
         };
         start + length
@@ -351,6 +385,7 @@ impl<'a> Entry<'a> {
         match (header.embedded_len(), header.kind()) {
             (Some(length), _) => Body::Embedded(self.bytes_at(at, length)),
             (None, Kind::InlineRaw) => Body::Raw(self.inline_at(at)),
+            (None, Kind::Cold) => Body::Cold(self.cold_bytes()),
             (None, kind) => Body::Word(kind, self.read_u64(at).to_le_bytes()),
         }
     }

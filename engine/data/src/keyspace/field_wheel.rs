@@ -60,6 +60,12 @@ impl FieldWheel {
     /// Inserts a swept position again if it is the valid one of this entry. Returns true if the entry is a hash with
     /// expiring fields.
     pub(super) fn put_back(&mut self, due: &Due, entry: EntryMut<'_>) -> bool {
+        if let Some(alarm) = cold_alarm(&entry) {
+            if due.is_for(alarm) || alarm <= self.wheel.time() {
+                self.wheel.insert(due.key, alarm);
+            }
+            return true;
+        }
         let Some(hash) = hash(entry) else {
             return false;
         };
@@ -86,6 +92,13 @@ impl FieldWheel {
         found: &mut Option<Box<[u8]>>,
     ) {
         let key: Box<[u8]> = entry.key().into();
+        match cold_alarm(&entry) {
+            Some(alarm) if alarm <= now && found.is_none() => return *found = Some(key),
+            // An entry may be visited twice.
+            Some(_) if found.as_ref() == Some(&key) => {}
+            Some(alarm) if alarm <= now || due.is_for(alarm) => self.wheel.insert(due.key, alarm),
+            _ => {}
+        }
         let Some(hash) = hash(entry) else {
             return;
         };
@@ -114,4 +127,8 @@ pub(super) fn hash(entry: EntryMut<'_>) -> Option<&mut Hash> {
         Some(ValueMut::Hash(hash)) => Some(hash),
         _ => None,
     }
+}
+
+fn cold_alarm(entry: &EntryMut<'_>) -> Option<UnixMillis> {
+    entry.entry().cold()?.alarm
 }

@@ -5,6 +5,7 @@
 //! in a block of its own: from the global allocator, or from the [`slabs`] of the database.
 
 mod chunk;
+pub mod cold;
 pub mod database;
 mod db_index;
 pub mod entry;

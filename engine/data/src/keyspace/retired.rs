@@ -2,6 +2,7 @@
 //! value.
 
 use super::chunk::{Chunk, SlotTable};
+use super::cold::Extent;
 use super::expiry_wheel::ExpiryWheel;
 use crate::value::Value;
 
@@ -19,6 +20,8 @@ pub struct Retired {
     values: Vec<Value>,
     /// Number of freed values that [`Retired::take_freed`] has not returned yet.
     freed: u64,
+    /// Extents of the cold values among them.
+    extents: Vec<Extent>,
 }
 
 impl Retired {
@@ -29,6 +32,7 @@ impl Retired {
             wheel,
             values: Vec::new(),
             freed: 0,
+            extents: Vec::new(),
         }
     }
 
@@ -43,6 +47,11 @@ impl Retired {
     /// Number of values that were freed since the last call.
     pub fn take_freed(&mut self) -> u64 {
         std::mem::take(&mut self.freed)
+    }
+
+    /// Extents of the cold values that were freed since the last call.
+    pub fn take_extents(&mut self) -> Vec<Extent> {
+        std::mem::take(&mut self.extents)
     }
 
     /// Frees at least `entries` entries or elements, and at most one segment (about 500) more. Returns true when
@@ -64,7 +73,9 @@ impl Retired {
                     let large = self.values.len();
                     let values = &mut self.values;
                     segment.for_each_mut(&mut |mut entry| {
-                        if entry.value().is_large() {
+                        if let Some(cold) = entry.entry().cold() {
+                            self.extents.push(cold.extent);
+                        } else if entry.value().is_large() {
                             values.push(entry.take_value());
                         }
                     });

@@ -10,17 +10,47 @@
 //! stored here until it has been passed. A command that needs such a value elsewhere either waits (see `Walk::prioritize`)
 //! or makes the entry be passed completely at once.
 //!
+//! The walk skips cold entries. Afterwards the owner of the database reads all cold values in the order of their file, and
+//! offers each. Of a cold entry that changes before, a note stays here.
+//!
 //! Invariants:
 //! - While no walk runs, all entries of a database have its epoch, and no value has an active point-in-time read.
 //!   Therefore a cancelled walk still runs to its end, without a sink.
-//! - An entry behind the cursor has the new epoch or is queued as a long entry. Growth does not change the order of
-//!   keys.
+//! - An entry behind the cursor has the new epoch, is cold, or is queued as a long entry. Growth does not change the
+//!   order of keys.
 
+use std::borrow::Cow;
 use std::collections::{BTreeMap, VecDeque};
 
+use super::cold::Extent;
 use super::entry::{Entry, EntryBox, EntryMut};
 use super::slabs::Slabs;
+use crate::key::slot::Slot;
 use crate::time::UnixMillis;
+
+/// What a snapshot saves of an entry besides its value.
+#[derive(Clone, Copy, Debug)]
+pub struct Head<'a> {
+    /// The key.
+    pub key: &'a [u8],
+    /// Its expiry.
+    pub expiry: Option<UnixMillis>,
+    /// Its access clock.
+    pub access: u32,
+}
+
+impl<'a> From<Entry<'a>> for Head<'a> {
+    fn from(entry: Entry<'a>) -> Self {
+        Head {
+            key: entry.key(),
+            expiry: entry.expiry(),
+            access: entry.access(),
+        }
+    }
+}
+
+/// Approximate memory of a note, in bytes.
+const NOTE_BYTES: usize = 64;
 
 /// Receiver of the entries of one database as they were at the cut.
 pub trait Sink: Send {
@@ -35,6 +65,14 @@ pub trait Sink: Send {
     /// same entry. If the value supports point-in-time reads, the sink reads a part of that in each call. Otherwise the
     /// value does not change before the last piece. Only the first call shows the expiry that the entry had at the cut.
     fn piece(&mut self, entry: EntryMut<'_>) -> bool;
+
+    /// Receives a cold entry with its value in the stored form. Returns false if it can't use that form.
+    fn cold(&mut self, _head: Head<'_>, _stored: Cow<'_, [u8]>) -> bool {
+        false
+    }
+
+    /// Called in place of [`Sink::end`] if a cold value is missing.
+    fn fail(self: Box<Self>) {}
 
     /// Called after the last entry. A sink that is dropped without this call was cancelled.
     fn end(self: Box<Self>);
@@ -67,6 +105,10 @@ pub(super) struct Walk {
     sink: Option<Box<dyn Sink>>,
     /// Memory in bytes of the entries that were removed from the database and are still to be passed.
     gone_bytes: usize,
+    /// Number of cold values that are still to be passed.
+    cold_left: usize,
+    /// Expiry and access clock at the cut, for those of them whose entry has changed.
+    notes: BTreeMap<Extent, (Option<UnixMillis>, u32)>,
 }
 
 /// Calls `show` with an entry that temporarily has its expiry of the cut.
@@ -86,8 +128,10 @@ fn with_former_expiry<R>(
 }
 
 impl Walk {
-    pub(super) fn new(sink: Box<dyn Sink>) -> Walk {
+    pub(super) fn new(sink: Box<dyn Sink>, cold_left: usize) -> Walk {
         Walk {
+            cold_left,
+            notes: BTreeMap::new(),
             cursor: 0,
             long: VecDeque::new(),
             has_begun: false,
@@ -101,6 +145,56 @@ impl Walk {
     pub(super) fn give_up(&mut self) {
         self.sink = None;
         self.has_begun = false;
+        self.notes.clear();
+        if std::mem::take(&mut self.cold_left) > 0 {
+            // The entries that were skipped need the new epoch, too.
+            self.cursor = 0;
+        }
+    }
+
+    /// Cancels the snapshot, and reports a failure to the sink.
+    pub(super) fn fail(&mut self) {
+        if let Some(sink) = self.sink.take() {
+            sink.fail();
+        }
+        self.give_up();
+    }
+
+    pub(super) fn has_sink(&self) -> bool {
+        self.sink.is_some()
+    }
+
+    /// True if all entries in memory have been passed.
+    pub(super) fn has_passed_table(&self) -> bool {
+        self.long.is_empty() && self.cursor >> 48 == u64::from(Slot::COUNT)
+    }
+
+    pub(super) fn lacks_cold(&self) -> bool {
+        self.cold_left > 0
+    }
+
+    /// Prepares an entry for becoming cold. It keeps its epoch, so offloading adds nothing to the memory of a slow sink.
+    pub(super) fn before_offload(&mut self, entry: &mut EntryMut<'_>, epoch: bool) {
+        match self.sink {
+            Some(_) => self.cold_left += usize::from(entry.epoch() != epoch),
+            None => self.hand_over(entry, epoch),
+        }
+    }
+
+    /// Passes a cold value to the sink if there is a note for it.
+    pub(super) fn save_cold(&mut self, key: &[u8], extent: Extent, stored: Cow<'_, [u8]>) {
+        if let (Some((expiry, access)), Some(sink)) = (self.notes.remove(&extent), &mut self.sink)
+            && sink.cold(
+                Head {
+                    key,
+                    expiry,
+                    access,
+                },
+                stored,
+            )
+        {
+            self.cold_left -= 1;
+        }
     }
 
     pub(super) fn end(self) {
@@ -117,6 +211,13 @@ impl Walk {
     /// Passes an entry to the sink that is about to be removed, unless it has been passed already.
     pub(super) fn last_look(&mut self, entry: &mut EntryMut<'_>, epoch: bool) {
         if entry.epoch() == epoch {
+            return;
+        }
+        if let Some(cold) = entry.entry().cold()
+            && self.has_sink()
+        {
+            self.notes
+                .insert(cold.extent, (entry.expiry(), entry.access()));
             return;
         }
         let has_begun = self.has_begun(entry.key());
@@ -180,7 +281,7 @@ impl Walk {
 
     /// Memory in bytes of the entries that were removed from the database and are still to be passed.
     pub(super) fn gone_bytes(&self) -> usize {
-        self.gone_bytes
+        self.gone_bytes + self.notes.len() * NOTE_BYTES
     }
 
     /// Records that all entries, which take `bytes` bytes, were removed from the live database and are stored for this
@@ -198,14 +299,17 @@ impl Walk {
     pub(super) fn pass(&mut self, entry: &mut EntryMut<'_>, epoch: bool) {
         if self.is_kept(entry.entry(), epoch) {
             self.long.push_back(Long::There(entry.key().into()));
-        } else {
+        } else if !(entry.entry().is_cold() && self.has_sink()) {
             self.hand_over(entry, epoch);
         }
     }
 
     /// True if the entry must be passed in pieces and is not complete yet.
     pub(super) fn is_kept(&self, entry: Entry<'_>, epoch: bool) -> bool {
-        let sink = self.sink.as_ref().filter(|_| entry.epoch() != epoch);
+        let sink = self
+            .sink
+            .as_ref()
+            .filter(|_| entry.epoch() != epoch && !entry.is_cold());
         sink.is_some_and(|sink| entry.past_read_left().is_some() || sink.is_long(entry))
     }
 
@@ -217,11 +321,6 @@ impl Walk {
         if !self.long.iter().take(at + 1).any(is_next) {
             self.long.insert(at, Long::There(key.into()));
         }
-    }
-
-    /// True if long entries are queued.
-    pub(super) fn has_long(&self) -> bool {
-        !self.long.is_empty()
     }
 
     /// True if a part of an entry has been passed to the sink and other parts are missing.

@@ -61,6 +61,14 @@ impl Default for Encoding {
 impl List {
     /// Creates a list from copies of these nodes. A node keeps its size even if it exceeds `limit`.
     pub fn from_nodes<'a>(nodes: impl IntoIterator<Item = NodeRef<'a>>, limit: NodeLimit) -> List {
+        List::packed_if(nodes, |pack| limit.admits(pack))
+    }
+
+    /// As [`List::from_nodes`]. A single node gets the encoding "listpack" if `is_packed` says so.
+    pub fn packed_if<'a>(
+        nodes: impl IntoIterator<Item = NodeRef<'a>>,
+        is_packed: impl Fn(&Listpack) -> bool,
+    ) -> List {
         let mut quick = Quicklist::default();
         for node in nodes {
             quick.push_node(node);
@@ -68,7 +76,7 @@ impl List {
         if quick.len() == 0 {
             return List::default();
         }
-        match quick.into_listpack(|pack| limit.admits(pack)) {
+        match quick.into_listpack(is_packed) {
             Ok(pack) => List(Encoding::Packed(pack)),
             Err(quick) => List(Encoding::Quick(Box::new(quick))),
         }

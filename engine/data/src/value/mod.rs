@@ -12,7 +12,7 @@ pub mod stream;
 pub mod string;
 mod types;
 
-pub(crate) use types::with_collections;
+pub(crate) use types::{TYPE_NAMES, with_collections};
 pub use types::{Value, ValueMut, ValueRef};
 
 /// Value that is about to be stored in the keyspace. Borrowed bytes are copied once, directly into the entry.

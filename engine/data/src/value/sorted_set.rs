@@ -48,6 +48,14 @@ enum Form {
 }
 
 impl SortedSet {
+    /// Seed of its table, if it has one. Cursors of ZSCAN depend on it.
+    pub fn table_seed(&self) -> Option<HashSeed> {
+        match &self.0 {
+            Form::Indexed(indexed) => Some(indexed.seed()),
+            Form::Packed(_) => None,
+        }
+    }
+
     /// Creates a sorted set from a listpack of alternating members and scores. Returns None if the listpack is invalid,
     /// not in order, or contains a member twice.
     pub fn from_listpack(pack: Listpack, limits: &Limits, random: &mut Random) -> Option<Self> {

@@ -67,7 +67,7 @@ const ENCODING: Command = row(
     "Returns the internal encoding of a value",
     |context, args, reply| {
         with_entry(context, args, reply, |entry, reply| {
-            reply.bulk(entry.value().encoding().as_bytes())
+            reply.bulk(entry.outline().encoding.as_bytes())
         });
         Ok(())
     },
@@ -111,7 +111,7 @@ const REFCOUNT: Command = row(
     |context, args, reply| {
         let shared_integers = context.limits().shared_integers;
         with_entry(context, args, reply, |entry, reply| {
-            reply.integer(refcount(entry, shared_integers))
+            reply.integer(refcount(entry.value(), shared_integers))
         });
         Ok(())
     },
@@ -150,8 +150,8 @@ fn with_entry(
 
 /// Reference count to report. Values are never shared here, but clients get the number that Redis reports for the small
 /// integers it shares (which it does unless the memory policy needs the access time of each key).
-pub(crate) fn refcount(entry: Entry<'_>, shared_integers: bool) -> i64 {
-    match entry.value() {
+pub(crate) fn refcount(value: ValueRef<'_>, shared_integers: bool) -> i64 {
+    match value {
         ValueRef::String(StringRef::Int(n)) if shared_integers && SHARED_INTEGERS.contains(&n) => {
             SHARED
         }

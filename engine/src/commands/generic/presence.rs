@@ -106,7 +106,7 @@ fn type_name(
     reply.simple(
         context
             .look(args.at(1))
-            .map_or("none", |entry| entry.value().type_name()),
+            .map_or("none", |entry| entry.outline().type_name),
     );
     Ok(())
 }

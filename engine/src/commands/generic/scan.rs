@@ -104,7 +104,7 @@ fn walk(
                 if entry.expiry().is_some_and(|at| at <= now) {
                     found.expired.push(entry.key().into());
                 } else if options.matches(entry.key())
-                    && options.matches_type(entry.value().type_name())
+                    && options.matches_type(entry.outline().type_name)
                 {
                     found.keys.push(entry.key().into());
                 }

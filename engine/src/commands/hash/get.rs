@@ -108,9 +108,7 @@ fn hlen(
     args: &Args<'_>,
     reply: &mut ReplyWriter<'_>,
 ) -> Result<(), CommandError> {
-    let now = context.due_by();
-    let hash = context.read_as::<Hash>(args.at(1))?;
-    reply.count(hash.map_or(0, |hash| hash.live_len(now)));
+    reply.count(context.read_len(args.at(1), "hash")?);
     Ok(())
 }
 

@@ -67,13 +67,15 @@ fn digest_shard(
     reply: &mut ReplyWriter<'_>,
 ) -> Result<(), CommandError> {
     let mut digests = Vec::new();
-    for (db, database) in context
-        .shard()
+    let shard = context.shard();
+    let filled = shard
         .databases()
-        .filter(|(_, database)| !database.is_empty())
-    {
+        .filter(|(_, database)| !database.is_empty());
+    for db in filled.map(|(db, _)| db).collect::<Vec<_>>() {
         let mut all = Digest::default();
-        database.for_each(&mut |entry: Entry<'_>| all.add(&Digest::of_key(entry).0));
+        shard.inspect_all(db, |entry: Entry<'_>, value| {
+            all.add(&Digest::of_key(entry, value).0)
+        })?;
         digests.push((db, all));
     }
     reply.array(digests.len() * 2);
@@ -114,7 +116,12 @@ fn digest_values(
     reply.array(args.len() - 2);
     for name in args.iter().skip(2) {
         let entry = database.get(Key::new(name, database.seed()));
-        reply.simple(&entry.map(Digest::of_value).unwrap_or_default().hex());
+        reply.simple(
+            &entry
+                .map(|entry| Digest::of_value(entry, entry.value()))
+                .unwrap_or_default()
+                .hex(),
+        );
     }
     Ok(())
 }

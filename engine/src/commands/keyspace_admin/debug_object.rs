@@ -7,7 +7,6 @@ use crate::command::flags::Acl;
 use crate::command::keys::{KeyFlags, KeySpec};
 use crate::command::spec::{Argument, Arity, Command, Docs, Run};
 use crate::commands::generic::refcount;
-use crate::keyspace::key::Key;
 use crate::resp::reply::ReplyWriter;
 use crate::shard::access;
 use crate::shard::context::ShardContext;
@@ -40,26 +39,24 @@ fn describe(
     args: &Args<'_>,
     reply: &mut ReplyWriter<'_>,
 ) -> Result<(), CommandError> {
-    let (now, shared_integers) = (context.now(), context.limits().shared_integers);
-    let database = context.database();
-    let entry = database
-        .get(Key::new(args.at(2), database.seed()))
-        .ok_or(CommandError::NO_SUCH_KEY)?;
-    let nodes = match entry.value() {
-        ValueRef::List(list) if list.encoding() == "quicklist" => {
-            describe_nodes(list, &context.limits().values)
-        }
-        _ => String::new(),
-    };
-    reply.simple(&format!(
-        "Value at:{:p} refcount:{} encoding:{} serializedlength:{} lru:{} lru_seconds_idle:{}{nodes}",
-        entry.key().as_ptr(),
-        refcount(entry, shared_integers),
-        entry.value().encoding(),
-        serialized_len(entry.value()),
-        entry.access(),
-        access::idle_millis(entry.access(), now) / 1000,
-    ));
+    let (db, now, limits) = (context.db(), context.now(), *context.limits());
+    let line = context.shard().inspect(db, args.at(2), |entry, value| {
+let nodes = match value {
+ValueRef::List(list) if list.encoding() == "quicklist" => describe_nodes(list, &limits.values),
+_ => String::new(),
+};
+        format!(
+            "Value at:{:p} refcount:{} encoding:{} serializedlength:{} lru:{} lru_seconds_idle:{}{nodes}{}",
+            entry.key().as_ptr(),
+            refcount(value, limits.shared_integers),
+            value.encoding(),
+            serialized_len(value),
+            entry.access(),
+            access::idle_millis(entry.access(), now) / 1000,
+            if entry.is_cold() { " cold:1" } else { "" },
+        )
+})?;
+    reply.simple(&line.ok_or(CommandError::NO_SUCH_KEY)?);
     Ok(())
 }
 

@@ -98,6 +98,8 @@ fn populate(
             NewValue::Raw(&value)
         };
         context.put(&key, stored, Ttl::Clear, Event::SET);
+        let db = context.db();
+        context.shard().offload_blocking(db, &key);
     }
     context.log().nothing();
     reply.ok();

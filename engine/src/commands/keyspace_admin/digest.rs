@@ -43,22 +43,22 @@ pub(super) struct Digest(pub(super) [u8; 20]);
 
 impl Digest {
     /// Digest of a value, including the fact that it expires.
-    pub(super) fn of_value(entry: Entry<'_>) -> Digest {
+    pub(super) fn of_value(entry: Entry<'_>, value: ValueRef<'_>) -> Digest {
         let mut digest = Digest::default();
-        digest.mix_value(entry);
+        digest.mix_value(entry, value);
         digest
     }
 
     /// Digest of a key with its value.
-    pub(super) fn of_key(entry: Entry<'_>) -> Digest {
+    pub(super) fn of_key(entry: Entry<'_>, value: ValueRef<'_>) -> Digest {
         let mut digest = Digest::default();
         digest.mix(entry.key());
-        digest.mix_value(entry);
+        digest.mix_value(entry, value);
         digest
     }
 
-    fn mix_value(&mut self, entry: Entry<'_>) {
-        match entry.value() {
+    fn mix_value(&mut self, entry: Entry<'_>, value: ValueRef<'_>) {
+        match value {
             ValueRef::String(string) => {
                 self.mix_type(TYPE_STRING);
                 string.with_bytes(|bytes| self.mix(bytes));

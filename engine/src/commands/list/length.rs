@@ -7,8 +7,6 @@ use crate::command::keys::{KeyFlags, KeySpec};
 use crate::command::spec::{Argument, Arity, Command, Docs, Run};
 use crate::resp::reply::ReplyWriter;
 use crate::shard::context::ShardContext;
-use crate::value::collection::Collection;
-use crate::value::list::List;
 
 pub(super) const LLEN: Command = Command {
     name: "llen",
@@ -33,7 +31,6 @@ fn length(
     args: &Args<'_>,
     reply: &mut ReplyWriter<'_>,
 ) -> Result<(), CommandError> {
-    let list = context.read_as::<List>(args.at(1))?;
-    reply.count(list.map_or(0, List::len));
+    reply.count(context.read_len(args.at(1), "list")?);
     Ok(())
 }

@@ -109,8 +109,7 @@ fn count(
     args: &Args<'_>,
     reply: &mut ReplyWriter<'_>,
 ) -> Result<(), CommandError> {
-    let set = context.read_as::<Set>(args.at(1))?;
-    reply.count(set.map_or(0, Set::len));
+    reply.count(context.read_len(args.at(1), "set")?);
     Ok(())
 }
 

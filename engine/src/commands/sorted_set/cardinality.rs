@@ -7,8 +7,6 @@ use crate::command::keys::{KeyFlags, KeySpec};
 use crate::command::spec::{Argument, Arity, Command, Docs, Run};
 use crate::resp::reply::ReplyWriter;
 use crate::shard::context::ShardContext;
-use crate::value::collection::Collection;
-use crate::value::sorted_set::SortedSet;
 
 pub(super) const ZCARD: Command = Command {
     name: "zcard",
@@ -33,7 +31,6 @@ fn zcard(
     args: &Args<'_>,
     reply: &mut ReplyWriter<'_>,
 ) -> Result<(), CommandError> {
-    let set = context.read_as::<SortedSet>(args.at(1))?;
-    reply.count(set.map_or(0, SortedSet::len));
+    reply.count(context.read_len(args.at(1), "zset")?);
     Ok(())
 }

@@ -7,8 +7,6 @@ use crate::command::keys::{KeyFlags, KeySpec};
 use crate::command::spec::{Argument, Arity, Command, Docs, Run};
 use crate::resp::reply::ReplyWriter;
 use crate::shard::context::ShardContext;
-use crate::value::collection::Collection;
-use crate::value::stream::Stream;
 
 pub(super) const XLEN: Command = Command {
     name: "xlen",
@@ -33,7 +31,6 @@ fn xlen(
     args: &Args<'_>,
     reply: &mut ReplyWriter<'_>,
 ) -> Result<(), CommandError> {
-    let stream = context.read_as::<Stream>(args.at(1))?;
-    reply.count(stream.map_or(0, Stream::len));
+    reply.count(context.read_len(args.at(1), "stream")?);
     Ok(())
 }

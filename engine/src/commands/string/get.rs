@@ -56,11 +56,7 @@ fn strlen(
     args: &Args<'_>,
     reply: &mut ReplyWriter<'_>,
 ) -> Result<(), CommandError> {
-    reply.count(
-        context
-            .read_string(args.at(1))?
-            .map_or(0, |string| string.len()),
-    );
+    reply.count(context.read_len(args.at(1), "string")?);
     Ok(())
 }
 

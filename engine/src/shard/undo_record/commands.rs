@@ -100,7 +100,10 @@ impl Shard {
         }
         let entry = self.database(db).get(key);
         let copied = entry.filter(|entry| entry.shared_string().is_none());
-        if copied.is_some_and(|entry| is_too_large(entry.value())) {
+        if copied
+            .and_then(|entry| entry.hot_value())
+            .is_some_and(is_too_large)
+        {
             return false;
         }
         self.keep_whole(db, key);

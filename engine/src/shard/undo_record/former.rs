@@ -4,6 +4,7 @@ use std::ops::Range;
 
 use super::super::parcel::Parcel;
 use super::super::{DbIndex, Shard};
+use crate::keyspace::cold::Cold;
 use crate::keyspace::entry::EntryMut;
 use crate::keyspace::key::Key;
 use crate::time::UnixMillis;
@@ -29,6 +30,8 @@ type Stored = Range<usize>;
 pub(in crate::shard) enum Former {
     /// The whole entry.
     Entry(Option<Parcel>),
+    /// The whole entry of a cold value, with its expiry and access clock.
+    Cold(Cold, Option<UnixMillis>, u32),
     /// The expiry of the key.
     Expiry(Option<UnixMillis>),
     /// The length of a string, and its bytes from an offset on.
@@ -82,6 +85,7 @@ impl Former {
                 let access = parcel.access.unwrap_or_default();
                 database.put(key, NewValue::Owned(parcel.value), parcel.expiry, access);
             }
+            Former::Cold(cold, expiry, access) => database.put_cold(key, cold, expiry, access),
             Former::Expiry(expiry) => drop(database.set_expiry(key, expiry)),
             Former::Bytes { len, at, old } => {
                 let entry = database.get_mut(key).expect("the string is restored");

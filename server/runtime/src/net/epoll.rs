@@ -281,7 +281,7 @@ impl Poll {
             Token::Receive(index) => std::mem::take(&mut self.socket(index).receives),
             Token::Send(index) => self.socket(index).sends.take().is_some(),
             Token::Accept(index) => self.disarm_accept(index),
-            Token::Wake | Token::Cancel => false,
+            Token::ReadFile(_) | Token::Wake | Token::Cancel => false,
         };
         if was_armed {
             self.complete(token, -libc::ECANCELED, 0);

@@ -54,6 +54,8 @@ pub enum NetEvent<'a> {
         /// Number of bytes it held.
         written: usize,
     },
+    /// A read of a file has ended; `finished_reads` has its result.
+    FileRead,
     /// The connection is closed. Reported exactly once for each connection that is not detached, even if this side closed it.
     Closed {
         /// Its ID. No other connection gets its index before the callback has returned.

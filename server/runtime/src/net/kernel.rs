@@ -31,6 +31,13 @@ pub(super) enum Operation {
     SendPrompt(RawFd, Span),
     /// Completes when the socket has accepted some of the bytes.
     SendPatient(RawFd, Span),
+    /// Fills memory from a file. Only for a ring.
+    ReadFile {
+        fd: RawFd,
+        offset: u64,
+        into: *mut u8,
+        len: u32,
+    },
     /// Cancels the operation with this token, which completes with `ECANCELED` unless it is over.
     Cancel(Token),
 }

@@ -15,6 +15,7 @@ mod encryption;
 mod epoll;
 mod event;
 mod eventfd;
+mod file_reads;
 mod gather;
 mod id;
 mod kernel;

@@ -23,6 +23,7 @@ pub struct NetOps {
     /// connection must not get the index of one that the owner still considers open.
     pub(super) gone: VecDeque<(ConnId, CloseReason)>,
     pub(super) traffic: Traffic,
+    pub(super) file_reads: super::file_reads::FileReads,
     /// Sends that complete only if they fail, in the order of submission.
     prompt: VecDeque<Prompt>,
     /// True if the next turn must not wait: something depends on the end of a prompt send, which causes no completion.
@@ -94,6 +95,7 @@ impl NetOps {
             listeners: Vec::new(),
             gone: VecDeque::new(),
             traffic: Traffic::default(),
+            file_reads: Default::default(),
             prompt: VecDeque::new(),
             in_haste: false,
             readable: None,

@@ -28,6 +28,7 @@ impl From<NetEvent<'_>> for Heard {
             NetEvent::Connected { conn } => Heard::Connected(conn),
             NetEvent::Received { conn, bytes } => Heard::Received(conn, bytes.to_vec()),
             NetEvent::Ended { conn } => Heard::Ended(conn),
+            NetEvent::FileRead => unreachable!("no file is read"),
             NetEvent::Progressed { conn } => Heard::Progressed(conn),
             NetEvent::Sent { conn, buf, written } => {
                 assert!(buf.is_empty() && buf.capacity() >= written);

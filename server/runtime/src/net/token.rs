@@ -16,6 +16,8 @@ pub(super) enum Token {
     Receive(u32),
     /// Send of a connection.
     Send(u32),
+    /// Read of a file.
+    ReadFile(u32),
     /// Poll of the eventfd that other threads write to.
     Wake,
     /// Cancellation. Its result is ignored, as the cancelled operation reports its own.
@@ -30,6 +32,7 @@ impl Token {
             Token::Accept(index) => (2, index),
             Token::Receive(index) => (3, index),
             Token::Send(index) => (4, index),
+            Token::ReadFile(index) => (5, index),
         };
         kind << 32 | u64::from(index)
     }
@@ -41,6 +44,7 @@ impl Token {
             2 => Token::Accept(index),
             3 => Token::Receive(index),
             4 => Token::Send(index),
+            5 => Token::ReadFile(index),
             _ => Token::Cancel,
         }
     }

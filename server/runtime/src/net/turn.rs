@@ -195,6 +195,10 @@ impl Net {
     fn dispatch(&mut self, completion: Completion, on: &mut Listener<'_>) {
         match completion.token {
             Token::Cancel => {}
+            Token::ReadFile(index) => {
+                self.ops.file_reads.complete(index, completion.result);
+                on(&mut self.ops, NetEvent::FileRead);
+            }
             Token::Wake if completion.more() => {}
             Token::Wake => self.ops.arm_watch(),
             Token::Accept(index) => self.accepted(index, completion, on),

@@ -181,6 +181,12 @@ fn entry_of(operation: Operation) -> squeue::Entry {
             send_of(fd, span, flags).flags(squeue::Flags::SKIP_SUCCESS)
         }
         Operation::SendPatient(fd, span) => send_of(fd, span, libc::MSG_NOSIGNAL),
+        Operation::ReadFile {
+            fd,
+            offset,
+            into,
+            len,
+        } => opcode::Read::new(Fd(fd), into, len).offset(offset).build(),
         Operation::Cancel(token) => opcode::AsyncCancel::new(token.bits()).build(),
     }
 }

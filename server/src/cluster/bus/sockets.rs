@@ -202,7 +202,7 @@ impl Links {
     fn take(&mut self, ops: &NetOps, event: NetEvent<'_>, news: &mut Vec<News>) {
         let conn = match event {
             NetEvent::Offered { socket } => return news.push(News::Offered(socket)),
-            NetEvent::Accepted { .. } | NetEvent::Progressed { .. } => return,
+            NetEvent::Accepted { .. } | NetEvent::Progressed { .. } | NetEvent::FileRead => return,
             NetEvent::Connected { conn }
             | NetEvent::Received { conn, .. }
             | NetEvent::Sent { conn, .. }

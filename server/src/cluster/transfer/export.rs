@@ -225,13 +225,20 @@ fn await_commands(core: &mut ServerCore, name: JobName, restarts: usize) {
         if restarts == 0 {
             end_script_grace(core);
         }
+        let paused = &node(&mut core.cluster).view.paused;
+        core.context
+            .engine
+            .slots_of_waiting_scripts()
+            .any(|slot| paused.contains(slot))
     };
-    core.context.ask_each(answer, move |core, _| {
+    core.context.ask_each(answer, move |core, await_values| {
         after_running_commands(
             &mut core.context,
             |_| (),
             move |core| match restarts {
                 0 => close_tail(core, name),
+                // A script that waits for a cold value has its restarts before it.
+                _ if await_values.contains(&true) => await_commands(core, name, SCRIPT_RESTARTS),
                 _ => await_commands(core, name, restarts - 1),
             },
         );

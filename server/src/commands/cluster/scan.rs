@@ -266,7 +266,7 @@ fn visit(
             progress.left = progress.left.saturating_sub(1);
             if entry.expiry().is_none_or(|at| at > context.now)
                 && options.matches(entry.key())
-                && options.matches_type(entry.value().type_name())
+                && options.matches_type(entry.outline().type_name)
             {
                 keys.push(entry.key().into());
             }

@@ -80,6 +80,7 @@ pub mod slow_log;
 pub mod snapshot;
 pub mod testing;
 pub mod threads;
+pub mod tier;
 pub mod tls;
 
 use super::value::Kind;

@@ -45,6 +45,18 @@ function cores({ cores }) {
   return table(["Core", "Load", "Requests", "Clients", "Keys"], cores.map(row));
 }
 
+function tier({ tier, keys }) {
+  const share = (part, whole) => (whole ? meter([Math.min(part / whole, 1), "violet"]) : "");
+  return table(["", "Share", "Total"], [
+    ["Cold keys", share(tier.keys, keys), count(tier.keys)],
+    [["Values", small(" of the limit")], share(tier.live, tier.limit), bytes(tier.live)],
+    [["Files", small(" of the limit")], share(tier.files, tier.limit), bytes(tier.files)],
+    ["Reads", "", count(tier.reads)],
+    ["Writes that waited", "", count(tier.waits)],
+    ["Errors", "", count(tier.errors)],
+  ]);
+}
+
 function replication({ primary, replicas }) {
   const row = (link, role) => [[link.address, small(role)], state(link.state), link.state === "online" ? bytes(link.behind) : "–", span(link.silent)];
   const rows = [...(primary ? [row(primary, " primary")] : []), ...replicas.map(link => row(link, " replica"))];
@@ -106,6 +118,7 @@ function showStatus(status) {
   show("totals", hasData && totals(status));
   show("groups", status.groups && groups(status));
   show("cores", cores(status));
+  show("tier", status.tier && tier(status));
   show("replication", hasData && replication(status));
   show("cluster", status.nodes && cluster(status));
   show("commands", commands(status));

@@ -188,6 +188,7 @@ pub(crate) fn follow_primary(core: &mut ServerCore) {
     followed.is_held = core.context.outgoing.is_flush_blocked
         || core.replication.awaits_any_mark()
         || followed.holds > 0
+        || crate::tier::holds_data(&core.context)
         || core.sessions.pause.what(core.context.steady).is_some()
         || core.context.process.append_only.pressure.is_full();
     if !followed.is_held && followed.link.state() == LinkState::Connected {

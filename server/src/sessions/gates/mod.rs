@@ -46,6 +46,7 @@ use crate::replication::restart::gates::RESTARTED_PRIMARY;
 use crate::scripting::gates as scripts;
 use crate::scripting::gates::{SLOW_SCRIPT, ScriptCall};
 use crate::snapshot::gates::{LOADING, SNAPSHOT_FAILED};
+use crate::tier::gates::ROOM_IN_MEMORY;
 use engine::command::args::Args;
 use engine::command::error::CommandError;
 use engine::command::flags::Flags;
@@ -56,7 +57,7 @@ pub(crate) use candidate::Candidate;
 
 /// All gates, in the order in which a command passes them. Clients see this order: the first gate that refuses a command
 /// decides the error.
-static GATES: [&Gate; 26] = [
+static GATES: [&Gate; 27] = [
     &FROM_REPLICA,
     &LINK,
     &MIGRATE_ALONE,
@@ -80,6 +81,7 @@ static GATES: [&Gate; 26] = [
     &memory::MEMORY,
     &pause::PAUSE,
     &SLOW_DISK,
+    &ROOM_IN_MEMORY,
     &WRITE_BLOCK,
     &RESTARTED_PRIMARY,
     &REPLICAS_BEFORE_REPLY,

@@ -1,7 +1,10 @@
 //! A snapshot of a database: its steps, and the entries that it saves before they change; see [`crate::keyspace::walk`].
 
+use std::borrow::Cow;
+
 use super::Database;
 use crate::key::slot::Slot;
+use crate::keyspace::cold::Extent;
 use crate::keyspace::entry::EntryMut;
 use crate::keyspace::expiry_wheel::ExpiryWheel;
 use crate::keyspace::field_wheel::FieldWheel;
@@ -20,7 +23,7 @@ impl Database {
             self.discarded.is_empty(),
             "discarded values are collected after each change"
         );
-        self.walk = Some(Box::new(Walk::new(sink)));
+        self.walk = Some(Box::new(Walk::new(sink, self.cold.len)));
     }
 
     /// True while a snapshot is running.
@@ -71,12 +74,56 @@ impl Database {
             return true;
         }
         walk.cursor = self.step(walk.cursor, &mut walk);
-        if !walk.has_long() && walk.cursor >> 48 == u64::from(Slot::COUNT) {
+        if walk.has_passed_table() && !walk.lacks_cold() {
             walk.end();
             return false;
         }
         self.walk = Some(walk);
         true
+    }
+
+    /// True if the running snapshot has saved everything except for cold values.
+    pub fn awaits_cold(&self) -> bool {
+        self.walk
+            .as_ref()
+            .is_some_and(|walk| walk.has_passed_table() && walk.lacks_cold())
+    }
+
+    /// Passes the value at `extent` to the running snapshot, if `key` had it at the cut.
+    pub fn save_cold(&mut self, key: Key<'_>, extent: Extent, stored: Cow<'_, [u8]>) {
+        let (Some(mut walk), epoch) = (self.walk.take(), self.epoch) else {
+            return;
+        };
+        if let Some(mut entry) = self.get_to_touch(key)
+            && entry
+                .entry()
+                .cold()
+                .is_some_and(|cold| cold.extent == extent)
+        {
+            walk.hand_over(&mut entry, epoch);
+        }
+        walk.save_cold(key.bytes(), extent, stored);
+        self.walk = Some(walk);
+    }
+
+    /// Lets the running snapshot fail, as the remaining cold values can't be read. Returns some of their keys.
+    pub fn fail_walk(&mut self) -> Vec<Box<[u8]>> {
+        const MOST: usize = 10;
+        // The search delays all clients.
+        const MOST_STEPS: usize = 20_000;
+        let (mut keys, mut cursor) = (Vec::new(), 0);
+        for _ in 0..MOST_STEPS {
+            cursor = self.scan(cursor, Slot::COUNT, &mut |entry| {
+                keys.extend(self.is_unsaved(entry).then(|| entry.key().into()))
+            });
+            if cursor == 0 || keys.len() >= MOST {
+                break;
+            }
+        }
+        if let Some(walk) = &mut self.walk {
+            walk.fail();
+        }
+        keys
     }
 
     /// Passes the next piece of a long entry to the snapshot.
@@ -132,6 +179,7 @@ impl Database {
         let time = self.wheel.time();
         let mut aside = Database::new(self.seed);
         aside.epoch = self.epoch;
+        aside.cold = std::mem::take(&mut self.cold);
         if let Some(mut walk) = self.walk.take() {
             walk.put_aside(self.estimated_bytes());
             aside.walk = Some(walk);

@@ -23,6 +23,7 @@ pub(super) enum Body<'a> {
     /// Invariant: the header can hold the length.
     Embedded(&'a [u8]),
     Raw(&'a [u8]),
+    Cold(&'a [u8]),
 }
 
 impl<'a> Body<'a> {
@@ -79,6 +80,7 @@ impl<'a> Body<'a> {
             Body::Word(kind, _) => header.with_form(kind, 0),
             Body::Embedded(bytes) => header.with_form(Kind::Embedded, bytes.len()),
             Body::Raw(_) => header.with_form(Kind::InlineRaw, 0),
+            Body::Cold(_) => header.with_form(Kind::Cold, 0),
         }
     }
 
@@ -87,7 +89,7 @@ impl<'a> Body<'a> {
     pub(super) fn len(self) -> usize {
         match self {
             Body::Word(..) => 8,
-            Body::Embedded(bytes) => bytes.len(),
+            Body::Embedded(bytes) | Body::Cold(bytes) => bytes.len(),
             Body::Raw(bytes) => length_len(bytes.len()) + bytes.len(),
         }
     }
@@ -139,7 +141,7 @@ impl Writer {
     pub(super) fn body(&mut self, body: Body<'_>) {
         match body {
             Body::Word(_, word) => self.bytes(&word),
-            Body::Embedded(bytes) => self.bytes(bytes),
+            Body::Embedded(bytes) | Body::Cold(bytes) => self.bytes(bytes),
             Body::Raw(bytes) => {
                 self.length(bytes.len());
                 self.bytes(bytes);

@@ -8,6 +8,7 @@ use super::body::{Body, Writer};
 use super::header::{Header, WheelMark};
 use super::kind::Kind;
 use super::{ACCESS_AT, Entry, EntryBox, FIXED, block_size};
+use crate::keyspace::cold::Cold;
 use crate::keyspace::slabs::{Slabs, prefetch_to_free};
 use crate::table::cell::Cell;
 use crate::table::item::Item;
@@ -184,6 +185,18 @@ impl<'a> EntryMut<'a> {
         slabs: &Slabs,
     ) {
         self.set_body(expiry, mark, Body::take(&mut value), slabs);
+    }
+
+    /// Replaces the value by a cold one. Returns the former entry.
+    pub(in crate::keyspace) fn set_cold(&mut self, cold: Cold, slabs: &Slabs) -> EntryBox {
+        let mut bytes = Default::default();
+        let moved = self.entry().repack(
+            self.expiry(),
+            self.mark(),
+            Body::Cold(cold.write(&mut bytes)),
+            slabs,
+        );
+        self.exchange(moved)
     }
 
     pub(in crate::keyspace) fn mark(&self) -> WheelMark {

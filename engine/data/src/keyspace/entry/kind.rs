@@ -18,6 +18,7 @@ macro_rules! kinds {
             InlineRaw = 1,
             HeapRaw = 2,
             $($variant = $form,)*
+            Cold,
             /// Comes last: all remaining forms are its lengths.
             Embedded,
         }
@@ -25,12 +26,14 @@ macro_rules! kinds {
         impl Kind {
             #[inline]
             pub(super) const fn of_form(form: usize) -> Kind {
+                const COLD: usize = Kind::Cold as usize;
                 const EMBEDDED: usize = Kind::Embedded as usize;
                 match form {
                     0 => Kind::Int,
                     1 => Kind::InlineRaw,
                     2 => Kind::HeapRaw,
                     $($form => Kind::$variant,)*
+                    COLD => Kind::Cold,
                     EMBEDDED.. => Kind::Embedded,
                 }
             }
@@ -39,7 +42,7 @@ macro_rules! kinds {
             #[inline]
             pub(super) fn is_boxed(self) -> bool {
                 match self {
-                    Kind::Int | Kind::InlineRaw | Kind::Embedded => false,
+                    Kind::Int | Kind::InlineRaw | Kind::Cold | Kind::Embedded => false,
                     Kind::HeapRaw $(| Kind::$variant)* => true,
                 }
             }
@@ -55,7 +58,7 @@ macro_rules! kinds {
         }
 
         impl<'a> Entry<'a> {
-            /// Returns the value.
+            /// Returns the value. Invariant: it is not cold.
             #[inline]
             pub fn value(&self) -> ValueRef<'a> {
                 let at = self.value_at();
@@ -67,6 +70,7 @@ macro_rules! kinds {
                     match self.header().kind() {
                         Kind::Int => ValueRef::String(StringRef::Int(self.read_u64(at) as i64)),
                         Kind::Embedded => unreachable!("it has a length"),
+                        Kind::Cold => unreachable!("a cold value is fetched before it is used"),
                         Kind::InlineRaw => ValueRef::String(StringRef::Raw(self.inline_at(at))),
                         Kind::HeapRaw => {
                             let string: &LongString = self.boxed_at(at);
@@ -91,7 +95,7 @@ macro_rules! kinds {
                             Value::String(string.into_value())
                         }
                         $(Kind::$variant => Value::$variant(reboxed(address)),)*
-                        Kind::Int | Kind::InlineRaw | Kind::Embedded => unreachable!("the value has no box"),
+                        Kind::Int | Kind::InlineRaw | Kind::Cold | Kind::Embedded => unreachable!("the value has no box"),
                     }
                 }
             }
@@ -99,13 +103,13 @@ macro_rules! kinds {
 
         impl<'a> EntryMut<'a> {
             /// Returns the value for changes in place, for as long as the table is borrowed. Returns None for a string that is
-            /// stored inside the entry.
+            /// stored inside the entry, and for a cold value.
             #[inline]
             pub fn into_value_mut(self) -> Option<ValueMut<'a>> {
                 // SAFETY: the kind determines the type of the box.
                 unsafe {
                     Some(match self.entry().header().kind() {
-                        Kind::Int | Kind::Embedded | Kind::InlineRaw => return None,
+                        Kind::Int | Kind::Embedded | Kind::InlineRaw | Kind::Cold => return None,
                         Kind::HeapRaw => ValueMut::String(self.into_boxed_mut()),
                         $(Kind::$variant => ValueMut::$variant(self.into_boxed_mut()),)*
                     })
@@ -117,7 +121,7 @@ macro_rules! kinds {
                 // SAFETY: the kind determines the type of the box.
                 unsafe {
                     match self.entry().header().kind() {
-                        Kind::Int | Kind::Embedded | Kind::InlineRaw => {}
+                        Kind::Int | Kind::Embedded | Kind::InlineRaw | Kind::Cold => {}
                         Kind::HeapRaw => self.move_box::<LongString>(mover),
                         $(Kind::$variant => self.move_box::<$type>(mover),)*
                     }

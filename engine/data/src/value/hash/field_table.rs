@@ -45,6 +45,10 @@ impl FieldTable {
         self.fields.get(name)
     }
 
+    pub(super) fn seed(&self) -> HashSeed {
+        self.fields.seed()
+    }
+
     fn hash(&self, name: &[u8]) -> u64 {
         hash(name, self.fields.seed())
     }

@@ -3,6 +3,7 @@
 use super::timed::Timed;
 use super::{Form, Hash, Rules};
 use crate::packed::listpack::Listpack;
+use crate::table::hash::HashSeed;
 
 impl Hash {
     /// Prepares for adding `fields` fields. Converts the hash to a table if they are too many for a listpack, even if
@@ -50,6 +51,14 @@ impl Hash {
         };
         hash.expect(fields, rules);
         Some(hash)
+    }
+
+    /// Seed of its table, if it has one. Cursors of HSCAN depend on it.
+    pub fn table_seed(&self) -> Option<HashSeed> {
+        match &self.form {
+            Form::Table(table) => Some(table.seed()),
+            _ => None,
+        }
     }
 
     /// True if any field has an expiry, even a past one.

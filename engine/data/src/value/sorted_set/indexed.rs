@@ -25,6 +25,10 @@ pub(super) struct Indexed {
 }
 
 impl Indexed {
+    pub(super) fn seed(&self) -> HashSeed {
+        self.table.seed()
+    }
+
     /// Creates the form from distinct members in ascending order.
     pub(super) fn from_sorted<'a>(
         members: impl ExactSizeIterator<Item = (Element<'a>, f64)>,

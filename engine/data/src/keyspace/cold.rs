@@ -1,0 +1,171 @@
+//! What an entry stores in place of a cold value, that is, one on a disk.
+//!
+//! ```text
+//! address 5 | units 2, top bit: there is an alarm | type and encoding 1 | length 4 | alarm 8, if flagged
+//! ```
+
+use crate::time::UnixMillis;
+use crate::value::{TYPE_NAMES, ValueRef};
+
+/// Bytes without an alarm.
+pub(super) const FIXED: usize = 12;
+const HAS_ALARM: u16 = 1 << 15;
+const ENCODINGS: [&str; 10] = [
+    "raw",
+    "embstr",
+    "int",
+    "listpack",
+    "listpackex",
+    "quicklist",
+    "hashtable",
+    "intset",
+    "skiplist",
+    "stream",
+];
+const _: () = assert!(TYPE_NAMES.len() <= 16 && ENCODINGS.len() <= 16);
+
+/// Location of a cold value. The keyspace only stores and compares it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
+pub struct Extent {
+    /// Its start, below 2^40.
+    pub address: u64,
+    /// Its size, below 2^15.
+    pub units: u16,
+}
+
+/// The facts about a value that stay in memory when it becomes cold.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Outline {
+    /// As TYPE reports it.
+    pub type_name: &'static str,
+    /// As OBJECT ENCODING reports it.
+    pub encoding: &'static str,
+    /// Bytes of a string, or elements of a collection.
+    pub len: usize,
+}
+
+impl Outline {
+    /// The outline of a value.
+    #[inline]
+    pub fn of(value: ValueRef<'_>) -> Outline {
+        let len = match value {
+            ValueRef::String(string) => string.len(),
+            collection => collection.elements(),
+        };
+        Outline {
+            type_name: value.type_name(),
+            encoding: value.encoding(),
+            len,
+        }
+    }
+}
+
+/// A cold value.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Cold {
+    /// Where it is.
+    pub extent: Extent,
+    /// For a hash with expiring fields, the time of its position in the wheel. No field expires earlier.
+    pub(super) alarm: Option<UnixMillis>,
+    shape: u8,
+    len: u32,
+}
+
+impl Cold {
+    /// Invariant: the length of the value fits 32 bits.
+    pub(super) fn new(value: ValueRef<'_>, extent: Extent) -> Cold {
+        let outline = Outline::of(value);
+        let index = |names: &[&str], name| {
+            names
+                .iter()
+                .position(|it| *it == name)
+                .expect("the list is complete") as u8
+        };
+        let alarm = match value {
+            ValueRef::Hash(hash) => hash.next_expiry().map(|next| hash.alarm().unwrap_or(next)),
+            _ => None,
+        };
+        Cold {
+            extent,
+            alarm,
+            shape: index(TYPE_NAMES, outline.type_name) << 4 | index(&ENCODINGS, outline.encoding),
+            len: u32::try_from(outline.len).expect("longer values stay in memory"),
+        }
+    }
+
+    pub(super) fn outline(&self) -> Outline {
+        Outline {
+            type_name: TYPE_NAMES[usize::from(self.shape >> 4)],
+            encoding: ENCODINGS[usize::from(self.shape & 15)],
+            len: self.len as usize,
+        }
+    }
+
+    /// True for a hash of which fields may have expired at `now`.
+    pub fn may_have_due_fields(&self, now: UnixMillis) -> bool {
+        self.alarm.is_some_and(|at| at <= now)
+    }
+
+    /// Length of the stored form that begins with these [`FIXED`] bytes.
+    pub(super) fn stored_len(fixed: &[u8]) -> usize {
+        match u16::from_le_bytes([fixed[5], fixed[6]]) & HAS_ALARM {
+            0 => FIXED,
+            _ => FIXED + 8,
+        }
+    }
+
+    pub(super) fn write(self, bytes: &mut [u8; FIXED + 8]) -> &[u8] {
+        let Extent { address, units } = self.extent;
+        assert!(
+            address < 1 << 40 && units < HAS_ALARM,
+            "an extent fits its fields"
+        );
+        bytes[..5].copy_from_slice(&address.to_le_bytes()[..5]);
+        bytes[5..7].copy_from_slice(&(units | self.alarm.map_or(0, |_| HAS_ALARM)).to_le_bytes());
+        bytes[7] = self.shape;
+        bytes[8..FIXED].copy_from_slice(&self.len.to_le_bytes());
+        bytes[FIXED..].copy_from_slice(&self.alarm.unwrap_or_default().0.to_le_bytes());
+        &bytes[..Cold::stored_len(bytes)]
+    }
+
+    pub(super) fn read(bytes: &[u8]) -> Cold {
+        let number = |part: &[u8]| {
+            part.iter()
+                .rev()
+                .fold(0, |sum, byte| sum << 8 | u64::from(*byte))
+        };
+        Cold {
+            extent: Extent {
+                address: number(&bytes[..5]),
+                units: number(&bytes[5..7]) as u16 & !HAS_ALARM,
+            },
+            shape: bytes[7],
+            len: number(&bytes[8..FIXED]) as u32,
+            alarm: (bytes.len() > FIXED).then(|| UnixMillis(number(&bytes[FIXED..]) as i64)),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::value::string::StringRef;
+
+    #[test]
+    fn the_largest_fields_are_read_as_written() {
+        let extent = Extent {
+            address: (1 << 40) - 1,
+            units: HAS_ALARM - 1,
+        };
+        for (alarm, len) in [(None, 12), (Some(UnixMillis(i64::MAX)), 20)] {
+            let cold = Cold {
+                alarm,
+                len: u32::MAX,
+                ..Cold::new(ValueRef::String(StringRef::Int(1)), extent)
+            };
+            let mut bytes = [0; 20];
+            let stored = cold.write(&mut bytes);
+            assert_eq!((stored.len(), Cold::read(stored)), (len, cold));
+        }
+    }
+}

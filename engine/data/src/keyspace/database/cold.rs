@@ -1,0 +1,144 @@
+//! Values that leave memory and return. Neither is a change of the key.
+
+use super::{Database, Discarded, split};
+use crate::key::slot::Slot;
+use crate::keyspace::chunk::Chunk;
+use crate::keyspace::cold::{Cold, Extent};
+use crate::keyspace::entry::EntryBox;
+use crate::keyspace::walk::Walk;
+use crate::keyspace::{Entry, EntryMut, Key};
+use crate::time::UnixMillis;
+use crate::value::{NewValue, Value};
+
+/// A database's state about its cold values. It follows the entries when they leave the database.
+#[derive(Default)]
+pub(super) struct ColdKeys {
+    pub(super) len: usize,
+    /// Number of hashes with expiring fields among them.
+    pub(super) with_alarm: usize,
+    serial: Option<u32>,
+    /// Cursor of the search for values to offload.
+    hand: u64,
+}
+
+impl ColdKeys {
+    fn add(&mut self, cold: Cold) {
+        self.len += 1;
+        self.with_alarm += usize::from(cold.alarm.is_some());
+    }
+
+    /// Ends the cold value of an entry.
+    #[cold]
+    pub(super) fn discard(&mut self, entry: Entry<'_>, discarded: &mut Vec<Discarded>) {
+        if let Some(cold) = entry.cold() {
+            self.len -= 1;
+            self.with_alarm -= usize::from(cold.alarm.is_some());
+            discarded.push(Discarded::Extent(cold.extent));
+        }
+    }
+}
+
+/// The former contents of an entry that has become cold.
+pub struct Offloaded(EntryBox);
+
+impl Offloaded {
+    /// Returns the value. Invariant: this is called on the thread of the database, whose slabs may hold the entry.
+    pub fn into_value(self) -> Value {
+        self.0.detach().value
+    }
+}
+
+fn existing<'a>(chunks: &'a mut [Chunk], key: Key<'_>) -> EntryMut<'a> {
+    let (chunk, slot) = split(key.slot().index());
+    let entry = chunks[chunk]
+        .table_mut(slot)
+        .and_then(|table| table.get_mut(key.probe()));
+    entry.expect("the caller has found the key")
+}
+
+impl Database {
+    /// Number of keys with a cold value.
+    pub fn cold_len(&self) -> usize {
+        self.cold.len
+    }
+
+    /// The number by which stored values name this database. Unlike its index, it survives SWAPDB.
+    pub fn serial(&mut self) -> &mut Option<u32> {
+        &mut self.cold.serial
+    }
+
+    /// Position of the search for values to offload. `None` if it has nothing left to visit.
+    pub fn hand(&self) -> Option<u64> {
+        Some(self.cold.hand).filter(|hand| *hand != u64::MAX && self.len > self.cold.len)
+    }
+
+    /// Visits the next entries of that search.
+    pub fn move_hand(&mut self, visit: &mut dyn FnMut(Entry<'_>)) {
+        self.cold.hand = match self.scan(self.cold.hand, Slot::COUNT, visit) {
+            0 => u64::MAX,
+            next => next,
+        };
+    }
+
+    /// Begins that search anew.
+    pub fn rewind_hand(&mut self) {
+        self.cold.hand = 0;
+    }
+
+    /// True if a running snapshot has yet to save this entry.
+    pub fn is_unsaved(&self, entry: Entry<'_>) -> bool {
+        entry.epoch() != self.epoch && self.walk.as_ref().is_some_and(|walk| walk.has_sink())
+    }
+
+    /// Makes a value cold. Invariant: the key exists, is in memory, and no snapshot saves it in pieces.
+    pub fn offload(&mut self, key: Key<'_>, extent: Extent) -> Offloaded {
+        let mut entry = existing(&mut self.chunks, key);
+        if let Some(walk) = &mut self.walk {
+            walk.before_offload(&mut entry, self.epoch);
+        }
+        let cold = Cold::new(entry.value(), extent);
+        self.cold.add(cold);
+        Offloaded(entry.set_cold(cold, &self.slabs))
+    }
+
+    /// The cold value of a key, if it is at `extent`.
+    pub fn cold_at(&self, key: Key<'_>, extent: Extent) -> Option<Cold> {
+        self.get(key)?.cold().filter(|cold| cold.extent == extent)
+    }
+
+    /// Gives an existing key the new extent of its cold value. The caller frees the old one.
+    pub fn relocate(&mut self, key: Key<'_>, cold: Cold) {
+        existing(&mut self.chunks, key).set_cold(cold, &self.slabs);
+    }
+
+    /// Replaces the cold value of an existing key by the same value in memory.
+    pub fn promote(&mut self, key: Key<'_>, mut value: Value, now: UnixMillis) {
+        self.for_walk(key, Walk::hand_over);
+        let mut entry = existing(&mut self.chunks, key);
+        let alarm = entry.entry().cold().and_then(|cold| cold.alarm);
+        if let Value::Hash(hash) = &mut value {
+            // The wheel still has a position that was not due yet.
+            hash.set_alarm(alarm.filter(|at| *at > now));
+        }
+        self.cold.discard(entry.entry(), &mut self.discarded);
+        entry.replace(
+            NewValue::Owned(value),
+            entry.expiry(),
+            entry.mark(),
+            &self.slabs,
+        );
+        if alarm.is_some() {
+            self.fields_stay_due(key);
+        }
+    }
+
+    /// As [`Database::put`], for a cold value that this key has had before.
+    pub fn put_cold(&mut self, key: Key<'_>, cold: Cold, expiry: Option<UnixMillis>, access: u32) {
+        self.put(key, NewValue::Int(0), expiry, access);
+        self.relocate(key, cold);
+        self.cold.add(cold);
+        if let Some(at) = cold.alarm {
+            self.wake_for_fields(key, at);
+        }
+    }
+}

@@ -1,0 +1,381 @@
+//! Operations that need a cold value. They wait for the disk without changing the order, and without delaying other keys.
+//!
+//! | Operation | Waits | Meanwhile |
+//! |---|---|---|
+//! | a command that only reads | with references to the values of its position, see [`reads`] | nothing is locked |
+//! | a script on one shard | undone, outside the order, see [`scripts`] | nothing is locked |
+//! | any other | at its position, see [`stalls`] | its keys are locked |
+//!
+//! Invariants:
+//! - A value stays in memory while its key is locked or requested by name, or pinned. So only the first step of a command on a
+//!   key can wait or fail, and never a decision, a postponed write or a rollback.
+//! - An operation that can't get a value changes nothing.
+
+mod reads;
+mod scripts;
+mod stalls;
+
+use std::collections::HashMap;
+
+use smallvec::SmallVec;
+
+pub(super) use scripts::{MANY_VALUES, Missed, READ_FIRST};
+
+use super::block::{Block, Op, OpKind, ReplyTo};
+use super::core::Core;
+use super::lock_table::{Holder, LockKey};
+use super::participant::{Participant, Turn};
+use crate::command::execute::{Positions, key_positions};
+use crate::command::look::WIDTH;
+use crate::command::payload::Payload;
+use crate::command::spec::Command;
+use crate::command::table::table;
+use crate::command::value_use::needs_value;
+use crate::keyspace::cold::Extent;
+use crate::keyspace::{DbIndex, Key};
+use crate::resp::args::Args;
+use crate::shard::Shard;
+use crate::shard::known_key::KnownKey;
+use crate::shard::tiering::{Offloading, UNREADABLE};
+use crate::time::UnixMillis;
+
+/// Number of expired fields that are deleted as soon as their hash is back. Active expiry takes the others.
+const FIELDS_AT_ONCE: usize = 32;
+
+type Map<K, V> = HashMap<K, V, foldhash::fast::RandomState>;
+
+/// A cold value of an operation.
+#[derive(Clone, Copy)]
+pub(super) struct Need {
+    /// Index of its key among the words.
+    at: usize,
+    extent: Extent,
+    /// False if it is only fetched to delete expired fields.
+    is_essential: bool,
+}
+
+pub(super) type Needs = SmallVec<[Need; 1]>;
+
+#[derive(Clone, Copy)]
+enum Waiter {
+    Read(u64),
+    Stall(Holder),
+    Script(scripts::ScriptId),
+}
+
+/// What becomes of an operation.
+pub(super) enum Admission {
+    /// It runs now.
+    Runs,
+    /// It has failed, or is answered later. The rest of its group goes on.
+    Settled,
+    /// It has left the block, together with the rest of its group.
+    Stalled,
+}
+
+/// The operations of a shard that wait for cold values.
+#[derive(Default)]
+pub(super) struct ColdWaits {
+    waiters: Map<Extent, SmallVec<[Waiter; 1]>>,
+    reads: reads::Reads,
+    stalls: Map<Holder, stalls::Stall>,
+    scripts: Map<scripts::ScriptId, scripts::Repeated>,
+    /// Keys whose values stay in memory for a waiting operation, with the number of these.
+    pins: Map<LockKey, u32>,
+    /// The holder of the whole shard, the number of its last command with several steps, and the keys of that command.
+    gathered: Option<(Holder, u32, Vec<LockKey>)>,
+}
+
+impl ColdWaits {
+    fn pin(&mut self, key: LockKey, own: &mut Vec<LockKey>) {
+        *self.pins.entry(key).or_default() += 1;
+        own.push(key);
+    }
+
+    fn unpin(&mut self, keys: Vec<LockKey>) {
+        for key in keys {
+            if let Some(count @ 2..) = self.pins.remove(&key) {
+                self.pins.insert(key, count - 1);
+            }
+        }
+    }
+
+    /// Frees the room that a burst has left.
+    pub(super) fn release_unused(&mut self) {
+        if self.waiters.is_empty() && self.stalls.is_empty() && self.scripts.is_empty() {
+            *self = ColdWaits {
+                gathered: self.gathered.take(),
+                ..ColdWaits::default()
+            };
+        }
+    }
+}
+
+/// The cold values that a command needs at `now`: at all its keys, or at the one with the index `only`.
+pub(super) fn needs_of(
+    shard: &Shard,
+    row: &Command,
+    db: DbIndex,
+    args: &Args<'_>,
+    only: Option<usize>,
+    now: UnixMillis,
+) -> Needs {
+    let (database, mut needs) = (shard.database(db), Needs::new());
+    for spec in row.keys.iter().filter(|_| database.cold_len() > 0) {
+        let mut check = |at: usize| {
+            if only.is_none_or(|only| only == at)
+                && let Some(cold) = args
+                    .get(at)
+                    .and_then(|key| database.get(Key::new(key, shard.seed()))?.cold())
+                && let is_essential = needs_value(row, spec, args)
+                && (is_essential || cold.may_have_due_fields(now))
+            {
+                needs.push(Need {
+                    at,
+                    extent: cold.extent,
+                    is_essential,
+                });
+            }
+        };
+        match spec.only_index() {
+            Some(at) => check(at),
+            None => drop(spec.each(args, &mut check)),
+        }
+    }
+    needs
+}
+
+/// True if [`needs_of`] finds a value. A hot command with one key pays one lookup.
+#[inline(never)]
+pub(super) fn needs_cold(
+    shard: &Shard,
+    row: &Command,
+    db: DbIndex,
+    args: &Args<'_>,
+    now: UnixMillis,
+) -> bool {
+    let database = shard.database(db);
+    let is_hot = |key| {
+        database
+            .get(Key::new(key, shard.seed()))
+            .is_none_or(|entry| !entry.is_cold())
+    };
+    let is_plainly_hot = database.cold_len() == 0
+        || row.keys.len() == 1 && super::plan::only_key(row, args).is_some_and(is_hot);
+    !is_plainly_hot && !needs_of(shard, row, db, args, None, now).is_empty()
+}
+
+/// The indices of the keys at which an operation may need values.
+fn keys_of(op: &Op, args: &Args<'_>) -> Positions {
+    match op.kind {
+        OpKind::Run(command)
+        | OpKind::RunHeld(command)
+        | OpKind::Script(command)
+        | OpKind::TryBlocking { command, .. } => key_positions(table().row(command).keys, args),
+        OpKind::Gather { key, .. } => Positions::from_slice(&[key as usize]),
+        OpKind::LookUp(_) => (0..args.len()).step_by(WIDTH).collect(),
+        _ => Positions::new(),
+    }
+}
+
+/// Answers an operation whose value the disk did not return.
+fn fail(block: &mut Block, index: usize) {
+    let start = block.replies.len();
+    match block.ops[index].kind {
+        OpKind::Gather { .. } | OpKind::LookUp(_) => block.set_payload(index, Payload::Unreadable),
+        _ => drop(super::core::answer_error(&UNREADABLE, &mut block.replies)),
+    }
+    block.set_answer(index, start);
+}
+
+impl Participant {
+    fn needs(&self, block: &Block, index: usize, now: UnixMillis) -> Needs {
+        let (op, shard) = (&block.ops[index], &self.shard);
+        let args = &block.args(op);
+        match op.kind {
+            OpKind::Run(command)
+            | OpKind::RunHeld(command)
+            | OpKind::TryBlocking { command, .. } => {
+                needs_of(shard, table().row(command), op.db, args, None, now)
+            }
+            OpKind::Gather { command, key } => needs_of(
+                shard,
+                table().row(command),
+                op.db,
+                args,
+                Some(key as usize),
+                now,
+            ),
+            OpKind::LookUp(_) => {
+                let cold = |at| {
+                    shard
+                        .database(op.db)
+                        .get(Key::new(args.at(at), shard.seed()))?
+                        .cold()
+                };
+                let need = |at| {
+                    Some(Need {
+                        at,
+                        extent: cold(at)?.extent,
+                        is_essential: true,
+                    })
+                };
+                keys_of(op, args).into_iter().filter_map(need).collect()
+            }
+            _ => Needs::new(),
+        }
+    }
+
+    /// True if a command of a block needs no cold value. `known` are its keys that are hashed already.
+    #[inline(never)]
+    pub(super) fn is_hot(
+        &self,
+        block: &Block,
+        index: usize,
+        known: &[KnownKey],
+        now: UnixMillis,
+    ) -> bool {
+        let op = &block.ops[index];
+        if let (OpKind::Run(command), [known]) = (op.kind, known)
+            && let [spec] = table().row(command).keys
+            && let Some(key) = spec
+                .only_index()
+                .and_then(|at| known.of(block.args(op).get(at)?))
+            && self
+                .shard
+                .database(op.db)
+                .get(key)
+                .is_none_or(|entry| !entry.is_cold())
+        {
+            return true;
+        }
+        self.needs(block, index, now).is_empty()
+    }
+
+    /// Decides whether the operation `index` of a group runs now.
+    #[inline(never)]
+    pub(super) fn admit(
+        &mut self,
+        block: &mut Block,
+        group: std::ops::Range<usize>,
+        index: usize,
+        turn: Turn,
+    ) -> Admission {
+        let holder = self.note_holder(block, index).or(turn.own);
+        let stall = holder.and_then(|holder| self.cold.stalls.get(&holder));
+        if stall.is_none_or(|stall| stall.missing == 0) {
+            let mut needs = self.needs(block, index, turn.now);
+            let has_failed =
+                |need: &Need| stall.is_some_and(|stall| stall.failed.contains(&need.extent));
+            if needs
+                .iter()
+                .any(|need| need.is_essential && has_failed(need))
+            {
+                fail(block, index);
+                return Admission::Settled;
+            }
+            needs.retain(|need| !has_failed(need));
+            if needs.is_empty() {
+                return Admission::Runs;
+            }
+            if self.detach_read(block, index, turn) {
+                return Admission::Settled;
+            }
+        }
+        self.stall(block, group, index, holder, turn);
+        Admission::Stalled
+    }
+
+    /// The transaction under whose locks an operation reads keys. A lock of the whole shard keeps no value in memory, as a script
+    /// or a load may hold it for long. So a key that is gathered under it is noted.
+    fn note_holder(&mut self, block: &Block, index: usize) -> Option<Holder> {
+        let op = &block.ops[index];
+        let (
+            OpKind::RunHeld(_) | OpKind::Gather { .. } | OpKind::LookUp(_),
+            ReplyTo::Transaction { id, unit, .. },
+        ) = (op.kind, op.reply_to)
+        else {
+            return None;
+        };
+        let holder = Holder(id.0);
+        if let OpKind::Gather { key, .. } = op.kind
+            && self.locks.holder_of_everything() == Some(holder)
+        {
+            let key = self.lock_key(block.args(op).at(key as usize));
+            self.cold
+                .gathered
+                .take_if(|(of, command, _)| (*of, *command) != (holder, unit));
+            self.cold
+                .gathered
+                .get_or_insert((holder, unit, Vec::new()))
+                .2
+                .push(key);
+        }
+        Some(holder)
+    }
+
+    fn await_value(&mut self, waiter: Waiter, key: &[u8], extent: Extent, promotes: bool) {
+        self.shard.fetch(key, extent, promotes);
+        self.cold.waiters.entry(extent).or_default().push(waiter);
+    }
+
+    /// Returns the number of values for which no operation has waited: hashes with expired fields.
+    fn take_fetched(&mut self, now: UnixMillis) -> usize {
+        let mut for_expiry = 0;
+        while let Some((extent, mut fetched)) = self.shard.next_fetched() {
+            let waiters = self.cold.waiters.remove(&extent).unwrap_or_default();
+            for_expiry += usize::from(waiters.is_empty());
+            for waiter in &waiters {
+                if let Waiter::Read(id) = waiter {
+                    self.give_to_read(*id, extent, fetched.as_mut().map(|it| &mut it.value));
+                }
+            }
+            let failed = fetched.is_none().then_some(extent);
+            self.shard.end_fetch(extent, fetched, now);
+            for waiter in waiters {
+                match waiter {
+                    Waiter::Read(_) => {}
+                    Waiter::Stall(holder) => self.count_for_stall(holder, failed, now),
+                    Waiter::Script(id) => self.count_for_script(id, failed.is_some()),
+                }
+            }
+        }
+        for_expiry
+    }
+}
+
+impl Core {
+    /// Handles the finished reads of the tier, and continues the operations that have waited for them.
+    pub fn take_fetched(&mut self, now: UnixMillis) {
+        if let hashes @ 1.. = self.participant.take_fetched(now) {
+            self.expire_some(now, FIELDS_AT_ONCE * hashes);
+        }
+        self.collect_late();
+    }
+
+    /// Takes a step of offloading. Values that an operation depends on stay.
+    pub fn offload_some(&mut self, now: UnixMillis) -> Offloading {
+        let Participant {
+            shard,
+            locks,
+            cold,
+            paused,
+            ..
+        } = &mut self.participant;
+        if paused.is_some() {
+            // Its undo record may refer to any value.
+            return Offloading::Waits;
+        }
+        cold.gathered
+            .take_if(|(holder, ..)| locks.position_of(*holder).is_none());
+        shard.offload_some(now, |key| {
+            let key = LockKey(key.hash());
+            !locks.is_named(key)
+                && !cold.pins.contains_key(&key)
+                && cold
+                    .gathered
+                    .as_ref()
+                    .is_none_or(|(.., keys)| !keys.contains(&key))
+        })
+    }
+}

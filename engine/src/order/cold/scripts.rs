@@ -1,0 +1,167 @@
+//! Scripts on one shard that meet a cold value. Their keys are unknown, so to wait in the order they would have to lock the whole
+//! shard. Instead a script is undone, and its core submits it again when the value is in memory. Its client sends nothing meanwhile.
+//!
+//! Invariant: the values that a script has met stay in memory until its last run. So each run gets further.
+
+use super::{Needs, Waiter, fail, keys_of};
+use crate::key::slot::Slot;
+use crate::keyspace::Key;
+use crate::keyspace::cold::Extent;
+use crate::order::ShardId;
+use crate::order::block::{Block, Client, Op, ReplyTo};
+use crate::order::core::Core;
+use crate::order::lock_table::LockKey;
+use crate::order::participant::Participant;
+use crate::resp::args::Args;
+use crate::tier::store::is_long;
+
+/// Answer of a script that is to be submitted again. The number of its shard follows, in 2 bytes.
+pub(in crate::order) const READ_FIRST: u8 = b'?';
+/// Answer of a script that is to run under all locks, where it can wait for each value.
+pub(in crate::order) const MANY_VALUES: &[u8] = b"?";
+/// Number of times that a script is undone. The work of all runs grows with the square.
+const MOST_REPEATS: u32 = 16;
+
+/// The core of a script's client, and the client.
+pub(super) type ScriptId = (ShardId, Client);
+
+/// The cold values at which a script has stopped.
+#[derive(Default)]
+pub(in crate::order) struct Missed(Vec<(Box<[u8]>, Extent)>);
+
+impl Missed {
+    pub(in crate::order) fn of(needs: &Needs, args: &Args<'_>) -> Missed {
+        Missed(
+            needs
+                .iter()
+                .map(|need| (args.at(need.at).into(), need.extent))
+                .collect(),
+        )
+    }
+
+    pub(in crate::order) fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+}
+
+/// A script that was undone.
+#[derive(Default)]
+pub(super) struct Repeated {
+    /// Its operation, until its values have arrived.
+    block: Block,
+    missing: usize,
+    has_failed: bool,
+    repeats: u32,
+    /// Slot of the first value that it has missed.
+    slot: Option<Slot>,
+    pins: Vec<LockKey>,
+}
+
+fn id_of(from: ShardId, op: &Op) -> ScriptId {
+    let ReplyTo::Client(client) = op.reply_to else {
+        unreachable!("a script on one shard answers a client")
+    };
+    (from, client)
+}
+
+impl Participant {
+    /// Fetches the values that a script has missed, and the short ones among those that it declares. `block` has its operation.
+    pub(in crate::order) fn fetch_for_script(
+        &mut self,
+        from: ShardId,
+        mut block: Block,
+        Missed(mut values): Missed,
+    ) {
+        let (op, id) = (&block.ops[0], id_of(from, &block.ops[0]));
+        let mut script = self.cold.scripts.remove(&id).unwrap_or_default();
+        if script.repeats == MOST_REPEATS {
+            self.cold.unpin(script.pins);
+            block.replies.extend_from_slice(MANY_VALUES);
+            block.set_answer(0, 0);
+            return self.late.push((from, block));
+        }
+        let args = block.args(op);
+        for key in keys_of(op, &args).into_iter().map(|at| args.at(at)) {
+            let cold = self
+                .shard
+                .database(op.db)
+                .get(Key::new(key, self.shard.seed()))
+                .and_then(|entry| entry.cold());
+            values.extend(
+                cold.filter(|cold| !is_long(cold.extent))
+                    .map(|cold| (key.into(), cold.extent)),
+            );
+        }
+        (script.missing, script.repeats, script.block) = (values.len(), script.repeats + 1, block);
+        for (key, extent) in values {
+            script.slot.get_or_insert_with(|| Slot::of(&key));
+            self.cold.pin(self.lock_key(&key), &mut script.pins);
+            self.await_value(Waiter::Script(id), &key, extent, true);
+        }
+        self.cold.scripts.insert(id, script);
+    }
+
+    /// Counts a fetch that has ended, and answers the script after the last one.
+    pub(super) fn count_for_script(&mut self, id: ScriptId, has_failed: bool) {
+        let script = self
+            .cold
+            .scripts
+            .get_mut(&id)
+            .expect("a script waits until its last fetch has ended");
+        (script.missing, script.has_failed) = (script.missing - 1, script.has_failed || has_failed);
+        if script.missing > 0 {
+            return;
+        }
+        let mut block = std::mem::take(&mut script.block);
+        if script.has_failed {
+            self.unpin_script(id.0, &block.ops[0]);
+            fail(&mut block, 0);
+        } else {
+            block.replies.push(READ_FIRST);
+            block
+                .replies
+                .extend_from_slice(&self.shard.owned_slots().me().0.to_le_bytes());
+            block.set_answer(0, 0);
+        }
+        self.late.push((id.0, block));
+    }
+
+    /// Lets the values of a script leave again, unless it waits for further ones.
+    pub(in crate::order) fn unpin_script(&mut self, from: ShardId, op: &Op) {
+        if !self.cold.scripts.is_empty()
+            && self
+                .cold
+                .scripts
+                .get(&id_of(from, op))
+                .is_some_and(|script| script.missing == 0)
+            && let Some(script) = self.cold.scripts.remove(&id_of(from, op))
+        {
+            self.cold.unpin(script.pins);
+        }
+    }
+}
+
+impl Core {
+    /// True if scripts of this core's clients have got their values, and wait for [`Core::repeat_scripts`].
+    pub fn has_scripts_to_repeat(&self) -> bool {
+        !self.repeats.is_empty()
+    }
+
+    /// The slots of the scripts that this shard has undone for cold values, and that will run again.
+    pub fn slots_of_waiting_scripts(&self) -> impl Iterator<Item = Slot> {
+        self.participant
+            .cold
+            .scripts
+            .values()
+            .filter_map(|script| script.slot)
+    }
+
+    /// Submits those scripts again. They get new positions, so the caller must not do this while writes are paused.
+    pub fn repeat_scripts(&mut self) {
+        for (shard, block) in std::mem::take(&mut self.repeats) {
+            let op = &block.ops[0];
+            self.requests.begin();
+            self.requests[shard].push_args(op.kind, op.db, op.caller, op.reply_to, &block.args(op));
+        }
+    }
+}

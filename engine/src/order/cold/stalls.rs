@@ -1,0 +1,120 @@
+//! Operations that wait under the locks of their keys until their values are in memory.
+//!
+//! Invariants:
+//! - Later operations of the same holder queue behind a stalled one, and all keep their position and their time.
+//! - The coordinator awaits each operation that can stall. So no unlock or rollback arrives during a stall.
+
+use std::ops::Range;
+
+use super::{Waiter, keys_of};
+use crate::keyspace::cold::Extent;
+use crate::order::LogPosition;
+use crate::order::block::Block;
+use crate::order::lock_table::{Holder, LockKey, LockKeys};
+use crate::order::participant::{PASSING, Participant, Turn};
+use crate::time::UnixMillis;
+
+/// The waiting operations of a holder.
+#[derive(Default)]
+pub(super) struct Stall {
+    queue: Vec<(Block, Turn, LogPosition)>,
+    /// Number of fetches that have not ended.
+    pub(super) missing: usize,
+    pub(super) failed: Vec<Extent>,
+    pins: Vec<LockKey>,
+}
+
+impl Participant {
+    /// True if operations of `holder` wait for the disk. Its locks stay until they have run.
+    pub(in crate::order) fn is_stalled(&self, holder: Holder) -> bool {
+        !self.cold.stalls.is_empty() && self.cold.stalls.contains_key(&holder)
+    }
+
+    /// Queues the operations of a group from `index` on, and begins all their reads.
+    pub(super) fn stall(
+        &mut self,
+        block: &mut Block,
+        group: Range<usize>,
+        index: usize,
+        holder: Option<Holder>,
+        turn: Turn,
+    ) {
+        let holder = holder.unwrap_or_else(|| self.lock_running(block, group.clone()));
+        let mut stall = self.cold.stalls.remove(&holder).unwrap_or_default();
+        let block = block.split_out(index, group.end - index);
+        for (index, op) in block.ops.iter().enumerate() {
+            let args = block.args(op);
+            for at in keys_of(op, &args) {
+                self.cold.pin(self.lock_key(args.at(at)), &mut stall.pins);
+            }
+            for need in self.needs(&block, index, turn.now) {
+                self.await_value(Waiter::Stall(holder), args.at(need.at), need.extent, true);
+                stall.missing += 1;
+            }
+        }
+        stall.queue.push((
+            block,
+            Turn {
+                own: Some(holder),
+                ..turn
+            },
+            self.now.unit(),
+        ));
+        self.cold.stalls.insert(holder, stall);
+    }
+
+    /// Locks the keys of a group that has begun without locks, as they were free.
+    fn lock_running(&mut self, block: &Block, group: Range<usize>) -> Holder {
+        let holder = Holder(self.next_passing);
+        self.next_passing += 1;
+        let scope = self.scope_of_ops(block, group.start, group.len(), LockKeys::new());
+        let is_granted = self.locks.request(holder, scope, self.message_position());
+        assert!(is_granted, "nothing has run since the keys were free");
+        holder
+    }
+
+    /// Counts a fetch that has ended, and runs the operations after the last one.
+    pub(super) fn count_for_stall(
+        &mut self,
+        holder: Holder,
+        failed: Option<Extent>,
+        now: UnixMillis,
+    ) {
+        let stall = self
+            .cold
+            .stalls
+            .get_mut(&holder)
+            .expect("a stall lasts until its last fetch has ended");
+        stall.failed.extend(failed);
+        stall.missing -= 1;
+        if stall.missing > 0 {
+            return;
+        }
+        let mut answered = Vec::new();
+        for (mut block, turn, place) in std::mem::take(&mut stall.queue) {
+            let count = block.ops.len();
+            self.as_of(place);
+            self.shard.meter.start();
+            // SWAPDB may bring other cold values, so the operations can stall again.
+            self.run_ops(&mut block, 0, count, turn);
+            answered.push((turn.from, block));
+        }
+        let first_late = self.late.len();
+        if self.cold.stalls[&holder].missing == 0
+            && let Some(stall) = self.cold.stalls.remove(&holder)
+        {
+            self.cold.unpin(stall.pins);
+            if holder.0 >= PASSING {
+                self.end(std::iter::once(holder), now);
+            }
+        }
+        match std::mem::take(&mut self.notified) {
+            notified if notified.is_empty() => {
+                drop(self.late.splice(first_late..first_late, answered))
+            }
+            notified => answered
+                .into_iter()
+                .for_each(|(to, block)| self.hold(to, block, notified.clone())),
+        }
+    }
+}

@@ -1,0 +1,267 @@
+//! A shard with a [tier](crate::tier): which values leave memory, how they return, and the sweeps through the file.
+//!
+//! Invariants:
+//! - Each cold entry owns one reference to its item. So does a fetch, and a copy in an undo record.
+//! - Neither direction is a write: no watcher, notification, log entry or save point learns of it.
+
+mod fetch;
+mod offload;
+mod sweeps;
+
+use std::collections::HashMap;
+use std::sync::Arc;
+
+pub use offload::Offloading;
+
+use super::Shard;
+use crate::command::error::CommandError;
+use crate::keyspace::Database;
+use crate::keyspace::cold::Extent;
+use crate::tier::reads::Reads;
+use crate::tier::store::Store;
+use crate::tier::{Codec, Done, Ended, Job, TierFile};
+use crate::time::SteadyMillis;
+
+/// The reply of a command whose value the disk did not return.
+pub const UNREADABLE: CommandError =
+    CommandError::new("IOERR A value can't be read from tier-dir. The server's log has the reason");
+
+/// Parameters of a tier, and the state of the resources that all shards share.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Policy {
+    /// `maxmemory` in bytes; 0 for no limit.
+    pub max_memory: u64,
+    /// `tier-min-value` in bytes.
+    pub min_value: usize,
+    /// `tier-read-timeout` in milliseconds.
+    pub timeout: i64,
+    /// `tier-always`.
+    pub is_always: bool,
+    /// Use of memory.
+    pub memory: Fill,
+    /// Use of `tier-max-size`.
+    pub files: Fill,
+}
+
+/// Use of a limited resource.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Fill {
+    /// Below 85 % of the limit.
+    #[default]
+    Ample,
+    /// Up to the limit.
+    Tight,
+    /// Above it.
+    Exceeded,
+}
+
+impl Fill {
+    /// Compares a use with its limit, of which 0 means none.
+    pub fn of(used: u64, limit: u64) -> Fill {
+        match used {
+            _ if limit == 0 || used < limit / 100 * 85 => Fill::Ample,
+            _ if used <= limit => Fill::Tight,
+            _ => Fill::Exceeded,
+        }
+    }
+}
+
+crate::counters! {
+    /// Figures of a tier.
+    pub struct TierFigures {
+        /// Keys with a cold value.
+        keys,
+        /// Bytes of the records that are in use.
+        live_bytes,
+        /// Bytes that the file takes on the disk.
+        file_bytes,
+        /// Values that were read for commands.
+        reads,
+        /// Their bytes.
+        read_bytes,
+        /// Bytes written to the file.
+        written_bytes,
+        /// Values that have returned to memory.
+        promotions,
+        /// Bytes that compaction has copied.
+        compacted_bytes,
+        /// Times that a client had to wait for memory.
+        write_waits,
+        /// Reads for which the whole shard has waited.
+        blocking_reads,
+        /// Failed reads and writes.
+        errors,
+    }
+}
+
+/// The tier of a shard.
+pub struct Tier {
+    /// The caller keeps it up to date.
+    pub policy: Policy,
+    /// The counters among the figures.
+    pub counts: TierFigures,
+    /// Duration of the longest fetch in the meter's unit, since the caller last set this to 0.
+    pub longest_fetch: u64,
+    file: Arc<dyn TierFile>,
+    codec: Codec,
+    store: Store,
+    reads: Reads,
+    fetches: HashMap<Extent, fetch::Fetch, foldhash::fast::RandomState>,
+    hand: offload::Hand,
+    sweeps: sweeps::Sweeps,
+    next_serial: u32,
+}
+
+impl Tier {
+    /// Sets the time by which timeouts and retries go.
+    pub fn set_clock(&mut self, now: SteadyMillis) {
+        self.store.clock = now;
+    }
+
+    /// Sets the largest number of reads in flight for commands.
+    pub fn set_depth(&mut self, depth: usize) {
+        self.reads.depth = depth;
+    }
+
+    /// Ends late reads, and repeats failed writes. To be called a few times a second.
+    pub fn tend(&mut self) {
+        self.reads.end_late(&mut self.store, self.policy.timeout);
+        self.store.tend();
+        self.fetches
+            .shrink_to(crate::spares::room_for(self.fetches.len()));
+    }
+
+    /// Takes the next job. Its result goes to [`Shard::finish_job`].
+    pub fn next_job(&mut self) -> Option<Job> {
+        if self.store.jobs.is_empty() {
+            self.advance();
+        }
+        self.store.jobs.pop_front()
+    }
+
+    fn advance(&mut self) {
+        self.store.advance();
+        self.begin_compaction();
+        let delays_large = self.delays_large_reads();
+        self.reads.advance(&mut self.store, delays_large);
+    }
+
+    /// Large values must not return faster than others leave.
+    fn delays_large_reads(&self) -> bool {
+        self.policy.memory == Fill::Exceeded && !self.store.has_room() && !self.is_failing()
+    }
+
+    /// True if there is a job to take, or a result to handle.
+    pub fn has_work(&self) -> bool {
+        !self.store.jobs.is_empty() || self.reads.has_work(self.delays_large_reads())
+    }
+
+    /// True while the disk does not take writes.
+    pub fn is_failing(&self) -> bool {
+        self.store.is_failing(self.policy.timeout)
+    }
+
+    /// Bytes of the records that are in use, and of the segments that contain them.
+    pub fn live_and_used_bytes(&self) -> (u64, u64) {
+        (
+            self.store.segments.live_bytes(),
+            self.store.segments.used_bytes(),
+        )
+    }
+
+    /// Bytes of memory that become free when the disk has caught up.
+    pub fn backlog(&self) -> u64 {
+        self.store.backlog() as u64
+    }
+
+    pub(super) fn retain(&mut self, extent: Extent) {
+        self.store.retain(extent);
+    }
+
+    pub(super) fn release(&mut self, extent: Extent) {
+        self.store.release(extent);
+    }
+
+    pub(crate) fn size_of(&self, extent: Extent) -> usize {
+        self.store.size_of(extent)
+    }
+}
+
+/// The tier of a shard that has cold values.
+pub(crate) fn tier_of(tier: &mut Option<Box<Tier>>) -> &mut Tier {
+    tier.as_deref_mut()
+        .expect("only a shard with a tier has cold values")
+}
+
+impl Shard {
+    /// Gives the shard a tier in an empty file.
+    pub fn open_tier(&mut self, file: Arc<dyn TierFile>, codec: Codec, policy: Policy) {
+        self.tier = Some(Box::new(Tier {
+            policy,
+            counts: TierFigures::default(),
+            longest_fetch: 0,
+            codec,
+            store: Store::default(),
+            reads: Reads::new(codec, self.seed, file.alignment()),
+            file,
+            fetches: HashMap::default(),
+            hand: Default::default(),
+            sweeps: Default::default(),
+            next_serial: 0,
+        }));
+    }
+
+    /// The current figures of the tier; zeros without one.
+    pub fn tier_figures(&self) -> TierFigures {
+        self.tier
+            .as_ref()
+            .map_or_else(TierFigures::default, |tier| TierFigures {
+                keys: self
+                    .databases
+                    .iter()
+                    .map(|database| database.cold_len() as u64)
+                    .sum(),
+                live_bytes: tier.store.segments.live_bytes(),
+                file_bytes: tier.store.segments.file_bytes(),
+                ..tier.counts
+            })
+    }
+
+    /// Takes the result of a job.
+    pub fn finish_job(&mut self, done: Done) {
+        let tier = tier_of(&mut self.tier);
+        let was_failing = tier.store.is_failing(i64::MAX);
+        match done.0 {
+            Ended::Read(id, result) => tier.reads.done(&mut tier.store, id, result),
+            Ended::Decoded(arrival) => tier.reads.decoded(arrival),
+            Ended::Encoded => tier.store.encoded(),
+            Ended::Written(segment, result) => match tier.store.written(segment, result) {
+                Ok(bytes) => tier.counts.written_bytes += bytes as u64,
+                Err(error) => {
+                    tier.counts.errors += 1;
+                    if !was_failing {
+                        self.warn(|| format!("Can't write to tier-dir: {error}. The values stay in memory, and the write is repeated each second"));
+                    }
+                }
+            },
+            Ended::Discarded(segment, result) => {
+                tier.store.discarded(segment, &result);
+                if let Err(error) = result {
+                    self.warn(|| format!("A file in tier-dir can't shrink: {error}. Its free parts are only reused"));
+                }
+            }
+        }
+    }
+
+    /// The database that an item names, if it still exists, and the tier.
+    fn by_serial(&mut self, serial: u32) -> Option<(&mut Database, &mut Tier)> {
+        let mut all = self
+            .databases
+            .iter_mut()
+            .chain(&mut self.set_aside)
+            .chain(&mut self.stage);
+        let database =
+            all.find_map(|database| (*database.serial() == Some(serial)).then_some(database))?;
+        Some((database, tier_of(&mut self.tier)))
+    }
+}

@@ -1,0 +1,249 @@
+//! Chooses the values that leave memory. A hand moves through the tables, and takes the least used third of the values that it
+//! meets. Random samples, as for eviction, would mostly hit cold keys.
+
+use super::{Fill, Tier, tier_of};
+use crate::keyspace::{Database, DbIndex, Entry, Key};
+use crate::limits::{AccessPolicy, Limits};
+use crate::resp::args::OwnedArgs;
+use crate::shard::{Shard, access};
+use crate::tier::LARGE;
+use crate::tier::record::Item;
+use crate::time::UnixMillis;
+use crate::value::ValueRef;
+
+/// Number of buckets in a step.
+const STEP: usize = 16;
+/// Number of values whose scores decide the threshold.
+const SAMPLE: usize = 64;
+/// With `tier-always`, values of this many bytes stay for two seconds. A test that builds one would otherwise take quadratic time.
+const SPARED: usize = 32 << 10;
+
+/// Result of a step of offloading.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Offloading {
+    /// Values with this many bytes of memory have left.
+    Moved(usize),
+    /// The disk has to catch up first.
+    Waits,
+    /// The hand has passed all keys. The values that could leave, now or when their locks end, had this many bytes.
+    EndedLap(u64),
+}
+
+/// State of the search.
+#[derive(Default)]
+pub(super) struct Hand {
+    scores: Vec<u64>,
+    /// Lowest score with which a value leaves, and the time at which that was decided.
+    threshold: Option<(u64, UnixMillis)>,
+    /// Bytes of the values in this lap that could leave.
+    movable: u64,
+    /// True if a value has left since `tier-always` last forced a write. Compaction alone forces none, or it would never end.
+    has_moved: bool,
+    /// Kept for its memory.
+    item: Vec<u8>,
+}
+
+impl Hand {
+    /// Adds a score to the sample. Returns true if its value should leave.
+    fn judge(&mut self, score: u64, now: UnixMillis) -> bool {
+        self.scores.push(score);
+        if self.scores.len() == SAMPLE {
+            self.decide(now);
+        }
+        self.threshold
+            .is_some_and(|(threshold, _)| score >= threshold)
+    }
+
+    fn decide(&mut self, now: UnixMillis) {
+        self.scores.sort_unstable();
+        if let Some(score) = self.scores.get(self.scores.len() * 2 / 3) {
+            self.threshold = Some((*score, now));
+        }
+        self.scores.clear();
+    }
+}
+
+/// The higher, the less a key is used: idle seconds, or the lack of frequency.
+fn coldness(bits: u32, limits: &Limits, now: UnixMillis) -> u64 {
+    match limits.access {
+        AccessPolicy::Frequency => 255 - u64::from(access::frequency(bits, limits, now)),
+        AccessPolicy::Recency | AccessPolicy::Modification => access::idle_millis(bits, now) / 1000,
+    }
+}
+
+impl Tier {
+    /// True if a cold value with these access bits is used more than those that leave memory now.
+    pub(super) fn deserves_memory(&self, bits: u32, limits: &Limits, now: UnixMillis) -> bool {
+        let Some((threshold, decided)) = self.hand.threshold else {
+            return true;
+        };
+        match limits.access {
+            // The values in memory have aged since.
+            AccessPolicy::Recency => {
+                coldness(bits, limits, now)
+                    <= threshold / 2 + now.seconds().abs_diff(decided.seconds())
+            }
+            AccessPolicy::Frequency => coldness(bits, limits, now) < threshold / 2,
+            // These bits know nothing of reads.
+            AccessPolicy::Modification => true,
+        }
+    }
+
+    /// Memory of the entry's value in bytes, if its size lets it leave. A value is in memory twice while it moves.
+    fn movable_bytes(&self, entry: Entry<'_>) -> Option<usize> {
+        let (bytes, len) = match entry.hot_value()? {
+            ValueRef::String(string) => (string.len(), string.len()),
+            collection => (collection.collection_bytes(), collection.elements()),
+        };
+        let fits = self.policy.is_always
+            || bytes >= self.policy.min_value && bytes as u64 <= self.policy.max_memory / 2;
+        (fits && u32::try_from(len).is_ok()).then_some(bytes)
+    }
+
+    /// True if another value can leave now.
+    pub fn has_room(&self) -> bool {
+        self.store.has_room()
+            && self.policy.files != Fill::Exceeded
+            && !self.is_behind_with_compaction()
+            && !self.is_failing()
+    }
+
+    /// Makes a value cold if possible. Returns the bytes that it had.
+    fn offload(&mut self, database: &mut Database, key: Key<'_>) -> Option<usize> {
+        if !self.has_room() || database.is_kept_for_walk(key) {
+            return None;
+        }
+        let serial = *database.serial().get_or_insert_with(|| {
+            self.next_serial = self.next_serial.wrapping_add(1);
+            self.next_serial
+        });
+        let (entry, encode) = (database.get(key)?, self.codec.encode);
+        let (bytes, is_unsaved) = (self.movable_bytes(entry)?, database.is_unsaved(entry));
+        let extent = if bytes < LARGE {
+            let item = &mut self.hand.item;
+            item.clear();
+            encode(entry.value(), item);
+            Item::finish(item, key.bytes(), serial);
+            self.store.add(item)
+        } else {
+            self.store.add_large()
+        };
+        let former = database.offload(key, extent);
+        if bytes >= LARGE {
+            let (value, key) = (former.into_value(), key.bytes().to_vec());
+            self.store.encode_large(extent, bytes, move || {
+                let mut item = Vec::with_capacity(bytes + key.len() + 64);
+                encode(value.as_ref(), &mut item);
+                Item::finish(&mut item, &key, serial);
+                item.shrink_to_fit();
+                item
+            });
+        }
+        self.hand.has_moved = true;
+        if is_unsaved {
+            self.add_to_scan(extent);
+        }
+        Some(bytes)
+    }
+
+    fn end_lap(&mut self, now: UnixMillis) -> Offloading {
+        self.hand.decide(now);
+        if self.policy.is_always
+            && self.store.unwritten() == 0
+            && std::mem::take(&mut self.hand.has_moved)
+        {
+            self.store.seal();
+        }
+        Offloading::EndedLap(std::mem::take(&mut self.hand.movable))
+    }
+}
+
+impl Shard {
+    /// Moves the hand by one step. Only values of keys with `is_free` leave, and none that a blocked client needs.
+    pub fn offload_some(
+        &mut self,
+        now: UnixMillis,
+        is_free: impl Fn(Key<'_>) -> bool,
+    ) -> Offloading {
+        let tier = tier_of(&mut self.tier);
+        if !tier.has_room() {
+            return Offloading::Waits;
+        }
+        // Databases take turns, so that a sample has values of all.
+        let all = self.databases.iter_mut().chain(&mut self.stage).zip(0..);
+        let Some((database, db)) = all
+            .filter(|(database, _)| database.hand().is_some())
+            .min_by_key(|(database, _)| database.hand())
+        else {
+            self.databases
+                .iter_mut()
+                .chain(&mut self.stage)
+                .for_each(Database::rewind_hand);
+            return tier.end_lap(now);
+        };
+        let mut chosen = OwnedArgs::new();
+        let mut visit = |entry: Entry<'_>| {
+            let Some(bytes) = tier
+                .movable_bytes(entry)
+                .filter(|_| !self.waiting.needs(DbIndex(db), entry.key()))
+            else {
+                return;
+            };
+            tier.hand.movable += bytes as u64;
+            let coldness = coldness(entry.access(), &self.limits, now);
+            let leaves = match tier.policy.is_always {
+                true => bytes < SPARED || coldness >= 2,
+                // Of two equally used values the large one stays, as its return costs more.
+                false => {
+                    is_free(Key::new(entry.key(), self.seed))
+                        && tier
+                            .hand
+                            .judge(2 * coldness + u64::from(bytes < LARGE), now)
+                }
+            };
+            // Active expiry would fetch such a hash again.
+            if leaves && !entry.has_due_fields(now) {
+                chosen.push(entry.key());
+            }
+        };
+        for _ in 0..STEP {
+            if database.hand().is_some() {
+                database.move_hand(&mut visit);
+            }
+        }
+        let keys = chosen
+            .as_args()
+            .iter()
+            .map(|key| Key::new(key, self.seed))
+            .filter(|key| is_free(*key));
+        Offloading::Moved(keys.filter_map(|key| tier.offload(database, key)).sum())
+    }
+
+    /// Offloads a value that was just loaded, if memory is tight. That spares the hand its search.
+    pub(in crate::shard) fn offload_loaded(&mut self, db: DbIndex, key: Key<'_>) {
+        if let Some(tier) = &mut self.tier
+            && (tier.policy.memory >= Fill::Tight || tier.policy.is_always)
+        {
+            tier.offload(&mut self.databases[db.0 as usize], key);
+        }
+    }
+
+    /// Offloads a new value if memory is tight, and waits for the disk. For a command that makes more data than memory holds.
+    pub(crate) fn offload_blocking(&mut self, db: DbIndex, key: &[u8]) {
+        let Some(tier) = self.tier.as_ref().filter(|_| self.undo.is_none()) else {
+            return;
+        };
+        if Fill::of(
+            (self.gauge)(self.bytes_for_snapshot()),
+            tier.policy.max_memory,
+        ) >= Fill::Tight
+        {
+            let file = tier.file.clone();
+            tier_of(&mut self.tier)
+                .offload(&mut self.databases[db.0 as usize], Key::new(key, self.seed));
+            while let Some(job) = tier_of(&mut self.tier).next_job() {
+                self.finish_job(job.run(&*file));
+            }
+        }
+    }
+}

@@ -1,0 +1,124 @@
+//! Work that the tier leaves to its caller, and its results.
+
+use std::io;
+use std::ops::{Deref, DerefMut};
+use std::sync::Arc;
+
+use super::reads::Arrival;
+use super::segments::SEGMENT;
+
+/// Alignment of buffers and writes in bytes, which suits direct I/O on all disks.
+pub(super) const PAGE: usize = 4096;
+
+/// The file of a shard. Its methods block, and several threads call them at once.
+pub trait TierFile: Send + Sync {
+    /// Offsets and lengths of reads must be multiples of this number, a divisor of 4096.
+    fn alignment(&self) -> usize;
+    /// Fills `into` from an offset.
+    fn read(&self, offset: u64, into: &mut [u8]) -> io::Result<()>;
+    /// Writes all bytes at an offset.
+    fn write(&self, offset: u64, bytes: &[u8]) -> io::Result<()>;
+    /// Returns the room of a range to the file system.
+    fn discard(&self, offset: u64, len: u64) -> io::Result<()>;
+}
+
+#[derive(Clone, Copy)]
+#[repr(C, align(4096))]
+struct Page([u8; PAGE]);
+
+/// Bytes that are aligned for direct I/O. They keep their address when the buffer moves.
+pub struct Buffer {
+    pages: Vec<Page>,
+    len: usize,
+}
+
+impl Buffer {
+    /// Allocates `len` zeros.
+    pub fn new(len: usize) -> Buffer {
+        Buffer {
+            pages: vec![Page([0; PAGE]); len.div_ceil(PAGE)],
+            len,
+        }
+    }
+}
+
+impl Deref for Buffer {
+    type Target = [u8];
+
+    fn deref(&self) -> &[u8] {
+        // SAFETY: the pages are at least `len` initialized bytes without padding.
+        unsafe { std::slice::from_raw_parts(self.pages.as_ptr().cast(), self.len) }
+    }
+}
+
+impl DerefMut for Buffer {
+    fn deref_mut(&mut self) -> &mut [u8] {
+        // SAFETY: as above, and `self` is borrowed exclusively.
+        unsafe { std::slice::from_raw_parts_mut(self.pages.as_mut_ptr().cast(), self.len) }
+    }
+}
+
+/// A read of the file.
+pub struct Read {
+    pub(super) id: u64,
+    /// Its start in the file.
+    pub offset: u64,
+    /// The bytes to fill.
+    pub buffer: Buffer,
+}
+
+impl Read {
+    /// The result of this read, for a caller that has done it in its own way.
+    pub fn done(self, result: io::Result<()>) -> Done {
+        Done(Ended::Read(self.id, result.map(|()| self.buffer)))
+    }
+}
+
+/// Work that blocks. Jobs may run in any order, and at the same time.
+pub enum Job {
+    /// Reads a part of the file.
+    Read(Read),
+    /// Writes this many bytes of a buffer to the segment with this number.
+    Write(u32, Arc<Buffer>, usize),
+    /// Gives up the room of a segment.
+    Discard(u32),
+    /// Encodes or decodes a large value.
+    Compute(Box<dyn FnOnce() -> Done + Send>),
+}
+
+impl Job {
+    pub(super) fn compute(work: impl FnOnce() -> Ended + Send + 'static) -> Job {
+        Job::Compute(Box::new(|| Done(work())))
+    }
+
+    /// Does the work on the calling thread.
+    pub fn run(self, file: &dyn TierFile) -> Done {
+        let start = |segment| u64::from(segment) * SEGMENT as u64;
+        match self {
+            Job::Read(mut read) => {
+                let result = file.read(read.offset, &mut read.buffer);
+                read.done(result)
+            }
+            Job::Write(segment, buffer, len) => Done(Ended::Written(
+                segment,
+                file.write(start(segment), &buffer[..len]),
+            )),
+            Job::Discard(segment) => Done(Ended::Discarded(
+                segment,
+                file.discard(start(segment), SEGMENT as u64),
+            )),
+            Job::Compute(work) => work(),
+        }
+    }
+}
+
+/// The result of a [`Job`].
+pub struct Done(pub(crate) Ended);
+
+pub(crate) enum Ended {
+    Read(u64, io::Result<Buffer>),
+    Written(u32, io::Result<()>),
+    Discarded(u32, io::Result<()>),
+    Encoded,
+    Decoded(Arrival),
+}

@@ -1,0 +1,152 @@
+//! The stored form of cold values: the RDB format, and what that would lose.
+//!
+//! ```text
+//! stored     value, uncompressed | seed of its table u64, LE, if flagged | flags | type
+//! ```
+//!
+//! A value from a snapshot gets the encoding that its size suggests, and a new seed. Then OBJECT ENCODING would change, and a
+//! running HSCAN would miss fields.
+
+use engine::keyspace::HashSeed;
+use engine::random::Random;
+use engine::tier::Codec;
+use engine::time::UnixMillis;
+use engine::value::collection::Collection;
+use engine::value::list::List;
+use engine::value::string::StringValue;
+use engine::value::{Value, ValueRef};
+
+use crate::rdb::format::{ValueType, Version};
+use crate::rdb::reader::Reader;
+use crate::rdb::values::{self, Maker};
+use crate::rdb::writer::Writer;
+
+/// The codec of all tiers.
+pub const CODEC: Codec = Codec { encode, decode };
+
+/// The value has the general encoding of its type, not a compact one.
+const GENERAL: u8 = 1;
+const EMBEDDED: u8 = 2;
+const HAS_SEED: u8 = 4;
+
+fn encode(value: ValueRef<'_>, out: &mut Vec<u8>) {
+    // These versions keep everything, and need the fewest conversions for a snapshot.
+    let version = if matches!(value, ValueRef::Stream(_)) {
+        Version::V10
+    } else {
+        Version::V12
+    };
+    let mut writer = Writer::new(out, version, false);
+    let layout = if let ValueRef::Hash(hash) = value
+        && let ("listpackex", Some(pack)) = (hash.encoding(), hash.listpack())
+    {
+        // It keeps this encoding even if no field expires any more.
+        writer.string(pack.bytes());
+        ValueType::HashListpackExPreGa
+    } else {
+        values::write(value, &mut writer);
+        values::layout(value, version)
+    };
+    let seed = match value {
+        ValueRef::Hash(hash) => hash.table_seed(),
+        ValueRef::SortedSet(set) => set.table_seed(),
+        ValueRef::String(_)
+        | ValueRef::List(_)
+        | ValueRef::Set(_)
+        | ValueRef::Stream(_)
+        | ValueRef::Json(_)
+        | ValueRef::Bloom(_) => None,
+    };
+    let form = match value.encoding() {
+        "raw" | "quicklist" | "hashtable" | "skiplist" => GENERAL,
+        "embstr" => EMBEDDED,
+        _ => 0,
+    };
+    out.extend(seed.into_iter().flat_map(|seed| seed.0.to_le_bytes()));
+    out.extend([form | seed.map_or(0, |_| HAS_SEED), layout.code()]);
+}
+
+fn decode(bytes: &[u8], seed: HashSeed) -> Option<Value> {
+    Stored::parse(bytes)?.value(seed)
+}
+
+/// The parts of a stored value.
+pub(crate) struct Stored<'a> {
+    pub(crate) layout: ValueType,
+    /// The value in that layout.
+    pub(crate) bytes: &'a [u8],
+    flags: u8,
+    table_seed: u64,
+}
+
+impl<'a> Stored<'a> {
+    pub(crate) fn parse(bytes: &'a [u8]) -> Option<Stored<'a>> {
+        let (rest, &[flags, code]) = bytes.split_last_chunk()?;
+        let (bytes, seed) = match flags & HAS_SEED {
+            0 => (rest, &[0; 8]),
+            _ => rest.split_last_chunk()?,
+        };
+        Some(Stored {
+            layout: ValueType::from_code(code)?,
+            bytes,
+            flags,
+            table_seed: u64::from_le_bytes(*seed),
+        })
+    }
+
+    /// True if a snapshot of this version has the value in the same layout.
+    pub(crate) fn suits(&self, version: Version) -> bool {
+        match self.layout {
+            ValueType::HashListpackExPreGa => false,
+            ValueType::HashMetadata => !version.is_valkey(),
+            ValueType::StreamListpacks2 => version == Version::V10,
+            layout => layout.since() <= version,
+        }
+    }
+
+    /// True if the layout is a single string, which can be compressed without decoding the value.
+    pub(crate) fn is_one_string(&self) -> bool {
+        use ValueType::{HashListpack, SetIntset, SetListpack, SortedSetListpack};
+        matches!(
+            self.layout,
+            ValueType::String | HashListpack | SetIntset | SetListpack | SortedSetListpack
+        )
+    }
+
+    pub(crate) fn value(&self, seed: HashSeed) -> Option<Value> {
+        let (mut reader, is_general) = (Reader::new(self.bytes), self.flags & GENERAL != 0);
+        if self.layout == ValueType::String && self.flags != 0 {
+            let bytes = reader.string().ok()?.into_owned();
+            return Some(Value::String(if is_general {
+                StringValue::Raw(bytes)
+            } else {
+                StringValue::Embedded(bytes.into())
+            }));
+        }
+        let most = if is_general { 0 } else { u64::MAX };
+        let limits = &data::limits::Limits {
+            hash_max_listpack_entries: most,
+            hash_max_listpack_value: most,
+            set_max_intset_entries: most,
+            set_max_listpack_entries: most,
+            set_max_listpack_value: most,
+            zset_max_listpack_entries: most,
+            zset_max_listpack_value: most,
+            ..Default::default()
+        };
+        let mut maker = Maker {
+            limits,
+            seed,
+            random: &mut Random::beginning_with(self.table_seed),
+            now: UnixMillis(0),
+        };
+        Some(
+            match values::read(self.layout, &mut reader, &mut maker).ok()? {
+                Value::List(list) if list.listpack().is_some() == is_general => {
+                    Value::List(Box::new(List::packed_if(list.nodes(), |_| !is_general)))
+                }
+                value => value,
+            },
+        )
+    }
+}

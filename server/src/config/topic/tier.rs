@@ -1,0 +1,79 @@
+//! Values on a disk.
+
+use super::{POSITIVE, SIZE};
+use crate::config::memory_size;
+use crate::config::settings::Settings;
+use crate::config::value::{Kind, Reason, Text, Value, single};
+
+topic! {
+    /// Values on a disk.
+    pub struct Tier in tier {
+        /// Folder on an SSD to which rarely used values move when `maxmemory` is nearly reached. Specific to Darter.
+        dir: Option<Text> = None, "tier-dir", Kind::Text, [IMMUTABLE | OWN];
+        /// Limit of the files in `tier-dir`, in bytes or as a percentage of `maxmemory`. Specific to Darter.
+        max_size: TierSize = TierSize::Percent(1500), "tier-max-size", Kind::MemoryOrPercent, [OWN];
+        /// Values with fewer bytes stay in memory. Specific to Darter.
+        min_value: u64 = 64, "tier-min-value", SIZE, [OWN];
+        /// Milliseconds after which a read or write in `tier-dir` counts as failed. Specific to Darter.
+        read_timeout: u32 = 5000, "tier-read-timeout", POSITIVE, [OWN];
+        /// For tests: moves all values to `tier-dir` as soon as possible. Specific to Darter.
+        always: bool = false, "tier-always", Kind::Switch, [OWN];
+    }
+}
+
+/// Value of `tier-max-size`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum TierSize {
+    /// A number of bytes.
+    Bytes(u64),
+    /// A percentage of `maxmemory`.
+    Percent(u32),
+}
+
+impl Value for TierSize {
+    fn assign(&mut self, words: &[&[u8]], _: &Kind) -> Result<(), Reason> {
+        let word = single(words)?;
+        let size = match word.strip_suffix(b"%") {
+            Some(digits) => std::str::from_utf8(digits)
+                .ok()
+                .and_then(|digits| digits.parse().ok())
+                .map(TierSize::Percent),
+            None => memory_size::parse(word).map(TierSize::Bytes),
+        };
+        let size = size.filter(|size| !matches!(size, TierSize::Bytes(0) | TierSize::Percent(0)));
+        *self = size.ok_or("argument must be a memory value or a percentage, above 0")?;
+        Ok(())
+    }
+
+    fn show(&self) -> Vec<u8> {
+        match self {
+            TierSize::Bytes(bytes) => bytes.show(),
+            TierSize::Percent(percent) => format!("{percent}%").into_bytes(),
+        }
+    }
+}
+
+impl Settings {
+    /// `tier-max-size` in bytes; 0 if it is a share of an unlimited memory.
+    pub fn tier_max_bytes(&self) -> u64 {
+        /// Half of what the addresses in one shard's file can reach.
+        const MOST: u64 = 8 << 40;
+        MOST.min(match self.tier.max_size {
+            TierSize::Bytes(bytes) => bytes,
+            TierSize::Percent(percent) => {
+                self.memory.maxmemory.bytes().saturating_mul(percent.into()) / 100
+            }
+        })
+    }
+
+    /// The parameter that does not suit those of the tier, and the reason.
+    pub(crate) fn conflict_with_tier(&self) -> Option<(&'static str, &'static str)> {
+        match (&self.tier.dir, self.tier.always) {
+            (None, true) => Some(("tier-always", "tier-always needs tier-dir")),
+            (Some(_), false) if self.memory.maxmemory.bytes() == 0 => {
+                Some(("maxmemory", "tier-dir needs maxmemory"))
+            }
+            _ => None,
+        }
+    }
+}

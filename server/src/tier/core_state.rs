@@ -1,0 +1,161 @@
+//! A core's work for its tier in each tick.
+
+use std::time::{Duration, Instant};
+
+use engine::shard::tiering::{Fill, Offloading, Policy};
+use engine::time::SteadyMillis;
+
+use super::holds_data;
+use super::shared::Figures;
+use crate::core::context::CoreContext;
+use crate::monitoring::latency::note_latency;
+use crate::monitoring::to_micros;
+use crate::sessions::Hold;
+
+/// Longest time by which offloading delays a tick.
+const SLICE: Duration = Duration::from_micros(250);
+/// Milliseconds for which the search rests after a slice in vain, unless writers wait.
+const REST: i64 = 10;
+/// Period of timeouts and retries in milliseconds.
+const PERIOD: i64 = 100;
+
+/// State of the tier on one core.
+#[derive(Default)]
+pub(crate) struct CoreTier {
+    published: Figures<u64>,
+    /// Bytes that could leave in the last lap. `None` unless memory has been nearly full since.
+    movable: Option<u64>,
+    /// True if values have left in this lap.
+    has_moved: bool,
+    /// Time of the next slice, after one in vain.
+    rests_until: Option<SteadyMillis>,
+    next_period: SteadyMillis,
+    trouble_noted: Option<SteadyMillis>,
+    has_more: bool,
+    /// True while clients of this core wait for memory.
+    pub(super) has_waiting_writers: bool,
+}
+
+impl CoreTier {
+    pub(super) fn continue_commands(&mut self, context: &mut CoreContext) {
+        self.has_more = false;
+        let Some(tier) = &mut context.engine.shard().tier else {
+            return;
+        };
+        tier.set_clock(context.steady);
+        let mut longest = 0;
+        if context.steady >= self.next_period {
+            self.next_period = SteadyMillis(context.steady.0 + PERIOD);
+            tier.tend();
+            longest = std::mem::take(&mut tier.longest_fetch);
+        }
+        if tier.has_work() {
+            // The snapshot has had its turn in this tick.
+            self.has_more = tier.scan_waits();
+            context.engine.take_fetched(context.data_now());
+        }
+        if longest > 0 {
+            note_latency(context, "tier-read", to_micros(context, longest));
+        }
+        if self.has_waiting_writers && !holds_data(context) {
+            self.has_waiting_writers = false;
+            context.release_all(Hold::Memory);
+        }
+    }
+
+    pub(super) fn end_tick(&mut self, context: &mut CoreContext) {
+        self.assess(context);
+        self.rests_until.take_if(|until| *until <= context.steady);
+        if context.settings.tier.always
+            || context.process.tier.offloads() && self.rests_until.is_none()
+        {
+            self.offload(context);
+            self.assess(context);
+        }
+    }
+
+    /// Publishes the figures of this core, and applies those of all.
+    pub(super) fn assess(&mut self, context: &mut CoreContext) {
+        let (process, settings) = (&context.process, &context.settings);
+        let used = process
+            .budget
+            .used(context.me())
+            .saturating_sub(process.not_counted_for_eviction());
+        let (max_memory, shard) = (settings.memory.maxmemory.bytes(), context.engine.shard());
+        let Some(tier) = &mut shard.tier else { return };
+        self.movable.take_if(|_| used < max_memory / 100 * 95);
+        let (live_bytes, used_bytes) = tier.live_and_used_bytes();
+        let figures = Figures {
+            live_bytes,
+            used_bytes,
+            movable_bytes: self.movable.map_or(1 << 48, |bytes| bytes + tier.backlog()),
+            failing: tier.is_failing().into(),
+            shrinking: tier.will_shrink().into(),
+        };
+        if figures != self.published {
+            process
+                .tier
+                .publish(&std::mem::replace(&mut self.published, figures), &figures);
+        }
+        let (files, trouble) = process.tier.judge(max_memory, settings.tier_max_bytes());
+        tier.policy = Policy {
+            max_memory,
+            min_value: settings.tier.min_value as usize,
+            timeout: settings.tier.read_timeout.into(),
+            is_always: settings.tier.always,
+            memory: Fill::of(used, max_memory),
+            files,
+        };
+        shard.is_relieved = trouble.is_none() && !settings.tier.always;
+        if process.tier.regulate(used, max_memory, shard.is_relieved) {
+            process.wake_all();
+        }
+        if let Some(trouble) = trouble
+            && self.trouble_noted.replace(context.steady) != Some(context.steady)
+        {
+            process.tier.note(trouble, context.steady);
+        }
+    }
+
+    fn offload(&mut self, context: &mut CoreContext) {
+        let (end, is_urgent, mut moved) = (Instant::now() + SLICE, holds_data(context), 0);
+        let goes_on = loop {
+            match context.engine.offload_some(context.now) {
+                // The end of a job wakes the core.
+                Offloading::Waits => return,
+                Offloading::Moved(bytes) => moved += bytes,
+                Offloading::EndedLap(movable) => {
+                    self.movable = Some(movable);
+                    break std::mem::take(&mut self.has_moved);
+                }
+            }
+            self.has_moved |= moved > 0;
+            if Instant::now() >= end {
+                break moved > 0 || is_urgent;
+            }
+        };
+        self.has_more |= goes_on;
+        if !goes_on && !context.settings.tier.always {
+            self.rests_until = Some(SteadyMillis(
+                context.steady.0 + if is_urgent { 1 } else { REST },
+            ));
+        }
+    }
+
+    pub(super) fn has_work(&self, context: &CoreContext) -> bool {
+        self.has_more
+            || context
+                .engine
+                .shard_ref()
+                .tier
+                .as_ref()
+                .is_some_and(|tier| tier.has_work())
+    }
+
+    pub(super) fn deadline(&self, context: &CoreContext) -> Option<SteadyMillis> {
+        // Memory may also be freed by a thread, which wakes no core.
+        holds_data(context)
+            .then_some(SteadyMillis(context.steady.0 + 1))
+            .or(self.rests_until)
+    }
+}

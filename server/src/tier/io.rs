@@ -1,0 +1,135 @@
+//! Runs the jobs of a core's tier: reads on its ring if it has one, and all else on threads. A write that allocates blocks would
+//! need a thread of the kernel anyway.
+
+use std::collections::VecDeque;
+use std::sync::atomic::Ordering::Relaxed;
+use std::sync::{Arc, mpsc};
+
+use engine::order::ShardId;
+use engine::tier::{Done, Job};
+use parking_lot::{Condvar, Mutex};
+use runtime::net::NetOps;
+
+use super::file::DiskFile;
+use crate::core::ServerCore;
+use crate::core::context::CoreContext;
+use crate::core::process::Process;
+
+/// Number of reads in flight for commands, on a ring. The engine's default suits threads.
+const RING_DEPTH: usize = 128;
+
+/// The I/O of one core's tier.
+pub(crate) struct TierIo {
+    pool: Arc<Pool>,
+    results: mpsc::Receiver<Done>,
+    /// Threads are kept until the process ends. The engine bounds its jobs, and so their number.
+    threads: usize,
+    on_threads: usize,
+    on_ring: usize,
+}
+
+/// What the threads of a core share.
+struct Pool {
+    file: Arc<DiskFile>,
+    jobs: Mutex<VecDeque<Job>>,
+    has_job: Condvar,
+    results: mpsc::Sender<Done>,
+    process: Arc<Process>,
+    core: ShardId,
+}
+
+impl Pool {
+    fn work(&self) {
+        loop {
+            let mut jobs = self.jobs.lock();
+            self.has_job.wait_while(&mut jobs, |jobs| jobs.is_empty());
+            let Some(job) = jobs.pop_front() else {
+                continue;
+            };
+            drop(jobs);
+            let done = job.run(&*self.file);
+            self.process.budget.note_thread();
+            if self.results.send(done).is_err() {
+                return;
+            }
+            self.process.wake(self.core);
+        }
+    }
+}
+
+impl TierIo {
+    /// Gives `core` a tier in `file`.
+    pub(crate) fn open(core: &mut ServerCore, file: Arc<DiskFile>) -> Box<TierIo> {
+        super::open(core, file.clone());
+        let ((sender, results), process) = (mpsc::channel(), core.context.process.clone());
+        process.tier.is_direct.store(file.is_direct, Relaxed);
+        let pool = Pool {
+            file,
+            jobs: Mutex::default(),
+            has_job: Condvar::new(),
+            results: sender,
+            process,
+            core: core.context.me(),
+        };
+        Box::new(TierIo {
+            pool: Arc::new(pool),
+            results,
+            threads: 0,
+            on_threads: 0,
+            on_ring: 0,
+        })
+    }
+
+    /// True while a job runs. Its end must wake the core at once.
+    pub(crate) fn is_busy(&self) -> bool {
+        self.on_threads + self.on_ring > 0
+    }
+
+    /// Passes the results of finished jobs to the shard.
+    pub(crate) fn finish_jobs(&mut self, context: &mut CoreContext, ops: &mut NetOps) {
+        if self.is_busy() {
+            let of_threads = self.results.try_iter().inspect(|_| self.on_threads -= 1);
+            for done in ops
+                .finished_reads()
+                .inspect(|_| self.on_ring -= 1)
+                .chain(of_threads)
+            {
+                context.engine.shard().finish_job(done);
+            }
+        }
+    }
+
+    /// Starts the jobs that the shard has.
+    pub(crate) fn start_jobs(&mut self, context: &mut CoreContext, ops: &mut NetOps) {
+        let shard = context.engine.shard();
+        while let Some(tier) = &mut shard.tier
+            && let Some(job) = tier.next_job()
+        {
+            match job {
+                Job::Read(read) if !ops.is_on_epoll() => {
+                    tier.set_depth(RING_DEPTH);
+                    self.on_ring += 1;
+                    ops.read_file(self.pool.file.file.clone(), read);
+                }
+                job if self.provide_thread() => {
+                    self.on_threads += 1;
+                    self.pool.jobs.lock().push_back(job);
+                    self.pool.has_job.notify_one();
+                }
+                job => shard.finish_job(job.run(&*self.pool.file)),
+            }
+        }
+    }
+
+    /// Starts a thread unless one is idle. Returns false if the system allows none at all.
+    fn provide_thread(&mut self) -> bool {
+        if self.on_threads >= self.threads {
+            let (pool, thread) = (
+                self.pool.clone(),
+                std::thread::Builder::new().name("darter-tier".into()),
+            );
+            self.threads += usize::from(thread.spawn(move || pool.work()).is_ok());
+        }
+        self.threads > 0
+    }
+}

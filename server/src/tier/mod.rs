@@ -1,0 +1,111 @@
+//! Values on a disk (`tier-dir`). The engine moves them; this module decides when, does the I/O, and slows writers down.
+//!
+//! ```text
+//!   memory in use:   85 %                          90 %                      100 % of maxmemory
+//!                    reads promote selectively     all cores offload         writers wait; if the tier can't help,
+//!                    loads store cold              down to 89 %              maxmemory-policy applies
+//! ```
+
+mod core_state;
+pub(crate) mod file;
+pub(crate) mod gates;
+pub(crate) mod io;
+pub(crate) mod shared;
+
+use std::sync::Arc;
+
+use engine::shard::tiering::Policy;
+use engine::tier::TierFile;
+use persistence::tier::CODEC;
+
+pub(crate) use core_state::CoreTier;
+
+use crate::core::ServerCore;
+use crate::core::context::CoreContext;
+use crate::core::modules::Module;
+
+/// Continues the commands whose values have arrived, and offloads in time slices.
+pub(crate) const MODULE: Module = Module {
+    before_clients: |core| {
+        if core.tier.is_some() {
+            continue_commands(core)
+        }
+    },
+    // A visit or loan may have filled this shard, and its core may sleep on.
+    publish: |core| {
+        if core.tier.is_some() {
+            core.context.process.budget.note(core.context.me())
+        }
+    },
+    before_flush: |core| {
+        if let Some(tier) = &mut core.tier {
+            tier.end_tick(&mut core.context);
+            core.sessions.forget_gates();
+        }
+    },
+    has_work: |core| {
+        core.tier
+            .as_ref()
+            .is_some_and(|tier| tier.has_work(&core.context) || repeats_scripts(core))
+    },
+    deadline: |core| core.tier.as_ref()?.deadline(&core.context),
+    ..Module::IDLE
+};
+
+/// Gives a new core its tier. The caller runs the jobs of the shard from now on.
+pub fn open(core: &mut ServerCore, file: Arc<dyn TierFile>) {
+    core.context
+        .engine
+        .shard()
+        .open_tier(file, CODEC, Policy::default());
+    core.tier.insert(Box::default()).assess(&mut core.context);
+}
+
+fn continue_commands(core: &mut ServerCore) {
+    if let Some(tier) = &mut core.tier {
+        tier.continue_commands(&mut core.context);
+    }
+    if repeats_scripts(core) {
+        core.context.engine.repeat_scripts();
+    }
+}
+
+/// A script that has waited for a value has passed the gates before. A failover counts on its pause to stop all writes.
+fn repeats_scripts(core: &ServerCore) -> bool {
+    core.context.engine.has_scripts_to_repeat()
+        && core.sessions.pause.what(core.context.steady).is_none()
+}
+
+/// True while no data should be added, as the disk has yet to make room for it. All cores are woken when that ends.
+pub(crate) fn holds_data(context: &CoreContext) -> bool {
+    context.process.tier.holds_writes()
+}
+
+/// As [`holds_data`], for a load. It also pauses while its values can't be stored cold at once.
+pub(crate) fn holds_load(context: &CoreContext) -> bool {
+    let shard = context.engine.shard_ref();
+    shard
+        .tier
+        .as_ref()
+        .is_some_and(|tier| holds_data(context) || shard.is_relieved && !tier.has_room())
+}
+
+/// True if the disk has to be given work. A long slice should end then, so that both work at the same time.
+pub(crate) fn has_jobs(context: &CoreContext) -> bool {
+    context
+        .engine
+        .shard_ref()
+        .tier
+        .as_ref()
+        .is_some_and(|tier| tier.has_work())
+}
+
+/// True if the snapshot of this shard can't go on before a read has ended.
+pub(crate) fn holds_snapshot(context: &CoreContext) -> bool {
+    context
+        .engine
+        .shard_ref()
+        .tier
+        .as_ref()
+        .is_some_and(|tier| tier.scan_waits())
+}

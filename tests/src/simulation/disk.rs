@@ -1,0 +1,106 @@
+//! The tier of a simulated core. Values leave memory at random moments, and the disk delays, reorders and fails its jobs.
+//!
+//! A read fails only once, so its repeat succeeds, and all replies must be those of a server without a tier.
+
+use std::collections::HashSet;
+use std::sync::Arc;
+
+use engine::keyspace::DbIndex;
+use engine::order::core::Core;
+use engine::random::Random;
+use engine::shard::Shard;
+use engine::shard::tiering::{Offloading, Policy};
+use engine::tier::Job;
+use engine::time::SteadyMillis;
+use persistence::tier::CODEC;
+
+use super::client::NOW;
+use super::fault::Fault;
+use crate::memory_tier::{Health, MemoryTier};
+
+/// The disk of one core.
+#[derive(Default)]
+pub(super) struct Disk {
+    file: Arc<MemoryTier>,
+    jobs: Vec<Job>,
+    /// Offsets at which a read has failed.
+    failed: HashSet<u64>,
+    clock: i64,
+}
+
+impl Disk {
+    pub(super) fn install(shard: &mut Shard) -> Disk {
+        let disk = Disk::default();
+        shard.open_tier(
+            disk.file.clone(),
+            CODEC,
+            Policy {
+                is_always: true,
+                timeout: i64::MAX,
+                ..Policy::default()
+            },
+        );
+        disk
+    }
+
+    /// True if no operation can be waiting for this disk.
+    pub(super) fn is_idle(&self, core: &Core) -> bool {
+        self.jobs.is_empty()
+            && !core.has_scripts_to_repeat()
+            && core
+                .shard_ref()
+                .tier
+                .as_ref()
+                .is_none_or(|tier| !tier.has_work())
+    }
+
+    /// The tier's part of a tick.
+    pub(super) fn step(&mut self, core: &mut Core, dice: &mut Random, fault: Fault) {
+        while !self.jobs.is_empty() && dice.below(2) == 0 {
+            let job = self
+                .jobs
+                .swap_remove(dice.below(self.jobs.len() as u64) as usize);
+            self.file.set_health(match (&job, dice.below(8)) {
+                (Job::Write(..), _) if fault == Fault::BufferDroppedEarly => Health::Forgetful,
+                (Job::Write(..), 0) => Health::Full,
+                (Job::Read(read), 0) if self.failed.insert(read.offset) => Health::Unreadable,
+                // A sweep reads a segment once, whatever its records look like.
+                (Job::Read(read), 1)
+                    if !core.shard_ref().is_walking() && self.failed.insert(read.offset) =>
+                {
+                    Health::Corrupt
+                }
+                _ => Health::Sound,
+            });
+            core.shard().finish_job(job.run(&*self.file));
+            self.file.set_health(Health::Sound);
+        }
+        core.take_fetched(NOW);
+        core.repeat_scripts();
+        let mut offload = || match fault {
+            Fault::LockedOffloaded => core.shard().offload_some(NOW, |_| true),
+            _ => core.offload_some(NOW),
+        };
+        if dice.below(2) == 0 {
+            while matches!(offload(), Offloading::Moved(_)) {}
+        }
+        let tier = core.shard().tier.as_mut().expect("it is installed");
+        self.clock += 300;
+        tier.set_clock(SteadyMillis(self.clock));
+        tier.tend();
+        self.jobs.extend(std::iter::from_fn(|| tier.next_job()));
+    }
+}
+
+/// True if the live bytes of an idle shard are those to which its entries point.
+pub(super) fn counts_agree(shard: &Shard) -> bool {
+    let mut bytes = 0;
+    shard.database(DbIndex(0)).for_each(&mut |entry| {
+        bytes += entry
+            .cold()
+            .map_or(0, |cold| 16 * u64::from(cold.extent.units))
+    });
+    // The entries of an emptied database may be left.
+    let has_others = shard.retired() > 0 || shard.bytes_for_snapshot() > 0;
+    bytes == shard.tier_figures().live_bytes || has_others
+}
