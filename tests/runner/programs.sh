@@ -5,6 +5,11 @@ on_epoll() {
     DARTER_OPTIONS="--io-backend epoll" "$@"
 }
 
+# with_cold_values COMMAND..: its servers move all values to a tier.
+with_cold_values() {
+    DARTER_OPTIONS="${DARTER_OPTIONS:+$DARTER_OPTIONS }--tier-dir ${TMPDIR:-/tmp} --tier-always yes" "$@"
+}
+
 # script_steps PATH..: runs each executable file as a step.
 script_steps() {
     local script seconds

@@ -40,6 +40,7 @@ mod slot_moves;
 mod slow_disks;
 mod snapshots;
 mod starts;
+mod tiering;
 mod tracking;
 mod waits;
 mod without_io_uring;

@@ -1,0 +1,430 @@
+//! Servers with more data than `maxmemory`. `TIER_SECONDS` sets the duration of the long run.
+
+#![allow(
+    clippy::print_stdout,
+    reason = "figures are for whoever runs it by hand"
+)]
+
+use std::ops::Range;
+use std::time::{Duration, Instant};
+
+use darter_tests::real::harm::with_hanging_tier;
+use darter_tests::real::replicas::{assert_same, count, follow, info, until};
+use darter_tests::real::{Client, Reply, Scene, Server, filling, run_to_end};
+use darter_tests::seeds::number;
+use engine::random::Random;
+
+const MEMORY: u64 = 16 << 20;
+const VALUE: u64 = 4096;
+/// Number of values that are as large as memory.
+const KEYS: u64 = MEMORY / VALUE;
+const DEBUG: [&str; 2] = ["--enable-debug-command", "yes"];
+
+fn options<'a>(more: &[&'a str]) -> Vec<&'a str> {
+    [
+        &[
+            "--tier-dir",
+            ".",
+            "--maxmemory",
+            "16mb",
+            "--repl-diskless-sync-delay",
+            "0",
+        ][..],
+        &DEBUG,
+        more,
+    ]
+    .concat()
+}
+
+fn connect(server: &Server) -> Client {
+    let mut client = Client::connect(server.address()).expect("the server runs");
+    until("the load ends", || {
+        info(&mut client, "persistence", "loading") == "0"
+    });
+    client.set_patience(Duration::from_secs(120));
+    client
+}
+
+fn ask(client: &mut Client, command: &str) -> Reply {
+    client.ask(command).expect("the server answers")
+}
+
+fn tier(client: &mut Client, name: &str) -> u64 {
+    count(client, "tiering", &format!("tier_{name}"))
+}
+
+fn value(key: u64) -> String {
+    format!("{key:016}").repeat(VALUE as usize / 16)
+}
+
+/// Sends a command for each key, and returns the replies.
+fn for_each(client: &mut Client, keys: Range<u64>, command: impl Fn(u64) -> String) -> Vec<Reply> {
+    let batch = |first: u64| {
+        for key in first..keys.end.min(first + 64) {
+            client.queue(&command(key));
+        }
+        client.flush().expect("the server answers")
+    };
+    keys.clone().step_by(64).flat_map(batch).collect()
+}
+
+/// Sets keys. Returns those that were not refused for lack of memory.
+fn fill(client: &mut Client, keys: Range<u64>) -> Vec<u64> {
+    let replies = for_each(client, keys.clone(), |key| {
+        format!("SET {key} {}", value(key))
+    });
+    assert!(
+        replies
+            .iter()
+            .all(|reply| reply.is_ok() || reply.to_string().starts_with("-OOM"))
+    );
+    keys.zip(replies)
+        .filter(|(_, reply)| reply.is_ok())
+        .map(|(key, _)| key)
+        .collect()
+}
+
+fn verify(client: &mut Client, keys: &[u64]) {
+    for (key, reply) in keys
+        .iter()
+        .zip(for_each(client, 0..keys.len() as u64, |at| {
+            format!("GET {}", keys[at as usize])
+        }))
+    {
+        assert!(
+            reply == Reply::Bulk(Some(value(*key).into())),
+            "key {key}: {reply}"
+        );
+    }
+}
+
+/// Checks the highest resident memory that the process has had.
+fn assert_memory_kept(client: &mut Client) {
+    let status = std::fs::read_to_string(format!(
+        "/proc/{}/status",
+        count(client, "server", "process_id")
+    ))
+    .expect("it runs");
+    let bytes = |name| {
+        status.lines().find_map(|line| {
+            line.strip_prefix(name)?
+                .trim()
+                .strip_suffix(" kB")?
+                .parse::<u64>()
+                .ok()
+        })
+    };
+    // The code of a debug build is larger than the whole allowance.
+    let peak =
+        (bytes("VmHWM:").expect("it is listed") - bytes("RssFile:").expect("it is listed")) << 10;
+    assert!(peak < MEMORY / 4 * 5 + (32 << 20), "{} MiB", peak >> 20);
+}
+
+#[test]
+#[ignore = "starts the server"]
+fn ten_times_the_memory_is_served_saved_loaded_and_replicated() {
+    let scene = Scene::new("tier-snapshot");
+    let mut server = Server::with_options(
+        2,
+        &options(&["--dir", &scene.path(""), "--rdbcompression", "no"]),
+    );
+    let mut client = connect(&server);
+    let keys = fill(&mut client, 0..10 * KEYS);
+    assert_eq!(keys.len() as u64, 10 * KEYS);
+    assert!(ask(&mut client, "SAVE").is_ok());
+    assert_eq!(
+        (
+            tier(&mut client, "promotions"),
+            tier(&mut client, "blocking_reads")
+        ),
+        (0, 0)
+    );
+    assert_memory_kept(&mut client);
+    verify(
+        &mut connect(&Server::redis(&["--dir", &scene.path("")])),
+        &keys,
+    );
+
+    server.kill();
+    server.restart();
+    let replica = Server::with_options(3, &options(&["--io-backend", "epoll"]));
+    let mut clients = [connect(&server), connect(&replica)];
+    follow(&mut clients[1], server.address());
+    for client in &mut clients {
+        verify(client, &keys);
+        assert_memory_kept(client);
+    }
+    assert!(ask(&mut clients[0], "FLUSHALL").is_ok());
+    until("the files shrink", || {
+        tier(&mut clients[1], "file_bytes") < 4 << 20
+    });
+    assert_eq!(scene.names(""), ["dump.rdb"]);
+}
+
+#[test]
+#[ignore = "starts the server"]
+fn values_in_use_return_to_memory() {
+    let server = Server::with_options(2, &options(&[]));
+    let mut client = connect(&server);
+    let keys = fill(&mut client, 0..4 * KEYS);
+    until("a round needs no read", || {
+        let reads = tier(&mut client, "reads");
+        verify(&mut client, &keys[..KEYS as usize / 4]);
+        tier(&mut client, "reads") == reads
+    });
+    assert!(tier(&mut client, "promotions") > 0);
+}
+
+#[test]
+#[ignore = "starts the server"]
+fn a_full_tier_refuses_or_evicts_as_the_policy_says() {
+    let server = Server::with_options(2, &options(&["--tier-max-size", "200%"]));
+    let mut client = connect(&server);
+    let keys = fill(&mut client, 0..4 * KEYS);
+    assert!(
+        (2 * KEYS..3 * KEYS).contains(&(keys.len() as u64)),
+        "{}",
+        keys.len()
+    );
+    assert_eq!(info(&mut client, "tiering", "tier_status"), "full");
+    verify(&mut client, &keys);
+    ask(&mut client, "CONFIG SET maxmemory-policy allkeys-lru");
+    assert_eq!(fill(&mut client, 4 * KEYS..8 * KEYS).len() as u64, 4 * KEYS);
+    assert!(tier(&mut client, "file_bytes") <= 2 * MEMORY + (4 << 20));
+    assert!(ask(&mut client, "DBSIZE").number() > Some(3 * KEYS as i64 / 2));
+}
+
+#[test]
+#[ignore = "starts the server"]
+fn memory_that_is_full_of_keys_refuses_writes() {
+    let server = Server::with_options(2, &options(&[]));
+    let mut client = connect(&server);
+    let replies = for_each(&mut client, 0..KEYS, |key| format!("SET {} 1", value(key)));
+    assert!(replies[replies.len() - 1].to_string().starts_with("-OOM"));
+    assert_eq!(
+        info(&mut client, "tiering", "tier_status"),
+        "keys_fill_memory"
+    );
+    ask(&mut client, "FLUSHALL");
+    assert_eq!(fill(&mut client, 0..2 * KEYS).len() as u64, 2 * KEYS);
+}
+
+#[test]
+#[ignore = "starts the server"]
+fn a_full_disk_loses_nothing_and_is_used_again() {
+    let server = Server::with_file_limit(4 << 20, 2, &options(&[]));
+    let mut client = connect(&server);
+    let mut keys = fill(&mut client, 0..2 * KEYS);
+    assert!((keys.len() as u64) < 2 * KEYS);
+    assert_eq!(info(&mut client, "tiering", "tier_status"), "failing");
+    verify(&mut client, &keys);
+    server.lift_file_limit();
+    until("the disk is used again", || {
+        info(&mut client, "tiering", "tier_status") == "ok"
+    });
+    fill(&mut client, 2 * KEYS..4 * KEYS);
+    keys.extend(2 * KEYS..4 * KEYS);
+    verify(&mut client, &keys);
+}
+
+#[test]
+#[ignore = "starts the server"]
+fn writers_wait_for_a_slow_disk_and_readers_go_on() {
+    let scene = Scene::new("tier-hanging");
+    let fault = scene.folder().join("fault");
+    let more = [
+        "--maxmemory-policy",
+        "allkeys-lru",
+        "--tier-read-timeout",
+        "200000",
+    ];
+    let server = Server::by(
+        with_hanging_tier(scene.folder(), &fault),
+        2,
+        &options(&more),
+    );
+    let (mut client, mut writer) = (connect(&server), connect(&server));
+    std::fs::write(&fault, "").expect("the folder exists");
+    let writer = std::thread::spawn(move || fill(&mut writer, 0..5 * KEYS));
+    until("the writer waits", || tier(&mut client, "write_waits") > 0);
+    verify(&mut client, &Vec::from_iter(0..KEYS / 4));
+    assert!(!writer.is_finished());
+    std::fs::remove_file(&fault).expect("the file exists");
+    writer.join().expect("all writes are answered");
+    verify(&mut client, &Vec::from_iter(0..5 * KEYS));
+    assert_memory_kept(&mut client);
+}
+
+#[test]
+#[ignore = "starts the server"]
+fn a_tier_that_cannot_work_is_refused() {
+    for (options, reason) in [
+        (&["--tier-dir", "."][..], "needs maxmemory"),
+        (
+            &["--tier-dir", "/no/such/folder", "--maxmemory", "1gb"],
+            "/no/such/folder",
+        ),
+        (&["--tier-max-size", "0"], "above 0"),
+    ] {
+        let (status, output) = run_to_end(options);
+        assert!(status == 1 && output.contains(reason), "{output}");
+    }
+    let server = Server::with_options(1, &options(&[]));
+    assert!(
+        ask(&mut connect(&server), "CONFIG SET maxmemory 0")
+            .to_string()
+            .contains("needs maxmemory")
+    );
+}
+
+/// Queues writes that depend only on the seed and the data. Their values have about 4 KiB on average.
+fn queue_writes(client: &mut Client, keys: u64, seed: u64) {
+    let random = &mut Random::new(seed);
+    for _ in 0..32 {
+        let (n, m, part) = (
+            random.below(keys / 8),
+            random.below(keys / 8),
+            random.below(4),
+        );
+        let text = format!("{:016x}", random.next_u64()).repeat(1 + random.below(250) as usize);
+        let commands = match random.below(16) {
+            0 if n % 512 == 0 => format!("SETRANGE large{n} {} {text}", random.below(600_000)),
+            0 | 1 => format!("SET s{n} {text}{text}"),
+            2 => format!("APPEND s{n} {text}; GETRANGE s{m} 0 99"),
+            3 => format!("RPUSH l{n} {text} {text}; LTRIM l{n} -3 -1; LMOVE l{n} l{m} LEFT RIGHT"),
+            4 | 5 => {
+                format!("HSET h{n} f{part} {text}; HEXPIREAT h{m} 4000000000 FIELDS 1 f{part}")
+            }
+            6 => format!(
+                "SADD t{n} {text}; SUNIONSTORE t{m} t{n}; DEL t{}",
+                random.below(keys / 8)
+            ),
+            7 => format!(
+                "MULTI; ZADD z{n} {seed} {text}; ZREMRANGEBYRANK z{n} 0 -4; ZRANGE z{m} 0 0; EXEC"
+            ),
+            8 => format!("XADD x{n} MAXLEN 3 {seed}-* f {text}"),
+            9 => format!("JSON.SET j{n} $ {{\"n\":1,\"t\":\"{text}\"}}; JSON.NUMINCRBY j{m} $.n 1"),
+            10 => format!("BF.ADD b{n} {part}; PFADD p{n} {seed}"),
+            11 => format!(
+                "EVAL return{{redis.call('APPEND',KEYS[1],'x'),redis.call('LPOP',KEYS[2])}} 2 s{n} l{m}"
+            ),
+            12 => format!("RENAME s{n} s{m}; EXPIREAT h{n} 4000000000"),
+            13 => format!("COPY z{n} z{m} REPLACE; MGET s{n} s{m}"),
+            _ => {
+                filling::queue(
+                    client.queue(&format!("DEL r{n}")),
+                    format!("r{n}").as_bytes(),
+                    random,
+                );
+                continue;
+            }
+        };
+        commands
+            .split("; ")
+            .for_each(|command| _ = client.queue(command));
+    }
+}
+
+/// Sends the same writes to a server with a tier and to one without, with snapshots, a replica and kills in between.
+fn write_at_random(memory: u64, keys: u64, seconds: u64, pause: Duration) {
+    let size = memory.to_string();
+    let more = [
+        "--maxmemory",
+        &size,
+        "--tier-max-size",
+        "3000%",
+        "--repl-backlog-size",
+        "100kb",
+    ];
+    let mut primary =
+        Server::with_options(2, &options(&[&more[..], &["--appendonly", "yes"]].concat()));
+    let port = primary.address().port().to_string();
+    let mut replica = Server::with_options(
+        3,
+        &options(
+            &[
+                &more[..],
+                &["--replicaof", "127.0.0.1", &port, "--io-backend", "epoll"],
+            ]
+            .concat(),
+        ),
+    );
+    let reference = Server::with_options(1, &DEBUG);
+    let mut clients = [connect(&primary), connect(&reference)];
+    let (end, mut seed, mut incidents, mut worst) =
+        (Instant::now() + Duration::from_secs(seconds), 0, 0, 0.0_f64);
+    while Instant::now() < end
+        || incidents < 6
+        || count(&mut clients[1], "memory", "used_memory") < 10 * memory
+    {
+        let next = Instant::now() + pause;
+        while Instant::now() < next {
+            seed += 1;
+            let [replies, expected] = clients.each_mut().map(|client| {
+                queue_writes(client, keys, seed);
+                client.flush().expect("the server answers")
+            });
+            replies.iter().zip(&expected).for_each(|(reply, expected)| {
+                assert!(reply == expected, "seed {seed}: {reply} against {expected}")
+            });
+            std::thread::sleep(pause / 1000);
+        }
+        let (file, live) = (
+            tier(&mut clients[0], "file_bytes"),
+            tier(&mut clients[0], "live_bytes"),
+        );
+        if live > 5 * memory {
+            worst = worst.max(file as f64 / live as f64);
+        }
+        assert_eq!(
+            (
+                tier(&mut clients[0], "errors"),
+                tier(&mut clients[0], "blocking_reads")
+            ),
+            (0, 0)
+        );
+        ask(&mut clients[0], ["BGSAVE", "BGREWRITEAOF"][incidents % 2]);
+        incidents += 1;
+        if incidents % 3 == 0 {
+            let killed = if incidents % 9 == 6 {
+                &mut primary
+            } else {
+                &mut replica
+            };
+            killed.kill();
+            killed.restart();
+            clients[0] = connect(&primary);
+        }
+    }
+    let [client, reference] = &mut clients;
+    assert_eq!(ask(client, "DEBUG DIGEST"), ask(reference, "DEBUG DIGEST"));
+    until("the replica is online", || {
+        info(client, "replication", "slave0").contains("online")
+    });
+    assert_same(client, &mut connect(&replica));
+    until("the files are compact", || {
+        tier(client, "file_bytes") < tier(client, "live_bytes") / 10 * 16
+    });
+    let times = count(reference, "memory", "used_memory") as f64 / memory as f64;
+    println!(
+        "{seed} pipelines, {} kills, {times:.1} times maxmemory, files at most {worst:.2} times the live data",
+        incidents / 3
+    );
+}
+
+#[test]
+#[ignore = "starts the server"]
+fn random_writes_give_the_data_of_a_server_without_a_tier() {
+    write_at_random(MEMORY, 14 * KEYS, 0, Duration::from_secs(1));
+}
+
+#[test]
+#[ignore = "starts the server"]
+fn soak_random_writes_for_an_hour() {
+    write_at_random(
+        2 * MEMORY,
+        21 * KEYS,
+        number("TIER_SECONDS").unwrap_or(3600),
+        Duration::from_secs(30),
+    );
+}
