@@ -67,7 +67,7 @@ pub(super) fn run(plan: &Plan) -> Result<Table, Failure> {
     Ok(table)
 }
 
-fn connect(port: u16) -> std::io::Result<TcpStream> {
+pub(super) fn connect(port: u16) -> std::io::Result<TcpStream> {
     let began = Instant::now();
     loop {
         match TcpStream::connect((Ipv4Addr::LOCALHOST, port)) {

@@ -28,6 +28,7 @@ mod shards;
 mod snapshot;
 mod stall;
 mod throughput;
+mod tiering;
 mod types;
 
 use std::str::FromStr;
@@ -130,6 +131,8 @@ pub enum Scenario {
     Memcached,
     /// Processor time of a command that `plain-port` forwards, beside twemproxy.
     Plain,
+    /// Ten times `maxmemory` in a tier, beside fio, extstore of memcached, and Kvrocks.
+    Tiering,
     /// Cost of a replica, and its speed.
     Replication,
     /// Cost of `replicas-before-reply`.
@@ -154,7 +157,7 @@ pub enum Scenario {
 
 impl Scenario {
     /// All scenarios in the order in which they run.
-    pub const ALL: [Scenario; 34] = [
+    pub const ALL: [Scenario; 35] = [
         Scenario::Applications,
         Scenario::Logged,
         Scenario::Scaling,
@@ -179,6 +182,7 @@ impl Scenario {
         Scenario::Hits,
         Scenario::Memcached,
         Scenario::Plain,
+        Scenario::Tiering,
         Scenario::Replication,
         Scenario::Members,
         Scenario::Stall,
@@ -216,6 +220,7 @@ impl Scenario {
             Scenario::Hits => "hits",
             Scenario::Memcached => "memcached",
             Scenario::Plain => "plain",
+            Scenario::Tiering => "tiering",
             Scenario::Replication => "replication",
             Scenario::Members => "members",
             Scenario::Eviction => "eviction",
@@ -259,6 +264,7 @@ impl Scenario {
             Scenario::Hits => hits::run(plan),
             Scenario::Memcached => memcached::run(plan),
             Scenario::Plain => plain::run(plan),
+            Scenario::Tiering => tiering::run(plan),
             Scenario::Replication => replication::run(plan),
             Scenario::Members => members::run(plan),
             Scenario::Eviction => eviction::run(plan),
