@@ -104,7 +104,7 @@ class Servers(Cluster):
 
     def moves(self) -> tuple:
         """The ways to move a slot."""
-        return (self.move_by_keys,)
+        return self.move_by_keys, self.move_at_once
 
 
 def ask_sentinel(node: Node, *words: object) -> list:
