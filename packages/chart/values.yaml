@@ -33,10 +33,24 @@ cluster:
   replicasPerShard: 1
   nodeTimeoutMilliseconds: 5000
 
+# For sentinel and cluster: a Service named NAME-plain before all pods, for clients that only know a single server.
+plainService:
+  enabled: false
+  type: ClusterIP
+  annotations: {}
+
 # A volume for each pod, with an append-only file. These values can't change after the installation.
 persistence:
   enabled: true
   size: 8Gi
+  storageClass: ""
+
+# Scratch space for the values that exceed maxmemory. It lasts as long as its pod, and should be on a local SSD.
+tier:
+  enabled: false
+  # In Mi, Gi or Ti. The server uses up to 90 % of it. The files on the volume of `persistence` hold these values, too.
+  size: 8Gi
+  # Without a class, the space is on the disk of the pod's machine (emptyDir).
   storageClass: ""
 
 # The server starts a core for each processor that it may use, so set a CPU limit on large machines.

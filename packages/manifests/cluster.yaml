@@ -51,7 +51,7 @@ data:
   assign-slots: |
     #!/bin/bash
     # Gives each empty node its role, and spreads the slots evenly. Can be repeated after an interruption at any point.
-    # Shard N begins at pod N * SHARD_SIZE. The arguments are flags for redis-cli.
+    # Shard N begins at pod N * SHARD_SIZE. The arguments are the flags for TLS.
     set -euo pipefail
     cli=(redis-cli -e "$@")
     pods=$((SHARDS * SHARD_SIZE))
@@ -99,8 +99,9 @@ data:
     # A replica that still counts as an empty primary would get slots.
     await "knows all replicas" knows $((pods - SHARDS)) '[ ,]slave[ ,]'
     await "serves" serves
+    # Only moves by hand can leave slots open.
     [[ $(manage check) != *"slots are open"* ]] || manage fix --cluster-yes
-    manage rebalance --cluster-use-empty-masters --cluster-pipeline 100
+    DARTER_PASSWORD=$REDISCLI_AUTH exec darter cluster rebalance "$NAME-0.$DOMAIN:6379" "$@"
 
 ---
 # Source: darter/templates/services.yaml

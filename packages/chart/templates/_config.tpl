@@ -41,6 +41,15 @@ cluster-allow-replica-migration no
 cluster-preferred-endpoint-type hostname
 {{- end }}
 {{- end }}
+{{- if (.Values.plainService).enabled }}
+plain-{{ if .Values.tls.existingSecret }}tls-{{ end }}port 6380
+{{- end }}
+{{- if (.Values.tier).enabled }}
+{{- $size := required "tier.size is missing" .Values.tier.size }}
+{{- $unit := get (dict "Mi" 1 "Gi" 1024 "Ti" 1048576) (trunc -2 $size) }}
+tier-dir /tier
+tier-max-size {{ div (mul (regexFind "[0-9]+" $size | atoi) $unit 1024 9) 10 }}kb
+{{- end }}
 {{- with .Values.config }}
 {{ . }}
 {{- end }}

@@ -2,8 +2,14 @@
 {{- if and .Values.tls.requireClientCertificate (not .Values.tls.existingSecret) }}
   {{- fail "tls.requireClientCertificate needs tls.existingSecret" }}
 {{- end }}
-{{- if regexMatch "(?mi)^\\s*((tls-|http-|cluster-)?port|dir)\\s" .Values.config }}
+{{- if regexMatch "(?mi)^\\s*((tls-|http-|cluster-|plain-|plain-tls-)?port|(tier-)?dir)\\s" .Values.config }}
   {{- fail "config must not set ports or dir, as the Services, probes and volumes rely on them" }}
+{{- end }}
+{{- if and (.Values.plainService).enabled (eq .Values.architecture "single") }}
+  {{- fail "plainService needs the architecture sentinel or cluster. The Service of a single server suits all clients" }}
+{{- end }}
+{{- if and (.Values.tier).enabled (regexMatch "^0+[a-zA-Z]*$" .Values.maxmemory) }}
+  {{- fail "tier needs maxmemory" }}
 {{- end }}
 {{- if eq .Values.architecture "sentinel" }}
   {{- $confirming := int .Values.sentinel.replicasBeforeReply }}

@@ -67,6 +67,9 @@ spec:
           ports:
             - {name: redis, containerPort: 6379}
             - {name: http, containerPort: 9121}
+            {{- if (.Values.plainService).enabled }}
+            - {name: plain, containerPort: 6380}
+            {{- end }}
             {{- if eq .Values.architecture "sentinel" }}
             - {name: sentinel, containerPort: 26379}
             - {name: http-sentinel, containerPort: 9122}
@@ -86,6 +89,9 @@ spec:
           volumeMounts:
             - {name: data, mountPath: /data}
             - {name: run, mountPath: /run/darter}
+            {{- if (.Values.tier).enabled }}
+            - {name: tier, mountPath: /tier}
+            {{- end }}
             # With subPath a running pod keeps its version of each file.
             {{- range $file, $_ := include "darter.files" . | fromYaml }}
             - {name: files, mountPath: /etc/darter/{{ $file }}, subPath: {{ $file }}, readOnly: true}
@@ -96,6 +102,17 @@ spec:
       volumes:
         - {name: files, configMap: {name: {{ $name }}}}
         - {name: run, emptyDir: {medium: Memory}}
+        {{- if and (.Values.tier).enabled .Values.tier.storageClass }}
+        - name: tier
+          ephemeral:
+            volumeClaimTemplate:
+              spec:
+                accessModes: [ReadWriteOnce]
+                storageClassName: {{ quote .Values.tier.storageClass }}
+                resources: {requests: {storage: {{ .Values.tier.size }}}}
+        {{- else if (.Values.tier).enabled }}
+        - {name: tier, emptyDir: {sizeLimit: {{ .Values.tier.size }}}}
+        {{- end }}
         {{- with .Values.tls.existingSecret }}
         - {name: tls, secret: {secretName: {{ quote . }}}}
         {{- end }}

@@ -10,6 +10,8 @@ ARCHITECTURES = ("single", "sentinel", "cluster")
 VARIANTS = (
     "auth.existingSecret=mine",
     "tls.existingSecret=mine",
+    "tier.enabled=true,tier.size=1Ti,tier.storageClass=fast",
+    "architecture=cluster,plainService.enabled=true,plainService.type=LoadBalancer,plainService.annotations.a=b",
     "sentinel.pods=5,cluster.shards=5,cluster.replicasPerShard=0,persistence.storageClass=fast",
     "image.pullSecrets[0].name=a,nodeSelector.b=c,tolerations[0].operator=Exists,podLabels.d=e,podAnnotations.f=g,priorityClassName=h",
 )
@@ -21,6 +23,9 @@ REFUSED = {
     "resources.limit.memory=2Gi": "limit",
     "persistence.size=8GB": "size",
     "tls.requireClientCertificate=true": "needs tls.existingSecret",
+    "plainService.enabled=true": "needs the architecture",
+    "tier.enabled=true,maxmemory=0mb": "needs maxmemory",
+    "tier.size=8G": "size",
     "config=port 7000": "must not set ports",
     "architecture=cluster,persistence.enabled=false": "needs persistence",
     "architecture=sentinel,sentinel.replicasBeforeReply=2": "must exceed",

@@ -129,6 +129,29 @@ class ClusterTls(Installed, Restarts, Renewal):
         self.assertRaisesRegex(AssertionError, "does not remove pods", self.release.apply, cluster={"shards": 3})
 
 
+class PlainSentinel(Installed):
+    values = Sentinel.values | {"plainService": {"enabled": True}, "tier": {"enabled": True, "size": "1Gi"}, "maxmemory": "64mb"}
+
+    def test_plain_clients_store_more_than_fits_into_memory(self) -> None:
+        release, values = self.release, [f"{number:05}" * 5000 for number in range(4000)]
+        service = release.service.replace("darter.", "darter-plain.", 1)
+        until("the Service", lambda: release.ask(service, "PING"))
+        with release.keeping_logs():
+            # Each connection reaches a random pod.
+            for first in range(20):
+                with release.connect(service) as link:
+                    for number in range(first, len(values), 20):
+                        self.assertEqual(link.ask("SET", f"{{a}}{number}", values[number]), "OK")
+            release.kubectl("delete", "pod", release.primaries()[-1])
+            release.settle()
+            for number in range(0, len(values), 100):
+                self.assertTrue(release.ask(service, "GET", f"{{a}}{number}") == values[number])
+
+
+class PlainClusterTls(PlainSentinel):
+    values = PlainSentinel.values | ClusterTls.values | {"tier": {"enabled": True, "size": "1Gi", "storageClass": "local"}}
+
+
 class Rebalance(Installed):
     values = Cluster.values
 
