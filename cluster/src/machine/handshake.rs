@@ -32,7 +32,7 @@ pub(super) struct Handshake {
 }
 
 /// All handshakes.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct Handshakes {
     pub(super) all: Vec<Handshake>,
     last: u32,

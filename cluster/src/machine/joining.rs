@@ -14,7 +14,7 @@ use crate::nodes::NodeKey;
 const LONGEST_WAIT: i64 = 1000;
 
 /// State of a node that is being introduced.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(super) struct Joining {
     since: SteadyMillis,
     /// This node knew no other one, so it needs their gossip.

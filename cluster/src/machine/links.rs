@@ -26,7 +26,7 @@ pub(super) enum Peer {
 }
 
 /// A link.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(super) struct Link {
     pub(super) peer: Peer,
     /// Time at which it was requested or accepted.
@@ -49,7 +49,7 @@ pub(super) struct Link {
 }
 
 /// All links.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct Links {
     pub(super) all: BTreeMap<LinkId, Link>,
     last: u64,

@@ -100,7 +100,7 @@ struct Epochs {
 }
 
 /// State machine of a cluster node.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub struct Machine {
     now: Now,
     settings: Settings,

@@ -12,7 +12,7 @@ use super::election::Election;
 use crate::nodes::NodeKey;
 
 /// A claim that too few primaries have acknowledged.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(super) struct Probation {
     since: SteadyMillis,
     predecessor: NodeKey,

@@ -23,7 +23,7 @@ pub(super) enum Commitment {
     Reply(ClientId),
 }
 
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 struct Running {
     save: SaveId,
     /// This node's claim in the file.
@@ -32,7 +32,7 @@ struct Running {
 }
 
 /// Saves of nodes.conf.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct Saves {
     last: u64,
     /// Number of the last save that has succeeded.

@@ -35,7 +35,7 @@ const MOST_PROBES: usize = 64;
 const PROBE_TIMEOUT: i64 = 3000;
 
 /// State of the search.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct Search {
     /// Start of the last round.
     began: Option<SteadyMillis>,

@@ -21,7 +21,7 @@ const REJOIN_DELAY: (i64, i64) = (500, 5000);
 const LEAST_EXTENSION: i64 = 4 * TICK;
 
 /// State of the service.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(super) struct Service {
     is_ok: bool,
     /// The cluster has been ok at some time since the start.

@@ -17,7 +17,7 @@ struct Claim {
 }
 
 /// Knowledge about all nodes.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct Checks {
     pub(super) figures: Figures,
     failure: Option<Failure>,

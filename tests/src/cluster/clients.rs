@@ -24,7 +24,7 @@ struct Write {
 }
 
 /// What clients remember.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct Clients {
     writes: Vec<Write>,
 }

@@ -67,9 +67,9 @@ impl Fault {
         (Fault::PausedServed, 0),
         (Fault::TailDropped, 0),
         (Fault::StraysForgotten, 0),
-        (Fault::CopyUnreplicated, 0),
+        (Fault::CopyUnreplicated, 60),
         (Fault::SavedEarly, 0),
-        (Fault::JobForgotten, 0),
+        (Fault::JobForgotten, 410),
     ];
 
     /// True if replicas learn nothing about the data of their primary.

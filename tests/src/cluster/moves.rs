@@ -3,6 +3,7 @@
 //! Besides the checks of all runs: each move ends, and no primary keeps a key of another's slot. Unless a replica is elected, which
 //! may lack the last writes, no write at all is lost, and no slot is ever served twice.
 
+use std::cell::Cell;
 use std::collections::BTreeMap;
 
 use cluster::machine::{FailoverMode, Order};
@@ -15,6 +16,8 @@ use super::troubles::Mix;
 use super::world::World;
 use super::{Failure, Fault, guarded};
 
+/// Number of seeds that begin with the same cluster. Forming one takes about as long as a run.
+const SEEDS_OF_A_CLUSTER: u64 = 20;
 /// The states of a source, in their order.
 pub const STATES: [&str; 6] = [
     "connecting",
@@ -30,21 +33,36 @@ pub type Tally = BTreeMap<String, usize>;
 
 /// Runs a seed. Returns its result, and its log if `is_traced`.
 pub fn run(seed: u64, fault: Fault, is_traced: bool) -> (Result<Tally, Failure>, Vec<String>) {
-    let mut dice = Random::new(seed ^ 0x5107_0000_0000);
+    thread_local!(static FORMED: Cell<Option<(u64, World)>> = const { Cell::new(None) });
+    let number = seed / SEEDS_OF_A_CLUSTER;
+    let known = FORMED
+        .take()
+        .filter(|it| it.0 == number && it.1.fault == fault);
+    let formed = match known.map_or_else(|| guarded(|| form(number, fault)), |it| Ok(it.1)) {
+        Ok(world) => world,
+        Err(failure) => return (Err(failure), Vec::new()),
+    };
+    let mut world = formed.clone();
+    FORMED.set(Some((number, formed)));
+    (world.dice, world.trace) = (Random::new(seed), is_traced.then(Vec::new));
+    (guarded(|| world.play_moves()), world.into_trace())
+}
+
+fn form(number: u64, fault: Fault) -> Result<World, Failure> {
+    let mut dice = Random::new(number ^ 0x5107_0000_0000);
     let (primaries, replicas) =
         [(3, 0), (3, 2), (3, 2), (3, 3), (4, 2), (3, 5)][dice.below(6) as usize];
     let mut mix = Mix::scripted(primaries, replicas, 600);
     (mix.requires_coverage, mix.allows_migration) = (dice.below(2) == 0, dice.below(2) == 0);
-    let mut world = World::of_mix(mix, dice, fault, is_traced.then(Vec::new));
-    let result = guarded(|| world.play_moves());
-    (result, world.into_trace())
+    let mut world = World::of_mix(mix, dice, fault, None);
+    world.form_cluster()?;
+    world.await_replicas().map(|()| world)
 }
 
 impl World {
     fn play_moves(&mut self) -> Result<Tally, Failure> {
         let mut tally = Tally::new();
-        self.form_cluster()?;
-        self.await_replicas()?;
+
         // With four primaries, the target may be empty, or the source may give all its slots.
         let is_large = self.mix.primaries > 3;
         if is_large && !self.mix.allows_migration && self.chance(50) {
@@ -64,9 +82,13 @@ impl World {
             assert!(self.now < end, "a move without troubles is stuck");
             self.run_with_writes(1)?;
         }
+        // The claim then appears after a restart or an election.
+        if self.chance(25) {
+            self.servers[1].disk.slowness = 5000;
+        }
         let delay = self
             .dice
-            .below(self.latency * if earlier.len() < 4 { 8 } else { 2 });
+            .below(self.latency * if earlier.len() < 4 { 5 } else { 2 });
         self.run_with_writes(delay)?;
         tally.insert(format!("struck in {}", self.first_state()), 1);
         for _ in 0..=self.dice.below(3) {

@@ -30,7 +30,7 @@ pub(super) enum Copying {
 }
 
 /// Files of a server.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct Disk {
     pub(super) file: Option<String>,
     pub(super) before: Option<String>,
@@ -46,7 +46,7 @@ pub(super) struct Disk {
 }
 
 /// A simulated server.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(super) struct Server {
     /// None while it is down.
     pub(super) machine: Option<Machine>,

@@ -10,7 +10,7 @@ use super::fault::Fault;
 use super::world::World;
 
 /// A server's work for a move.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(super) enum Work {
     Export {
         slots: SlotSet,

@@ -32,7 +32,7 @@ enum Trouble {
 }
 
 /// Properties of a run.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(super) struct Mix {
     pub(super) primaries: usize,
     pub(super) replicas: usize,

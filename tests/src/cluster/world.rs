@@ -33,14 +33,14 @@ const LATE: i64 = 3000;
 const EARLY: u64 = 2;
 
 /// An arrival at a socket.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(super) enum Packet {
     Message(Arc<[u8]>),
     Closed,
 }
 
 /// Something that happens at a certain time.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 enum Item {
     Tick,
     Loaded,
@@ -58,6 +58,7 @@ enum Item {
 }
 
 /// State of a run.
+#[derive(Clone)]
 pub(super) struct World {
     pub(super) now: i64,
     pub(super) dice: Random,

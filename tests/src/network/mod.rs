@@ -65,7 +65,7 @@ enum Wire {
 }
 
 /// One end of a connection.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(crate) struct Socket<M> {
     pub(crate) host: usize,
     pub(crate) is_open: bool,
@@ -76,7 +76,7 @@ pub(crate) struct Socket<M> {
 }
 
 /// Connections that carry messages of type `M` between numbered hosts.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(crate) struct Network<M> {
     /// All sockets of the run. Those of removed connections stay, as events may still refer to them.
     sockets: Vec<Socket<M>>,

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 /// Future events. Those of the same time are in the order in which they were added.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(crate) struct Queue<E> {
     events: BTreeMap<(i64, u64), E>,
     added: u64,

@@ -87,7 +87,7 @@ pub enum Progress {
 }
 
 /// Atomic moves of this node.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct Transfers {
     running: Option<Running>,
     /// Exports that wait for their turn.
@@ -104,7 +104,7 @@ pub(super) struct Transfers {
 }
 
 /// The running move of a primary.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 struct Running {
     report: JobReport,
     side: Side,

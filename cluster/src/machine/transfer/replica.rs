@@ -10,7 +10,7 @@ use crate::nodes::{Node, NodeId, NodeKey};
 use crate::slots::Job;
 
 /// A replica's knowledge of its primary's move.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(super) struct Record {
     pub(super) job: Job,
     primary: NodeKey,
