@@ -77,6 +77,21 @@ impl Shard {
         now: UnixMillis,
         may_go: impl Fn(&[u8]) -> bool,
     ) -> Option<(DbIndex, Box<[u8]>)> {
+        /// A whole sample may consist of hidden keys.
+        const SAMPLES_BESIDE_HIDDEN: usize = 32;
+        let samples = if self.hidden.slots.is_empty() {
+            1
+        } else {
+            SAMPLES_BESIDE_HIDDEN
+        };
+        (0..samples).find_map(|_| self.sample_victim(now, &may_go))
+    }
+
+    fn sample_victim(
+        &mut self,
+        now: UnixMillis,
+        may_go: impl Fn(&[u8]) -> bool,
+    ) -> Option<(DbIndex, Box<[u8]>)> {
         self.look_for_candidates(now);
         while let Some(Candidate { db, key, .. }) = self.pool.0.pop() {
             let at = Key::new(&key, self.seed);

@@ -133,8 +133,8 @@ impl TrackTable {
         });
     }
 
-    /// Records that a database was emptied.
-    pub(crate) fn flushed(&mut self) {
+    /// Records that a database was emptied, or that many keys have left for another server.
+    pub fn flushed(&mut self) {
         self.readers = HashMap::default();
         self.items = 0;
         // The flush invalidates all single keys, too.

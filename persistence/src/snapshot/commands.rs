@@ -119,6 +119,12 @@ impl Head {
         }
     }
 
+    fn expire(&self, out: &mut impl Commands) {
+        if let Some(expiry) = &self.expiry {
+            out.put(&[b"PEXPIREAT", &self.key, expiry.as_bytes()]);
+        }
+    }
+
     fn restore(&self, value: &[u8], out: &mut impl Commands) {
         let code = self.layout.code();
         // RESTORE logs a payload of a newer version in a form that all servers read.
@@ -209,8 +215,8 @@ impl LongValue {
         self.flush(command, out);
         self.rest = rest;
         self.rest.drain(..used);
-        if let Some(expiry) = self.head.expiry.as_ref().filter(|_| is_last) {
-            out.put(&[b"PEXPIREAT", &self.head.key, expiry.as_bytes()]);
+        if is_last {
+            self.head.expire(out);
         }
         Ok(())
     }
@@ -277,6 +283,14 @@ impl LongValue {
             | ValueType::StreamListpacks3
             | ValueType::StreamListpacks4
             | ValueType::StreamListpacks5 => self.convert_stream(out)?,
+            // A compressed one, as it comes from the tier.
+            ValueType::String => {
+                let string = Reader::new(&self.rest).string()?;
+                string
+                    .chunks(LONG)
+                    .for_each(|piece| out.put(&[b"APPEND", &self.head.key, piece]));
+                self.head.expire(out);
+            }
             _ => self.head.restore(&self.rest, out),
         }
         Ok(())
@@ -327,4 +341,68 @@ fn put_with(first: &[&[u8]], more: &[Vec<u8>], out: &mut impl Commands) {
 
 fn listpack(reader: &mut Reader<'_>) -> Result<Listpack, Fault> {
     Listpack::from_bytes(reader.string()?.into_owned()).ok_or(reader.fault(FaultKind::Listpack))
+}
+
+#[cfg(test)]
+mod tests {
+    use engine::random::Random;
+
+    use super::*;
+    use crate::rdb::writer::Writer;
+    use crate::snapshot::chunk::Source;
+
+    /// The arguments after the key, of all commands.
+    impl Commands for Vec<Vec<u8>> {
+        fn wants(&self, _: &[u8]) -> bool {
+            true
+        }
+
+        fn put(&mut self, words: &[&[u8]]) {
+            self.extend(words[2..].iter().map(|word| word.to_vec()));
+        }
+    }
+
+    fn convert(bytes: &[u8], random: &mut Random) -> Result<Vec<Vec<u8>>, Fault> {
+        let mut cuts = [(); 2].map(|()| 3 + random.below(bytes.len() as u64 - 3) as usize);
+        cuts.sort_unstable();
+        let (mut maker, mut words) = (CommandMaker::default(), Vec::new());
+        for (part, range) in [
+            (Part::First, 0..cuts[0]),
+            (Part::Middle, cuts[0]..cuts[1]),
+            (Part::Last, cuts[1]..bytes.len()),
+        ] {
+            let source = Source {
+                shard: 0,
+                number: 0,
+            };
+            maker.take(
+                &Chunk {
+                    bytes: bytes[range].to_vec(),
+                    keys: 0,
+                    source,
+                    part,
+                },
+                &mut words,
+            )?;
+        }
+        Ok(words)
+    }
+
+    #[test]
+    fn a_value_may_be_cut_anywhere_and_damage_causes_no_panic() {
+        let mut random = Random::new(1);
+        for _ in 0..1000 {
+            let words: Vec<Vec<u8>> = (0..20)
+                .map(|it| vec![b'0' + it; random.below(80) as usize])
+                .collect();
+            let mut bytes = vec![ValueType::Hash.code(), 1, b'k', 10];
+            words
+                .iter()
+                .for_each(|word| Writer::new(&mut bytes, Version::V10, true).string(word));
+            assert_eq!(convert(&bytes, &mut random).ok(), Some(words));
+            let at = random.below(bytes.len() as u64) as usize;
+            (bytes[0], bytes[at]) = (random.below(28) as u8, random.next_u64() as u8);
+            let _ = convert(&bytes, &mut random);
+        }
+    }
 }

@@ -268,6 +268,10 @@ fn take_view(core: &mut ServerCore, view: Arc<View>) {
         let is_here = |slot: &Slot| engine.placement().of_slot(*slot) == engine.me();
         let slots = view.hidden.iter().filter(is_here).collect();
         engine.shard().hidden.slots = slots;
+        // The keys change elsewhere from now on, and their deletion here may take long.
+        if view.hidden.iter().any(|slot| is_served(&former, slot)) {
+            engine.shard().tracking.flushed();
+        }
     }
     redirect_blocked(core, &view);
     end_subscriptions(core, |slot| {

@@ -4,7 +4,7 @@ mod nodes;
 mod under_load;
 
 use darter_tests::real::crowd::{ask, connect};
-use darter_tests::real::replicas::{assert_same, until};
+use darter_tests::real::replicas::{assert_same, count, until};
 use darter_tests::real::{Scene, filling, tool};
 use engine::random::Random;
 use nodes::{Node, cluster, text};
@@ -184,9 +184,16 @@ fn writes_across_slots_and_renewed_expiries_arrive() {
 fn waiting_clients_are_redirected_and_an_old_snapshot_brings_no_key_back() {
     let [mut source, target] = cluster(HALVES, "");
     source.run("SET {b} old; SAVE");
-    let [mut blocked, mut subscriber] = [(); 2].map(|()| connect(source.server.address()));
+    let [mut blocked, mut subscriber, mut caching] =
+        [(); 3].map(|()| connect(source.server.address()));
     blocked.queue("BLPOP {b}list 0").send().expect("it is sent");
     ask(&mut subscriber, "SSUBSCRIBE {b}");
+    filling::settle(
+        caching
+            .queue("HELLO 3")
+            .queue("CLIENT TRACKING ON")
+            .queue("GET {b}missing"),
+    );
     source.until_says("INFO clients", "blocked_clients:1");
     source.move_to(&target);
     assert!(
@@ -202,6 +209,10 @@ fn waiting_clients_are_redirected_and_an_old_snapshot_brings_no_key_back() {
             .expect("a message")
             .to_string()
             .contains("sunsubscribe")
+    );
+    assert_eq!(
+        caching.read().expect("a message").to_string(),
+        r#">["invalidate", (null)]"#
     );
     source.server.kill();
     source.restart();
@@ -318,4 +329,42 @@ fn the_tools_rebalance_and_drain_a_cluster_with_passwords() {
     let [_, one, other] = sizes(&mut nodes);
     assert_eq!(one + other, 3000);
     nodes[0].run("CLUSTER RESET");
+}
+
+#[test]
+#[ignore = "needs the binary"]
+fn more_than_fits_into_memory_moves_between_tiers() {
+    let [mut source, mut target] = cluster(HALVES, "--tier-dir . --maxmemory 64mb");
+    for key in 0..2000 {
+        source.run(&format!("SETRANGE {{b}}{key} 50000 {key}"));
+    }
+    source.move_to(&target);
+    assert_eq!(target.say("DBSIZE"), "2000");
+    for key in (0..2000).step_by(99) {
+        assert_eq!(
+            target.say(&format!("GETRANGE {{b}}{key} 50000 -1")),
+            format!("\"{key}\"")
+        );
+    }
+}
+
+#[test]
+#[ignore = "needs the binary"]
+fn a_full_cache_evicts_its_own_keys_for_the_copy() {
+    let [mut source, mut target] = cluster(HALVES, "--maxmemory-policy allkeys-random");
+    source.script(BALLAST);
+    target.run("DEBUG POPULATE 6000 {a} 5000");
+    let used = count(&mut target.client, "memory", "used_memory");
+    target.run(&format!("CONFIG SET maxmemory {used}"));
+    source.move_to(&target);
+    let evicted = count(&mut target.client, "stats", "evicted_keys");
+    // The moved keys may be evicted once they are the target's.
+    let kept: u64 = target
+        .say("CLUSTER COUNTKEYSINSLOT 3300")
+        .parse()
+        .expect("a number");
+    assert!(
+        evicted > 2000 && kept > 2900,
+        "{evicted} evicted, {kept} kept"
+    );
 }
