@@ -68,6 +68,9 @@ impl Machine {
                 data.is_synced = true;
                 data.is_of_group |= data.goal.is_some_and(|goal| data.offset >= goal);
                 data.received_at = Some(received_at);
+                // Stray keys are gone now.
+                self.view_is_old |=
+                    data.synced_with != primary && !self.transfers.strays.is_empty();
                 data.synced_with = primary;
             }
         }
@@ -75,6 +78,8 @@ impl Machine {
 
     /// Records the slots in which this replica has keys.
     pub(super) fn note_own_keys(&mut self, slots: &SlotSet) {
+        // A node may follow the other end of its last move. Its keys from before are no copy of that node's data.
+        let slots = &slots.difference(&self.transfers.strays);
         let primary = self.me().primary();
         self.data.has_keys = primary.is_some_and(|key| !self.held_by(key).is_disjoint(slots));
     }

@@ -56,3 +56,26 @@ fn every_injected_fault_is_detected() {
         println!("{fault:?}: seed {seed}, {failure}");
     }
 }
+
+/// A target that has become its source's replica must not take its old keys for more than the restarted source has.
+#[test]
+fn stray_keys_win_no_election() {
+    let (result, log) = run(13935, Fault::None, true);
+    assert!(result.is_ok(), "{result:?}");
+    assert!(
+        log.iter()
+            .any(|line| line.contains("1: #0 owns the slots now")),
+        "the seed has lost its point"
+    );
+}
+
+/// The target's claim reaches its replica during the promotion, so both end as primaries.
+#[test]
+fn an_elected_replica_deletes_a_copy_that_it_does_not_own() {
+    let tally = run(23331, Fault::None, false).0.expect("no key is left");
+    assert_eq!(
+        [tally["success"], tally["elections"]],
+        [1, 1],
+        "the seed has lost its point"
+    );
+}

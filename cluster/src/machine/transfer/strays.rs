@@ -4,6 +4,7 @@
 //! hidden, and a primary deletes them: after a move, after its election, and after each start, as an older snapshot has them again.
 
 use super::{Action, Machine};
+use crate::machine::election::Election;
 use crate::nodes::NodeKey;
 use crate::slots::SlotSet;
 
@@ -70,7 +71,12 @@ impl Machine {
             .held_by_group()
             .difference(self.owners.unclaimed())
             .difference(&moving);
-        self.transfers.strays = self.transfers.strays.difference(&settled);
+        // An elected replica does not get slots of which it learns only during its promotion.
+        let is_following = self.data.synced_with == self.me().primary()
+            && matches!(self.election, Election::Idle { .. });
+        if is_following || self.me().is_primary() {
+            self.transfers.strays = self.transfers.strays.difference(&settled);
+        }
         self.transfers.needs_sweep &= !is_due;
         let slots = self.hidden_slots().difference(&moving);
         if is_due && self.me().is_primary() && !slots.is_empty() {
