@@ -2,6 +2,7 @@
 
 import contextlib
 import os
+import re
 import select
 import signal
 import socket
@@ -12,6 +13,13 @@ from common import THIRDS, A, B, C, Client, PlainTest, await_figure, await_write
 from resp_link import tag_of
 
 ROUNDS = int(os.environ.get("PLAIN_ROUNDS", 1))
+
+
+def list_each_other(nodes: list) -> bool:
+    """True if each server lists exactly these as the members of its group."""
+    reports = [node.fields("INFO")["member_report"] for node in nodes]
+    members = {f"+{report.split()[0]}" for report in reports}
+    return all(set(re.findall(r"(\S+)@", report)) == members for report in reports)
 
 
 class Changes(PlainTest):
@@ -76,6 +84,8 @@ class Changes(PlainTest):
                 primary.stop(signal.SIGTERM)
             primary.start()
             primary = group.agreed_primary(instead_of=primary)
+            # The restarted server is a new member. Until it has replaced its former self, the group can't lose another one.
+            until("the list of members", lambda: list_each_other(group.nodes))
         with writing([node for node in group.nodes if node is not primary], (A,), kills=True):
             group.kill(primary)
 

@@ -3,6 +3,7 @@
 import contextlib
 import hashlib
 import random
+import re
 import socket
 import subprocess
 
@@ -242,7 +243,9 @@ class InCluster(Anywhere, PlainTest):
             for client in clients:
                 self.assertRaises(TimeoutError, client.socket.sendall, requests)
             self.assertEqual(self.client.all(f"INCR {B}", f"INCR {C}"), [1, 1])
-            self.assertLess(self.front.figure("used_memory") - before, 16 << 20)
+            # One turn delivers all that a socket has buffered, which the kernel decides. Then no more is read.
+            received = sum(map(int, re.findall(r"qbuf(?:-free)?=(\d+)", self.front.ask("CLIENT", "LIST"))))
+            self.assertLess(self.front.figure("used_memory") - before - received, 16 << 20)
             # Clients that give up leave their requests on the link.
             for _ in range(200):
                 with forwarding(self.front, 1):
