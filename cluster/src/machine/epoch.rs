@@ -32,9 +32,9 @@ impl Machine {
         if !is_collision || me.id >= other.id || self.is_in_doubt() {
             return;
         }
-        // A replica may have replaced this node, and a new epoch would take the slots back from it. So may the source of a move.
+        // A replica may have replaced this node, and a new epoch would take the slots back from it.
         let has_replicas = self.table.replicas_of(NodeKey::ME).next().is_some();
-        if (has_replicas || self.has_unconfirmed_import()) && !self.is_backed() {
+        if has_replicas && !self.is_backed() {
             return;
         }
         self.take_next_epoch();

@@ -79,3 +79,15 @@ fn an_elected_replica_deletes_a_copy_that_it_does_not_own() {
         "the seed has lost its point"
     );
 }
+
+/// A frozen target returns with its claim after the source has taken the slots back, or while it saves that.
+#[test]
+fn a_late_target_does_not_serve() {
+    for seed in [89925, 93801] {
+        let tally = run(seed, Fault::None, false).0.expect("no write is lost");
+        assert!(
+            tally.contains_key("taken back"),
+            "{seed} has lost its point"
+        );
+    }
+}

@@ -6,7 +6,7 @@
 
 use std::collections::BTreeSet;
 
-use super::Machine;
+use super::{HISTORY, Machine};
 use crate::bus::Step;
 use crate::nodes::{NodeId, NodeKey};
 use crate::slots::Job;
@@ -75,8 +75,24 @@ impl Machine {
             }
             self.refuse_unknown(from, job);
         } else if self.is_target_gone(job) && self.is_still_claimed(job) {
+            let denied = &mut self.transfers.denied;
+            if *from == job.source && !denied.contains(&job.name) {
+                denied.truncate(HISTORY - 1);
+                denied.push_front(job.name);
+            }
             self.send_note(from, job, Step::Unclaimed(round));
         }
+    }
+
+    /// Confirms the target's claim, unless the source may be taking the slots back on this node's word.
+    pub(super) fn answer_claim(&mut self, job: &Job) {
+        let source = self.table.find(&job.source).map(|key| &self.table[key]);
+        let may_retake = source.is_some_and(|it| it.is_primary() && it.successor.is_none());
+        let step = match may_retake && self.transfers.denied.contains(&job.name) {
+            true => Step::Unclaimed(0),
+            false => Step::Ended,
+        };
+        self.send_note(&job.target, job, step);
     }
 
     /// The reason why the move has failed, if that is certain.

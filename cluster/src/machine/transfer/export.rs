@@ -144,9 +144,10 @@ impl Machine {
         }
     }
 
-    /// True if another node may have claimed slots of this one, with its consent.
+    /// True if the other end of a move may have a claim to its slots that a new epoch of this node must not beat.
     pub(in crate::machine) fn is_in_doubt(&self) -> bool {
-        matches!(self.side(), Some(Side::Source(export)) if export.has_given())
+        self.has_unconfirmed_import()
+            || matches!(self.side(), Some(Side::Source(export)) if export.has_given())
     }
 
     /// Slots of this node whose clients have to wait.

@@ -58,7 +58,7 @@ impl Import {
 
 impl Machine {
     /// True if this node has claimed slots that their source may have taken back.
-    pub(in crate::machine) fn has_unconfirmed_import(&self) -> bool {
+    pub(super) fn has_unconfirmed_import(&self) -> bool {
         matches!(self.side(), Some(Side::Target(Import::Claimed)))
     }
 
@@ -227,7 +227,12 @@ impl Machine {
                 self.owners.assign(&job.slots, source);
                 self.fail_job("The target can't save its cluster configuration file");
             }
-        } else if is_saved && self.is_backed() && self.is_claim_known(job, age) {
+        } else if !is_saved || !self.is_backed() {
+            // Only the time in which others can receive the claim counts.
+            if let Some(running) = &mut self.transfers.running {
+                running.since = self.now.steady;
+            }
+        } else if self.is_claim_known(job, age) {
             self.end_job(Outcome::Success);
         }
     }

@@ -22,6 +22,7 @@
 //! 4. A doubt ends with the claim, or as [`doubt`] describes. The source then takes the slots back under a greater epoch. As it
 //!    has chosen the target's epoch, a late Give or claim loses.
 //! 5. The target serves once the source or most primaries know its claim, so the source takes no slot back that has new writes.
+//!    Until then it takes no new epoch either. A witness that has denied the claim leaves its confirmation to the source.
 //! 6. Keys are deleted only when nodes.conf says that their slots belong to another node.
 //!
 //! A node takes part in one move at a time, because a target needs the new epoch that rule 2 forbids a source.
@@ -95,6 +96,8 @@ pub(super) struct Transfers {
     finished: VecDeque<JobReport>,
     /// The move of this replica's primary.
     record: Option<Record>,
+    /// The last moves of others for which this node has testified that there is no claim.
+    denied: VecDeque<JobName>,
     /// See [`strays`].
     pub(super) strays: SlotSet,
     /// True if stray keys may exist that the server does not delete yet.
@@ -310,7 +313,11 @@ impl Machine {
             (Step::Ended, Some(running)) if from != job.source => {
                 _ = running.informed.insert(sender)
             }
-            (Step::Recorded(_) | Step::Claimed, None) => self.send_note(&from, &job, Step::Ended),
+            (Step::Unclaimed(_), Some(running)) if me == job.target => {
+                running.since = self.now.steady
+            }
+            (Step::Claimed, None) => self.answer_claim(&job),
+            (Step::Recorded(_), None) => self.send_note(&from, &job, Step::Ended),
             (step, Some(_)) if me == job.source => self.take_answer(sender, &job, step),
             (step, _) if (from, me) == (job.source, job.target) => self.take_request(job, step),
             (step, _) => self.take_note_as_replica(sender, job, step),
