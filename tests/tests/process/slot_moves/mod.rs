@@ -334,7 +334,8 @@ fn the_tools_rebalance_and_drain_a_cluster_with_passwords() {
 #[test]
 #[ignore = "needs the binary"]
 fn more_than_fits_into_memory_moves_between_tiers() {
-    let [mut source, mut target] = cluster(HALVES, "--tier-dir . --maxmemory 64mb");
+    let [mut source, mut target] =
+        cluster(HALVES, "--tier-dir . --tier-always no --maxmemory 64mb");
     for key in 0..2000 {
         source.run(&format!("SETRANGE {{b}}{key} 50000 {key}"));
     }
@@ -351,7 +352,10 @@ fn more_than_fits_into_memory_moves_between_tiers() {
 #[test]
 #[ignore = "needs the binary"]
 fn a_full_cache_evicts_its_own_keys_for_the_copy() {
-    let [mut source, mut target] = cluster(HALVES, "--maxmemory-policy allkeys-random");
+    let [mut source, mut target] = cluster(
+        HALVES,
+        "--maxmemory-policy allkeys-random --tier-always no --tier-dir ''",
+    );
     source.script(BALLAST);
     target.run("DEBUG POPULATE 6000 {a} 5000");
     let used = count(&mut target.client, "memory", "used_memory");

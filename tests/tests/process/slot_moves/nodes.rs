@@ -23,7 +23,8 @@ impl Node {
             "--cluster-enabled yes --cluster-port {bus_port} --enable-debug-command yes --repl-diskless-sync-delay 0 \
              --cluster-allow-replica-migration no {options}"
         );
-        let server = Server::with_options(shards, &options.split_whitespace().collect::<Vec<_>>());
+        let words = options.split_whitespace().map(|it| it.trim_matches('\''));
+        let server = Server::with_options(shards, &words.collect::<Vec<_>>());
         let mut node = Node {
             client: connect(server.address()),
             server,
