@@ -1,11 +1,12 @@
 //! The stored form of cold values: the RDB format, and what that would lose.
 //!
 //! ```text
-//! stored     value, uncompressed | seed of its table u64, LE, if flagged | flags | type
+//! stored     value, uncompressed | extra | length of the extra u32, if flagged | flags | type
+//! extra      the seed of its table u64, or the turns of a stream's groups, u32 each; all little-endian
 //! ```
 //!
 //! A value from a snapshot gets the encoding that its size suggests, and a new seed. Then OBJECT ENCODING would change, and a
-//! running HSCAN would miss fields.
+//! running HSCAN would miss fields. Entries that were delivered in one millisecond would be claimed in another order.
 
 use engine::keyspace::HashSeed;
 use engine::random::Random;
@@ -27,7 +28,7 @@ pub const CODEC: Codec = Codec { encode, decode };
 /// The value has the general encoding of its type, not a compact one.
 const GENERAL: u8 = 1;
 const EMBEDDED: u8 = 2;
-const HAS_SEED: u8 = 4;
+const HAS_EXTRA: u8 = 4;
 
 fn encode(value: ValueRef<'_>, out: &mut Vec<u8>) {
     // These versions keep everything, and need the fewest conversions for a snapshot.
@@ -47,23 +48,34 @@ fn encode(value: ValueRef<'_>, out: &mut Vec<u8>) {
         values::write(value, &mut writer);
         values::layout(value, version)
     };
-    let seed = match value {
-        ValueRef::Hash(hash) => hash.table_seed(),
-        ValueRef::SortedSet(set) => set.table_seed(),
+    let (end, bytes_of) = (out.len(), |seed: Option<HashSeed>| {
+        seed.into_iter().flat_map(|seed| seed.0.to_le_bytes())
+    });
+    match value {
+        ValueRef::Hash(hash) => out.extend(bytes_of(hash.table_seed())),
+        ValueRef::SortedSet(set) => out.extend(bytes_of(set.table_seed())),
+        ValueRef::Stream(stream) => out.extend(
+            stream
+                .groups()
+                .flat_map(|group| group.turns())
+                .flat_map(u32::to_le_bytes),
+        ),
         ValueRef::String(_)
         | ValueRef::List(_)
         | ValueRef::Set(_)
-        | ValueRef::Stream(_)
         | ValueRef::Json(_)
-        | ValueRef::Bloom(_) => None,
-    };
-    let form = match value.encoding() {
+        | ValueRef::Bloom(_) => {}
+    }
+    let mut flags = match value.encoding() {
         "raw" | "quicklist" | "hashtable" | "skiplist" => GENERAL,
         "embstr" => EMBEDDED,
         _ => 0,
     };
-    out.extend(seed.into_iter().flat_map(|seed| seed.0.to_le_bytes()));
-    out.extend([form | seed.map_or(0, |_| HAS_SEED), layout.code()]);
+    if let extra @ 1.. = (out.len() - end) as u32 {
+        out.extend(extra.to_le_bytes());
+        flags |= HAS_EXTRA;
+    }
+    out.extend([flags, layout.code()]);
 }
 
 fn decode(bytes: &[u8], seed: HashSeed) -> Option<Value> {
@@ -76,21 +88,25 @@ pub(crate) struct Stored<'a> {
     /// The value in that layout.
     pub(crate) bytes: &'a [u8],
     flags: u8,
-    table_seed: u64,
+    extra: &'a [u8],
 }
 
 impl<'a> Stored<'a> {
     pub(crate) fn parse(bytes: &'a [u8]) -> Option<Stored<'a>> {
         let (rest, &[flags, code]) = bytes.split_last_chunk()?;
-        let (bytes, seed) = match flags & HAS_SEED {
-            0 => (rest, &[0; 8]),
+        let (rest, extra) = match flags & HAS_EXTRA {
+            0 => (rest, &[0; 4]),
             _ => rest.split_last_chunk()?,
         };
+        let (bytes, extra) = rest.split_at(
+            rest.len()
+                .checked_sub(u32::from_le_bytes(*extra) as usize)?,
+        );
         Some(Stored {
             layout: ValueType::from_code(code)?,
             bytes,
             flags,
-            table_seed: u64::from_le_bytes(*seed),
+            extra,
         })
     }
 
@@ -137,13 +153,32 @@ impl<'a> Stored<'a> {
         let mut maker = Maker {
             limits,
             seed,
-            random: &mut Random::beginning_with(self.table_seed),
+            random: &mut Random::beginning_with(
+                self.extra.try_into().map_or(0, u64::from_le_bytes),
+            ),
             now: UnixMillis(0),
         };
         Some(
             match values::read(self.layout, &mut reader, &mut maker).ok()? {
                 Value::List(list) if list.listpack().is_some() == is_general => {
                     Value::List(Box::new(List::packed_if(list.nodes(), |_| !is_general)))
+                }
+                Value::Stream(mut stream) => {
+                    let mut turns = self
+                        .extra
+                        .as_chunks()
+                        .0
+                        .iter()
+                        .copied()
+                        .map(u32::from_le_bytes);
+                    for name in stream
+                        .groups()
+                        .map(|group| group.name().to_vec())
+                        .collect::<Vec<_>>()
+                    {
+                        stream.group_mut(&name)?.set_turns(&mut turns)?;
+                    }
+                    Value::Stream(stream)
                 }
                 value => value,
             },

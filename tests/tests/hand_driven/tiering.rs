@@ -363,3 +363,19 @@ fn compaction_keeps_values_of_all_sizes() {
         },
     );
 }
+
+#[test]
+fn deliveries_of_one_millisecond_keep_their_order() {
+    let deliver =
+        "XREADGROUP GROUP g bob COUNT 1 STREAMS x >; XREADGROUP GROUP g alice STREAMS x >";
+    with_cold(
+        &format!("XADD x 1 f v; XADD x 2 f v; XGROUP CREATE x g 0; {deliver}"),
+        |scene| {
+            assert!(
+                scene
+                    .ask("XREADGROUP GROUP g carol CLAIM 0 COUNT 1 STREAMS x >")
+                    .contains("1-0")
+            );
+        },
+    );
+}

@@ -149,6 +149,22 @@ impl Group {
         self.pending.len() - owned.sum::<usize>()
     }
 
+    /// The numbers that order the deliveries of one millisecond. Snapshots don't have them.
+    pub fn turns(&self) -> impl Iterator<Item = u32> {
+        std::iter::once(self.turn).chain(self.pending.iter().map(|(_, pending)| pending.turn))
+    }
+
+    /// Takes the [`Group::turns`] of an equal group. Invariant: this one was just loaded. `None` if there are too few.
+    pub fn set_turns(&mut self, turns: &mut impl Iterator<Item = u32>) -> Option<()> {
+        self.turn = turns.next()?;
+        let mut next = self.pending.first();
+        while let Some(place) = next {
+            self.pending.at_mut(place).turn = turns.next()?;
+            next = self.pending.next(place);
+        }
+        Some(())
+    }
+
     /// Returns the released entries in the order of their release.
     pub fn released(&self) -> Vec<StreamId> {
         let released = self
