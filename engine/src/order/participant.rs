@@ -12,7 +12,7 @@ use hashbrown::HashMap;
 
 use super::block::{Answer, Block, Group, OpKind};
 use super::borrowing::LoanRole;
-use super::cold::{Admission, ColdWaits, needs_cold};
+use super::cold::{Admission, ColdWaits};
 use super::links::Links;
 use super::lock_table::{Holder, LockKey, LockKeys, LockTable, Scope};
 use super::logged::Now;
@@ -157,18 +157,11 @@ impl Participant {
         self.locks.is_empty()
     }
 
-    /// True if a command of this core's own client may run right now, outside any block.
+    /// True if a command of this core's own client may run right now, outside any block, provided that its values are in memory.
     #[inline]
-    pub fn may_run(
-        &self,
-        command: &Command,
-        db: DbIndex,
-        args: &Args<'_>,
-        now: UnixMillis,
-    ) -> bool {
+    pub fn may_run(&self, command: &Command, db: DbIndex, args: &Args<'_>) -> bool {
         (self.locks.is_empty() || self.locks.is_free(&self.scope_of(command, args)))
             && !self.awaits_snapshot(command, db, args)
-            && (self.shard.tier.is_none() || !needs_cold(&self.shard, command, db, args, now))
     }
 
     /// Takes the blocks that were produced since the last call, with the core that each one goes to.

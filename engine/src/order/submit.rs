@@ -1,6 +1,7 @@
 //! The start of a client's command: it runs at once, joins the block for its shard, or begins a transaction.
 
 use super::block::{OpKind, ReplyTo};
+use super::cold::needs_cold;
 use super::core::{Core, Request, Submitted, answer_error};
 use super::plan::{Plan, only_key, plan_on};
 use super::script::is_script;
@@ -128,7 +129,11 @@ impl Core {
             ..
         } = request;
         let row = table().row(command);
-        if self.must_send(shard, request, row, args) {
+        let mut known = None;
+        if self.must_send(shard, request, row, args)
+            || self.shard_ref().tier.is_some()
+                && needs_cold(self.shard_ref(), row, db, args, now, &mut known)
+        {
             self.requests.begin();
             let block = &mut self.requests[shard];
             block.push_args(
@@ -144,7 +149,12 @@ impl Core {
         let (start, changes) = (out.len(), self.shard_ref().changes);
         self.begin_own();
         let context = ShardContext::new(&mut self.participant.shard, db, now, caller);
-        execute_in(&mut context.sharing_reply(true), row, args, out);
+        execute_in(
+            &mut context.knowing(known.as_slice()).sharing_reply(true),
+            row,
+            args,
+            out,
+        );
         self.participant.record(changes, db, args);
         self.serve_after(now);
         self.answer_now_or_later(client, command, args, start, out)
@@ -161,7 +171,7 @@ impl Core {
     ) -> bool {
         shard != self.me()
             || request.must_travel
-            || !self.participant.may_run(row, request.db, args, request.now)
+            || !self.participant.may_run(row, request.db, args)
     }
 
     /// Begins a transaction of one command.

@@ -39,6 +39,7 @@
 //! in the queue.
 
 use super::block::{Client, OpKind, ReplyTo};
+use super::cold::needs_of;
 use super::core::{Core, Request, Submitted};
 use super::plan::{Plan, placed_keys};
 use super::serving::{Asker, waited_keys, waits_of};
@@ -196,7 +197,9 @@ impl Core {
             Plan::One(shard)
                 if shard == self.me()
                     && !request.must_travel
-                    && self.participant.may_run(row, request.db, args, request.now) =>
+                    && self.participant.may_run(row, request.db, args)
+                    && needs_of(self.shard_ref(), row, request.db, args, None, request.now)
+                        .is_empty() =>
             {
                 return self.try_at_home(id, wait, request.now, args, out);
             }

@@ -63,6 +63,7 @@ impl CoreTier {
         }
     }
 
+    #[inline(never)]
     pub(super) fn end_tick(&mut self, context: &mut CoreContext) {
         self.assess(context);
         self.rests_until.take_if(|until| *until <= context.steady);
@@ -142,6 +143,7 @@ impl CoreTier {
         }
     }
 
+    #[inline(never)]
     pub(super) fn has_work(&self, context: &CoreContext) -> bool {
         self.has_more
             || context
@@ -152,6 +154,7 @@ impl CoreTier {
                 .is_some_and(|tier| tier.has_work())
     }
 
+    #[inline(never)]
     pub(super) fn deadline(&self, context: &CoreContext) -> Option<SteadyMillis> {
         // Memory may also be freed by a thread, which wakes no core.
         holds_data(context)

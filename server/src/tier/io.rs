@@ -86,6 +86,7 @@ impl TierIo {
     }
 
     /// Passes the results of finished jobs to the shard.
+    #[inline(never)]
     pub(crate) fn finish_jobs(&mut self, context: &mut CoreContext, ops: &mut NetOps) {
         if self.is_busy() {
             let of_threads = self.results.try_iter().inspect(|_| self.on_threads -= 1);
@@ -100,6 +101,7 @@ impl TierIo {
     }
 
     /// Starts the jobs that the shard has.
+    #[inline(never)]
     pub(crate) fn start_jobs(&mut self, context: &mut CoreContext, ops: &mut NetOps) {
         let shard = context.engine.shard();
         while let Some(tier) = &mut shard.tier

@@ -61,6 +61,7 @@ pub fn open(core: &mut ServerCore, file: Arc<dyn TierFile>) {
     core.tier.insert(Box::default()).assess(&mut core.context);
 }
 
+#[inline(never)]
 fn continue_commands(core: &mut ServerCore) {
     if let Some(tier) = &mut core.tier {
         tier.continue_commands(&mut core.context);
@@ -71,6 +72,7 @@ fn continue_commands(core: &mut ServerCore) {
 }
 
 /// A script that has waited for a value has passed the gates before. A failover counts on its pause to stop all writes.
+#[inline(never)]
 fn repeats_scripts(core: &ServerCore) -> bool {
     core.context.engine.has_scripts_to_repeat()
         && core.sessions.pause.what(core.context.steady).is_none()

@@ -145,7 +145,7 @@ pub(super) fn needs_of(
     needs
 }
 
-/// True if [`needs_of`] finds a value. A hot command with one key pays one lookup.
+/// True if [`needs_of`] finds a value. A hot command with one key pays one lookup, and leaves its hash in `known`.
 #[inline(never)]
 pub(super) fn needs_cold(
     shard: &Shard,
@@ -153,16 +153,22 @@ pub(super) fn needs_cold(
     db: DbIndex,
     args: &Args<'_>,
     now: UnixMillis,
+    known: &mut Option<KnownKey>,
 ) -> bool {
-    let database = shard.database(db);
-    let is_hot = |key| {
-        database
-            .get(Key::new(key, shard.seed()))
+    if row.keys.len() == 1
+        && let Some(word) = super::plan::only_key(row, args)
+    {
+        let key = Key::new(word, shard.seed());
+        *known = Some(KnownKey::new(key, db, 0));
+        if shard
+            .database(db)
+            .get(key)
             .is_none_or(|entry| !entry.is_cold())
-    };
-    let is_plainly_hot = database.cold_len() == 0
-        || row.keys.len() == 1 && super::plan::only_key(row, args).is_some_and(is_hot);
-    !is_plainly_hot && !needs_of(shard, row, db, args, None, now).is_empty()
+        {
+            return false;
+        }
+    }
+    !needs_of(shard, row, db, args, None, now).is_empty()
 }
 
 /// The indices of the keys at which an operation may need values.
