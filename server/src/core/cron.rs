@@ -44,6 +44,8 @@ pub struct Cron {
 
     /// True if memory use exceeds `maxmemory` and this shard has keys to evict.
     over_limit: bool,
+    /// True from a check of the limit until a tick without one.
+    has_had_limit: bool,
 }
 
 impl Cron {
@@ -56,7 +58,13 @@ impl Cron {
 impl Cron {
     #[inline]
     pub(super) fn evict_if_due(&mut self, context: &mut CoreContext) {
-        if context.engine.shard_ref().has_memory_limit() && context.steady >= self.next_eviction {
+        if !context.engine.shard_ref().has_memory_limit() {
+            // The limit may have ended in the middle of an eviction, or a tier may keep it again.
+            if std::mem::take(&mut self.has_had_limit) {
+                self.over_limit = false;
+                context.statistics.over_limit.note(false, context.steady);
+            }
+        } else if context.steady >= self.next_eviction {
             self.make_room(context);
         }
     }
@@ -64,6 +72,7 @@ impl Cron {
     /// Evicts keys while memory use exceeds `maxmemory`. Returns true if a command that needs memory may run.
     pub(crate) fn make_room(&mut self, context: &mut CoreContext) -> bool {
         working_memory::publish(context);
+        self.has_had_limit = true;
         let began = start_timing(context);
         let room = context.engine.make_room(context.now);
         end_timing(context, "eviction-cycle", began);
