@@ -12,6 +12,9 @@ use persistence::aof::commands::{CommandReader, Malformed, Next};
 
 use crate::members::Notice;
 
+/// Capacity in bytes that a buffer keeps after a backlog or a large unit.
+const KEPT_BYTES: usize = 1 << 20;
+
 /// A command of a transaction.
 #[derive(Clone, Debug)]
 pub struct Queued {
@@ -82,12 +85,26 @@ impl Units {
 
     /// Appends received bytes.
     pub fn put(&mut self, bytes: &[u8]) {
+        self.drop_taken();
+        self.input.extend_from_slice(bytes);
+    }
+
+    fn drop_taken(&mut self) {
         if self.start > 0 {
             self.input.drain(..self.start);
             self.at -= self.start;
             self.start = 0;
         }
-        self.input.extend_from_slice(bytes);
+    }
+
+    /// Frees the room of a backlog that has been applied, as it counts against `maxmemory`.
+    fn shrink(&mut self) {
+        if self.waiting() == 0 {
+            self.drop_taken();
+            self.input.shrink_to(KEPT_BYTES);
+            self.spans.clear();
+            self.spans.shrink_to(KEPT_BYTES / size_of::<Span>());
+        }
     }
 
     /// Drops an incomplete unit when the link is lost: the primary sends it again.
@@ -104,7 +121,10 @@ impl Units {
             self.at += self.silence();
             let next = self.reader.next(&self.input[self.at..], &mut self.spans)?;
             let (begin, end) = match next {
-                Next::Incomplete => return Ok(None),
+                Next::Incomplete => {
+                    self.shrink();
+                    return Ok(None);
+                }
                 Next::Command { consumed } | Next::Annotation { consumed } => {
                     (self.at, self.at + consumed)
                 }
@@ -295,6 +315,17 @@ mod tests {
         }
         assert_eq!(seen, ["0: SET a 1", "-"]);
         assert_eq!(bytes, all);
+    }
+
+    #[test]
+    fn an_applied_backlog_keeps_no_memory() {
+        let (mut units, mut seen) = (Units::default(), Vec::new());
+        units.put(&request(&format!("SET a {}", "x".repeat(KEPT_BYTES))).repeat(4));
+        drain(&mut units, &mut Vec::new(), &mut Vec::new());
+        assert!(units.input.capacity() <= KEPT_BYTES);
+        units.put(&request("DEL a"));
+        drain(&mut units, &mut seen, &mut Vec::new());
+        assert_eq!(seen, ["0: DEL a"]);
     }
 
     #[test]
