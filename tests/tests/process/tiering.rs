@@ -264,7 +264,8 @@ fn a_tier_that_cannot_work_is_refused() {
             &["--tier-dir", "/no/such/folder", "--maxmemory", "1gb"],
             "/no/such/folder",
         ),
-        (&["--tier-max-size", "0"], "above 0"),
+        (&["--tier-max-size", "0%"], "above 0"),
+        (&["--tier-max-size", "100"], "at least 1mb"),
     ] {
         let (status, output) = run_to_end(options);
         assert!(status == 1 && output.contains(reason), "{output}");

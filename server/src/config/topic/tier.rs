@@ -40,8 +40,12 @@ impl Value for TierSize {
                 .map(TierSize::Percent),
             None => memory_size::parse(word).map(TierSize::Bytes),
         };
-        let size = size.filter(|size| !matches!(size, TierSize::Bytes(0) | TierSize::Percent(0)));
-        *self = size.ok_or("argument must be a memory value or a percentage, above 0")?;
+        // A few bytes are a forgotten unit, for which a cache would evict all its cold keys.
+        let size = size.filter(|size| match *size {
+            TierSize::Bytes(bytes) => bytes >= 1_000_000,
+            TierSize::Percent(percent) => percent > 0,
+        });
+        *self = size.ok_or("argument must be at least 1mb, or a percentage above 0")?;
         Ok(())
     }
 
