@@ -39,8 +39,16 @@ pub fn expires(client: &mut Client) -> bool {
 /// # Panics
 /// If the time limit is exceeded.
 pub fn until(what: &str, mut is_so: impl FnMut() -> bool) {
+    until_ok(|| is_so().then_some(()).ok_or(what));
+}
+
+/// As [`until`], for a condition that describes what it misses.
+///
+/// # Panics
+/// With the last description, if the condition does not come true.
+pub fn until_ok<E: std::fmt::Display>(mut check: impl FnMut() -> Result<(), E>) {
     let end = Instant::now() + PATIENCE;
-    while !is_so() {
+    while let Err(what) = check() {
         assert!(Instant::now() < end, "never: {what}");
         std::thread::sleep(Duration::from_millis(20));
     }

@@ -2,7 +2,7 @@
 
 use darter_tests::real::crowd::{ask, connect};
 use darter_tests::real::filling::bytes;
-use darter_tests::real::replicas::{until, until_linked};
+use darter_tests::real::replicas::{until, until_linked, until_ok};
 use darter_tests::real::{Client, Reply, Server, free_address};
 
 pub(super) struct Node {
@@ -145,12 +145,15 @@ pub(super) fn cluster<const N: usize>(roles: [&str; N], options: &str) -> [Node;
 pub(super) fn until_whole(nodes: &mut [Node], replicas: usize) {
     let count = nodes.len();
     for node in nodes {
-        until("all nodes are known", || {
+        until_ok(|| {
             let text = node.say("CLUSTER NODES");
             let counts =
                 [" connected", "slave", "fail", "handshake"].map(|it| text.matches(it).count());
-            counts == [count, replicas, 0, 0]
-                && !node.say("INFO replication").contains("status:down")
+            let info = node.say("INFO replication");
+            match counts == [count, replicas, 0, 0] && !info.contains("status:down") {
+                true => Ok(()),
+                false => Err(format!("all nodes are known\n{text}\n{info}")),
+            }
         });
         node.until_says("CLUSTER INFO", "cluster_state:ok");
     }
