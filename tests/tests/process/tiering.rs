@@ -9,7 +9,7 @@ use std::ops::Range;
 use std::time::{Duration, Instant};
 
 use darter_tests::real::harm::with_hanging_tier;
-use darter_tests::real::replicas::{assert_same, count, follow, info, until};
+use darter_tests::real::replicas::{count, follow, info, until};
 use darter_tests::real::{Client, Reply, Scene, Server, filling, run_to_end};
 use darter_tests::seeds::number;
 use engine::random::Random;
@@ -326,6 +326,18 @@ fn queue_writes(client: &mut Client, keys: u64, seed: u64) {
     }
 }
 
+/// Compares both with `reference`. The digest of cold values can outlast the period of pings, so the offsets need not stand still.
+fn assert_digests(primary: &mut Client, replica: &mut Client, reference: &mut Client) {
+    let offset = |client: &mut Client| count(client, "replication", "master_repl_offset");
+    let end = offset(primary);
+    until("the replica has all writes", || {
+        info(replica, "replication", "master_link_status") == "up" && offset(replica) >= end
+    });
+    let expected = ask(reference, "DEBUG DIGEST");
+    assert_eq!(ask(replica, "DEBUG DIGEST"), expected, "of the replica");
+    assert_eq!(ask(primary, "DEBUG DIGEST"), expected, "of the primary");
+}
+
 /// Sends the same writes to a server with a tier and to one without, with snapshots, a replica and kills in between.
 fn write_at_random(memory: u64, keys: u64, seconds: u64, pause: Duration) {
     let size = memory.to_string();
@@ -398,11 +410,7 @@ fn write_at_random(memory: u64, keys: u64, seconds: u64, pause: Duration) {
         }
     }
     let [client, reference] = &mut clients;
-    assert_eq!(ask(client, "DEBUG DIGEST"), ask(reference, "DEBUG DIGEST"));
-    until("the replica is online", || {
-        info(client, "replication", "slave0").contains("online")
-    });
-    assert_same(client, &mut connect(&replica));
+    assert_digests(client, &mut connect(&replica), reference);
     until("the files are compact", || {
         tier(client, "file_bytes") < tier(client, "live_bytes") / 10 * 16
     });
