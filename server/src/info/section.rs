@@ -194,12 +194,12 @@ mod tests {
 
     #[test]
     fn sections_are_chosen_by_name_or_group() {
-        assert_eq!(titles("info").len(), 11);
+        assert_eq!(titles("info").len(), 12);
         assert_eq!(titles("info"), titles("info DEFAULT"));
-        assert_eq!(titles("info all").len(), 13);
-        assert_eq!(titles("info everything").len(), 14);
+        assert_eq!(titles("info all").len(), 14);
+        assert_eq!(titles("info everything").len(), 15);
         assert_eq!(titles("info keyspace CPU nope"), ["CPU", "Keyspace"]);
-        assert_eq!(titles("info default cores").len(), 12);
+        assert_eq!(titles("info default cores").len(), 13);
         assert!(titles("info nope").is_empty());
     }
 }

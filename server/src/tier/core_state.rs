@@ -98,10 +98,11 @@ impl CoreTier {
                 .tier
                 .publish(&std::mem::replace(&mut self.published, figures), &figures);
         }
-        let (files, trouble) = process.tier.judge(max_memory, settings.tier_max_bytes());
+        let max_size = settings.tier.max_size.bytes(max_memory);
+        let (files, trouble) = process.tier.judge(max_memory, max_size);
         tier.policy = Policy {
             max_memory,
-            min_value: settings.tier.min_value as usize,
+            min_value: settings.tier.min_value.try_into().unwrap_or(usize::MAX),
             timeout: settings.tier.read_timeout.into(),
             is_always: settings.tier.always,
             memory: Fill::of(used, max_memory),

@@ -57,17 +57,22 @@ impl Value for TierSize {
     }
 }
 
-impl Settings {
-    /// `tier-max-size` in bytes; 0 if it is a share of an unlimited memory.
-    pub fn tier_max_bytes(&self) -> u64 {
+impl TierSize {
+    /// The limit in bytes; 0 if it is a share of an unlimited memory.
+    pub fn bytes(self, max_memory: u64) -> u64 {
         /// Half of what the addresses in one shard's file can reach.
         const MOST: u64 = 8 << 40;
-        MOST.min(match self.tier.max_size {
+        MOST.min(match self {
             TierSize::Bytes(bytes) => bytes,
-            TierSize::Percent(percent) => {
-                self.memory.maxmemory.bytes().saturating_mul(percent.into()) / 100
-            }
+            TierSize::Percent(percent) => max_memory.saturating_mul(percent.into()) / 100,
         })
+    }
+}
+
+impl Settings {
+    /// `tier-max-size` in bytes, for reports.
+    pub fn tier_max_bytes(&self) -> u64 {
+        self.tier.max_size.bytes(self.memory.maxmemory.bytes())
     }
 
     /// The parameter that does not suit those of the tier, and the reason.
