@@ -237,7 +237,9 @@ fn an_unreadable_value_gives_an_error_and_changes_nothing() {
 
 #[test]
 fn reads_of_a_hanging_disk_end_with_their_locks() {
-    with_cold(&times(200, "'SET', i, i"), |scene| {
+    with_cold(&with_each("MSET", 200, "# #"), |scene| {
+        // Values that compaction has copied may be in the write buffer, and need no disk.
+        assert_eq!(scene.server.tier_figures().compacted_bytes, 0);
         let increments: Vec<String> = (1..=200).map(|key| format!("INCR {key}")).collect();
         scene.begin_waiting(&increments.join("; "));
         scene.server.pass(5100);
