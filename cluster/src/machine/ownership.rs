@@ -87,14 +87,19 @@ impl Machine {
         if lost.is_empty() {
             return;
         }
-        if !self.owners.has_slots(mine) && is_replaced {
+        // A node that has failed during a move loses slots to its replica and to the other end, in either order.
+        let next = self
+            .successor_in_group()
+            .or(is_replaced.then_some(claimant));
+        if let Some(next) = next.filter(|_| !self.owners.has_slots(mine)) {
             let line = format!(
                 "{} owns the slots now: this node becomes its replica",
-                self.label(claimant)
+                self.label(next)
             );
             self.log(Level::Notice, line);
-            self.follow(claimant);
+            self.follow(next);
         } else if mine == NodeKey::ME {
+            self.note_partial_successor(claimant);
             self.request_sweep();
             self.out
                 .push(Action::DeleteSlots(lost.difference(&self.transfers.strays)));

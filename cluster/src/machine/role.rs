@@ -198,7 +198,7 @@ impl Machine {
         let next = primary.and_then(|primary| primary.primary());
         // After a start from an older file, two replicas can name each other. The owner in their group is the primary then.
         let next = next.and_then(|next| match next {
-            NodeKey::ME => self.owner_in_group(),
+            NodeKey::ME => self.successor_in_group(),
             _ => Some(next),
         });
         let is_primary = |next: &NodeKey| *next != NodeKey::ME && self.table[*next].is_primary();
@@ -207,8 +207,9 @@ impl Machine {
         }
     }
 
-    fn owner_in_group(&self) -> Option<NodeKey> {
+    /// Another node of this node's group that owns slots.
+    pub(super) fn successor_in_group(&self) -> Option<NodeKey> {
         let mut owners = self.owners.iter().map(|(key, _)| key);
-        owners.find(|key| self.table[*key].group == self.me().group)
+        owners.find(|key| *key != NodeKey::ME && self.table[*key].group == self.me().group)
     }
 }

@@ -28,7 +28,7 @@ pub const STATES: [&str; 6] = [
     "success",
 ];
 
-/// How often each state of the source was struck, and how often moves had each outcome.
+/// Number of troubles in each state of the source, and of moves with each outcome.
 pub type Tally = BTreeMap<String, usize>;
 
 /// Runs a seed. Returns its result, and its log if `is_traced`.
@@ -61,7 +61,7 @@ fn form(number: u64, fault: Fault) -> Result<World, Failure> {
 
 impl World {
     fn play_moves(&mut self) -> Result<Tally, Failure> {
-        let mut tally = Tally::new();
+        let (mut tally, primaries) = (Tally::new(), self.primary_count());
 
         // With four primaries, the target may be empty, or the source may give all its slots.
         let is_large = self.mix.primaries > 3;
@@ -97,7 +97,7 @@ impl World {
             let millis = self.dice.below(most);
             self.run_with_writes(millis)?;
         }
-        self.check_outcome(&mut tally)?;
+        self.check_outcome(primaries, &mut tally)?;
         Ok(tally)
     }
 
@@ -190,12 +190,31 @@ impl World {
         }
     }
 
-    fn check_outcome(&mut self, tally: &mut Tally) -> Result<(), Failure> {
+    fn primary_count(&self) -> usize {
+        self.servers
+            .iter()
+            .filter(|it| it.role == Role::Primary)
+            .count()
+    }
+
+    /// `primaries` is their number before the move.
+    fn check_outcome(&mut self, primaries: usize, tally: &mut Tally) -> Result<(), Failure> {
         self.recover()?;
         let settled = self.wait_until("all moves end", 15_000, |world| {
             world.remnant().is_none() && world.disagreement().is_none()
         });
         settled.map_err(|failure| self.remnant().map_or(failure, Failure::BrokenMove))?;
+        let is_whole = |world: &mut World| {
+            world.primary_count() <= primaries
+                && world.remnant().is_none()
+                && world.disagreement().is_none()
+        };
+        if self
+            .wait_until("each replaced primary is a replica", 15_000, is_whole)
+            .is_err()
+        {
+            tally.insert("split".to_owned(), 1);
+        }
         self.mix.is_calm = self.checks.figures.promotions == 0;
         self.check_writes()?;
         tally.insert("elections".to_owned(), self.checks.figures.promotions);

@@ -35,6 +35,12 @@ fn slots_have_one_owner_and_no_write_is_lost_or_doubled() {
         );
     }
 
+    // A group keeps two primaries only if the replaced one restarts once more before it has passed its slots on.
+    assert!(
+        tally
+            .get("split")
+            .is_none_or(|count| *count as u64 <= (seeds.end - seeds.start) / 10_000)
+    );
     let outcomes = ["success", "failed", "cancelled", "elections"].map(str::to_owned);
     for name in STATES
         .map(|it| format!("struck in {it}"))
@@ -57,25 +63,25 @@ fn every_injected_fault_is_detected() {
     }
 }
 
-/// A target that has become its source's replica must not take its old keys for more than the restarted source has.
+/// A target returns, and loses its old slots to its replica and then the moved ones to the source.
 #[test]
-fn stray_keys_win_no_election() {
+fn a_replaced_target_returns_to_its_group() {
     let (result, log) = run(13935, Fault::None, true);
     assert!(result.is_ok(), "{result:?}");
     assert!(
         log.iter()
-            .any(|line| line.contains("1: #0 owns the slots now")),
+            .any(|line| line.contains("1: #4 owns the slots now")),
         "the seed has lost its point"
     );
 }
 
-/// The target's claim reaches its replica during the promotion, so both end as primaries.
+/// The target's claim reaches its replica during the promotion, so a second move has to unite the group.
 #[test]
-fn an_elected_replica_deletes_a_copy_that_it_does_not_own() {
+fn a_replaced_target_passes_the_moved_slots_on() {
     let tally = run(23331, Fault::None, false).0.expect("no key is left");
     assert_eq!(
         [tally["success"], tally["elections"]],
-        [1, 1],
+        [2, 1],
         "the seed has lost its point"
     );
 }

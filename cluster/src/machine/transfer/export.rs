@@ -114,6 +114,7 @@ impl Machine {
 
     /// Handles CLUSTER CANCELSLOTMIGRATIONS. After Give the target decides.
     pub(in crate::machine) fn cancel_exports(&mut self) -> Result<(), String> {
+        self.transfers.rejoin = None;
         if matches!(self.side(), Some(Side::Source(export)) if !export.has_given()) {
             self.end_job(Outcome::Cancelled);
         } else if self.transfers.queued.is_empty() {

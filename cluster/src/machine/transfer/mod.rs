@@ -30,6 +30,7 @@
 mod doubt;
 mod export;
 mod import;
+mod rejoin;
 mod replica;
 mod strays;
 
@@ -98,6 +99,7 @@ pub(super) struct Transfers {
     record: Option<Record>,
     /// The last moves of others for which this node has testified that there is no claim.
     denied: VecDeque<JobName>,
+    rejoin: Option<rejoin::Rejoin>,
     /// See [`strays`].
     pub(super) strays: SlotSet,
     /// True if stray keys may exist that the server does not delete yet.
@@ -351,6 +353,7 @@ impl Machine {
                 self.send_notes();
             }
         }
+        self.step_rejoin();
         self.begin_next_export();
         self.step_record(is_tick);
         self.tend_strays();

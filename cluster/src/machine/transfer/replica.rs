@@ -64,8 +64,10 @@ impl Machine {
         let mut replicas = self.needed_replicas().map(|(_, node)| node);
         let node = replicas.find(|node| !node.is_reachable() || node.contact.is_refusing)?;
         Some(format!(
-            "The replica {} is down. Start it, or remove it with CLUSTER FORGET",
-            node.id
+            "The replica {} is down at {}:{}. Start it, or remove it with CLUSTER FORGET",
+            node.id,
+            node.endpoint.address_text(),
+            node.endpoint.port
         ))
     }
 
