@@ -113,17 +113,18 @@ impl Batch {
         self.bytes.len() >= FULL_BYTES || self.keys.len() >= FULL_KEYS
     }
 
-    /// Decodes a key and stores it in `shard`, unless it has expired at `now`.
+    /// Decodes a key and stores it in `shard`, unless it has expired at `due_by`.
     pub fn load(
         &mut self,
         index: usize,
         shard: &mut Shard,
         now: UnixMillis,
+        due_by: UnixMillis,
         duplicates: Duplicates,
     ) -> Result<Loaded, LoadFault> {
         let item = self.keys[index];
         let key = &self.bytes[item.start..item.key_end];
-        if item.expiry.is_some_and(|at| at < now) {
+        if item.expiry.is_some_and(|at| at < due_by) {
             shard.load_expired(item.db, key);
             return Ok(Loaded::Expired);
         }
@@ -131,7 +132,7 @@ impl Batch {
         let mut maker = Maker {
             limits: &limits.values,
             seed: shard.seed(),
-            now,
+            now: due_by,
             random: &mut Random::new(shard.random().next_u64()),
         };
         let read = || {

@@ -25,6 +25,10 @@ use crate::snapshot::loading::{Began, Destination};
 
 /// Number of steps that are passed to core 0 at once.
 const RUN: usize = 512;
+/// Bytes of arguments from which fewer steps are passed.
+const RUN_BYTES: usize = 128 << 10;
+/// Number of earlier batches that may be unfinished when the next one is passed. It bounds the memory of a replay.
+const AHEAD: usize = 15;
 
 /// Returns the append-only folder that the parameters name.
 pub fn folder(settings: &Settings) -> Folder {
@@ -207,6 +211,8 @@ impl FileLoader<'_> {
             limits: crate::core::limits::limits(self.settings),
             commands: Commands::default(),
             steps: Vec::new(),
+            bytes: 0,
+            last_batches: [0; AHEAD],
         };
         self.read(&mut *file, start, &mut run)?;
         self.await_replay()
@@ -299,6 +305,10 @@ struct Run<'p> {
     limits: Limits,
     commands: Commands,
     steps: Vec<Step>,
+    /// Size of their arguments.
+    bytes: usize,
+    /// Numbers of steps in the last batches, the newest first.
+    last_batches: [u64; AHEAD],
 }
 
 /// Database and transaction at the current position in a file.
@@ -358,6 +368,7 @@ impl Run<'_> {
             Ok(Admitted::Nothing) => return Ok(Taken::Yes),
             Err(refusal) => return Ok(Taken::Refused(refusal)),
         };
+        self.bytes += args.allocated();
         match &mut self.commands.queue {
             Some(queue) => queue.push(queued(id, db, args)),
             None => self.push(step(id, db, args))?,
@@ -367,7 +378,7 @@ impl Run<'_> {
 
     fn push(&mut self, step: Step) -> Result<(), String> {
         self.steps.push(step);
-        if self.steps.len() >= RUN {
+        if self.steps.len() >= RUN || self.bytes >= RUN_BYTES {
             self.flush()
         } else {
             Ok(())
@@ -381,7 +392,10 @@ impl Run<'_> {
 
     fn flush(&mut self) -> Result<(), String> {
         let steps = std::mem::take(&mut self.steps);
-        let is_wanted = self.process.append_only.replay.send(steps);
+        let most_left = self.last_batches.iter().sum();
+        self.last_batches.rotate_right(1);
+        (self.last_batches[0], self.bytes) = (steps.len() as u64, 0);
+        let is_wanted = self.process.append_only.replay.send(steps, most_left);
         self.process.wake(ShardId(0));
         self.process.budget.note_thread();
         match is_wanted {

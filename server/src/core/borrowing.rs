@@ -75,7 +75,7 @@ pub(crate) fn begin(core: &mut ServerCore, loan: LoanRole) {
 pub(crate) fn deliver(core: &mut ServerCore, errand: Errand, borrowed: &mut dyn Borrowed) -> bool {
     let context = &mut core.context;
     working_memory::publish(context);
-    if !context.engine.deliver(errand, borrowed, context.data_now()) {
+    if !context.engine.deliver(errand, borrowed, context.now) {
         return false;
     }
     if errand == Errand::Locks {

@@ -62,6 +62,10 @@ impl CoreContext {
         let shared = process.clone();
         shard.set_gauge(Box::new(move |kept| {
             shared.saves.memory().set_kept(me, kept);
+            // A load evicts nothing: its buffers are soon free, and a later command of a log would rebuild a part of the value.
+            if shared.loading.is_under_way() {
+                return 0;
+            }
             let used = shared.budget.used(me);
             used.saturating_sub(shared.not_counted_for_eviction())
         }));
@@ -85,11 +89,6 @@ impl CoreContext {
     /// This core's number.
     pub fn me(&self) -> ShardId {
         self.engine.me()
-    }
-
-    /// Time at which commands run: the time of this tick, or 0 while a log is replayed (see [`Process::data_time`]).
-    pub(crate) fn data_now(&self) -> UnixMillis {
-        self.process.data_time(self.now)
     }
 
     #[inline]

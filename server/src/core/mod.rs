@@ -213,7 +213,7 @@ impl ServerCore {
         context.statistics.blocks += 1;
         self.log.journaling.note_received(&mut block);
         working_memory::publish(context);
-        context.engine.run_block(tag, block, context.data_now());
+        context.engine.run_block(tag, block, context.now);
     }
 
     /// Ends a tick: runs background work in its time slice, resumes clients that may continue, and publishes side effects.

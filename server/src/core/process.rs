@@ -192,21 +192,12 @@ impl Process {
         }
     }
 
-    /// Time at which commands run, if the wall clock shows `now`. It is 0 while a log is replayed, so that no key expires: the
-    /// log itself contains the deletions of expired keys.
-    pub(crate) fn data_time(&self, now: UnixMillis) -> UnixMillis {
-        match self.append_only.replay.is_under_way() {
+    /// Time that decides which keys of a loaded file have expired. It is 0 on a replica and while a log is replayed: later commands
+    /// may need these keys, and their deletions follow.
+    pub(crate) fn loading_time(&self, now: UnixMillis) -> UnixMillis {
+        match self.replication.following.is_replica() || self.append_only.replay.is_under_way() {
             true => UnixMillis(0),
             false => now,
-        }
-    }
-
-    /// Time that decides which keys of a loaded file have expired. It is 0 on a replica, which keeps all keys until its primary
-    /// deletes them.
-    pub(crate) fn loading_time(&self, now: UnixMillis) -> UnixMillis {
-        match self.replication.following.is_replica() {
-            true => UnixMillis(0),
-            false => self.data_time(now),
         }
     }
 

@@ -1,4 +1,4 @@
-//! Replays commands from an append-only file. They run like commands of a client, in the global order, many at a time.
+//! Replays commands from an append-only file. They run like the stream of a primary, in the global order, many at a time.
 //!
 //! A loader thread reads and parses the file; core 0 sends the commands to their shards. Keys do not expire during a replay:
 //! the file itself deletes those that had expired when it was written.
@@ -36,9 +36,6 @@ const MOST_UNDER_WAY: u64 = 4096;
 pub fn is_replay(client: Client) -> bool {
     client.connection == REPLAY
 }
-
-/// Largest number of batches of steps that wait for core 0.
-const MOST_WAITING: usize = 8;
 
 /// Longest time for which the loader thread sleeps before it checks the queue again.
 const LOOK_AGAIN: Duration = Duration::from_millis(20);
@@ -86,9 +83,9 @@ impl Replay {
         self.queue.lock()
     }
 
-    /// Queues steps for core 0, after waiting for room. Returns false if the process is shutting down.
-    pub(crate) fn send(&self, steps: Vec<Step>) -> bool {
-        let is_free = |queue: &VecDeque<_>, _: u64| queue.len() < MOST_WAITING;
+    /// Queues steps for core 0, once at most `most_left` earlier ones have not run. Returns false if the process is shutting down.
+    pub(crate) fn send(&self, steps: Vec<Step>, most_left: u64) -> bool {
+        let is_free = |_: &VecDeque<_>, left| left <= most_left;
         let Some(mut queue) = self.wait_until(is_free) else {
             return false;
         };
@@ -254,10 +251,10 @@ fn replay_step(core: &mut ServerCore, step: Step) {
             connection: REPLAY,
             place,
         },
-        caller: Caller::default(),
+        caller: Caller::applying(),
         db,
         must_travel: true,
-        now: core.context.data_now(),
+        now: core.context.now,
     };
     match step {
         Step::Command(id, db, args) => {

@@ -140,7 +140,7 @@ impl Pool {
     /// Determines the restrictions of a script that begins now, except for memory.
     fn restrictions(&self, start: Start<'_>, flags: ScriptFlags) -> Restrictions {
         // Commands from the log or from the primary have already been accepted there, so they are never refused here.
-        if start.caller.applies() || self.process.append_only.replay.is_under_way() {
+        if start.caller.applies() {
             return Restrictions::default();
         }
         let is_free = flags.intersects(ScriptFlags::SILENT | ScriptFlags::ALLOW_CROSS_SLOT_KEYS);

@@ -50,14 +50,14 @@ impl CoreSnapshots {
 
     fn decode(&mut self, context: &mut CoreContext, mut decoding: Decoding) {
         let process = context.process.clone();
-        let now = process.loading_time(context.now);
+        let (now, due_by) = (context.now, process.loading_time(context.now));
         let loading = &process.loading;
         let duplicates = loading.duplicates();
         let last = decoding.batch.len().min(decoding.next + AT_ONCE);
         let mut decode = |shard: &mut Shard| {
             (decoding.next..last).try_for_each(|index| {
                 let batch = &mut decoding.batch;
-                let loaded = batch.load(index, shard, now, duplicates);
+                let loaded = batch.load(index, shard, now, due_by, duplicates);
                 let loaded = loaded.inspect_err(|fault| {
                     tracing::warn!("Key '{}' can't be loaded: {fault}", batch.name(index));
                 })?;

@@ -32,6 +32,7 @@ pub(crate) struct CoreTier {
     next_period: SteadyMillis,
     trouble_noted: Option<SteadyMillis>,
     has_more: bool,
+    was_loading: bool,
     /// True while clients of this core wait for memory.
     pub(super) has_waiting_writers: bool,
 }
@@ -52,7 +53,7 @@ impl CoreTier {
         if tier.has_work() {
             // The snapshot has had its turn in this tick.
             self.has_more = tier.scan_waits();
-            context.engine.take_fetched(context.data_now());
+            context.engine.take_fetched(context.now);
         }
         if longest > 0 {
             note_latency(context, "tier-read", to_micros(context, longest));
@@ -84,7 +85,11 @@ impl CoreTier {
             .saturating_sub(process.not_counted_for_eviction());
         let (max_memory, shard) = (settings.memory.maxmemory.bytes(), context.engine.shard());
         let Some(tier) = &mut shard.tier else { return };
-        self.movable.take_if(|_| used < max_memory / 100 * 95);
+        // The buffers of a load may have filled memory. Eviction stays off until this core has forgotten that.
+        let is_loading = process.loading.is_under_way();
+        let has_loaded = std::mem::replace(&mut self.was_loading, is_loading) && !is_loading;
+        self.movable
+            .take_if(|_| has_loaded || used < max_memory / 100 * 95);
         let (live_bytes, used_bytes) = tier.live_and_used_bytes();
         let figures = Figures {
             live_bytes,
@@ -108,8 +113,9 @@ impl CoreTier {
             memory: Fill::of(used, max_memory),
             files,
         };
-        shard.is_relieved = trouble.is_none() && !settings.tier.always;
-        if process.tier.regulate(used, max_memory, shard.is_relieved) {
+        let can_help = trouble.is_none() && !settings.tier.always;
+        shard.is_relieved = can_help || is_loading;
+        if process.tier.regulate(used, max_memory, can_help) {
             process.wake_all();
         }
         if let Some(trouble) = trouble

@@ -14,7 +14,7 @@ pub(crate) mod shared;
 
 use std::sync::Arc;
 
-use engine::shard::tiering::Policy;
+use engine::shard::tiering::{Fill, Policy};
 use engine::tier::TierFile;
 use persistence::tier::CODEC;
 
@@ -86,10 +86,10 @@ pub(crate) fn holds_data(context: &CoreContext) -> bool {
 /// As [`holds_data`], for a load. It also pauses while its values can't be stored cold at once.
 pub(crate) fn holds_load(context: &CoreContext) -> bool {
     let shard = context.engine.shard_ref();
-    shard
-        .tier
-        .as_ref()
-        .is_some_and(|tier| holds_data(context) || shard.is_relieved && !tier.has_room())
+    shard.tier.as_ref().is_some_and(|tier| {
+        holds_data(context)
+            || tier.policy.files != Fill::Exceeded && !tier.is_failing() && !tier.has_room()
+    })
 }
 
 /// True if the disk has to be given work. A long slice should end then, so that both work at the same time.

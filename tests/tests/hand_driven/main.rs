@@ -9,6 +9,7 @@ mod half_closed;
 mod handover;
 mod hanging_core;
 mod info;
+mod loaded_times;
 mod periodic;
 mod recorded_commands;
 mod served_under_locks;

@@ -54,6 +54,39 @@ fn ok(client: &mut Client, words: &[&[u8]]) {
 
 const MEGABYTE: i64 = 1 << 20;
 
+/// The log may pass through states above `maxmemory`, and its commands take memory, too.
+#[test]
+#[ignore = "starts the server"]
+fn the_load_of_a_log_evicts_nothing() {
+    let mut server = Server::with_options(
+        2,
+        &[
+            "--appendonly",
+            "yes",
+            "--maxmemory",
+            "10mb",
+            "--maxmemory-policy",
+            "allkeys-lru",
+        ],
+    );
+    let mut client = connect(server.address());
+    client
+        .queue("CONFIG SET maxmemory 0")
+        .queue("RPUSH list first")
+        .queue("SETRANGE large 20000000 x");
+    (0..20_000).for_each(|_| _ = client.queue("RPUSH list next"));
+    client
+        .queue("DEL large")
+        .flush()
+        .expect("the server answers");
+    server.kill();
+    server.restart();
+    let mut client = connect(server.address());
+    wait_for(&mut client, "\nloading:0");
+    assert_eq!(ask(&mut client, "LLEN list"), Reply::Integer(20_001));
+    assert_eq!(count(&mut client, "stats", "evicted_keys"), 0);
+}
+
 /// A load sends thousands of commands to each shard at once, and many wait for locks. Their buffers must not stay.
 #[test]
 #[ignore = "starts the server"]

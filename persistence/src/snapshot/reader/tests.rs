@@ -123,7 +123,13 @@ fn load(bytes: &[u8], shard: &mut Shard) -> Result<usize, LoadFault> {
     }
     let mut kept = 0;
     for index in 0..batch.len() {
-        let loaded = batch.load(index, shard, UnixMillis(1), Duplicates::Refuse)?;
+        let loaded = batch.load(
+            index,
+            shard,
+            UnixMillis(1),
+            UnixMillis(1),
+            Duplicates::Refuse,
+        )?;
         kept += usize::from(loaded == Loaded::Kept);
     }
     Ok(kept)
@@ -180,7 +186,13 @@ fn values_can_be_decoded_before_they_reach_their_shard() {
             Record::Aux(..) | Record::Function(_) | Record::Dropped(..) => continue,
         }
         batch.decode(&mut maker);
-        let loaded = batch.load(0, &mut shard_two, UnixMillis(0), Duplicates::Refuse);
+        let loaded = batch.load(
+            0,
+            &mut shard_two,
+            UnixMillis(0),
+            UnixMillis(0),
+            Duplicates::Refuse,
+        );
         assert_eq!(loaded.expect("the data is valid"), Loaded::Kept);
     }
     assert!(same(&shard_one, &shard_two));
