@@ -306,6 +306,8 @@ pub struct Block {
     pub ended: u64,
     /// True if the server counts this block among those that other writes may depend on. The receiver clears it.
     pub is_counted: bool,
+    /// True if it has taken operations out of another block. It is not kept for reuse, as it has not come from the spares.
+    pub(super) is_split: bool,
     /// Submission number of operations pushed from now on, see [`Op::submission`].
     pub(super) submission: u32,
     /// Results of the operations. Shorter than `ops` while the last operations have not run.
@@ -675,7 +677,10 @@ impl Block {
 
     /// Moves the answers that a client or a core waits for into a block of their own, if there are any.
     pub(super) fn split_answered(&mut self, first: usize, count: usize) -> Option<Block> {
-        let mut out = Block::default();
+        let mut out = Block {
+            is_split: true,
+            ..Block::default()
+        };
         for index in first..first + count {
             let Done { answer, took } = self.done(index);
             let is_awaited = !matches!(
@@ -706,7 +711,10 @@ impl Block {
 
     /// Moves operations into a block of their own and marks them as deferred in this block.
     pub(super) fn split_out(&mut self, first: usize, count: usize) -> Block {
-        let mut out = Block::default();
+        let mut out = Block {
+            is_split: true,
+            ..Block::default()
+        };
         (first..first + count).for_each(|index| self.move_op(index, &mut out));
         out
     }

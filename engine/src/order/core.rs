@@ -356,8 +356,10 @@ impl Core {
                 }
             }
         }
-        block.clear();
-        self.spare.keep(block);
+        if !block.is_split {
+            block.clear();
+            self.spare.keep(block);
+        }
     }
 
     /// Frees reserve memory that was not needed since the last call.

@@ -5,12 +5,16 @@
     reason = "figures are for whoever runs it by hand"
 )]
 
+use std::io::{Read, Write};
+use std::net::TcpStream;
 use std::ops::Range;
+use std::os::unix::fs::MetadataExt;
+use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 use darter_tests::real::harm::with_hanging_tier;
 use darter_tests::real::replicas::{count, follow, info, until};
-use darter_tests::real::{Client, Reply, Scene, Server, filling, run_to_end};
+use darter_tests::real::{Client, Reply, Scene, Server, filling, free_address, run_to_end};
 use darter_tests::seeds::number;
 use engine::random::Random;
 
@@ -153,12 +157,41 @@ fn ten_times_the_memory_is_served_saved_loaded_and_replicated() {
     for client in &mut clients {
         verify(client, &keys);
         assert_memory_kept(client);
+        assert!(count(client, "memory", "used_memory_peak") < 3 * MEMORY);
     }
     assert!(ask(&mut clients[0], "FLUSHALL").is_ok());
     until("the files shrink", || {
         tier(&mut clients[1], "file_bytes") < 4 << 20
     });
     assert_eq!(scene.names(""), ["dump.rdb"]);
+}
+
+#[test]
+#[ignore = "starts the server"]
+fn a_cache_keeps_its_keys_over_a_restart() {
+    for has_log in ["no", "yes"] {
+        let more = [
+            "--maxmemory",
+            "10mb",
+            "--maxmemory-policy",
+            "allkeys-lru",
+            "--appendonly",
+            has_log,
+            "--auto-aof-rewrite-percentage",
+            "0",
+            "--rdbcompression",
+            "no",
+        ];
+        let mut server = Server::with_options(2, &options(&more));
+        let mut client = connect(&server);
+        let keys = fill(&mut client, 0..5 * KEYS);
+        assert!(ask(&mut client, "SAVE").is_ok());
+        server.kill();
+        server.restart();
+        let mut client = connect(&server);
+        verify(&mut client, &keys);
+        assert_memory_kept(&mut client);
+    }
 }
 
 #[test]
@@ -276,6 +309,72 @@ fn a_tier_that_cannot_work_is_refused() {
             .to_string()
             .contains("needs maxmemory")
     );
+}
+
+#[test]
+#[ignore = "starts the server"]
+fn soak_a_replica_that_cannot_read_a_value_gets_a_full_copy() {
+    let (primary, replica) = (
+        Server::with_options(1, &options(&[])),
+        Server::with_options(1, &options(&[])),
+    );
+    let (mut client, mut follower) = (connect(&primary), connect(&replica));
+    fill(&mut client, 0..3 * KEYS);
+    follow(&mut follower, primary.address());
+    let descriptors = std::fs::read_dir(format!(
+        "/proc/{}/fd",
+        count(&mut follower, "server", "process_id")
+    ))
+    .expect("it runs");
+    let is_tier = |path: &PathBuf| {
+        path.metadata()
+            .is_ok_and(|it| it.nlink() == 0 && it.len() > MEMORY)
+    };
+    let file = descriptors.flatten().map(|it| it.path()).find(is_tier);
+    std::fs::write(file.expect("it has a nameless file"), "").expect("the file can be emptied");
+
+    for_each(&mut client, 0..100, |key| format!("APPEND {key} x"));
+    until("the replica asks for a full copy, after a minute", || {
+        count(&mut client, "stats", "sync_full") == 2
+    });
+    assert_digests(&mut client, &mut follower, &mut connect(&primary));
+}
+
+#[test]
+#[ignore = "starts the server"]
+fn clients_of_memcached_use_cold_values() {
+    let address = free_address();
+    let server = Server::with_options(
+        2,
+        &options(&[
+            "--tier-always",
+            "yes",
+            "--memcached-port",
+            &address.port().to_string(),
+        ]),
+    );
+    let (mut client, mut socket) = (
+        connect(&server),
+        TcpStream::connect(address).expect("the port is open"),
+    );
+    socket
+        .set_read_timeout(Some(Duration::from_secs(30)))
+        .expect("the timeout is valid");
+    for (request, expected) in [
+        ("set a 0 0 1;1;set b 7 0 1;x;", "STORED;STORED;"),
+        ("incr a 4;append b 0 0 1;y;", "5;STORED;"),
+        ("add b 0 0 1;z;touch a 99;", "NOT_STORED;TOUCHED;"),
+        ("get a b;", "VALUE a 0 1;5;VALUE b 7 2;xy;END;"),
+    ] {
+        let [request, expected] = [request, expected].map(|it| it.replace(';', "\r\n"));
+        let mut reply = vec![0; expected.len()];
+        socket
+            .write_all(request.as_bytes())
+            .and_then(|()| socket.read_exact(&mut reply))
+            .expect("the server answers");
+        assert_eq!(String::from_utf8_lossy(&reply), expected);
+        until("both values are cold", || tier(&mut client, "keys") == 2);
+    }
 }
 
 /// Queues writes that depend only on the seed and the data. Their values have about 4 KiB on average.
@@ -424,7 +523,7 @@ fn write_at_random(memory: u64, keys: u64, seconds: u64, pause: Duration) {
 #[test]
 #[ignore = "starts the server"]
 fn random_writes_give_the_data_of_a_server_without_a_tier() {
-    write_at_random(MEMORY, 14 * KEYS, 0, Duration::from_secs(1));
+    write_at_random(MEMORY, 28 * KEYS, 0, Duration::from_secs(1));
 }
 
 #[test]
