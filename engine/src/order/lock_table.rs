@@ -116,6 +116,11 @@ impl LockTable {
         }
     }
 
+    /// The holders of all requests, granted or not.
+    pub fn holders(&self) -> impl Iterator<Item = Holder> {
+        self.requests.values().map(|request| request.holder)
+    }
+
     /// True if a request names `key`, granted or not.
     pub fn is_named(&self, key: LockKey) -> bool {
         self.queues.contains_key(&key)

@@ -474,7 +474,7 @@ impl Participant {
             return self.run_ops(block, first, count, turn);
         }
         let scope = self.scope_of_ops(block, first, count, watched);
-        if self.locks.is_free(&scope) {
+        if self.locks.is_free(&scope) || self.may_pass_stalls(&block.ops[first], now) {
             return self.run_ops(block, first, count, turn);
         }
         // The keys that a script will use are not known, so no later request may start while it waits.
@@ -506,6 +506,12 @@ impl Participant {
         };
         let twice = self.parked.insert(holder, parked);
         assert!(twice.is_none(), "a holder waits for one group");
+    }
+
+    /// The parked operations of a holder that is no transaction, and so has no others.
+    pub(super) fn parked_group(&self, holder: Holder) -> Option<&Block> {
+        let parked = self.parked.get(&holder)?;
+        (!parked.keeps).then_some(&parked.block)
     }
 
     /// Runs the operations that waited for the locks of `holder`. Returns the receiver of the answers, the block with

@@ -130,10 +130,14 @@ impl Core {
         } = request;
         let row = table().row(command);
         let mut known = None;
-        if self.must_send(shard, request, row, args)
+        let must_send = self.must_send(shard, request, row, args);
+        if must_send
             || self.shard_ref().tier.is_some()
                 && needs_cold(self.shard_ref(), row, db, args, now, &mut known)
         {
+            if !must_send && self.detach_own_read(request, command, args) {
+                return Submitted::Pending;
+            }
             self.requests.begin();
             let block = &mut self.requests[shard];
             block.push_args(

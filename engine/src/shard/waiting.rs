@@ -203,7 +203,7 @@ impl WaitTable {
     }
 
     /// True if a blocked client needs the value of this key in order to be served.
-    pub(super) fn needs(&self, db: DbIndex, key: &[u8]) -> bool {
+    pub(crate) fn needs(&self, db: DbIndex, key: &[u8]) -> bool {
         !self.is_empty()
             && (self.queues.contains_key(&KeyRef(db, key))
                 || self.targets.contains_key(&KeyRef(db, key)))

@@ -42,6 +42,26 @@ impl Buffer {
     }
 }
 
+/// Buffers of one page from finished reads. The allocator is slow to align a new one.
+#[derive(Default)]
+pub(super) struct SparePages(Vec<Buffer>);
+
+impl SparePages {
+    /// Returns a buffer of `len` bytes with any contents.
+    pub(super) fn take(&mut self, len: usize) -> Buffer {
+        match self.0.pop_if(|_| len <= PAGE) {
+            Some(spare) => Buffer { len, ..spare },
+            None => Buffer::new(len),
+        }
+    }
+
+    pub(super) fn keep(&mut self, buffer: Buffer) {
+        if buffer.pages.len() == 1 {
+            self.0.push(buffer);
+        }
+    }
+}
+
 impl Deref for Buffer {
     type Target = [u8];
 

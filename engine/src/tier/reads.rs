@@ -4,12 +4,12 @@
 //! - Each request ends in exactly one [`Arrival`]. Until then its segments are pinned.
 //! - Requests wait for the disk alone, never for each other's results. So the bounds can't cause a deadlock.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{HashMap, VecDeque};
 use std::io;
 
 use smallvec::{SmallVec, smallvec};
 
-use super::jobs::{Buffer, Ended, Job, Read, TierFile};
+use super::jobs::{Buffer, Ended, Job, Read, SparePages, TierFile};
 use super::record::{Item, Record, UNIT};
 use super::segments::{bytes_of, locate};
 use super::store::{Extents, Source, Store};
@@ -23,6 +23,8 @@ use crate::value::Value;
 const MOST_BYTES: usize = 1 << 20;
 /// Number of large values being decoded from which no further one is read.
 const MOST_DECODING: usize = 2;
+
+type ById<T> = HashMap<u64, T, foldhash::fast::RandomState>;
 
 /// The reason for a request.
 #[derive(Clone, Copy, Debug)]
@@ -115,10 +117,11 @@ pub(crate) struct Reads {
     pub(crate) arrived: VecDeque<Arrival>,
     decoder: Decoder,
     alignment: usize,
-    requests: BTreeMap<u64, Request>,
+    requests: ById<Request>,
     queues: [Queue; 3],
     /// With the time of their start. A late read stays here, as the disk still has it.
-    in_flight: BTreeMap<u64, (Part, SteadyMillis)>,
+    in_flight: ById<(Part, SteadyMillis)>,
+    spare: SparePages,
     decoding: usize,
     next_id: u64,
 }
@@ -147,9 +150,10 @@ impl Reads {
             arrived: VecDeque::new(),
             decoder: Decoder(codec, seed),
             alignment,
-            requests: BTreeMap::new(),
+            requests: ById::default(),
             queues: Default::default(),
-            in_flight: BTreeMap::new(),
+            in_flight: ById::default(),
+            spare: SparePages::default(),
             decoding: 0,
             next_id: 0,
         }
@@ -234,7 +238,12 @@ impl Reads {
             (queue.reads, queue.bytes) = (queue.reads + 1, queue.bytes + bytes_of(part.extent));
             self.next_id += 1;
             self.in_flight.insert(self.next_id, (part, store.clock));
-            store.jobs.push_back(Job::Read(self.read_of(part.extent)));
+            let (offset, len) = self.aligned(part.extent);
+            store.jobs.push_back(Job::Read(Read {
+                id: self.next_id,
+                offset,
+                buffer: self.spare.take(len),
+            }));
         }
     }
 
@@ -243,14 +252,13 @@ impl Reads {
         locate(extent).1 % self.alignment
     }
 
-    fn read_of(&self, extent: Extent) -> Read {
+    /// Offset and length of the read for an extent.
+    fn aligned(&self, extent: Extent) -> (u64, usize) {
         let lead = self.lead(extent);
-        let buffer = Buffer::new((lead + bytes_of(extent)).next_multiple_of(self.alignment));
-        Read {
-            id: self.next_id,
-            offset: extent.address * UNIT as u64 - lead as u64,
-            buffer,
-        }
+        (
+            extent.address * UNIT as u64 - lead as u64,
+            (lead + bytes_of(extent)).next_multiple_of(self.alignment),
+        )
     }
 
     /// Ends a read.
@@ -259,8 +267,11 @@ impl Reads {
         let queue = &mut self.queues[part.lane as usize];
         (queue.reads, queue.bytes) = (queue.reads - 1, queue.bytes - bytes_of(part.extent));
         if self.requests.contains_key(&part.request) {
-            let checked = result
-                .and_then(|buffer| self.check(store, part, &buffer[self.lead(part.extent)..]));
+            let checked = result.and_then(|buffer| {
+                let checked = self.check(store, part, &buffer[self.lead(part.extent)..]);
+                self.spare.keep(buffer);
+                checked
+            });
             self.take_part(store, part, checked);
         }
     }
@@ -350,6 +361,7 @@ impl Reads {
                 late.extend(self.queues[lane as usize].waiting.drain(..));
             }
         }
+        late.sort_unstable_by_key(|part| part.request);
         for part in late {
             self.end(
                 store,
@@ -357,6 +369,13 @@ impl Reads {
                 Err(io::Error::other("no answer within tier-read-timeout")),
             );
         }
+    }
+
+    /// Frees the room that a burst has left.
+    pub(crate) fn release_unused(&mut self) {
+        self.spare = SparePages::default();
+        self.requests
+            .shrink_to(crate::spares::room_for(self.requests.len()));
     }
 
     /// Reads a value on the calling thread.
@@ -369,9 +388,8 @@ impl Reads {
         let read = |extent| match store.buffered(extent) {
             Some(bytes) => payload(store, extent, bytes).map(<[u8]>::to_vec),
             None => {
-                let Read {
-                    offset, mut buffer, ..
-                } = self.read_of(extent);
+                let (offset, len) = self.aligned(extent);
+                let mut buffer = Buffer::new(len);
                 file.read(offset, &mut buffer)?;
                 payload(store, extent, &buffer[self.lead(extent)..]).map(<[u8]>::to_vec)
             }

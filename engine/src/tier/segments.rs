@@ -39,7 +39,7 @@ pub(crate) struct Segments {
     holes: BTreeSet<u32>,
     used: u64,
     live: u64,
-    /// Where the next search for a segment to compact begins.
+    /// Start of the next search for a segment to compact.
     hand: usize,
 }
 

@@ -29,7 +29,7 @@ const RETRY: i64 = 1000;
 pub(super) type Encoding = Arc<LazyLock<Vec<u8>, Box<dyn FnOnce() -> Vec<u8> + Send>>>;
 pub(super) type Extents = SmallVec<[Extent; 1]>;
 
-/// Where the bytes of an item are.
+/// Location of an item's bytes.
 pub(super) enum Source {
     Records(Extents),
     Memory(Encoding),

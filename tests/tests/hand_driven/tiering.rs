@@ -147,6 +147,36 @@ fn a_waiting_write_delays_only_its_own_key() {
 }
 
 #[test]
+fn listings_pass_waiting_writes_that_keep_their_keys() {
+    with_cold("SET {k}a 9; RPUSH {k}l x y z", |scene| {
+        scene.begin_waiting("INCR {k}a; GET {k}a; LPOP {k}l; MULTI; LPOP {k}l; INCR {k}a; EXEC");
+        assert_eq!(
+            scene.ask("DBSIZE; SCAN 0 TYPE list; KEYS *a; EXISTS {k}b"),
+            ":2 *2 0 *1 {k}l *1 {k}a :0"
+        );
+        assert!(scene.ask("RANDOMKEY").starts_with("{k}"));
+        assert!(scene.end_waiting().ends_with("*2 y :11"));
+    });
+}
+
+#[test]
+fn listings_await_writes_that_create_or_delete_a_key() {
+    for (commands, keys) in [
+        ("LPOP {k}l; LPOP {k}l", ":1"),
+        ("GETDEL {k}a", ":1"),
+        ("INCR {k}a; DEL {k}a", ":1"),
+        ("INCR {k}a; MULTI; INCR {k}a; INCR {k}b; EXEC", ":3"),
+    ] {
+        with_cold("SET {k}a 9; RPUSH {k}l x y", |scene| {
+            scene.begin_waiting(commands);
+            assert_eq!(scene.ask("DBSIZE"), "", "{commands}");
+            scene.end_waiting();
+            assert_eq!(scene.received(), keys, "{commands}");
+        });
+    }
+}
+
+#[test]
 fn a_waiting_script_delays_nothing_and_respects_a_pause() {
     with_cold("MSET {k}a 1 {k}b 1", |scene| {
         scene.begin_waiting(

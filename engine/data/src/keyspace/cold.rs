@@ -1,4 +1,4 @@
-//! What an entry stores in place of a cold value, that is, one on a disk.
+//! The placeholder that an entry stores for a cold value, that is, one on a disk.
 //!
 //! ```text
 //! address 5 | units 2, top bit: there is an alarm | type and encoding 1 | length 4 | alarm 8, if flagged
@@ -63,7 +63,7 @@ impl Outline {
 /// A cold value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Cold {
-    /// Where it is.
+    /// Its location.
     pub extent: Extent,
     /// For a hash with expiring fields, the time of its position in the wheel. No field expires earlier.
     pub(super) alarm: Option<UnixMillis>,

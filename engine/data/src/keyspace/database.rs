@@ -52,7 +52,7 @@ pub enum Look<'a> {
     Alive(Entry<'a>),
 }
 
-/// What is left of a deleted or overwritten key for the owner of the database to free.
+/// Remains of a deleted or overwritten key, which the owner of the database frees.
 #[derive(Debug)]
 pub enum Discarded {
     /// A large value.

@@ -28,7 +28,7 @@ use super::slabs::Slabs;
 use crate::key::slot::Slot;
 use crate::time::UnixMillis;
 
-/// What a snapshot saves of an entry besides its value.
+/// The parts of an entry that a snapshot saves besides its value.
 #[derive(Clone, Copy, Debug)]
 pub struct Head<'a> {
     /// The key.

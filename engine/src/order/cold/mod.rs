@@ -4,13 +4,14 @@
 //! |---|---|---|
 //! | a command that only reads | with references to the values of its position, see [`reads`] | nothing is locked |
 //! | a script on one shard | undone, outside the order, see [`scripts`] | nothing is locked |
-//! | any other | at its position, see [`stalls`] | its keys are locked |
+//! | any other | at its position, see [`stalls`] | its keys are locked; see also [`listings`] |
 //!
 //! Invariants:
 //! - A value stays in memory while its key is locked or requested by name, or pinned. So only the first step of a command on a
 //!   key can wait or fail, and never a decision, a postponed write or a rollback.
 //! - An operation that can't get a value changes nothing.
 
+mod listings;
 mod reads;
 mod scripts;
 mod stalls;
@@ -63,7 +64,7 @@ enum Waiter {
     Script(scripts::ScriptId),
 }
 
-/// What becomes of an operation.
+/// Result of checking an operation for cold values.
 pub(super) enum Admission {
     /// It runs now.
     Runs,
@@ -284,7 +285,7 @@ impl Participant {
             if needs.is_empty() {
                 return Admission::Runs;
             }
-            if self.detach_read(block, index, turn) {
+            if self.detach_read(block, index, turn, |block| block.split_out(index, 1)) {
                 return Admission::Settled;
             }
         }

@@ -14,7 +14,8 @@ use crate::keyspace::cold::Extent;
 use crate::keyspace::{DbIndex, Key};
 use crate::limits::Limits;
 use crate::order::ShardId;
-use crate::order::block::{Block, OpKind};
+use crate::order::block::{Block, OpKind, ReplyTo};
+use crate::order::core::{Core, Request};
 use crate::order::key_copies::may_read_copies;
 use crate::order::participant::{Participant, Turn};
 use crate::resp::args::Args;
@@ -115,9 +116,46 @@ fn take_keys(
     Some(keys)
 }
 
+impl Core {
+    /// Begins a command of this core's own client that could run now but for its cold values, if it only reads. That spares it a
+    /// message and a tick.
+    #[inline(never)]
+    pub(in crate::order) fn detach_own_read(
+        &mut self,
+        request: Request,
+        command: CommandId,
+        args: &Args<'_>,
+    ) -> bool {
+        if !only_reads(table().row(command), args) {
+            return false;
+        }
+        let mut block = self.spare.take();
+        block.push_args(
+            OpKind::Run(command),
+            request.db,
+            request.caller,
+            ReplyTo::Client(request.client),
+            args,
+        );
+        let turn = Turn {
+            from: self.me(),
+            own: None,
+            now: request.now,
+        };
+        self.participant
+            .detach_read(&mut block, 0, turn, std::mem::take)
+    }
+}
+
 impl Participant {
-    /// Takes an operation with cold values out of its block, if it only reads. Returns false otherwise.
-    pub(super) fn detach_read(&mut self, block: &mut Block, index: usize, turn: Turn) -> bool {
+    /// Takes an operation with cold values out of its block, by `split`, if it only reads. Returns false otherwise.
+    pub(super) fn detach_read(
+        &mut self,
+        block: &mut Block,
+        index: usize,
+        turn: Turn,
+        split: impl FnOnce(&mut Block) -> Block,
+    ) -> bool {
         let op = &block.ops[index];
         let (OpKind::Run(command) | OpKind::RunHeld(command)) = op.kind else {
             return false;
@@ -141,7 +179,7 @@ impl Participant {
         let read = Read {
             from: turn.from,
             command,
-            block: block.split_out(index, 1),
+            block: split(block),
             now,
             keys,
             missing,

@@ -30,6 +30,14 @@ impl Participant {
         !self.cold.stalls.is_empty() && self.cold.stalls.contains_key(&holder)
     }
 
+    /// The stalled operations of a holder that is no transaction, and so has no others.
+    pub(super) fn stalled_group(&self, holder: Holder) -> Option<&Block> {
+        match &self.cold.stalls.get(&holder)?.queue[..] {
+            [(block, ..)] if holder.0 >= PASSING => Some(block),
+            _ => None,
+        }
+    }
+
     /// Queues the operations of a group from `index` on, and begins all their reads.
     pub(super) fn stall(
         &mut self,

@@ -126,6 +126,7 @@ impl Tier {
     /// Ends late reads, and repeats failed writes. To be called a few times a second.
     pub fn tend(&mut self) {
         self.reads.end_late(&mut self.store, self.policy.timeout);
+        self.reads.release_unused();
         self.store.tend();
         self.fetches
             .shrink_to(crate::spares::room_for(self.fetches.len()));

@@ -78,10 +78,11 @@ impl Tier {
             return true;
         };
         match limits.access {
-            // The values in memory have aged since.
             AccessPolicy::Recency => {
-                coldness(bits, limits, now)
-                    <= threshold / 2 + now.seconds().abs_diff(decided.seconds())
+                // The values in memory have aged since. An exchange costs a write, so it has to be worth one: the cold value must have half
+                // their age, unless both are too young for whole seconds to tell.
+                let leaving = threshold / 2 + (now.0 - decided.0).unsigned_abs() / 1000;
+                coldness(bits, limits, now) < (leaving / 2).max(1)
             }
             AccessPolicy::Frequency => coldness(bits, limits, now) < threshold / 2,
             // These bits know nothing of reads.
