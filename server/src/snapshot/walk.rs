@@ -20,6 +20,12 @@ const SLICE: Slice = Slice {
     chunks: 1,
 };
 
+/// Shortest step of a slice for moving slots. A request then waits for one step instead of the whole slice.
+const STEP: Duration = Duration::from_micros(10);
+
+/// Divisor: a step takes this part of the time that the rest of its tick has taken, so a busy core still finishes its slices.
+const STEP_PART: u32 = 5;
+
 /// Pause between two slices if this core has served clients within [`LATELY`]. When the core has no more commands to run, it
 /// sleeps for the rest of the pause, as client programs may need the processor.
 const REST: Duration = Duration::from_micros(500);
@@ -57,6 +63,8 @@ pub struct Walk {
     /// True if the walk was pausing for clients at the last check.
     is_resting: bool,
     run_delay: RunDelay,
+    /// The time that is left of an unfinished slice, and the end of its last step.
+    unfinished: Option<(Duration, Instant)>,
 }
 
 /// Limits of the walk in one tick.
@@ -82,6 +90,7 @@ impl CoreSnapshots {
             served: context.statistics.served(),
             has_clients_until: Instant::now(),
             is_resting: false,
+            unfinished: None,
             run_delay: RunDelay::new(Instant::now()),
         });
         walk.is_resting = false;
@@ -103,9 +112,20 @@ impl CoreSnapshots {
             self.walk = Some(walk);
             return false;
         }
-        if walk_for(context, &mut walk, slice) {
+        let (began, has_steps) = (Instant::now(), running.purpose == Purpose::Slots);
+        let (left, last_step) = walk.unfinished.take().unwrap_or((slice.time, began));
+        let time = match has_steps {
+            true => ((began - last_step) / STEP_PART).max(STEP).min(left),
+            false => left,
+        };
+        if walk_for(context, &mut walk, Slice { time, ..slice }) {
             let now = Instant::now();
+            walk.unfinished = left
+                .checked_sub(now - began)
+                .filter(|_| has_steps)
+                .zip(Some(now));
             let rest = match is_awaited {
+                _ if walk.unfinished.is_some() => Duration::ZERO,
                 // With `appendfsync always` the waiting command also delays the replies of all later writes, as the log keeps
                 // their order.
                 true if waits_for_disk(context) => Duration::ZERO,

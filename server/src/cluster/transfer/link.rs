@@ -21,6 +21,8 @@ use crate::peers::resolve::resolve;
 
 /// Bytes in one request. The target's other clients wait while it runs.
 const REQUEST: usize = 32 << 10;
+/// Bytes after which the thread offers its processor. A core that wakes there might otherwise wait for a whole chunk.
+const TURN: usize = 4 << 10;
 /// Number of requests that may lack their reply.
 const WINDOW: usize = 16;
 /// Interval at which a waiting thread checks whether the move has ended.
@@ -151,6 +153,11 @@ impl Link {
                 return Err(ErrorKind::TimedOut.into());
             }
             match self.peer.as_mut().ok_or(ErrorKind::NotConnected)?.reply() {
+                Ok(Value::Error(why)) if why.starts_with(b"NOAUTH") => {
+                    return Err(io::Error::other(
+                        "NOAUTH It needs a password. Set masterauth on the source",
+                    ));
+                }
                 Ok(Value::Error(why)) => {
                     return Err(io::Error::other(String::from_utf8_lossy(&why)));
                 }
@@ -169,7 +176,11 @@ impl Commands for Link {
     }
 
     fn put(&mut self, words: &[&[u8]]) {
+        let before = self.unsent.len();
         encode(words, &mut self.unsent);
+        if before / TURN != self.unsent.len() / TURN {
+            std::thread::yield_now();
+        }
         if self.unsent.len() >= REQUEST {
             let mut unsent = std::mem::take(&mut self.unsent);
             let whole = unsent.len() - unsent.len() % REQUEST;
