@@ -1,4 +1,4 @@
-//! How `plain-port` treats each command.
+//! The treatment of each command on `plain-port`.
 
 use std::sync::LazyLock;
 

@@ -1,4 +1,4 @@
-//! What happens on a link: its greeting, replies, refusals, silence and its end.
+//! The events of a link: its greeting, replies, refusals, silence and its end.
 
 use std::collections::BTreeSet;
 
@@ -95,6 +95,10 @@ fn take_greeting(core: &mut ServerCore, id: PeerId, missing: u8, reply: &[u8]) {
         // The rest of this error repeats the greeting, with its hashes.
         _ if reply.starts_with(b"-ERR unknown command") => Err(fail(
             "it is no Darter that accepts forwarded commands",
+            true,
+        )),
+        _ if reply.starts_with(b"-NOAUTH") => Err(fail(
+            "NOAUTH it needs a password. Set masterauth on this server",
             true,
         )),
         _ if is_error(reply) => Err(fail(

@@ -14,7 +14,7 @@ use crate::peers::links::PeerId;
 /// With this many bytes of unanswered requests, a client's next command waits.
 const MOST_BYTES: usize = 1 << 20;
 
-/// What a job needs besides its request.
+/// State of a job besides its request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum JobKind {
     Ordinary,
@@ -105,7 +105,7 @@ impl Job {
     }
 }
 
-/// Where the jobs have gone since the client last had none.
+/// Destinations of the jobs since the client last had none.
 #[derive(Debug, Default, PartialEq, Eq)]
 enum Lane {
     #[default]

@@ -29,7 +29,7 @@ const MOST_OPENING: usize = 32;
 /// Pause after a connection has failed, in milliseconds.
 const RECONNECT_AFTER: i64 = 100;
 
-/// What the links of a pool have in common.
+/// Common properties of a pool's links.
 pub(super) type PoolKey = (Node, Arc<Identity>);
 
 /// The server that has answered.

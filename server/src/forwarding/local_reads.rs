@@ -27,7 +27,7 @@ const PERIOD: i64 = 10;
 /// Milliseconds by which the time of a tick may lag, which matters if the client has moved to another core since its write.
 const LAG_OF_TIME: i64 = 1;
 
-/// What a core knows about the age of this replica's data. It starts anew with each change of the topology.
+/// A core's knowledge of the age of this replica's data. It starts anew with each change of the topology.
 #[derive(Debug, Default)]
 pub(super) struct Freshness {
     /// The replica has all writes that were acknowledged before this time.

@@ -36,7 +36,7 @@ pub(super) struct Parts {
     scope: Scope,
 }
 
-/// What the parts of a command are.
+/// The kind of a command's parts.
 #[derive(Debug)]
 enum Scope {
     /// One for each slot. For each key, the index of its part.

@@ -1,4 +1,4 @@
-//! Which server owns which data, in a cluster and in a group of a primary with its replicas.
+//! The owners of the data, in a cluster and in a group of a primary with its replicas.
 
 use std::fmt;
 use std::sync::Arc;

@@ -28,7 +28,7 @@ pub(crate) struct TierIo {
     on_ring: usize,
 }
 
-/// What the threads of a core share.
+/// Shared state of a core's I/O threads.
 struct Pool {
     file: Arc<DiskFile>,
     jobs: Mutex<VecDeque<Job>>,

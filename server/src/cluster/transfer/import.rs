@@ -146,7 +146,10 @@ impl Import {
     fn parse(&mut self, offset: u64, bytes: &[u8], limits: &Limits) -> Result<Vec<Queued>, String> {
         const MALFORMED: &str = "The data is no series of writes to the moving slots";
         if offset != self.received || matches!(self.stage, Stage::Clearing | Stage::Complete) {
-            return Err("The data arrives out of order".to_owned());
+            return Err(
+                "The data has a gap, as the target has refused a part, for example for lack of memory"
+                    .to_owned(),
+            );
         }
         self.received += bytes.len() as u64;
         self.units.put(bytes);

@@ -45,7 +45,9 @@ impl Value for TierSize {
             TierSize::Bytes(bytes) => bytes >= 1_000_000,
             TierSize::Percent(percent) => percent > 0,
         });
-        *self = size.ok_or("argument must be at least 1mb, or a percentage above 0")?;
+        *self = size.ok_or(
+            "argument must be a whole number of mb or gb, at least 1mb, or a percentage above 0",
+        )?;
         Ok(())
     }
 

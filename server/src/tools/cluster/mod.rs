@@ -152,7 +152,12 @@ impl Run<'_> {
         }
         let shares = match primaries.iter().position(|it| it.is_named) {
             _ if !self.drains => plan::even_shares(&owned),
-            None => return Err(format!("{} is a replica, and has no slots", self.node)),
+            // A drained primary becomes one.
+            None => {
+                self.progress
+                    .say(format_args!("{} is a replica, and has no slots", self.node));
+                return Ok(Vec::new());
+            }
             Some(_) if owned.len() == 1 => {
                 return Err(format!("{} is the only primary", self.node));
             }
@@ -180,6 +185,7 @@ impl Run<'_> {
                 .client
                 .ask(&command.split([' ', '-']).collect::<Vec<_>>())?,
         )?;
+        let mut copied = 0_u64;
         loop {
             let report = source
                 .reports()?
@@ -200,14 +206,17 @@ impl Run<'_> {
                     self.failures = None;
                     return Err(format!("the move from {} was cancelled", source.address));
                 }
-                "connecting" => (0, 1),
+
                 "snapshotting" if self.progress.is_due() => {
                     parts_of(&text_of(source.client.ask(&["INFO", "persistence"])?)?)
-                        .unwrap_or((1, 1))
+                        .unwrap_or((0, 1))
                 }
+                "connecting" | "snapshotting" => (0, 1),
                 _ => (1, 1),
             };
-            let copied = (one.slots.len() as u64).saturating_mul(part.min(whole)) / whole;
+            // The last quarter stands for the steps after the copy.
+            copied = copied
+                .max((one.slots.len() as u64 * 3 / 4).saturating_mul(part.min(whole)) / whole);
             self.progress
                 .show("Moving slots", self.moved as u64 + copied, total as u64);
             sleep(POLL);

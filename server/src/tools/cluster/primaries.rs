@@ -42,7 +42,14 @@ fn nodes(client: &mut Client) -> Result<Vec<NodeInfo>, String> {
 
 /// Connects to all primaries, except for failed ones without slots.
 pub(super) fn find(named: &Address, credentials: &Credentials) -> Result<Vec<Primary>, String> {
-    let mut all = nodes(&mut Client::connect(named, credentials)?)?;
+    let mut all = nodes(&mut Client::connect(named, credentials)?).map_err(|why| {
+        match why.contains("cluster support disabled") {
+            true => format!(
+                "{named} is no node of a cluster, or this is its plain-port: use its main port"
+            ),
+            false => why,
+        }
+    })?;
     let absent = NodeFlags::FAILED | NodeFlags::HANDSHAKE | NodeFlags::NO_ADDRESS;
     all.retain(|node| {
         !(node.is_replica() || node.slots.is_empty() && node.flags.intersects(absent))

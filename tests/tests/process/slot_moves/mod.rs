@@ -317,7 +317,7 @@ fn the_tools_rebalance_and_drain_a_cluster_with_passwords() {
         .iter_mut()
         .for_each(|it| it.run("CONFIG SET requirepass secret; AUTH secret"));
     expect("rebalance --dry-run", 0, "10922 slots would move");
-    expect("rebalance", 1, "NOAUTH");
+    expect("rebalance", 1, "NOAUTH It needs a password. Set masterauth");
     assert_eq!(sizes(&mut nodes), [3000, 0, 0]);
 
     let login = "ACL SETUSER mover on >word +cluster|importslots; CONFIG SET masteruser mover masterauth word";
