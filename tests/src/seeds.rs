@@ -1,5 +1,6 @@
 //! Seeds of simulations, from environment variables. Runs many seeds on all processors.
 
+use std::fmt::{Debug, Display};
 use std::ops::Range;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Mutex, PoisonError};
@@ -56,4 +57,36 @@ pub fn search<F: Default + Send, E: Send>(
     let threads = std::thread::available_parallelism().map_or(2, usize::from);
     std::thread::scope(|scope| (0..threads).for_each(|_| drop(scope.spawn(work))));
     found.into_inner().unwrap_or_else(PoisonError::into_inner)
+}
+
+/// Searches a failing seed for each fault, among `SIM_SEEDS` or else `enough`. A search begins at 0, or at the seed in `known`,
+/// which only saves time for faults that few seeds detect.
+///
+/// # Panics
+/// If a fault is not detected.
+#[allow(
+    clippy::print_stdout,
+    reason = "the seeds are needed to update `known`"
+)]
+pub fn detect_all<F: Copy + Debug + PartialEq, E: Display>(
+    faults: &[F],
+    known: &[(F, u64)],
+    enough: u64,
+    search: impl Fn(Range<u64>, F) -> Option<(u64, E)>,
+) {
+    let (most, mut missed) = (number("SIM_SEEDS").unwrap_or(enough), Vec::new());
+    for fault in faults {
+        let first = known.iter().find(|it| it.0 == *fault).map_or(0, |it| it.1);
+        match search(first..first + most, *fault) {
+            Some((seed, failure)) => println!(
+                "{fault:?}: seed {seed}, {}",
+                failure.to_string().lines().next().unwrap_or_default()
+            ),
+            None => missed.push(fault),
+        }
+    }
+    assert!(
+        missed.is_empty(),
+        "not detected in {most} seeds: {missed:?}"
+    );
 }

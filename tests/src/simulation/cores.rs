@@ -10,7 +10,7 @@ use engine::order::borrowing::LoanRole;
 use engine::order::core::Core;
 use engine::order::{LogicalTime, ShardId, Stamp, Tag};
 use engine::random::Random;
-use engine::shard::Shard;
+
 use engine::shard::waiting::WaiterId;
 use engine::shard::watch::WatcherId;
 
@@ -22,7 +22,7 @@ use super::history::Moment;
 use super::loans::{self, Others};
 use super::log::Log;
 use super::mesh::{Envelope, Mesh};
-use super::snapshot;
+use super::{snapshot, tier_faults};
 
 /// Next step of a core.
 pub(super) enum Phase {
@@ -114,6 +114,10 @@ impl SimCore {
                 .outbox
                 .iter()
                 .all(|(requests, answers)| requests.is_empty() && answers.is_empty())
+    }
+
+    fn is_reading(&self) -> bool {
+        self.disk.as_ref().is_some_and(Disk::is_reading)
     }
 
     /// True if it can be borrowed.
@@ -306,7 +310,7 @@ impl SimCore {
             return false;
         };
         let (stamp, sender, place, block) = self.inbox.remove(index);
-        if fault == Fault::ColdRetried && fetch_for(self.engine.shard(), &block) {
+        if fault == Fault::ColdRetried && tier_faults::fetch_for(self.engine.shard(), &block) {
             self.inbox.push((self.time.now(), sender, place, block));
             return true;
         }
@@ -315,7 +319,8 @@ impl SimCore {
             sender: ShardId(sender as u16),
             place: place as u32,
         };
-        self.engine.run_block(tag, block, NOW);
+        let is_reading = self.is_reading();
+        tier_faults::run_block(&mut self.engine, tag, block, fault, is_reading);
         true
     }
 
@@ -386,7 +391,19 @@ impl SimCore {
             self.engine.go_on_paused(NOW);
             self.take_finished(around);
         }
-        if matches!(around.fault, Fault::None | Fault::AnsweredUntold) {
+        if around.fault == Fault::LogPassesStall {
+            let below = if self.is_reading() {
+                self.engine.logged_own()
+            } else {
+                self.engine.logged_below()
+            };
+            around
+                .log
+                .ship_below(below, self.me, &mut self.engine, around.now);
+        } else if matches!(
+            around.fault,
+            Fault::None | Fault::AnsweredUntold | Fault::ReusedBeforeScan
+        ) {
             snapshot::go_on(&mut self.engine, around.dice);
             around.log.end_tick(self.me, &mut self.engine, around.now);
         }
@@ -529,20 +546,4 @@ fn with_fault(mut block: Block, fault: Fault) -> Block {
         _ => {}
     }
     block
-}
-
-/// Fetches the values that the plain commands of a block name. Returns true if one was cold.
-fn fetch_for(shard: &mut Shard, block: &Block) -> bool {
-    let before = shard.tier_figures().keys;
-    for op in block
-        .ops
-        .iter()
-        .filter(|op| matches!(op.kind, OpKind::Run(_)))
-    {
-        block
-            .args(op)
-            .iter()
-            .for_each(|word| drop(shard.fetch_blocking(op.db, word, NOW)));
-    }
-    shard.tier_figures().keys < before
 }

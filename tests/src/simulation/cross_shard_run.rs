@@ -18,6 +18,7 @@ use engine::shard::{DbIndex, Shard};
 
 use super::client::NOW;
 use super::command::KEYS;
+use super::disk::uncounted;
 use super::program::{Execution, Next};
 use super::stand_in::call_here;
 
@@ -206,9 +207,10 @@ fn look_at(shard: &mut Shard, names: &[String], seen: &Seen) {
         let words: OwnedArgs = [b"get".as_slice(), name.as_bytes()].into_iter().collect();
         let mut reply = Vec::new();
         let (db, caller) = (DbIndex(0), Caller::default());
-        shard
-            .fetch_blocking(db, name.as_bytes(), NOW)
-            .expect("the value is in the file");
+        uncounted(shard, |shard| {
+            shard.fetch_blocking(db, name.as_bytes(), NOW)
+        })
+        .expect("the value is in the file");
         execute(shard, get, db, caller, NOW, &words.as_args(), &mut reply);
         if bulk(&reply).is_some() {
             *seen = Some(reply);

@@ -16,6 +16,7 @@ use persistence::tier::CODEC;
 
 use super::client::NOW;
 use super::fault::Fault;
+use super::tier_faults::{self, CarelessFetch};
 use crate::memory_tier::{Health, MemoryTier};
 
 /// The disk of one core.
@@ -26,6 +27,9 @@ pub(super) struct Disk {
     /// Offsets at which a read has failed.
     failed: HashSet<u64>,
     clock: i64,
+    /// Average number of ticks that a job takes.
+    slowness: Option<u64>,
+    careless: Option<CarelessFetch>,
 }
 
 impl Disk {
@@ -54,13 +58,25 @@ impl Disk {
                 .is_none_or(|tier| !tier.has_work())
     }
 
+    pub(super) fn is_reading(&self) -> bool {
+        self.jobs.iter().any(|job| matches!(job, Job::Read(_)))
+    }
+
     /// The tier's part of a tick.
     pub(super) fn step(&mut self, core: &mut Core, dice: &mut Random, fault: Fault) {
-        while !self.jobs.is_empty() && dice.below(2) == 0 {
+        let slowness = *self
+            .slowness
+            .get_or_insert_with(|| [2, 2, 12][dice.below(3) as usize]);
+        while !self.jobs.is_empty() && dice.below(slowness) == 0 {
             let job = self
                 .jobs
                 .swap_remove(dice.below(self.jobs.len() as u64) as usize);
+            let shard = core.shard_ref();
+            let is_reused = shard.tier_figures().keys == 0
+                && (fault == Fault::ReusedBeforeRead
+                    || fault == Fault::ReusedBeforeScan && shard.is_walking());
             self.file.set_health(match (&job, dice.below(8)) {
+                (Job::Read(_), _) if is_reused => Health::Corrupt,
                 (Job::Write(..), _) if fault == Fault::BufferDroppedEarly => Health::Forgetful,
                 (Job::Write(..), 0) => Health::Full,
                 (Job::Read(read), 0) if self.failed.insert(read.offset) => Health::Unreadable,
@@ -77,14 +93,19 @@ impl Disk {
         }
         core.take_fetched(NOW);
         core.repeat_scripts();
-        let mut offload = || match fault {
-            Fault::LockedOffloaded => core.shard().offload_some(NOW, |_| true),
-            _ => core.offload_some(NOW),
-        };
+        if fault == Fault::StaleValueReturns {
+            match self.careless.take() {
+                Some(fetch) if dice.below(4) == 0 => fetch.end(core.shard()),
+                fetch @ Some(_) => self.careless = fetch,
+                None => self.careless = CarelessFetch::begin(core.shard()),
+            }
+        }
         if dice.below(2) == 0 {
-            while matches!(offload(), Offloading::Moved(_)) {}
+            while matches!(tier_faults::offload_some(core, fault), Offloading::Moved(_)) {}
         }
         let tier = core.shard().tier.as_mut().expect("it is installed");
+        // The bound of reads must not cause a deadlock.
+        tier.set_depth([1, 16][dice.below(2) as usize]);
         self.clock += 300;
         tier.set_clock(SteadyMillis(self.clock));
         tier.tend();
@@ -103,4 +124,13 @@ pub(super) fn counts_agree(shard: &Shard) -> bool {
     // The entries of an emptied database may be left.
     let has_others = shard.retired() > 0 || shard.bytes_for_snapshot() > 0;
     bytes == shard.tier_figures().live_bytes || has_others
+}
+
+/// Runs a check whose blocking reads must not count as those of the engine.
+pub(super) fn uncounted<T>(shard: &mut Shard, check: impl FnOnce(&mut Shard) -> T) -> T {
+    let (counts, result) = (shard.tier.as_ref().map(|tier| tier.counts), check(shard));
+    if let (Some(tier), Some(counts)) = (&mut shard.tier, counts) {
+        tier.counts = counts;
+    }
+    result
 }

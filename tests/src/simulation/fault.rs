@@ -49,6 +49,24 @@ pub enum Fault {
     LockedOffloaded,
     /// A buffer of the tier is dropped although the file lacks its bytes.
     BufferDroppedEarly,
+    /// Operations under held locks run without a check for cold values.
+    HeldUnchecked,
+    /// The same for the commands of a transaction that needs one hop.
+    GroupUnchecked,
+    /// DBSIZE passes all commands that wait for the disk, also those that delete a key.
+    ListingPassesAll,
+    /// The log does not wait for a write to a cold value.
+    LogPassesStall,
+    /// A value that a blocked client needs leaves memory.
+    BlockedOffloaded,
+    /// Offloading counts as a write for WATCH.
+    OffloadIsWrite,
+    /// A fetched value returns to its key although that was written meanwhile.
+    StaleValueReturns,
+    /// A segment is reused as soon as no entry points to it, although a read is in flight.
+    ReusedBeforeRead,
+    /// The same although a snapshot has yet to scan it.
+    ReusedBeforeScan,
     /// Replies are sent before the flush of their tick. This is harmless unless clients are blocked: everything a reply tells
     /// has been run, or its keys stay locked until the flush arrives. But a client must not learn that it stopped waiting
     /// before its shards do. Only one run in some thousands detects this, so not every search must.
@@ -57,7 +75,7 @@ pub enum Fault {
 
 impl Fault {
     /// Faults that the checks must detect.
-    pub const NOTICEABLE: [Fault; 22] = [
+    pub const NOTICEABLE: [Fault; 18] = [
         Fault::NoFlagWait,
         Fault::StampBeforeFlag,
         Fault::StampsNotCompared,
@@ -76,21 +94,30 @@ impl Fault {
         Fault::AnsweredUntold,
         Fault::LenderBehind,
         Fault::ServedBeforeDelivery,
+    ];
+
+    /// Faults of the tier, which they must detect, too.
+    pub const OF_TIER: [Fault; 13] = [
         Fault::ColdRetried,
         Fault::ScriptOvertaken,
         Fault::LockedOffloaded,
         Fault::BufferDroppedEarly,
+        Fault::HeldUnchecked,
+        Fault::GroupUnchecked,
+        Fault::ListingPassesAll,
+        Fault::LogPassesStall,
+        Fault::BlockedOffloaded,
+        Fault::OffloadIsWrite,
+        Fault::StaleValueReturns,
+        Fault::ReusedBeforeRead,
+        Fault::ReusedBeforeScan,
     ];
 
     /// True if the shards of the run with this seed have a tier.
     pub(super) fn has_tier(self, seed: u64) -> bool {
         match self {
             Fault::None => seed % 2 == 1,
-            Fault::ColdRetried
-            | Fault::ScriptOvertaken
-            | Fault::LockedOffloaded
-            | Fault::BufferDroppedEarly => true,
-            _ => false,
+            _ => Fault::OF_TIER.contains(&self),
         }
     }
 

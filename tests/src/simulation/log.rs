@@ -63,7 +63,18 @@ impl Log {
 
     /// Appends the new entries of a core to the log.
     pub(super) fn ship(&mut self, from: usize, engine: &mut Core, now: Moment) {
-        let (below, stream) = (engine.logged_below(), engine.shard().log.take_stream());
+        self.ship_below(engine.logged_below(), from, engine, now);
+    }
+
+    /// As [`Log::ship`], with the position below which the core's log counts as complete.
+    pub(super) fn ship_below(
+        &mut self,
+        below: LogPosition,
+        from: usize,
+        engine: &mut Core,
+        now: Moment,
+    ) {
+        let stream = engine.shard().log.take_stream();
         let horizon = LogPosition::after_all_local(engine.logged_horizon());
         let earlier =
             std::mem::replace(&mut self.restorable[from], horizon.min(engine.logged_own()));

@@ -23,6 +23,7 @@ mod model;
 mod program;
 mod snapshot;
 mod stand_in;
+mod tier_faults;
 mod world;
 
 use std::fmt;

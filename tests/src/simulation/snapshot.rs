@@ -14,6 +14,7 @@ use engine::value::ValueRef;
 use persistence::tier::CODEC;
 
 use super::client::NOW;
+use super::disk::uncounted;
 
 /// Number of pieces per entry.
 const PIECES: usize = 3;
@@ -94,11 +95,13 @@ pub(super) fn go_on(core: &mut Core, dice: &mut Random) {
             .database(DbIndex(0))
             .for_each(&mut |entry| keys.push(entry.key().to_vec()));
         let read = |key: &Vec<u8>| {
-            shard
-                .inspect(DbIndex(0), key, |_, value| {
-                    (key.clone(), format!("{value:?}"))
-                })
-                .ok()?
+            uncounted(shard, |shard| {
+                shard
+                    .inspect(DbIndex(0), key, |_, value| {
+                        (key.clone(), format!("{value:?}"))
+                    })
+                    .ok()?
+            })
         };
         let unsaved: BTreeMap<_, _> = keys.iter().filter_map(read).collect();
         shard.begin_snapshot(|_| {

@@ -16,7 +16,7 @@ use engine::shard::{DbIndex, Shard};
 use super::Failure;
 use super::blocking::{LOOK, SHIFT, TAKE};
 use super::client::{Client, NOW};
-use super::command::{KEYS, Mix, Operation};
+use super::command::{Command, KEYS, Mix, Operation};
 use super::cores::{SimCore, Surroundings};
 use super::eviction::Pressure;
 use super::fault::Fault;
@@ -91,7 +91,16 @@ impl World {
         let mut value = 0;
         let clients = 2 + dice.below(CLIENTS as u64 - 1);
         let clients = (0..clients)
-            .map(|number| client(number, cores, mix, &mut value, &mut dice))
+            .map(|number| {
+                client(
+                    number,
+                    cores,
+                    mix,
+                    fault.has_tier(seed),
+                    &mut value,
+                    &mut dice,
+                )
+            })
             .collect();
         let capacity = if dice.below(4) == 0 {
             1 + dice.below(2) as usize
@@ -250,6 +259,11 @@ impl World {
                 ("waiters", !core.engine.shard_ref().waiting.is_empty()),
                 ("waits", core.engine.open_waits() > 0),
                 (
+                    "blocking reads",
+                    matches!(self.fault, Fault::None | Fault::BlockedOffloaded)
+                        && core.engine.shard_ref().tier_figures().blocking_reads > 0,
+                ),
+                (
                     "records",
                     !super::disk::counts_agree(core.engine.shard_ref()),
                 ),
@@ -304,8 +318,8 @@ impl World {
         if matches!(self.fault, Fault::None | Fault::AnsweredUntold) {
             self.log.check_answers(&history)?;
         }
-        // With an injected fault only the clients' observations are checked.
-        if self.fault == Fault::None {
+        // With other faults only the clients' observations are checked.
+        if matches!(self.fault, Fault::None | Fault::LogPassesStall) {
             self.log.check(&history, &self.names)?;
         }
         Ok(history)
@@ -313,10 +327,27 @@ impl World {
 }
 
 /// Creates a client with random operations. The last one removes its watches.
-fn client(number: u64, cores: usize, mix: Mix, value: &mut i64, dice: &mut Random) -> Client {
+fn client(
+    number: u64,
+    cores: usize,
+    mix: Mix,
+    has_tier: bool,
+    value: &mut i64,
+    dice: &mut Random,
+) -> Client {
     let mut program: Vec<Operation> = (0..3 + dice.below(mix.longest - 2))
         .map(|_| mix.operation(dice, value))
         .collect();
+    // By chance alone, a listing would hardly ever meet a write that waits for the disk.
+    if has_tier && dice.below(4) == 0 {
+        let key = dice.below(mix.keys as u64) as usize;
+        let next = if dice.below(2) == 0 {
+            Command::Del(vec![key])
+        } else {
+            Command::Get(key)
+        };
+        program.extend([Command::Incr(key), next, Command::DbSize].map(Operation::Run));
+    }
     program.push(Operation::Unwatch);
     let windows: &[usize] = if mix.witnesses {
         &[1, 1, 1, 4]

@@ -11,7 +11,7 @@
 use std::ops::Range;
 
 use darter_tests::members::{Fault, Figures, STEPS, run, shortest};
-use darter_tests::seeds::{self, number};
+use darter_tests::seeds;
 
 /// Default number of seeds.
 const SEEDS: u64 = 3000;
@@ -66,16 +66,8 @@ fn rare_histories_lose_nothing() {
 
 #[test]
 fn every_rule_is_necessary() {
-    let most = number("SIM_SEEDS").unwrap_or(ENOUGH);
-    let mut missed = Vec::new();
-    for fault in Fault::NOTICEABLE {
-        match search(0..most, fault).0 {
-            Some((seed, failure)) => println!("{fault:?}: seed {seed}, {failure}"),
-            None => missed.push(fault),
-        }
-    }
-    assert!(
-        missed.is_empty(),
-        "not detected in {most} seeds: {missed:?}"
-    );
+    let known = [(Fault::SameAfterCopy, 1862), (Fault::NoPromises, 756)];
+    seeds::detect_all(&Fault::NOTICEABLE, &known, ENOUGH, |seeds, fault| {
+        search(seeds, fault).0
+    });
 }

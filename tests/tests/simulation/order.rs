@@ -10,7 +10,7 @@
 
 use std::ops::Range;
 
-use darter_tests::seeds::{self, number};
+use darter_tests::seeds;
 use darter_tests::simulation::{Failure, Fault, Figures, run};
 
 /// Default number of seeds for each test.
@@ -54,34 +54,21 @@ fn all_observations_have_a_linear_order() {
 
 #[test]
 fn every_injected_fault_is_detected() {
-    let results: Vec<_> = Fault::NOTICEABLE
-        .iter()
-        .map(|fault| {
-            (
-                fault,
-                search(0..number("SIM_SEEDS").unwrap_or(ENOUGH), *fault).0,
-            )
-        })
-        .collect();
-    for (fault, failed) in &results {
-        match failed {
-            Some((seed, failure)) => {
-                let kind = format!("{failure:?}");
-                println!(
-                    "{fault:?}: seed {seed}, {}",
-                    kind.split('(').next().unwrap_or_default()
-                );
-            }
-            None => println!("{fault:?}: not noticed"),
-        }
-    }
-    let missed: Vec<_> = results
-        .iter()
-        .filter(|(_, failed)| failed.is_none())
-        .map(|(fault, _)| fault)
-        .collect();
-    assert!(
-        missed.is_empty(),
-        "not detected in {ENOUGH} seeds: {missed:?}"
-    );
+    let known = [(Fault::ReapedLate, 2948), (Fault::LockedEvicted, 1083)];
+    seeds::detect_all(&Fault::NOTICEABLE, &known, ENOUGH, |seeds, fault| {
+        search(seeds, fault).0
+    });
+}
+
+#[test]
+fn every_fault_of_the_tier_is_detected() {
+    let known = [
+        (Fault::ScriptOvertaken, 360),
+        (Fault::LockedOffloaded, 270),
+        (Fault::GroupUnchecked, 204),
+        (Fault::OffloadIsWrite, 235),
+    ];
+    seeds::detect_all(&Fault::OF_TIER, &known, ENOUGH, |seeds, fault| {
+        search(seeds, fault).0
+    });
 }

@@ -11,7 +11,7 @@
 use std::ops::Range;
 
 use darter_tests::replication::{Failure, Fault, Figures, STEPS, run, shortest};
-use darter_tests::seeds::{self, number};
+use darter_tests::seeds;
 
 /// Default number of seeds for each test.
 const SEEDS: u64 = 300;
@@ -64,16 +64,13 @@ fn all_servers_reach_the_same_history() {
 
 #[test]
 fn every_injected_fault_is_detected() {
-    let most = number("SIM_SEEDS").unwrap_or(ENOUGH);
-    let mut missed = Vec::new();
-    for fault in Fault::NOTICEABLE {
-        match search(0..most, fault).0 {
-            Some((seed, failure)) => println!("{fault:?}: seed {seed}, {failure}"),
-            None => missed.push(fault),
-        }
-    }
-    assert!(
-        missed.is_empty(),
-        "not detected in {most} seeds: {missed:?}"
-    );
+    let known = [
+        (Fault::DismissedLate, 270),
+        (Fault::AsksWhileLoading, 378),
+        (Fault::AnswerGivenOnce, 425),
+        (Fault::HandedOverEarly, 170),
+    ];
+    seeds::detect_all(&Fault::NOTICEABLE, &known, ENOUGH, |seeds, fault| {
+        search(seeds, fault).0
+    });
 }

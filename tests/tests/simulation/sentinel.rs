@@ -79,16 +79,14 @@ fn no_empty_stale_or_foreign_server_replaces_the_data() {
 
 #[test]
 fn every_injected_fault_is_detected() {
-    let most = number("SIM_SEEDS").unwrap_or(ENOUGH);
-    let mut missed = Vec::new();
-    for fault in Fault::NOTICEABLE {
-        match search(0..most, fault).0 {
-            Some((seed, failure)) => println!("{fault:?}: seed {seed}, {failure}"),
-            None => missed.push(fault),
-        }
-    }
-    assert!(
-        missed.is_empty(),
-        "not detected in {most} seeds: {missed:?}"
-    );
+    let known = [
+        (Fault::SavedEarly, 1999),
+        (Fault::OffsetMisreported, 183),
+        (Fault::SwitchedEarly, 3479),
+        (Fault::AcknowledgedEarly, 288),
+        (Fault::StrangerCopied, 490),
+    ];
+    seeds::detect_all(&Fault::NOTICEABLE, &known, ENOUGH, |seeds, fault| {
+        search(seeds, fault).0
+    });
 }
