@@ -30,7 +30,10 @@ impl Table {
 
     /// Prints `next` after this table.
     pub fn followed_by(mut self, next: Table) -> Self {
-        self.next = Some(Box::new(next));
+        self.next = Some(Box::new(match self.next {
+            Some(between) => between.followed_by(next),
+            None => next,
+        }));
         self
     }
 

@@ -3,6 +3,7 @@
 
 mod client;
 mod peers;
+mod slow_disk;
 
 use std::time::{Duration, Instant};
 
@@ -11,6 +12,7 @@ use client::Port;
 use super::Plan;
 use super::memory::TIME_TO_SETTLE;
 use crate::client::spread;
+use crate::contestant::Contestant;
 use crate::processors::Processors;
 use crate::redis_benchmark::{Load, Test};
 use crate::running::Running;
@@ -22,6 +24,14 @@ const VALUE: usize = 1024;
 const HOT_KEYS: u64 = 1000;
 
 fn start(plan: &Plan, has_tier: bool, more: &[&str]) -> Result<Running, Failure> {
+    Running::start(
+        &contestant(plan, has_tier)?.with(more),
+        1,
+        &Processors::one(0),
+    )
+}
+
+fn contestant(plan: &Plan, has_tier: bool) -> Result<Contestant, Failure> {
     // Both have a limit, as checking it has a cost of its own.
     let memory = (plan.keys * VALUE as u64 / 10 * if has_tier { 1 } else { 100 }).to_string();
     let options = [
@@ -34,11 +44,7 @@ fn start(plan: &Plan, has_tier: bool, more: &[&str]) -> Result<Running, Failure>
         "--repl-diskless-sync-delay",
         "0",
     ];
-    Running::start(
-        &plan.darter()?.with(&options).with(more),
-        1,
-        &Processors::one(0),
-    )
+    Ok(plan.darter()?.with(&options))
 }
 
 fn port_of(server: &Running) -> Port {
@@ -51,9 +57,10 @@ fn row(name: &str, figures: impl IntoIterator<Item = f64>) -> Vec<String> {
         .collect()
 }
 
-/// The older half of the keys in a scattered order. None comes again before all others.
+/// The older half of the keys in a scattered order. None comes again before all others. The prime must leave a large remainder,
+/// or the system would read ahead for the servers that use its cache.
 fn cold_keys(plan: &Plan) -> impl Iterator<Item = u64> {
-    (0..).map(|number: u64| number * 1_000_003 % (plan.keys / 2))
+    (0..).map(|number: u64| number * 2_654_435_761 % (plan.keys / 2))
 }
 
 /// The row of a server that is filled.
@@ -74,7 +81,15 @@ fn reads_of(plan: &Plan, port: Port, sets: f64) -> Result<Vec<f64>, Failure> {
 }
 
 pub(super) fn run(plan: &Plan) -> Result<Table, Failure> {
-    Processors::one(1).run(|| Ok(speeds(plan)?.followed_by(costs(plan)?)))
+    Processors::one(1).run(|| {
+        let mut table = speeds(plan)?;
+        for (name, part) in [("costs", costs as fn(&Plan) -> _), ("slow", slow_disk::run)] {
+            if plan.wants(name) {
+                table = table.followed_by(part(plan)?);
+            }
+        }
+        Ok(table)
+    })
 }
 
 fn speeds(plan: &Plan) -> Result<Table, Failure> {
@@ -97,6 +112,9 @@ fn speeds(plan: &Plan) -> Result<Table, Failure> {
         ("tier", true, "auto"),
         ("tier, epoll", true, "epoll"),
     ] {
+        if !plan.wants(name) {
+            continue;
+        }
         let server = start(plan, has_tier, &["--io-backend", backend])?;
         let sets = port_of(&server).fill(0..plan.keys, Duration::ZERO)?;
         table.row(row(name, reads_of(plan, port_of(&server), sets)?));

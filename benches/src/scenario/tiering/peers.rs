@@ -13,8 +13,8 @@ use crate::running::free_port;
 use crate::scenario::Plan;
 
 /// A folder, and the server that uses it. Both end when this is dropped.
-struct Peer {
-    folder: PathBuf,
+pub(super) struct Peer {
+    pub(super) folder: PathBuf,
     server: Option<Child>,
 }
 
@@ -30,7 +30,7 @@ impl Drop for Peer {
 }
 
 impl Peer {
-    fn new() -> Result<Peer, Failure> {
+    pub(super) fn new() -> Result<Peer, Failure> {
         let folder = std::env::temp_dir().join(format!("load-{}-tier", std::process::id()));
         std::fs::create_dir_all(&folder)?;
         Ok(Peer {
