@@ -185,8 +185,8 @@ fn a_cache_keeps_its_keys_over_a_restart() {
         let mut server = Server::with_options(2, &options(&more));
         let mut client = connect(&server);
         let keys = fill(&mut client, 0..5 * KEYS);
-        assert!(ask(&mut client, "SAVE").is_ok());
-        server.kill();
+        assert!(client.ask("SHUTDOWN SAVE").is_err());
+        until("the server ends", || !server.is_alive());
         server.restart();
         let mut client = connect(&server);
         verify(&mut client, &keys);

@@ -63,6 +63,18 @@ fn every_injected_fault_is_detected() {
     }
 }
 
+/// A replaced source has keys only in the slots of its move, and must not take them for more than its new primary has.
+#[test]
+fn stray_keys_win_no_election() {
+    let (result, log) = run(1646, Fault::None, true);
+    assert_eq!(result.expect("no rule is broken")["elections"], 1);
+    assert!(
+        log.iter()
+            .any(|line| line.contains("0: #4 owns the slots now")),
+        "the seed has lost its point"
+    );
+}
+
 /// A target returns, and loses its old slots to its replica and then the moved ones to the source.
 #[test]
 fn a_replaced_target_returns_to_its_group() {
