@@ -39,6 +39,27 @@ impl Client {
         self.reply()
     }
 
+    /// Runs a command, and skips its reply, which may be an array.
+    ///
+    /// # Errors
+    /// The connection breaks, or the reply is an error.
+    pub fn run(&mut self, words: &[impl AsRef<[u8]>]) -> Result<(), Failure> {
+        let (mut request, mut left) = (Vec::new(), 1);
+        append_request(&mut request, words);
+        self.stream.get_mut().write_all(&request)?;
+        while left > 0 {
+            left -= 1;
+            if self.stream.fill_buf()?.starts_with(b"*") {
+                let mut line = String::new();
+                self.stream.read_line(&mut line)?;
+                left += line[1..].trim_end().parse::<usize>()?;
+            } else {
+                self.read()?;
+            }
+        }
+        Ok(())
+    }
+
     /// The socket. All replies must have been read.
     pub fn into_stream(self) -> TcpStream {
         self.stream.into_inner()

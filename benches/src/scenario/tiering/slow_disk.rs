@@ -91,7 +91,7 @@ fn p99_beside(
         let mut client = server.connect()?;
         for key in keys.iter().take_while(|_| !is_over.load(Ordering::Relaxed)) {
             let command = command.replace('#', &format!("key:{key:012}"));
-            client.ask(&Vec::from_iter(command.split(' ').map(str::as_bytes)))?;
+            client.run(&Vec::from_iter(command.split(' ')))?;
             std::thread::sleep(REST);
         }
         Ok::<(), Failure>(())
