@@ -14,6 +14,8 @@ pub(crate) mod shared;
 
 use std::sync::Arc;
 
+use engine::command::table::CommandId;
+use engine::resp::args::Args;
 use engine::shard::tiering::{Fill, Policy};
 use engine::tier::TierFile;
 use persistence::tier::CODEC;
@@ -23,6 +25,9 @@ pub(crate) use core_state::CoreTier;
 use crate::core::ServerCore;
 use crate::core::context::CoreContext;
 use crate::core::modules::Module;
+use crate::core::process::Process;
+use crate::sessions::gates::flags::may_write;
+use crate::sessions::pause::Paused;
 
 /// Continues the commands whose values have arrived, and offloads in time slices.
 pub(crate) const MODULE: Module = Module {
@@ -66,16 +71,38 @@ fn continue_commands(core: &mut ServerCore) {
     if let Some(tier) = &mut core.tier {
         tier.continue_commands(&mut core.context);
     }
-    if repeats_scripts(core) {
-        core.context.engine.repeat_scripts();
-    }
+    let context = &mut core.context;
+    context.engine.repeat_scripts(|command, args| {
+        may_repeat(
+            core.sessions.pause.what(context.steady),
+            &context.process,
+            command,
+            args,
+        )
+    });
 }
 
-/// A script that has waited for a value has passed the gates before. A failover counts on its pause to stop all writes.
 #[inline(never)]
 fn repeats_scripts(core: &ServerCore) -> bool {
-    core.context.engine.has_scripts_to_repeat()
-        && core.sessions.pause.what(core.context.steady).is_none()
+    let context = &core.context;
+    context.engine.has_scripts_to_repeat(|command, args| {
+        may_repeat(
+            core.sessions.pause.what(context.steady),
+            &context.process,
+            command,
+            args,
+        )
+    })
+}
+
+/// A script that has waited for a value has passed the gates before. But a failover counts on its pause to stop all writes.
+fn may_repeat(
+    pause: Option<Paused>,
+    process: &Process,
+    command: CommandId,
+    args: &Args<'_>,
+) -> bool {
+    pause.is_none() || !may_write(process, command, args)
 }
 
 /// True while no data should be added, as the disk has yet to make room for it. All cores are woken when that ends.

@@ -184,6 +184,10 @@ fn a_waiting_script_delays_nothing_and_respects_a_pause() {
         );
         assert_eq!(scene.ask("DBSIZE; CLIENT PAUSE 9000 WRITE"), ":2 +OK");
         assert_eq!(scene.end_waiting(), "");
+        assert_eq!(
+            scene.ask("EVAL_RO \"return redis.call('GET', KEYS[1])\" 1 {k}b"),
+            "1"
+        );
         assert_eq!(scene.ask("MGET {k}a {k}b; CLIENT UNPAUSE"), "*2 1 1 +OK");
         assert_eq!(
             (scene.end_waiting(), scene.ask("DBSIZE")),

@@ -4,11 +4,12 @@
 //! Invariant: the values that a script has met stay in memory until its last run. So each run gets further.
 
 use super::{Needs, Waiter, fail, keys_of};
+use crate::command::table::CommandId;
 use crate::key::slot::Slot;
 use crate::keyspace::Key;
 use crate::keyspace::cold::Extent;
 use crate::order::ShardId;
-use crate::order::block::{Block, Client, Op, ReplyTo};
+use crate::order::block::{Block, Client, Op, OpKind, ReplyTo};
 use crate::order::core::Core;
 use crate::order::lock_table::LockKey;
 use crate::order::participant::Participant;
@@ -142,9 +143,11 @@ impl Participant {
 }
 
 impl Core {
-    /// True if scripts of this core's clients have got their values, and wait for [`Core::repeat_scripts`].
-    pub fn has_scripts_to_repeat(&self) -> bool {
-        !self.repeats.is_empty()
+    /// True if a script of this core's clients has got its values, waits for [`Core::repeat_scripts`], and is allowed.
+    pub fn has_scripts_to_repeat(&self, allows: impl Fn(CommandId, &Args<'_>) -> bool) -> bool {
+        self.repeats
+            .iter()
+            .any(|(_, block)| is_allowed(block, &allows))
     }
 
     /// The slots of the scripts that this shard has undone for cold values, and that will run again.
@@ -156,12 +159,20 @@ impl Core {
             .filter_map(|script| script.slot)
     }
 
-    /// Submits those scripts again. They get new positions, so the caller must not do this while writes are paused.
-    pub fn repeat_scripts(&mut self) {
-        for (shard, block) in std::mem::take(&mut self.repeats) {
+    /// Submits the allowed ones again. They get new positions, so the caller must allow none that may write while writes are paused.
+    pub fn repeat_scripts(&mut self, allows: impl Fn(CommandId, &Args<'_>) -> bool) {
+        for (shard, block) in self
+            .repeats
+            .extract_if(.., |(_, block)| is_allowed(block, &allows))
+        {
             let op = &block.ops[0];
             self.requests.begin();
             self.requests[shard].push_args(op.kind, op.db, op.caller, op.reply_to, &block.args(op));
         }
     }
+}
+
+fn is_allowed(block: &Block, allows: impl Fn(CommandId, &Args<'_>) -> bool) -> bool {
+    let op = &block.ops[0];
+    matches!(op.kind, OpKind::Script(command) if allows(command, &block.args(op)))
 }
