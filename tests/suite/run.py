@@ -242,6 +242,9 @@ def main():
     try:
         listed = lists.read_units()
         skips = lists.read_skips(listed)
+        if "--tier-always yes" in os.environ.get("DARTER_OPTIONS", ""):
+            for unit, tests in lists.read_skips(listed, lists.HERE / "cold_skips.tsv").items():
+                skips[unit].update(tests)
     except lists.ListError as error:
         raise SystemExit(str(error)) from None
     if chosen.list_skips:
