@@ -23,6 +23,10 @@ use crate::peers::resolve::resolve;
 const REQUEST: usize = 32 << 10;
 /// Bytes after which the thread offers its processor. A core that wakes there might otherwise wait for a whole chunk.
 const TURN: usize = 4 << 10;
+/// A processor that returns later than this is busy. The thread would hardly advance if it went on offering it.
+const LATE_RETURN: Duration = Duration::from_micros(300);
+/// Pause of the offers after a late return, as a multiple of its delay.
+const OFFER_PAUSE: u32 = 20;
 /// Number of requests that may lack their reply.
 const WINDOW: usize = 16;
 /// Interval at which a waiting thread checks whether the move has ended.
@@ -40,6 +44,7 @@ pub(super) struct Link {
     unsent: Vec<u8>,
     sent: u64,
     unanswered: usize,
+    next_offer: Instant,
     /// The first error. Nothing is sent after it.
     pub(super) fault: Option<String>,
 }
@@ -62,6 +67,7 @@ impl Link {
             unsent: Vec::new(),
             sent: 0,
             unanswered: 0,
+            next_offer: Instant::now(),
             fault: None,
         }
     }
@@ -81,6 +87,17 @@ impl Link {
                 .try_for_each(|part| self.send_part(part));
             let error = result.and_then(|()| self.await_replies(window)).err();
             self.fault = error.map(|error| format!("Can't send the data to the target: {error}"));
+        }
+    }
+
+    fn offer_processor(&mut self) {
+        let now = Instant::now();
+        if now >= self.next_offer {
+            std::thread::yield_now();
+            let delay = now.elapsed();
+            if delay > LATE_RETURN {
+                self.next_offer = now + delay * OFFER_PAUSE;
+            }
         }
     }
 
@@ -179,7 +196,7 @@ impl Commands for Link {
         let before = self.unsent.len();
         encode(words, &mut self.unsent);
         if before / TURN != self.unsent.len() / TURN {
-            std::thread::yield_now();
+            self.offer_processor();
         }
         if self.unsent.len() >= REQUEST {
             let mut unsent = std::mem::take(&mut self.unsent);
