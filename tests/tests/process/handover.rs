@@ -1,9 +1,10 @@
 //! Clients that move between cores with their sockets: no request or reply is lost, and CLIENT LIST shows each once.
 
-use std::io::{Read, Write};
+use std::io::{BufRead, BufReader, Read, Write};
 use std::net::{Shutdown, TcpStream};
 use std::os::unix::net::UnixStream;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
 
 use darter_tests::real::crowd::{ask, connect, flush, move_clients};
@@ -32,19 +33,32 @@ fn while_moving(server: &Server, work: impl FnOnce(&(dyn Fn() -> bool + Sync)) +
     });
 }
 
-/// Streams increments of keys on all shards without waiting for replies, closes its sending side, and checks all replies.
+/// Streams increments of keys on all shards ahead of their replies, closes its sending side, and checks all replies.
 fn stream(mut socket: TcpStream, name: usize, is_enough: &(dyn Fn() -> bool + Sync)) {
     const KEYS: usize = 7;
+    /// Largest number of unanswered commands. A client with a backlog stays on its core, and a busy machine would build one up.
+    const WINDOW: usize = 8 * KEYS;
     let round: String = (0..KEYS)
         .map(|key| format!("INCR {name}:{key}\r\n"))
         .collect();
-    let mut reader = socket.try_clone().unwrap();
+    let (mut reader, answered) = (
+        BufReader::new(socket.try_clone().unwrap()),
+        Arc::new(AtomicUsize::new(0)),
+    );
+    let counter = answered.clone();
     let replies = std::thread::spawn(move || {
         let mut text = String::new();
-        reader.read_to_string(&mut text).map(|_| text)
+        while reader.read_line(&mut text).unwrap() > 0 {
+            counter.fetch_add(1, Ordering::Relaxed);
+        }
+        text
     });
     let mut rounds = 0;
     while !is_enough() {
+        if rounds * KEYS > answered.load(Ordering::Relaxed) + WINDOW {
+            std::thread::sleep(Duration::from_micros(500));
+            continue;
+        }
         let (front, back) = round.as_bytes().split_at(rounds % round.len());
         socket.write_all(front).unwrap();
         std::thread::sleep(Duration::from_micros(100));
@@ -55,10 +69,7 @@ fn stream(mut socket: TcpStream, name: usize, is_enough: &(dyn Fn() -> bool + Sy
     let expected: String = (1..=rounds)
         .map(|round| format!(":{round}\r\n").repeat(KEYS))
         .collect();
-    assert!(
-        replies.join().unwrap().unwrap() == expected,
-        "client {name}"
-    );
+    assert!(replies.join().unwrap() == expected, "client {name}");
 }
 
 #[test]

@@ -2,7 +2,7 @@
 
 use darter_tests::real::crowd::{ask, connect, flush};
 use darter_tests::real::replicas::{assert_same, count, until, until_linked};
-use darter_tests::real::{Client, Server};
+use darter_tests::real::{Client, Server, free_address};
 use engine::random::Random;
 
 /// `@` stands for the number of a key, and `#` for any number.
@@ -234,8 +234,12 @@ fn short_commands_that_describe_huge_results_are_refused() {
 #[test]
 #[ignore = "starts the server"]
 fn a_cluster_node_finds_the_keys_and_migrates_them() {
-    let ((_node, mut client), (target, mut there)) =
-        (start(2, &["--cluster-enabled", "yes"]), start(1, &[]));
+    // The default port of the bus may be one that the system gives to clients.
+    let bus = free_address().port().to_string();
+    let ((_node, mut client), (target, mut there)) = (
+        start(2, &["--cluster-enabled", "yes", "--cluster-port", &bus]),
+        start(1, &[]),
+    );
     assert!(ask(&mut client, "CLUSTER ADDSLOTSRANGE 0 16383").is_ok());
     until("the cluster is up", || {
         ask(&mut client, "JSON.MSET {a}1 $ 1 {a}2 $ 2").is_ok()
