@@ -10,7 +10,6 @@ use engine::order::borrowing::LoanRole;
 use engine::order::core::Core;
 use engine::order::{LogicalTime, ShardId, Stamp, Tag};
 use engine::random::Random;
-
 use engine::shard::waiting::WaiterId;
 use engine::shard::watch::WatcherId;
 

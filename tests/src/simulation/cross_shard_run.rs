@@ -5,8 +5,6 @@
 use std::collections::VecDeque;
 use std::sync::{Arc, Mutex, PoisonError};
 
-use engine::command::args::OwnedArgs;
-use engine::command::execute::execute;
 use engine::command::spec::Run;
 use engine::command::table::table;
 use engine::order::borrowing::Borrowed;
@@ -18,7 +16,7 @@ use engine::shard::{DbIndex, Shard};
 
 use super::client::NOW;
 use super::command::KEYS;
-use super::disk::uncounted;
+use super::disk::get_directly;
 use super::program::{Execution, Next};
 use super::stand_in::call_here;
 
@@ -201,17 +199,9 @@ pub(super) fn is_program(unit: &Queued) -> bool {
 
 /// Stores the values of all existing keys on this shard.
 fn look_at(shard: &mut Shard, names: &[String], seen: &Seen) {
-    let get = table().row(table().top(b"get").expect("GET is a command"));
     let mut seen = seen.lock().unwrap_or_else(PoisonError::into_inner);
     for (name, seen) in names.iter().zip(seen.iter_mut()) {
-        let words: OwnedArgs = [b"get".as_slice(), name.as_bytes()].into_iter().collect();
-        let mut reply = Vec::new();
-        let (db, caller) = (DbIndex(0), Caller::default());
-        uncounted(shard, |shard| {
-            shard.fetch_blocking(db, name.as_bytes(), NOW)
-        })
-        .expect("the value is in the file");
-        execute(shard, get, db, caller, NOW, &words.as_args(), &mut reply);
+        let reply = get_directly(shard, name.as_bytes());
         if bulk(&reply).is_some() {
             *seen = Some(reply);
         }

@@ -5,10 +5,14 @@
 use std::collections::HashSet;
 use std::sync::Arc;
 
+use engine::command::args::OwnedArgs;
+use engine::command::execute::execute;
+use engine::command::table::table;
 use engine::keyspace::DbIndex;
 use engine::order::core::Core;
 use engine::random::Random;
 use engine::shard::Shard;
+use engine::shard::context::Caller;
 use engine::shard::tiering::{Offloading, Policy};
 use engine::tier::Job;
 use engine::time::SteadyMillis;
@@ -133,4 +137,30 @@ pub(super) fn uncounted<T>(shard: &mut Shard, check: impl FnOnce(&mut Shard) -> 
         tier.counts = counts;
     }
     result
+}
+
+/// Runs a command outside the order, and returns its reply.
+pub(super) fn run_directly(shard: &mut Shard, words: &[&[u8]]) -> Vec<u8> {
+    let (row, mut reply) = (
+        table().row(table().top(words[0]).expect("it is a command")),
+        Vec::new(),
+    );
+    let words: OwnedArgs = words.iter().copied().collect();
+    execute(
+        shard,
+        row,
+        DbIndex(0),
+        Caller::default(),
+        NOW,
+        &words.as_args(),
+        &mut reply,
+    );
+    reply
+}
+
+/// The reply to GET, outside the order. A cold value returns to memory first.
+pub(super) fn get_directly(shard: &mut Shard, key: &[u8]) -> Vec<u8> {
+    uncounted(shard, |shard| shard.fetch_blocking(DbIndex(0), key, NOW))
+        .expect("the value is in the file");
+    run_directly(shard, &[b"get", key])
 }

@@ -1,7 +1,5 @@
 //! Breaks the rules of the tier from outside the engine, so that this has no code for faults.
 
-use engine::command::args::OwnedArgs;
-use engine::command::execute::execute;
 use engine::command::table::table;
 use engine::keyspace::{DbIndex, Key};
 use engine::order::Tag;
@@ -9,10 +7,10 @@ use engine::order::block::{Block, Op, OpKind};
 use engine::order::core::Core;
 use engine::resp::elements::bulk;
 use engine::shard::Shard;
-use engine::shard::context::Caller;
 use engine::shard::tiering::Offloading;
 
 use super::client::NOW;
+use super::disk::{get_directly, run_directly};
 use super::fault::Fault;
 
 const DB: DbIndex = DbIndex(0);
@@ -98,24 +96,6 @@ pub(super) fn offload_some(core: &mut Core, fault: Fault) -> Offloading {
     }
 }
 
-fn run(shard: &mut Shard, words: &[&[u8]]) -> Vec<u8> {
-    let (row, mut reply) = (
-        table().row(table().top(words[0]).expect("it is a command")),
-        Vec::new(),
-    );
-    let words: OwnedArgs = words.iter().copied().collect();
-    execute(
-        shard,
-        row,
-        DB,
-        Caller::default(),
-        NOW,
-        &words.as_args(),
-        &mut reply,
-    );
-    reply
-}
-
 /// A value whose fetch does not check at its end that the key still has it.
 pub(super) struct CarelessFetch {
     key: Vec<u8>,
@@ -125,15 +105,14 @@ pub(super) struct CarelessFetch {
 impl CarelessFetch {
     pub(super) fn begin(shard: &mut Shard) -> Option<CarelessFetch> {
         let key = cold_keys(shard).pop()?;
-        shard.fetch_blocking(DB, &key, NOW).ok()?;
-        let value = bulk(&run(shard, &[b"get", &key]))?.to_vec();
+        let value = bulk(&get_directly(shard, &key))?.to_vec();
         Some(CarelessFetch { key, value })
     }
 
     pub(super) fn end(self, shard: &mut Shard) {
         let entry = shard.database(DB).get(Key::new(&self.key, shard.seed()));
         if entry.is_some_and(|it| it.is_cold()) && shard.watch.is_empty() {
-            run(shard, &[b"set", &self.key, &self.value]);
+            run_directly(shard, &[b"set", &self.key, &self.value]);
         }
     }
 }

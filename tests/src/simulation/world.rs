@@ -1,8 +1,6 @@
 //! A simulated run: cores and clients run steps in random order until all operations are answered.
 
-use engine::command::args::OwnedArgs;
-use engine::command::execute::execute;
-use engine::command::table::{install, table};
+use engine::command::table::install;
 use engine::key::placement::Placement;
 use engine::keyspace::key::{HashSeed, Key};
 use engine::limits::Limits;
@@ -10,12 +8,11 @@ use engine::order::ShardId;
 use engine::order::core::Core;
 use engine::random::Random;
 use engine::resp::elements::bulk;
-use engine::shard::context::Caller;
 use engine::shard::{DbIndex, Shard};
 
 use super::Failure;
 use super::blocking::{LOOK, SHIFT, TAKE};
-use super::client::{Client, NOW};
+use super::client::Client;
 use super::command::{Command, KEYS, Mix, Operation};
 use super::cores::{SimCore, Surroundings};
 use super::eviction::Pressure;
@@ -288,24 +285,7 @@ impl World {
         for (key, name) in self.names.iter().enumerate() {
             let cores = self.cores.len();
             let core = &mut self.cores[key % cores];
-            let words: OwnedArgs = [b"get".as_slice(), name.as_bytes()].into_iter().collect();
-            let (row, mut reply) = (
-                table().row(table().top(b"get").expect("GET is a command")),
-                Vec::new(),
-            );
-            let shard = core.engine.shard();
-            shard
-                .fetch_blocking(DbIndex(0), name.as_bytes(), NOW)
-                .expect("the value is in the file");
-            execute(
-                shard,
-                row,
-                DbIndex(0),
-                Caller::default(),
-                NOW,
-                &words.as_args(),
-                &mut reply,
-            );
+            let reply = super::disk::get_directly(core.engine.shard(), name.as_bytes());
             values[key] =
                 bulk(&reply).and_then(|digits| std::str::from_utf8(digits).ok()?.parse().ok());
         }
