@@ -333,6 +333,23 @@ fn the_tools_rebalance_and_drain_a_cluster_with_passwords() {
 
 #[test]
 #[ignore = "needs the binary"]
+fn a_drained_group_follows_its_target_and_can_be_drained_again() {
+    let [mut source, target, mut replica] = cluster(
+        ["0 99", "100 16383", "replica 0"],
+        "--cluster-allow-replica-migration yes",
+    );
+    let address = source.server.address().to_string();
+    for expected in ["100 slots moved", "is a replica"] {
+        let (status, output) = tool(&["cluster", "drain", &address]);
+        assert!(status == 0 && output.contains(expected), "{output}");
+        for node in [&mut source, &mut replica] {
+            node.until_says("CLUSTER NODES", &format!("myself,slave {}", target.id));
+        }
+    }
+}
+
+#[test]
+#[ignore = "needs the binary"]
 fn more_than_fits_into_memory_moves_between_tiers() {
     let [mut source, mut target] =
         cluster(HALVES, "--tier-dir . --tier-always no --maxmemory 64mb");
