@@ -1,4 +1,5 @@
-//! A whole server without sockets, threads or clocks. Its cores run in turns, and messages are delivered by the test.
+//! A whole server without sockets or clocks. Its cores run in turns, and messages are delivered by the test. Only files are
+//! written by threads, for which [`HandDriven::settle`] waits.
 //!
 //! Invariants:
 //! - Time is a counter that increases with every turn, so each flush is complete before the next core takes its logical time.
@@ -293,16 +294,24 @@ impl HandDriven {
     /// If that takes too many rounds.
     pub fn settle(&mut self) {
         for _ in 0..MOST_ROUNDS {
+            // A thread may finish at any moment. Only a round that begins after that is sure to see its result.
+            let awaited_files = self.awaits_files();
             (0..self.cores.len()).for_each(|core| self.turn(core));
+            let awaits_files = self.awaits_files();
             if !self.is_quiet() {
                 continue;
             }
-            if !self.cores.iter().any(ServerCore::awaits_files) {
+            if awaits_files {
+                std::thread::sleep(A_MOMENT);
+            } else if !awaited_files {
                 return;
             }
-            std::thread::sleep(A_MOMENT);
         }
         panic!("the server still has work after the last round");
+    }
+
+    fn awaits_files(&self) -> bool {
+        self.cores.iter().any(ServerCore::awaits_files)
     }
 
     fn is_quiet(&self) -> bool {
