@@ -271,6 +271,9 @@ impl Appender {
     /// files listed before become history, and are deleted unless they are kept.
     pub fn adopt_base(&mut self, temp: &Path, is_snapshot: bool) -> io::Result<(String, String)> {
         self.sync()?;
+        if self.manifest.files().next().is_none() {
+            self.folder.prepare_first_manifest(&*self.disk)?;
+        }
         let mut manifest = self.manifest.clone();
         let number = manifest.next_base();
         let base = self.folder.base_name(number, is_snapshot);
@@ -417,7 +420,7 @@ mod tests {
     #[test]
     fn a_power_cut_at_any_step_leaves_a_valid_state() {
         let cuts = [(0, 0, 0), (1, 5, 2), (2, 1000, 0), (3, 1000, 7), (9, 9, 9)];
-        for steps in 0..60 {
+        for steps in 0..64 {
             for (names, bytes, torn) in cuts {
                 let disk = Arc::new(MemoryDisk::default());
                 disk.create_folder(Path::new("appendonlydir"))
@@ -426,7 +429,19 @@ mod tests {
                 let mut last_safe = String::new();
                 let _ = live(&disk, |state| last_safe = state.to_owned());
                 disk.cut_power(PowerCut { names, bytes, torn });
-                let found = found(&disk).unwrap_or_default();
+                let Some(found) = found(&disk) else {
+                    assert_eq!(
+                        (&*last_safe, folder().find_orphan(&*disk)),
+                        ("", None),
+                        "{steps}"
+                    );
+                    disk.fail_after(None);
+                    live(&disk, |_| {}).expect("the next start begins anew");
+                    assert_eq!(found(&disk).as_deref(), Some("abcde"));
+                    disk.remove(&folder().manifest_path()).expect("it exists");
+                    assert!(folder().find_orphan(&*disk).is_some());
+                    continue;
+                };
                 // Unsynced bytes at the end may be damaged.
                 let found = found.trim_end_matches(|char: char| !char.is_ascii_lowercase());
                 assert!("abcde".starts_with(found), "{steps}: {found}");

@@ -3,6 +3,8 @@
 //! Invariants:
 //! - The manifest is replaced by renaming a complete, synced file. So it always lists a complete state.
 //! - A file is listed before it receives data that must not be lost, and deleted only after it is no longer listed.
+//! - The first manifest exists under a temporary name before any base does. So files without either have lost their manifest,
+//!   and must not be overwritten.
 
 use std::io::{self, ErrorKind, Read};
 use std::path::{Path, PathBuf};
@@ -66,6 +68,15 @@ impl Folder {
         self.file(&format!("{}.manifest", self.name))
     }
 
+    fn first_manifest_path(&self) -> PathBuf {
+        self.file(&format!("temp-{}.first.manifest", self.name))
+    }
+
+    /// True between [`Folder::prepare_first_manifest`] and that manifest.
+    fn awaits_first_manifest(&self, disk: &dyn Disk) -> bool {
+        disk.size(&self.first_manifest_path()).is_ok()
+    }
+
     /// Path of the [journal](super::journal), which no manifest lists.
     pub fn journal_path(&self) -> PathBuf {
         self.file(&format!("{}.journal", self.name))
@@ -91,7 +102,10 @@ impl Folder {
     /// failed.
     pub fn write_manifest(&self, disk: &dyn Disk, manifest: &Manifest) -> io::Result<()> {
         let path = self.manifest_path();
-        let temp = self.file(&format!("temp-{}.manifest", self.name));
+        let temp = match self.awaits_first_manifest(disk) {
+            true => self.first_manifest_path(),
+            false => self.file(&format!("temp-{}.manifest", self.name)),
+        };
         let mut file = disk.create(&temp)?;
         file.write(manifest.text().as_bytes())?;
         file.sync()?;
@@ -99,8 +113,29 @@ impl Folder {
         disk.sync_folder(&self.path)
     }
 
-    /// Returns any base or increment in the folder, even if no manifest lists it.
-    pub fn find_part(&self, disk: &dyn Disk) -> Option<PathBuf> {
+    /// Marks a folder without a manifest as unfinished, and deletes the files of an earlier attempt.
+    pub(super) fn prepare_first_manifest(&self, disk: &dyn Disk) -> io::Result<()> {
+        match disk.size(&self.manifest_path()) {
+            Err(error) if error.kind() == ErrorKind::NotFound => {}
+            found => return found.map(drop),
+        }
+        if self.awaits_first_manifest(disk) {
+            self.parts(disk)?
+                .iter()
+                .try_for_each(|part| disk.remove(part))?;
+        }
+        disk.create(&self.first_manifest_path())?.sync()?;
+        disk.sync_folder(&self.path)
+    }
+
+    /// In a folder without a manifest: any base or increment that a lost one may have listed.
+    pub fn find_orphan(&self, disk: &dyn Disk) -> Option<PathBuf> {
+        let part = self.parts(disk).ok()?.into_iter().next();
+        part.filter(|_| !self.awaits_first_manifest(disk))
+    }
+
+    /// All bases and increments, listed or not.
+    fn parts(&self, disk: &dyn Disk) -> io::Result<Vec<PathBuf>> {
         let prefix = format!("{}.", self.name);
         let is_part = |path: &PathBuf| {
             let name = path.file_name().unwrap_or_default().to_string_lossy();
@@ -109,7 +144,7 @@ impl Folder {
                 .and_then(|rest| rest.split_once('.'));
             kind.is_some_and(|(_, kind)| ["base.rdb", "base.aof", "incr.aof"].contains(&kind))
         };
-        disk.list(&self.path).ok()?.into_iter().find(is_part)
+        Ok(disk.list(&self.path)?.into_iter().filter(is_part).collect())
     }
 
     /// Creates the folder if it does not exist.

@@ -54,7 +54,7 @@ pub fn manifest(process: &Process, settings: &Settings) -> Result<Option<Manifes
     }
     let single = settings.append_only.appendfilename.as_path();
     if disk.size(single).is_err() {
-        return match folder.find_part(disk) {
+        return match folder.find_orphan(disk) {
             // Creating a new folder would overwrite these files.
             Some(part) => Err(unlisted(&folder, &part)),
             None => Ok(None),

@@ -141,6 +141,33 @@ pub fn with_faulty_syncs(folder: &Path, fault: &Path) -> Command {
     with_library(FAULTY_SYNCS, folder, fault)
 }
 
+/// C library that counts syncs and renames. At number `STEP` it creates the file `fault`, and kills the process.
+const KILL_AT_STEP: &str = r#"
+#define _GNU_SOURCE
+#include <fcntl.h>
+#include <signal.h>
+#include <stdlib.h>
+#include <sys/syscall.h>
+#include <unistd.h>
+static void step(void) {
+    static _Atomic int steps;
+    if (steps++ == atoi(getenv("STEP"))) { creat(getenv("FAULT"), 0600); raise(SIGKILL); }
+}
+int fsync(int file) { step(); return syscall(SYS_fsync, file); }
+int fdatasync(int file) { step(); return syscall(SYS_fdatasync, file); }
+int rename(const char *from, const char *to) { step(); return syscall(SYS_renameat2, AT_FDCWD, from, AT_FDCWD, to, 0); }
+"#;
+
+/// Command for the binary that is killed after this number of syncs and renames. The file `fault` exists from then on.
+///
+/// # Panics
+/// If there is no C compiler.
+pub fn killed_after(steps: usize, folder: &Path, fault: &Path) -> Command {
+    let mut command = with_library(KILL_AT_STEP, folder, fault);
+    command.env("STEP", steps.to_string());
+    command
+}
+
 /// Command for the binary with functions that replace those of the system.
 fn with_library(program: &str, folder: &Path, fault: &Path) -> Command {
     let (source, library): (PathBuf, PathBuf) = (folder.join("fault.c"), folder.join("fault.so"));

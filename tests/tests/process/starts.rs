@@ -2,13 +2,15 @@
 
 use std::io::Write;
 use std::path::PathBuf;
-use std::process::Stdio;
+use std::process::{Command, Stdio};
 
 use darter_tests::real::crowd::{ask, connect};
 use darter_tests::real::filling::bytes;
-use darter_tests::real::harm::{filtered, limited};
-use darter_tests::real::replicas::{count, follow, info};
-use darter_tests::real::{Client, Reply, Scene, Server, named, run_to_end, run_words, tool};
+use darter_tests::real::harm::{filtered, killed_after, limited};
+use darter_tests::real::replicas::{count, follow, info, until};
+use darter_tests::real::{
+    Client, Reply, Scene, Server, free_address, named, run_to_end, run_words, tool,
+};
 
 fn read(scene: &Scene, name: &str) -> String {
     std::fs::read_to_string(scene.path(name)).unwrap_or_default()
@@ -193,7 +195,7 @@ fn redis_reads_what_config_rewrite_writes() {
     for own in ["shards", "rdb-version", "pubsub-gather-ms"] {
         assert!(!text.contains(own), "{text}");
     }
-    let mut command = std::process::Command::new("redis-server");
+    let mut command = Command::new("redis-server");
     command.arg(&file);
     // The file contains the directory of the first server, which only exists while that runs.
     let redis = Server::run(command, &["--dir", &scene.path("")]);
@@ -212,5 +214,66 @@ fn snapshots_for_replicas_are_deleted_without_persistence() {
     for client in [&mut primary, &mut replica] {
         let file = PathBuf::from(parameter(client, "dir")).join("dump.rdb");
         assert!(!file.exists(), "{}", file.display());
+    }
+}
+
+/// Starts a server that is killed after this number of steps, or else when it serves. Returns true in the first case.
+fn is_killed_while_starting(scene: &Scene, steps: usize, options: &[&str]) -> bool {
+    let (fault, address) = (scene.folder().join("fault"), free_address());
+    let mut command = killed_after(steps, scene.folder(), &fault);
+    command.args(["--bind", "127.0.0.1", "--port", &address.port().to_string()]);
+    command.args(["--cluster-port", &free_address().port().to_string()]);
+    let mut process = command
+        .args(options)
+        .stdout(Stdio::null())
+        .spawn()
+        .expect("it starts");
+    until("the server serves, or is killed", || {
+        let reply = Client::connect(address).and_then(|mut client| client.ask("DBSIZE"));
+        fault.exists() || reply.is_ok_and(|reply| reply.number().is_some())
+    });
+    process
+        .kill()
+        .and_then(|()| process.wait())
+        .expect("it ends");
+    fault.exists()
+}
+
+#[test]
+#[ignore = "starts processes"]
+fn a_first_start_can_be_killed_at_any_step() {
+    let source = Scene::new("first-snapshot");
+    let server = Server::with_options(1, &["--dir", &source.path("")]);
+    for command in ["SET a 1", "SAVE"] {
+        assert!(ask(&mut connect(server.address()), command).is_ok());
+    }
+    for (feature, has_snapshot) in [
+        ("--appendonly", false),
+        ("--appendonly", true),
+        ("--cluster-enabled", false),
+    ] {
+        for steps in 0.. {
+            let scene = Scene::new("first-start");
+            if has_snapshot {
+                std::fs::copy(source.path("dump.rdb"), scene.path("dump.rdb"))
+                    .expect("there is room");
+            }
+            let options = ["--dir", &scene.path(""), feature, "yes"];
+            if !is_killed_while_starting(&scene, steps, &options) {
+                assert!(steps > 1, "{feature} has written no file");
+                break;
+            }
+            let bus = ["--cluster-port", &free_address().port().to_string()];
+            let server = Server::with_options(2, &[&options[..], &bus].concat());
+            let mut client = connect(server.address());
+            until("the load ends", || {
+                info(&mut client, "persistence", "loading") == "0"
+            });
+            assert_eq!(
+                ask(&mut client, "DBSIZE").number(),
+                Some(has_snapshot.into()),
+                "{feature} {steps}"
+            );
+        }
     }
 }
