@@ -23,12 +23,15 @@ use std::os::unix::ffi::OsStrExt;
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 
+use corosensei::stack::DefaultStack;
 use rustix::fs::{Mode, OFlags, open};
 
 use super::logging::Target;
 
 /// Largest number of stack frames in a report.
 const MOST: usize = 100;
+/// Size of the stack for a report. That for signals has 8 KiB, of which the processor's registers may take half.
+const STACK: usize = 256 << 10;
 /// Time limit in seconds for finding names of functions.
 const TIMEOUT: u32 = 10;
 const SIGNALS: [c_int; 5] = [
@@ -100,7 +103,10 @@ extern "C" fn on_fault(signal: c_int, info: *const libc::siginfo_t, _: *const c_
         // SAFETY: the kernel passes a complete siginfo_t, which is valid while the handler runs. It contains an address for
         // faults, and an arbitrary number for other signals.
         let (code, address) = unsafe { ((*info).si_code, (*info).si_addr() as usize) };
-        report(signal, code, address);
+        match DefaultStack::new(STACK) {
+            Ok(stack) => corosensei::on_stack(stack, || report(signal, code, address)),
+            Err(_) => report(signal, code, address),
+        }
     }
     // SAFETY: these calls access no memory. The signal is delivered when the handler returns, and its default action ends the
     // process.
@@ -110,7 +116,14 @@ extern "C" fn on_fault(signal: c_int, info: *const libc::siginfo_t, _: *const c_
     }
 }
 
+/// Not inlined, as its variables would then be on the stack for signals.
+#[inline(never)]
 fn report(signal: c_int, code: c_int, address: usize) {
+    // A shutdown would cut the report short, and save data that may be damaged.
+    for request in [libc::SIGTERM, libc::SIGINT] {
+        // SAFETY: the call accesses no memory.
+        unsafe { libc::signal(request, libc::SIG_IGN) };
+    }
     let frames = frames();
     let mut log = Log::open();
     let version = env!("CARGO_PKG_VERSION");

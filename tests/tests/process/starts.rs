@@ -277,3 +277,22 @@ fn a_first_start_can_be_killed_at_any_step() {
         }
     }
 }
+
+#[test]
+#[ignore = "starts processes"]
+fn sigterm_does_not_cut_a_crash_report_short() {
+    let scene = Scene::new("crash-report");
+    let mut server = Server::with_options(1, &["--logfile", &scene.path("log")]);
+    let id = info(&mut connect(server.address()), "server", "process_id");
+    assert_eq!(run_words(Command::new("kill"), &["-ABRT", &id]).0, 0);
+    until("the report begins", || {
+        read(&scene, "log").contains("BUG REPORT START")
+    });
+    server.terminate();
+    until("the server ends", || !server.is_alive());
+    let log = read(&scene, "log");
+    assert!(
+        log.contains("on_fault") && log.contains("BUG REPORT END"),
+        "{log}"
+    );
+}
