@@ -1,7 +1,7 @@
 //! Runs several kinds of clients on one server at the same time.
 
 use std::net::SocketAddr;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use super::{Client, Reply, Server};
@@ -28,6 +28,16 @@ impl Count {
     /// Current value.
     pub fn get(&self) -> u64 {
         self.0.load(Ordering::Relaxed)
+    }
+}
+
+/// Sets the flag that ends the threads of a scope if its own thread panics. The scope would otherwise wait for ever, and the
+/// test would report nothing.
+pub struct SetOnPanic<'a>(pub &'a AtomicBool);
+
+impl Drop for SetOnPanic<'_> {
+    fn drop(&mut self) {
+        self.0.fetch_or(std::thread::panicking(), Ordering::Relaxed);
     }
 }
 

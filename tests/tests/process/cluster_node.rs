@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::net::{SocketAddr, TcpStream};
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use darter_tests::real::crowd::{ask, connect, flush};
+use darter_tests::real::crowd::{SetOnPanic, ask, connect, flush};
 use darter_tests::real::filling::bytes;
 use darter_tests::real::replicas::{count, info, until, until_linked};
 use darter_tests::real::{Client, Reply, Server, free_address};
@@ -315,6 +315,7 @@ fn no_write_is_lost_while_a_slot_moves() {
     };
     pair.open_slot();
     let (added, failure) = std::thread::scope(|scope| {
+        let _stop = SetOnPanic(&is_done);
         let workers = [true, false, true, false, false]
             .map(|is_pushing| scope.spawn(move || work(is_pushing)));
         let failure = move_keys(&mut pair).err();

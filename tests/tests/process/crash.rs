@@ -15,7 +15,7 @@
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
-use darter_tests::real::crowd::{connect, number};
+use darter_tests::real::crowd::{SetOnPanic, connect, number};
 use darter_tests::real::replicas::{assert_same, count, follow, until, until_linked};
 use darter_tests::real::{Client, Reply, Scene, Server, tool};
 use engine::random::Random;
@@ -242,6 +242,7 @@ fn kill_many_times(setup: Setup, rounds: u64) {
         let stop = AtomicBool::new(false);
         let live = Duration::from_millis(50 + dice.below(500));
         let seen = std::thread::scope(|scope| {
+            let _stop = SetOnPanic(&stop);
             for (writer, written) in written.iter_mut().enumerate() {
                 let (server, stop) = (&server, &stop);
                 scope.spawn(move || write(server, writer, written, stop));

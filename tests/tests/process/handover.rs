@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
 
-use darter_tests::real::crowd::{ask, connect, flush, move_clients};
+use darter_tests::real::crowd::{SetOnPanic, ask, connect, flush, move_clients};
 use darter_tests::real::replicas::{count, until};
 use darter_tests::real::{Client, Reply, Server};
 
@@ -22,6 +22,7 @@ fn while_moving(server: &Server, work: impl FnOnce(&(dyn Fn() -> bool + Sync)) +
     let (mut mover, mut counter) = (connect(server.address()), connect(server.address()));
     let end = Instant::now() + Duration::from_secs(60);
     std::thread::scope(|scope| {
+        let _stop = SetOnPanic(&is_enough);
         let worker = scope.spawn(|| work(&|| is_enough.load(Ordering::Relaxed)));
         let mut moves = 0;
         move_clients(&mut mover, 4, || {

@@ -14,7 +14,7 @@ use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
-use darter_tests::real::crowd::{Count, ask, connect, move_clients, number};
+use darter_tests::real::crowd::{Count, SetOnPanic, ask, connect, move_clients, number};
 use darter_tests::real::replicas::{count, until};
 use darter_tests::real::{Client, Reply, Server};
 use engine::random::Random;
@@ -202,6 +202,7 @@ fn run_queue(mut server: Server, length: Duration) {
     let (stop, stop_workers) = (&AtomicBool::new(false), &AtomicBool::new(false));
     let (mut dice, mut kills) = (Random::new(1), 0);
     std::thread::scope(|scope| {
+        let _stop = [stop, stop_workers].map(SetOnPanic);
         let producer = scope.spawn(|| queue.repeat(stop, |client| queue.push(client)));
         for worker in 0..WORKERS {
             scope.spawn(move || queue.repeat(stop_workers, |client| queue.work(client, worker)));

@@ -5,7 +5,7 @@ use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
-use darter_tests::real::crowd::{ask, connect};
+use darter_tests::real::crowd::{SetOnPanic, ask, connect};
 use darter_tests::real::filling::{bytes, say};
 use darter_tests::real::replicas::{count, until};
 use darter_tests::real::{Client, Reply, Server};
@@ -206,6 +206,7 @@ fn memory_of_deleted_keys_is_returned_by_an_idle_server() {
 fn while_cores_are_busy(server: &Server, work: impl FnOnce()) {
     let is_done = AtomicBool::new(false);
     std::thread::scope(|scope| {
+        let _stop = SetOnPanic(&is_done);
         let watcher = scope.spawn(|| {
             let mut client = connect(server.address());
             while !is_done.load(Ordering::Relaxed) {

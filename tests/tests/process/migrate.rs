@@ -9,7 +9,7 @@ use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
-use darter_tests::real::crowd::{ask, connect, number};
+use darter_tests::real::crowd::{SetOnPanic, ask, connect, number};
 use darter_tests::real::filling::{bytes, fill, say};
 use darter_tests::real::{Client, Reply, Server};
 use engine::random::Random;
@@ -109,6 +109,7 @@ fn no_element_is_lost_or_duplicated() {
         moved.lock().expect("no thread panicked").extend(elements);
     };
     let pushed = std::thread::scope(|scope| {
+        let _stop = SetOnPanic(&is_over);
         let writers: Vec<_> = (0..WRITERS)
             .map(|writer| {
                 let is_over = &is_over;
@@ -237,6 +238,7 @@ fn a_key_moves_although_scripts_keep_changing_it_undeclared() {
     let (from, to) = (Server::start(4), Server::start(2));
     let (mut here, is_over) = (connect(from.address()), AtomicBool::new(false));
     let replies: Vec<_> = std::thread::scope(|scope| {
+        let _stop = SetOnPanic(&is_over);
         for _ in 0..4 {
             scope.spawn(|| {
                 let mut client = connect(from.address());

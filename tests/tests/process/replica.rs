@@ -9,7 +9,7 @@ use std::net::{Ipv4Addr, TcpListener};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
-use darter_tests::real::crowd::{ask, connect, flush, number};
+use darter_tests::real::crowd::{SetOnPanic, ask, connect, flush, number};
 use darter_tests::real::filling::{fill, say};
 use darter_tests::real::replicas::{
     assert_same, count, expires, follow, info, until, until_linked,
@@ -113,6 +113,7 @@ fn write_and_read(primary: &Server, replica: &Server) {
     let end = Instant::now() + Duration::from_secs(number("REAL_SECONDS", 1));
     let (reads, is_over) = (AtomicU64::new(0), AtomicBool::new(false));
     std::thread::scope(|scope| {
+        let _stop = SetOnPanic(&is_over);
         scope.spawn(|| {
             let mut client = connect(primary.address());
             let mut round = 0u64;
@@ -201,6 +202,7 @@ fn clients_do_not_notice_a_short_load() {
     let (replica, mut client) = start(false, 3);
     let is_over = AtomicBool::new(false);
     std::thread::scope(|scope| {
+        let _stop = SetOnPanic(&is_over);
         let reader = scope.spawn(|| {
             let mut reader = connect(replica.address());
             while !is_over.load(Ordering::Relaxed) {
