@@ -185,7 +185,14 @@ fn a_cache_keeps_its_keys_over_a_restart() {
         let mut server = Server::with_options(2, &options(&more));
         let mut client = connect(&server);
         let keys = fill(&mut client, 0..5 * KEYS);
-        assert!(client.ask("SHUTDOWN SAVE").is_err());
+        match has_log {
+            "yes" => {
+                // The journal then has nothing that the file lacks, so the start needs no memory for it.
+                ask(&mut client, "WAITAOF 1 0 0");
+                server.kill();
+            }
+            _ => assert!(client.ask("SHUTDOWN SAVE").is_err()),
+        }
         until("the server ends", || !server.is_alive());
         server.restart();
         let mut client = connect(&server);

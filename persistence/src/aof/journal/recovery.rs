@@ -81,7 +81,7 @@ pub fn complete(
         return Ok(Completion::NoJournal);
     };
     let mut appended = 0;
-    if let Some(repair) = contents.repair(disk, folder, manifest)? {
+    if let Some(repair) = contents.repair(folder, manifest)? {
         for (path, size) in &repair.cuts {
             disk.truncate(path, *size)?;
         }
@@ -106,12 +106,19 @@ pub fn missing_bytes(
     let Some(contents) = Contents::read(disk, folder)? else {
         return Ok(0);
     };
-    let repair = contents.repair(disk, folder, manifest)?;
+    let repair = contents.repair(folder, manifest)?;
     Ok(repair.map_or(0, |repair| repair.bytes.len()))
 }
 
-/// The bytes of a journal.
-struct Contents(Vec<u8>);
+/// A journal, of which only the needed segments are read. All of it could exceed the memory of a small container.
+struct Contents<'a> {
+    disk: &'a dyn Disk,
+    path: PathBuf,
+    /// None if the counts do not fit the size of the file.
+    layout: Option<Layout>,
+    /// The bytes before the first segment.
+    head: Vec<u8>,
+}
 
 /// Changes that complete the listed files.
 struct Repair {
@@ -130,18 +137,31 @@ struct Tail {
     size: u64,
 }
 
-impl Contents {
-    fn read(disk: &dyn Disk, folder: &Folder) -> io::Result<Option<Contents>> {
-        let mut bytes = Vec::new();
-        let opened = disk.open(&folder.journal_path());
-        match opened.and_then(|mut file| file.read_to_end(&mut bytes)) {
-            Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
-            result => result.map(|_| Some(Contents(bytes))),
-        }
+impl<'a> Contents<'a> {
+    fn read(disk: &'a dyn Disk, folder: &Folder) -> io::Result<Option<Self>> {
+        let (path, mut head) = (folder.journal_path(), Vec::new());
+        let mut file = match disk.open(&path) {
+            Err(error) if error.kind() == ErrorKind::NotFound => return Ok(None),
+            opened => opened?,
+        };
+        file.by_ref()
+            .take(Layout::FIXED as u64)
+            .read_to_end(&mut head)?;
+        let size = disk.size(&path)?;
+        let layout = words(&head, Layout::COUNTS).and_then(Layout::from_words);
+        let layout = layout.filter(|layout| layout.size() as u64 == size);
+        let rest = layout.map_or(0, |layout| layout.segment(0) - Layout::FIXED);
+        file.take(rest as u64).read_to_end(&mut head)?;
+        Ok(Some(Contents {
+            disk,
+            path,
+            layout,
+            head,
+        }))
     }
 
     fn word(&self, at: usize) -> u64 {
-        words(&self.0, at).map_or(0, |[word]| word)
+        words(&self.head, at).map_or(0, |[word]| word)
     }
 
     /// Returns None if the journal was never in use.
@@ -154,35 +174,27 @@ impl Contents {
         }
         let checkpoint = match self.word(Layout::SELECTOR) {
             0 => return Ok(None),
-            slot @ 1..=2 => words(&self.0, Layout::checkpoint(slot)),
+            slot @ 1..=2 => words(&self.head, Layout::checkpoint(slot)),
             _ => None,
         };
-        let layout = words(&self.0, Layout::COUNTS).and_then(Layout::from_words);
-        let layout = layout.filter(|layout| layout.size() == self.0.len());
-        let header = layout.zip(checkpoint.and_then(Checkpoint::from_words));
+        let header = self.layout.zip(checkpoint.and_then(Checkpoint::from_words));
         header.map(Some).ok_or(JournalFault::Damaged)
     }
 
     /// Returns None if the listed files lack nothing.
-    fn repair(
-        &self,
-        disk: &dyn Disk,
-        folder: &Folder,
-        manifest: &Manifest,
-    ) -> Result<Option<Repair>, JournalFault> {
+    fn repair(&self, folder: &Folder, manifest: &Manifest) -> Result<Option<Repair>, JournalFault> {
         let Some((layout, checkpoint)) = self.header()? else {
             return Ok(None);
         };
-        let log = self.merge(layout, &checkpoint);
-        let log = log.ok_or(JournalFault::Damaged)?;
+        let log = self.merge(layout, &checkpoint)?;
         if log.is_empty() {
             return Ok(None);
         }
-        let tails = tails(disk, folder, manifest, &checkpoint)?;
+        let tails = tails(self.disk, folder, manifest, &checkpoint)?;
         let last = tails.last().ok_or(JournalFault::OtherFiles(log.len()))?;
         let (mut missing, mut cuts) = (log.as_slice(), Vec::new());
         for tail in &tails {
-            match tail.compare(disk, &mut missing)? {
+            match tail.compare(self.disk, &mut missing)? {
                 _ if missing.is_empty() => return Ok(None),
                 Some(size) if size < tail.size => cuts.push((tail.path.clone(), size)),
                 Some(_) => {}
@@ -203,10 +215,11 @@ impl Contents {
         }))
     }
 
-    /// The merged log from the checkpoint to the horizon. None if a part of it is damaged.
-    fn merge(&self, layout: Layout, checkpoint: &Checkpoint) -> Option<Vec<u8>> {
+    /// The merged log from the checkpoint to the horizon.
+    fn merge(&self, layout: Layout, checkpoint: &Checkpoint) -> Result<Vec<u8>, JournalFault> {
         let horizons = (0..layout.lanes).map(|lane| self.word(Layout::horizon(lane)));
-        let below = LogPosition::after_all_local(Stamp(horizons.max()?));
+        let below =
+            LogPosition::after_all_local(Stamp(horizons.max().ok_or(JournalFault::Damaged)?));
         let labels = (0..layout.segments).map(|index| (self.word(layout.label(index)), index));
         let segments: HashMap<u64, u32> = labels.collect();
         let mut keeper = Keeper::continuing(layout.lanes, checkpoint.selected);
@@ -215,10 +228,11 @@ impl Contents {
             keeper.put(Shipment {
                 from: ShardId(lane),
                 below,
-                stream: decode(lane, offset, &records, checkpoint.below)?,
+                stream: decode(lane, offset, &records, checkpoint.below)
+                    .ok_or(JournalFault::Damaged)?,
             });
         }
-        Some(keeper.take().for_files().bytes)
+        Ok(keeper.take().for_files().bytes)
     }
 
     /// The last records of a lane, which include all its entries from the checkpoint on, and the offset of the first one.
@@ -228,7 +242,7 @@ impl Contents {
         segments: &HashMap<u64, u32>,
         lane: u16,
         checkpoint: &Checkpoint,
-    ) -> Option<(u64, Vec<u8>)> {
+    ) -> Result<(u64, Vec<u8>), JournalFault> {
         let end = self.word(Layout::end(lane));
         let mut needed = Vec::new();
         let mut first = end;
@@ -236,25 +250,30 @@ impl Contents {
         let is_aligned = end.is_multiple_of(SEGMENT as u64);
         for number in (0..end.div_ceil(SEGMENT as u64)).rev() {
             let segment = match segments.get(&segment_id(lane, number)) {
-                None if is_aligned && needed.is_empty() => return Some((end, Vec::new())),
-                found => *found?,
+                None if is_aligned && needed.is_empty() => return Ok((end, Vec::new())),
+                found => *found.ok_or(JournalFault::Damaged)?,
             };
-            let [_, before, first_here] = words(&self.0, layout.label(segment))?;
+            let [_, before, first_here] =
+                words(&self.head, layout.label(segment)).ok_or(JournalFault::Damaged)?;
             needed.push((number, segment));
             first = first_here;
             if Stamp(before) < checkpoint.below.stamp() {
                 break;
             }
         }
-        let mut bytes = Vec::new();
-        for (_, segment) in needed.iter().rev() {
-            bytes.extend_from_slice(self.0.get(layout.segment(*segment)..)?.get(..SEGMENT)?);
+        let mut bytes = vec![0; needed.len() * SEGMENT];
+        for ((_, segment), into) in needed.iter().rev().zip(bytes.chunks_mut(SEGMENT)) {
+            self.disk
+                .open_at(&self.path, layout.segment(*segment) as u64)?
+                .read_exact(into)?;
         }
         let start = needed
             .last()
             .map_or(0, |(number, _)| number * SEGMENT as u64);
-        let range = first.checked_sub(start)? as usize..(end - start) as usize;
-        Some((first, bytes.get(range)?.to_vec()))
+        let records = first
+            .checked_sub(start)
+            .and_then(|skipped| bytes.get(skipped as usize..(end - start) as usize));
+        Ok((first, records.ok_or(JournalFault::Damaged)?.to_vec()))
     }
 }
 
