@@ -1,5 +1,5 @@
 //! Ten times `maxmemory` in a tier, beside the disk itself, other servers, and the same data in memory. Each server has
-//! processor 0, and the client processor 1.
+//! processor 0, and the client processor 1. The speeds are also measured with two threads, and both processors shared by all.
 
 mod client;
 mod peers;
@@ -82,7 +82,8 @@ fn reads_of(plan: &Plan, port: Port, sets: f64) -> Result<Vec<f64>, Failure> {
 
 pub(super) fn run(plan: &Plan) -> Result<Table, Failure> {
     Processors::one(1).run(|| {
-        let mut table = speeds(plan)?;
+        let shared = || Processors::first(2).run(|| speeds(plan, 2));
+        let mut table = speeds(plan, 1)?.followed_by(shared()?);
         for (name, part) in [("costs", costs as fn(&Plan) -> _), ("slow", slow_disk::run)] {
             if plan.wants(name) {
                 table = table.followed_by(part(plan)?);
@@ -92,9 +93,9 @@ pub(super) fn run(plan: &Plan) -> Result<Table, Failure> {
     })
 }
 
-fn speeds(plan: &Plan) -> Result<Table, Failure> {
+fn speeds(plan: &Plan, threads: u16) -> Result<Table, Failure> {
     let title = format!(
-        "tiering: {} keys of 16 B with {VALUE} B, and memory for a tenth",
+        "tiering: {} keys of 16 B with {VALUE} B, and memory for a tenth; threads: {threads}",
         plan.keys
     );
     let mut table = Table::new(
@@ -115,16 +116,17 @@ fn speeds(plan: &Plan) -> Result<Table, Failure> {
         if !plan.wants(name) {
             continue;
         }
-        let server = start(plan, has_tier, &["--io-backend", backend])?;
+        let contestant = contestant(plan, has_tier)?.with(&["--io-backend", backend]);
+        let server = Running::start(&contestant, threads, &Processors::first(threads.into()))?;
         let sets = port_of(&server).fill(0..plan.keys, Duration::ZERO)?;
         table.row(row(name, reads_of(plan, port_of(&server), sets)?));
     }
     for (name, peer) in [
-        ("fio", peers::fio as fn(&Plan) -> _),
+        ("fio", peers::fio as fn(&Plan, u16) -> _),
         ("extstore", peers::extstore),
         ("kvrocks", peers::kvrocks),
     ] {
-        match plan.wants(name).then(|| peer(plan)) {
+        match plan.wants(name).then(|| peer(plan, threads)) {
             Some(Ok(figures)) => table.row(row(name, figures)),
             Some(Err(why)) => table.skip(name, &why),
             None => {}

@@ -43,12 +43,13 @@ impl Peer {
     fn measure(
         mut self,
         plan: &Plan,
+        threads: u16,
         command: &mut Command,
         port: Port,
         pause: Duration,
     ) -> Result<Vec<f64>, Failure> {
         self.server = Some(
-            Processors::one(0).spawn(
+            Processors::first(threads.into()).spawn(
                 command
                     .current_dir(&self.folder)
                     .stdout(Stdio::null())
@@ -85,35 +86,37 @@ fn uncache(path: &Path) {
     }
 }
 
-pub(super) fn extstore(plan: &Plan) -> Result<Vec<f64>, Failure> {
+pub(super) fn extstore(plan: &Plan, threads: u16) -> Result<Vec<f64>, Failure> {
     let (port, megabytes) = (free_port()?, plan.keys * VALUE as u64 / (1 << 20));
     let (memory, file) = (256 + megabytes / 10, 1024 + 2 * megabytes);
     let options = format!(
-        "-l 127.0.0.1 -p {port} -t 1 -u root -m {memory} -o ext_path=values:{file}m,ext_item_age=1,ext_threads=8,ext_recache_rate=0"
+        "-l 127.0.0.1 -p {port} -t {threads} -u root -m {memory} -o ext_path=values:{file}m,ext_item_age=1,ext_threads=8,ext_recache_rate=0"
     );
     // It evicts instead of slowing a writer down.
     Peer::new()?.measure(
         plan,
+        threads,
         Command::new("memcached").args(options.split(' ')),
         Port::Memcached(port),
         Duration::from_millis(10),
     )
 }
 
-pub(super) fn kvrocks(plan: &Plan) -> Result<Vec<f64>, Failure> {
+pub(super) fn kvrocks(plan: &Plan, threads: u16) -> Result<Vec<f64>, Failure> {
     let (port, cache) = (free_port()?, plan.keys * VALUE as u64 / (10 << 20));
     let options = format!(
         "--bind 127.0.0.1 --port {port} --dir . --workers 8 --rocksdb.block_cache_size {cache}"
     );
     Peer::new()?.measure(
         plan,
+        threads,
         Command::new("kvrocks").args(options.split(' ')),
         Port::Redis(port),
         Duration::ZERO,
     )
 }
 
-pub(super) fn fio(plan: &Plan) -> Result<Vec<f64>, Failure> {
+pub(super) fn fio(plan: &Plan, threads: u16) -> Result<Vec<f64>, Failure> {
     let peer = Peer::new()?;
     // Returns a field of the terse output, in which a percentile follows `=`.
     let run = |options: &str, field: usize| -> Result<f64, Failure> {
@@ -122,7 +125,7 @@ pub(super) fn fio(plan: &Plan) -> Result<Vec<f64>, Failure> {
             plan.keys
         );
         let mut command = Command::new("fio");
-        let output = Processors::one(0)
+        let output = Processors::first(threads.into())
             .spawn(
                 command
                     .args(options.split(' '))
