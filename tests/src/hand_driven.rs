@@ -409,7 +409,9 @@ impl HandDriven {
         core.continue_tick(Stamp(self.time), true);
         core.end_visit();
         self.flush(index);
-        if self.cores[index].needs_owner_before(planned) || !self.tiers.is_empty() {
+        // Values that the visit has written become cold in the core's next turn.
+        let offloads = !self.tiers.is_empty() && self.sleeping != Some(index);
+        if self.cores[index].needs_owner_before(planned) || offloads {
             self.sleeping.take_if(|core| *core == index);
             self.inboxes[index].is_notified = true;
         }

@@ -1,6 +1,6 @@
 //! Requests for a sleeping core: the sender runs brief ones itself, and wakes the core for everything that needs its thread.
 
-use darter_tests::hand_driven::{ClientId, HandDriven};
+use darter_tests::hand_driven::{ClientId, HandDriven, with_cold_values};
 use server::config::settings::Settings;
 
 /// A server with two cores, and a client on each. Keys with the tag `{a}` are on the second core, those with `{b}` on the first.
@@ -13,7 +13,11 @@ struct Pair {
 impl Pair {
     /// The second core's client sends `lines`, and then that core sleeps.
     fn after(lines: &[&str]) -> Self {
-        let mut server = HandDriven::new(2, Settings::default());
+        Pair::with(Settings::default(), lines)
+    }
+
+    fn with(settings: Settings, lines: &[&str]) -> Self {
+        let mut server = HandDriven::new(2, settings);
         let (near, far) = (server.connect(), server.connect());
         lines.iter().for_each(|line| drop(server.ask(far, line)));
         server.settle();
@@ -97,5 +101,19 @@ fn a_command_that_reads_a_whole_value_wakes_the_core_if_that_is_large() {
         let mut pair = Pair::after(&[&format!("{fill}{members}")]);
         assert!(!pair.ask(line).starts_with('-'));
         assert_eq!(pair.server.sleeps(), sleeps, "{line} after {fill}, {size}");
+    }
+}
+
+#[test]
+fn a_cold_value_wakes_the_core_to_read_it() {
+    for (line, reply, sleeps) in [
+        ("STRLEN {a}", ":1\r\n", true),
+        ("GET {a}", "$1\r\n7\r\n", false),
+        ("INCR {a}", ":8\r\n", false),
+    ] {
+        let mut pair = Pair::with(with_cold_values(Settings::default()), &["SET {a} 7"]);
+        assert_eq!(pair.server.tier_figures().keys, 1);
+        assert_eq!(pair.ask(line), reply);
+        assert_eq!(pair.server.sleeps(), sleeps, "{line}");
     }
 }
