@@ -21,6 +21,9 @@ type Removals<'a> = Map<(DbIndex, &'a [u8]), usize>;
 impl Participant {
     /// True if `op` is a listing that need not wait for the current lock requests.
     pub(in crate::order) fn may_pass_stalls(&self, op: &Op, now: UnixMillis) -> bool {
+        if self.cold.stalls.is_empty() {
+            return false;
+        }
         let is_listing = |command| {
             matches!(
                 table().row(command).name,
@@ -28,8 +31,7 @@ impl Participant {
             )
         };
         let mut removals = Removals::default();
-        !self.cold.stalls.is_empty()
-            && matches!(op.kind, OpKind::Run(command) if is_listing(command))
+        matches!(op.kind, OpKind::Run(command) if is_listing(command))
             && self.locks.holders().all(|holder| {
                 let block = self
                     .stalled_group(holder)
