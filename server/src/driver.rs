@@ -423,6 +423,9 @@ impl Driver {
 
 impl CoreTask for Driver {
     fn on_start(&mut self, ops: &mut NetOps) {
+        if let Some(tier) = &mut self.tier {
+            tier.start(&mut self.core.context, ops);
+        }
         let opened = std::mem::take(&mut self.opened);
         self.listen(ops, opened);
         let budget = &self.core.context.process.budget;

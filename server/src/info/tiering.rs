@@ -25,10 +25,12 @@ pub(super) fn write(report: &Report, text: &mut Text) {
     );
     text.line(
         "tier_io",
-        if process.on_epoll.load(Relaxed) == 0 {
-            "io_uring"
-        } else {
+        if process.tier.reads_on_threads.load(Relaxed) {
             "threads"
+        } else if process.on_epoll.load(Relaxed) > 0 {
+            "aio"
+        } else {
+            "io_uring"
         },
     );
     text.switch("tier_direct", process.tier.is_direct.load(Relaxed));

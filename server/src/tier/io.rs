@@ -1,4 +1,4 @@
-//! Runs the jobs of a core's tier: reads on its ring if it has one, and all else on threads. A write that allocates blocks would
+//! Runs the jobs of a core's tier: reads are passed to the kernel, and all else to threads. A write that allocates blocks would
 //! need a thread of the kernel anyway.
 
 use std::collections::VecDeque;
@@ -6,9 +6,10 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::sync::{Arc, mpsc};
 
 use engine::order::ShardId;
+use engine::shard::Shard;
 use engine::tier::{Done, Job};
 use parking_lot::{Condvar, Mutex};
-use runtime::net::NetOps;
+use runtime::net::{NetOps, ReadEnd};
 
 use super::file::DiskFile;
 use crate::core::ServerCore;
@@ -17,6 +18,8 @@ use crate::core::process::Process;
 
 /// Number of reads in flight for commands, on a ring. The engine's default suits threads.
 const RING_DEPTH: usize = 128;
+/// The same with epoll, where each of them may need a thread after all.
+const AIO_DEPTH: usize = 32;
 
 /// The I/O of one core's tier.
 pub(crate) struct TierIo {
@@ -25,7 +28,9 @@ pub(crate) struct TierIo {
     /// Threads are kept until the process ends. The engine bounds its jobs, and so their number.
     threads: usize,
     on_threads: usize,
-    on_ring: usize,
+    in_kernel: usize,
+    /// False if all reads need threads.
+    has_kernel_reads: bool,
 }
 
 /// Shared state of a core's I/O threads.
@@ -76,27 +81,50 @@ impl TierIo {
             results,
             threads: 0,
             on_threads: 0,
-            on_ring: 0,
+            in_kernel: 0,
+            has_kernel_reads: false,
         })
+    }
+
+    /// Chooses the way of reading, once the core has its sockets.
+    pub(crate) fn start(&mut self, context: &mut CoreContext, ops: &mut NetOps) {
+        if let Err(error) = ops.prepare_reads(&self.pool.file.file) {
+            if !context.process.tier.reads_on_threads.swap(true, Relaxed) {
+                tracing::info!(
+                    "Cold values are read by threads, which is slower. Linux AIO is not available for tier-dir: {error}"
+                );
+            }
+        } else if let Some(tier) = &mut context.engine.shard().tier {
+            self.has_kernel_reads = true;
+            tier.set_depth(if ops.is_on_epoll() {
+                AIO_DEPTH
+            } else {
+                RING_DEPTH
+            });
+        }
     }
 
     /// True while a job runs. Its end must wake the core at once.
     pub(crate) fn is_busy(&self) -> bool {
-        self.on_threads + self.on_ring > 0
+        self.on_threads + self.in_kernel > 0
     }
 
     /// Passes the results of finished jobs to the shard.
     #[inline(never)]
     pub(crate) fn finish_jobs(&mut self, context: &mut CoreContext, ops: &mut NetOps) {
-        if self.is_busy() {
-            let of_threads = self.results.try_iter().inspect(|_| self.on_threads -= 1);
-            for done in ops
-                .finished_reads()
-                .inspect(|_| self.on_ring -= 1)
-                .chain(of_threads)
-            {
-                context.engine.shard().finish_job(done);
+        let shard = context.engine.shard();
+        for end in ops.finished_reads() {
+            self.in_kernel -= 1;
+            match end {
+                ReadEnd::Done(done) => shard.finish_job(done),
+                ReadEnd::WouldBlock(read) => self.run_on_thread(shard, Job::Read(read)),
             }
+        }
+        while self.on_threads > 0
+            && let Ok(done) = self.results.try_recv()
+        {
+            self.on_threads -= 1;
+            shard.finish_job(done);
         }
     }
 
@@ -108,19 +136,22 @@ impl TierIo {
             && let Some(job) = tier.next_job()
         {
             match job {
-                Job::Read(read) if !ops.is_on_epoll() => {
-                    tier.set_depth(RING_DEPTH);
-                    self.on_ring += 1;
+                Job::Read(read) if self.has_kernel_reads => {
+                    self.in_kernel += 1;
                     ops.read_file(self.pool.file.file.clone(), read);
                 }
-                job if self.provide_thread() => {
-                    self.on_threads += 1;
-                    self.pool.jobs.lock().push_back(job);
-                    self.pool.has_job.notify_one();
-                }
-                job => shard.finish_job(job.run(&*self.pool.file)),
+                job => self.run_on_thread(shard, job),
             }
         }
+    }
+
+    fn run_on_thread(&mut self, shard: &mut Shard, job: Job) {
+        if !self.provide_thread() {
+            return shard.finish_job(job.run(&*self.pool.file));
+        }
+        self.on_threads += 1;
+        self.pool.jobs.lock().push_back(job);
+        self.pool.has_job.notify_one();
     }
 
     /// Starts a thread unless one is idle. Returns false if the system allows none at all.

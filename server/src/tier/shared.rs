@@ -72,6 +72,8 @@ impl<T> Figures<T> {
 pub(crate) struct SharedTier {
     /// True if the files bypass the system's cache.
     pub(crate) is_direct: AtomicBool,
+    /// True if the kernel takes no reads from some core.
+    pub(crate) reads_on_threads: AtomicBool,
     sums: Figures<AtomicU64>,
     offloads: AtomicBool,
     holds_writes: AtomicBool,

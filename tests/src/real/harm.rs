@@ -1,6 +1,7 @@
 //! Runs the binary with faults of the disk or restrictions of the system.
 
 use std::io::{BufRead, BufReader};
+use std::ops::RangeInclusive;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
@@ -60,20 +61,21 @@ int main(int count, char **words) {
 }
 "#;
 
-/// C program that runs another one, with a filter that refuses io_uring with the error number in the first argument, as seccomp
-/// profiles of containers do.
-const NO_IO_URING: &str = r#"
+/// C program that runs another one, with a filter that refuses the system calls from `FIRST` to `LAST` with the error number in
+/// the first argument, as seccomp profiles of containers do.
+const REFUSAL: &str = r#"
 #include <linux/filter.h>
 #include <linux/seccomp.h>
 #include <stddef.h>
 #include <stdlib.h>
 #include <sys/prctl.h>
+#include <sys/syscall.h>
 #include <unistd.h>
 int main(int count, char **words) {
     struct sock_filter steps[] = {
         BPF_STMT(BPF_LD | BPF_W | BPF_ABS, offsetof(struct seccomp_data, nr)),
-        BPF_JUMP(BPF_JMP | BPF_JGE | BPF_K, 425, 0, 1),
-        BPF_JUMP(BPF_JMP | BPF_JGT | BPF_K, 427, 0, 1),
+        BPF_JUMP(BPF_JMP | BPF_JGE | BPF_K, FIRST, 0, 1),
+        BPF_JUMP(BPF_JMP | BPF_JGT | BPF_K, LAST, 0, 1),
         BPF_STMT(BPF_RET | BPF_K, SECCOMP_RET_ALLOW),
         BPF_STMT(BPF_RET | BPF_K, SECCOMP_RET_ERRNO | atoi(words[1])),
     };
@@ -88,7 +90,17 @@ int main(int count, char **words) {
 /// # Panics
 /// If there is no C compiler.
 pub fn without_io_uring(folder: &Path, errno: i32) -> Command {
-    let mut command = Command::new(built(NO_IO_URING, folder));
+    refusing(folder, "io_uring_setup"..="io_uring_register", errno)
+}
+
+/// As [`without_io_uring`], for the system calls with these names and those numbered between them.
+///
+/// # Panics
+/// If there is no C compiler.
+pub fn refusing(folder: &Path, calls: RangeInclusive<&str>, errno: i32) -> Command {
+    let (first, last) = calls.into_inner();
+    let program = format!("#define FIRST SYS_{first}\n#define LAST SYS_{last}\n{REFUSAL}");
+    let mut command = Command::new(built(&program, folder));
     command.arg(errno.to_string()).arg(binary());
     command
 }

@@ -10,9 +10,10 @@ use std::net::TcpStream;
 use std::ops::Range;
 use std::os::unix::fs::MetadataExt;
 use std::path::PathBuf;
+use std::process::Command;
 use std::time::{Duration, Instant};
 
-use darter_tests::real::harm::with_hanging_tier;
+use darter_tests::real::harm::{refusing, with_hanging_tier};
 use darter_tests::real::replicas::{count, follow, info, until};
 use darter_tests::real::{Client, Reply, Scene, Server, filling, free_address, run_to_end};
 use darter_tests::seeds::number;
@@ -203,7 +204,47 @@ fn a_cache_keeps_its_keys_over_a_restart() {
 
 #[test]
 #[ignore = "starts the server"]
-fn values_in_use_return_to_memory() {
+fn each_way_of_reading_beside_epoll_gives_all_values() {
+    const EPERM: i32 = 1;
+    let scene = Scene::new("tier-reads");
+    let system = Command::new("stat")
+        .args(["-f", "-c", "%T"])
+        .arg(scene.folder())
+        .output();
+    let allows_aio = matches!(
+        &system.expect("stat runs").stdout[..],
+        b"ext2/ext3\n" | b"xfs\n"
+    );
+    for (refused, way) in [
+        ("io_uring_setup", "aio"),
+        ("io_submit", "aio"),
+        ("io_setup", "threads"),
+    ] {
+        let command = refusing(scene.folder(), refused..=refused, EPERM);
+        let server = Server::by(
+            command,
+            2,
+            &options(&["--io-backend", "epoll", "--dir", &scene.path("")]),
+        );
+        let (mut client, mut writer) = (connect(&server), connect(&server));
+        if allows_aio {
+            assert_eq!(info(&mut client, "tiering", "tier_io"), way);
+        }
+        let keys = fill(&mut client, 0..2 * KEYS);
+        // A write that extends the file locks it, and the kernel returns the reads of that time.
+        std::thread::scope(|scope| {
+            scope.spawn(|| fill(&mut writer, 2 * KEYS..4 * KEYS));
+            verify(&mut client, &keys);
+        });
+        assert!(tier(&mut client, "reads") > KEYS, "{refused}");
+        assert_eq!(tier(&mut client, "errors"), 0, "{refused}");
+    }
+}
+
+#[test]
+#[ignore = "starts the server"]
+fn values_in_use_return_to_memory_and_stay_during_a_scan() {
+    let began = Instant::now();
     let server = Server::with_options(2, &options(&[]));
     let mut client = connect(&server);
     let keys = fill(&mut client, 0..4 * KEYS);
@@ -213,6 +254,31 @@ fn values_in_use_return_to_memory() {
         tier(&mut client, "reads") == reads
     });
     assert!(tier(&mut client, "promotions") > 0);
+
+    // Ages count in whole seconds, and the keys that were written last must be about as old as the first.
+    std::thread::sleep(began.elapsed() + Duration::from_secs(2));
+    let (in_use, others) = keys.split_at(KEYS as usize / 4);
+    verify(&mut client, in_use);
+    verify(&mut client, &others[..2 * KEYS as usize]);
+    let reads = tier(&mut client, "reads");
+    verify(&mut client, in_use);
+    // Values leave by samples, so a few of them are chosen wrongly.
+    let displaced = tier(&mut client, "reads") - reads;
+    assert!(displaced < in_use.len() as u64 / 4, "{displaced}");
+}
+
+#[test]
+#[ignore = "starts the server"]
+fn too_little_memory_for_the_shards_is_logged() {
+    for (shards, warns) in [(6, false), (7, true)] {
+        let scene = Scene::new("tier-small");
+        connect(&Server::with_options(
+            shards,
+            &options(&["--logfile", &scene.path("log")]),
+        ));
+        let log = std::fs::read_to_string(scene.path("log")).expect("there is a log");
+        assert_eq!(log.contains("may fill maxmemory"), warns, "{log}");
+    }
 }
 
 #[test]

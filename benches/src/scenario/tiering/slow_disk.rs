@@ -1,4 +1,5 @@
-//! The latency of hot reads while other clients wait for a slow disk. A preloaded library delays the reads, so this needs epoll.
+//! The latency of hot reads while other clients wait for a slow disk. A preloaded library delays the reads. That needs threads,
+//! so the server runs on epoll, and the library refuses Linux AIO.
 
 use std::process::Command;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -15,8 +16,23 @@ use crate::table::Table;
 
 const SLOW_READS: &str = r"
 #define _GNU_SOURCE
+#include <errno.h>
+#include <linux/filter.h>
+#include <linux/seccomp.h>
+#include <stddef.h>
+#include <sys/prctl.h>
 #include <sys/syscall.h>
 #include <unistd.h>
+__attribute__((constructor)) static void refuse_aio(void) {
+    struct sock_filter steps[] = {
+        BPF_STMT(BPF_LD | BPF_W | BPF_ABS, offsetof(struct seccomp_data, nr)),
+        BPF_JUMP(BPF_JMP | BPF_JEQ | BPF_K, SYS_io_setup, 0, 1),
+        BPF_STMT(BPF_RET | BPF_K, SECCOMP_RET_ERRNO | ENOSYS),
+        BPF_STMT(BPF_RET | BPF_K, SECCOMP_RET_ALLOW),
+    };
+    struct sock_fprog filter = { 4, steps };
+    if (prctl(PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0) || prctl(PR_SET_SECCOMP, SECCOMP_MODE_FILTER, &filter)) _exit(1);
+}
 ssize_t pread64(int file, void *bytes, size_t count, off64_t offset) {
     usleep(5000);
     return syscall(SYS_pread64, file, bytes, count, offset);

@@ -16,6 +16,7 @@ use rustix::event::epoll::{self, CreateFlags, EventData, EventFlags};
 use rustix::io::Errno;
 use rustix::net::{RecvFlags, SendFlags, SocketFlags};
 
+use super::aio::Aio;
 use super::buffers::Buffers;
 use super::kernel::{Completion, Operation, Span, Timeout};
 use super::token::Token;
@@ -49,6 +50,8 @@ pub(super) struct Poll {
     registrations: u32,
     /// True if the kernel accepts timeouts in nanoseconds (Linux 5.11).
     has_nanoseconds: bool,
+    /// None unless files are read.
+    aio: Option<Aio>,
 }
 
 #[derive(Clone, Copy)]
@@ -94,6 +97,7 @@ enum Source {
     Socket { registration: u32, index: u32 },
     Listener(u32),
     Wake,
+    FileReads,
 }
 
 /// Registration numbers are counted modulo this.
@@ -108,6 +112,7 @@ impl Source {
             } => u64::from(registration) << 32 | u64::from(index),
             Source::Listener(index) => 1 << 62 | u64::from(index),
             Source::Wake => 2 << 62,
+            Source::FileReads => 3 << 62,
         };
         EventData::new_u64(bits)
     }
@@ -120,7 +125,8 @@ impl Source {
                 index,
             },
             1 => Source::Listener(index),
-            _ => Source::Wake,
+            2 => Source::Wake,
+            _ => Source::FileReads,
         }
     }
 }
@@ -141,7 +147,25 @@ impl Poll {
             events: vec![libc::epoll_event { events: 0, u64: 0 }; EVENTS],
             registrations: 0,
             has_nanoseconds: true,
+            aio: None,
         })
+    }
+
+    /// Prepares for reads of files.
+    ///
+    /// # Errors
+    /// As [`Aio::new`].
+    pub(super) fn open_aio(&mut self) -> std::io::Result<()> {
+        if self.aio.is_none() {
+            let aio = Aio::new()?;
+            self.register(
+                aio.eventfd(),
+                Source::FileReads,
+                EventFlags::IN | EventFlags::ET,
+            )?;
+            self.aio = Some(aio);
+        }
+        Ok(())
     }
 
     pub(super) fn push(&mut self, operation: Operation, token: Token) {
@@ -163,11 +187,34 @@ impl Poll {
 
     /// Carries out the pushed operations in order.
     pub(super) fn submit(&mut self) {
+        self.submit_reads();
         let mut orders = std::mem::take(&mut self.orders);
         for (operation, token) in orders.drain(..) {
             self.obey(operation, token);
         }
         self.orders = orders;
+    }
+
+    /// Begins the reads of files together, and first: the disk then works while replies are sent.
+    fn submit_reads(&mut self) {
+        let Some(aio) = &mut self.aio else { return };
+        self.orders.retain(|order| match *order {
+            (
+                Operation::ReadFile {
+                    fd,
+                    offset,
+                    into,
+                    len,
+                },
+                Token::ReadFile(index),
+            ) => {
+                // SAFETY: guaranteed by the caller of `Kernel::push`.
+                unsafe { aio.push(index, fd, offset, into, len) };
+                false
+            }
+            _ => true,
+        });
+        aio.submit(&mut self.completions);
     }
 
     /// Carries out the pushed operations, waits for events unless there are some already, and receives input.
@@ -189,6 +236,11 @@ impl Poll {
             let flags = EventFlags::from_bits_retain(event.events);
             match Source::from_bits(event.u64) {
                 Source::Wake => self.complete(Token::Wake, 1, MORE),
+                Source::FileReads => {
+                    if let Some(aio) = &mut self.aio {
+                        aio.reap(&mut self.completions)?;
+                    }
+                }
                 Source::Listener(index) => self.accept(index),
                 Source::Socket {
                     registration,
@@ -240,6 +292,7 @@ impl Poll {
                 Err(Errno::AGAIN) => self.socket(index).sends = Some(span),
                 outcome => self.complete(token, result_of(outcome), 0),
             },
+            (Operation::ReadFile { .. }, _) => self.complete(token, -libc::EAGAIN, 0),
             (Operation::Cancel(token), _) => self.cancel(token),
             _ => debug_assert!(false, "{operation:?} is never pushed for {token:?}"),
         }

@@ -1,22 +1,32 @@
-//! Reads of a file on the ring of the sockets. They need no system call of their own, and their end wakes the core.
+//! Reads of a file that are submitted with the operations of the sockets. They need no thread, and their end wakes the core.
 
 use std::fs::File;
-use std::io;
+use std::io::{self, IoSliceMut};
 use std::os::fd::AsRawFd;
 use std::sync::Arc;
 
-use engine::tier::{Done, Read};
+use engine::tier::{Buffer, Done, Read};
+use rustix::fs::OFlags;
+use rustix::io::{Errno, ReadWriteFlags};
 
-use super::kernel::Operation;
+use super::kernel::{Kernel, Operation};
 use super::operations::NetOps;
 use super::token::Token;
+
+/// The way in which a read has ended.
+pub enum ReadEnd {
+    /// With all bytes, or an error of the disk.
+    Done(Done),
+    /// The kernel could not do all of it without waiting. A thread has to.
+    WouldBlock(Read),
+}
 
 /// The reads that the kernel has, and the results that the owner has not taken.
 #[derive(Default)]
 pub(super) struct FileReads {
     slots: Vec<Option<(Arc<File>, Read)>>,
     free: Vec<u32>,
-    done: Vec<Done>,
+    ended: Vec<ReadEnd>,
 }
 
 impl FileReads {
@@ -25,12 +35,12 @@ impl FileReads {
             return;
         };
         self.free.push(index);
-        let result = match usize::try_from(result) {
-            Ok(len) if len == read.buffer.len() => Ok(()),
-            Ok(_) => Err(io::ErrorKind::UnexpectedEof.into()),
-            Err(_) => Err(io::Error::from_raw_os_error(-result)),
-        };
-        self.done.push(read.done(result));
+        self.ended
+            .push(match usize::try_from(result).map_err(|_| -result) {
+                Ok(len) if len == read.buffer.len() => ReadEnd::Done(read.done(Ok(()))),
+                Ok(_) | Err(libc::EAGAIN | libc::EOPNOTSUPP) => ReadEnd::WouldBlock(read),
+                Err(errno) => ReadEnd::Done(read.done(Err(io::Error::from_raw_os_error(errno)))),
+            });
     }
 }
 
@@ -42,9 +52,31 @@ impl Drop for FileReads {
 }
 
 impl NetOps {
-    /// Begins a read, whose end `FileRead` reports. Invariant: the sockets are not on epoll.
+    /// Prepares for [`NetOps::read_file`] with this file, which must have a page or more.
+    ///
+    /// # Errors
+    /// All its reads would block.
+    pub fn prepare_reads(&mut self, file: &File) -> io::Result<()> {
+        let Kernel::Poll(poll) = &mut self.kernel else {
+            return Ok(());
+        };
+        if !rustix::fs::fcntl_getfl(file)?.contains(OFlags::DIRECT) {
+            return Err(io::Error::other("no direct I/O"));
+        }
+        let mut page = Buffer::new(4096);
+        match rustix::io::preadv2(
+            file,
+            &mut [IoSliceMut::new(&mut page)],
+            0,
+            ReadWriteFlags::NOWAIT,
+        ) {
+            Ok(_) | Err(Errno::AGAIN) => poll.open_aio(),
+            Err(error) => Err(error.into()),
+        }
+    }
+
+    /// Begins a read, whose end `FileRead` reports.
     pub fn read_file(&mut self, file: Arc<File>, read: Read) {
-        assert!(!self.is_on_epoll(), "epoll can't wait for files");
         let reads = &mut self.file_reads;
         let index = reads.free.pop().unwrap_or_else(|| {
             reads.slots.push(None);
@@ -62,7 +94,7 @@ impl NetOps {
     }
 
     /// Takes the results of the reads that have ended.
-    pub fn finished_reads(&mut self) -> impl Iterator<Item = Done> {
-        self.file_reads.done.drain(..)
+    pub fn finished_reads(&mut self) -> impl Iterator<Item = ReadEnd> {
+        self.file_reads.ended.drain(..)
     }
 }

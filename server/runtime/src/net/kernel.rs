@@ -31,7 +31,7 @@ pub(super) enum Operation {
     SendPrompt(RawFd, Span),
     /// Completes when the socket has accepted some of the bytes.
     SendPatient(RawFd, Span),
-    /// Fills memory from a file. Only for a ring.
+    /// Fills memory from a file. Completes with `EAGAIN` if that would block the core.
     ReadFile {
         fd: RawFd,
         offset: u64,

@@ -8,6 +8,7 @@
 //! stays valid until the operation has completed, even if the connection is closed meanwhile.
 
 mod address;
+mod aio;
 mod buffers;
 mod connection;
 mod direct;
@@ -39,6 +40,7 @@ mod uring;
 pub use address::PeerAddr;
 pub use event::{CloseReason, NetEvent};
 pub use eventfd::EventFd;
+pub use file_reads::ReadEnd;
 pub use id::{ConnId, ListenerId};
 pub use listener::ListenerKind;
 pub use operations::{Detachment, NetOps, Stream, Traffic};
