@@ -95,7 +95,9 @@ impl CoreTask for Echo {
             NetEvent::Received { conn, bytes } if bytes.starts_with(b"FILL ") => {
                 let text = std::str::from_utf8(&bytes[5..]).unwrap().trim();
                 let size: usize = text.parse().unwrap();
-                ops.send(conn, (0..size).map(|at| (at % 251) as u8).collect());
+                let mut filling = Vec::from_iter(0..251).repeat(size.div_ceil(251));
+                filling.truncate(size);
+                ops.send(conn, filling);
                 ops.close_after_send(conn);
             }
             NetEvent::Received { conn, bytes } => self.answer(conn, bytes),

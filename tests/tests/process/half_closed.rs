@@ -38,10 +38,12 @@ fn answers(address: SocketAddr, input: &[u8]) -> Vec<u8> {
 
 /// Compares replies without printing megabytes.
 fn expect(what: &str, shards: u16, answers: &[u8], expected: &[u8]) {
+    if answers == expected {
+        return;
+    }
     let same = answers.iter().zip(expected).take_while(|(a, b)| a == b);
     let (at, end) = (same.count(), |bytes: &[u8]| bytes.len().min(200));
-    assert!(
-        answers == expected,
+    panic!(
         "{what} on {shards} shards: {} of {} bytes, first difference at {at}: {:?}",
         answers.len(),
         expected.len(),
