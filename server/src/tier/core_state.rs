@@ -6,7 +6,7 @@ use engine::shard::tiering::{Fill, Offloading, Policy};
 use engine::time::SteadyMillis;
 
 use super::holds_data;
-use super::shared::Figures;
+use super::shared::{Figures, Trouble};
 use crate::core::context::CoreContext;
 use crate::monitoring::latency::note_latency;
 use crate::monitoring::to_micros;
@@ -118,7 +118,8 @@ impl CoreTier {
         if process.tier.regulate(used, max_memory, can_help) {
             process.wake_all();
         }
-        if let Some(trouble) = trouble
+        // Whether keys fill memory shows only when a load has freed its buffers.
+        if let Some(trouble) = trouble.filter(|it| !is_loading || *it != Trouble::KeysFillMemory)
             && self.trouble_noted.replace(context.steady) != Some(context.steady)
         {
             process.tier.note(trouble, context.steady);

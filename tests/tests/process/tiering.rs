@@ -169,6 +169,34 @@ fn ten_times_the_memory_is_served_saved_loaded_and_replicated() {
 
 #[test]
 #[ignore = "starts the server"]
+fn a_load_of_large_values_raises_no_alarm() {
+    let scene = Scene::new("tier-large");
+    let more = [
+        "--dir",
+        &scene.path(""),
+        "--logfile",
+        "log",
+        "--rdbcompression",
+        "no",
+    ];
+    let source = Server::with_options(2, &more);
+    let mut client = connect(&source);
+    fill(&mut client, 0..KEYS);
+    for_each(&mut client, 0..12, |key| {
+        format!("SETRANGE {key} {} x", MEMORY / 4)
+    });
+    assert!(ask(&mut client, "SAVE").is_ok());
+    let server = Server::with_options(2, &options(&more));
+    assert_eq!(
+        ask(&mut connect(&server), "DBSIZE").number(),
+        Some(KEYS as i64)
+    );
+    let log = std::fs::read_to_string(scene.path("log")).expect("there is a log");
+    assert!(!log.contains("Memory is full"), "{log}");
+}
+
+#[test]
+#[ignore = "starts the server"]
 fn a_cache_keeps_its_keys_over_a_restart() {
     for has_log in ["no", "yes"] {
         let more = [
