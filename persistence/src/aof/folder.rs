@@ -12,6 +12,9 @@ use std::path::{Path, PathBuf};
 use super::manifest::{Manifest, ManifestFault};
 use crate::disk::{Disk, FilesLock, folder_of};
 
+/// End of the temporary name of a folder's first manifest.
+pub(crate) const FIRST_MANIFEST: &str = ".first.manifest";
+
 /// Path of the folder, and the common beginning of its file names.
 #[derive(Clone, Debug)]
 pub struct Folder {
@@ -69,7 +72,7 @@ impl Folder {
     }
 
     fn first_manifest_path(&self) -> PathBuf {
-        self.file(&format!("temp-{}.first.manifest", self.name))
+        self.file(&format!("temp-{}{FIRST_MANIFEST}", self.name))
     }
 
     /// True between [`Folder::prepare_first_manifest`] and that manifest.

@@ -134,7 +134,7 @@ impl Finding {
                 "Restore it from a backup: without it, the other files can't be loaded."
             }
             Cause::NoManifest => {
-                "A server treats the folder as empty. Restore the manifest from a backup, or write it by hand: file NAME seq \
+                "A server can't load the folder. Restore the manifest from a backup, or write it by hand: file NAME seq \
                  NUMBER type b (the base) or i (increments), one line each."
             }
         })

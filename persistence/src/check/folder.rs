@@ -6,6 +6,7 @@ use std::path::Path;
 
 use super::finding::{Cause, Finding};
 use super::{Checked, Contents, Inspector, ManifestPosition, Verdict};
+use crate::aof::folder::FIRST_MANIFEST;
 use crate::aof::manifest::{Listed, Manifest};
 use crate::backup::INVENTORY;
 use crate::backup::inventory::Inventory;
@@ -77,6 +78,10 @@ impl Inspector<'_> {
             .peekable();
         if manifests.peek().is_some() {
             return manifests.for_each(|manifest| self.manifest(manifest, found));
+        }
+        // The folder was never finished, and a server begins it anew.
+        if entries().any(|entry| has_end(entry, FIRST_MANIFEST)) {
+            return;
         }
         let logs: Vec<&Path> = of_kind("aof")
             .filter(|entry| !is_temporary(entry))

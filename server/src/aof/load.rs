@@ -90,10 +90,11 @@ pub fn unreadable(folder: &Folder, fault: &FolderFault) -> String {
     }
 }
 
-fn unlisted(folder: &Folder, part: &Path) -> String {
+/// Returns the message for a base or increment without a manifest.
+pub fn unlisted(folder: &Folder, part: &Path) -> String {
     let (path, part) = (folder.path().display(), part.display());
     format!(
-        "Fatal error: the append-only folder {path} has {part}, but no manifest that lists it. Bring the manifest back, or move \
+        "The append-only folder {path} has {part}, but no manifest that lists it. Bring the manifest back, or move \
          the folder away to begin anew"
     )
 }

@@ -57,6 +57,7 @@ impl Recovery {
             .size(settings.snapshot.dbfilename.as_path())
             .is_ok();
         if !settings.append_only.appendonly {
+            warn_of_lost_manifest(process, settings);
             return Ok(match has_snapshot {
                 true => {
                     warn_of_newer_log(process, settings);
@@ -121,6 +122,18 @@ impl Recovery {
             }
             failed => failed,
         }
+    }
+}
+
+fn warn_of_lost_manifest(process: &Process, settings: &Settings) {
+    let (disk, folder) = (&*process.disk, aof::load::folder(settings));
+    if matches!(folder.read_manifest(disk), Ok(None))
+        && let Some(part) = folder.find_orphan(disk)
+    {
+        tracing::warn!(
+            "{}. Starting without its data",
+            aof::load::unlisted(&folder, &part)
+        );
     }
 }
 

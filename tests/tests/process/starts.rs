@@ -263,6 +263,8 @@ fn a_first_start_can_be_killed_at_any_step() {
                 assert!(steps > 1, "{feature} has written no file");
                 break;
             }
+            let (status, text) = tool(&["check", &scene.path("")]);
+            assert_ne!(status, 1, "{text}");
             let bus = ["--cluster-port", &free_address().port().to_string()];
             let server = Server::with_options(2, &[&options[..], &bus].concat());
             let mut client = connect(server.address());
@@ -295,4 +297,19 @@ fn sigterm_does_not_cut_a_crash_report_short() {
         log.contains("on_fault") && log.contains("BUG REPORT END"),
         "{log}"
     );
+}
+
+#[test]
+#[ignore = "starts processes"]
+fn a_lost_manifest_is_logged_even_without_appendonly() {
+    let scene = Scene::new("lost-manifest");
+    let options = ["--dir", &scene.path(""), "--logfile", "log"];
+    let start = |has_log| {
+        let server = Server::with_options(1, &[&options[..], &["--appendonly", has_log]].concat());
+        ask(&mut connect(server.address()), "PING");
+        read(&scene, "log").contains("no manifest")
+    };
+    assert!(!start("yes") && !start("no"));
+    std::fs::remove_file(scene.path("appendonlydir/appendonly.aof.manifest")).expect("it exists");
+    assert!(start("no"));
 }
