@@ -66,7 +66,7 @@ def options():
 BY_HAND = ("integration/replication", "integration/replication-psync")
 # Units that --quick omits. Most repeat random commands, or write for a fixed time.
 SLOW = ["unit/type/list-3", "unit/geo", "unit/hyperloglog", "unit/dump", "unit/aofrw"]
-SLOW += [f"integration/{name}" for name in ("block-repl", "psync2", "psync2-reg", "psync2-pingoff", "replication-4")]
+SLOW += [f"integration/{name}" for name in ("block-repl", "psync2", "psync2-reg", "psync2-pingoff", "replication-3", "replication-4")]
 # The only units that --quick repeats with redis-server.
 QUICK_MIX = ("integration/failover", "integration/replication-2", "unit/cluster/misc")
 

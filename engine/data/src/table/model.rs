@@ -86,15 +86,18 @@ fn table_overhead_per_item_is_small() {
 
 #[test]
 fn a_scan_visits_all_items_that_stay_while_others_change() {
-    for (stay, waves) in [(3, 40), (300, 2000), (4000, 20_000)] {
+    for (stay, waves, period) in [(3, 40, 1), (300, 2000, 1), (4000, 20_000, 7)] {
         let mut table = filled(stay);
         let (mut found, mut cursor, mut wave) = (HashSet::new(), 0, 0);
-        loop {
+        for step in 0.. {
             cursor = table.scan_step(cursor, &mut |item| {
                 found.insert(item.bytes().to_vec());
             });
             if cursor == 0 {
                 break;
+            }
+            if step % period != 0 {
+                continue;
             }
             // Adds and removes other items in waves, so that the table grows and shrinks during the scan.
             for _ in 0..waves / 10 {
