@@ -118,7 +118,7 @@ impl CoreTier {
         if process.tier.regulate(used, max_memory, can_help) {
             process.wake_all();
         }
-        // Whether keys fill memory shows only when a load has freed its buffers.
+        // A load's temporary buffers can fill memory, so this warning would be a false alarm until the load ends.
         if let Some(trouble) = trouble.filter(|it| !is_loading || *it != Trouble::KeysFillMemory)
             && self.trouble_noted.replace(context.steady) != Some(context.steady)
         {

@@ -259,7 +259,7 @@ fn each_way_of_reading_beside_epoll_gives_all_values() {
             assert_eq!(info(&mut client, "tiering", "tier_io"), way);
         }
         let keys = fill(&mut client, 0..2 * KEYS);
-        // A write that extends the file locks it, and the kernel returns the reads of that time.
+        // A write that extends the file locks it, so concurrent reads get EAGAIN and are repeated on threads.
         std::thread::scope(|scope| {
             scope.spawn(|| fill(&mut writer, 2 * KEYS..4 * KEYS));
             verify(&mut client, &keys);
@@ -290,7 +290,7 @@ fn values_in_use_return_to_memory_and_stay_during_a_scan() {
     verify(&mut client, &others[..2 * KEYS as usize]);
     let reads = tier(&mut client, "reads");
     verify(&mut client, in_use);
-    // Values leave by samples, so a few of them are chosen wrongly.
+    // Offloading compares only a sample of the values, so it also moves a few that are in use.
     let displaced = tier(&mut client, "reads") - reads;
     assert!(displaced < in_use.len() as u64 / 4, "{displaced}");
 }
