@@ -9,12 +9,20 @@ mod memory;
 
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Read, Seek, SeekFrom, Write};
+use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 pub use lock::FilesLock;
 pub use mapping::Mapping;
 pub use memory::{MemoryDisk, PowerCut};
+
+/// Block size of [`store`], in bytes.
+const COPIED_AT_ONCE: usize = 1 << 20;
+/// Permissions of new files. Other users can't write them, even if the umask is 0.
+const FILE_MODE: u32 = 0o644;
+/// The same for new directories.
+const FOLDER_MODE: u32 = 0o755;
 
 /// A file system. All calls block; their errors are those of the operating system.
 pub trait Disk: Send + Sync {
@@ -87,26 +95,30 @@ pub struct RealDisk;
 
 impl Disk for RealDisk {
     fn create(&self, path: &Path) -> io::Result<Box<dyn DiskFile>> {
-        drop(File::create(path)?);
+        let mut options = OpenOptions::new();
+        options.write(true).create(true).truncate(true);
+        drop(options.mode(FILE_MODE).open(path)?);
         // Opens the file in append mode, so that writes still go to its end after it was truncated through another handle.
         self.append(path)
     }
 
     fn append(&self, path: &Path) -> io::Result<Box<dyn DiskFile>> {
-        let file = OpenOptions::new().append(true).create(true).open(path)?;
-        Ok(Box::new(file))
+        let mut options = OpenOptions::new();
+        options.append(true).create(true).mode(FILE_MODE);
+        Ok(Box::new(options.open(path)?))
     }
 
     fn open(&self, path: &Path) -> io::Result<Box<dyn Read + Send>> {
-        let file = File::open(path)?;
-        // Doubles the kernel's read-ahead. A file that refuses the hint, such as a pipe, is read all the same.
-        let _ = rustix::fs::fadvise(&file, 0, None, rustix::fs::Advice::Sequential);
-        Ok(Box::new(file))
+        self.open_at(path, 0)
     }
 
     fn open_at(&self, path: &Path, at: u64) -> io::Result<Box<dyn Read + Send>> {
         let mut file = File::open(path)?;
-        file.seek(SeekFrom::Start(at))?;
+        // Doubles the kernel's read-ahead. A file that refuses the hint, such as a pipe, is read all the same.
+        let _ = rustix::fs::fadvise(&file, 0, None, rustix::fs::Advice::Sequential);
+        if at > 0 {
+            file.seek(SeekFrom::Start(at))?;
+        }
         Ok(Box::new(file))
     }
 
@@ -147,7 +159,7 @@ impl Disk for RealDisk {
     }
 
     fn create_folder(&self, path: &Path) -> io::Result<()> {
-        match fs::create_dir(path) {
+        match fs::DirBuilder::new().mode(FOLDER_MODE).create(path) {
             Err(error) if error.kind() == io::ErrorKind::AlreadyExists => Ok(()),
             result => result,
         }
@@ -177,6 +189,17 @@ impl DiskFile for File {
 
     fn second_handle(&self) -> io::Result<Box<dyn DiskFile>> {
         Ok(Box::new(self.try_clone()?))
+    }
+}
+
+/// Writes all bytes of `source` to a new file, and syncs it.
+pub fn store(disk: &dyn Disk, mut source: impl Read, path: &Path) -> io::Result<()> {
+    let (mut file, mut block) = (disk.create(path)?, vec![0; COPIED_AT_ONCE]);
+    loop {
+        match source.read(&mut block)? {
+            0 => return file.sync(),
+            length => file.write(&block[..length])?,
+        }
     }
 }
 

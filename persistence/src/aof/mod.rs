@@ -5,5 +5,6 @@ pub mod commands;
 pub mod folder;
 pub mod journal;
 pub mod manifest;
+pub mod repair;
 pub mod scanner;
 pub mod translation;

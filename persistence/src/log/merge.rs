@@ -124,11 +124,16 @@ impl Writer {
 
     fn select(&mut self, db: DbIndex, out: &mut Vec<u8>) {
         if self.selected.replace(db) != Some(db) {
-            let number = db.0.to_string();
-            let words: OwnedArgs = [b"SELECT", number.as_bytes()].into_iter().collect();
-            encode(&words.as_args(), out);
+            encode_select(db, out);
         }
     }
+}
+
+/// Appends the command that selects a database.
+pub(crate) fn encode_select(db: DbIndex, out: &mut Vec<u8>) {
+    let number = db.0.to_string();
+    let words: OwnedArgs = [b"SELECT", number.as_bytes()].into_iter().collect();
+    encode(&words.as_args(), out);
 }
 
 /// Appends what `write` writes, and notes it as partial if only one reader gets it.

@@ -5,3 +5,4 @@ mod merge;
 mod shipped;
 
 pub use keeper::{Batch, Keeper, Partial, Shipment};
+pub(crate) use merge::encode_select;

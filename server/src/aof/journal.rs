@@ -1,4 +1,4 @@
-//! The [journal](persistence::aof::journal) as all threads share it, and its use at a start.
+//! The [journal](persistence::aof::journal) as all threads share it.
 //!
 //! Entries that don't get into the journal form a **gap**: there is no journal, or it has no room for them. Output then waits
 //! until the writer thread has passed them to the kernel, which is slower but as safe.
@@ -8,10 +8,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use engine::order::{LogPosition, Stamp};
-use persistence::aof::folder::Folder;
-use persistence::aof::journal::{Completion, Journal, JournalFault, complete};
-use persistence::aof::manifest::Manifest;
-use persistence::disk::Disk;
+use persistence::aof::journal::Journal;
 
 /// The current journal, and the entries that it lacks.
 #[derive(Debug, Default)]
@@ -83,31 +80,4 @@ impl SharedJournal {
     pub(crate) fn covers(&self, horizon: Stamp) -> bool {
         !self.has_gap() || LogPosition::after_all_local(horizon) <= self.written()
     }
-}
-
-/// Appends the writes that a killed server has left in its journal to the listed files. The caller holds the folder's lock.
-/// Errors: the message with which the process exits.
-pub(crate) fn recover(disk: &dyn Disk, folder: &Folder, manifest: &Manifest) -> Result<(), String> {
-    let path = folder.journal_path();
-    let shown = path.display();
-    match complete(disk, folder, manifest) {
-        Ok(Completion::NoJournal) => {}
-        Ok(Completion::Appended(bytes)) => tracing::info!(
-            "The last server did not shut down: {bytes} bytes of commands were appended to the AOF from its journal"
-        ),
-        Err(fault @ (JournalFault::Damaged | JournalFault::OtherFiles(_))) => {
-            tracing::warn!(
-                "The journal {shown} is not applied, so the last writes of the server that left it may be missing: {fault}"
-            );
-            let removed = disk.remove(&path);
-            removed.map_err(|error| format!("Can't delete the journal {shown}: {error}"))?;
-        }
-        Err(fault @ (JournalFault::Disk(_) | JournalFault::UnknownFormat)) => {
-            return Err(format!(
-                "Can't complete the AOF from the journal {shown}: {fault}. Delete the journal to start without the last \
-                 writes of the server that left it"
-            ));
-        }
-    }
-    Ok(())
 }

@@ -11,10 +11,12 @@ use engine::order::core::Queued;
 use engine::shard::DbIndex;
 use persistence::aof::folder::{Folder, FolderFault};
 use persistence::aof::manifest::Manifest;
+use persistence::aof::repair::{Repair, hides_commands};
 use persistence::aof::scanner::{LogFault, LogScanner, Unit};
 use persistence::snapshot::batch::Duplicates;
 use persistence::snapshot::reader;
 
+use super::repair::apply_or_postpone;
 use crate::config::Settings;
 use crate::config::topic::general::os_text;
 use crate::core::process::Process;
@@ -107,11 +109,19 @@ fn cannot_move(settings: &Settings, folder: &Folder, error: &std::io::Error) -> 
     format!("Error trying to move the old AOF file {from} into dir {to}: {error}")
 }
 
+/// State of the end of the AOF, with which the server continues after a load.
+#[derive(Debug, Default)]
+pub struct LogEnd {
+    /// A repair of the last file that is postponed. A load reads its result.
+    pub(crate) repair: Option<Repair>,
+}
+
 /// Loads all files of a manifest. Errors: the message with which the process exits.
 pub fn load_files(
     process: &Process,
     settings: &Settings,
     manifest: &Manifest,
+    end: &mut LogEnd,
 ) -> Result<(), String> {
     let (folder, began) = (folder(settings), Instant::now());
     let sizes = manifest.files().map(|file| {
@@ -129,7 +139,7 @@ pub fn load_files(
         Destination::Data,
     );
     process.append_only.replay.begin();
-    let result = load_listed(process, settings, manifest);
+    let result = load_listed(process, settings, manifest, end);
     process.append_only.replay.end();
     result?;
     let seconds = began.elapsed().as_secs_f64();
@@ -137,7 +147,12 @@ pub fn load_files(
     Ok(())
 }
 
-fn load_listed(process: &Process, settings: &Settings, manifest: &Manifest) -> Result<(), String> {
+fn load_listed(
+    process: &Process,
+    settings: &Settings,
+    manifest: &Manifest,
+    end: &mut LogEnd,
+) -> Result<(), String> {
     let folder = folder(settings);
     let last = manifest.files().last().map(|file| file.name.clone());
     for file in manifest.files() {
@@ -149,7 +164,7 @@ fn load_listed(process: &Process, settings: &Settings, manifest: &Manifest) -> R
             name: &file.name,
             is_last: last.as_deref() == Some(&file.name),
         };
-        loader.load()?;
+        loader.load(end)?;
         // Counts the whole file as loaded, for the progress in INFO.
         let size = process.disk.size(loader.path).unwrap_or_default();
         process.loading.note_file(size);
@@ -176,13 +191,13 @@ struct FileLoader<'l> {
 }
 
 impl FileLoader<'_> {
-    fn load(&self) -> Result<(), String> {
+    fn load(&self, end: &mut LogEnd) -> Result<(), String> {
         let mut start = [0; 5];
         let opened = self.process.disk.open(self.path);
         let mut file = opened.map_err(|error| self.cannot_open(&error))?;
         let is_snapshot = file.read_exact(&mut start).is_ok() && reader::is_snapshot(&start);
         if !is_snapshot {
-            return self.load_commands(0);
+            return self.load_commands(0, end);
         }
         tracing::info!("Reading RDB base file on AOF loading...");
         let duplicates = Duplicates::Replace;
@@ -193,7 +208,7 @@ impl FileLoader<'_> {
                 self.name
             )
         })?;
-        self.load_commands(brought.end)
+        self.load_commands(brought.end, end)
     }
 
     fn cannot_open(&self, error: &std::io::Error) -> String {
@@ -202,11 +217,13 @@ impl FileLoader<'_> {
     }
 
     /// Runs the commands of the file from byte `start` on.
-    fn load_commands(&self, start: u64) -> Result<(), String> {
-        let opened = self.process.disk.open(self.path);
-        let mut file = opened.map_err(|error| self.cannot_open(&error))?;
-        let skipped = std::io::copy(&mut file.by_ref().take(start), &mut std::io::sink());
-        skipped.map_err(|error| self.cannot_open(&error))?;
+    fn load_commands(&self, start: u64, end: &mut LogEnd) -> Result<(), String> {
+        let disk = &*self.process.disk;
+        let opened: std::io::Result<Box<dyn Read>> = match &end.repair {
+            Some(repair) if self.is_last => repair.open_at(disk, start).map(|it| Box::new(it) as _),
+            _ => disk.open_at(self.path, start).map(|it| it as _),
+        };
+        let file = opened.map_err(|error| self.cannot_open(&error))?;
         let mut run = Run {
             process: self.process,
             limits: crate::core::limits::limits(self.settings),
@@ -215,8 +232,14 @@ impl FileLoader<'_> {
             bytes: 0,
             last_batches: [0; AHEAD],
         };
-        self.read(&mut *file, start, &mut run)?;
-        self.await_replay()
+        let torn_from = self.read(file, start, &mut run)?;
+        run.flush()?;
+        // A file that is refused stays as it is.
+        self.await_replay()?;
+        if let Some(whole) = torn_from {
+            end.repair = self.cut_short(whole)?;
+        }
+        Ok(())
     }
 
     /// Waits until all commands have run. Errors: one of them failed, and the data must not be used without it.
@@ -234,7 +257,8 @@ impl FileLoader<'_> {
         }
     }
 
-    fn read(&self, file: &mut dyn Read, start: u64, run: &mut Run<'_>) -> Result<(), String> {
+    /// Passes the commands to `run`. Returns the position of the file's torn end, if it has one.
+    fn read(&self, file: impl Read, start: u64, run: &mut Run<'_>) -> Result<Option<u64>, String> {
         let mut scanner = LogScanner::new(file, start);
         loop {
             let fault = match scanner.next_unit() {
@@ -249,15 +273,16 @@ impl FileLoader<'_> {
                     Taken::Malformed => LogFault::Malformed,
                 },
                 Ok(Unit::Annotation(_)) => continue,
-                Ok(Unit::End) => return run.flush(),
+                Ok(Unit::End) => return Ok(None),
                 Err(fault) => fault,
             };
             return match fault {
                 LogFault::CutShort => {
-                    run.flush()?;
-                    // A file that is refused stays as it is.
-                    self.await_replay()?;
-                    self.cut_short(scanner.whole())
+                    match hides_commands(&*self.process.disk, self.path, scanner.offset()) {
+                        Ok(false) => Ok(Some(scanner.whole())),
+                        Ok(true) => Err(self.malformed(scanner.offset())),
+                        Err(error) => Err(self.cannot_read(&error)),
+                    }
                 }
                 LogFault::Malformed => Err(self.malformed(scanner.offset())),
                 LogFault::Disk(error) => Err(self.cannot_read(&error)),
@@ -276,7 +301,8 @@ impl FileLoader<'_> {
     }
 
     /// Handles a file that ends within a command or a transaction: cuts it off at byte `end` if the parameters allow that.
-    fn cut_short(&self, end: u64) -> Result<(), String> {
+    /// Returns the repair if it is postponed.
+    fn cut_short(&self, end: u64) -> Result<Option<Repair>, String> {
         let name = self.name;
         if !(self.is_last && self.settings.append_only.aof_load_truncated) {
             return Err(format!(
@@ -287,8 +313,8 @@ impl FileLoader<'_> {
         tracing::warn!("!!! Warning: short read while loading the AOF file {name}!!!");
         tracing::warn!("AOF {name} loaded anyway because aof-load-truncated is enabled");
         tracing::warn!("Truncating the AOF {name} at offset {end}");
-        let cut = self.process.disk.truncate(self.path, end);
-        cut.map_err(|error| format!("Error truncating the AOF file {name}: {}", os_text(&error)))
+        let repair = Repair::of_torn_end(self.path, end);
+        Ok(apply_or_postpone(&*self.process.disk, repair))
     }
 
     fn malformed(&self, offset: u64) -> String {

@@ -13,6 +13,7 @@ pub mod load;
 pub mod orders;
 pub(crate) mod rebase;
 pub(crate) mod reload;
+pub(crate) mod repair;
 pub mod rewrite;
 pub mod start;
 pub mod state;

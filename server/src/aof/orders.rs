@@ -5,6 +5,7 @@ use std::sync::mpsc::Sender;
 
 use persistence::log::Batch;
 
+use super::load::LogEnd;
 use crate::log::excerpt::Excerpt;
 
 /// Order to the writer thread.
@@ -14,6 +15,8 @@ pub enum Order {
     Append(Batch, Option<Excerpt>),
     /// Open the last listed increment, or create and list a first one. If that fails, the process exits.
     Open {
+        /// State in which the load has found that increment.
+        end: Box<LogEnd>,
         /// Notified when the increment is open.
         done: Sender<()>,
     },

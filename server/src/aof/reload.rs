@@ -64,7 +64,7 @@ fn reload_whole_log(context: &mut CoreContext, waiting: Waiting) {
         let _ = is_done.recv();
         process.append_only.order(Order::CountAnew);
         let manifest = load::manifest(process, &settings)?.unwrap_or_default();
-        load::load_files(process, &settings, &manifest)
+        load::load_files(process, &settings, &manifest, &mut load::LogEnd::default())
     };
     context.lock_everything(NO_CLIENT, Caller::default(), move |core, locks, _| {
         complete_log(&mut core.context, move |core| {

@@ -17,25 +17,23 @@ use engine::shard::context::Caller;
 use persistence::aof::appender::Appender;
 use persistence::aof::manifest::Manifest;
 use persistence::aof::translation::translate;
-use persistence::disk::Disk;
+use persistence::disk::{Disk, store};
 use persistence::rdb::format::Version;
 use persistence::snapshot::LoadFault;
 use persistence::snapshot::file::{SnapshotFile, Target};
 use persistence::snapshot::header::Header;
-use std::io::{self, Read};
+use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::mpsc::channel;
 
-/// Block size for copying a snapshot, in bytes.
-const COPIED_AT_ONCE: usize = 1 << 20;
-
 /// Continues a folder that was loaded: waits until the manifest lists the increment to append to, and until core 0 records
 /// changes. Errors: the message with which the process exits.
-pub fn go_on(process: &Arc<Process>, manifest: Manifest) -> Result<(), String> {
+pub fn go_on(process: &Arc<Process>, manifest: Manifest, end: load::LogEnd) -> Result<(), String> {
     open_writer(process, manifest)?;
     let (done, is_open) = channel();
-    process.append_only.order(Order::Open { done });
+    let end = Box::new(end);
+    process.append_only.order(Order::Open { end, done });
     let _ = is_open.recv();
     process
         .append_only
@@ -121,14 +119,7 @@ pub fn adopt_snapshot(process: &Process, settings: &Settings) -> Result<Manifest
 }
 
 pub(super) fn copy(disk: &dyn Disk, from: &Path, to: &Path) -> io::Result<()> {
-    let (mut from, mut to) = (disk.open(from)?, disk.create(to)?);
-    let mut block = vec![0; COPIED_AT_ONCE];
-    loop {
-        match from.read(&mut block)? {
-            0 => return to.sync(),
-            length => to.write(&block[..length])?,
-        }
-    }
+    store(disk, disk.open(from)?, to)
 }
 
 /// Returns the temporary paths of a new base, and the options for writing it.

@@ -20,6 +20,7 @@ use engine::order::LogPosition;
 use engine::shard::DbIndex;
 use persistence::aof::appender::Appender;
 use persistence::aof::journal::Journal;
+use persistence::aof::repair::Repair;
 use persistence::log::Batch;
 
 use crate::aof::orders::{Increment, Order};
@@ -75,6 +76,8 @@ struct Writer {
     selected: Option<DbIndex>,
     /// None while the file is off, or if the journal can't be created.
     journal: Option<Arc<Journal>>,
+    /// Postponed repair of the file. Nothing else is written before it has succeeded.
+    repair: Option<Repair>,
     synced_at: Instant,
     /// Sync that runs on another thread, with `everysec`.
     sync_under_way: Option<SyncUnderWay>,
@@ -107,6 +110,7 @@ pub(super) fn start(process: &Arc<Process>, appender: Appender) -> std::io::Resu
         written_below: LogPosition::default(),
         selected: None,
         journal: None,
+        repair: None,
         synced_at: Instant::now(),
         sync_under_way: None,
         speed: Speed::default(),
@@ -223,7 +227,8 @@ impl Writer {
         let awaits_sync =
             is_synced && self.appender.unsynced() > 0 && self.sync_under_way.is_none();
         let sync = awaits_sync.then_some(self.synced_at);
-        let again = self.failed_at.filter(|_| !self.pending.is_empty());
+        let has_more = !self.pending.is_empty() || self.repair.is_some();
+        let again = self.failed_at.filter(|_| has_more);
         let due = sync.into_iter().chain(again).min();
         due.map_or(Duration::from_secs(3600), |since| {
             let left = SECOND.saturating_sub(since.elapsed());
@@ -258,8 +263,10 @@ impl Writer {
     fn obey(&mut self, order: Order) {
         match order {
             Order::Append(batch, excerpt) => self.take(batch, excerpt),
-            Order::Open { done } => {
+            Order::Open { end, done } => {
+                self.repair = end.repair;
                 self.open();
+                self.complete_repair();
                 let _ = done.send(());
             }
             Order::At { mark, increment } => {
@@ -379,7 +386,7 @@ impl Writer {
             .sum();
         self.process.append_only.pressure.remove(left);
         self.marks.clear();
-        self.failed_at = None;
+        (self.failed_at, self.repair) = (None, None);
         self.lacks_sync = false;
         self.process.append_only.set_error(None);
         self.process.append_only.progress.forget_unsafe();

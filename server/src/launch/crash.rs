@@ -24,6 +24,7 @@ use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 
 use corosensei::stack::DefaultStack;
+use persistence::disk::Mapping;
 use rustix::fs::{Mode, OFlags, open};
 
 use super::logging::Target;
@@ -89,8 +90,8 @@ fn handle(signal: c_int) -> io::Result<()> {
     let mut wanted: libc::sigaction = unsafe { std::mem::zeroed() };
     let handler: extern "C" fn(c_int, *const libc::siginfo_t, *const c_void) = on_fault;
     wanted.sa_sigaction = handler as libc::sighandler_t;
-    // The stack may have overflowed, so the handler uses another one. A second signal of the same kind ends the process.
-    wanted.sa_flags = libc::SA_SIGINFO | libc::SA_ONSTACK | libc::SA_RESETHAND;
+    // The stack may have overflowed, so the handler uses another one.
+    wanted.sa_flags = libc::SA_SIGINFO | libc::SA_ONSTACK;
     // SAFETY: `wanted` outlives the call; the handler keeps this file's invariant.
     match unsafe { libc::sigaction(signal, &raw const wanted, std::ptr::null_mut()) } {
         0 => Ok(()),
@@ -99,21 +100,23 @@ fn handle(signal: c_int) -> io::Result<()> {
 }
 
 extern "C" fn on_fault(signal: c_int, info: *const libc::siginfo_t, _: *const c_void) {
+    // SAFETY: the kernel passes a complete siginfo_t, which is valid while the handler runs. It contains an address for
+    // faults, and an arbitrary number for other signals.
+    let (code, address) = unsafe { ((*info).si_code, (*info).si_addr() as usize) };
+    if signal == libc::SIGBUS && Mapping::survive_fault(address) {
+        return;
+    }
+    // SAFETY: the call accesses no memory. A second signal of the same kind ends the process.
+    unsafe { libc::signal(signal, libc::SIG_DFL) };
     if IS_ON.load(Ordering::Relaxed) && !HAS_CRASHED.swap(true, Ordering::SeqCst) {
-        // SAFETY: the kernel passes a complete siginfo_t, which is valid while the handler runs. It contains an address for
-        // faults, and an arbitrary number for other signals.
-        let (code, address) = unsafe { ((*info).si_code, (*info).si_addr() as usize) };
         match DefaultStack::new(STACK) {
             Ok(stack) => corosensei::on_stack(stack, || report(signal, code, address)),
             Err(_) => report(signal, code, address),
         }
     }
-    // SAFETY: these calls access no memory. The signal is delivered when the handler returns, and its default action ends the
+    // SAFETY: the call accesses no memory. The signal is delivered when the handler returns, and its default action ends the
     // process.
-    unsafe {
-        libc::signal(signal, libc::SIG_DFL);
-        libc::raise(signal);
-    }
+    unsafe { libc::raise(signal) };
 }
 
 /// Not inlined, as its variables would then be on the stack for signals.

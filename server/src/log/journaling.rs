@@ -165,23 +165,20 @@ impl Journaling {
         };
         self.needed = self.needed.max(horizon);
         self.join(state);
-        let had_gap = self.gap.is_some();
         // Later entries may depend on those that the lane lacks, so it gets none before the file has these.
         self.gap.take_if(|last| *last < state.journal.written());
         let lane = self.lane.as_mut().filter(|_| self.gap.is_none());
         if lane.is_none_or(|lane| lane.append(entries, bytes, horizon).is_err()) {
             self.widen_gap(entries, state);
         }
-        if let Some(lane) = &self.lane
-            && had_gap != self.gap.is_some()
-        {
-            lane.set_gap(!had_gap);
-        }
     }
 
     #[cold]
     fn widen_gap(&mut self, entries: &[Entry], state: &AppendOnlyState) {
         self.gap = self.gap.max(entries.iter().map(|entry| entry.place).max());
+        if let Some((lane, last)) = self.lane.as_ref().zip(self.gap) {
+            lane.set_gap(last);
+        }
         state.journal.note_gap(self.gap);
     }
 
@@ -192,7 +189,7 @@ impl Journaling {
             self.lane = state.journal.current().map(|it| Lane::new(it, self.me.0));
             if let Some(lane) = &self.lane {
                 lane.set_horizon(self.reached);
-                lane.set_gap(self.gap.is_some());
+                self.gap.into_iter().for_each(|last| lane.set_gap(last));
             }
         }
     }

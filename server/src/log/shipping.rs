@@ -181,6 +181,8 @@ pub(crate) fn waits_for_disk(context: &CoreContext) -> bool {
     let is_put_off = || append_only.no_appendfsync_on_rewrite && context.process.saves.is_running();
     append_only.appendfsync == AppendFsync::Always
         && !is_put_off()
+        // Reads must not wait for a postponed repair. Any other failure ends the process.
+        && !context.process.append_only.has_failed()
         && context
             .engine
             .shard_ref()

@@ -21,7 +21,7 @@ use persistence::aof::manifest::Manifest;
 use persistence::snapshot::LoadFault;
 use persistence::snapshot::batch::Duplicates;
 
-use crate::aof;
+use crate::aof::{self, load::LogEnd};
 use crate::config::Settings;
 use crate::core::clock::steady_now;
 use crate::core::process::Process;
@@ -71,7 +71,6 @@ impl Recovery {
         leftovers::remove(process, folder.path());
         let manifest = aof::load::manifest(process, settings)?;
         if let Some(manifest) = manifest.filter(|manifest| manifest.files().next().is_some()) {
-            aof::journal::recover(&*process.disk, &folder, &manifest)?;
             return Ok(Recovery::Log(manifest));
         }
         if has_snapshot {
@@ -214,15 +213,26 @@ fn load_first_base(process: &Arc<Process>, settings: &Settings) -> Result<(), St
         return Ok(());
     }
     let manifest = aof::start::adopt_snapshot(process, settings)?;
-    aof::start::go_on(process, manifest)
+    aof::start::go_on(process, manifest, LogEnd::default())
 }
 
 fn load_log(process: &Arc<Process>, settings: &Settings, manifest: Manifest) -> Result<(), String> {
-    aof::load::load_files(process, settings, &manifest)?;
+    let mut end = apply_journal(process, settings, &manifest)?;
+    aof::load::load_files(process, settings, &manifest, &mut end)?;
     if process.is_shutting_down() {
         return Ok(());
     }
-    aof::start::go_on(process, manifest)
+    aof::start::go_on(process, manifest, end)
+}
+
+fn apply_journal(
+    process: &Process,
+    settings: &Settings,
+    manifest: &Manifest,
+) -> Result<LogEnd, String> {
+    let folder = aof::load::folder(settings);
+    let repair = aof::repair::apply_journal(&*process.disk, &folder, manifest)?;
+    Ok(LogEnd { repair })
 }
 
 fn load_log_once(
@@ -233,13 +243,13 @@ fn load_log_once(
     let folder = aof::load::folder(settings);
     let path = folder.path().display();
     process.append_only.hold_folder(&*process.disk, &folder)?;
-    aof::journal::recover(&*process.disk, &folder, manifest)?;
+    let mut end = apply_journal(process, settings, manifest)?;
     process.append_only.release_folder();
     tracing::warn!(
         "There is no snapshot, but an append-only folder: loading {path}. With appendonly no it is not written to, and \
          a later start with appendonly yes would load it without the writes since. `CONFIG SET appendonly yes` brings it up to date"
     );
-    aof::load::load_files(process, settings, manifest).map_err(|why| {
+    aof::load::load_files(process, settings, manifest, &mut end).map_err(|why| {
         format!("{why}. The folder {path} is only read because there is no snapshot: move it away to start without data")
     })
 }

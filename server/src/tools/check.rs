@@ -9,7 +9,7 @@ use std::process::ExitCode;
 
 use engine::command::args::Args;
 use persistence::aof::folder::Folder;
-use persistence::aof::journal::missing_bytes;
+use persistence::aof::journal::needed_repair;
 use persistence::check::{
     Checked, Contents, Found, Inspector, LogFacts, Progress, SnapshotFacts, Verdict,
 };
@@ -167,9 +167,9 @@ fn tell_journal(path: &Path) -> Option<()> {
     let manifest = folder.read_manifest(&RealDisk).ok()??;
     let path = folder.journal_path();
     let path = path.display();
-    match missing_bytes(&RealDisk, &folder, &manifest) {
-        Ok(0) => {}
-        Ok(bytes) => say(format_args!(
+    match needed_repair(&RealDisk, &folder, &manifest).map(|it| Some(it?.missing_bytes())) {
+        Ok(None) => {}
+        Ok(Some(bytes)) => say(format_args!(
             "{path}: has the last {bytes} bytes of commands of a killed server. Darter appends them at its next start; Redis does not"
         )),
         Err(fault) => say(format_args!("{path}: can't be applied: {fault}")),

@@ -12,12 +12,13 @@
     reason = "figures are for whoever runs it by hand"
 )]
 
+use std::fs;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use darter_tests::real::crowd::{SetOnPanic, connect, number};
 use darter_tests::real::replicas::{assert_same, count, follow, until, until_linked};
-use darter_tests::real::{Client, Reply, Scene, Server, tool};
+use darter_tests::real::{Client, Reply, Scene, Server, run_to_end, tool};
 use engine::random::Random;
 
 const WRITERS: usize = 6;
@@ -471,19 +472,122 @@ fn a_start_leaves_a_folder_that_redis_reads() {
 #[test]
 #[ignore = "starts the server"]
 fn a_journal_does_not_overwrite_what_redis_has_written_since() {
-    let scene = Scene::new("crash-then-redis");
-    leave_a_journal(&scene, "yes", |_| ());
-    let redis = Server::redis(&["--dir", &scene.path(""), "--appendonly", "yes"]);
-    wait_until_loaded(&redis);
-    ask(&redis, "SET last 2");
-    drop(redis);
-    let (dir, log) = (scene.path(""), scene.path("log"));
-    let server = Server::with_options(
-        2,
-        &["--dir", &dir, "--appendonly", "yes", "--logfile", &log],
-    );
+    for had_gap in [false, true] {
+        let scene = Scene::new("crash-then-redis");
+        leave_a_journal(&scene, "yes", |server| {
+            ask(server, "CONFIG SET auto-aof-rewrite-percentage 0");
+            let mut client = connect(server.address());
+            let size = count(&mut client, "persistence", "aof_journal_size");
+            let value = vec![b'v'; size as usize * usize::from(had_gap)];
+            // These keys are on different shards.
+            for key in [b"a", b"b"] {
+                let replies = client
+                    .queue_words(&[b"SET".as_slice(), key, &value])
+                    .flush();
+                assert!(replies.expect("the server answers")[0].is_ok());
+            }
+        });
+        let redis = Server::redis(&["--dir", &scene.path(""), "--appendonly", "yes"]);
+        wait_until_loaded(&redis);
+        ask(&redis, "SET last 2");
+        drop(redis);
+        let (dir, log) = (scene.path(""), scene.path("log"));
+        let server = Server::with_options(
+            2,
+            &["--dir", &dir, "--appendonly", "yes", "--logfile", &log],
+        );
+        wait_until_loaded(&server);
+        assert_eq!(ask(&server, "GET last").number(), Some(2));
+        let log = fs::read_to_string(log).expect("there is a log");
+        assert!(log.contains("journal is not applied"), "{log}");
+        let side_file = "appendonlydir/appendonly.aof.journal.removed.1";
+        assert!(log.contains(side_file), "{log}");
+        assert!(
+            fs::read(scene.path(side_file))
+                .unwrap()
+                .ends_with(b"last\r\n$1\r\n1\r\n")
+        );
+    }
+}
+
+const INCREMENT: &str = "appendonlydir/appendonly.aof.1.incr.aof";
+
+fn is_misconf(server: &Server, command: &str) -> bool {
+    let reply = connect(server.address()).ask(command);
+    matches!(reply, Ok(Reply::Error(line)) if line.starts_with("MISCONF"))
+}
+
+/// Starts a server whose disk takes 10 bytes a file. It must serve `last`, also after another kill,
+/// and take writes once there is room.
+fn start_on_a_full_disk(scene: &Scene, policy: &str) {
+    let options = [
+        "--dir",
+        &scene.path(""),
+        "--appendonly",
+        "yes",
+        "--appendfsync",
+        policy,
+    ];
+    let mut server = Server::with_file_limit(10, 16, &options);
     wait_until_loaded(&server);
+    kill_and_restart(&mut server);
+    assert_eq!(ask(&server, "GET last").number(), Some(1));
+    assert!(is_misconf(&server, "INCR last"));
+    server.lift_file_limit();
+    until("the server takes writes", || {
+        !is_misconf(&server, "INCR last")
+    });
+    kill_and_restart(&mut server);
     assert_eq!(ask(&server, "GET last").number(), Some(2));
-    let log = std::fs::read_to_string(log).expect("there is a log");
-    assert!(log.contains("journal is not applied"), "{log}");
+}
+
+#[test]
+#[ignore = "starts the server"]
+fn a_server_with_a_full_disk_serves_the_writes_of_its_journal() {
+    for policy in ["everysec", "always"] {
+        let scene = Scene::new("crash-full-disk");
+        leave_a_journal(&scene, "yes", |_| ());
+        start_on_a_full_disk(&scene, policy);
+    }
+}
+
+#[test]
+#[ignore = "starts the server"]
+fn a_torn_end_is_removed_only_when_its_side_file_is_written() {
+    const TORN: &str = "*1\r\n$5\r\nMULTI\r\n*2\r\n$3\r\nDEL\r\n$4\r\nlast\r\n*1\r\n$4\r\nEX";
+    let scene = Scene::new("crash-torn-end");
+    drop(start(2, Setup::Sync("everysec"), scene.folder()));
+    let commands = format!("*2\r\n$4\r\nINCR\r\n$4\r\nlast\r\n{TORN}");
+    fs::write(scene.path(INCREMENT), commands).unwrap();
+    start_on_a_full_disk(&scene, "everysec");
+    let side_file = scene.path(&format!("{INCREMENT}.removed.1"));
+    assert_eq!(fs::read_to_string(side_file).unwrap(), TORN);
+}
+
+#[test]
+#[ignore = "starts the server"]
+fn a_damaged_length_does_not_cost_the_commands_after_it() {
+    const DAMAGED: &str = "*2\r\n$4\r\nINCR\r\n$91\r\na\r\n*2\r\n$4\r\nINCR\r\n$1\r\nb\r\n";
+    let scene = Scene::new("crash-damaged-length");
+    drop(start(2, Setup::Sync("everysec"), scene.folder()));
+    fs::write(scene.path(INCREMENT), DAMAGED).unwrap();
+    let (status, log) = run_to_end(&["--dir", &scene.path(""), "--appendonly", "yes"]);
+    assert!(status == 1 && log.contains("Bad file format"), "{log}");
+    assert_eq!(fs::read_to_string(scene.path(INCREMENT)).unwrap(), DAMAGED);
+}
+
+/// A store to a truncated file raises SIGBUS, as one to a failed file system does.
+#[test]
+#[ignore = "starts the server"]
+fn a_journal_that_fails_costs_neither_the_server_nor_a_write() {
+    for kept in [0, 64 << 10] {
+        let scene = Scene::new("crash-failed-journal");
+        let mut server = start(16, Setup::Sync("everysec"), scene.folder());
+        let journal = fs::File::options().write(true).open(journal_of(&scene));
+        journal.and_then(|file| file.set_len(kept)).unwrap();
+        ask(&server, "MSET a 1 b 2 c 3");
+        ask(&server, "INCR a");
+        kill_and_restart(&mut server);
+        assert_eq!(ask(&server, "MGET a b c").numbers(), [2, 2, 3].map(Some));
+    }
 }

@@ -5,7 +5,7 @@
 //!   64     selector: the valid checkpoint (1 or 2), or 0
 //!   128    checkpoint 1    CRC of the increment's name │ its size │ position (2) │ database + 1, or 0 │ CRC of these
 //!   192    checkpoint 2
-//!   256    128 bytes for each lane       end │ horizon │ 1 during a gap
+//!   256    128 bytes for each lane       end │ horizon │ time of the last entry that it lacks, or 0
 //!          32 bytes for each segment     lane << 48 + its number there + 1 │ highest horizon before │ first record
 //!          segments of 64 KiB, from the next multiple of 64 KiB
 //! ```
@@ -28,6 +28,8 @@ use engine::shard::DbIndex;
 
 /// First word of the file. Its last character is the version of the format.
 pub(super) const MAGIC: u64 = u64::from_le_bytes(*b"DARTERJ1");
+/// Stands for the time of a gap in journals of release 5ccc01b, which did not store that time.
+pub(super) const GAP_WITHOUT_TIME: u64 = 1;
 /// Size of a segment in bytes.
 pub(super) const SEGMENT: usize = 64 << 10;
 /// Size in bytes of the three words that begin a record.

@@ -4,7 +4,7 @@ use std::cmp::Reverse;
 use std::sync::Arc;
 
 use engine::effect::stream::Entry;
-use engine::order::Stamp;
+use engine::order::{LogPosition, Stamp};
 
 use super::Journal;
 use super::format::{ENTRY, Layout, RECORD_HEAD, SEGMENT, encode_entry, record_crc, segment_id};
@@ -58,7 +58,7 @@ impl Lane {
     /// positions.
     ///
     /// # Errors
-    /// There are too few free segments. Nothing is appended then.
+    /// There are too few free segments, or the file system has failed.
     pub fn append(&mut self, entries: &[Entry], bytes: &[u8], horizon: Stamp) -> Result<(), Full> {
         let len = RECORD_HEAD + ENTRY * entries.len() + bytes.len();
         let (start, within) = (self.end, self.end as usize % SEGMENT);
@@ -85,7 +85,10 @@ impl Lane {
         if within + len >= SEGMENT {
             self.retire(start / SEGMENT as u64, (within + len) / SEGMENT);
         }
-        Ok(())
+        match self.journal.has_failed() {
+            true => Err(Full),
+            false => Ok(()),
+        }
     }
 
     /// Stores a time before which all cores have journaled all their messages. A start restores the writes up to the latest such
@@ -96,10 +99,10 @@ impl Lane {
         self.journal.store(at, &[horizon.0]);
     }
 
-    /// Stores whether the append-only file may be about to get entries of this core that the lane lacks.
-    pub fn set_gap(&self, has_gap: bool) {
+    /// Stores the position of the last entry of this core that the lane lacks.
+    pub fn set_gap(&self, last: LogPosition) {
         let at = Layout::gap(self.number);
-        self.journal.store(at, &[has_gap.into()]);
+        self.journal.store(at, &[last.stamp().0]);
     }
 
     /// Takes free segments until there are `count`.

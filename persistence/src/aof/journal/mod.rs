@@ -15,6 +15,7 @@
 //! - The process may end after any store: a record counts once the lane's end is stored, a checkpoint once it is selected.
 //! - The file is never synced. After a power cut it may be anything, which its checksums show.
 
+mod comparison;
 mod format;
 mod lane;
 mod recovery;
@@ -35,7 +36,7 @@ use format::{Layout, MAGIC, SEGMENT};
 
 pub use format::Checkpoint;
 pub use lane::{Full, Lane};
-pub use recovery::{Completion, JournalFault, complete, missing_bytes};
+pub use recovery::{JournalFault, needed_repair};
 
 /// Number of segments on a disk with enough space: 64 MiB. Only those that are in use take memory.
 const SEGMENTS: u64 = 1024;
@@ -101,8 +102,7 @@ impl Journal {
 
     /// Sets the point up to which the append-only file has the log. One thread at a time calls this.
     pub fn set_checkpoint(&self, checkpoint: &Checkpoint) {
-        let selected = self.mapping.word(Layout::SELECTOR).load(Ordering::Relaxed);
-        let slot = u64::from_le(selected) % 2 + 1;
+        let slot = self.mapping.load(Layout::SELECTOR) % 2 + 1;
         self.store(Layout::checkpoint(slot), &checkpoint.to_words());
         self.store(Layout::SELECTOR, &[slot]);
         self.release_below(checkpoint.below.stamp());
@@ -131,6 +131,12 @@ impl Journal {
         self.is_closed.load(Ordering::Relaxed)
     }
 
+    /// True if its file system has failed. Lanes take no entries from then on.
+    #[inline]
+    pub fn has_failed(&self) -> bool {
+        self.mapping.has_failed()
+    }
+
     fn pool(&self) -> MutexGuard<'_, Pool> {
         self.pool.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -139,8 +145,7 @@ impl Journal {
     #[inline]
     fn store(&self, at: usize, words: &[u64]) {
         for (index, word) in words.iter().enumerate() {
-            let target = self.mapping.word(at + 8 * index);
-            target.store(word.to_le(), Ordering::Release);
+            self.mapping.store(at + 8 * index, *word);
         }
     }
 }

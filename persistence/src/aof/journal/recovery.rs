@@ -1,8 +1,10 @@
-//! Completes the append-only file from the journal that a killed server has left.
+//! Finds the commands that a killed server has left in its journal, and that its AOF lacks.
 //!
 //! The lanes' entries between the checkpoint and the horizon are merged again, which gives the very bytes that the writer thread
 //! was about to append. The file may have some of them already. If it continues in another way, another program has changed it
 //! since, and the journal is not applied.
+//!
+//! Invariant: no complete command or transaction is ever removed from the file.
 
 use std::collections::HashMap;
 use std::fmt;
@@ -12,26 +14,16 @@ use std::path::PathBuf;
 use engine::effect::stream::LogStream;
 use engine::order::{LogPosition, ShardId, Stamp};
 
+use super::comparison::{Comparison, compare};
 use super::format::{
-    Checkpoint, ENTRY, Layout, MAGIC, RECORD_HEAD, SEGMENT, decode_entry, record_crc, segment_id,
-    words,
+    Checkpoint, ENTRY, GAP_WITHOUT_TIME, Layout, MAGIC, RECORD_HEAD, SEGMENT, decode_entry,
+    record_crc, segment_id, words,
 };
 use crate::aof::folder::Folder;
 use crate::aof::manifest::Manifest;
+use crate::aof::repair::Repair;
 use crate::disk::Disk;
-use crate::log::{Keeper, Shipment};
-
-/// Beginning of the lines that `aof-timestamp-enabled` adds to the file. The journal does not have them.
-const TIMESTAMP: &[u8] = b"#TS:";
-
-/// Result of [`complete`].
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Completion {
-    /// There is no journal.
-    NoJournal,
-    /// The journal is deleted, after this number of bytes was appended to the last increment.
-    Appended(usize),
-}
+use crate::log::{Keeper, Shipment, encode_select};
 
 /// Reason why a journal is not applied.
 #[derive(Debug)]
@@ -42,8 +34,8 @@ pub enum JournalFault {
     UnknownFormat,
     /// The journal is incomplete, as after a power cut, or in a copy of a running server's folder.
     Damaged,
-    /// The listed files are not those that the journal continues. It holds this number of bytes of commands.
-    OtherFiles(usize),
+    /// The listed files are not those that the journal continues. They may lack these commands.
+    OtherFiles(Vec<u8>),
 }
 
 impl From<io::Error> for JournalFault {
@@ -60,54 +52,29 @@ impl fmt::Display for JournalFault {
             JournalFault::Damaged => f.write_str(
                 "it is incomplete, as after a power cut or in a copy of a running server's folder",
             ),
-            JournalFault::OtherFiles(bytes) => write!(
+            JournalFault::OtherFiles(commands) => write!(
                 f,
-                "the append-only file was changed or cut since, and may lack its {bytes} bytes of commands"
+                "the append-only file was changed or cut since, and may lack its {} bytes of commands",
+                commands.len()
             ),
         }
     }
 }
 
-/// Appends the journal's writes that the listed files lack, and deletes the journal. It may be interrupted and repeated.
+/// The repair that appends the journal's writes which the listed files lack. None if they lack
+/// nothing, or if there is no journal. Changes no file.
 ///
 /// # Errors
-/// The journal can't be applied. It is left in place then.
-pub fn complete(
+/// The journal can't be applied.
+pub fn needed_repair(
     disk: &dyn Disk,
     folder: &Folder,
     manifest: &Manifest,
-) -> Result<Completion, JournalFault> {
-    let Some(contents) = Contents::read(disk, folder)? else {
-        return Ok(Completion::NoJournal);
-    };
-    let mut appended = 0;
-    if let Some(repair) = contents.repair(folder, manifest)? {
-        for (path, size) in &repair.cuts {
-            disk.truncate(path, *size)?;
-        }
-        let mut file = disk.append(&repair.last)?;
-        file.write(&repair.bytes)?;
-        file.sync()?;
-        appended = repair.bytes.len();
+) -> Result<Option<Repair>, JournalFault> {
+    match Contents::read(disk, folder)? {
+        Some(contents) => contents.repair(folder, manifest),
+        None => Ok(None),
     }
-    disk.remove(&folder.journal_path())?;
-    Ok(Completion::Appended(appended))
-}
-
-/// Number of bytes that [`complete`] would append. Changes no file.
-///
-/// # Errors
-/// As [`complete`].
-pub fn missing_bytes(
-    disk: &dyn Disk,
-    folder: &Folder,
-    manifest: &Manifest,
-) -> Result<usize, JournalFault> {
-    let Some(contents) = Contents::read(disk, folder)? else {
-        return Ok(0);
-    };
-    let repair = contents.repair(folder, manifest)?;
-    Ok(repair.map_or(0, |repair| repair.bytes.len()))
 }
 
 /// A journal, of which only the needed segments are read. All of it could exceed the memory of a small container.
@@ -118,16 +85,6 @@ struct Contents<'a> {
     layout: Option<Layout>,
     /// The bytes before the first segment.
     head: Vec<u8>,
-}
-
-/// Changes that complete the listed files.
-struct Repair {
-    /// Files to shorten first, with their new sizes.
-    cuts: Vec<(PathBuf, u64)>,
-    /// The last increment.
-    last: PathBuf,
-    /// Bytes to append to it.
-    bytes: Vec<u8>,
 }
 
 /// The part of an increment that follows the checkpoint.
@@ -191,28 +148,29 @@ impl<'a> Contents<'a> {
             return Ok(None);
         }
         let tails = tails(self.disk, folder, manifest, &checkpoint)?;
-        let last = tails.last().ok_or(JournalFault::OtherFiles(log.len()))?;
-        let (mut missing, mut cuts) = (log.as_slice(), Vec::new());
-        for tail in &tails {
-            match tail.compare(self.disk, &mut missing)? {
-                _ if missing.is_empty() => return Ok(None),
-                Some(size) if size < tail.size => cuts.push((tail.path.clone(), size)),
-                Some(_) => {}
-                // The tails have entries that no lane has. Their clients were still waiting for the next checkpoint.
-                None if (0..layout.lanes).any(|lane| self.word(Layout::gap(lane)) != 0) => {
-                    let from_last = tails.iter().rev();
-                    cuts = from_last.map(|it| (it.path.clone(), it.start)).collect();
-                    missing = &log;
-                    break;
-                }
-                None => return Err(JournalFault::OtherFiles(missing.len())),
+        let Some((last, earlier)) = tails.split_last() else {
+            let mut commands = Vec::new();
+            encode_select(checkpoint.selected.unwrap_or_default(), &mut commands);
+            commands.extend(log);
+            return Err(JournalFault::OtherFiles(commands));
+        };
+        let mut tail: Box<dyn Read> = Box::new(io::empty());
+        for part in &tails {
+            tail = Box::new(tail.chain(self.disk.open_at(&part.path, part.start)?));
+        }
+        let mut gaps = (0..layout.lanes).map(|lane| self.word(Layout::gap(lane)));
+        let is_open = |time| time == GAP_WITHOUT_TIME || time >= checkpoint.below.stamp().0.max(1);
+        let before_last: u64 = earlier.iter().map(|it| it.size - it.start).sum();
+        match compare(&log, tail, checkpoint.selected, gaps.any(is_open))? {
+            Comparison::Complete => Ok(None),
+            Comparison::Lacks { whole, missing } if whole >= before_last => {
+                let kept = last.start + whole - before_last;
+                Ok(Some(last.completion(self.disk, kept, missing)?))
+            }
+            Comparison::Lacks { missing, .. } | Comparison::Foreign(missing) => {
+                Err(JournalFault::OtherFiles(missing))
             }
         }
-        Ok(Some(Repair {
-            cuts,
-            last: last.path.clone(),
-            bytes: missing.to_vec(),
-        }))
     }
 
     /// The merged log from the checkpoint to the horizon.
@@ -323,28 +281,19 @@ fn tails(
 }
 
 impl Tail {
-    /// Removes the bytes that this tail has from the front of `log`. Returns the size of the file without a torn timestamp, or
-    /// None if the tail has other bytes.
-    fn compare(&self, disk: &dyn Disk, log: &mut &[u8]) -> io::Result<Option<u64>> {
-        let mut bytes = Vec::new();
-        // A timestamp is shorter than the command after it. More bytes than these are never compared.
-        let most = 2 * log.len() as u64 + 64;
-        let file = disk.open_at(&self.path, self.start)?;
-        file.take(most).read_to_end(&mut bytes)?;
-        let mut rest = bytes.as_slice();
-        loop {
-            let equal = rest.iter().zip(*log).take_while(|(a, b)| a == b).count();
-            (rest, *log) = (&rest[equal..], &log[equal..]);
-            if rest.is_empty() || log.is_empty() {
-                return Ok(Some(self.size));
-            }
-            if !rest.starts_with(TIMESTAMP) && !TIMESTAMP.starts_with(rest) {
-                return Ok(None);
-            }
-            match rest.iter().position(|byte| *byte == b'\n') {
-                Some(end) => rest = &rest[end + 1..],
-                None => return Ok(Some(self.start + (bytes.len() - rest.len()) as u64)),
-            }
-        }
+    /// The repair that puts `missing` after the first `whole` bytes of the file. A torn end stays if
+    /// it is the beginning of `missing`.
+    fn completion(&self, disk: &dyn Disk, whole: u64, mut missing: Vec<u8>) -> io::Result<Repair> {
+        let (file, mut end) = (disk.open_at(&self.path, whole)?, Vec::new());
+        file.take(missing.len() as u64 + 1).read_to_end(&mut end)?;
+        let is_torn = !missing.starts_with(&end);
+        let continued = if is_torn { 0 } else { end.len() };
+        missing.drain(..continued);
+        Ok(Repair {
+            path: self.path.clone(),
+            kept: whole + continued as u64,
+            is_torn,
+            missing,
+        })
     }
 }

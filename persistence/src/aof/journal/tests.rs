@@ -12,6 +12,7 @@ use engine::shard::DbIndex;
 use super::*;
 use crate::aof::appender::Appender;
 use crate::aof::manifest::Manifest;
+use crate::aof::scanner::{LogScanner, Unit};
 use crate::disk::MemoryDisk;
 use crate::log::{Batch, Keeper, Shipment};
 
@@ -64,6 +65,9 @@ impl Server {
         let place = LogPosition::of_local(time, from, 1);
         stream.push(place, part, DbIndex(db), &words.as_args());
         let result = self.lanes[from.index()].append(stream.entries(), stream.bytes(), time);
+        if result.is_err() {
+            self.lanes[from.index()].set_gap(place);
+        }
         let below = LogPosition::default();
         self.keeper.put(Shipment {
             from,
@@ -116,8 +120,13 @@ fn manifest(disk: &MemoryDisk) -> Manifest {
     manifest.expect("it exists")
 }
 
-fn start(disk: &MemoryDisk) -> Result<Completion, JournalFault> {
-    complete(disk, &folder(), &manifest(disk))
+/// Returns true if the file needed a repair.
+fn start(disk: &MemoryDisk) -> Result<bool, JournalFault> {
+    let Some(mut repair) = needed_repair(disk, &folder(), &manifest(disk))? else {
+        return Ok(false);
+    };
+    repair.apply(disk, |_| ())?;
+    Ok(true)
 }
 
 /// The bytes of all increments.
@@ -146,13 +155,14 @@ fn a_start_completes_the_log_wherever_the_writer_was_killed() {
             let batch = server.merge();
             expected.extend_from_slice(&batch.bytes);
             let cut = dice.below(batch.bytes.len() as u64 + 1) as usize;
-            for piece in [&[], &batch.bytes[..cut], &batch.bytes[cut..]] {
+            let pieces = [&[], &batch.bytes[..cut], &batch.bytes[cut..]];
+            for (piece, is_between_units) in pieces.into_iter().zip([true, false, true]) {
                 server.append(piece);
                 let disk = server.kill();
                 start(&disk).expect("the journal applies");
                 assert!(log(&disk) == expected, "seed {seed}");
-                assert_eq!(start(&disk).ok(), Some(Completion::NoJournal));
-                if dice.below(8) == 0 {
+                assert_eq!(start(&disk).ok(), Some(false));
+                if is_between_units && dice.below(4) == 0 {
                     server.appender.begin().expect("the disk works");
                 }
             }
@@ -224,7 +234,6 @@ fn files_that_another_program_has_changed_stay_as_they_are() {
 fn a_write_without_room_does_not_cost_acknowledged_ones() {
     let mut server = Server::new(2, 2);
     assert_eq!(server.record(0, 0, 3 * SEGMENT), Err(Full));
-    server.lanes[0].set_gap(true);
     server.write(1, 0, 1);
     let batch = server.merge();
     server.append(&batch.bytes[..SEGMENT]);
@@ -232,6 +241,63 @@ fn a_write_without_room_does_not_cost_acknowledged_ones() {
     start(&disk).expect("the journal applies");
     let expected = "*2\r\n$6\r\nSELECT\r\n$1\r\n0\r\n*3\r\n$3\r\nSET\r\n$1\r\n3\r\n$1\r\nv\r\n";
     assert_eq!(log(&disk), expected.as_bytes());
+    let removed = disk.read(&first_increment().with_extension("aof.removed.1"));
+    assert!(removed.unwrap() == batch.bytes[SELECT.len()..SEGMENT]);
+}
+
+const SELECT: &[u8] = b"*2\r\n$6\r\nSELECT\r\n$1\r\n0\r\n";
+
+/// A server whose last batch is not written. It has a write that did not fit the journal, and then
+/// two acknowledged ones of 27 bytes each.
+fn server_with_gap() -> (Server, Batch) {
+    let mut server = Server::new(2, 2);
+    server.write(1, 0, 1);
+    let first = server.merge();
+    server.append(&first.bytes);
+    server.set_checkpoint(&first);
+    assert_eq!(server.record(0, 0, 2 * SEGMENT), Err(Full));
+    server.write(1, 0, 1);
+    server.write(1, 0, 1);
+    let batch = server.merge();
+    (server, batch)
+}
+
+#[test]
+fn a_complete_write_that_the_journal_lacks_stays_in_the_file() {
+    for unwritten in 0..=2 * 27 {
+        let (mut server, batch) = server_with_gap();
+        let expected = [log(&server.disk), batch.bytes.clone()].concat();
+        server.append(&batch.bytes[..batch.bytes.len() - unwritten]);
+        let disk = server.kill();
+        start(&disk).expect("the journal applies");
+        assert!(log(&disk) == expected, "{unwritten} bytes were not written");
+    }
+}
+
+#[test]
+fn a_gap_does_not_cost_the_writes_of_a_later_server() {
+    let (mut server, batch) = server_with_gap();
+    server.append(&[SELECT, b"*2\r\n$3\r\nDEL\r\n$1\r\n5\r\n"].concat());
+    let Err(JournalFault::OtherFiles(commands)) = start(&server.kill()) else {
+        panic!("the journal was applied");
+    };
+    assert_eq!(
+        commands,
+        [SELECT, &batch.bytes[batch.bytes.len() - 2 * 27..]].concat()
+    );
+}
+
+/// The journal is never synced, so a power cut can leave an old one beside a newer file.
+#[test]
+fn an_outdated_journal_leaves_the_file_as_it_is() {
+    let (mut server, batch) = server_with_gap();
+    let outdated = server.kill();
+    server.append(&batch.bytes);
+    server.write(1, 1, 1);
+    let later = server.merge();
+    server.append(&later.bytes);
+    outdated.put(&first_increment(), &log(&server.disk));
+    assert_eq!(start(&outdated).ok(), Some(false));
 }
 
 #[test]
@@ -271,4 +337,51 @@ fn a_damaged_journal_adds_no_other_bytes_than_those_of_the_log() {
         assert!(expected.starts_with(&log(&whole)), "byte {at}");
     }
     assert!(refused > 300, "only {refused} were refused");
+}
+
+/// `FUZZ_ITERATIONS` is the number of damaged folders, and `FUZZ_SEED` chooses them.
+#[test]
+fn no_damage_makes_a_start_remove_a_complete_command() {
+    let number = |name, usual| std::env::var(name).map_or(usual, |it| it.parse().unwrap());
+    let mut dice = Random::new(number("FUZZ_SEED", 1));
+    let (mut server, _) = server_with_gap();
+    (0..6).for_each(|number| server.write(number % 2, u32::from(number / 3), 5));
+    let (disk, path) = (server.kill(), folder().journal_path());
+    let (journal, written) = (disk.read(&path).unwrap(), log(&disk));
+    start(&disk).expect("the journal applies");
+    let continuation = log(&disk).split_off(written.len());
+    let (listed, mut repairs) = (manifest(&disk), 0);
+    for _ in 0..number("FUZZ_ITERATIONS", 1000) {
+        let (mut damaged, mut file) = (journal.clone(), written.clone());
+        for _ in 0..dice.below(4) {
+            let at = SEGMENT * dice.below(3) as usize + 8 * dice.below(75) as usize;
+            let word = [
+                u64::MAX - dice.below(9),
+                dice.next_u64() >> dice.below(64),
+                0,
+            ];
+            damaged[at..at + 8].copy_from_slice(&word[dice.below(3) as usize].to_le_bytes());
+        }
+        for _ in 0..dice.below(3) {
+            let rest = &continuation[27 * dice.below(3) as usize..];
+            file.extend_from_slice(&rest[..dice.below(rest.len() as u64) as usize]);
+        }
+        let disk = MemoryDisk::default();
+        disk.put(&path, &damaged);
+        disk.put(&first_increment(), &file);
+        if let Ok(Some(mut repair)) = needed_repair(&disk, &folder(), &listed) {
+            repair.apply(&disk, |_| ()).expect("the disk works");
+            let repaired = disk.read(&first_increment()).unwrap();
+            assert!(repaired.starts_with(whole_units(&file)));
+            assert_eq!(whole_units(&repaired), repaired);
+            repairs += 1;
+        }
+    }
+    assert!(repairs > 0);
+}
+
+fn whole_units(log: &[u8]) -> &[u8] {
+    let mut scanner = LogScanner::new(log, 0);
+    while let Ok(Unit::Command(_) | Unit::Annotation(_)) = scanner.next_unit() {}
+    &log[..scanner.whole() as usize]
 }

@@ -12,7 +12,8 @@ const OVERHEAD: u64 = 4;
 impl Writer {
     /// Creates the journal, unless there is one. Cores must not have journaled entries elsewhere that the file still lacks.
     pub(super) fn open_journal(&mut self) {
-        if self.journal.is_some() {
+        // A postponed repair needs the journal of the last process.
+        if self.journal.is_some() || self.repair.is_some() {
             return;
         }
         let (state, folder) = (&self.process.append_only, self.appender.folder());
@@ -39,6 +40,17 @@ impl Writer {
             tracing::warn!(
                 "The journal {} was deleted. Replies to writes are slower until a restart, or until appendonly is turned off and on",
                 path.display()
+            );
+            self.close_journal();
+        }
+    }
+
+    /// Stops using a journal whose file system has failed. The file must have all pending writes.
+    pub(super) fn drop_failed_journal(&mut self) {
+        if self.journal.as_ref().is_some_and(|it| it.has_failed()) {
+            tracing::warn!(
+                "The journal {} can't be written. Replies to writes are slower until a restart, or until appendonly is turned off and on",
+                self.appender.folder().journal_path().display()
             );
             self.close_journal();
         }

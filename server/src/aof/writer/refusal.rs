@@ -31,6 +31,11 @@ impl Writer {
             );
             std::process::exit(1);
         }
+        self.refuse_writes(error);
+    }
+
+    /// Makes the server answer writes with MISCONF.
+    pub(super) fn refuse_writes(&self, error: &io::Error) {
         self.process.append_only.set_error(Some(error.to_string()));
         // Clients that are held for the disk must get the error instead, or the reply that waited for this write.
         let state = &self.process.append_only;

@@ -5,6 +5,7 @@
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
+use crate::aof::repair;
 use crate::aof::writer::refusal::Step;
 use crate::aof::writer::{SECOND, Writer};
 use crate::core::clock::since_epoch;
@@ -13,6 +14,10 @@ use crate::monitoring::latency;
 impl Writer {
     /// Writes all pending bytes, until the disk refuses some.
     pub(super) fn write_pending(&mut self) {
+        self.complete_repair();
+        if self.repair.is_some() {
+            return;
+        }
         if !self.pending.is_empty() {
             self.group_commit.begin(Instant::now());
             self.note_write_beside_sync();
@@ -33,10 +38,7 @@ impl Writer {
                 let is_first = self.failed_at.replace(Instant::now()).is_none();
                 return self.refused(Step::Write, is_first, &error);
             }
-            if self.failed_at.take().is_some() {
-                tracing::warn!("AOF write error looks solved. The server can write again.");
-                self.report_success();
-            }
+            self.note_successful_write();
             if self.pending.front().is_some_and(|it| it.begins.is_some()) {
                 self.note_change_of_files();
                 self.await_sync();
@@ -58,6 +60,30 @@ impl Writer {
                     self.process.wake_all();
                 }
             }
+        }
+        self.drop_failed_journal();
+    }
+
+    /// Tries a postponed repair again, once a second. No acknowledged write depends on it, so the
+    /// process continues even with `appendfsync always`.
+    pub(super) fn complete_repair(&mut self) {
+        let is_due = self.failed_at.is_none_or(|at| at.elapsed() >= SECOND);
+        let Some(postponed) = self.repair.as_mut().filter(|_| is_due) else {
+            return;
+        };
+        if let Err(error) = repair::apply(&*self.process.disk, postponed) {
+            self.failed_at = Some(Instant::now());
+            return self.refuse_writes(&error);
+        }
+        self.repair = None;
+        self.open();
+        self.note_successful_write();
+    }
+
+    fn note_successful_write(&mut self) {
+        if self.failed_at.take().is_some() {
+            tracing::warn!("AOF write error looks solved. The server can write again.");
+            self.report_success();
         }
     }
 
