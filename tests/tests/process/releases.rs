@@ -45,8 +45,8 @@ fn stored(part: &str) -> Vec<Scene> {
         scene
     };
     let mut releases = releases("stored");
-    // Only clusters and Sentinels came after the first release. Any other missing part fails its test.
-    let is_optional = matches!(part, "cluster" | "sentinel");
+    // Only clusters, Sentinels and the journal came after the first release. Any other missing part fails its test.
+    let is_optional = matches!(part, "cluster" | "sentinel" | "killed");
     releases.retain(|release| release.is_dir() && (!is_optional || release.join(part).exists()));
     assert!(!releases.is_empty(), "no release has {part}");
     releases.into_iter().map(copy_of).collect()
@@ -113,6 +113,22 @@ fn append_only_files_are_loaded_with_the_rewritten_configuration() {
         for scene in stored("appendonlydir") {
             assert_succeeds(&["check", &scene.path("appendonlydir")]);
             assert_loads(&scene, "", &[&scene.path("my.conf")], shards, "digest.aof");
+        }
+    }
+}
+
+#[test]
+#[ignore = "starts the server"]
+fn the_journal_of_a_killed_server_is_applied() {
+    for shards in [1, 3] {
+        for scene in stored("killed") {
+            assert_loads(
+                &scene,
+                "killed",
+                &["--appendonly", "yes"],
+                shards,
+                "digest.killed",
+            );
         }
     }
 }
