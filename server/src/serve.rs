@@ -17,6 +17,7 @@ use crate::launch::shutdown_signals::ShutdownSignals;
 use crate::launch::{Ended, Launched, banner, open_files, shard_count};
 use crate::listeners::sockets::{self, Opened};
 use crate::listeners::{self, LISTENERS};
+use crate::replication::members::identity::{FormerMember, record_stop};
 use crate::replication::named_primary;
 use crate::sentinel::core_state::begin_sentinel;
 use crate::sentinel::{self, ChildSentinel};
@@ -92,9 +93,12 @@ fn run(launched: &mut Launched) -> Result<(), String> {
     let notify = leaked(&spec, Waker::notify);
     process.set_waker(notify);
     http::start(&process, &settings)?;
-    let recovery = match is_sentinel {
-        true => Recovery::Nothing,
-        false => Recovery::choose(&process, &settings)?,
+    let (recovery, member) = match is_sentinel {
+        true => (Recovery::Nothing, None),
+        false => (
+            Recovery::choose(&process, &settings)?,
+            FormerMember::take(&process, &settings)?,
+        ),
     };
     if recovery.has_data() {
         process.loading.announce();
@@ -137,7 +141,7 @@ fn run(launched: &mut Launched) -> Result<(), String> {
     obey_signals(launched.signals, process.clone(), notify)?;
     node.map_or(Ok(()), |node| node.start(&process))?;
     let is_from_log = matches!(recovery, Recovery::Log(_));
-    recovery.run(&process, &settings)?;
+    recovery.run(&process, &settings, member)?;
     process.replication.following.set_starting(false);
     node::check_loaded_keys(&process, is_from_log);
     if !process.is_shutting_down() {
@@ -149,6 +153,7 @@ fn run(launched: &mut Launched) -> Result<(), String> {
     code::release();
     let ended = handles.join().map_err(|error| error.to_string());
     process.append_only.finish();
+    record_stop(&process);
     node::stop(&process);
     crate::config::rewrite::end_replacements();
     sockets::close_unix(&settings);

@@ -3,7 +3,7 @@
 use std::cmp::Reverse;
 use std::fmt;
 
-use super::{Listed, MemberId, Roster};
+use super::{MemberId, Roster};
 use crate::offset::ReplicationOffset;
 
 /// What a member says about itself.
@@ -74,22 +74,23 @@ pub fn choose(reports: &[Report]) -> Result<Choice, Unelectable> {
         let is_member = |report: &&Report| roster.members.contains_key(&report.member);
         reports.iter().filter(is_member).count()
     };
-    // Members at whose address another one has answered don't exist any more.
     let exists = |roster: &Roster| {
-        let is_lost = |(id, listed): &(&MemberId, &Listed)| {
-            let is_here = |it: &Report| !it.address.is_empty() && it.address == listed.address;
-            reports.iter().any(|it| is_here(it) && it.member != **id)
+        let is_lost = |id: &&MemberId| {
+            let displaces = |it: &Report| roster.is_displaced(**id, it.member, &it.address);
+            reports.iter().any(displaces)
         };
-        roster
-            .members
-            .iter()
-            .filter(|entry| !is_lost(entry))
-            .count()
+        roster.members.keys().filter(|id| !is_lost(id)).count()
     };
-    let needed = |roster: &Roster| roster.votes().min(exists(roster)).max(1);
-    let mut able = newest
-        .iter()
-        .filter(|roster| votes(roster) >= needed(roster));
+    let needed = |roster: &Roster| {
+        // Without the data of any member the list may be outdated.
+        let is_witness = |it: &Report| it.roster.is_some() && roster.has_server_of(it.member);
+        let witnesses = usize::from(!reports.iter().any(is_witness));
+        roster.votes().min(exists(roster)).max(witnesses)
+    };
+    let has_reported = |id| reports.iter().any(|it| it.member == id);
+    let mut able = newest.iter().filter(|roster| {
+        votes(roster) >= needed(roster) || roster.completed_by(has_reported).is_some()
+    });
     let roster = match (able.next(), able.next()) {
         (Some(_), Some(_)) => return Err(Unelectable::Rivals),
         (Some(roster), None) => *roster,
@@ -127,7 +128,7 @@ pub fn choose(reports: &[Report]) -> Result<Choice, Unelectable> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::members::Term;
+    use crate::members::{Listed, Term};
 
     const NAMES: [MemberId; 3] = [MemberId(1), MemberId(2), MemberId(3)];
 
@@ -137,7 +138,14 @@ mod tests {
         let listed = NAMES.iter().zip(["a", "b", "c"]).map(|(id, address)| {
             let address = address.to_owned();
             let is_active = true;
-            (*id, Listed { is_active, address })
+            (
+                *id,
+                Listed {
+                    is_active,
+                    address,
+                    heir: None,
+                },
+            )
         });
         roster.members = listed.collect();
         (roster.spared, roster.term.number) = (1, term);
@@ -162,6 +170,24 @@ mod tests {
         let later = report("c", 3, 2, 60);
         assert_eq!(chosen(&[older, later]), Ok(1), "a higher term is newer");
         assert_eq!(chosen(&[]), Err(Unelectable::NoMembers));
+    }
+
+    /// Any of them may be the only one whose files have the last acknowledged write.
+    #[test]
+    fn members_that_were_all_killed_wait_for_each_other() {
+        let ids = [1, 2, 3].map(|number| MemberId(number << 30));
+        let reports = [0, 1, 2].map(|index| {
+            let member = ids[index].after_restart(MemberId(0));
+            let mut report = report("another address", member.0, 1, 70 + index as u64);
+            let roster = report.roster.as_mut().unwrap();
+            roster.members = ids
+                .into_iter()
+                .zip(roster.members.values().cloned())
+                .collect();
+            report
+        });
+        assert!(choose(&reports[..2]).is_err());
+        assert_eq!(choose(&reports).map(|choice| choice.index), Ok(2));
     }
 
     /// Otherwise a group whose other servers have restarted would wait for them for ever.

@@ -46,13 +46,15 @@ pub struct Leading {
     me: MemberId,
     /// True if the term of the list is that of this primary.
     is_elected: bool,
-    /// Term of the newest list in the data here. None after a restart, as files have no lists.
+    /// Term of the newest list in the data here. None after a restart from files without a list.
     data: Option<Term>,
     /// A term that this primary needs: its first one, or a higher one because a replica has promised that to another server.
     candidacy: Option<Candidacy>,
     /// True if all replicas must connect again to vote.
     calls: bool,
     followers: BTreeMap<MemberId, Follower>,
+    /// Replicas whose sync has begun, and that have acknowledged nothing yet.
+    expected: BTreeMap<MemberId, Follower>,
     /// Members that have left, with the time.
     left: BTreeMap<MemberId, SteadyMillis>,
     /// Lost members whose terms this primary has left behind.
@@ -76,6 +78,7 @@ impl Leading {
             candidacy: None,
             calls: false,
             followers: BTreeMap::new(),
+            expected: BTreeMap::new(),
             left: others.map(|id| (*id, now)).collect(),
             outrun: BTreeSet::new(),
             since: None,
@@ -165,7 +168,7 @@ impl Leading {
                 return Err(Refusal::OlderData);
             }
             if !self.is_elected && other.age() > roster.age() {
-                roster.clone_from(other);
+                *roster = other.without_heirs();
             }
         }
         if self.address.is_empty() {
@@ -190,7 +193,13 @@ impl Leading {
     }
 
     /// Records that a replica has accepted `welcome`. Returns false if its data is too new for a vote.
-    pub(super) fn accepted(&mut self, hello: &Hello, welcome: &Welcome, is_included: bool) -> bool {
+    pub(super) fn accepted(
+        &mut self,
+        roster: &mut Roster,
+        hello: &Hello,
+        welcome: &Welcome,
+        is_included: bool,
+    ) -> bool {
         let data = self.data.map(|data| (data, welcome.end));
         let other = hello.roster.as_ref().map(|other| (other.term, hello.end));
         let is_older = other.is_none() || other <= data;
@@ -200,13 +209,20 @@ impl Leading {
         let votes = is_included || is_older;
         if candidacy.term == welcome.term && votes {
             candidacy.votes.insert(hello.member);
+            // The data here includes that of the voter, and so reaches its list.
+            let same = hello.roster.as_ref().filter(|it| it.age() == roster.age());
+            if let Some(same) = same.filter(|it| it.with_heirs_in_place().is_some()) {
+                roster.clone_from(same);
+            }
         }
         votes
     }
 
     /// Takes the proposed term if there are enough votes.
     fn end_election(&mut self, roster: &mut Roster) {
-        if !self.has_won(roster) {
+        if let Some(completed) = roster.completed_by(|id| !self.is_elected && self.has_voted(id)) {
+            *roster = completed;
+        } else if !self.has_won(roster) {
             return;
         }
         if let Some(Candidacy { term, .. }) = self.candidacy.take() {
@@ -219,24 +235,27 @@ impl Leading {
         }
     }
 
+    fn votes(&self) -> impl Iterator<Item = MemberId> {
+        self.candidacy.iter().flat_map(|it| &it.votes).copied()
+    }
+
+    /// A vote stays valid after a full copy, which the voter gets from this primary.
+    fn has_voted(&self, id: MemberId) -> bool {
+        let follows = self.followers.contains_key(&id);
+        self.votes()
+            .any(|vote| vote == id || follows && id.succeeds(vote))
+    }
+
     fn has_won(&self, roster: &Roster) -> bool {
-        let Some(Candidacy { votes, .. }) = &self.candidacy else {
-            return false;
+        let mut members = roster.members.keys().copied();
+        // If all members have lost their data, the list may be outdated, and servers that it lacks may have their writes.
+        let survives = |id: MemberId| {
+            let continues = |vote: MemberId| vote.succeeds(id) || vote.has_files_of(id);
+            self.has_voted(id) || self.votes().any(continues)
         };
-        // A vote stays valid after a full copy, which the voter gets from this primary.
-        let has_voted = |id: &&MemberId| {
-            let follows = self.followers.contains_key(id);
-            votes
-                .iter()
-                .any(|vote| vote == *id || follows && id.succeeds(*vote))
-        };
-        let mut members = roster.members.keys();
-        // If all members have restarted, the list may be outdated, and servers that it lacks may have their writes.
-        let survives =
-            |id: &MemberId| has_voted(&id) || votes.iter().any(|vote| vote.succeeds(*id));
         let is_witnessed = members.clone().any(survives);
-        members.clone().filter(has_voted).count() >= roster.votes()
-            || is_witnessed && members.all(|id| has_voted(&id) || self.is_lost(roster, *id))
+        members.clone().filter(|id| self.has_voted(*id)).count() >= roster.votes()
+            || is_witnessed && members.all(|id| self.has_voted(id) || self.is_lost(roster, id))
     }
 
     /// Returns true once if all replicas must connect again to vote.
@@ -244,44 +263,72 @@ impl Leading {
         std::mem::take(&mut self.calls)
     }
 
-    /// True if a member has lost its memory: another one has its address.
+    /// This primary and its followers, with their addresses.
+    fn present(&self) -> impl Iterator<Item = (MemberId, &str)> {
+        let followers = self.followers.iter().map(|(id, it)| (*id, &*it.address));
+        followers.chain([(self.me, &*self.address)])
+    }
+
+    /// True if a member has ended: another one has its address or its files.
     fn is_lost(&self, roster: &Roster, id: MemberId) -> bool {
-        let listed = roster
-            .members
-            .get(&id)
-            .filter(|listed| !listed.address.is_empty());
-        let has_address = |address: &String| listed.is_some_and(|it| it.address == *address);
-        let is_here = id == self.me || self.followers.contains_key(&id);
-        let mut followers = self.followers.values();
-        !is_here
-            && (has_address(&self.address) || followers.any(|other| has_address(&other.address)))
+        let displaces = |(other, address)| roster.is_displaced(id, other, address);
+        self.present().all(|(other, _)| other != id) && self.present().any(displaces)
+    }
+
+    /// Forgets the earlier connections of a replica's server, which may still look alive. Returns
+    /// None if that server has a later one.
+    fn reconnect(&mut self, id: MemberId, link: u64, address: &str) -> Option<Follower> {
+        let is_same = |other: &MemberId, it: &Follower| {
+            *other == id || !address.is_empty() && it.address == address
+        };
+        let mut known = self.followers.iter().chain(&self.expected);
+        if known.any(|(other, it)| it.link > link && is_same(other, it)) {
+            return None;
+        }
+        self.followers.retain(|other, it| !is_same(other, it));
+        self.expected.retain(|other, it| !is_same(other, it));
+        self.left.remove(&id);
+        Some(Follower {
+            link,
+            address: address.to_owned(),
+            ..Follower::default()
+        })
+    }
+
+    /// Records that the sync of a replica begins.
+    pub(super) fn expect(&mut self, id: MemberId, link: u64, address: &str) {
+        if let Some(follower) = self.reconnect(id, link, address) {
+            self.expected.insert(id, follower);
+        }
     }
 
     /// Records that a replica gets the stream from now on.
     pub(super) fn arrive(&mut self, id: MemberId, link: u64, promised: Term, address: &str) {
-        // A member that has restarted replaces the former one. Its old connection may still look alive.
-        let is_same = |it: &Follower| !address.is_empty() && it.address == address;
-        let mut followers = self.followers.iter();
-        if followers.any(|(other, it)| it.link > link && (*other == id || is_same(it))) {
-            return;
+        if let Some(follower) = self.reconnect(id, link, address) {
+            self.followers.insert(
+                id,
+                Follower {
+                    promised,
+                    ..follower
+                },
+            );
         }
-        self.followers.retain(|_, follower| !is_same(follower));
-        self.left.remove(&id);
-        let follower = Follower {
-            link,
-            promised,
-            address: address.to_owned(),
-            ..Follower::default()
-        };
-        self.followers.insert(id, follower);
     }
 
     /// Records that a connection is closed. Its replica may already have another one.
     pub(super) fn leave(&mut self, link: u64, now: SteadyMillis) {
-        let left = self
-            .followers
-            .extract_if(.., |_, follower| follower.link == link);
-        self.left.extend(left.map(|(id, _)| (id, now)));
+        for replicas in [&mut self.followers, &mut self.expected] {
+            let left = replicas.extract_if(.., |_, replica| replica.link == link);
+            self.left.extend(left.map(|(id, _)| (id, now)));
+        }
+    }
+
+    /// True if this acknowledgement is a follower's first one of the newest list.
+    pub fn reaches_list(&self, id: MemberId, offset: ReplicationOffset) -> bool {
+        self.followers.get(&id).is_some_and(|follower| {
+            let end = self.since.max(follower.listed_at);
+            end.is_some_and(|end| follower.acknowledged < end && end <= offset)
+        })
     }
 
     /// Handles an acknowledgement. Returns true if more of the stream is confirmed now.
@@ -356,7 +403,8 @@ impl Leading {
         let is_short = wanted.len() < roster.copies;
         let returns = |id: &&MemberId| {
             let left = self.left.get(id);
-            let is_late = left.is_none_or(|left| now.0 - left.0 >= LEFT_FOR_GOOD);
+            let is_late = !self.expected.contains_key(id)
+                && left.is_none_or(|left| now.0 - left.0 >= LEFT_FOR_GOOD);
             roster.has_active(**id) && !self.is_lost(roster, **id) && (is_short || !is_late)
         };
         wanted.extend(roster.members.keys().filter(returns));
@@ -380,7 +428,7 @@ impl Leading {
             let is_new = |follower: &Follower| follower.listed_at.is_none();
             if self.since.is_none() || self.followers.values().any(is_new) {
                 let end = put(Notice::Members(roster.clone()));
-                self.since = Some(end);
+                self.since.get_or_insert(end);
                 for follower in self.followers.values_mut() {
                     follower.listed_at.get_or_insert(end);
                 }
@@ -403,9 +451,16 @@ impl Leading {
             let is_ready = self.has(roster, *id, follower.acknowledged);
             let mut members = roster.members.keys().copied();
             let former = members.find(|former| id.succeeds(*former));
-            let former =
-                former.filter(|_| self.is_elected && is_ready && !roster.members.contains_key(id));
-            if let Some(listed) = former.and_then(|former| roster.members.remove(&former)) {
+            let has_place = |former: &MemberId| match roster.members[former].heir {
+                Some(heir) => heir == *id,
+                None => !roster.members.contains_key(id),
+            };
+            let former = former.filter(|it| self.is_elected && is_ready && has_place(it));
+            if let Some(mut listed) = former.and_then(|former| roster.members.remove(&former)) {
+                listed.is_active |= listed.heir.take().is_some();
+                for other in roster.members.values_mut().filter(|it| it.heir == former) {
+                    other.heir = Some(*id);
+                }
                 roster.members.insert(*id, listed);
                 roster.version += 1;
                 self.since = None;
@@ -413,10 +468,38 @@ impl Leading {
         }
     }
 
+    /// The list in which servers that have displaced active members are their heirs. None if there
+    /// is no such server.
+    fn with_new_heirs(&self, roster: &Roster) -> Option<Roster> {
+        let expected = self.expected.iter().map(|(id, it)| (*id, &*it.address));
+        let servers: BTreeMap<MemberId, &str> = self.present().chain(expected).collect();
+        let mut next = roster.clone();
+        for (id, address) in servers
+            .iter()
+            .filter(|it| !roster.members.contains_key(it.0))
+        {
+            let mut absent = roster.members.keys().filter(|it| !servers.contains_key(it));
+            let is_former =
+                |it: &&MemberId| next.has_active(**it) && next.is_displaced(**it, *id, address);
+            if let Some(former) = absent.find(is_former) {
+                next.name_heir(*former, *id, address);
+            }
+        }
+        (next != *roster).then_some(next)
+    }
+
     fn next_roster(&self, roster: &Roster, copies: usize, now: SteadyMillis) -> Roster {
         let since = self.since.unwrap_or_default();
         let others = roster.members.keys().copied().filter(|id| *id != self.me);
-        let holders = others.filter(|id| self.has(roster, *id, since)).collect();
+        let holders: BTreeSet<_> = others.filter(|id| self.has(roster, *id, since)).collect();
+        if let Some(next) = roster
+            .with_heirs_in_place()
+            .or_else(|| self.with_new_heirs(roster))
+        {
+            let holders = holders.iter().filter(|id| next.members.contains_key(id));
+            let spared = roster.spared.min(holders.count());
+            return Roster { spared, ..next };
+        }
         let mut next = roster.next(&self.wanted(roster, now), &holders, copies);
         for (id, listed) in &mut next.members {
             let follower = self.followers.get(id).map(|follower| &follower.address);

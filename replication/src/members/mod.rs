@@ -1,28 +1,34 @@
 //! Members of a group that loses no acknowledged write, and the rules that they follow (`replicas-before-reply N`).
 //!
-//! 1. A member is one continuous memory. A server that restarts, or that exchanges its data for a full copy, is a new member.
+//! 1. A member is one continuous memory. A server that was killed, or that exchanges its data for a full copy, is a new member.
 //!    After a copy it has kept its promises, so an elected primary gives it its former place in the list once the copy is loaded.
 //! 2. The primary's list of members is part of the stream. A write is acknowledged when N active members besides the primary have
 //!    it.
 //! 3. Lists change in two steps. A new member is passive first, and so is one that will be removed: it has a vote, but its copies
 //!    don't count. The next list follows when N active members have the last one, or all members that still exist. In
 //!    that case the primary first takes a much higher term, as lost members may have been elected without its knowledge.
+//!    A new member on the server of an active one is listed as its heir when its sync begins. The next list must put the heir in
+//!    that place. So if the primary fails between the two, all other members can take the second step without it.
 //! 4. A member that follows a primary promises the primary's term, and then follows no primary of a lower term.
 //! 5. A server that becomes the primary acknowledges nothing before it is elected: all but N members of the newest list have to
 //!    follow it, itself included, or all that still exist. None of them may have newer data.
 //! 6. No member exchanges its data for older data, or for data of another group. Data of a higher term is newer; within a term
 //!    the higher offset is. Data that a primary writes before its election does not count.
+//! 7. Files store the list and the offset with the data, and never claim more than they have. So rules 5 and 6 also protect the
+//!    data of a restarted server. After a clean shutdown its files have all that it has acknowledged and promised, and it stays the
+//!    same member. The files of a primary have each write, and claim it, before its reply.
 //!
 //! N + 1 members have an acknowledged write, and all but N elect a primary. So one of the voters has the write, and the new
 //! primary, too. The former primary gets no more acknowledgements, because enough members have promised a higher term. This does
 //! not depend on clocks, nor on the program that orders the change of roles.
 //!
-//! An acknowledged write is lost only if all members that had it have lost their memory. `tests/src/members` simulates these
+//! An acknowledged write is lost only if all members that had it have lost it from memory and files. `tests/src/members` simulates these
 //! rules, and shows that each of them is necessary.
 
 mod choice;
 mod leading;
 mod roster;
+pub mod stored;
 mod wire;
 
 pub use choice::{Choice, Report, Unelectable, choose};
@@ -42,7 +48,16 @@ const ALL: ReplicationOffset = ReplicationOffset(u64::MAX);
 /// Time in milliseconds for which a promoted copy without a list waits for a member of its group. All may have restarted.
 const SEARCH: i64 = 60_000;
 
-/// What a server remembers as a member: everything that it loses when it restarts.
+/// The group and term that data comes from. With its offset that gives the age of the data (rule 6).
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Origin {
+    /// Newest list of members in the data.
+    pub roster: Roster,
+    /// Offset beyond which the data does not count.
+    pub counted: ReplicationOffset,
+}
+
+/// State of a server as a member.
 #[derive(Clone, Debug)]
 pub struct Membership {
     me: MemberId,
@@ -101,6 +116,27 @@ impl Membership {
         }
     }
 
+    /// A member that has loaded data of this origin from its files, and has promised this term.
+    pub fn restored(me: MemberId, promised: Term, origin: Origin) -> Self {
+        Membership {
+            promised: promised.max(origin.roster.term),
+            roster: Some(origin.roster),
+            counted: origin.counted,
+            ..Membership::new(me)
+        }
+    }
+
+    /// The origin that files store with this server's data. None if it is unknown.
+    pub fn origin(&self) -> Option<Origin> {
+        let (roster, counted) = (self.bond()?.clone(), self.counted);
+        Some(Origin { roster, counted })
+    }
+
+    /// True if [`Membership::origin`] has not changed since it returned `origin`. Copies nothing.
+    pub fn has_origin(&self, origin: Option<&Origin>) -> bool {
+        self.bond().map(|it| (it, self.counted)) == origin.map(|it| (&it.roster, it.counted))
+    }
+
     /// Number of this member.
     pub fn me(&self) -> MemberId {
         self.me
@@ -154,8 +190,7 @@ impl Membership {
     /// The list that binds this server to its group. A server that is no member is free if the group has too few members to
     /// acknowledge anything.
     fn bond(&self) -> Option<&Roster> {
-        let is_bound =
-            |own: &&Roster| own.members.contains_key(&self.me) || own.members.len() > own.copies;
+        let is_bound = |own: &&Roster| own.has_server_of(self.me) || own.members.len() > own.copies;
         self.shared().filter(is_bound)
     }
 
@@ -218,7 +253,8 @@ impl Membership {
     }
 
     /// Decides whether to exchange this server's data, which ends at `own`, for a full copy that ends at `copy`. If so, this
-    /// server is the new member `spare` from now on.
+    /// server is the new member `spare` from now on. It keeps its list, as neither the old data nor the copy is older than that.
+    /// [`Membership::go_on`] follows when the copy is loaded.
     ///
     /// # Errors
     /// The copy is older.
@@ -237,9 +273,17 @@ impl Membership {
         {
             return Err(Refusal::OlderData);
         }
-        (self.me, self.roster) = (spare, None);
-        self.go_on(welcome);
+        if self.bond().is_none() {
+            self.roster = None;
+            self.go_on(welcome);
+        }
+        self.me = spare;
         Ok(())
+    }
+
+    /// Records that the data was deleted for a full copy that could not be loaded.
+    pub fn lose_data(&mut self) {
+        self.lacks_list |= self.roster.take().is_some();
     }
 
     /// Handles a notice in the stream.
@@ -297,7 +341,7 @@ impl Membership {
             // This primary has restarted. It may go on if its data includes that of its former replicas.
             let term = self.promised.max(hello.promised).next(self.me);
             self.leading = Some(Leading::returned(self.me, roster, term, now));
-            (self.roster, self.is_alone) = (Some(roster.clone()), false);
+            (self.roster, self.is_alone) = (Some(roster.without_heirs()), false);
         }
         let Some(roster) = &mut self.roster else {
             return Ok(None);
@@ -336,8 +380,16 @@ impl Membership {
     /// Records that a replica has accepted `welcome` and requests the stream: it votes for this primary unless its data is newer.
     /// `is_included` is true if its data is a part of the data here. Returns false if it withholds a vote that this primary needs.
     pub fn accepted(&mut self, hello: &Hello, welcome: &Welcome, is_included: bool) -> bool {
-        let leading = self.leading.as_mut();
-        leading.is_none_or(|leading| leading.accepted(hello, welcome, is_included))
+        let office = self.office();
+        office.is_none_or(|(leading, roster)| leading.accepted(roster, hello, welcome, is_included))
+    }
+
+    /// Records that the sync of a replica begins, after which it is the member `id`. The other
+    /// arguments are those of [`Membership::arrive`].
+    pub fn expect(&mut self, id: MemberId, link: u64, address: &str) {
+        if let Some(leading) = &mut self.leading {
+            leading.expect(id, link, wire::address(address));
+        }
     }
 
     /// Records that a replica gets the stream from now on, on the connection with number `link`. Later connections have higher

@@ -10,6 +10,24 @@ impl MemberId {
     /// Largest number of full copies across which a server is recognised.
     const MOST_COPIES: u64 = 1 << 20;
 
+    /// Number of low bits that a server keeps when it restarts from its files.
+    const KEPT_BITS: u32 = 40;
+    /// Largest number of full syncs across which a restarted server is recognised.
+    const MAX_SYNCS_BEFORE_RESTART: u64 = 1 << 10;
+
+    /// Number of the same server after a restart from files that may lack its last writes.
+    pub fn after_restart(self, random: MemberId) -> MemberId {
+        let step = (random.0 >> Self::KEPT_BITS).max(1) << Self::KEPT_BITS;
+        MemberId(self.0.wrapping_add(step))
+    }
+
+    /// True if this member and `former` are the same server, with a restart between them.
+    pub(super) fn has_files_of(self, former: MemberId) -> bool {
+        let syncs = Self::MAX_SYNCS_BEFORE_RESTART;
+        let distance = self.0.wrapping_sub(former.0).wrapping_add(syncs);
+        distance >> Self::KEPT_BITS != 0 && distance % (1 << Self::KEPT_BITS) <= 2 * syncs
+    }
+
     /// Number of the same server after a full copy.
     pub fn after_copy(self) -> MemberId {
         MemberId(self.0.wrapping_add(1))
@@ -47,6 +65,8 @@ pub struct Listed {
     pub is_active: bool,
     /// Address at which it accepts connections; empty if unknown.
     pub address: String,
+    /// The passive member that takes its place in the next list.
+    pub heir: Option<MemberId>,
 }
 
 /// One version of the list of members.
@@ -72,7 +92,7 @@ impl Roster {
     pub(super) fn founded(me: MemberId, term: Term, copies: usize) -> Roster {
         let first = Listed {
             is_active: true,
-            address: String::new(),
+            ..Listed::default()
         };
         Roster {
             group: me,
@@ -108,6 +128,60 @@ impl Roster {
         self.members.get(&id).is_some_and(|listed| listed.is_active)
     }
 
+    /// True if the list has the member `id`, or another one of the same server.
+    pub fn has_server_of(&self, id: MemberId) -> bool {
+        let is_same = |it: &MemberId| *it == id || id.succeeds(*it) || it.succeeds(id);
+        self.members
+            .keys()
+            .any(|it| is_same(it) || id.has_files_of(*it))
+    }
+
+    /// True if the server `id` at `address` shows that the member `former` has ended: it has the
+    /// address or the files of that member.
+    pub(super) fn is_displaced(&self, former: MemberId, id: MemberId, address: &str) -> bool {
+        let has_address = |listed: &Listed| !address.is_empty() && listed.address == address;
+        // A server that has become active beside `former` has started from a copy of its files.
+        let has_files = id.has_files_of(former) && !self.has_active(id);
+        id != former && (self.members.get(&former).is_some_and(has_address) || has_files)
+    }
+
+    /// Begins to replace the active member `former` by `heir`. Both are passive in this list.
+    pub(super) fn name_heir(&mut self, former: MemberId, heir: MemberId, address: &str) {
+        let listed = self.members.entry(former).or_default();
+        (listed.is_active, listed.heir) = (false, Some(heir));
+        self.members.entry(heir).or_default().address = address.to_owned();
+    }
+
+    /// The list that must follow this one, with each heir in its place. None if there is no heir.
+    pub(super) fn with_heirs_in_place(&self) -> Option<Roster> {
+        let mut heirs = self
+            .members
+            .values()
+            .filter_map(|listed| listed.heir)
+            .peekable();
+        heirs.peek()?;
+        let mut next = self.clone();
+        next.members.retain(|_, listed| listed.heir.is_none());
+        heirs.for_each(|heir| next.members.entry(heir).or_default().is_active = true);
+        Some(next)
+    }
+
+    /// The list with each heir in its place, if all its members vote but the primary that has made
+    /// it. That primary can acknowledge nothing without them, so they may take its next step.
+    pub(super) fn completed_by(&self, votes: impl Fn(MemberId) -> bool) -> Option<Roster> {
+        let next = self.with_heirs_in_place()?;
+        let others = next.members.keys().filter(|id| id.0 != self.term.tag);
+        let is_unanimous = others.clone().all(|id| votes(*id));
+        (is_unanimous && others.count() >= next.votes()).then_some(next)
+    }
+
+    /// The same list without the names of heirs, for a server whose data may end before this list.
+    pub(super) fn without_heirs(&self) -> Roster {
+        let mut plain = self.clone();
+        plain.members.values_mut().for_each(|it| it.heir = None);
+        plain
+    }
+
     /// The next list on the way to the members `wanted` and the number `copies`. The result equals this list when both are
     /// reached. `holders` are the members besides the primary that have this list, and so everything before it.
     ///
@@ -128,6 +202,7 @@ impl Roster {
             let listed = Listed {
                 is_active: known.is_some() && wanted.contains(id),
                 address: known.map(|known| known.address.clone()).unwrap_or_default(),
+                heir: None,
             };
             (*id, listed)
         });

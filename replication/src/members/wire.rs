@@ -12,7 +12,7 @@ use std::str::{FromStr, SplitAsciiWhitespace};
 
 use engine::resp::reply::{Protocol, ReplyWriter};
 
-use super::{Listed, MemberId, Report, Roster, Term};
+use super::{Listed, MemberId, Origin, Report, Roster, Term};
 use crate::offset::ReplicationOffset;
 
 /// Largest number of members that is accepted in a list.
@@ -66,7 +66,11 @@ pub struct Malformed;
 /// Returns `text` if it can be a word of these messages, or else the empty text, which stands for an unknown address. Peers choose
 /// their addresses.
 pub(super) fn address(text: &str) -> &str {
-    match text.len() <= LONGEST_ADDRESS && text.bytes().all(|byte| byte.is_ascii_graphic()) {
+    match text.len() <= LONGEST_ADDRESS
+        && text
+            .bytes()
+            .all(|byte| byte.is_ascii_graphic() && byte != b'>')
+    {
         true => text,
         false => "",
     }
@@ -107,6 +111,7 @@ impl FromStr for Term {
 }
 
 /// `GROUP TERM VERSION COPIES SPARED MEMBER ..`, where a member is `+NUMBER@ADDRESS`, or `-NUMBER@ADDRESS` if it is passive.
+/// `>NUMBER` follows if it has an heir; release 5ccc01b takes that for a part of the address.
 impl fmt::Display for Roster {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Roster {
@@ -121,6 +126,9 @@ impl fmt::Display for Roster {
         for (id, listed) in members {
             let sign = if listed.is_active { '+' } else { '-' };
             write!(formatter, " {sign}{id}@{}", listed.address)?;
+            if let Some(heir) = listed.heir {
+                write!(formatter, ">{heir}")?;
+            }
         }
         Ok(())
     }
@@ -146,10 +154,19 @@ impl FromStr for Roster {
                 _ => return Err(Malformed),
             };
             let (id, text) = word.split_once('@').ok_or(Malformed)?;
+            let (text, heir) = match text.split_once('>') {
+                Some((text, heir)) => (text, Some(heir.parse()?)),
+                None => (text, None),
+            };
             let address = address(text).to_owned();
-            roster
-                .members
-                .insert(id.parse()?, Listed { is_active, address });
+            roster.members.insert(
+                id.parse()?,
+                Listed {
+                    is_active,
+                    address,
+                    heir,
+                },
+            );
         }
         match roster.members.len() {
             1..=MOST_MEMBERS => Ok(roster),
@@ -165,7 +182,7 @@ fn next<T: FromStr>(words: &mut SplitAsciiWhitespace<'_>) -> Result<T, Malformed
         .ok_or(Malformed)
 }
 
-fn offset(text: &str) -> Result<ReplicationOffset, Malformed> {
+pub(super) fn offset(text: &str) -> Result<ReplicationOffset, Malformed> {
     text.parse().map(ReplicationOffset).map_err(|_| Malformed)
 }
 
@@ -256,6 +273,25 @@ impl FromStr for Report {
     }
 }
 
+/// `COUNTED ROSTER`
+impl fmt::Display for Origin {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(formatter, "{} {}", self.counted, self.roster)
+    }
+}
+
+impl FromStr for Origin {
+    type Err = Malformed;
+
+    fn from_str(text: &str) -> Result<Self, Malformed> {
+        let (counted, roster) = text.split_once(' ').ok_or(Malformed)?;
+        Ok(Origin {
+            roster: roster.parse()?,
+            counted: offset(counted)?,
+        })
+    }
+}
+
 impl Notice {
     /// Its bytes in the stream.
     pub fn to_request(&self) -> Vec<u8> {
@@ -305,6 +341,7 @@ mod tests {
         let passive = Listed {
             is_active: false,
             address,
+            heir: Some(MemberId(1)),
         };
         roster.members.insert(MemberId(u64::MAX), passive);
         roster

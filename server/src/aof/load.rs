@@ -15,6 +15,7 @@ use persistence::aof::repair::{Repair, hides_commands};
 use persistence::aof::scanner::{LogFault, LogScanner, Unit};
 use persistence::snapshot::batch::Duplicates;
 use persistence::snapshot::reader;
+use replication::members::stored::Notes;
 
 use super::repair::apply_or_postpone;
 use crate::config::Settings;
@@ -114,6 +115,8 @@ fn cannot_move(settings: &Settings, folder: &Folder, error: &std::io::Error) -> 
 pub struct LogEnd {
     /// A repair of the last file that is postponed. A load reads its result.
     pub(crate) repair: Option<Repair>,
+    /// The last note of a member.
+    pub(crate) notes: Notes,
 }
 
 /// Loads all files of a manifest. Errors: the message with which the process exits.
@@ -232,7 +235,7 @@ impl FileLoader<'_> {
             bytes: 0,
             last_batches: [0; AHEAD],
         };
-        let torn_from = self.read(file, start, &mut run)?;
+        let torn_from = self.read(file, start, &mut run, &mut end.notes)?;
         run.flush()?;
         // A file that is refused stays as it is.
         self.await_replay()?;
@@ -258,13 +261,21 @@ impl FileLoader<'_> {
     }
 
     /// Passes the commands to `run`. Returns the position of the file's torn end, if it has one.
-    fn read(&self, file: impl Read, start: u64, run: &mut Run<'_>) -> Result<Option<u64>, String> {
+    fn read(
+        &self,
+        file: impl Read,
+        start: u64,
+        run: &mut Run<'_>,
+        notes: &mut Notes,
+    ) -> Result<Option<u64>, String> {
         let mut scanner = LogScanner::new(file, start);
         loop {
+            let before = scanner.whole();
             let fault = match scanner.next_unit() {
                 Ok(Unit::Command(args)) => match run.take(&args)? {
                     Taken::Refused(refusal) => return Err(self.refused(&refusal, scanner.offset())),
                     Taken::Yes => {
+                        notes.pass((scanner.whole() - before) as usize);
                         let loading = &self.process.loading;
                         run.is_flushed()
                             .then(|| loading.note_progress(scanner.end()));
@@ -272,7 +283,15 @@ impl FileLoader<'_> {
                     }
                     Taken::Malformed => LogFault::Malformed,
                 },
-                Ok(Unit::Annotation(_)) => continue,
+                Ok(Unit::Annotation(line)) => {
+                    if notes.read(line).is_err() {
+                        let (name, offset) = (self.name, scanner.offset());
+                        tracing::warn!(
+                            "The replication offset at byte {offset} of {name} is damaged, and is ignored"
+                        );
+                    }
+                    continue;
+                }
                 Ok(Unit::End) => return Ok(None),
                 Err(fault) => fault,
             };

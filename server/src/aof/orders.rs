@@ -7,12 +7,16 @@ use persistence::log::Batch;
 
 use super::load::LogEnd;
 use crate::log::excerpt::Excerpt;
+use crate::replication::members::notes::PendingNote;
 
 /// Order to the writer thread.
 #[derive(Debug)]
 pub enum Order {
     /// Append commands. The excerpt names the parts of the replication stream that they are, if there is a stream.
-    Append(Batch, Option<Excerpt>),
+    /// The note of a member follows them in the same write.
+    Append(Batch, Option<Excerpt>, Option<PendingNote>),
+    /// Append the note of a member.
+    Note(PendingNote),
     /// Open the last listed increment, or create and list a first one. If that fails, the process exits.
     Open {
         /// State in which the load has found that increment.

@@ -156,8 +156,12 @@ fn start_writer(process: &Arc<Process>, appender: Appender) -> Result<(), String
 /// Begins to record changes on all shards, after everything is loaded.
 pub(super) fn begin_log(context: &mut CoreContext) {
     context.lock_everything(NO_CLIENT, Caller::default(), |core, locks, _| {
-        let record = |_| {
-            Some(ShardTask::new(|shard: &mut Shard, _| {
+        // A member continues the stream that its AOF has noted.
+        let state = &core.context.process.replication;
+        let has_stream = !state.following.is_replica() && state.primary().backlog().is_some();
+        let record = move |_| {
+            Some(ShardTask::new(move |shard: &mut Shard, _| {
+                shard.log.set_reader(Reader::Replicas, has_stream);
                 shard.log.set_reader(Reader::AppendOnlyFile, true);
             }))
         };

@@ -4,6 +4,7 @@ use parking_lot::{Condvar, Mutex, MutexGuard};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::sync::mpsc::Sender;
+use std::thread::Thread;
 use std::time::{Duration, Instant};
 
 use engine::effect::readers::Reader;
@@ -19,6 +20,7 @@ use crate::log::horizon::Horizon;
 use crate::log::pressure::Pressure;
 use crate::log::progress::Progress;
 use crate::log::replay::Replay;
+use crate::replication::members::notes::PendingNote;
 
 /// Interval at which a waiting thread checks again for the end of a rewrite, or for the lock of the folder.
 const LOOK_AGAIN: Duration = Duration::from_millis(1);
@@ -42,6 +44,8 @@ pub struct AppendOnlyState {
     pub waiting: AtomicUsize,
     /// True while writes or syncs of the file fail.
     has_failed: AtomicBool,
+    /// True while a repair is postponed, and no write has been refused for that.
+    pub(super) is_failure_harmless: AtomicBool,
     report: Mutex<Report>,
     settings: Mutex<Option<Arc<Settings>>>,
     /// Number of log marks handed out so far.
@@ -49,7 +53,7 @@ pub struct AppendOnlyState {
     /// Progress of the request to core 0 to record changes after a load. `started` is notified at its end.
     start: Mutex<Start>,
     started: Condvar,
-    orders: Mutex<Option<Sender<Order>>>,
+    orders: Mutex<Option<(Sender<Order>, Thread)>>,
     /// True if the writer thread receives the log.
     takes_log: AtomicBool,
     /// Replay of an append-only file.
@@ -210,11 +214,13 @@ impl AppendOnlyState {
     /// Sets the error of the disk. None means that the disk works again.
     pub(super) fn set_error(&self, error: Option<String>) {
         self.has_failed.store(error.is_some(), Ordering::Relaxed);
+        self.is_failure_harmless
+            .fetch_and(error.is_some(), Ordering::Relaxed);
         self.report().error = error;
     }
 
     /// Sets the channel to the writer thread. Setting None ends the thread.
-    pub(super) fn set_writer(&self, orders: Option<Sender<Order>>) {
+    pub(super) fn set_writer(&self, orders: Option<(Sender<Order>, Thread)>) {
         *self.orders.lock() = orders;
     }
 
@@ -264,9 +270,13 @@ impl AppendOnlyState {
             Order::Close => self.take_log(false),
             _ => {}
         }
-        if let Some(orders) = &*self.orders.lock() {
+        let has_note = matches!(order, Order::Note(_) | Order::Append(_, _, Some(_)));
+        if let Some((orders, thread)) = &*self.orders.lock() {
             // A writer thread that has ended has logged the reason.
             let _ = orders.send(order);
+            if has_note {
+                thread.unpark();
+            }
         }
     }
 
@@ -282,10 +292,15 @@ impl AppendOnlyState {
 
     /// Passes a merged batch of the log to the writer thread. Without a file, counts the batch as durable at once. Returns true
     /// if the cores must be woken because their clients may continue.
-    pub(crate) fn append(&self, batch: Batch, excerpt: Option<Excerpt>) -> bool {
+    pub(crate) fn append(
+        &self,
+        batch: Batch,
+        excerpt: Option<Excerpt>,
+        note: Option<PendingNote>,
+    ) -> bool {
         if self.takes_log() {
             let excerpt = excerpt.map(|it| it.without(&batch.only_for(Reader::Replicas)));
-            self.order(Order::Append(batch.for_files(), excerpt));
+            self.order(Order::Append(batch.for_files(), excerpt, note));
             return false;
         }
         self.progress.note_safe(batch.below);
@@ -295,7 +310,7 @@ impl AppendOnlyState {
     }
 
     /// Returns the parameters in force, for the writer thread.
-    pub(super) fn settings(&self) -> Arc<Settings> {
+    pub(crate) fn settings(&self) -> Arc<Settings> {
         self.settings.lock().clone().unwrap_or_default()
     }
 

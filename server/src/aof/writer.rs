@@ -14,6 +14,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::sync::mpsc::{Receiver, RecvError, RecvTimeoutError, Sender, channel};
+use std::thread::Thread;
 use std::time::{Duration, Instant};
 
 use engine::order::LogPosition;
@@ -22,6 +23,7 @@ use persistence::aof::appender::Appender;
 use persistence::aof::journal::Journal;
 use persistence::aof::repair::Repair;
 use persistence::log::Batch;
+use replication::members::stored::Notes;
 
 use crate::aof::orders::{Increment, Order};
 use crate::aof::writer::group_commit::GroupCommit;
@@ -32,6 +34,7 @@ use crate::core::process::Process;
 use crate::log::excerpt::Excerpt;
 use crate::log::pressure;
 use crate::log::pressure::Speed;
+use crate::replication::members::notes::PendingNote;
 use rewriting::Ending;
 use syncing::SyncUnderWay;
 
@@ -46,6 +49,7 @@ const CHANGE_OF_FILES: Duration = Duration::from_millis(20);
 const GATHERING: Duration = Duration::from_millis(2);
 
 /// Bytes that wait to be written.
+#[derive(Default)]
 struct Pending {
     bytes: Vec<u8>,
     /// Parts of the replication stream among these bytes.
@@ -57,6 +61,10 @@ struct Pending {
     below: LogPosition,
     /// Database that is selected after them.
     selected: Option<DbIndex>,
+    /// A member's note, which follows the commands.
+    note: Option<PendingNote>,
+    /// True once `bytes` includes the note.
+    is_annotated: bool,
 }
 
 struct Writer {
@@ -78,6 +86,8 @@ struct Writer {
     journal: Option<Arc<Journal>>,
     /// Postponed repair of the file. Nothing else is written before it has succeeded.
     repair: Option<Repair>,
+    /// The last note of a member, which each new increment repeats.
+    notes: Notes,
     synced_at: Instant,
     /// Sync that runs on another thread, with `everysec`.
     sync_under_way: Option<SyncUnderWay>,
@@ -97,7 +107,10 @@ struct Writer {
 ///
 /// # Errors
 /// The system cannot create a thread.
-pub(super) fn start(process: &Arc<Process>, appender: Appender) -> std::io::Result<Sender<Order>> {
+pub(super) fn start(
+    process: &Arc<Process>,
+    appender: Appender,
+) -> std::io::Result<(Sender<Order>, Thread)> {
     let (orders, inbox) = channel();
     let mut writer = Writer {
         process: process.clone(),
@@ -111,6 +124,7 @@ pub(super) fn start(process: &Arc<Process>, appender: Appender) -> std::io::Resu
         selected: None,
         journal: None,
         repair: None,
+        notes: Notes::default(),
         synced_at: Instant::now(),
         sync_under_way: None,
         speed: Speed::default(),
@@ -124,8 +138,8 @@ pub(super) fn start(process: &Arc<Process>, appender: Appender) -> std::io::Resu
         writer.open_journal();
     }
     let thread = std::thread::Builder::new().name("darter-aof".into());
-    thread.spawn(move || writer.run(&inbox))?;
-    Ok(orders)
+    let handle = thread.spawn(move || writer.run(&inbox))?;
+    Ok((orders, handle.thread().clone()))
 }
 
 impl Writer {
@@ -135,8 +149,9 @@ impl Writer {
             let Ok(order) = self.next_order(inbox) else {
                 return;
             };
-            if matches!(order, Some(Order::Append(..))) && !self.is_awaited() {
-                std::thread::sleep(GATHERING);
+            if matches!(order, Some(Order::Append(_, _, None))) && !self.is_awaited() {
+                // A note ends the wait, as replies depend on it.
+                std::thread::park_timeout(GATHERING);
             }
             let done = self.obey_all(order, inbox);
             if let Some(done) = done.or_else(|| self.await_company(inbox)) {
@@ -262,9 +277,17 @@ impl Writer {
 
     fn obey(&mut self, order: Order) {
         match order {
-            Order::Append(batch, excerpt) => self.take(batch, excerpt),
+            Order::Append(batch, excerpt, note) => self.take(batch, excerpt, note),
+            Order::Note(note) => self.pending.push_back(Pending {
+                below: self
+                    .pending
+                    .back()
+                    .map_or(self.written_below, |it| it.below),
+                note: Some(note),
+                ..Pending::default()
+            }),
             Order::Open { end, done } => {
-                self.repair = end.repair;
+                (self.repair, self.notes) = (end.repair, end.notes);
                 self.open();
                 self.complete_repair();
                 let _ = done.send(());
@@ -307,7 +330,7 @@ impl Writer {
     }
 
     /// Queues a batch for writing, cut at each mark where an increment begins.
-    fn take(&mut self, batch: Batch, mut excerpt: Option<Excerpt>) {
+    fn take(&mut self, batch: Batch, mut excerpt: Option<Excerpt>, note: Option<PendingNote>) {
         let Batch {
             bytes,
             marks,
@@ -328,10 +351,8 @@ impl Writer {
             self.pending.push_back(Pending {
                 bytes: bytes[from..at].to_vec(),
                 excerpt: std::mem::replace(&mut excerpt, behind),
-                shipped_bytes: 0,
                 begins: Some((mark, increment)),
-                below: LogPosition::default(),
-                selected: None,
+                ..Pending::default()
             });
             from = at;
         }
@@ -344,9 +365,10 @@ impl Writer {
             shipped_bytes,
             bytes,
             excerpt,
-            begins: None,
             below,
             selected,
+            note,
+            ..Pending::default()
         });
     }
 
@@ -373,6 +395,7 @@ impl Writer {
             tracing::warn!("Fail to fsync the AOF file: {error}");
         }
         self.is_open = false;
+        self.notes.interrupt();
         self.close_journal();
         self.process.append_only.journal.forget_gap();
         self.process.append_only.release_folder();

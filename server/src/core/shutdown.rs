@@ -12,6 +12,7 @@ use crate::aof::state::Phase;
 use crate::config::topic::general::{SaveOnSignal, SignalShutdown};
 use crate::launch::shutdown_signals::{self, Signal};
 use crate::log::shipping::complete_log;
+use crate::replication::replica::link::{pause_stream, resume_stream};
 use crate::sessions::pause::Reason;
 use crate::snapshot::job::{Ended, Job, Outcome, Purpose};
 use crate::snapshot::save::begin_save;
@@ -112,6 +113,7 @@ fn save_and_end(context: &mut CoreContext, options: ShutdownOptions) {
         _ => {
             tracing::warn!("Error trying to save the DB, can't exit.");
             core.context.process.replication.reopen_history();
+            resume_stream(&mut core.context);
             if let Some(locks) = ended.locks {
                 core.context.unlock_everything(locks, |_| None, |_| ());
             }
@@ -155,9 +157,17 @@ fn end_process(context: &mut CoreContext, locks: Option<Exclusive>) {
         return stop_cores(context);
     }
     if locks.is_some() {
-        return end_under_all_locks(context);
+        return note_end_and_stop(context);
     }
-    let then = |core: &mut ServerCore, _, _| end_under_all_locks(&mut core.context);
+    // A replica would acknowledge the writes that wait behind the locks, and never store them.
+    match context.process.replication.following.is_replica() {
+        true => pause_stream(context, |core, _| lock_and_end(&mut core.context)),
+        false => lock_and_end(context),
+    }
+}
+
+fn lock_and_end(context: &mut CoreContext) {
+    let then = |core: &mut ServerCore, _, _| note_end_and_stop(&mut core.context);
     context.lock_everything(NO_CLIENT, Caller::default(), then);
     // A message, so that the locks are requested before any script is rolled back and requests its own again.
     context.tell_one(context.me(), |core| core.context.process.busy.begin_end());
@@ -166,6 +176,17 @@ fn end_process(context: &mut CoreContext, locks: Option<Exclusive>) {
 /// Stops every core after the log has all writes from before the locks, which the caller holds.
 pub(crate) fn end_under_all_locks(context: &mut CoreContext) {
     complete_log(context, |core| stop_cores(&mut core.context));
+}
+
+/// As [`end_under_all_locks`], and lets a member note where its data ends. The stream of a primary
+/// must have been paused before the locks were requested.
+fn note_end_and_stop(context: &mut CoreContext) {
+    complete_log(context, |core| {
+        core.context.tell_one(ShardId(0), |core| {
+            core.replication.note_end(&core.context, &core.log);
+            stop_cores(&mut core.context);
+        });
+    });
 }
 
 /// Stops every core at the end of the tick in which it notices the request.

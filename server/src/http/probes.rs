@@ -55,9 +55,10 @@ impl Probes {
             return Err(script.busy().into());
         }
         self.check_cores(&process.turns, SILENCE)?;
+        let aof = &process.append_only;
         let refusals = [
             cannot_save(process, settings).then_some(CANNOT_SAVE),
-            process.append_only.refusal(),
+            aof.refusal().filter(|_| aof.has_failed_write()),
             is_stale(process, settings).then_some(MASTERDOWN),
         ];
         if let Some(refusal) = refusals.iter().flatten().next() {

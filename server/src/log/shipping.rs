@@ -148,6 +148,14 @@ impl CoreLog {
         all
     }
 
+    /// On core 0: true if the writer thread has received all writes below this position.
+    pub(crate) fn has_passed_on(&self, below: LogPosition) -> bool {
+        self.shipping
+            .desk
+            .as_ref()
+            .is_some_and(|desk| desk.passed_below >= below)
+    }
+
     /// On core 0: the database that is selected at the end of the merged log.
     pub(crate) fn selected_in_log(&self) -> Option<DbIndex> {
         self.shipping.desk.as_ref()?.keeper.selected()
@@ -261,8 +269,9 @@ pub(crate) fn merge_log(core: &mut ServerCore) {
         tap_log(core, &batch);
         let context = &mut core.context;
         let excerpt = core.replication.feed_log(context, &batch);
+        let note = core.replication.note_after(context, &core.log, &batch);
         record_fed(context, batch.below);
-        if context.process.append_only.append(batch, excerpt) {
+        if context.process.append_only.append(batch, excerpt, note) {
             context.process.wake_all();
         }
     }

@@ -1,6 +1,7 @@
 //! The state of replication on one core.
 
 use super::members::held::HeldReplies;
+use super::members::notes::Noting;
 use super::primary::full_sync::FullSync;
 use super::primary::heartbeat::Heartbeat;
 use super::primary::wait::{OffsetRequest, ReplicaWaits};
@@ -19,6 +20,8 @@ pub(crate) struct CoreReplication {
     pub(super) waits: ReplicaWaits,
     /// Replies that wait for replicas (`replicas-before-reply`).
     pub(super) held: HeldReplies,
+    /// On core 0: the notes in a member's AOF.
+    pub(super) noting: Noting,
     /// On core 0: requests of other cores for the offset of the stream.
     pub(super) offset_requests: Vec<OffsetRequest>,
     /// On core 0: the snapshot that is taken for replicas.

@@ -31,6 +31,7 @@ pub(crate) const MODULE: Module = Module {
         replica::drain_old_primary::finish_takeovers(core);
     },
     before_flush: |core| {
+        members::notes::note_changes(core);
         primary::delivery::supply_replicas(core);
         if core.replication.has_replicas() {
             // Their stream comes from the backlog, not by messages.
@@ -38,6 +39,7 @@ pub(crate) const MODULE: Module = Module {
         }
     },
     has_work: |core| core.replication.has_full_replica,
+    deadline: |core| core.replication.noting.deadline(),
     client_closed: |core, client| core.replication.replica_gone(&mut core.context, client),
     ..Module::IDLE
 };

@@ -2,14 +2,18 @@
 //!
 //! ```text
 //!   repl-stream-db: database selected in the stream   repl-id: replication ID   repl-offset: length of the stream so far
+//!   darter-origin: with `replicas-before-reply`, the group and term of the data
 //! ```
 
 use crate::core::ServerCore;
 use engine::shard::DbIndex;
+use replication::members::Origin;
+use replication::members::stored::Note;
 use replication::{ReplicationId, ReplicationOffset};
+use std::sync::Arc;
 
 /// A point in a replication history.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Position {
     /// Replication ID.
     pub id: ReplicationId,
@@ -17,25 +21,40 @@ pub struct Position {
     pub offset: ReplicationOffset,
     /// Database that the stream has selected at this offset.
     pub db: DbIndex,
+    /// Origin of the data of a member.
+    pub origin: Option<Arc<Origin>>,
 }
 
 impl Position {
     /// Fields for the header of a snapshot.
-    pub fn aux(self) -> [(&'static str, String); 3] {
-        [
+    pub fn aux(self) -> impl Iterator<Item = (&'static str, String)> {
+        let origin = self.origin.map(|it| ("darter-origin", it.to_string()));
+        let fields = [
             ("repl-stream-db", self.db.0.to_string()),
             ("repl-id", self.id.to_string()),
             ("repl-offset", self.offset.to_string()),
-        ]
+        ];
+        fields.into_iter().chain(origin)
+    }
+
+    /// The same position as a member's note. None if it has no origin.
+    pub(crate) fn to_note(&self) -> Option<Note> {
+        Some(Note {
+            origin: self.origin.clone()?,
+            offset: self.offset,
+            history: Some((self.id, self.db)),
+            is_of_primary: false,
+        })
     }
 }
 
 /// Fields read from a snapshot's header so far.
-#[derive(Clone, Copy, Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub struct Read {
     id: Option<ReplicationId>,
     offset: Option<u64>,
     db: Option<u32>,
+    origin: Option<Arc<Origin>>,
 }
 
 impl Read {
@@ -45,27 +64,29 @@ impl Read {
             b"repl-stream-db" => self.db = text.parse().ok(),
             b"repl-id" => self.id = ReplicationId::parse(text.as_bytes()),
             b"repl-offset" => self.offset = text.parse().ok(),
+            b"darter-origin" => self.origin = text.parse().ok().map(Arc::new),
             _ => {}
         }
     }
 
     /// The position; None if the ID or the offset is missing.
-    pub fn position(self) -> Option<Position> {
+    pub fn position(&self) -> Option<Position> {
         Some(Position {
             id: self.id?,
             offset: ReplicationOffset(self.offset?),
             db: self.db(),
+            origin: self.origin.clone(),
         })
     }
 
     /// The selected database; database 0 if the field is missing.
-    pub fn db(self) -> DbIndex {
+    pub fn db(&self) -> DbIndex {
         DbIndex(self.db.unwrap_or(0))
     }
 }
 
 /// On core 0: the position of a primary's data. With `is_last` the stream ends there.
-pub(crate) fn own_position(core: &ServerCore, is_last: bool) -> Position {
+pub(crate) fn own_position(core: &mut ServerCore, is_last: bool) -> Position {
     let state = &core.context.process.replication;
     let history = match is_last {
         true => state.end_history(),
@@ -76,6 +97,7 @@ pub(crate) fn own_position(core: &ServerCore, is_last: bool) -> Position {
         offset: history.offset(),
         // Without a selected database the stream continues with a SELECT, so any value will do.
         db: core.log.selected_in_log().unwrap_or_default(),
+        origin: core.replication.origin(&core.context),
     }
 }
 
@@ -89,9 +111,10 @@ mod tests {
             id: ReplicationId::from_random([7; 20]),
             offset: ReplicationOffset(4711),
             db: DbIndex(3),
+            origin: None,
         };
         let mut read = Read::default();
-        for (name, text) in position.aux() {
+        for (name, text) in position.clone().aux() {
             assert_eq!(read.position(), None);
             read.take(name.as_bytes(), &text);
         }

@@ -302,6 +302,7 @@ fn begin_as_primary(core: &mut ServerCore, has_keys: bool) {
     };
     let context = &mut core.context;
     let gap = match has_keys {
+        _ if context.process.replication.members.knows_origin() => None,
         // The append-only file has the writes up to the end of the last process.
         true if context.settings.append_only.appendonly => None,
         true => Some(Gap::After(

@@ -138,6 +138,12 @@ impl ReplicationState {
         self.note(&primary);
     }
 
+    /// Continues the history of the data that a replica has loaded at its start.
+    pub(crate) fn restore_on_replica(&self, position: Position) {
+        self.history().replace(position.id, position.offset);
+        self.following.restore(position);
+    }
+
     /// Closes the stream before the last snapshot, which could not contain later writes. Returns the history at its final
     /// offset.
     pub fn end_history(&self) -> History {

@@ -17,14 +17,18 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Instant;
 
+use engine::shard::DbIndex;
 use persistence::aof::manifest::Manifest;
 use persistence::snapshot::LoadFault;
 use persistence::snapshot::batch::Duplicates;
+use replication::members::stored::{Note, Notes};
 
 use crate::aof::{self, load::LogEnd};
 use crate::config::Settings;
 use crate::core::clock::steady_now;
 use crate::core::process::Process;
+use crate::replication::members::identity::FormerMember;
+use crate::replication::position::Position;
 use crate::snapshot::leftovers;
 use crate::snapshot::load;
 use crate::snapshot::load::load_front;
@@ -105,12 +109,17 @@ impl Recovery {
     ///
     /// # Errors
     /// The data can't be loaded, or the append-only file can't be opened for writing. The text is the server's last log line.
-    pub fn run(self, process: &Arc<Process>, settings: &Settings) -> Result<(), String> {
+    pub fn run(
+        self,
+        process: &Arc<Process>,
+        settings: &Settings,
+        member: Option<FormerMember>,
+    ) -> Result<(), String> {
         let result = match self {
             Recovery::Nothing => Ok(()),
-            Recovery::Snapshot => load_snapshot(process, settings),
-            Recovery::FirstBase => load_first_base(process, settings),
-            Recovery::Log(manifest) => load_log(process, settings, manifest),
+            Recovery::Snapshot => load_snapshot(process, settings, member),
+            Recovery::FirstBase => load_first_base(process, settings, member),
+            Recovery::Log(manifest) => load_log(process, settings, manifest, member),
             Recovery::LogOnce(manifest) => load_log_once(process, settings, &manifest),
         };
         match result {
@@ -177,14 +186,23 @@ fn unread_log(process: &Process, settings: &Settings) -> Option<Manifest> {
     }
 }
 
-fn load_snapshot(process: &Process, settings: &Settings) -> Result<(), String> {
+fn load_snapshot(
+    process: &Process,
+    settings: &Settings,
+    member: Option<FormerMember>,
+) -> Result<(), String> {
     let (path, began) = (settings.snapshot.dbfilename.as_path(), Instant::now());
     match load_front(process, settings, path, Duplicates::Refuse) {
         Ok(brought) => {
             let position = brought.position.position();
-            let is_replica = settings.replication.replicaof.is_some();
-            let following = &process.replication.following;
-            following.restore(position.filter(|_| is_replica));
+            let note = position.as_ref().and_then(Position::to_note);
+            if let Some(position) = position.filter(|_| settings.replication.replicaof.is_some()) {
+                process.replication.restore_on_replica(position);
+            }
+            if let Some((member, note)) = member.zip(note).filter(|(it, note)| it.has_stored(note))
+            {
+                member.resume(process, settings, &note);
+            }
             let seconds = began.elapsed().as_secs_f64();
             tracing::info!("DB loaded from disk: {seconds:.3} seconds");
             Ok(())
@@ -203,12 +221,16 @@ fn load_snapshot(process: &Process, settings: &Settings) -> Result<(), String> {
 
 /// Loads the snapshot, which becomes the first base of a new append-only folder. The folder is created after the load, so that
 /// a broken snapshot leaves none behind.
-fn load_first_base(process: &Arc<Process>, settings: &Settings) -> Result<(), String> {
+fn load_first_base(
+    process: &Arc<Process>,
+    settings: &Settings,
+    member: Option<FormerMember>,
+) -> Result<(), String> {
     let path = settings.snapshot.dbfilename.as_path().display();
     tracing::info!(
         "appendonly is on and there is no append-only file yet: loading {path}, which becomes its first base"
     );
-    load_snapshot(process, settings)?;
+    load_snapshot(process, settings, member)?;
     if process.is_shutting_down() {
         return Ok(());
     }
@@ -216,13 +238,45 @@ fn load_first_base(process: &Arc<Process>, settings: &Settings) -> Result<(), St
     aof::start::go_on(process, manifest, LogEnd::default())
 }
 
-fn load_log(process: &Arc<Process>, settings: &Settings, manifest: Manifest) -> Result<(), String> {
+fn load_log(
+    process: &Arc<Process>,
+    settings: &Settings,
+    manifest: Manifest,
+    member: Option<FormerMember>,
+) -> Result<(), String> {
     let mut end = apply_journal(process, settings, &manifest)?;
     aof::load::load_files(process, settings, &manifest, &mut end)?;
     if process.is_shutting_down() {
         return Ok(());
     }
+    match member
+        .zip(end.notes.last())
+        .filter(|(it, note)| it.has_stored(note))
+    {
+        Some((member, note)) => {
+            continue_noted_history(process, settings, note);
+            member.resume(process, settings, note);
+        }
+        None => end.notes = Notes::default(),
+    }
     aof::start::go_on(process, manifest, end)
+}
+
+/// Continues the replication history at which a member's AOF ends. Data that goes beyond its last note
+/// gets a new replication ID, so that no partial resync builds on it.
+fn continue_noted_history(process: &Process, settings: &Settings, note: &Note) {
+    let state = &process.replication;
+    let (id, db) = note.history.unwrap_or_else(|| (state.new_id(), DbIndex(0)));
+    let position = Position {
+        id,
+        offset: note.offset,
+        db,
+        origin: None,
+    };
+    match state.following.is_replica() {
+        true => state.restore_on_replica(position),
+        false => state.restore_history(position, settings.replication.backlog_size, steady_now()),
+    }
 }
 
 fn apply_journal(
@@ -232,7 +286,10 @@ fn apply_journal(
 ) -> Result<LogEnd, String> {
     let folder = aof::load::folder(settings);
     let repair = aof::repair::apply_journal(&*process.disk, &folder, manifest)?;
-    Ok(LogEnd { repair })
+    Ok(LogEnd {
+        repair,
+        ..LogEnd::default()
+    })
 }
 
 fn load_log_once(

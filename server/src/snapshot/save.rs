@@ -165,7 +165,9 @@ fn start_writer(
     let context = &mut core.context;
     context.statistics.counts.forks += u64::from(job.purpose.is_in_background());
     context.process.saves.was_cut(transfer.cut().keys());
-    if context.process.replication.following.is_replica() && position.is_some() {
+    // After its last snapshot a replica must acknowledge no more writes.
+    let is_paused = context.process.replication.following.is_replica() && position.is_some();
+    if is_paused && job.purpose != Purpose::Final {
         resume_stream(context);
     }
     let header = snapshot_header(context, &job, &transfer, position);

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use replication::members::{MemberId, Term};
 
+use super::files::Storage;
 use super::server::{Entry, Server, has};
 use super::world::World;
 
@@ -14,9 +15,9 @@ pub(super) struct Acknowledged {
     pub(super) at: usize,
     pub(super) number: u32,
     /// Term of the primary that acknowledged it.
-    term: Term,
+    pub(super) term: Term,
     /// The primary and the members that have acknowledged it, as far as they still exist.
-    holders: BTreeSet<MemberId>,
+    pub(super) holders: BTreeSet<MemberId>,
 }
 
 impl World {
@@ -41,6 +42,7 @@ impl World {
             && at <= confirmed
         {
             self.servers[primary].unanswered.pop_front();
+            self.sync_before_reply(primary);
             let mut holders = self.acknowledged_by(primary, at);
             holders.insert(self.servers[primary].me());
             holders.retain(|member| !self.forgotten.contains(member));
@@ -84,7 +86,7 @@ impl World {
         let before = self.acknowledged.len();
         self.acknowledged.retain_mut(|write| {
             write.holders.remove(&id);
-            !write.holders.is_empty()
+            !write.holders.is_empty() || self.storage == Storage::Synced
         });
         self.figures.lost_with_memory += before - self.acknowledged.len();
     }

@@ -23,11 +23,17 @@ pub enum Fault {
     NewerVoters,
     /// Replicas accept any full copy (rule 6).
     AnyCopy,
+    /// Files store no origin (rule 7).
+    OriginForgotten,
+    /// A server is still the same member after a power cut (rule 7).
+    SameAfterPowerCut,
+    /// A primary replies before its files have the write (rule 7).
+    ReplyBeforeFile,
 }
 
 impl Fault {
     /// Faults that the checks must detect.
-    pub const NOTICEABLE: [Fault; 9] = [
+    pub const NOTICEABLE: [Fault; 12] = [
         Fault::SameAfterRestart,
         Fault::SameAfterCopy,
         Fault::UnlistedCounted,
@@ -37,5 +43,8 @@ impl Fault {
         Fault::VoteMissing,
         Fault::NewerVoters,
         Fault::AnyCopy,
+        Fault::OriginForgotten,
+        Fault::SameAfterPowerCut,
+        Fault::ReplyBeforeFile,
     ];
 }

@@ -64,7 +64,8 @@ impl World {
         };
         let is_connected = self.link_of(replica).is_some();
         let server = &self.servers[replica];
-        if is_connected || !self.servers[primary].is_up || server.loading.is_some() {
+        if is_connected || !server.is_up || !self.servers[primary].is_up || server.loading.is_some()
+        {
             return;
         }
         let spare = match self.fault {
@@ -119,6 +120,12 @@ impl World {
     fn link_of(&self, replica: usize) -> Option<usize> {
         let mut links = self.links.iter();
         links.position(|link| link.replica == replica && self.network[link.conn.opener()].is_open)
+    }
+
+    /// True if the primary has begun to sync this replica.
+    pub(super) fn is_syncing(&self, replica: usize) -> bool {
+        self.link_of(replica)
+            .is_some_and(|index| self.links[index].next.is_some())
     }
 
     fn is_open_at_primary(&self, link: &Link) -> bool {
@@ -224,8 +231,11 @@ impl World {
                     let copy = log.clone();
                     let link = &mut self.links[index];
                     (link.next, link.is_copied) = (Some(copy.len()), true);
+                    let membership = &mut self.servers[primary].membership;
+                    membership.expect(link.hello.spare, link.number, &address(link.replica));
                     self.send_to_replica(index, ToReplica::Copy(copy));
                 }
+                self.work(primary)?;
             }
             ToPrimary::Acknowledged(at) => {
                 if link.member.is_none() {
@@ -260,13 +270,25 @@ impl World {
         );
     }
 
+    /// Lets the loading of a full copy fail, after the old data was deleted.
+    pub(super) fn fail_load(&mut self, replica: usize) {
+        let server = &mut self.servers[replica];
+        if server.loading.take().is_some() {
+            server.log.clear();
+            server.membership.lose_data();
+            self.disconnect(replica, true);
+            self.note(|| format!("{replica} can't load its copy"));
+        }
+    }
+
     /// Ends the loading of a full copy.
     pub(super) fn load(&mut self, replica: usize) {
         let server = &mut self.servers[replica];
-        let Some(copy) = server.loading.take() else {
+        let Some((copy, welcome)) = server.loading.take() else {
             return;
         };
         server.log = copy;
+        server.membership.go_on(welcome.as_ref());
         let at = server.log.len();
         if let Some(index) = self.link_of(replica) {
             self.send_to_primary(index, ToPrimary::Acknowledged(at));
@@ -327,14 +349,13 @@ impl World {
                     server.membership = Membership::new(spare);
                     let _ = server.membership.join(welcome);
                 }
-                server.log.clear();
                 self.figures.copies += 1;
                 let (had, welcome) = (own.0, link.welcome);
                 self.note(|| {
                     format!("{replica} gives up {had} entries for {end} of {primary} {welcome:?}, and is {spare}")
                 });
                 self.exchange(from, is_member, &copy)?;
-                self.servers[replica].loading = Some(copy);
+                self.servers[replica].loading = Some((copy, welcome));
             }
             ToReplica::Entries(entries) => {
                 for entry in entries {

@@ -2,7 +2,9 @@
 
 use std::collections::VecDeque;
 
-use replication::members::{MemberId, Membership, Notice, Term};
+use replication::members::{MemberId, Membership, Notice, Term, Welcome};
+
+use super::files::Files;
 
 /// Entry of a log. Entries with the same number are the same, and so are all entries before them.
 #[derive(Clone, Debug)]
@@ -19,8 +21,10 @@ pub(super) struct Server {
     /// Server that it replicates. None: it is a primary.
     pub(super) follows: Option<usize>,
     pub(super) is_up: bool,
-    /// Full copy that it has received and not loaded yet.
-    pub(super) loading: Option<Vec<Entry>>,
+    /// Full copy that it has received and not loaded yet, and the answer of its source.
+    pub(super) loading: Option<(Vec<Entry>, Option<Welcome>)>,
+    /// State that would survive a power cut.
+    pub(super) files: Files,
     /// Unanswered writes of its clients: the end of each in the log, and its number.
     pub(super) unanswered: VecDeque<(usize, u32)>,
     /// True for the first primary. A server that has restarted must not found a group.
@@ -35,6 +39,7 @@ impl Server {
             follows,
             is_up: true,
             loading: None,
+            files: Files::default(),
             unanswered: VecDeque::new(),
             may_found: false,
         }
@@ -46,7 +51,7 @@ impl Server {
 
     /// True if it has a write, also if it still loads it.
     pub(super) fn has(&self, at: usize, number: u32) -> bool {
-        let log = self.loading.as_ref().unwrap_or(&self.log);
+        let log = self.loading.as_ref().map_or(&self.log, |(copy, _)| copy);
         has(log, at, number)
     }
 

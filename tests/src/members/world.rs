@@ -9,6 +9,7 @@ use replication::members::{MemberId, Membership};
 use super::Figures;
 use super::clients::Acknowledged;
 use super::fault::Fault;
+use super::files::Storage;
 use super::links::{Link, Message, offset};
 use super::sentinels::Attempt;
 use super::server::Server;
@@ -25,6 +26,7 @@ const STRANGER_SEEDS: u64 = 10;
 
 pub(super) struct World {
     pub(super) fault: Fault,
+    pub(super) storage: Storage,
     pub(super) dice: Random,
     pub(super) now: SteadyMillis,
     /// Number of members that must have a write before its reply.
@@ -53,6 +55,11 @@ impl World {
         let danger = dice.below(5);
         let mut world = World {
             fault,
+            storage: match seed % 4 {
+                1 => Storage::Synced,
+                3 => Storage::Delayed,
+                _ => Storage::Volatile,
+            },
             dice,
             now: SteadyMillis(100_000),
             copies,
@@ -105,6 +112,7 @@ impl World {
         if self.dice.below(5) > 0 {
             self.settle(0, 12)?;
         }
+        let has_files = self.storage != Storage::Volatile;
         for _ in 0..steps {
             self.now.0 += self.dice.below(40) as i64;
             match self.dice.below(1000) {
@@ -126,6 +134,16 @@ impl World {
                 26..32 if !self.links.is_empty() => {
                     let index = self.dice.below(self.links.len() as u64) as usize;
                     self.cut(index);
+                }
+                32..40 if has_files => self.stop_some()?,
+                150..190 if has_files => {
+                    let index = self.any_server();
+                    self.servers[index].is_up = true;
+                    self.sync(index);
+                }
+                150..190 => {
+                    let index = self.any_server();
+                    self.fail_load(index);
                 }
                 32..40 if self.dice.below(8) < self.danger => self.crash(),
                 40..150 => self.take_attempts_on(),
@@ -164,6 +182,23 @@ impl World {
                 }
             }
             _ => {}
+        }
+        Ok(())
+    }
+
+    /// Stops one server or all, while the others go on. They start again in later steps.
+    fn stop_some(&mut self) -> Result<(), String> {
+        let (first, all) = (self.any_server(), self.servers.len());
+        let count = if self.dice.below(4) == 0 { all } else { 1 };
+        self.figures.outages += usize::from(count == all);
+        // Out of two: none, some or all of the servers stop cleanly.
+        let cleanliness = self.dice.below(3);
+        for index in (first..first + count).map(|index| index % all) {
+            let is_clean = self.dice.below(2) < cleanliness;
+            self.stop(index, is_clean);
+            for _ in 0..self.dice.below(1 + 20 * cleanliness) {
+                self.take_usual_step()?;
+            }
         }
         Ok(())
     }
@@ -220,19 +255,63 @@ impl World {
         let mut attempt = Attempt::default();
         (0..self.servers.len()).for_each(|index| self.read(&mut attempt, index));
         let Some(primary) = self.decide(&mut attempt) else {
+            if self.storage == Storage::Synced && self.figures.acknowledged > 0 {
+                return Err(
+                    "all servers have returned with their files, but none is electable".into(),
+                );
+            }
             self.figures.undecided += 1;
             return Ok(self.figures);
         };
+        self.go_on_with(primary).map(|()| self.figures)
+    }
+
+    /// Lets all servers follow `primary`, which must then acknowledge a write.
+    fn go_on_with(&mut self, primary: usize) -> Result<(), String> {
         (0..self.servers.len()).for_each(|index| self.follow(index, primary));
         self.settle(primary, REST)?;
         let before = self.figures.acknowledged;
         self.write(primary);
         self.settle(primary, REST)?;
-        let is_possible = self.servers.len() > self.copies;
-        match is_possible && self.figures.acknowledged == before {
+        match self.has_enough_servers() && self.figures.acknowledged == before {
             true => Err(format!("{primary} does not acknowledge writes any more")),
-            false => Ok(self.figures),
+            false => Ok(()),
         }
+    }
+
+    /// Restarts a replica of a healthy group, and ends the primary soon after the sync has begun.
+    /// The others must acknowledge writes without that primary.
+    pub(super) fn lose_primary_after_rejoin(&mut self) -> Result<(), String> {
+        self.settle(0, 12)?;
+        self.write(0);
+        self.settle(0, 2)?;
+        if self.storage != Storage::Volatile {
+            self.sync(1);
+        }
+        self.stop(1, false);
+        self.servers[1].is_up = true;
+        while !self.is_syncing(1) {
+            self.take_usual_step()?;
+            self.drop_closed_links();
+        }
+        for _ in 0..self.dice.below(100) {
+            self.take_usual_step()?;
+        }
+        // The kernel still delivers what a killed process has sent.
+        (0..self.links.len()).for_each(|link| self.send(link, 1000));
+        self.stop(0, false);
+        self.settle(1, REST)?;
+        let mut attempt = Attempt::default();
+        (0..self.servers.len()).for_each(|index| self.read(&mut attempt, index));
+        match self.decide(&mut attempt) {
+            Some(primary) => self.go_on_with(primary),
+            None if self.has_enough_servers() => Err("no server is electable".into()),
+            None => Ok(()),
+        }
+    }
+
+    fn has_enough_servers(&self) -> bool {
+        self.servers.iter().filter(|server| server.is_up).count() > self.copies
     }
 
     fn settle(&mut self, primary: usize, rounds: usize) -> Result<(), String> {

@@ -16,7 +16,9 @@ use darter_tests::real::watched::{DOWN_AFTER, Group, Lost, Watcher, Writer};
 use darter_tests::real::{Cable, Client, Reply, Server};
 use engine::random::Random;
 
-const MEMBER: [&str; 4] = [
+pub(crate) const MEMBER: [&str; 6] = [
+    "--enable-debug-command",
+    "yes",
     "--replicas-before-reply",
     "1",
     "--repl-diskless-sync-delay",
@@ -50,11 +52,11 @@ impl Members {
     }
 }
 
-fn say(server: &Server, command: &str) -> Reply {
+pub(crate) fn say(server: &Server, command: &str) -> Reply {
     ask(&mut connect(server.address()), command)
 }
 
-fn order(server: &Server, command: &str) {
+pub(crate) fn order(server: &Server, command: &str) {
     let reply = say(server, command);
     assert!(reply.is_ok(), "{command}: {reply}");
 }
@@ -69,7 +71,7 @@ fn is_error(reply: &Reply, code: &str) -> bool {
 }
 
 /// Waits until this number of replicas counts, and the list of members has stopped changing.
-fn until_counted(primary: &Server, replicas: usize) {
+pub(crate) fn until_counted(primary: &Server, replicas: usize) {
     let mut last = String::new();
     until("all replicas are members", || {
         sleep(A_WHILE);

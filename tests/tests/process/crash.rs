@@ -532,7 +532,8 @@ fn start_on_a_full_disk(scene: &Scene, policy: &str) {
     wait_until_loaded(&server);
     kill_and_restart(&mut server);
     assert_eq!(ask(&server, "GET last").number(), Some(1));
-    assert!(is_misconf(&server, "INCR last"));
+    assert!(!is_misconf(&server, "PING"));
+    assert!(is_misconf(&server, "INCR last") && is_misconf(&server, "PING"));
     server.lift_file_limit();
     until("the server takes writes", || {
         !is_misconf(&server, "INCR last")

@@ -16,6 +16,7 @@ mod expiry_load;
 mod failing_disks;
 mod faults;
 mod fixtures;
+mod group_restarts;
 mod half_closed;
 mod handover;
 mod hostile_clients;

@@ -10,7 +10,7 @@
 
 use std::ops::Range;
 
-use darter_tests::members::{Fault, Figures, STEPS, run, shortest};
+use darter_tests::members::{Fault, Figures, STEPS, run, run_rejoin, shortest};
 use darter_tests::seeds;
 
 /// Default number of seeds.
@@ -44,11 +44,21 @@ fn no_acknowledged_write_is_lost() {
         figures.refused,
         figures.copies,
         figures.crashes,
+        figures.outages,
     ];
     assert!(
         is_short || counts.iter().all(|count| *count as u64 > SEEDS / 2),
         "some events are too rare: {figures:?}"
     );
+}
+
+#[test]
+fn a_primary_that_fails_after_a_rejoin_is_replaced() {
+    for seed in seeds::seeds(SEEDS / 10) {
+        if let Err(failure) = run_rejoin(seed) {
+            panic!("SIM_SEED={seed}: {failure}");
+        }
+    }
 }
 
 /// These seeds have found faults: elections by an outdated list after restarts, terms that only lost members knew of, and lists of

@@ -68,11 +68,17 @@ impl Writer {
     pub(super) fn rebase(&mut self, temp: &Path) -> io::Result<()> {
         self.hold_folder()?;
         self.appender.begin_apart()?;
+        self.repeat_note()?;
         self.appender.adopt_base(temp, true)?;
         (self.is_open, self.noted_at, self.selected) = (true, 0, None);
         self.open_journal();
         self.process.append_only.report().base_size = self.appender.size();
         Ok(())
+    }
+
+    /// Begins a new increment with a member's last note, as the earlier files are about to be deleted.
+    fn repeat_note(&mut self) -> io::Result<()> {
+        self.appender.append(self.notes.repetition().as_bytes())
     }
 
     /// Deletes an increment whose base will never exist, or cancels it if it has not begun.
@@ -111,7 +117,7 @@ impl Writer {
             Increment::Listed => self.appender.begin(),
             Increment::Apart => self.appender.begin_apart(),
         });
-        match begun {
+        match begun.and_then(|name| self.repeat_note().map(|()| name)) {
             Ok(name) => {
                 tracing::info!("Creating AOF incr file {name} on background rewrite");
                 self.is_open = true;

@@ -32,6 +32,7 @@ impl Writer {
             if self.failed_at.is_some_and(|at| at.elapsed() < SECOND) {
                 return;
             }
+            self.annotate();
             if self.is_open
                 && let Err(error) = self.write()
             {
@@ -72,7 +73,10 @@ impl Writer {
             return;
         };
         if let Err(error) = repair::apply(&*self.process.disk, postponed) {
-            self.failed_at = Some(Instant::now());
+            if self.failed_at.replace(Instant::now()).is_none() {
+                let state = &self.process.append_only;
+                state.is_failure_harmless.store(true, Ordering::Relaxed);
+            }
             return self.refuse_writes(&error);
         }
         self.repair = None;
@@ -84,6 +88,19 @@ impl Writer {
         if self.failed_at.take().is_some() {
             tracing::warn!("AOF write error looks solved. The server can write again.");
             self.report_success();
+        }
+    }
+
+    /// Adds a member's note to the next pending bytes, once.
+    fn annotate(&mut self) {
+        let Some(pending) = self.pending.front_mut().filter(|it| !it.is_annotated) else {
+            return;
+        };
+        pending.is_annotated = true;
+        self.notes.pass(pending.bytes.len());
+        if let Some(attached) = &mut pending.note {
+            let lines = self.notes.write(attached.note.take());
+            pending.bytes.extend_from_slice(lines.as_bytes());
         }
     }
 

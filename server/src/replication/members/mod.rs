@@ -9,6 +9,8 @@
 
 pub(crate) mod gates;
 pub(crate) mod held;
+pub mod identity;
+pub mod notes;
 pub(crate) mod on_primary;
 pub(crate) mod on_replica;
 pub(crate) mod reign;

@@ -5,6 +5,7 @@ use super::reign::Fate;
 use super::shared::State;
 use crate::core::ServerCore;
 use crate::core::context::CoreContext;
+use crate::core::process::Process;
 use crate::replication::core_state::CoreReplication;
 use crate::replication::primary::link::{Greeted, Supply};
 use crate::replication::replica::link::{dismiss_replicas, kill_link};
@@ -39,7 +40,9 @@ impl CoreReplication {
         };
         let was_candidate = membership.awaits_election();
         let (copies, now) = (wanted_copies(context), context.steady);
+        let term = membership.roster().map(|it| it.term);
         let needs_votes = membership.step(copies, now, |notice| self.put_notice(context, &notice));
+        state.has_unnoted_term |= term != membership.roster().map(|it| it.term);
         if was_candidate && !membership.awaits_election() {
             tracing::info!("Elected by the members of the group: writes can be acknowledged");
             state.outdated_at = None;
@@ -92,7 +95,7 @@ pub(crate) fn update_membership(core: &mut ServerCore) {
     let mut state = members.lock();
     members.resign(&mut state, Fate::Confirmed);
     state.membership = None;
-    wake_holders(&core.context, &mut state);
+    wake_holders(&process, &mut state);
 }
 
 fn begin_leading(context: &CoreContext, state: &mut State) {
@@ -120,7 +123,7 @@ pub(in crate::replication) fn resign_as_member(context: &mut CoreContext) {
     let members = &context.process.replication.members;
     let mut state = members.lock();
     members.resign(&mut state, Fate::Failed);
-    wake_holders(context, &mut state);
+    wake_holders(&context.process, &mut state);
     drop(state);
     dismiss_replicas(context);
 }
@@ -187,8 +190,29 @@ pub(crate) fn admit_member(
         && let Some(greeted) = &mut link.greeted
     {
         greeted.is_copied = matches!(link.supply, Supply::Nothing);
+        if !greeted.is_copied {
+            drop(state);
+            expect_member(&process, connection);
+        }
     }
     Ok(())
+}
+
+/// Records that the sync of a replica begins. Returns true if it is a member, whose place in the list
+/// [`request_member_tasks`] then has to prepare.
+pub(in crate::replication) fn expect_member(process: &Process, connection: &Connection) -> bool {
+    let greeted = connection.greeted().filter(|it| it.welcome.is_some());
+    let Some((greeted, link)) = greeted.zip(connection.replication.replica.as_ref()) else {
+        return false;
+    };
+    if let Some(membership) = &mut process.replication.members.lock().membership {
+        membership.expect(
+            greeted.member(),
+            connection.replica_id().0,
+            &link.introduction.name(),
+        );
+    }
+    true
 }
 
 /// Counts the acknowledgement of a replica that is a member. Its first one shows that it follows the stream.
@@ -218,8 +242,14 @@ pub(in crate::replication) fn member_acknowledges(
         request_member_tasks(context);
     }
     drop(primary);
-    if membership.acknowledge(greeted.member(), offset) && state.confirm() {
-        wake_holders(context, &mut state);
+    if membership
+        .leading()
+        .is_some_and(|it| it.reaches_list(greeted.member(), offset))
+    {
+        request_member_tasks(context);
+    }
+    if membership.acknowledge(greeted.member(), offset) {
+        confirm(&process, &mut state);
     }
 }
 
@@ -240,8 +270,13 @@ pub(crate) fn record_fed(context: &CoreContext, below: LogPosition) {
     if let Some(reign) = &mut state.reign {
         reign.record(replication.history().offset(), below);
     }
+    confirm(&context.process, &mut state);
+}
+
+/// Lets the replies leave whose writes are confirmed by now.
+pub(super) fn confirm(process: &Process, state: &mut State) {
     if state.confirm() {
-        wake_holders(context, &mut state);
+        wake_holders(process, state);
     }
 }
 
@@ -252,14 +287,15 @@ fn is_streaming(context: &CoreContext) -> bool {
     primary.backlog().is_some() && !replication.has_ended()
 }
 
-fn wake_holders(context: &CoreContext, state: &mut State) {
+fn wake_holders(process: &Process, state: &mut State) {
     for core in std::mem::take(&mut state.waiting) {
-        context.process.replication.announce(core);
-        context.process.wake(core);
+        process.replication.announce(core);
+        process.wake(core);
     }
 }
 
-fn request_member_tasks(context: &mut CoreContext) {
+/// Lets core 0 run [`run_member_tasks`] without waiting for its period.
+pub(in crate::replication) fn request_member_tasks(context: &mut CoreContext) {
     context.tell_one(ShardId(0), |core: &mut ServerCore| run_member_tasks(core));
 }
 

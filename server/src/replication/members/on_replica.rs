@@ -59,6 +59,11 @@ pub(in crate::replication) fn accept_copy(
     accepted.unwrap_or(Ok(()))
 }
 
+/// Records that the data was deleted for a full copy that could not be loaded.
+pub(in crate::replication) fn lose_data_as_member(context: &CoreContext) {
+    as_member(context, Membership::lose_data);
+}
+
 /// Handles a notice of the primary in the stream.
 pub(in crate::replication) fn learn_members(context: &CoreContext, notice: Notice) {
     as_member(context, |it| it.learn(notice));

@@ -4,7 +4,7 @@
 //! run, because roles change while all locks are held.
 
 use parking_lot::{Mutex, MutexGuard};
-use std::collections::BTreeSet;
+use std::collections::{BTreeSet, VecDeque};
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 
 use engine::order::ShardId;
@@ -12,6 +12,7 @@ use engine::time::SteadyMillis;
 use replication::ReplicationOffset;
 use replication::members::Membership;
 
+use super::identity::MemberFile;
 use super::reign::{Fate, Reign, ReignNumber};
 
 /// State of the membership that all cores share.
@@ -24,6 +25,8 @@ pub struct Members {
     is_short: AtomicBool,
     /// True while members with newer data try to follow this primary.
     is_outdated: AtomicBool,
+    /// The file with this member's number.
+    pub(super) file: MemberFile,
 }
 
 /// The part of [`Members`] that needs the lock.
@@ -41,6 +44,10 @@ pub(crate) struct State {
     pub(super) outdated_at: Option<SteadyMillis>,
     /// Time of the first periodic work of this process as a member.
     pub(super) started: Option<SteadyMillis>,
+    /// For each note on its way to the AOF: the offset up to which writes can be confirmed without it.
+    pub(super) pending_notes: VecDeque<ReplicationOffset>,
+    /// True from an election until the note about it is on its way.
+    pub(super) has_unnoted_term: bool,
 }
 
 impl Members {
@@ -63,6 +70,14 @@ impl Members {
     /// True if this primary lacks data of its group, so that Sentinels should replace it.
     pub(super) fn is_outdated(&self) -> bool {
         self.is_outdated.load(Ordering::Relaxed)
+    }
+
+    /// True if this member knows the age of its data, so that elections protect newer data.
+    pub(in crate::replication) fn knows_origin(&self) -> bool {
+        self.lock()
+            .membership
+            .as_ref()
+            .is_some_and(|it| !it.has_origin(None))
     }
 
     /// Sets the values that gates read without the lock.
@@ -107,7 +122,11 @@ impl State {
     pub(super) fn confirm(&mut self) -> bool {
         let leading = self.membership.as_ref().and_then(Membership::leading);
         let office = leading.zip(self.reign.as_mut());
-        office.is_some_and(|(leading, reign)| reign.confirm(leading.confirmed()))
+        let limits = self.pending_notes.iter().copied();
+        !self.has_unnoted_term
+            && office.is_some_and(|(leading, reign)| {
+                reign.confirm(limits.fold(leading.confirmed(), Ord::min))
+            })
     }
 
     /// Number of replicas whose acknowledgements count. None unless this server is an elected primary.

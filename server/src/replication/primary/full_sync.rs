@@ -14,6 +14,7 @@ use crate::aof::rewrite::may_snapshot;
 use crate::core::ServerCore;
 use crate::core::context::CoreContext;
 use crate::replication::core_state::CoreReplication;
+use crate::replication::members::on_primary::{expect_member, request_member_tasks};
 use crate::snapshot::job::{Destination, Ended, Job, Outcome, Purpose, record_from};
 use crate::snapshot::save::begin_save;
 use engine::effect::readers::Reader as LogReader;
@@ -394,7 +395,15 @@ fn announce_full_sync(context: &mut CoreContext, members: &[ReplicaId], start: R
                 let greet = |it: &mut crate::sessions::Connection| {
                     it.out.extend_from_slice(greeting.as_bytes());
                 };
-                core.context.with_connection(conn, None, greet);
+                let context = &mut core.context;
+                context.with_connection(conn, None, greet);
+                if context
+                    .connections
+                    .get(conn)
+                    .is_some_and(|it| expect_member(&context.process, it))
+                {
+                    request_member_tasks(context);
+                }
             });
         }
     }

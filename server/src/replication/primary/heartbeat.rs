@@ -9,6 +9,7 @@ use crate::core::context::CoreContext;
 use crate::log::shipping::merge_log;
 use crate::replication::core_state::CoreReplication;
 use crate::replication::members::held::waits_for_replicas;
+use crate::replication::members::identity::keep_number_saved;
 use crate::replication::members::on_primary::run_member_tasks;
 use engine::effect::readers::Reader;
 use engine::order::ShardId;
@@ -97,6 +98,7 @@ pub(crate) fn run_replica_tasks(core: &mut ServerCore) {
     core.check_replica_progress();
     run_member_tasks(core);
     let context = &mut core.context;
+    keep_number_saved(context);
     crate::replication::restart::run_tasks(context);
     if !context.process.replication.is_active() {
         return;

@@ -129,8 +129,8 @@ impl Following {
     }
 
     /// Records the position of the data that a replica has loaded at its start.
-    pub fn restore(&self, position: Option<Position>) {
-        *self.restored.lock() = position;
+    pub fn restore(&self, position: Position) {
+        *self.restored.lock() = Some(position);
     }
 
     pub(super) fn take_restored(&self) -> Option<Position> {

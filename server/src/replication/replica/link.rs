@@ -25,6 +25,7 @@ use crate::sessions::Connection;
 use engine::command::args::OwnedArgs;
 use engine::effect::stream::encode;
 use engine::order::ShardId;
+use engine::shard::DbIndex;
 use engine::time::SteadyMillis;
 use persistence::snapshot::LoadFault;
 use replication::ReplicationOffset;
@@ -55,7 +56,7 @@ pub(crate) struct Followed {
     /// Number of this member after a full resync on this connection.
     spare: MemberId,
     /// Answer of the primary to this member on this connection.
-    welcome: Option<Welcome>,
+    pub(super) welcome: Option<Welcome>,
     /// The connection that is being opened or used.
     peer: Option<PeerId>,
     /// Set while the connection is established.
@@ -111,6 +112,25 @@ impl Followed {
         self.applying.refusal = Some(refusal);
     }
 
+    /// False if a command or a snapshot of the primary could not be applied.
+    pub(in crate::replication) fn has_all_writes(&self) -> bool {
+        self.applying.refusal.is_none()
+    }
+
+    /// See [`Applying::has_submitted_all`].
+    pub(in crate::replication) fn has_submitted_all(&self) -> bool {
+        self.applying.has_submitted_all()
+    }
+
+    /// Number of submitted bytes that the offset does not include yet, and the selected database if a
+    /// partial resync could continue there.
+    pub(in crate::replication) fn progress(&self) -> (usize, Option<DbIndex>) {
+        (
+            self.applying.sent_bytes(),
+            self.is_resumable.then(|| self.applying.db()),
+        )
+    }
+
     /// True if core 0 must not read from the primary at present.
     fn is_choked(&self) -> bool {
         let store = self.store.as_ref();
@@ -127,6 +147,7 @@ impl Followed {
 
 impl CoreReplication {
     fn hold_here(&mut self, context: &mut CoreContext) -> Option<Position> {
+        let origin = self.origin(context);
         let followed = self.followed.as_mut()?;
         followed.holds += 1;
         let history = context.process.replication.history();
@@ -134,6 +155,7 @@ impl CoreReplication {
             id: history.id(),
             offset: history.offset() + followed.applying.sent_bytes(),
             db: followed.applying.db(),
+            origin,
         })
     }
 
@@ -256,8 +278,7 @@ fn track_durable(context: &mut CoreContext, followed: &mut Followed) {
 /// Takes over the position of the data loaded at the start, from which the link can request a partial resync.
 fn take_restored(context: &mut CoreContext, followed: &mut Followed) {
     let state = &context.process.replication;
-    if let Some(Position { id, offset, db }) = state.following.take_restored() {
-        state.history().replace(id, offset);
+    if let Some(Position { offset, db, .. }) = state.following.take_restored() {
         followed.applying.select(db);
         followed.is_resumable = true;
         keep_stream_from(context, offset);
@@ -570,15 +591,14 @@ fn greet_primary(
     followed.conn = Some(ends.conn);
     followed.client = Some(as_client(context, ends));
     followed.is_paused = false;
-    let known = followed.is_resumable.then(|| {
-        let history = context.process.replication.history();
-        // Submitted units count, even before the flush of their tick.
-        let offset = history.offset() + followed.applying.sent_bytes();
-        let id = history.id();
-        Known { id, offset }
-    });
-    let end = known.map(|known| known.offset).unwrap_or_default();
-    let member = member_hello(context, &followed.primary, end);
+    let history = context.process.replication.history().clone();
+    // Submitted units count, even before the flush of their tick.
+    let (id, offset) = (
+        history.id(),
+        history.offset() + followed.applying.sent_bytes(),
+    );
+    let known = followed.is_resumable.then_some(Known { id, offset });
+    let member = member_hello(context, &followed.primary, offset);
     followed.spare = member.as_ref().map(|hello| hello.spare).unwrap_or_default();
     (followed.welcome, followed.applying.is_member) = (None, false);
     let introduction = own_introduction(context, member);

@@ -18,6 +18,7 @@ use crate::core::ServerCore;
 use crate::core::context::CoreContext;
 use crate::core::exclusive::NO_CLIENT;
 use crate::core::process::Process;
+use crate::replication::members::on_replica::{continue_as_member, lose_data_as_member};
 use crate::snapshot::load::{Brought, load_front};
 use crate::snapshot::loading::{Began, Destination};
 use engine::order::ShardTask;
@@ -217,9 +218,15 @@ fn loaded_of_primary(core: &mut ServerCore, attempt: u64, result: Result<Brought
 
 /// Continues with the stream after the loaded snapshot, with `db` selected.
 pub(super) fn follow_loaded(core: &mut ServerCore, is_resumable: bool, is_good: bool, db: DbIndex) {
+    if !is_good {
+        lose_data_as_member(&core.context);
+    }
     let Some(mut followed) = core.replication.followed.take() else {
         return;
     };
+    if is_resumable {
+        continue_as_member(&mut core.context, followed.welcome.as_ref());
+    }
     followed.is_resumable = is_resumable;
     followed.is_unrelated &= !is_good;
     followed.applying.refusal.take_if(|_| is_good);
