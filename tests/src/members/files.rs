@@ -4,7 +4,7 @@ use replication::members::{Membership, Origin, Term};
 
 use super::fault::Fault;
 use super::links::offset;
-use super::server::{Entry, has};
+use super::server::{Entry, has, without_notices};
 use super::world::World;
 
 /// Persistence of all servers in a run.
@@ -29,12 +29,8 @@ impl World {
     /// Brings the files of a server up to date.
     pub(super) fn sync(&mut self, index: usize) {
         let server = &mut self.servers[index];
-        let plain = |entry: &Entry| Entry {
-            notice: None,
-            ..*entry
-        };
         server.files = Files {
-            log: server.log.iter().map(plain).collect(),
+            log: without_notices(&server.log),
             origin: server.membership.origin(),
         };
     }

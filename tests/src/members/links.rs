@@ -7,7 +7,7 @@ use replication::ReplicationOffset;
 use replication::members::{Hello, MemberId, Membership, Welcome};
 
 use super::fault::Fault;
-use super::server::{Entry, has};
+use super::server::{Entry, has, without_notices};
 use super::world::World;
 use crate::network::ConnId;
 
@@ -228,7 +228,7 @@ impl World {
                     self.send_to_replica(index, ToReplica::Continue);
                     self.arrive(index);
                 } else {
-                    let copy = log.clone();
+                    let copy = without_notices(log);
                     let link = &mut self.links[index];
                     (link.next, link.is_copied) = (Some(copy.len()), true);
                     let membership = &mut self.servers[primary].membership;

@@ -68,3 +68,12 @@ impl Server {
 pub(super) fn has(log: &[Entry], at: usize, number: u32) -> bool {
     log.get(at - 1).is_some_and(|entry| entry.number == number)
 }
+
+/// A log as files and snapshots have it.
+pub(super) fn without_notices(log: &[Entry]) -> Vec<Entry> {
+    let plain = |entry: &Entry| Entry {
+        notice: None,
+        ..*entry
+    };
+    log.iter().map(plain).collect()
+}
