@@ -2,6 +2,7 @@
 
 use std::fs::File;
 use std::io;
+use std::io::ErrorKind::{FileTooLarge, QuotaExceeded, StorageFull};
 use std::os::fd::OwnedFd;
 use std::os::unix::fs::FileExt;
 use std::path::Path;
@@ -84,11 +85,18 @@ fn open_nameless(folder: &Path) -> io::Result<OwnedFd> {
 impl DiskFile {
     fn create(folder: &Path) -> io::Result<DiskFile> {
         let (file, mut page) = (File::from(open_nameless(folder)?), Buffer::new(4096));
-        let is_direct = rustix::fs::fcntl_setfl(&file, OFlags::DIRECT).is_ok()
-            && file.write_all_at(&page, 0).is_ok();
+        // A full disk does not prevent the start: values stay in memory until there is room.
+        let try_write = || match file.write_all_at(&page, 0) {
+            Err(error) if matches!(error.kind(), StorageFull | QuotaExceeded | FileTooLarge) => {
+                Ok(())
+            }
+            written => written,
+        };
+        let is_direct =
+            rustix::fs::fcntl_setfl(&file, OFlags::DIRECT).is_ok() && try_write().is_ok();
         if !is_direct {
             rustix::fs::fcntl_setfl(&file, OFlags::empty())?;
-            file.write_all_at(&page, 0)?;
+            try_write()?;
         }
         // Trying works on all kernels, while statx knows the alignment only since Linux 6.1.
         let alignment = if file.read_exact_at(&mut page[..512], 512).is_ok() {

@@ -528,7 +528,8 @@ fn start_on_a_full_disk(scene: &Scene, policy: &str) {
         "--appendfsync",
         policy,
     ];
-    let mut server = Server::with_file_limit(10, 16, &options);
+    let tier = ["--tier-dir", &scene.path(""), "--maxmemory", "1gb"];
+    let mut server = Server::with_file_limit(10, 16, &[&options[..], &tier].concat());
     wait_until_loaded(&server);
     kill_and_restart(&mut server);
     assert_eq!(ask(&server, "GET last").number(), Some(1));
