@@ -82,8 +82,7 @@ pub fn choose(reports: &[Report]) -> Result<Choice, Unelectable> {
         roster.members.keys().filter(|id| !is_lost(id)).count()
     };
     let needed = |roster: &Roster| {
-        // Without the data of any member the list may be outdated.
-        let is_witness = |it: &Report| it.roster.is_some() && roster.has_server_of(it.member);
+        let is_witness = |it: &Report| it.roster.is_some() && roster.has_witness(it.member);
         let witnesses = usize::from(!reports.iter().any(is_witness));
         roster.votes().min(exists(roster)).max(witnesses)
     };

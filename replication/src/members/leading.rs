@@ -248,12 +248,8 @@ impl Leading {
 
     fn has_won(&self, roster: &Roster) -> bool {
         let mut members = roster.members.keys().copied();
-        // If all members have lost their data, the list may be outdated, and servers that it lacks may have their writes.
-        let survives = |id: MemberId| {
-            let continues = |vote: MemberId| vote.succeeds(id) || vote.has_files_of(id);
-            self.has_voted(id) || self.votes().any(continues)
-        };
-        let is_witnessed = members.clone().any(survives);
+        let is_witnessed = self.votes().any(|vote| roster.has_witness(vote))
+            || members.clone().any(|id| self.has_voted(id));
         members.clone().filter(|id| self.has_voted(*id)).count() >= roster.votes()
             || is_witnessed && members.all(|id| self.has_voted(id) || self.is_lost(roster, id))
     }

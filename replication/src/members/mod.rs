@@ -22,7 +22,8 @@
 //! primary, too. The former primary gets no more acknowledgements, because enough members have promised a higher term. This does
 //! not depend on clocks, nor on the program that orders the change of roles.
 //!
-//! An acknowledged write is lost only if all members that had it have lost it from memory and files. `tests/src/members` simulates these
+//! An acknowledged write is lost only if all members that had it have lost it from memory and files, or if more than
+//! N members have lost theirs before the rest has learned of a new member. `tests/src/members` simulates these
 //! rules, and shows that each of them is necessary.
 
 mod choice;
@@ -283,6 +284,7 @@ impl Membership {
 
     /// Records that the data was deleted for a full copy that could not be loaded.
     pub fn lose_data(&mut self) {
+        self.me = self.me.after_loss();
         self.lacks_list |= self.roster.take().is_some();
     }
 

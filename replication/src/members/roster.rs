@@ -33,6 +33,11 @@ impl MemberId {
         MemberId(self.0.wrapping_add(1))
     }
 
+    /// Number of the same server after the loss of its data. It continues no member.
+    pub(super) fn after_loss(self) -> MemberId {
+        MemberId(self.0.wrapping_add(2 * Self::MOST_COPIES))
+    }
+
     /// True if full copies have made this member out of `former`, so that it has kept the promises of that one.
     pub(super) fn succeeds(self, former: MemberId) -> bool {
         (1..=Self::MOST_COPIES).contains(&self.0.wrapping_sub(former.0))
@@ -130,10 +135,14 @@ impl Roster {
 
     /// True if the list has the member `id`, or another one of the same server.
     pub fn has_server_of(&self, id: MemberId) -> bool {
-        let is_same = |it: &MemberId| *it == id || id.succeeds(*it) || it.succeeds(id);
-        self.members
-            .keys()
-            .any(|it| is_same(it) || id.has_files_of(*it))
+        self.has_witness(id) || self.members.keys().any(|it| it.succeeds(id))
+    }
+
+    /// True if the server `id` has the data of a member, or newer data. Without such a server the list
+    /// may be outdated, and servers that it lacks may have the writes of its members.
+    pub(super) fn has_witness(&self, id: MemberId) -> bool {
+        let continues = |it: &MemberId| id == *it || id.succeeds(*it) || id.has_files_of(*it);
+        self.members.keys().any(continues)
     }
 
     /// True if the server `id` at `address` shows that the member `former` has ended: it has the

@@ -66,7 +66,8 @@ impl World {
     }
 
     /// Checks that an elected primary has all writes that were acknowledged in earlier terms.
-    pub(super) fn check_primary(&self, index: usize) -> Result<(), String> {
+    pub(super) fn check_primary(&mut self, index: usize) -> Result<(), String> {
+        self.give_up_unlisted_holders(index);
         let server = &self.servers[index];
         let Some(term) = server.term() else {
             return Ok(());
@@ -78,6 +79,27 @@ impl World {
             )),
             None => Ok(()),
         }
+    }
+
+    /// Gives up the writes that a primary lacks and that no member of its list has, if more members of
+    /// that list have lost their memory than it can spare. No voter need know the newer members then.
+    fn give_up_unlisted_holders(&mut self, index: usize) {
+        let server = &self.servers[index];
+        let Some(roster) = server.membership.roster() else {
+            return;
+        };
+        let forgotten = roster
+            .members
+            .keys()
+            .filter(|id| self.forgotten.contains(id));
+        if self.storage == Storage::Synced || forgotten.count() <= roster.spared {
+            return;
+        }
+        let is_unreachable = |write: &mut Acknowledged| {
+            !server.has(write.at, write.number)
+                && !write.holders.iter().any(|id| roster.has_server_of(*id))
+        };
+        self.figures.lost_with_unlisted += self.acknowledged.extract_if(.., is_unreachable).count();
     }
 
     /// Handles the loss of a member's memory. Writes that no other member had are lost for good.

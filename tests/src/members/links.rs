@@ -275,7 +275,10 @@ impl World {
         let server = &mut self.servers[replica];
         if server.loading.take().is_some() {
             server.log.clear();
-            server.membership.lose_data();
+            match self.fault {
+                Fault::SameAfterCopy => server.membership = Membership::new(server.me()),
+                _ => server.membership.lose_data(),
+            }
             self.disconnect(replica, true);
             self.note(|| format!("{replica} can't load its copy"));
         }

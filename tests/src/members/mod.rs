@@ -29,6 +29,8 @@ pub struct Figures {
     pub acknowledged: usize,
     /// Number of acknowledged writes that were lost with the memory of all servers that had them.
     pub lost_with_memory: usize,
+    /// Number of acknowledged writes that were lost because no surviving member knew their holders.
+    pub lost_with_unlisted: usize,
     /// Number of elected primaries.
     pub elected: usize,
     /// Number of attempts that ended as too few servers were reachable.
@@ -50,6 +52,7 @@ impl Figures {
     pub fn add(&mut self, other: Figures) {
         self.acknowledged += other.acknowledged;
         self.lost_with_memory += other.lost_with_memory;
+        self.lost_with_unlisted += other.lost_with_unlisted;
         self.elected += other.elected;
         self.refused += other.refused;
         self.copies += other.copies;

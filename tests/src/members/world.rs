@@ -248,6 +248,9 @@ impl World {
     /// Ends all disturbances: all servers are up and reachable, and writes must be acknowledged again.
     pub(super) fn come_to_rest(&mut self) -> Result<Figures, String> {
         self.attempts.clear();
+        // Entries that are still on their way would outdate the reports, and need a second failover.
+        (0..self.links.len()).for_each(|link| self.cut(link));
+        self.drop_closed_links();
         for index in 0..self.servers.len() {
             self.servers[index].is_up = true;
             self.load(index);
