@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use rustls::client::Resumption;
+use rustls::crypto::aws_lc_rs;
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::{ClientConfig, ClientConnection, RootCertStore, StreamOwned};
@@ -65,8 +66,11 @@ impl TlsPort {
         roots.add(CertificateDer::from_pem_file(file("ca.crt"))?)?;
         let chain = vec![CertificateDer::from_pem_file(file("client.crt"))?];
         let key = PrivateKeyDer::from_pem_file(file("client.key"))?;
-        #[expect(deprecated, reason = "the server uses ring, too")]
-        let mut config = ClientConfig::builder()
+        // All servers get the same key exchange, whichever others they support.
+        let mut provider = aws_lc_rs::default_provider();
+        provider.kx_groups = vec![aws_lc_rs::kx_group::X25519];
+        let mut config = ClientConfig::builder_with_provider(Arc::new(provider))
+            .with_safe_default_protocol_versions()?
             .with_root_certificates(roots)
             .with_client_auth_cert(chain, key)?;
         config.resumption = Resumption::disabled();

@@ -16,6 +16,7 @@ script_steps() {
     for script; do
         [[ $script = tests/long/@(kubernetes|portable) ]] && seconds=3600 || seconds=900
         [ "$script" != tests/real/newer ] || has_newer_servers "$script" || continue
+        [ "$script" != tests/real/tls ] || has_newer_servers "certificate chains beside Redis 8.8" || true
         if [ -f "$script" ] && [ -x "$script" ]; then step "$script" timeout "$seconds" "$script"; fi
     done
 }

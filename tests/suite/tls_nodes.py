@@ -37,9 +37,10 @@ dated() {
 with_key rsa rsa:2048
 with_key ed25519 ed25519
 with_key p384 ec -pkeyopt ec_paramgen_curve:P-384
-with_key p521 ec -pkeyopt ec_paramgen_curve:P-521
+with_key ed448 ed448
 bare version1 ca
 issue middle -CA ca.crt -CAkey ca.key -days 3
+under lone middle && cat middle.crt ca.crt > issuers.crt
 under chained middle && cat middle.crt >> chained.crt
 issue server-only $signed -addext extendedKeyUsage=serverAuth
 issue stranger
@@ -55,6 +56,14 @@ bare of-expired-ca expired-ca
 cat ca.crt app.crt expired-ca.crt > bundle.crt
 openssl pkcs8 -topk8 -v2 aes256 -passout pass:secret -in rsa.key -out aes.key
 openssl pkcs8 -topk8 -v2 des3 -passout pass:secret -in rsa.key -out des.key
+openssl pkcs8 -topk8 -scrypt -passout pass:secret -in rsa.key -out scrypt.key
+openssl pkcs8 -topk8 -v2 aes256 -v2prf hmacWithSHA512 -passout pass:secret -in rsa.key -out sha512.key
+openssl pkcs8 -topk8 -v1 PBE-SHA1-3DES -passout pass:secret -in rsa.key -out pbe.key
+openssl pkcs8 -topk8 -v2 camellia256 -passout pass:secret -in rsa.key -out camellia.key
+openssl ec -no_public -in server.key | openssl pkcs8 -topk8 -nocrypt -out keytool.key
+(openssl ecparam -name prime256v1; openssl ec -in server.key) > sec1.key
+openssl ec -conv_form compressed -in server.key -out compressed.key
+(cat ca.crt; head -n 3 app.crt) > cut.crt
 openssl rsa -traditional -aes256 -passout pass:secret -in rsa.key -out obsolete.key
 openssl rsa -traditional -in rsa.key -out pkcs1.key
 openssl x509 -in rsa.crt -outform DER -out binary.crt

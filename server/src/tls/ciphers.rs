@@ -2,7 +2,7 @@
 
 use std::sync::LazyLock;
 
-use rustls::crypto::ring::cipher_suite as ring;
+use rustls::crypto::aws_lc_rs::{cipher_suite, default_provider, kx_group};
 use rustls::crypto::{CipherSuiteCommon, CryptoProvider};
 use rustls::version::{TLS12, TLS13};
 use rustls::{SupportedCipherSuite, SupportedProtocolVersion, Tls12CipherSuite};
@@ -12,12 +12,18 @@ use crate::config::value::Text;
 
 /// The suites of TLS 1.3, in OpenSSL's order.
 static SUITES_13: [(&str, &SupportedCipherSuite); 3] = [
-    ("TLS_AES_256_GCM_SHA384", &ring::TLS13_AES_256_GCM_SHA384),
+    (
+        "TLS_AES_256_GCM_SHA384",
+        &cipher_suite::TLS13_AES_256_GCM_SHA384,
+    ),
     (
         "TLS_CHACHA20_POLY1305_SHA256",
-        &ring::TLS13_CHACHA20_POLY1305_SHA256,
+        &cipher_suite::TLS13_CHACHA20_POLY1305_SHA256,
     ),
-    ("TLS_AES_128_GCM_SHA256", &ring::TLS13_AES_128_GCM_SHA256),
+    (
+        "TLS_AES_128_GCM_SHA256",
+        &cipher_suite::TLS13_AES_128_GCM_SHA256,
+    ),
 ];
 
 /// The suites of TLS 1.2, in OpenSSL's order.
@@ -25,27 +31,27 @@ static SUITES_12: LazyLock<[(&str, SupportedCipherSuite); 6]> = LazyLock::new(||
     [
         (
             "ECDHE-ECDSA-AES256-GCM-SHA384",
-            ring::TLS_ECDHE_ECDSA_WITH_AES_256_GCM_SHA384,
+            cipher_suite::TLS_ECDHE_ECDSA_WITH_AES_256_GCM_SHA384,
         ),
         (
             "ECDHE-RSA-AES256-GCM-SHA384",
-            ring::TLS_ECDHE_RSA_WITH_AES_256_GCM_SHA384,
+            cipher_suite::TLS_ECDHE_RSA_WITH_AES_256_GCM_SHA384,
         ),
         (
             "ECDHE-ECDSA-CHACHA20-POLY1305",
-            ring::TLS_ECDHE_ECDSA_WITH_CHACHA20_POLY1305_SHA256,
+            cipher_suite::TLS_ECDHE_ECDSA_WITH_CHACHA20_POLY1305_SHA256,
         ),
         (
             "ECDHE-RSA-CHACHA20-POLY1305",
-            ring::TLS_ECDHE_RSA_WITH_CHACHA20_POLY1305_SHA256,
+            cipher_suite::TLS_ECDHE_RSA_WITH_CHACHA20_POLY1305_SHA256,
         ),
         (
             "ECDHE-ECDSA-AES128-GCM-SHA256",
-            ring::TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256,
+            cipher_suite::TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256,
         ),
         (
             "ECDHE-RSA-AES128-GCM-SHA256",
-            ring::TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256,
+            cipher_suite::TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256,
         ),
     ]
     .map(|(name, suite)| (name, without_record_limit(suite)))
@@ -124,21 +130,19 @@ pub(super) fn provider(
         ));
     }
     cipher_suites.extend(chosen.iter().map(|(_, suite)| suite));
-    #[expect(
-        deprecated,
-        reason = "ring has no post-quantum key exchange, as docs/tls.md says"
-    )]
-    let ring = rustls::crypto::ring::default_provider();
     Ok(CryptoProvider {
         cipher_suites,
-        ..ring
+        // ML-KEM would make each handshake slower and larger.
+        kx_groups: vec![kx_group::X25519, kx_group::SECP256R1, kx_group::SECP384R1],
+        ..default_provider()
     })
 }
 
 /// Evaluates a cipher list. A rule adds suites; with `-` it removes them, with `!` for good, and with `+` it moves them to the end.
 fn choose(list: &str) -> Vec<(&'static str, SupportedCipherSuite)> {
     let (mut allowed, mut chosen) = (SUITES_12.to_vec(), Vec::new());
-    for rule in list.split([':', ',', ';', ' ']) {
+    // A command such as `@SECLEVEL=2` needs no separator before it.
+    for rule in list.replace('@', ":@").split([':', ',', ';', ' ']) {
         let words = rule.trim_start_matches(['!', '-', '+']);
         let applies = |(name, _): &(&str, _)| words.split('+').all(|word| is_named(name, word));
         match rule.chars().next() {
@@ -194,6 +198,7 @@ mod tests {
             indexes("ECDHE-RSA-AES128-GCM-SHA256:aRSA:@STRENGTH"),
             [1, 3, 5]
         );
+        assert_eq!(indexes("aRSA@SECLEVEL=2"), [1, 3, 5]);
         assert_eq!(indexes("AES128-SHA256"), [0; 0]);
     }
 

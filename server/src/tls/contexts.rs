@@ -8,11 +8,15 @@ use runtime::tls::Session;
 use rustls::client::Resumption;
 use rustls::crypto::CryptoProvider;
 use rustls::pki_types::ServerName;
-use rustls::{ClientConfig, ServerConfig, SupportedProtocolVersion};
+use rustls::sign::SingleCertAndKey;
+use rustls::{ClientConfig, ConfigBuilder, ServerConfig, SupportedProtocolVersion, WantsVerifier};
 
 use super::files::{File, Files, Pair};
 use super::identity::Identity;
-use super::trust::{ClientVerifier, ServerVerifier, Trust};
+use super::resumption::{Resumable, Sessions};
+use super::trust::Trust;
+use super::verifiers::{ClientVerifier, ServerVerifier};
+use super::x509::Role;
 use super::{ciphers, resumption};
 use crate::config::topic::tls::{AuthClients, Tls};
 use crate::config::value::Text;
@@ -27,12 +31,14 @@ const NO_SERVER: &str = "The certificate of tls-cert-file is for clients only. R
 
 /// All that a server needs for new connections.
 pub(crate) struct Contexts {
-    pub(super) for_clients: Arc<ServerConfig>,
+    acceptor: Acceptor,
+    /// None without `tls-session-caching`.
+    sessions: Option<Arc<Sessions>>,
     pub(super) for_bus: Arc<ServerConfig>,
     pub(crate) for_http: Arc<ServerConfig>,
     pub(super) connector: Connector,
     /// Each certificate by its name in INFO, with the time at which it expires, in seconds since 1970.
-    pub(super) expiries: Vec<(&'static str, u64)>,
+    pub(super) expiries: Vec<(&'static str, i64)>,
     pub(super) settings: Tls,
     pub(super) files: Files,
     /// False if a certificate of this server is expired or too new.
@@ -49,6 +55,13 @@ impl Contexts {
             .is_used()
             .then(|| Contexts::new(settings, Files::read(settings)?))
             .transpose()
+    }
+
+    /// The configuration for one client. Each has its own, because rustls offers no other way to
+    /// give a new ticket the end of the resumed one.
+    pub(super) fn for_client(&self) -> Arc<ServerConfig> {
+        let session = self.sessions.as_ref().map(Sessions::begin);
+        self.acceptor.config(self.settings.auth_clients, session)
     }
 
     /// Refuses new certificates that would lock out all peers. A start accepts them, as it has no others.
@@ -69,7 +82,7 @@ impl Contexts {
         let needs_trust =
             settings.auth_clients != AuthClients::No || settings.replication || settings.cluster;
         let common = Common::new(settings, &files.authorities, needs_trust)?;
-        let server = common.identity(own, &settings.key_file_pass)?;
+        let server = common.identity(own, &settings.key_file_pass, Role::Server)?;
         let client = common.client_identity(&files)?.unwrap_or(server.clone());
         if (settings.port != 0 || settings.http) && !server.may_be_server {
             return Err(NO_SERVER.to_owned());
@@ -80,32 +93,57 @@ impl Contexts {
             false if settings.replication => tracing::warn!("{NO_CLIENT}"),
             _ => {}
         }
-        let mut for_clients = common.server_config(&server, settings.auth_clients)?;
-        resumption::configure(&mut for_clients, settings).map_err(|error| error.to_string())?;
-        // The bus has no other login.
-        let mut for_bus = common.server_config(&server, AuthClients::Yes)?;
-        resumption::disable(&mut for_bus);
-        // Probes have no certificate.
-        let mut for_http = common.server_config(&server, AuthClients::No)?;
-        resumption::disable(&mut for_http);
+        let acceptor = common.acceptor(&server)?;
+        let sessions = settings
+            .session_caching
+            .then(|| Sessions::new(settings).map(Arc::new));
         let mut expiries = vec![("server", server.expiry)];
         expiries.extend(files.client.as_ref().map(|_| ("client", client.expiry)));
-        expiries.extend(
-            common
-                .trust
-                .expiry(&server.root)
-                .map(|expiry| ("ca", expiry)),
-        );
+        let ca_expiry = server.ca_expiry.or_else(|| common.trust.last_expiry());
+        expiries.extend(ca_expiry.map(|expiry| ("ca", expiry)));
         Ok(Contexts {
             is_valid: server.is_valid && client.is_valid,
-            for_clients: Arc::new(for_clients),
-            for_bus: Arc::new(for_bus),
-            for_http: Arc::new(for_http),
+            // The bus has no other login.
+            for_bus: acceptor.config(AuthClients::Yes, None),
+            // Probes have no certificate.
+            for_http: acceptor.config(AuthClients::No, None),
+            acceptor,
+            sessions: sessions.transpose().map_err(|error| error.to_string())?,
             connector: common.connector(Some(client))?,
             expiries,
             settings: settings.clone(),
             files,
         })
+    }
+}
+
+/// Creates the configurations of accepted connections.
+struct Acceptor {
+    builder: ConfigBuilder<ServerConfig, WantsVerifier>,
+    trust: Arc<Trust>,
+    resolver: Arc<SingleCertAndKey>,
+    prefers_own_ciphers: bool,
+}
+
+impl Acceptor {
+    fn config(&self, clients: AuthClients, session: Option<Arc<Resumable>>) -> Arc<ServerConfig> {
+        let builder = self.builder.clone();
+        let builder = match clients {
+            AuthClients::No => builder.with_no_client_auth(),
+            _ => builder.with_client_cert_verifier(Arc::new(ClientVerifier {
+                trust: self.trust.clone(),
+                algorithms: self
+                    .builder
+                    .crypto_provider()
+                    .signature_verification_algorithms,
+                requires_certificate: clients == AuthClients::Yes,
+                session: session.clone(),
+            })),
+        };
+        let mut config = builder.with_cert_resolver(self.resolver.clone());
+        config.ignore_client_order = self.prefers_own_ciphers;
+        resumption::configure(&mut config, session);
+        Arc::new(config)
     }
 }
 
@@ -160,14 +198,11 @@ impl<'s> Common<'s> {
         }
         let versions = ciphers::versions(settings)?;
         let provider = Arc::new(ciphers::provider(settings, &versions)?);
-        let mut trust = Trust::new(provider.signature_verification_algorithms);
+        let mut trusted = Vec::new();
         for file in authorities {
-            for (der, number) in file.certificates()?.into_iter().zip(1..) {
-                trust
-                    .add(der)
-                    .ok_or_else(|| file.failure(format_args!("certificate {number} is damaged")))?;
-            }
+            trusted.extend(file.certificates()?);
         }
+        let trust = Trust::new(trusted).ok_or("Failed to load CA certificates: out of memory")?;
         Ok(Common {
             settings,
             provider,
@@ -176,38 +211,35 @@ impl<'s> Common<'s> {
         })
     }
 
-    fn identity(&self, files: &Pair, password: &Option<Text>) -> Result<Identity, String> {
-        Identity::load(files, password.as_ref(), &self.provider)
+    fn identity(
+        &self,
+        files: &Pair,
+        password: &Option<Text>,
+        role: Role,
+    ) -> Result<Identity, String> {
+        Identity::load(files, password.as_ref(), &self.provider, &self.trust, role)
     }
 
     fn client_identity(&self, files: &Files) -> Result<Option<Identity>, String> {
-        let load = |files| self.identity(files, &self.settings.client_key_file_pass);
+        let load = |files| self.identity(files, &self.settings.client_key_file_pass, Role::Client);
         files.client.as_ref().map(load).transpose()
     }
 
-    fn server_config(
-        &self,
-        identity: &Identity,
-        clients: AuthClients,
-    ) -> Result<ServerConfig, String> {
-        let builder = ServerConfig::builder_with_provider(self.provider.clone())
-            .with_protocol_versions(&self.versions)
-            .map_err(|error| error.to_string())?;
-        let builder = match clients {
-            AuthClients::No => builder.with_no_client_auth(),
-            _ => builder.with_client_cert_verifier(Arc::new(ClientVerifier {
-                trust: self.trust.clone(),
-                requires_certificate: clients == AuthClients::Yes,
-            })),
-        };
-        let mut config = builder.with_cert_resolver(identity.resolver.clone());
-        config.ignore_client_order = self.settings.prefer_server_ciphers;
-        Ok(config)
+    fn acceptor(&self, identity: &Identity) -> Result<Acceptor, String> {
+        Ok(Acceptor {
+            builder: ServerConfig::builder_with_provider(self.provider.clone())
+                .with_protocol_versions(&self.versions)
+                .map_err(|error| error.to_string())?,
+            trust: self.trust.clone(),
+            resolver: identity.resolver.clone(),
+            prefers_own_ciphers: self.settings.prefer_server_ciphers,
+        })
     }
 
     fn connector(&self, identity: Option<Identity>) -> Result<Connector, String> {
         let verifier = ServerVerifier {
             trust: self.trust.clone(),
+            algorithms: self.provider.signature_verification_algorithms,
             checks_name: self.settings.check_hostname,
         };
         let builder = ClientConfig::builder_with_provider(self.provider.clone())

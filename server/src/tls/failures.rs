@@ -4,7 +4,7 @@ use std::fmt::Display;
 use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
-use rustls::{AlertDescription, CertificateError, Error, InvalidMessage};
+use rustls::{AlertDescription, CertificateError, Error, InvalidMessage, PeerMisbehaved};
 
 /// Time in which the same failure of the same host is a warning only once. Peers try again many times a second.
 const PERIOD: Duration = Duration::from_secs(60);
@@ -61,6 +61,9 @@ pub(crate) fn explain(error: &Error) -> String {
         ) => {
             format!("the peer refuses our certificate ({alert:?})")
         }
+        Error::PeerMisbehaved(PeerMisbehaved::ServerNameMustContainOneHostName) => {
+            "the peer's server name (SNI) is no host name: set it without a port".to_owned()
+        }
         Error::PeerIncompatible(why) => {
             format!("no version, cipher or kind of key suits both sides ({why:?})")
         }
@@ -70,24 +73,31 @@ pub(crate) fn explain(error: &Error) -> String {
 
 fn explain_certificate(fault: &CertificateError) -> String {
     use CertificateError::{
-        BadSignature, Expired, InvalidPurpose, NotValidForName, NotValidForNameContext,
-        NotValidYet, UnknownIssuer,
+        BadEncoding, BadSignature, Expired, InvalidPurpose, NotValidForName,
+        NotValidForNameContext, NotValidYet, Other, UnknownIssuer,
+        UnsupportedSignatureAlgorithmContext, UnsupportedSignatureAlgorithmForPublicKeyContext,
     };
     let text = match fault {
         Expired => "has expired",
         NotValidYet => "is not valid yet: compare the clocks",
         UnknownIssuer => {
-            "is not signed by a trusted CA that is valid now. Show its CA with: openssl x509 -noout -issuer -in FILE"
+            "is not signed by a trusted CA that may sign certificates. Show its CA with: openssl x509 -noout -issuer -in FILE"
         }
         BadSignature => {
-            "has a wrong signature: it is from another CA of the same name, or uses SHA-1, P-521 or RSA below 2048 bits"
+            "has a wrong signature: it is from another CA of the same name, or uses an unsupported algorithm such as MD5"
         }
         InvalidPurpose => {
-            "is not for this side of a connection. Request one with: openssl req -addext extendedKeyUsage=serverAuth,clientAuth"
+            "is not for this side of a connection. Request one with: openssl req -addext extendedKeyUsage=serverAuth,clientAuth -addext keyUsage=digitalSignature"
         }
         NotValidForName | NotValidForNameContext { .. } => {
             "is not for this host name. Request one with: openssl req -addext subjectAltName=DNS:NAME"
         }
+        BadEncoding => "is damaged",
+        UnsupportedSignatureAlgorithmContext { .. }
+        | UnsupportedSignatureAlgorithmForPublicKeyContext { .. } => {
+            "has a kind of key that is not supported"
+        }
+        Other(why) => return format!("is refused because of {why}"),
         other => return format!("is invalid: {other}"),
     };
     text.to_owned()

@@ -3,9 +3,7 @@
 use std::path::{Path, PathBuf};
 use std::{fmt, fs, io};
 
-use rustls::pki_types::CertificateDer;
-use rustls::pki_types::pem::PemObject;
-
+use super::x509::Certificate;
 use crate::config::topic::tls::Tls;
 use crate::config::value::Text;
 
@@ -110,10 +108,9 @@ impl File {
     }
 
     /// The certificates in the file; at least one.
-    pub(super) fn certificates(&self) -> Result<Vec<CertificateDer<'static>>, String> {
-        let found: Result<Vec<_>, _> =
-            CertificateDer::pem_slice_iter(self.text.as_bytes()).collect();
-        match found.map_err(|_| self.failure("its PEM text is incomplete or damaged"))? {
+    pub(super) fn certificates(&self) -> Result<Vec<Certificate>, String> {
+        let found = Certificate::from_pem(&self.text);
+        match found.ok_or_else(|| self.failure("a certificate is incomplete or damaged"))? {
             none if none.is_empty() => Err(self.failure(format_args!(
                 "it has no certificate in PEM format. Convert another format with: openssl x509 -in {} -out new.crt",
                 self.path.display()

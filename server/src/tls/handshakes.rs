@@ -208,10 +208,10 @@ impl Thread {
         let (peer, local) = (socket.peer_addr()?, socket.local_addr()?);
         let contexts = self.process.tls.certificates.contexts()?;
         let config = match destination {
-            Destination::Core(_) => &contexts.for_clients,
-            Destination::Bus => &contexts.for_bus,
+            Destination::Core(_) => contexts.for_client(),
+            Destination::Bus => contexts.for_bus.clone(),
         };
-        let session = Some(Session::server(config.clone()).map_err(io::Error::other)?);
+        let session = Some(Session::server(config).map_err(io::Error::other)?);
         let conn = ops.adopt(Stream {
             socket: socket.into(),
             session,

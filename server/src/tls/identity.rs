@@ -4,23 +4,27 @@ use std::sync::Arc;
 
 use pkcs8::EncryptedPrivateKeyInfoRef;
 use rustls::crypto::CryptoProvider;
+use rustls::pki_types::PrivatePkcs8KeyDer;
 use rustls::pki_types::pem::PemObject;
-use rustls::pki_types::{PrivateKeyDer, PrivatePkcs8KeyDer};
 use rustls::sign::{CertifiedKey, SingleCertAndKey};
 
-use super::certificate::{Certificate, Role};
 use super::files::{File, Pair};
+use super::trust::Trust;
+use super::x509::{self, Certificate, Role};
 use crate::config::value::Text;
 use crate::core::clock::unix_now;
+
+const UNSUPPORTED_KEY: &str = "supported keys are RSA with 2048 to 8192 bits, P-256, P-384, P-521 and Ed25519. Have a certificate \
+                               issued for a new key: openssl genpkey -algorithm EC -pkeyopt ec_paramgen_curve:P-256 -out new.key";
 
 /// A certificate that this server shows.
 #[derive(Clone)]
 pub(super) struct Identity {
     pub(super) resolver: Arc<SingleCertAndKey>,
     /// Time at which it expires, in seconds since 1970.
-    pub(super) expiry: u64,
-    /// Name of the CA at the end of its chain.
-    pub(super) root: Vec<u8>,
+    pub(super) expiry: i64,
+    /// Time at which the first of its CAs expires, if any of them is known.
+    pub(super) ca_expiry: Option<i64>,
     /// False if other servers refuse it on outgoing connections.
     pub(super) may_be_client: bool,
     /// False if clients refuse it.
@@ -36,66 +40,67 @@ impl Identity {
         files: &Pair,
         password: Option<&Text>,
         provider: &CryptoProvider,
+        trust: &Trust,
+        role: Role,
     ) -> Result<Identity, String> {
         let chain = files.chain.certificates()?;
-        let parse = |at: usize| {
-            Certificate::parse(&chain[at])
-                .ok_or_else(|| files.chain.failure("a certificate is damaged"))
-        };
-        let (leaf, last) = (parse(0)?, parse(chain.len() - 1)?);
+        let (leaf, others, now) = (&chain[0], &chain[1..], unix_now().seconds());
+        let public_key = leaf
+            .key()
+            .ok_or_else(|| files.chain.failure(UNSUPPORTED_KEY))?;
         let key = read_key(&files.key, password).map_err(|why| files.key.failure(why))?;
-        let key = provider.key_provider.load_private_key(key).map_err(|_| {
-            files.key.failure(
-                "supported are RSA with 2048 to 4096 bits, P-256, P-384 and Ed25519. Have a certificate issued for a new key: \
-                 openssl genpkey -algorithm EC -pkeyopt ec_paramgen_curve:P-256 -out new.key",
-            )
-        })?;
+        let key = provider.key_provider.load_private_key(key.into());
+        let key = key.map_err(|_| files.key.failure(UNSUPPORTED_KEY))?;
         // rustls would compare them, too, but can't read a certificate of version 1.
-        if key.public_key().is_none_or(|public| public != leaf.key) {
+        if key.public_key().is_none_or(|public| public != public_key) {
             let chain = files.chain.path.display();
             return Err(files.key.failure(format_args!(
                 "it does not match the first certificate of {chain}"
             )));
         }
+        let issuers = trust.issuers(leaf, others, role, now);
+        // As in OpenSSL, a lone certificate gets its chain from the CAs. Peers have the root.
+        let added = match &issuers[..] {
+            _ if !others.is_empty() => &[],
+            [below @ .., root] if root.is_self_issued() => below,
+            all => all,
+        };
+        let shown: Option<_> = chain.iter().chain(added).map(Certificate::to_der).collect();
+        let shown = shown.ok_or_else(|| files.chain.failure("a certificate is damaged"))?;
         Ok(Identity {
-            expiry: *leaf.validity.end(),
-            root: last.issuer.to_vec(),
-            may_be_client: leaf.allows(Role::Client),
-            may_be_server: leaf.allows(Role::Server),
-            is_valid: leaf.validity.contains(&(unix_now().seconds() as u64)),
-            resolver: Arc::new(CertifiedKey::new(chain.clone(), key).into()),
+            expiry: leaf.expiry(),
+            ca_expiry: issuers.iter().map(Certificate::expiry).min(),
+            may_be_client: !leaf.excludes(Role::Client),
+            may_be_server: !leaf.excludes(Role::Server),
+            is_valid: leaf.validity().contains(&now),
+            resolver: Arc::new(CertifiedKey::new(shown, key).into()),
         })
     }
 }
 
-fn read_key(file: &File, password: Option<&Text>) -> Result<PrivateKeyDer<'static>, String> {
-    const ENCRYPTED: &str = "ENCRYPTED PRIVATE KEY";
-    let path = file.path.display();
-    let obsolete = || {
+fn read_key(file: &File, password: Option<&Text>) -> Result<PrivatePkcs8KeyDer<'static>, String> {
+    let bytes = password.map_or(&[][..], |it| it.as_bytes());
+    let key = x509::private_key(&file.text, bytes).or_else(|| decrypt_rare_key(&file.text, bytes));
+    key.ok_or_else(|| {
+        let why = match (file.text.contains("ENCRYPTED"), password) {
+            (false, _) => "it has no whole key in PEM format. Convert another format",
+            (true, None) => "it is encrypted. Configure its password, or remove that",
+            (true, Some(_)) => {
+                "the password is wrong, or the cipher is not supported. Remove the password"
+            }
+        };
         format!(
-            "its encryption is obsolete. Convert it with: openssl pkcs8 -topk8 -v2 aes256 -in {path} -out new.key"
+            "{why} with: openssl pkey -in {} -out new.key",
+            file.path.display()
         )
-    };
-    if file.text.contains("Proc-Type: 4,ENCRYPTED") {
-        return Err(obsolete());
-    }
-    // The reader of PEM skips labels that it does not know.
-    let text = file.text.replace(ENCRYPTED, "PRIVATE KEY");
-    let key = PrivateKeyDer::from_pem_slice(text.as_bytes()).map_err(|_| {
-        format!("it has no whole key in PEM format. Convert another format with: openssl pkey -in {path} -out new.key")
-    })?;
-    if !file.text.contains(ENCRYPTED) {
-        return Ok(key);
-    }
-    let encrypted = EncryptedPrivateKeyInfoRef::try_from(key.secret_der()).ok();
-    let encrypted = encrypted
-        .filter(|it| it.encryption_algorithm.pbes2().is_some())
-        .ok_or_else(obsolete)?;
-    let password = password.ok_or_else(|| {
-        format!("it is encrypted. Configure its password, or remove that with: openssl pkey -in {path} -out new.key")
-    })?;
-    let plain = encrypted
-        .decrypt(password.as_bytes())
-        .or(Err("the password is wrong"))?;
-    Ok(PrivatePkcs8KeyDer::from(plain.as_bytes().to_vec()).into())
+    })
+}
+
+/// Decrypts a key whose password is hashed with scrypt or SHA-512. OpenSSL can, but AWS-LC can't.
+fn decrypt_rare_key(text: &str, password: &[u8]) -> Option<PrivatePkcs8KeyDer<'static>> {
+    // This reader of PEM skips labels that it does not know.
+    let text = text.replace("ENCRYPTED PRIVATE KEY", "PRIVATE KEY");
+    let der = PrivatePkcs8KeyDer::from_pem_slice(text.as_bytes()).ok()?;
+    let encrypted = EncryptedPrivateKeyInfoRef::try_from(der.secret_pkcs8_der()).ok()?;
+    Some(encrypted.decrypt(password).ok()?.as_bytes().to_vec().into())
 }

@@ -8,16 +8,18 @@
 //! Invariant: a connection that should be encrypted fails if it gets no session.
 
 pub(crate) mod arrivals;
-mod certificate;
 mod ciphers;
 pub(crate) mod contexts;
 pub(crate) mod failures;
 mod files;
 pub(crate) mod handshakes;
 mod identity;
+mod openssl_rules;
 pub(crate) mod renewal;
 mod resumption;
 mod trust;
+mod verifiers;
+mod x509;
 
 use crate::core::modules::Module;
 use std::sync::atomic::Ordering;

@@ -103,9 +103,7 @@ impl Certificates {
     pub(crate) fn remaining(&self) -> Vec<(&'static str, i64)> {
         let (contexts, now) = (self.contexts(), unix_now().seconds());
         let expiries = contexts.iter().flat_map(|it| &it.expiries);
-        expiries
-            .map(|(name, end)| (*name, *end as i64 - now))
-            .collect()
+        expiries.map(|(name, end)| (*name, end - now)).collect()
     }
 
     /// True if the files have changed, but can't be used.

@@ -1,287 +1,201 @@
-//! Decides whether a peer's certificate is trusted.
-//!
-//! webpki checks chains. It refuses two kinds of leaves that OpenSSL accepts and many Redis installations have: version 1, and
-//! certificates of a CA. These are accepted if a trusted CA has signed them directly, or if they are trusted themselves.
-//!
-//! As with OpenSSL, a trusted certificate counts only while it is valid, and vouches for others only if it is a CA.
+//! The trusted CAs. AWS-LC builds and checks the chains that lead to them.
 
-use std::ops::RangeInclusive;
+use std::ffi::{CStr, c_int};
+use std::io;
 use std::sync::Arc;
 
-use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
-use rustls::client::verify_server_name;
-use rustls::crypto::{WebPkiSupportedAlgorithms, verify_tls13_signature_with_raw_key};
-use rustls::pki_types::{
-    CertificateDer, ServerName, SignatureVerificationAlgorithm, SubjectPublicKeyInfoDer,
-    TrustAnchor, UnixTime,
-};
-use rustls::server::ParsedCertificate;
-use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
-use rustls::{
-    CertificateError, DigitallySignedStruct, DistinguishedName, Error, OtherError, SignatureScheme,
-};
-use webpki::{EndEntityCert, KeyUsage, RawPublicKeyEntity};
+use aws_lc_sys as lc;
+use rustls::{CertificateError, OtherError};
 
-use super::certificate::{Certificate, Role};
+use super::openssl_rules;
+use super::x509::{Certificate, Owned, Role};
+
+const NO_ROOT: &str = "the CA file has this CA, but no root for it. Add the root, or trust the CA itself with: \
+                       openssl x509 -addtrust anyExtendedKeyUsage -in FILE";
 
 /// The certificates of `tls-ca-cert-file` and `tls-ca-cert-dir`.
 #[derive(Debug)]
 pub(super) struct Trust {
-    trusted: Vec<Trusted>,
-    algorithms: WebPkiSupportedAlgorithms,
+    store: Owned<lc::X509_STORE>,
+    certificates: Vec<Certificate>,
 }
 
-#[derive(Debug)]
-struct Trusted {
-    der: CertificateDer<'static>,
-    validity: RangeInclusive<u64>,
-    /// None unless it is a CA.
-    anchor: Option<TrustAnchor<'static>>,
+// SAFETY: a store is not bound to a thread.
+unsafe impl Send for Trust {}
+// SAFETY: the library locks the store for each lookup, and nothing is added after `new`.
+unsafe impl Sync for Trust {}
+
+/// The result of the library's search for a chain.
+struct Path {
+    /// The leaf and its CAs, as far as they were found.
+    chain: Vec<Certificate>,
+    /// The `X509_V_ERR_` code, and the place in the chain to which it refers.
+    error: Option<(c_int, usize)>,
 }
 
 impl Trust {
-    /// Trusts nothing yet.
-    pub(super) fn new(algorithms: WebPkiSupportedAlgorithms) -> Self {
-        Trust {
-            trusted: Vec::new(),
-            algorithms,
+    /// None if the library has no memory.
+    pub(super) fn new(mut certificates: Vec<Certificate>) -> Option<Self> {
+        // SAFETY: the store is new.
+        let store = unsafe { Owned::new(lc::X509_STORE_new(), lc::X509_STORE_free)? };
+        for certificate in &mut certificates {
+            openssl_rules::spell_out_trust(certificate)?;
+            // SAFETY: both are valid, and the store takes a reference of its own.
+            if unsafe { lc::X509_STORE_add_cert(store.ptr(), certificate.ptr()) } != 1 {
+                return None;
+            }
         }
+        let may_be_anchor = |it: &Certificate| {
+            let is_trusted = |role| trust_setting(it, role) == lc::X509_TRUST_TRUSTED;
+            it.is_self_issued() || is_trusted(Role::Server) || is_trusted(Role::Client)
+        };
+        if let Some(first) = certificates.first()
+            && !certificates.iter().any(may_be_anchor)
+        {
+            tracing::warn!(
+                "TLS will refuse the certificates of all peers. {}: {NO_ROOT}",
+                first.subject()
+            );
+        }
+        Some(Trust {
+            store,
+            certificates,
+        })
     }
 
-    /// Trusts a certificate. None if it can't be parsed.
-    pub(super) fn add(&mut self, der: CertificateDer<'static>) -> Option<()> {
-        let parsed = Certificate::parse(&der)?;
-        let anchor = webpki::anchor_from_trusted_cert(&der).ok()?;
-        let anchor = parsed.is_authority().then(|| anchor.to_owned());
-        let validity = parsed.validity.clone();
-        self.trusted.push(Trusted {
-            der,
-            validity,
-            anchor,
-        });
-        Some(())
+    /// The time at which the last CA expires, in seconds since 1970.
+    pub(super) fn last_expiry(&self) -> Option<i64> {
+        self.certificates.iter().map(Certificate::expiry).max()
     }
 
-    /// Time at which the CA with this name expires, in seconds since 1970; without such a CA, the last of all.
-    pub(super) fn expiry(&self, name: &[u8]) -> Option<u64> {
-        let has_name = |it: &Trusted| it.anchor.as_ref().is_some_and(|it| *it.subject == *name);
-        let ends = self
-            .trusted
-            .iter()
-            .map(|it| (has_name(it), *it.validity.end()));
-        ends.max().map(|(_, end)| end)
-    }
-
-    fn verify(
+    /// The CAs above one of our own certificates, from `others` and the trusted ones. They need
+    /// not be valid or complete.
+    pub(super) fn issuers(
         &self,
-        leaf: &CertificateDer<'_>,
-        chain: &[CertificateDer<'_>],
+        leaf: &Certificate,
+        others: &[Certificate],
         role: Role,
-        now: UnixTime,
-    ) -> Result<(), CertificateError> {
-        let parsed = Certificate::parse(leaf).ok_or(CertificateError::BadEncoding)?;
-        check_leaf(&parsed, role, now)?;
-        if self.trusted.iter().any(|it| it.der == *leaf) {
-            return Ok(());
+        now: i64,
+    ) -> Vec<Certificate> {
+        let chain = self
+            .search(leaf, others, role, now)
+            .into_iter()
+            .flat_map(|it| it.chain);
+        chain
+            .skip(usize::from(!self.is_own_anchor(leaf, role)))
+            .collect()
+    }
+
+    /// Checks the certificates of a peer. Returns the time at which its chain expires.
+    pub(super) fn verify(
+        &self,
+        leaf: &Certificate,
+        others: &[Certificate],
+        role: Role,
+        now: i64,
+    ) -> Result<i64, CertificateError> {
+        let Path { chain, error } = self
+            .search(leaf, others, role, now)
+            .ok_or_else(|| refusal(leaf, "out of memory"))?;
+        if let Some((code, depth)) = error {
+            return Err(translate(code, depth, chain.get(depth).unwrap_or(leaf)));
         }
-        let valid = self
-            .trusted
-            .iter()
-            .filter(|it| it.validity.contains(&now.as_secs()));
-        let anchors: Vec<_> = valid.filter_map(|it| it.anchor.clone()).collect();
-        let usage = match role {
-            Role::Server => KeyUsage::server_auth(),
-            Role::Client => KeyUsage::client_auth(),
+        match openssl_rules::find_fault(&chain, now) {
+            Some((certificate, why)) => Err(refusal(certificate, why)),
+            None => Ok(chain.iter().map(Certificate::expiry).min().unwrap_or(now)),
+        }
+    }
+
+    /// True for a self-signed certificate that is trusted itself.
+    fn is_own_anchor(&self, leaf: &Certificate, role: Role) -> bool {
+        let admits = |it| it == leaf && trust_setting(it, role) != lc::X509_TRUST_REJECTED;
+        leaf.is_self_issued() && self.certificates.iter().any(admits)
+    }
+
+    fn search(
+        &self,
+        leaf: &Certificate,
+        others: &[Certificate],
+        role: Role,
+        now: i64,
+    ) -> Option<Path> {
+        let purpose = match role {
+            Role::Server => c"ssl_server",
+            Role::Client => c"ssl_client",
         };
-        let verified = EndEntityCert::try_from(leaf).and_then(|leaf| {
-            leaf.verify_for_usage(self.algorithms.all, &anchors, chain, now, usage, None, None)
-                .map(drop)
-        });
-        use webpki::Error::{
-            CaUsedAsEndEntity, CertExpired, InvalidSignatureForPublicKey, UnknownIssuer,
-            UnsupportedCertVersion,
-        };
-        match verified {
-            Ok(()) => Ok(()),
-            Err(UnsupportedCertVersion | CaUsedAsEndEntity) => {
-                self.verify_directly(&parsed, &anchors)
+        let mut flags = lc::X509_V_FLAG_TRUSTED_FIRST;
+        // Unlike OpenSSL, the library takes a certificate for self-signed only with keyCertSign.
+        if self.is_own_anchor(leaf, role) {
+            flags |= lc::X509_V_FLAG_PARTIAL_CHAIN;
+        }
+        // SAFETY: the context borrows the store, the leaf and the list, which borrows `others`. It
+        // is freed before all of them, and the result has references of its own.
+        unsafe {
+            let list = Owned::new(lc::OPENSSL_sk_new_null(), lc::OPENSSL_sk_free)?;
+            let owner = Owned::new(lc::X509_STORE_CTX_new(), lc::X509_STORE_CTX_free)?;
+            let context = owner.ptr();
+            if others
+                .iter()
+                .any(|it| lc::OPENSSL_sk_push(list.ptr(), it.ptr().cast()) == 0)
+                || lc::X509_STORE_CTX_init(context, self.store.ptr(), leaf.ptr(), list.ptr().cast())
+                    != 1
+                || lc::X509_STORE_CTX_set_default(context, purpose.as_ptr()) != 1
+            {
+                return None;
             }
-            Err(UnknownIssuer) => Err(CertificateError::UnknownIssuer),
-            Err(CertExpired { .. }) => Err(CertificateError::Expired),
-            Err(InvalidSignatureForPublicKey) => Err(CertificateError::BadSignature),
-            Err(other) => Err(CertificateError::Other(OtherError(Arc::new(other)))),
+            lc::X509_STORE_CTX_set_flags(context, flags as _);
+            lc::X509_STORE_CTX_set_time_posix(context, 0, now);
+            lc::X509_STORE_CTX_set_verify_cb(context, Some(openssl_rules::tolerate));
+            let error = (lc::X509_verify_cert(context) != 1).then(|| {
+                let depth = lc::X509_STORE_CTX_get_error_depth(context);
+                (lc::X509_STORE_CTX_get_error(context), depth as usize)
+            });
+            lc::ERR_clear_error();
+            let found = lc::X509_STORE_CTX_get0_chain(context).cast::<lc::OPENSSL_STACK>();
+            let chain = (0..lc::OPENSSL_sk_num(found))
+                .map(|at| Certificate::share(lc::OPENSSL_sk_value(found, at).cast()))
+                .collect::<Option<_>>()?;
+            Some(Path { chain, error })
         }
-    }
-
-    /// Only webpki checks name constraints, so a CA that has some vouches for nothing here.
-    fn verify_directly(
-        &self,
-        leaf: &Certificate<'_>,
-        anchors: &[TrustAnchor<'_>],
-    ) -> Result<(), CertificateError> {
-        let mut failure = CertificateError::UnknownIssuer;
-        let mut algorithms = self.algorithms.all.to_vec();
-        algorithms.retain(|it| *it.signature_alg_id() == *leaf.algorithm);
-        for anchor in anchors {
-            if *anchor.subject == *leaf.issuer && anchor.name_constraints.is_none() {
-                if has_signed(
-                    &webpki::spki_for_anchor(anchor),
-                    &algorithms,
-                    &leaf.signed,
-                    leaf.signature,
-                ) {
-                    return Ok(());
-                }
-                failure = CertificateError::BadSignature;
-            }
-        }
-        Err(failure)
-    }
-
-    /// Checks that the peer has the key of its certificate, in TLS 1.2. The function of rustls can't read version 1.
-    fn verify_key_12(
-        &self,
-        message: &[u8],
-        leaf: &[u8],
-        signed: &DigitallySignedStruct,
-    ) -> Result<HandshakeSignatureValid, Error> {
-        let found = self
-            .algorithms
-            .mapping
-            .iter()
-            .find(|(scheme, _)| *scheme == signed.scheme);
-        let algorithms = found.map_or(&[][..], |(_, algorithms)| algorithms);
-        match has_signed(&key_of(leaf)?, algorithms, message, signed.signature()) {
-            true => Ok(HandshakeSignatureValid::assertion()),
-            false => Err(CertificateError::BadSignature.into()),
-        }
-    }
-
-    /// The same in TLS 1.3.
-    fn verify_key_13(
-        &self,
-        message: &[u8],
-        leaf: &[u8],
-        signed: &DigitallySignedStruct,
-    ) -> Result<HandshakeSignatureValid, Error> {
-        verify_tls13_signature_with_raw_key(message, &key_of(leaf)?, signed, &self.algorithms)
     }
 }
 
-/// The checks that need no issuer.
-fn check_leaf(leaf: &Certificate<'_>, role: Role, now: UnixTime) -> Result<(), CertificateError> {
-    match now.as_secs() {
-        now if now < *leaf.validity.start() => Err(CertificateError::NotValidYet),
-        now if now > *leaf.validity.end() => Err(CertificateError::Expired),
-        _ if !leaf.allows(role) => Err(CertificateError::InvalidPurpose),
-        _ if leaf.has_unknown_critical_extension() => {
-            Err(CertificateError::UnhandledCriticalExtension)
-        }
-        _ => Ok(()),
-    }
-}
-
-fn key_of(leaf: &[u8]) -> Result<SubjectPublicKeyInfoDer<'static>, CertificateError> {
-    Certificate::parse(leaf)
-        .map(|it| it.key)
-        .ok_or(CertificateError::BadEncoding)
-}
-
-/// True if the signature is valid with one of the algorithms.
-fn has_signed(
-    key: &SubjectPublicKeyInfoDer<'_>,
-    algorithms: &[&dyn SignatureVerificationAlgorithm],
-    message: &[u8],
-    signature: &[u8],
-) -> bool {
-    RawPublicKeyEntity::try_from(key).is_ok_and(|key| {
-        algorithms
-            .iter()
-            .any(|it| key.verify_signature(*it, message, signature).is_ok())
-    })
-}
-
-/// The methods that both traits of rustls have.
-macro_rules! verify_keys {
-    () => {
-        fn verify_tls12_signature(
-            &self,
-            message: &[u8],
-            leaf: &CertificateDer<'_>,
-            signed: &DigitallySignedStruct,
-        ) -> Result<HandshakeSignatureValid, Error> {
-            self.trust.verify_key_12(message, leaf, signed)
-        }
-
-        fn verify_tls13_signature(
-            &self,
-            message: &[u8],
-            leaf: &CertificateDer<'_>,
-            signed: &DigitallySignedStruct,
-        ) -> Result<HandshakeSignatureValid, Error> {
-            self.trust.verify_key_13(message, leaf, signed)
-        }
-
-        fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-            self.trust.algorithms.supported_schemes()
-        }
+/// The `X509_TRUST_` code that a certificate of the CA file has for peers in this role.
+fn trust_setting(certificate: &Certificate, role: Role) -> c_int {
+    let usage = match role {
+        Role::Server => lc::X509_TRUST_SSL_SERVER,
+        Role::Client => lc::X509_TRUST_SSL_CLIENT,
     };
+    // SAFETY: the certificate is valid.
+    unsafe { lc::X509_check_trust(certificate.ptr(), usage, 0) }
 }
 
-/// Verifies the peers that connect to this server.
-#[derive(Debug)]
-pub(super) struct ClientVerifier {
-    pub(super) trust: Arc<Trust>,
-    pub(super) requires_certificate: bool,
-}
-
-impl ClientCertVerifier for ClientVerifier {
-    verify_keys!();
-
-    fn client_auth_mandatory(&self) -> bool {
-        self.requires_certificate
-    }
-
-    fn root_hint_subjects(&self) -> &[DistinguishedName] {
-        &[]
-    }
-
-    fn verify_client_cert(
-        &self,
-        leaf: &CertificateDer<'_>,
-        chain: &[CertificateDer<'_>],
-        now: UnixTime,
-    ) -> Result<ClientCertVerified, Error> {
-        self.trust.verify(leaf, chain, Role::Client, now)?;
-        Ok(ClientCertVerified::assertion())
-    }
-}
-
-/// Verifies the servers to which this one connects.
-#[derive(Debug)]
-pub(super) struct ServerVerifier {
-    pub(super) trust: Arc<Trust>,
-    pub(super) checks_name: bool,
-}
-
-impl ServerCertVerifier for ServerVerifier {
-    verify_keys!();
-
-    fn verify_server_cert(
-        &self,
-        leaf: &CertificateDer<'_>,
-        chain: &[CertificateDer<'_>],
-        name: &ServerName<'_>,
-        _stapled: &[u8],
-        now: UnixTime,
-    ) -> Result<ServerCertVerified, Error> {
-        self.trust.verify(leaf, chain, Role::Server, now)?;
-        if self.checks_name {
-            // Version 1 has no place for names.
-            let parsed =
-                ParsedCertificate::try_from(leaf).or(Err(CertificateError::NotValidForName))?;
-            verify_server_name(&parsed, name)?;
+/// Prefers the errors that rustls knows, as it sends the peer a fitting alert for those.
+fn translate(code: c_int, depth: usize, certificate: &Certificate) -> CertificateError {
+    match (code, depth) {
+        (lc::X509_V_ERR_CERT_HAS_EXPIRED, 0) => CertificateError::Expired,
+        (lc::X509_V_ERR_CERT_NOT_YET_VALID, 0) => CertificateError::NotValidYet,
+        (lc::X509_V_ERR_INVALID_PURPOSE, 0) => CertificateError::InvalidPurpose,
+        (lc::X509_V_ERR_CERT_SIGNATURE_FAILURE, _) => CertificateError::BadSignature,
+        (lc::X509_V_ERR_UNABLE_TO_GET_ISSUER_CERT, _) => refusal(certificate, NO_ROOT),
+        (
+            lc::X509_V_ERR_UNABLE_TO_GET_ISSUER_CERT_LOCALLY
+            | lc::X509_V_ERR_DEPTH_ZERO_SELF_SIGNED_CERT
+            | lc::X509_V_ERR_SELF_SIGNED_CERT_IN_CHAIN,
+            _,
+        ) => CertificateError::UnknownIssuer,
+        _ if certificate.key().is_none() => {
+            refusal(certificate, "its kind of key is not supported")
         }
-        Ok(ServerCertVerified::assertion())
+        _ => {
+            // SAFETY: the library has a static text for any code.
+            let why = unsafe { CStr::from_ptr(lc::X509_verify_cert_error_string(code.into())) };
+            refusal(certificate, &why.to_string_lossy())
+        }
     }
+}
+
+fn refusal(certificate: &Certificate, why: &str) -> CertificateError {
+    let text = format!("{}: {why}", certificate.subject());
+    CertificateError::Other(OtherError(Arc::new(io::Error::other(text))))
 }

@@ -13,14 +13,14 @@ from resp_link import ReplyError
 from server_process import StartError
 from tls_nodes import CLI, FILES, VERSIONS, TlsNode, TlsTest, client, flags, identity
 
-VALID = ("server", "rsa", "ed25519", "p384", "version1", "chained", "middle", "ca")
+VALID = ("server", "rsa", "ed25519", "p384", "version1", "chained", "middle")
 INVALID = {
     "stranger": "is not signed by a trusted CA",
-    "of-twin": "has a wrong signature",
+    "of-twin": "is not signed by a trusted CA",
     "version1-of-twin": "has a wrong signature",
     "of-app": "certificate is",
     "version1-of-app": "certificate is",
-    "of-expired-ca": "is not signed by a trusted CA",
+    "of-expired-ca": "/CN=expired-ca: certificate has expired",
     "expired": "has expired",
     "future": "is not valid yet",
 }
@@ -31,7 +31,7 @@ class Trust(TlsTest):
         server = self.start("tls-ca-cert-file", FILES / "bundle.crt", "loglevel", "verbose")
         for name, version in itertools.product(VALID, VERSIONS):
             self.assertTrue(server.serves(client(name, version)), name)
-        refused = INVALID | {None: "has sent no certificate", "server-only": "extendedKeyUsage=serverAuth,clientAuth"}
+        refused = INVALID | {None: "has sent no certificate", "ca": "keyUsage=digitalSignature", "server-only": "extendedKeyUsage=serverAuth,clientAuth"}
         for count, (name, version) in enumerate(itertools.product(refused, VERSIONS), 1):
             self.assertFalse(server.serves(client(name, version)), name)
             lines = until("the reason", lambda: re.findall("Error accepting a client.*", server.log.read_text())[count - 1 :])
@@ -46,12 +46,12 @@ class Trust(TlsTest):
     def test_other_servers_need_a_valid_certificate_too(self) -> None:
         # Darter refuses to show most invalid certificates, and OpenSSL one that is only for signing others.
         darter, redis = self.start(), self.start(program="redis-server")
-        for name, version in itertools.product((*VALID, *INVALID, "app"), ("TLSv1.2", "TLSv1.3")):
+        for name, version in itertools.product((*VALID, *INVALID, "app", "ca"), ("TLSv1.2", "TLSv1.3")):
             server = darter if name == "ca" else redis
             control = self.connect(server.port)
             control.ask("CONFIG", "SET", *identity(name), *identity("app", "tls-client"), "tls-protocols", version)
             # The wrong password ends the tool after its handshake.
-            command = [DARTER, "backup", self.folder / "backups", "--from", server.address, *CLI]
+            command = [DARTER, "backup", self.folder / "backups", "--from", server.address, "--tls", *flags("cacert", FILES / "bundle.crt"), *CLI[3:]]
             done = subprocess.run(command, capture_output=True, text=True, timeout=PATIENCE, env={"DARTER_PASSWORD": "x"})
             self.assertIn("ERR AUTH" if name in VALID else INVALID.get(name, "extendedKeyUsage"), done.stderr, name)
             control.ask("CONFIG", "SET", "tls-protocols", "")
@@ -66,9 +66,19 @@ class Files(TlsTest):
         server, both = self.start(*identity("rsa"), "tls-key-file-pass", "secret"), self.folder / "both.pem"
         lines = ((FILES / "rsa.key").read_text() + "subject=rsa\n" + (FILES / "rsa.crt").read_text()).splitlines()
         both.write_text("\r\n  ".join(lines), encoding="utf-8-sig")
-        for key in (FILES / "aes.key", FILES / "des.key", FILES / "pkcs1.key", both):
+        for key in (*(FILES / f"{name}.key" for name in ("aes", "des", "scrypt", "sha512", "pbe", "obsolete", "pkcs1")), both):
             server.set("tls-cert-file", both, "tls-key-file", key)
             self.assertEqual(subprocess.check_output(["redis-cli", *CLI, "-p", str(server.port), "PING"]), b"PONG\n")
+        for name in ("keytool", "sec1", "compressed"):
+            server.set("tls-cert-file", FILES / "server.crt", "tls-key-file", FILES / f"{name}.key")
+            self.assertTrue(server.is_ready(), name)
+
+    def test_a_lone_certificate_gets_its_chain_from_the_ca_file(self) -> None:
+        server, primary = self.start(*identity("lone"), "tls-ca-cert-file", FILES / "issuers.crt"), self.start()
+        self.assertEqual(subprocess.check_output(["redis-cli", *CLI, "-p", str(server.port), "PING"]), b"PONG\n")
+        self.assertEqual(round(server.figure("tls_ca_cert_expires_in_seconds") / 86400), 3)
+        server.ask("REPLICAOF", "127.0.0.1", primary.port)
+        until("the link", lambda: server.fields("INFO")["master_link_status"] == "up")
 
     def test_the_http_port_alone_needs_a_certificate_for_servers(self) -> None:
         with self.assertRaisesRegex(StartError, "for clients only"):
@@ -86,7 +96,8 @@ class Files(TlsTest):
             (["tls-key-file", FILES / "app.key"], "does not match"),
             (["tls-key-file", FILES / "aes.key"], "it is encrypted"),
             (["tls-key-file", FILES / "aes.key", "tls-key-file-pass", "wrong"], "the password is wrong"),
-            (identity("p521"), "openssl genpkey"),
+            (["tls-ca-cert-file", FILES / "cut.crt"], "incomplete or damaged"),
+            (identity("ed448"), "openssl genpkey"),
             (identity("server-only"), "for servers only"),
             (identity("app"), "for clients only"),
             (["tls-protocols", "TLSv1.1"], "Invalid tls-protocols"),
@@ -103,7 +114,7 @@ class Files(TlsTest):
 
     def test_the_openssl_commands_of_the_messages_mend_the_files(self) -> None:
         passwords = " -passin pass:secret -passout pass:secret"
-        for name, file, more in (("tls-cert-file", "binary.crt", ""), ("tls-key-file", "obsolete.key", passwords)):
+        for name, file, more in (("tls-cert-file", "binary.crt", ""), ("tls-key-file", "camellia.key", passwords)):
             with self.assertRaises(StartError) as refusal:
                 self.start(*identity("rsa"), name, FILES / file)
             subprocess.run(re.search("openssl .*", str(refusal.exception))[0] + more, shell=True, cwd=self.folder, check=True)
@@ -198,3 +209,14 @@ class Renewal(TlsTest):
         self.assertEqual(resumed_after(lambda: time.sleep(1.1)), [False] * 3)
         server.set("tls-session-caching", "no", "tls-session-cache-timeout", 300)
         self.assertEqual(resumed_after(lambda: None), [False] * 3)
+
+    def test_a_ticket_ends_with_the_certificate_of_its_client(self) -> None:
+        end = time.strftime("%y%m%d%H%M%SZ", time.gmtime(time.time() + 3600))
+        issue = f": > index; openssl ca -config ca.cnf -batch -rand_serial -md sha256 -cert ca.crt -keyfile ca.key -enddate {end}"
+        subprocess.run(f"{issue} -in future.csr -out brief.crt && cp future.key brief.key", shell=True, cwd=FILES, capture_output=True, check=True)
+        server, session = self.start("tls-session-cache-timeout", 7200), None
+        for is_resumed in (False, True, True):
+            link = self.connect(server.port, client("brief"), session)
+            self.assertEqual((link.ask("PING"), link.socket.session_reused), ("PONG", is_resumed))
+            session = link.socket.session
+            self.assertIn(session.ticket_lifetime_hint, range(1, 3601))
