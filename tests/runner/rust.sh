@@ -27,21 +27,33 @@ build() {
 beside_release_build() {
     build >"$logs/release" 2>&1 &
     local job=$!
-    [ -z "${BUILD_ONCE:-}" ] || share_allocator "$job"
+    [ -z "${BUILD_ONCE:-}" ] || share_libraries "$job"
     "$@"
     wait "$job"
     step "release build" replay $? "$logs/release"
 }
 
-# share_allocator JOB: waits until the release build has compiled jemalloc, which takes minutes, and lets the debug builds link
-# that library. Not for a developer's target folder: cargo compiles jemalloc again whenever the variable changes.
-share_allocator() {
-    local folder=''
-    while [ -z "$folder" ] && kill -0 "$1" 2>/dev/null; do
-        sleep 1
-        folder=$(sed -n 's/.*"out_dir":"\([^"]*tikv-jemalloc-sys[^"]*\)".*/\1/p' "$logs/artifacts" 2>/dev/null)
-    done
+# share_libraries JOB: waits until the release build has compiled jemalloc and AWS-LC, which takes minutes, and lets the debug
+# builds link those. Not for a developer's target folder: cargo compiles a library again whenever its variables change.
+share_libraries() {
+    local folder
+    folder=$(await_output_of tikv-jemalloc-sys "$1")
     if [ -n "$folder" ] && [ -f "$folder/lib/libjemalloc_pic.a" ]; then export JEMALLOC_OVERRIDE=$folder/lib/libjemalloc_pic.a; fi
+    folder=$(await_output_of aws-lc-sys "$1")
+    if [ -n "$folder" ] && install_aws_lc "$folder" "$folder/installed"; then
+        export AWS_LC_SYS_SYSTEM_DIR=$folder/installed AWS_LC_SYS_USE_SYSTEM=1
+    fi
+}
+
+# await_output_of CRATE JOB: prints the folder of the crate's build script once that has run; nothing if the build fails before.
+await_output_of() {
+    until grep -soP -m 1 "\"out_dir\":\"\K[^\"]*/$1-[^\"]*" "$logs/artifacts" || ! kill -0 "$2" 2>/dev/null; do sleep 1; done
+}
+
+# install_aws_lc BUILT FOLDER: gives a build of aws-lc-sys the layout of an installed AWS-LC, whose bindings have no inner attribute.
+install_aws_lc() {
+    mkdir -p "$2"/{lib,share/rust} && cp -rp "$1/include" "$2" && cp -p "$1"/libaws_lc_*_crypto.a "$2/lib/libcrypto.a" &&
+        sed '/^#!\[allow($/,/^)]/d' "$(sed -n 's/^cargo:bindings=//p' "$1/../output")" >"$2/share/rust/aws_lc_bindings.rs"
 }
 
 # replay STATUS LOG
