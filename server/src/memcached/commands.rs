@@ -32,7 +32,9 @@ const fn docs(summary: &'static str, arguments: &'static [Argument]) -> Docs {
 const READ: Command = Command {
     name: "mc.read",
     arity: Arity::Exactly(3),
-    flags: Flags::READONLY.union(Flags::NOSCRIPT),
+    flags: Flags::READONLY
+        .union(Flags::NOSCRIPT)
+        .union(Flags::PROTECTED),
     acl: Acl::STRING,
     keys: &[KeySpec::at(1, KeyFlags::RO.union(KeyFlags::ACCESS))],
     tips: &[],
@@ -45,7 +47,7 @@ const READ: Command = Command {
 };
 const CHANGE: Command = Command {
     name: "mc.change",
-    flags: Flags::WRITE.union(Flags::NOSCRIPT),
+    flags: Flags::WRITE.union(Flags::NOSCRIPT).union(Flags::PROTECTED),
     keys: &[KeySpec::at(
         1,
         KeyFlags::RW.union(KeyFlags::ACCESS).union(KeyFlags::UPDATE),

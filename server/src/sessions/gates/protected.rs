@@ -1,11 +1,11 @@
-//! Commands that the configuration has to enable: DEBUG and MODULE.
+//! Commands that the configuration has to enable: DEBUG, MODULE, and the internal ones of `memcached-port`.
 
 use engine::command::error::CommandError;
 use engine::command::flags::Flags;
 
 use super::{Candidate, Gate, Stop, When};
 
-/// Refuses DEBUG and MODULE unless they are enabled for this client.
+/// Refuses these commands unless they are enabled for this client.
 pub(super) const PROTECTED: Gate = Gate {
     when: When::Command(Flags::PROTECTED),
     check,
@@ -14,6 +14,7 @@ pub(super) const PROTECTED: Gate = Gate {
 fn check(candidate: &mut Candidate<'_>) -> Result<(), Stop> {
     let security = &candidate.core.context.settings.security;
     let (name, parameter, allowed) = match candidate.row().docs.group {
+        "string" => return check_memcached(candidate),
         "module" => (
             "MODULE",
             "enable-module-command",
@@ -32,4 +33,13 @@ fn check(candidate: &mut Candidate<'_>) -> Result<(), Stop> {
         "ERR {name} command not allowed. If the {parameter} option is set to \"local\", you can run it from a local \
          connection, otherwise you need to set this option in the configuration file, and then restart the server."
     ))))
+}
+
+/// ACL rules that deny commands by name should not have to know of a feature that is off.
+fn check_memcached(candidate: &Candidate<'_>) -> Result<(), Stop> {
+    let port = candidate.core.context.settings.network.memcached_port;
+    match port != 0 || candidate.connection.memcached.is_some() {
+        true => Ok(()),
+        false => Err(CommandError::new("ERR this command needs memcached-port").into()),
+    }
 }
