@@ -2,6 +2,9 @@
 //!
 //! Invariant: `expected` has an entry for each command without a reply yet. So a request that needs no command sends a PING, which
 //! gives its reply a place among the others, and lets the limits of buffers apply.
+//!
+//! Invariant: a value never runs as a command. The value of a refused line is skipped, and the
+//! connection is closed if the end of a value is in doubt.
 
 use std::collections::VecDeque;
 use std::sync::Once;
@@ -11,7 +14,7 @@ use engine::resp::reply::{Protocol, ReplyWriter};
 
 use super::commands::command_for;
 use super::request::{
-    BAD_LINE, LONGEST_KEY, Mode, Operation, Refusal, Request, UNKNOWN, data_length, number, words,
+    BAD_LINE, Data, LONGEST_KEY, Mode, Operation, Refusal, Request, UNKNOWN, number, words,
 };
 use super::{VERSION, stats};
 
@@ -54,7 +57,7 @@ enum Awaited {
     Line,
     /// Data, until the request has this number of bytes.
     Data(usize),
-    /// This number of bytes of refused data, which are dropped.
+    /// This number of bytes of refused data and its line end, which are dropped.
     Skipped(usize),
     /// None, as the connection is being closed.
     Nothing,
@@ -188,14 +191,7 @@ impl Translation<'_> {
         while !rest.is_empty() {
             let used = match self.codec.awaited {
                 Awaited::Nothing => rest.len(),
-                Awaited::Skipped(left) => {
-                    self.codec.awaited = if left > rest.len() {
-                        Awaited::Skipped(left - rest.len())
-                    } else {
-                        Awaited::Line
-                    };
-                    left.min(rest.len())
-                }
+                Awaited::Skipped(left) => self.skip(left, rest),
                 Awaited::Line | Awaited::Data(_) => match self.request(rest) {
                     Some(used) => used,
                     None => break,
@@ -204,6 +200,26 @@ impl Translation<'_> {
             rest = &rest[used..];
         }
         input.len() - rest.len()
+    }
+
+    /// Drops refused data, and then checks its line end byte by byte. Returns the number of bytes.
+    fn skip(&mut self, left: usize, input: &[u8]) -> usize {
+        let used = left.saturating_sub(2).clamp(1, input.len());
+        match (left, input[0]) {
+            (3.., _) | (2, b'\r') => self.codec.awaited = Awaited::Skipped(left - used),
+            (1, b'\n') => self.codec.awaited = Awaited::Line,
+            _ => self.close(),
+        }
+        used
+    }
+
+    fn refuse(&mut self, line: &[u8], why: Refusal) {
+        self.say(why);
+        match Data::after(line) {
+            Data::None => {}
+            Data::Length(length) => self.codec.awaited = Awaited::Skipped(length + 2),
+            Data::Unknown => self.close(),
+        }
     }
 
     /// Translates the first request. Returns its length, or None if it is incomplete.
@@ -238,7 +254,7 @@ impl Translation<'_> {
         let length = end?
             + 1
             + result.unwrap_or_else(|why| {
-                self.say(why);
+                self.refuse(line, why);
                 0
             });
         if length > input.len() {
@@ -332,12 +348,6 @@ impl Translation<'_> {
                 Expected::Success("OK"),
             ),
             (b"get" | b"gets" | b"gat" | b"gats", _) => return Err(UNKNOWN),
-            (b"ms", Some(key)) if key.len() <= LONGEST_KEY => {
-                let length = data_length(line)?;
-                return self
-                    .item(line, rest)
-                    .inspect_err(|_| self.codec.awaited = Awaited::Skipped(length + 2));
-            }
             _ => return self.item(line, rest),
         }
         Ok(0)
@@ -350,7 +360,9 @@ impl Translation<'_> {
             self.send(&[command, &key, line], Expected::Reply);
             return Ok(0);
         };
-        let length = data_length(line)?;
+        let Data::Length(length) = Data::after(line) else {
+            return Err(BAD_LINE);
+        };
         if length
             > if self.codec.needs_login {
                 LONGEST_LINE
@@ -362,7 +374,6 @@ impl Translation<'_> {
                 // The old value must not be served in place of the new one.
                 self.send(&[b"mc.change", &key, b"delete key"], Expected::Nothing);
             }
-            self.codec.awaited = Awaited::Skipped(length + 2);
             return Err("SERVER_ERROR object too large for cache");
         }
         match rest
@@ -370,7 +381,7 @@ impl Translation<'_> {
             .map(|data| data.strip_suffix(b"\r\n"))
         {
             None => {}
-            Some(None) => self.say("CLIENT_ERROR bad data chunk"),
+            Some(None) => return Err("CLIENT_ERROR bad data chunk"),
             Some(Some(data)) if self.codec.needs_login => {
                 let login: Vec<&[u8]> = [&b"AUTH"[..]]
                     .into_iter()

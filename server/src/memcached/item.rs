@@ -17,7 +17,9 @@ use persistence::rdb::format::Version;
 use persistence::rdb::payload;
 
 /// Longest lifetime in seconds. A larger number is a Unix time.
-const LONGEST_LIFETIME: i32 = 30 * 86_400;
+const LONGEST_LIFETIME: i64 = 30 * 86_400;
+/// Latest expiry in seconds, millions of years ahead. Its milliseconds don't overflow.
+const LATEST_EXPIRY: i64 = 1 << 48;
 
 #[derive(Clone, Copy)]
 pub(super) struct Item<'a> {
@@ -27,11 +29,11 @@ pub(super) struct Item<'a> {
 }
 
 /// The time at which an item with this lifetime expires.
-pub(super) fn expiry(lifetime: i32, now: UnixMillis) -> Option<UnixMillis> {
+pub(super) fn expiry(lifetime: i64, now: UnixMillis) -> Option<UnixMillis> {
     match lifetime {
         0 => None,
-        ..=LONGEST_LIFETIME => Some(UnixMillis(now.0 + i64::from(lifetime) * 1000)),
-        _ => Some(UnixMillis(i64::from(lifetime) * 1000)),
+        ..=LONGEST_LIFETIME => Some(UnixMillis(now.0 + lifetime.max(-1) * 1000)),
+        _ => Some(UnixMillis(lifetime.min(LATEST_EXPIRY) * 1000)),
     }
 }
 

@@ -9,6 +9,8 @@
 
 pub(crate) mod codec;
 pub(crate) mod commands;
+#[cfg(test)]
+mod fuzz;
 mod item;
 mod operations;
 mod request;

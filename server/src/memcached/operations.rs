@@ -103,6 +103,9 @@ impl Execution<'_, '_, '_> {
                 };
             }
         };
+        // With C the client has the value already, unless the token has changed.
+        let is_known = found.is_some() && request.compare.is_some() && !self.is_outdated(facts);
+        let has_value = request.has(b'v') && !is_known;
         let limit = request
             .recache
             .and_then(|lifetime| item::expiry(lifetime, now));
@@ -121,7 +124,7 @@ impl Execution<'_, '_, '_> {
             };
             self.context.shard().watch.tokens().set(key, facts.token);
         }
-        let mut line = self.meta_line(b"cflst", facts);
+        let mut line = self.meta_line(b"cflst", facts, has_value);
         for (is_so, flag) in [(is_won, b" Z"), (is_stale, b" X"), (wins, b" W")] {
             if is_so {
                 line.extend_from_slice(flag);
@@ -135,7 +138,7 @@ impl Execution<'_, '_, '_> {
         let data = entry.map_or(Ok(Element::Bytes(b"")), |entry| {
             Item::of(entry, now).map(|item| item.data)
         })?;
-        write(self.reply, &line, request.has(b'v').then_some(data));
+        write(self.reply, &line, has_value.then_some(data));
         self.renew();
         Ok(())
     }
@@ -258,7 +261,7 @@ impl Execution<'_, '_, '_> {
         if !request.is_meta || request.has(b'q') && old.is_some() {
             return self.confirm(digits, b"", facts);
         }
-        let line = self.meta_line(b"ct", facts);
+        let line = self.meta_line(b"ct", facts, request.has(b'v'));
         write(
             self.reply,
             &line,
@@ -397,9 +400,9 @@ impl Execution<'_, '_, '_> {
     }
 
     /// The first line of the reply to `mg` or `ma`.
-    fn meta_line(&self, letters: &[u8], facts: Facts) -> Vec<u8> {
+    fn meta_line(&self, letters: &[u8], facts: Facts, has_value: bool) -> Vec<u8> {
         let mut line = Vec::with_capacity(64);
-        match self.request.has(b'v') {
+        match has_value {
             true => append(&mut line, "VA ", facts.size),
             false => line.extend_from_slice(b"HD"),
         }

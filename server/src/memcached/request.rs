@@ -55,11 +55,11 @@ pub(super) struct Request<'a> {
     /// E: the token of the changed item.
     pub(super) new_token: Option<u64>,
     /// T
-    pub(super) lifetime: Option<i32>,
+    pub(super) lifetime: Option<i64>,
     /// N: the lifetime of an item that is created because it is missing.
-    pub(super) vivify: Option<i32>,
+    pub(super) vivify: Option<i64>,
     /// R: the remaining lifetime below which a client is to compute the value again.
-    pub(super) recache: Option<i32>,
+    pub(super) recache: Option<i64>,
     /// F
     pub(super) client_flags: u32,
     /// D
@@ -80,15 +80,44 @@ pub(super) fn number<N: FromStr>(word: &[u8], wrong: Refusal) -> Result<N, Refus
         .ok_or(wrong)
 }
 
-/// Length of the data after a line of a storage command.
-pub(super) fn data_length(line: &[u8]) -> Result<usize, Refusal> {
-    let at = if words(line).next() == Some(b"ms") {
-        2
-    } else {
-        4
-    };
-    let length: i32 = number(words(line).nth(at).ok_or(BAD_LINE)?, BAD_LINE)?;
-    usize::try_from(length).map_err(|_| BAD_LINE)
+/// The data that a client sends after a line.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Data {
+    None,
+    Length(usize),
+    /// The line is that of a storage command, but it is unclear which word is the length.
+    Unknown,
+}
+
+impl Data {
+    /// Judges by the shape of the line alone, so that it also works for a refused one. An empty key
+    /// or a space in a key shifts the words, and another number could pass for the length.
+    pub(super) fn after(line: &[u8]) -> Data {
+        let mut words = words(line);
+        let name = words.next().unwrap_or_default();
+        let is = |known: &str| name.eq_ignore_ascii_case(known.as_bytes());
+        let (length, has_shape) = if is("ms") {
+            (
+                words.nth(1),
+                words.all(|flag| flag[0].is_ascii_alphabetic()),
+            )
+        } else if ["set", "cas", "add", "replace", "append", "prepend"]
+            .into_iter()
+            .any(is)
+        {
+            let length = words.nth(3);
+            let has_token = !is("cas") || words.next().is_some_and(|word| word != b"noreply");
+            (length, has_token && words.all(|word| word == b"noreply"))
+        } else {
+            return Data::None;
+        };
+        let length = length
+            .filter(|_| has_shape)
+            .and_then(|word| number::<i32>(word, BAD_LINE).ok());
+        length
+            .and_then(|it| it.try_into().ok())
+            .map_or(Data::Unknown, Data::Length)
+    }
 }
 
 fn bit(letter: u8) -> u64 {
