@@ -1,53 +1,106 @@
 //! Redaction of secret arguments, such as passwords, in SLOWLOG and MONITOR. They are replaced by [`REDACTED`].
+//!
+//! Options are read as the command reads them. From an unknown option on, all is hidden: a
+//! mistyped command is logged, too, and its password could be anywhere.
 
 use engine::command::args::Args;
 use engine::command::table::table;
 
+use crate::config::catalogue;
 use crate::config::change::is_secret;
 
 /// Replacement for a secret argument.
 pub const REDACTED: &[u8] = b"(redacted)";
 
-/// Arguments of a command with secrets redacted.
-pub fn shown<'a>(args: Args<'a>) -> impl Iterator<Item = &'a [u8]> {
-    let secret = secret_words(&args);
-    let words = args.iter().enumerate();
-    words.map(
-        move |(at, word)| {
-            if secret.contains(&at) { REDACTED } else { word }
-        },
-    )
+/// The values that follow the name of an option.
+#[derive(Clone, Copy)]
+enum Values {
+    Public(usize),
+    Secret(usize),
+    /// All further words are keys.
+    Keys,
 }
 
-/// Indices of the secret arguments.
-fn secret_words(args: &Args<'_>) -> Vec<usize> {
-    let called = args.at(0).to_ascii_lowercase();
-    // `rename-command` may have given the command another name.
-    let command = table().top(&called);
-    let name = command.map_or(&called[..], |command| table().row(command).name.as_bytes());
+/// Finds an option by its name in lower case.
+type Options = fn(&[u8]) -> Option<Values>;
+
+/// Arguments of a command with secrets redacted.
+pub fn shown<'a>(args: Args<'a>) -> impl Iterator<Item = &'a [u8]> {
+    let (fixed, mut options) = grammar(args);
+    let mut due = Values::Public(fixed);
+    args.iter().map(move |word| {
+        let is_public;
+        (is_public, due) = match due {
+            Values::Public(left @ 1..) => (true, Values::Public(left - 1)),
+            Values::Secret(left @ 1..) => (false, Values::Secret(left - 1)),
+            _ => match options(&word.to_ascii_lowercase()) {
+                Some(values) => (true, values),
+                None => (false, Values::Secret(usize::MAX)),
+            },
+        };
+        if matches!(due, Values::Keys) {
+            options = migrate_key;
+        }
+        if is_public { word } else { REDACTED }
+    })
+}
+
+/// The number of words before the options of a command, and these options.
+fn grammar(all: Args<'_>) -> (usize, Options) {
+    let mut start = 0;
+    while let Some(called) = all.get(start) {
+        let (args, called) = (all.skip(start), called.to_ascii_lowercase());
+        // `rename-command` may have given the command another name.
+        let command = table().top(&called);
+        match command.map_or(&called[..], |command| table().row(command).name.as_bytes()) {
+            b"auth" => return (start + 1, |_| None),
+            b"hello" => return (start + 2, hello_option),
+            b"migrate" => return (start + 6, migrate_option),
+            b"config" if args.is(1, "set") => return (start + 2, parameter),
+            b"acl" if args.is(1, "setuser") => return (start + 2, |_| None),
+            b"sentinel" if args.is(1, "set") || args.is(1, "config") => {
+                return (start + 3, |_| None);
+            }
+            // These take another command. Clients of a cluster ask for the keys of MIGRATE.
+            b"acl" if args.is(1, "dryrun") => start += 3,
+            b"command" if args.is(1, "getkeys") || args.is(1, "getkeysandflags") => start += 2,
+            _ => break,
+        }
+    }
+    (all.len(), |_| None)
+}
+
+fn hello_option(name: &[u8]) -> Option<Values> {
     match name {
-        b"auth" if args.len() <= 3 => (1..args.len()).collect(),
-        b"hello" => behind(args, 2, "auth", 2),
-        b"config" if args.is(1, "set") => {
-            let values = (3..args.len()).step_by(2);
-            values.filter(|at| is_secret(args.at(at - 1))).collect()
-        }
-        b"acl" if args.is(1, "setuser") => (2..args.len()).collect(),
-        b"migrate" => {
-            let mut words = behind(args, 6, "auth", 1);
-            words.extend(behind(args, 6, "auth2", 2));
-            words
-        }
-        _ => Vec::new(),
+        b"auth" => Some(Values::Secret(2)),
+        b"setname" => Some(Values::Public(1)),
+        _ => None,
     }
 }
 
-/// Indices of the `count` arguments after the option `name`, which is searched from index `from` on.
-fn behind(args: &Args<'_>, from: usize, name: &str, count: usize) -> Vec<usize> {
-    let Some(at) = (from..args.len()).find(|at| args.is(*at, name)) else {
-        return Vec::new();
-    };
-    (at + 1..args.len().min(at + 1 + count)).collect()
+fn migrate_option(name: &[u8]) -> Option<Values> {
+    match name {
+        b"copy" | b"replace" => Some(Values::Public(0)),
+        b"auth" => Some(Values::Secret(1)),
+        b"auth2" => Some(Values::Secret(2)),
+        b"keys" => Some(Values::Keys),
+        _ => None,
+    }
+}
+
+/// A login after KEYS is taken for keys, but was hardly meant so.
+fn migrate_key(key: &[u8]) -> Option<Values> {
+    Some(match key {
+        b"auth" | b"auth2" => Values::Secret(usize::MAX),
+        _ => Values::Keys,
+    })
+}
+
+fn parameter(name: &[u8]) -> Option<Values> {
+    match is_secret(name) {
+        true => Some(Values::Secret(1)),
+        false => catalogue::find(name).map(|_| Values::Public(1)),
+    }
 }
 
 #[cfg(test)]
@@ -60,6 +113,41 @@ mod tests {
         let args: OwnedArgs = line.split(' ').map(str::as_bytes).collect();
         let words: Vec<&[u8]> = shown(args.as_args()).collect();
         String::from_utf8(words.join(&b' ')).expect("text")
+    }
+
+    #[test]
+    fn no_other_word_makes_a_password_visible() {
+        // Words with `!` must be hidden, and all others shown.
+        for line in [
+            "HELLO 2 SETNAME auth AUTH !u !p",
+            "hello 3 auth !setname !p auth !auth !q setname n",
+            "hello auth !u !p",
+            "hello 3 !auht !u !p",
+            "auth !u !two !words",
+            "migrate h 1 k 0 5 auth !auth2 copy auth2 !auth !p auth !q",
+            "migrate h 1 auth 0 5 auth2 !keys !p",
+            "migrate h 1 k 0 auth !p",
+            "migrate h 1  0 5 keys a copy auth !p",
+            "config set maxmemory requirepass !p",
+            "config set requirepass !two !words",
+            "config set !requirpass !p",
+            "config set TLS-KEY-FILE-PASS !p hz 5 tls-client-key-file-pass !q",
+            "sentinel set main !auth-pass !p",
+            "sentinel config set !sentinel-pass !p",
+            "command getkeys migrate h 1 k 0 5 auth !p",
+            "acl dryrun u command getkeysandflags auth !p",
+            "acl dryrun",
+        ] {
+            let hide = |word| {
+                if str::starts_with(word, '!') {
+                    "(redacted)"
+                } else {
+                    word
+                }
+            };
+            let expected: Vec<_> = line.split(' ').map(hide).collect();
+            assert_eq!(shows(&line.replace('!', "")), expected.join(" "));
+        }
     }
 
     #[test]
