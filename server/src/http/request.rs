@@ -44,11 +44,11 @@ impl<'a> Request<'a> {
             let mut headers = parsed.headers.iter();
             headers.find_map(|it| it.name.eq_ignore_ascii_case(name).then_some(it.value))
         };
-        let target = parsed.path.unwrap_or_default();
+        let (host, path) = split_target(parsed.path.unwrap_or_default());
         Ok(Some(Request {
             is_head: method == "HEAD",
-            path: target.split_once('?').map_or(target, |(path, _)| path),
-            host: header("host"),
+            path,
+            host: host.map(str::as_bytes).or_else(|| header("host")),
             authorization: header("authorization"),
         }))
     }
@@ -63,6 +63,20 @@ impl<'a> Request<'a> {
         let mut parts = decoded.splitn(2, |byte| *byte == b':');
         let user = parts.next().filter(|user| !user.is_empty());
         Some((user.unwrap_or(b"default").to_vec(), parts.next()?.to_vec()))
+    }
+}
+
+/// The host and the path. Only an absolute URL has a host, which overrides the header (RFC 9112 3.2.2).
+fn split_target(target: &str) -> (Option<&str>, &str) {
+    let target = target.split_once('?').map_or(target, |(path, _)| path);
+    let is_http =
+        |scheme: &str| scheme.eq_ignore_ascii_case("http") || scheme.eq_ignore_ascii_case("https");
+    match target.split_once("://") {
+        Some((scheme, rest)) if is_http(scheme) => {
+            let (host, path) = rest.find('/').map_or((rest, "/"), |at| rest.split_at(at));
+            (Some(host), path)
+        }
+        _ => (None, target),
     }
 }
 
@@ -83,6 +97,22 @@ mod tests {
         assert!(request.is_head);
         assert_eq!((request.path, request.host), ("/a", Some(&b"h:1"[..])));
         assert_eq!(request.login(), Some(("default".into(), "p:q".into())));
+    }
+
+    #[test]
+    fn an_absolute_url_gives_the_path_and_the_host() {
+        for (target, host, path) in [
+            ("http://a:1/metrics?b", "a:1", "/metrics"),
+            ("HTTPS://[::1]?b/c", "[::1]", "/"),
+            ("/http://a/", "header", "/http://a/"),
+        ] {
+            let text = format!("GET {target} HTTP/1.1\r\nHost: header\r\n\r\n");
+            let request = Request::parse(text.as_bytes())
+                .ok()
+                .flatten()
+                .expect(target);
+            assert_eq!((request.host, request.path), (Some(host.as_bytes()), path));
+        }
     }
 
     proptest! {
