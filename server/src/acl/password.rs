@@ -1,4 +1,4 @@
-//! Password hash: the SHA-256 of a password, written as 64 lower-case hexadecimal digits. The password itself is never stored.
+//! Password hash: the SHA-256 of a password, written as 64 lower-case hexadecimal digits. A user holds no password itself.
 
 use std::fmt;
 

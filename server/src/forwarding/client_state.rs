@@ -10,6 +10,7 @@ use engine::time::SteadyMillis;
 use super::feeds::Feeds;
 use super::jobs::Jobs;
 use super::links::Origin;
+use super::login::{Grant, Password};
 use super::owner::IncomingLink;
 use super::parts::Parts;
 use super::transaction::Watch;
@@ -22,13 +23,15 @@ pub(crate) struct ClientForwarding(Option<Box<Role>>);
 #[derive(Debug)]
 enum Role {
     Plain(Plain),
-    Link(IncomingLink),
+    /// A link of this server to itself has no grant.
+    Link(IncomingLink, Option<Grant>),
 }
 
 /// The state of a client that affects its commands. Clients share a link if it is equal.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Identity {
     pub(super) user: Box<[u8]>,
+    pub(super) password: Option<Password>,
     pub(super) is_resp3: bool,
     pub(super) db: DbIndex,
     pub(super) no_touch: bool,
@@ -81,8 +84,21 @@ impl ClientForwarding {
         })));
     }
 
-    pub(super) fn begin_link(&mut self, link: IncomingLink) {
-        self.0 = Some(Box::new(Role::Link(link)));
+    pub(super) fn begin_link(&mut self, link: IncomingLink, grant: Option<Grant>) {
+        self.0 = Some(Box::new(Role::Link(link, grant)));
+    }
+
+    pub(super) fn set_link(&mut self, state: IncomingLink) {
+        if let Some(link) = self.link() {
+            *link = state;
+        }
+    }
+
+    pub(super) fn grant(&mut self) -> Option<&mut Grant> {
+        match self.0.as_deref_mut()? {
+            Role::Link(_, grant) => grant.as_mut(),
+            Role::Plain(_) => None,
+        }
     }
 
     /// True for a client of `plain-port` and for a link.
@@ -98,7 +114,7 @@ impl ClientForwarding {
 
     /// True for the link of a server that forwards to this one.
     pub(crate) fn is_link(&self) -> bool {
-        matches!(self.0.as_deref(), Some(Role::Link(_)))
+        matches!(self.0.as_deref(), Some(Role::Link(..)))
     }
 
     /// True while forwarded commands are unanswered.
@@ -116,7 +132,7 @@ impl ClientForwarding {
     pub(crate) fn stand_in(&self) -> ClientForwarding {
         ClientForwarding(self.0.as_deref().map(|role| match role {
             Role::Plain(_) => Box::new(Role::Plain(Plain::default())),
-            Role::Link(link) => Box::new(Role::Link(*link)),
+            Role::Link(link, grant) => Box::new(Role::Link(*link, grant.clone())),
         }))
     }
 
@@ -131,7 +147,7 @@ impl ClientForwarding {
     pub(super) fn as_plain(&self) -> Option<&Plain> {
         match self.0.as_deref()? {
             Role::Plain(plain) => Some(plain),
-            Role::Link(_) => None,
+            Role::Link(..) => None,
         }
     }
 
@@ -145,9 +161,20 @@ impl ClientForwarding {
 
     pub(super) fn link(&mut self) -> Option<&mut IncomingLink> {
         match self.0.as_deref_mut()? {
-            Role::Link(link) => Some(link),
+            Role::Link(link, _) => Some(link),
             Role::Plain(_) => None,
         }
+    }
+}
+
+/// Keeps the password with which a client of `plain-port` has just logged in, for its links.
+pub(crate) fn note_login(client: &mut Connection, password: Option<&[u8]>) {
+    if client.forwarding.is_plain() {
+        update_identity(client);
+        // A user with `nopass` accepts any text, and each text would get links of its own.
+        let password = password.filter(|_| !client.login.user().needs_no_password());
+        Arc::make_mut(&mut client.forwarding.plain().identity).password =
+            password.map(|password| Password(password.into()));
     }
 }
 
@@ -167,6 +194,7 @@ pub(super) fn update_identity(client: &mut Connection) {
         let user = user.into();
         *known = Arc::new(Identity {
             user,
+            password: known.password.clone(),
             is_resp3,
             db,
             no_touch,

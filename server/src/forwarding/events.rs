@@ -9,6 +9,7 @@ use runtime::net::ConnId;
 use super::core_state::current;
 use super::jobs::JobKind;
 use super::links::{Expected, Failure, Link, Origin, Usage};
+use super::login::credentials;
 use super::sending::{OPENING, finish, is_overdue};
 use super::topology::{Goal, Node};
 use super::wire::{RESUMED, Refusal, error_reply, text_of, write_control, write_words};
@@ -58,12 +59,14 @@ fn greet(core: &mut ServerCore, id: PeerId, conn: ConnId) {
         identity.db.0,
         identity.no_touch.into(),
     ];
-    let mut texts = numbers.map(|number| number.to_string()).to_vec();
+    let mut texts = numbers
+        .map(|number| number.to_string().into_bytes())
+        .to_vec();
     if let Some(user) = context.users.users.find(&identity.user) {
-        texts.extend(user.passwords().hashes().iter().map(ToString::to_string));
+        texts.extend(credentials(user, identity.password.as_ref()));
     }
     let mut words: Vec<&[u8]> = vec![b"FORWARD", b"OPEN", &identity.user];
-    words.extend(texts.iter().map(String::as_bytes));
+    words.extend(texts.iter().map(Vec::as_slice));
     write_words(&mut link.out, &words);
 }
 
@@ -92,7 +95,7 @@ fn take_greeting(core: &mut ServerCore, id: PeerId, missing: u8, reply: &[u8]) {
         is_final,
     };
     let result = match reply {
-        // The rest of this error repeats the greeting, with its hashes.
+        // The rest of this error repeats the greeting, with its password.
         _ if reply.starts_with(b"-ERR unknown command") => Err(fail(
             "it is no Darter that accepts forwarded commands",
             true,
@@ -180,7 +183,9 @@ fn take_refusal(core: &mut ServerCore, id: PeerId, refusal: Refusal) {
     let goal = plain
         .as_mut()
         .and_then(|plain| Some(plain.jobs.get(first.job)?.goal.clone()));
-    if plain.and_then(|plain| plain.watch.as_ref()?.lease) == Some(id) {
+    if refusal == Refusal::Revoked {
+        state.links.close_with_idle(id);
+    } else if plain.and_then(|plain| plain.watch.as_ref()?.lease) == Some(id) {
         state.links.close(id);
     } else if is_leased {
         state.links.release(id);
@@ -240,6 +245,7 @@ fn retry(core: &mut ServerCore, expected: Expected, refusal: Refusal) {
     }
     match refusal {
         Refusal::NoScript => job.with_scripts = true,
+        Refusal::Revoked => {}
         Refusal::Later(why) => plain.obstacle = why,
         Refusal::Elsewhere(redirection) => {
             plain.obstacle = "the servers disagree about the owner".to_owned();

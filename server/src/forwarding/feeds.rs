@@ -139,6 +139,7 @@ pub(super) fn update(
         .retain(|_, link| state.links.all.contains_key(link));
     let identity = Arc::new(Identity {
         user: plain.identity.user.clone(),
+        password: plain.identity.password.clone(),
         ..Identity::default()
     });
     let mut former = std::mem::take(&mut feeds.sources);

@@ -280,6 +280,17 @@ impl Links {
         Some(link)
     }
 
+    /// Removes a link, and the idle links of its pool, which have the same login.
+    pub(super) fn close_with_idle(&mut self, id: PeerId) {
+        let pool = self.close(id).and_then(|it| self.pools.get_mut(&it.key()));
+        for idle in pool
+            .map(|it| std::mem::take(&mut it.idle))
+            .unwrap_or_default()
+        {
+            self.close(idle);
+        }
+    }
+
     /// Forgets the pools of former servers and users.
     pub(super) fn drop_empty_pools(&mut self, now: SteadyMillis) {
         self.pools.retain(|_, pool| {

@@ -21,6 +21,7 @@ pub(crate) mod gates;
 mod jobs;
 mod links;
 mod local_reads;
+mod login;
 pub(crate) mod owner;
 mod parts;
 pub(crate) mod sending;

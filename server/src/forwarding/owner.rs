@@ -15,10 +15,9 @@ use replication::restart::Standing;
 use runtime::net::{ConnId, PeerAddr};
 
 use super::class::Class;
+use super::login::{Grant, may_run};
 use super::topology::Address;
 use super::wire::{RESUMED, Redirection, Refusal};
-use crate::acl::check::{Occasion, admit};
-use crate::acl::password::PasswordHash;
 use crate::cluster::routing::each_key;
 use crate::commands::call::{Answered, Call, Handler};
 use crate::commands::cluster::scan::{scan_by_slots, slot_of_cursor};
@@ -32,6 +31,7 @@ use crate::sessions::Connection;
 use crate::sessions::database_number::database_number;
 use crate::sessions::gates::{Candidate, Gate, Stop, When};
 use crate::sessions::transaction::watch::end_watch;
+use crate::sessions::users::{admit_command, note_wrong_password};
 
 /// FORWARD request [argument ..]; see [`super::wire`].
 pub(crate) const FORWARD: Command = Command {
@@ -66,7 +66,7 @@ pub(crate) const FORWARD: Command = Command {
 };
 
 /// Refuses the commands of a link that this server can't run now, and skips those that follow. It precedes the check of
-/// permissions, as the link's user need not be allowed to run FORWARD.
+/// permissions, as the link's user need not be allowed to run FORWARD: the link's [`Grant`] stands for that.
 pub(crate) const LINK: Gate = Gate {
     when: When::Client(|client| client.forwarding.is_link()),
     check,
@@ -90,7 +90,7 @@ pub(super) enum IncomingLink {
 pub(crate) fn accept_own(core: &mut ServerCore, conn: ConnId, address: PeerAddr) {
     core.accept(conn, address.clone(), address, None);
     if let Some(client) = core.context.connections.get_mut(conn) {
-        client.forwarding.begin_link(IncomingLink::Own);
+        client.forwarding.begin_link(IncomingLink::Own, None);
         // The greeting may be longer than a request before a login.
         client.set_user(client.login.user().clone(), true);
     }
@@ -129,16 +129,8 @@ fn forward(
     match (link, args.len()) {
         (None | Some(IncomingLink::Own), 6..) if args.is(1, "open") => open(call, args, reply),
         (Some(_), 3..) if args.is(1, "scan") => {
-            let (client, args) = (&call.connection, args.skip(1));
-            let scan = listed(b"scan").ok_or(CommandError::SYNTAX)?;
-            admit(
-                client.login.user(),
-                client.db,
-                scan,
-                &args,
-                Occasion::Called,
-            )
-            .map_err(|it| it.error)?;
+            let (scan, args) = (listed(b"scan").ok_or(CommandError::SYNTAX)?, args.skip(1));
+            admit_command(&mut call.core.context, call.connection, scan, &args)?;
             scan_by_slots(call, &args)
         }
         (Some(_), 2) if args.is(1, "offset") => {
@@ -158,38 +150,40 @@ fn forward(
     }
 }
 
-/// FORWARD OPEN. The sender has to know the hash of a password: users of the same name on two servers may be different ones, and
-/// the permission for FORWARD must not include those of all users.
+/// FORWARD OPEN; see [`super::login`].
 fn open(
     call: &mut Call<'_>,
     args: &Args<'_>,
     reply: &mut ReplyWriter<'_>,
 ) -> Result<Answered, CommandError> {
-    let (context, client) = (&call.core.context, &mut *call.connection);
+    let (context, client) = (&mut call.core.context, &mut *call.connection);
     let db = database_number(args.at(4), context.settings.general.databases)?;
     if call.core.cluster.is_some() && db.0 != 0 {
         return Err(CommandError::DB_OUT_OF_RANGE);
     }
-    let user = context.users.users.find(args.at(2)).filter(|user| {
-        let mut hashes = args.skip(6).iter().filter_map(PasswordHash::read);
-        client.forwarding.is_link()
-            || user.is_open()
-            || user.is_enabled() && hashes.any(|hash| user.passwords().admit_hash(hash))
+    let (name, users) = (args.at(2), &context.users);
+    let login = users.users.find(name).and_then(|user| {
+        let grant = match client.forwarding.link() {
+            Some(IncomingLink::Own) => None,
+            _ => Some(Grant::new(client.login.user(), user, &args.skip(6), users)?),
+        };
+        Some((user.clone(), grant))
     });
-    let user = user.ok_or_else(|| {
-        let name = printed(args.at(2));
-        CommandError::with(format!(
+    let Some((user, grant)) = login else {
+        note_wrong_password(context, client, args, name);
+        let name = printed(name);
+        return Err(CommandError::with(format!(
             "WRONGPASS user '{name}' is missing there, is disabled, or has other passwords"
-        ))
-    })?;
-    client.forwarding.begin_link(IncomingLink::Serving);
+        )));
+    };
+    client.forwarding.begin_link(IncomingLink::Serving, grant);
     if is_from_other_server(client) {
         context
             .process
             .incoming_links
             .fetch_add(1, Ordering::Relaxed);
     }
-    client.set_user(user.clone(), true);
+    client.set_user(user, true);
     client.set_protocol(if args.is(3, "3") {
         Protocol::Resp3
     } else {
@@ -210,7 +204,11 @@ fn open(
 
 fn check(candidate: &mut Candidate<'_>) -> Result<(), Stop> {
     let (is_control, is_queued) = (candidate.row().name == FORWARD.name, candidate.is_queued());
-    let Some(link) = candidate.connection.forwarding.link() else {
+    let changes_login = candidate.row().flags.contains(Flags::NO_AUTH);
+    let (context, client) = (&candidate.core.context, &mut *candidate.connection);
+    let grant = client.forwarding.grant();
+    let is_revoked = grant.is_some_and(|it| !it.is_valid(client.login.user(), &context.users));
+    let Some(link) = client.forwarding.link() else {
         return Ok(());
     };
     let has_scripts = match *link {
@@ -219,6 +217,14 @@ fn check(candidate: &mut Candidate<'_>) -> Result<(), Stop> {
             return Err(Stop::Answered(RESUMED));
         }
         IncomingLink::Fenced => return Err(NO_REPLY),
+        _ if is_revoked => return Err(refuse(candidate, &Refusal::Revoked)),
+        // The grant was for one login. After AUTH, HELLO or RESET this is an ordinary client.
+        _ if changes_login => {
+            forget_link(context, client);
+            client.forwarding = Default::default();
+            client.update_gates();
+            return Ok(());
+        }
         _ if is_queued => return Ok(()),
         _ if is_control => return Err(control(candidate)),
         _ => std::mem::replace(link, IncomingLink::Serving) == IncomingLink::WithScripts,
@@ -248,8 +254,11 @@ fn control(candidate: &mut Candidate<'_>) -> Stop {
         // It has had its effect by waiting behind a blocked command.
         b"CANCEL" => {}
         b"SCRIPTS" => {
-            client.forwarding.begin_link(IncomingLink::WithScripts);
-            for text in args.skip(2).iter() {
+            client.forwarding.set_link(IncomingLink::WithScripts);
+            let runs_scripts = [&b"evalsha"[..], b"evalsha_ro"]
+                .into_iter()
+                .any(|name| may_run(client.login.user(), client.db, &[name, b"", b"0"]));
+            for text in args.skip(2).iter().filter(|_| runs_scripts) {
                 // The command that names the script reports that it is missing.
                 let _ = core.scripting.pool.borrow_mut().load(text);
             }
@@ -346,7 +355,7 @@ pub(super) fn refuse(candidate: &mut Candidate<'_>, refusal: &Refusal) -> Stop {
 
 /// Skips the next commands of a link, and ends all that the refused one has begun.
 pub(super) fn fence(context: &mut CoreContext, link: &mut Connection) {
-    link.forwarding.begin_link(IncomingLink::Fenced);
+    link.forwarding.set_link(IncomingLink::Fenced);
     link.cluster = Default::default();
     link.end_queue();
     end_watch(context, link);

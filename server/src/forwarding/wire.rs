@@ -2,7 +2,7 @@
 //!
 //! | Request | Reply | Meaning |
 //! |---|---|---|
-//! | `FORWARD OPEN user protocol db no-touch [hash ..]` | `+run-id history [node]` | the connection is a link for such clients |
+//! | `FORWARD OPEN user protocol db no-touch [hash ..] [PASSWORD password]` | `+run-id history [node]` | the connection is a link for such clients; see [`super::login`] |
 //! | `FORWARD RESUME` | `?RESUMED` | commands run again after a refusal |
 //! | `FORWARD MULTI`, `UNWATCH`, `ASKING` | none | as these commands, but they can't fail |
 //! | `FORWARD SCRIPTS [text ..]` | none | all that the sender has of the scripts which the next command names |
@@ -30,6 +30,8 @@ pub(super) enum Refusal {
     Elsewhere(Redirection),
     /// The owner lacks the script.
     NoScript,
+    /// The link's login is no longer valid. The command needs a new link.
+    Revoked,
     /// The command can't run now, with the reason.
     Later(String),
 }
@@ -57,6 +59,7 @@ impl Refusal {
                 format!("?{code} {} {} {id}\r\n", address.host, address.port)
             }
             Refusal::NoScript => "?NOSCRIPT\r\n".to_owned(),
+            Refusal::Revoked => "?REVOKED\r\n".to_owned(),
             Refusal::Later(why) => format!("?LATER {why}\r\n"),
         }
     }
@@ -66,6 +69,7 @@ impl Refusal {
         let text = text_of(line);
         match text.split(' ').collect::<Vec<_>>()[..] {
             ["NOSCRIPT"] => Refusal::NoScript,
+            ["REVOKED"] => Refusal::Revoked,
             [code @ ("MOVED" | "ASK"), host, port, id] => Refusal::Elsewhere(Redirection {
                 address: Arc::new(Address {
                     port: port.parse().unwrap_or(0),
@@ -282,6 +286,7 @@ mod tests {
             elsewhere(None, false),
             elsewhere(Some(NodeId::draw(&mut Random::new(1))), true),
             Refusal::NoScript,
+            Refusal::Revoked,
             Refusal::Later("MOVED a b c".to_owned()),
         ] {
             assert_eq!(Refusal::parse(refusal.line().as_bytes()), refusal);

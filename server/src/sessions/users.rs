@@ -119,7 +119,7 @@ fn is_authenticated_for(
 }
 
 /// Checks authentication and permissions for a command that is about to run or to be queued.
-pub(super) fn admit_command(
+pub(crate) fn admit_command(
     context: &mut CoreContext,
     connection: &mut Connection,
     command: CommandId,

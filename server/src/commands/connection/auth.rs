@@ -2,6 +2,7 @@
 
 use super::{ANYTIME, hello, row};
 use crate::commands::call::{Answered, Call, Handler};
+use crate::forwarding::client_state::note_login;
 use crate::sessions::users::note_wrong_password;
 use engine::command::args::Args;
 use engine::command::error::CommandError;
@@ -93,5 +94,6 @@ pub(super) fn log_in(
             return Err(WRONG_PASSWORD);
         }
     }
+    note_login(call.connection, Some(password));
     Ok(())
 }

@@ -2,6 +2,7 @@
 
 use super::{ANYTIME, row};
 use crate::commands::call::{Answered, Call, Handler};
+use crate::forwarding::client_state::note_login;
 use crate::sessions::transaction::watch::end_watch;
 use engine::command::args::Args;
 use engine::command::error::CommandError;
@@ -57,6 +58,7 @@ fn reset(
     connection.cluster = Default::default();
     let is_open = user.is_open();
     connection.set_user(user, is_open);
+    note_login(connection, None);
     reply.simple("RESET");
     Ok(Answered::Unmuted)
 }
