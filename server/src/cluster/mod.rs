@@ -26,7 +26,7 @@ pub(crate) mod open_slots;
 pub(crate) mod question;
 pub(crate) mod routing;
 pub(crate) mod script_slots;
-mod settings;
+pub(crate) mod settings;
 pub(crate) mod slot_keys;
 pub(crate) mod source;
 pub(crate) mod start;

@@ -4,7 +4,7 @@ use std::net::IpAddr;
 
 use cluster::describe::EndpointKind;
 use cluster::machine;
-use cluster::nodes::{Address, ClientEndpoint, HostName, NodeName};
+use cluster::nodes::{Address, ClientEndpoint, Endpoint, HostName, NodeName};
 
 use crate::config::Settings;
 use crate::config::topic::cluster::EndpointType;
@@ -82,4 +82,9 @@ pub(super) fn endpoint_kind(settings: &Settings) -> EndpointKind {
         EndpointType::Hostname => EndpointKind::HostName,
         EndpointType::Unknown => EndpointKind::Unknown,
     }
+}
+
+/// True if moved slots and forwarded commands travel to the node at `endpoint` with TLS.
+pub(crate) fn sends_data_with_tls(settings: &Settings, endpoint: &Endpoint) -> bool {
+    settings.tls.replication || settings.tls.cluster || endpoint.port == 0
 }

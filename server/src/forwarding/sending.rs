@@ -156,8 +156,14 @@ fn open_link(core: &mut ServerCore, key: PoolKey) {
                 source: source.and_then(|source| source.to_string().parse().ok()),
                 timeout: OPENING,
             };
-            core.peers
-                .connect_to(&mut core.context, Owner::Forwarding, route)
+            let id = core
+                .peers
+                .connect_to(&mut core.context, Owner::Forwarding, route);
+            // The address may come from the redirection of a node with other settings.
+            if address.needs_tls || address.id.is_some() && core.context.settings.tls.cluster {
+                core.peers.require_tls(id);
+            }
+            id
         }
     };
     let (state, context) = current(core);

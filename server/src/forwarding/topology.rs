@@ -7,6 +7,7 @@ use cluster::nodes::NodeId;
 use cluster::slots::{Slot, SlotSet};
 use cluster::view::{Target, View};
 
+use crate::cluster::settings::sends_data_with_tls;
 use crate::config::Settings;
 
 /// The main port of another server.
@@ -16,14 +17,18 @@ pub(super) struct Address {
     pub(super) host: String,
     /// The node that is expected there, in a cluster.
     pub(super) id: Option<NodeId>,
+    /// True if the port needs TLS although `tls-replication` is off.
+    pub(super) needs_tls: bool,
 }
 
 impl Address {
     pub(super) fn of_node(target: &Target, settings: &Settings) -> Arc<Address> {
+        let uses_tls = sends_data_with_tls(settings, &target.endpoint);
         Arc::new(Address {
-            port: target.endpoint.port_for(settings.tls.replication),
+            port: target.endpoint.port_for(uses_tls),
             host: target.endpoint.address_text().to_owned(),
             id: Some(target.id),
+            needs_tls: uses_tls && !settings.tls.replication,
         })
     }
 
@@ -34,6 +39,7 @@ impl Address {
             port: primary.port,
             host: String::from_utf8_lossy(primary.host.as_bytes()).into_owned(),
             id: None,
+            needs_tls: false,
         }))
     }
 }

@@ -56,7 +56,8 @@ impl Refusal {
             Refusal::Elsewhere(Redirection { address, asks }) => {
                 let code = if *asks { "ASK" } else { "MOVED" };
                 let id = address.id.as_ref().map_or("-", NodeId::as_str);
-                format!("?{code} {} {} {id}\r\n", address.host, address.port)
+                let tls = if address.needs_tls { " TLS" } else { "" };
+                format!("?{code} {} {} {id}{tls}\r\n", address.host, address.port)
             }
             Refusal::NoScript => "?NOSCRIPT\r\n".to_owned(),
             Refusal::Revoked => "?REVOKED\r\n".to_owned(),
@@ -70,14 +71,17 @@ impl Refusal {
         match text.split(' ').collect::<Vec<_>>()[..] {
             ["NOSCRIPT"] => Refusal::NoScript,
             ["REVOKED"] => Refusal::Revoked,
-            [code @ ("MOVED" | "ASK"), host, port, id] => Refusal::Elsewhere(Redirection {
-                address: Arc::new(Address {
-                    port: port.parse().unwrap_or(0),
-                    host: host.to_owned(),
-                    id: NodeId::parse(id.as_bytes()),
-                }),
-                asks: code == "ASK",
-            }),
+            [code @ ("MOVED" | "ASK"), host, port, id, ref options @ ..] => {
+                Refusal::Elsewhere(Redirection {
+                    address: Arc::new(Address {
+                        port: port.parse().unwrap_or(0),
+                        host: host.to_owned(),
+                        id: NodeId::parse(id.as_bytes()),
+                        needs_tls: options.contains(&"TLS"),
+                    }),
+                    asks: code == "ASK",
+                })
+            }
             _ => Refusal::Later(text.trim_start_matches("LATER ").to_owned()),
         }
     }
@@ -279,7 +283,12 @@ mod tests {
     fn refusals_survive_the_wire() {
         let elsewhere = |id, asks| {
             let (host, port) = ("::1".to_owned(), 7000);
-            let address = Arc::new(Address { port, host, id });
+            let address = Arc::new(Address {
+                port,
+                host,
+                id,
+                needs_tls: asks,
+            });
             Refusal::Elsewhere(Redirection { address, asks })
         };
         for refusal in [

@@ -102,7 +102,7 @@ struct Link {
     host: String,
     /// The address that was tried last.
     tried: Option<SocketAddr>,
-    /// True if the current socket uses TLS.
+    /// True if the link uses TLS.
     is_encrypted: bool,
     source: Option<IpAddr>,
     /// Addresses that were not tried yet.
@@ -273,6 +273,13 @@ impl Links {
         id
     }
 
+    /// Makes a link that was just started use TLS, even without `tls-replication`.
+    pub(crate) fn require_tls(&mut self, id: PeerId) {
+        self.links
+            .entry(id)
+            .and_modify(|link| link.is_encrypted = true);
+    }
+
     /// Starts a link to this very server. It is a pair of sockets, and so depends on no listener, password or certificate.
     pub(crate) fn connect_to_self(&mut self, owner: Owner) -> PeerId {
         let id = self.add(owner, "", None);
@@ -329,7 +336,7 @@ pub(crate) fn open_links(core: &mut ServerCore, mut adopt: impl FnMut(Stream) ->
             open_pair(core, id, &mut adopt);
             continue;
         }
-        link.is_encrypted = core.context.settings.tls.replication;
+        link.is_encrypted |= core.context.settings.tls.replication;
         let certificates = &core.context.process.tls.certificates;
         match link.open(core.context.steady, certificates, &mut adopt) {
             Some((conn, local)) => {

@@ -13,6 +13,7 @@ use data::resp::value::Value;
 use data::resp::value_reader::ValueLimits;
 use persistence::snapshot::commands::{Commands, encode};
 
+use crate::cluster::settings::sends_data_with_tls;
 use crate::config::Settings;
 use crate::core::context::CoreContext;
 use crate::core::process::Process;
@@ -120,7 +121,7 @@ impl Link {
     /// Connects and logs in as a replica does.
     fn connect(&mut self) -> io::Result<()> {
         let (settings, host) = (self.settings.clone(), self.endpoint.address_text());
-        let uses_tls = settings.tls.replication || settings.tls.cluster || self.endpoint.port == 0;
+        let uses_tls = sends_data_with_tls(&settings, &self.endpoint);
         let timeout = Duration::from_millis(settings.cluster.node_timeout.max(5000) as u64);
         let limits = ValueLimits {
             depth: 0,
