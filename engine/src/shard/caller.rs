@@ -25,18 +25,20 @@ pub struct Caller {
     /// The ACL user that provides the permissions for commands of its scripts; `None` means all permissions.
     pub user: Option<UserTicket>,
     /// The bits of [`CORE`] hold the core of the connection, or [`NO_CORE`] or [`THE_PRIMARY`] if there is no
-    /// connection. The other bits are [`SCRIPT`], [`UNFILED`] and [`UNREPLICATED`]. All share one number to keep the type
+    /// connection. The other bits are [`CROSS_SLOT`], [`SCRIPT`], [`UNFILED`] and [`UNREPLICATED`]. All share one number to keep the type
     /// small, as each operation between cores contains it.
     pub(crate) core: u16,
     pub(crate) connection: u64,
 }
 
 /// The bits of a core's number.
-const CORE: u16 = (1 << 13) - 1;
+const CORE: u16 = (1 << 12) - 1;
 /// Marks a caller that is no connection. The number is higher than that of any core.
 const NO_CORE: u16 = CORE;
 /// Marks a caller that applies the stream of a primary.
 const THE_PRIMARY: u16 = CORE - 1;
+/// Marks a client that may combine the slots of a cluster node.
+const CROSS_SLOT: u16 = 1 << 12;
 /// Marks a command that a script calls.
 const SCRIPT: u16 = 1 << 13;
 /// Marks a command whose changes do not go to the append-only file.
@@ -45,7 +47,7 @@ const UNFILED: u16 = 1 << 14;
 const UNREPLICATED: u16 = 1 << 15;
 
 const _: () = assert!(size_of::<Caller>() <= 16);
-const _: () = assert!(CORE & (SCRIPT | UNFILED | UNREPLICATED) == 0);
+const _: () = assert!(CORE & (CROSS_SLOT | SCRIPT | UNFILED | UNREPLICATED) == 0);
 
 impl Default for Caller {
     fn default() -> Caller {
@@ -94,6 +96,20 @@ impl Caller {
             core: self.core | SCRIPT | unlogged,
             ..self
         }
+    }
+
+    /// The same caller, whose scripts may combine the slots of a cluster node if `is_allowed`.
+    #[inline]
+    pub fn crossing_slots(self, is_allowed: bool) -> Caller {
+        Caller {
+            core: self.core | if is_allowed { CROSS_SLOT } else { 0 },
+            ..self
+        }
+    }
+
+    /// True if the caller's scripts may combine the slots of a cluster node.
+    pub fn crosses_slots(&self) -> bool {
+        self.core & CROSS_SLOT != 0
     }
 
     /// True if a script calls the command.

@@ -11,6 +11,7 @@ use engine::command::table::{CommandId, table};
 use engine::keyspace::key::Key;
 use engine::order::script::ScriptShard;
 use engine::shard::DbIndex;
+use engine::shard::context::Caller;
 
 use super::routing::{Kind, LocalView, Spread, each_key, service};
 use crate::config::Settings;
@@ -38,7 +39,7 @@ pub(crate) struct ScriptSlots {
     first: Cell<Option<Slot>>,
     /// True if its commands may be in different slots.
     is_free: bool,
-    /// True if even a single command may have keys of several slots (`cluster-cross-slot`).
+    /// True if even a single command may have keys of several slots (`cluster-cross-slot`, `plain-port`).
     mixes: bool,
 }
 
@@ -47,6 +48,7 @@ impl ScriptSlots {
     pub(crate) fn new(
         view: LocalView,
         settings: &Settings,
+        caller: Caller,
         command: CommandId,
         args: &Args<'_>,
         is_free: bool,
@@ -57,7 +59,8 @@ impl ScriptSlots {
         if declared.is_some_and(is_open) {
             each_key(command, args, |key| present.push(key.into()));
         }
-        let mixes = settings.cluster.cross_slot;
+        // The gate has admitted the script by the same rule. A stricter one would stop it halfway.
+        let mixes = settings.cluster.cross_slot || caller.crosses_slots();
         ScriptSlots {
             service: service(view.is_ok, settings),
             view,

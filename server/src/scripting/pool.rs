@@ -144,8 +144,16 @@ impl Pool {
             return Restrictions::default();
         }
         let is_free = flags.intersects(ScriptFlags::SILENT | ScriptFlags::ALLOW_CROSS_SLOT_KEYS);
-        let slots =
-            |view| ScriptSlots::new(view, &self.settings, start.command, &start.args, is_free);
+        let slots = |view| {
+            ScriptSlots::new(
+                view,
+                &self.settings,
+                start.caller,
+                start.command,
+                &start.args,
+                is_free,
+            )
+        };
         Restrictions {
             slots: self.view.clone().map(slots),
             ..Restrictions::now(&self.process, &self.settings)
