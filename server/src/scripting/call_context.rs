@@ -109,6 +109,8 @@ pub struct CallContext {
     pub busy_threshold: Option<Duration>,
     /// Start of the current time slice.
     pub turn_began: Instant,
+    /// Work of native functions since the last check of the clock.
+    pub(super) steps: usize,
     /// Statistics, ACL denials and MONITOR lines of the script, published when it has ended.
     pub traces: Traces,
     /// The machine's part in the memory of its pool.

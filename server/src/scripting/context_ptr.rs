@@ -33,25 +33,20 @@ impl ContextPtr {
         ContextPtr(context)
     }
 
-    /// Stores the context's address in Lua's registry for [`ContextPtr::of_state`].
+    /// Stores the context's address in Lua's registry for [`ContextPtr::of`].
     pub(super) fn keep(stack: &Stack, context: NonNull<CallContext>) {
         stack.push_pointer(KEY.as_ptr().cast_mut().cast());
         stack.push_pointer(context.as_ptr().cast());
         stack.set_pair(ffi::LUA_REGISTRYINDEX);
     }
 
-    /// Reads the context of the machine that owns `state` from Lua's registry.
-    ///
-    /// # Safety
-    /// `state` is alive and has room for one more value.
-    pub(super) unsafe fn of_state(state: *mut ffi::lua_State) -> Option<ContextPtr> {
-        // SAFETY: promised by the caller.
-        let stack = unsafe { Stack::new(state) };
+    /// Reads the machine's context from Lua's registry. Needs room for one value.
+    pub(super) fn of(stack: &Stack) -> ContextPtr {
         stack.push_pointer(KEY.as_ptr().cast_mut().cast());
         stack.replace_by_raw(ffi::LUA_REGISTRYINDEX);
         let context = NonNull::new(stack.pointer(-1).cast());
         stack.pop(1);
-        context.map(ContextPtr)
+        ContextPtr(context.expect("a machine stores its context before it runs code"))
     }
 
     pub(super) fn as_pointer(&self) -> NonNull<CallContext> {

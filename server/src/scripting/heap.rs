@@ -18,7 +18,7 @@ use std::ptr::{self, NonNull};
 use engine::table::cell::prefetch;
 
 /// Memory limit of one Lua machine, in bytes.
-const LIMIT: usize = 1 << 30;
+pub(super) const LIMIT: usize = 1 << 30;
 /// Alignment that suits all of Lua's objects.
 const ALIGN: usize = 8;
 /// Distance between the sizes of small blocks, in bytes.
@@ -35,6 +35,8 @@ pub(super) struct Heap {
     cached: usize,
     /// Bytes that Lua has requested and not freed.
     used: usize,
+    /// [`LIMIT`], or more during an overdraft.
+    limit: usize,
 }
 
 /// Class of a small block: its size in steps.
@@ -43,7 +45,7 @@ fn class(size: usize) -> usize {
     size.div_ceil(STEP)
 }
 
-/// Layout of the block for `size` bytes. Invariant: `size` is above 0 and at most [`LIMIT`].
+/// Layout of the block for `size` bytes. Invariant: `size` is above 0 and within the heap's limit.
 #[inline]
 fn layout(size: usize) -> Layout {
     let size = if size <= SMALL {
@@ -61,7 +63,13 @@ impl Heap {
             free: [ptr::null_mut(); SMALL / STEP + 1],
             cached: 0,
             used: 0,
+            limit: LIMIT,
         }
+    }
+
+    /// Raises the limit for an allocation whose failure Lua can't handle, or restores it.
+    pub(super) fn allow_overdraft(&mut self, is_allowed: bool) {
+        self.limit = if is_allowed { 3 * LIMIT } else { LIMIT };
     }
 
     /// Bytes that Lua uses.
@@ -74,7 +82,7 @@ impl Heap {
         self.used + self.used / 4 + self.cached + self.cached / 8
     }
 
-    /// Returns a block of `size` bytes, or null. Invariant: `size` is above 0 and at most [`LIMIT`].
+    /// Returns a block of `size` bytes, or null. Invariant: `size` is above 0 and within the heap's limit.
     #[inline]
     fn take(&mut self, size: usize) -> *mut u8 {
         if size <= SMALL
@@ -111,7 +119,7 @@ impl Heap {
     /// Returns a block of `new` bytes with the contents of `block`, or null.
     ///
     /// # Safety
-    /// `block` was returned for `old` bytes. `new` is above 0 and at most [`LIMIT`].
+    /// `block` was returned for `old` bytes. `new` is above 0 and within the heap's limit.
     #[inline(never)]
     unsafe fn resize(&mut self, block: *mut u8, old: usize, new: usize) -> *mut u8 {
         if layout(old) == layout(new) {
@@ -172,7 +180,7 @@ pub(super) unsafe extern "C" fn reallocate(
             return ptr::null_mut();
         }
         let others = heap.used - old;
-        if new > LIMIT - others {
+        if new > heap.limit.saturating_sub(others) && new > old {
             return ptr::null_mut();
         }
         let result = match block.is_null() {

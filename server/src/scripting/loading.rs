@@ -9,6 +9,8 @@ use std::time::{Duration, Instant};
 use super::call_context::Registered;
 use super::library::{Function, Library};
 use super::machine::{Machine, finish, push_words, text_of};
+use super::names::Name;
+use super::running::new_stack;
 use super::stack::{Kind, Stack};
 use crate::scripting::lua_ref::LuaRef;
 
@@ -28,6 +30,12 @@ impl Machine {
     /// Runs the code of a library and returns the functions it registered; the caller releases their references. The error is
     /// Lua's message.
     pub(super) fn load_library(&mut self, code: &[u8]) -> Result<Vec<Registered>, String> {
+        // The stack of the current thread may be too small for the calls that Lua can nest.
+        let stack = new_stack().ok_or("not enough memory")?;
+        corosensei::on_stack(stack, || self.run_library(code))
+    }
+
+    fn run_library(&mut self, code: &[u8]) -> Result<Vec<Registered>, String> {
         let mut context = self.context();
         context.registered = Some(Vec::new());
         context.ends = None;
@@ -61,6 +69,8 @@ impl Machine {
     }
 
     fn end_loading(&mut self, begin: LuaRef) {
+        // After a timeout the hook would end the next call, too.
+        self.reset();
         self.protected(&mut |stack| {
             stack.push_ref(begin.0);
             stack.push_boolean(false);
@@ -105,8 +115,19 @@ impl Machine {
 
     /// Runs a loaded function with the context's `words` as its arguments, and leaves its reply in the context.
     pub(super) fn run_function(&mut self, function: LuaRef, name: &[u8], keys: usize) {
-        let (handler, mut context) = (self.handler(), self.context());
+        let (globals, handler, mut context) = (self.globals, self.handler(), self.context());
+        let has_script_arguments = std::mem::take(&mut self.has_script_arguments);
         let fine = self.protected(&mut |stack| {
+            if has_script_arguments {
+                // They may be those of another user.
+                stack.push_ref(globals.0);
+                for name in [Name::Keys, Name::Argv] {
+                    stack.push_name(name);
+                    stack.push_nil();
+                    stack.set_pair(1);
+                }
+                stack.truncate(0);
+            }
             stack.push_ref(handler.0);
             stack.push_ref(function.0);
             let words = context.words.as_args();

@@ -26,6 +26,7 @@ use super::loading::Loaded;
 use super::names::{NAMES, Name};
 use super::script::{Script, ScriptFlags, Sha};
 use super::stack::{Kind, Stack};
+use super::standard;
 use super::to_reply::ReplyEncoder;
 use crate::scripting::busy::Origin;
 
@@ -35,6 +36,8 @@ const COLLECT_EVERY: u32 = 50;
 const LARGE_GROWTH: usize = 64 << 10;
 /// Maximum capacity in bytes of a buffer that is kept for the next run.
 const KEPT_BUFFER: usize = 64 << 10;
+/// The same for the buffer of the encoders, which scripts with large documents fill in each run.
+const KEPT_TEXT_BYTES: usize = 4 << 20;
 /// Lua instructions between two checks of the clock.
 const INSTRUCTIONS: c_int = 100_000;
 /// Chunk name of scripts in error messages.
@@ -45,7 +48,9 @@ pub(super) struct Machine {
     lua: Interpreter,
     context: NonNull<CallContext>,
     /// The real table of globals, in which `KEYS` and `ARGV` are set. Scripts see a read-only table in front of it.
-    globals: LuaRef,
+    pub(super) globals: LuaRef,
+    /// True if `KEYS` and `ARGV` of the last script are still set.
+    pub(super) has_script_arguments: bool,
     handler: LuaRef,
     /// Lua function that tells the sandbox when the loading of a library begins and ends.
     loading: LuaRef,
@@ -74,6 +79,7 @@ impl Machine {
             lua,
             context,
             globals: kept[0],
+            has_script_arguments: false,
             handler: kept[1],
             loading: kept[2],
             loaded: Loaded::default(),
@@ -161,6 +167,7 @@ impl Machine {
     /// Runs a compiled script with the context's `words` as its arguments, and leaves its reply in the context.
     pub(super) fn run_script(&mut self, script: LuaRef, name: Sha, keys: usize) {
         let (globals, handler, mut context) = (self.globals, self.handler, self.context());
+        self.has_script_arguments = true;
         let fine = self.protected(&mut |stack| {
             stack.push_ref(globals.0);
             let words = context.words.as_args();
@@ -183,7 +190,8 @@ impl Machine {
         if !fine {
             context.reply.clear();
             let protocol = context.client_protocol;
-            ReplyWriter::new(&mut context.reply, protocol).error("ERR not enough memory");
+            let why = context.ends.unwrap_or("ERR not enough memory");
+            ReplyWriter::new(&mut context.reply, protocol).error(why);
         }
         self.reset();
         self.collect_garbage();
@@ -208,6 +216,9 @@ impl Machine {
         if context.words.allocated() > KEPT_BUFFER {
             context.words = OwnedArgs::new();
         }
+        if context.text.capacity() > KEPT_TEXT_BYTES {
+            context.text = Vec::new();
+        }
         match context.reply.capacity() > KEPT_BUFFER {
             true => std::mem::take(&mut context.reply),
             false => context.reply.clone(),
@@ -226,16 +237,20 @@ impl Machine {
         self.loading
     }
 
-    /// Clears the stack and the instruction hook, whatever the last run left there.
+    /// Resets the stack, the collector's pace and the instruction hook, whatever the last run left there.
     pub(super) fn reset(&mut self) {
+        self.context().steps = 0;
+        self.stack().reset_collector();
         self.stack().truncate(0);
         self.stack()
             .set_hook(super::running::look_at_time, INSTRUCTIONS);
     }
 
     /// Releases references to Lua values.
-    pub(super) fn drop_refs(&self, kept: impl Iterator<Item = LuaRef>) {
-        kept.for_each(|kept| self.stack().drop_ref(kept.0));
+    pub(super) fn drop_refs(&mut self, mut kept: impl Iterator<Item = LuaRef>) {
+        // The list of free references may need memory. A machine that has none left is not kept.
+        self.protected(&mut |stack| kept.by_ref().for_each(|kept| stack.drop_ref(kept.0)));
+        self.stack().truncate(0);
     }
 }
 
@@ -253,7 +268,7 @@ fn open(stack: &Stack, context: NonNull<CallContext>) -> [LuaRef; 3] {
         stack.set_element(ffi::LUA_REGISTRYINDEX, name as usize);
     }
     stack.open_libraries();
-    api::numbers::replace_conversions(stack);
+    standard::replace_functions(stack);
     ContextPtr::keep(stack, context);
     if !stack.load(include_bytes!("sandbox.lua"), c"@sandbox") {
         raise_text(stack);
@@ -301,19 +316,11 @@ pub(super) fn push_words(stack: &Stack, words: Args<'_>, first: usize, end: usiz
 
 /// Encodes the script's result, or the error it raised, from the top of the stack as its reply.
 pub(super) fn finish(stack: &Stack, context: &mut ContextPtr, fine: bool, name: &[u8]) {
-    let (client, protocol) = (context.client_protocol, context.protocol);
     let is_counted = is_error_of_call(stack);
-    let bytes = &mut context.reply;
-    bytes.clear();
-    if fine {
-        let mut encoder = ReplyEncoder {
-            stack,
-            reply: &mut ReplyWriter::new(bytes, client),
-            protocol,
-        };
-        encoder.write_top(0);
-    } else {
-        write_error(stack, name, bytes);
+    context.reply.clear();
+    match fine {
+        true => ReplyEncoder { stack, context }.write_top(0),
+        false => write_error(stack, name, &mut context.reply),
     }
     if is_counted && context.reply.first() == Some(&b'-') {
         context.traces.end_with_last_error();
@@ -392,6 +399,7 @@ impl CallContext {
             began: Instant::now(),
             busy_threshold: None,
             turn_began: Instant::now(),
+            steps: 0,
             traces: Default::default(),
             memory: Default::default(),
             is_monitored: false,

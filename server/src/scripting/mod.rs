@@ -38,6 +38,7 @@ pub mod restrictions;
 pub mod running;
 pub mod script;
 mod stack;
+mod standard;
 mod to_lua;
 mod to_reply;
 pub(crate) mod trace_report;

@@ -226,7 +226,8 @@ impl Pool {
         reply: Option<&[u8]>,
         script_shard: &mut ScriptShard<'_>,
     ) -> Step {
-        if let Some(reply) = reply {
+        // A script whose time slice has ended may be in the middle of writing to this buffer.
+        if let (Some(reply), Pause::Command(_)) = (reply, waits.pause) {
             let mut context = waits.running.context();
             context.reply.clear();
             context.reply.extend_from_slice(reply);

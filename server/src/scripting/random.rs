@@ -28,7 +28,7 @@ impl ScriptRandom {
     /// Returns the next number in `0.0..1.0`.
     pub fn next_fraction(&self) -> f64 {
         const GREATEST: u64 = (1 << DRAWN) - 1;
-        let step = |state: u64| (state.wrapping_mul(MULTIPLIER) + INCREMENT) & STATE;
+        let step = |state: u64| state.wrapping_mul(MULTIPLIER).wrapping_add(INCREMENT) & STATE;
         let next = |state| Some(step(state));
         // `fetch_update` can't fail, as the closure always returns a state.
         let former = self

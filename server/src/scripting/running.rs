@@ -3,7 +3,6 @@
 //! Invariant: a script that has started is never dropped before it has ended, because its stack holds Lua's frames, which Rust
 //! can't unwind. To cancel a script, resume it with [`Resume::End`].
 
-use std::ffi::c_int;
 use std::mem::ManuallyDrop;
 use std::time::Duration;
 
@@ -22,6 +21,8 @@ use super::stack::Stack;
 const STACK: usize = 8 << 20;
 /// Time slice of a script that was suspended before.
 const TURN: Duration = Duration::from_millis(2);
+/// Steps of native functions between two checks of the clock. A step is like an instruction.
+const STEPS_PER_CHECK: usize = 100_000;
 
 /// A script's coroutine.
 type Script = Coroutine<Resume, Pause, Machine, DefaultStack>;
@@ -138,23 +139,55 @@ pub(super) unsafe extern "C-unwind" fn look_at_time(
     state: *mut ffi::lua_State,
     _: *mut ffi::lua_Debug,
 ) {
-    // SAFETY: Lua calls the hook with a live state, and `Machine::new` has stored the context in its registry.
-    let (stack, context) = unsafe { (Stack::new(state), ContextPtr::of_state(state)) };
-    let Some(mut context) = context else { return };
-    if context.ends.is_none() && context.is_impatient() && !context.yielder.is_null() {
-        CallContext::pause(&mut context, Pause::Long);
+    // SAFETY: Lua calls the hook with a live state and in protected mode.
+    let stack = unsafe { Stack::new(state) };
+    let mut context = ContextPtr::of(&stack);
+    if !context.check_time() {
+        context.terminate(&stack);
     }
-    if context.registered.is_some() && context.is_impatient() {
-        context.ends = Some("FUNCTION LOAD timeout");
+}
+
+impl ContextPtr {
+    /// Counts work of a native function, which the instruction hook does not see, and may suspend
+    /// the script. Returns false if the script has to terminate.
+    #[inline]
+    pub(super) fn try_spend(&mut self, steps: usize) -> bool {
+        self.steps += steps;
+        self.steps < STEPS_PER_CHECK || self.check_time()
     }
-    let Some(why) = context.ends else { return };
-    // The script may catch the error with `pcall`, so the hook raises it again at each further instruction.
-    const EACH: c_int = 1;
-    stack.set_hook(look_at_time, EACH);
-    // The sandbox prepends the error code `ERR` to messages without one.
-    stack.push_bytes(why.strip_prefix("ERR ").unwrap_or(why).as_bytes());
-    // SAFETY: no value in this function needs a destructor.
-    unsafe { stack.raise() }
+
+    /// As [`ContextPtr::try_spend`], but terminates the script itself.
+    #[inline]
+    pub(super) fn spend(&mut self, stack: &Stack, steps: usize) {
+        if !self.try_spend(steps) {
+            stack.truncate(0);
+            self.terminate(stack);
+        }
+    }
+
+    /// Suspends the script if its time slice is over. Returns false if it has to terminate.
+    #[cold]
+    fn check_time(&mut self) -> bool {
+        if self.ends.is_none() && self.is_impatient() && !self.yielder.is_null() {
+            CallContext::pause(self, Pause::Long);
+        }
+        if self.registered.is_some() && self.is_impatient() {
+            self.ends = Some("FUNCTION LOAD timeout");
+        }
+        // Other coroutines of a terminated script end at their next step.
+        self.steps = self.ends.map_or(0, |_| STEPS_PER_CHECK);
+        self.ends.is_none()
+    }
+
+    /// Raises the error with which the script has to terminate.
+    #[cold]
+    pub(super) fn terminate(&self, stack: &Stack) -> ! {
+        // The script may catch the error with `pcall`, so the hook raises it again at each further instruction.
+        stack.set_hook(look_at_time, 1);
+        // The sandbox prepends the error code `ERR` to messages without one.
+        let why = self.ends.unwrap_or_default();
+        stack.fail_without_place(why.strip_prefix("ERR ").unwrap_or(why))
+    }
 }
 
 impl CallContext {

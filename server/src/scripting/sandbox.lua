@@ -12,15 +12,17 @@ local error, type, tostring, next, pairs, rawget, rawset, setmetatable, getmetat
 local sub = string.sub
 local original = setmetatable({}, {__mode = 'k'})
 local REFUSED = 'Attempt to modify a readonly table'
+-- Marks the metatables of stand-ins for `table.insert`, which ignores `__newindex`.
+local MARK = 'read-only stand-in'
 
 local function refuse() error(REFUSED, 2) end
 
 -- What scripts see in place of any of these metatables.
-local sealed = setmetatable({}, {__newindex = refuse, __metatable = false})
+local sealed = setmetatable({}, {__newindex = refuse, __metatable = false, [MARK] = true})
 original[sealed] = {}
 
 local function protect(table)
-    local standin = setmetatable({}, {__index = table, __newindex = refuse, __metatable = sealed})
+    local standin = setmetatable({}, {__index = table, __newindex = refuse, __metatable = sealed, [MARK] = true})
     original[standin] = table
     return standin
 end
@@ -32,7 +34,7 @@ end})
 
 for _, name in ipairs {
     '_VERSION', 'assert', 'collectgarbage', 'error', 'gcinfo', 'getmetatable', 'ipairs', 'rawequal', 'select', 'tonumber',
-    'tostring', 'type', 'xpcall',
+    'tostring', 'type', 'unpack', 'xpcall',
 } do
     globals[name] = raw[name]
 end
@@ -93,37 +95,6 @@ function globals.pcall(...)
     return caught(pcall(...))
 end
 
--- Lua's own counts with 32 bits and can be made to write beyond its stack.
-local unpack, floor, tonumber = unpack, math.floor, tonumber
-function globals.unpack(table, from, to)
-    if from == nil and to == nil then return unpack(table) end
-    local first, last = tonumber(from or 1), tonumber(to or #table)
-    if first and last and not (floor(last) - floor(first) < 7999) then
-        error('too many results to unpack', 2)
-    end
-    return unpack(table, first, last)
-end
-
--- Lua's own follow a pattern item by item, each on top of the last, and a stack has an end.
-local LONGEST = 32768
-local find, gmatch, gsub, match, rep = string.find, string.gmatch, string.gsub, string.match, string.rep
-local function check(pattern)
-    if type(pattern) == 'string' and #pattern > LONGEST then error('pattern too complex', 3) end
-end
-function string.find(text, pattern, from, plain)
-    if not plain then check(pattern) end
-    return find(text, pattern, from, plain)
-end
-function string.match(text, pattern, from) check(pattern) return match(text, pattern, from) end
-function string.gmatch(text, pattern) check(pattern) return gmatch(text, pattern) end
-function string.gsub(text, pattern, by, most) check(pattern) return gsub(text, pattern, by, most) end
-string.gfind = string.gmatch
--- Nothing is to be repeated for seconds.
-function string.rep(text, times)
-    if text == '' then times = 0 end
-    return rep(text, times)
-end
-
 globals.loadstring = natives.loadstring
 function globals.load(chunk, name)
     local parts = {}
@@ -138,7 +109,7 @@ end
 -- Strings' methods can be called but not changed.
 getmetatable('').__metatable = sealed
 
-local seen = {__index = globals, __newindex = refuse, __metatable = sealed}
+local seen = {__index = globals, __newindex = refuse, __metatable = sealed, [MARK] = true}
 local environment = setmetatable({}, seen)
 original[environment] = globals
 globals._G = environment
@@ -146,15 +117,14 @@ globals._G = environment
 -- Where an error came from: the innermost function that a client wrote.
 local function handler(why)
     if type(why) ~= 'table' then why = {err = 'ERR ' .. tostring(why)} end
-    local level = 2
-    while true do
+    -- Each tail call counts as a level, so there may be billions.
+    for level = 2, 1000 do
         local info = getinfo(level, 'Sl')
         if not info then break end
         if info.what ~= 'C' and sub(info.source, 1, 6) == '@user_' then
             why.source, why.line = info.source, info.currentline
             break
         end
-        level = level + 1
     end
     return why
 end

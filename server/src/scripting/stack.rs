@@ -4,10 +4,13 @@
 //! function runs that may allocate in Lua, no frame above it may own a value with a destructor. Native functions therefore
 //! build their bytes in the [`CallContext`](super::call_context::CallContext), which the machine owns.
 
-use std::ffi::{c_char, c_int, c_void};
+use std::ffi::{CStr, c_char, c_int, c_void};
+use std::marker::PhantomData;
+use std::mem::MaybeUninit;
 
 use mlua_sys as ffi;
 
+use super::heap::{Heap, LIMIT};
 use super::names::Name;
 
 /// Error that a native function raises.
@@ -41,7 +44,9 @@ pub(super) enum Kind {
     Table,
     /// A function.
     Function,
-    /// Any other type, such as a coroutine.
+    /// A coroutine.
+    Thread,
+    /// Any other type.
     Other,
 }
 
@@ -57,6 +62,7 @@ impl Kind {
             Kind::String => "string",
             Kind::Table => "table",
             Kind::Function => "function",
+            Kind::Thread => "thread",
         }
     }
 }
@@ -109,6 +115,7 @@ impl Stack {
             ffi::LUA_TSTRING => Kind::String,
             ffi::LUA_TTABLE => Kind::Table,
             ffi::LUA_TFUNCTION => Kind::Function,
+            ffi::LUA_TTHREAD => Kind::Thread,
             _ => Kind::Other,
         }
     }
@@ -304,7 +311,7 @@ impl Stack {
 
     /// Compiles `source` and pushes the function. On failure it pushes the message and returns false. Precompiled bytecode is
     /// refused.
-    pub(super) fn load(&self, source: &[u8], name: &std::ffi::CStr) -> bool {
+    pub(super) fn load(&self, source: &[u8], name: &CStr) -> bool {
         if source.first() == ffi::LUA_SIGNATURE.first() {
             self.push_bytes(b"precompiled code is not accepted");
             return false;
@@ -391,6 +398,155 @@ impl Stack {
         unsafe { ffi::lua_gc(self.0, ffi::LUA_GCSTEP, size) };
     }
 
+    /// Restores the collector's default pace, which `collectgarbage` can change.
+    pub(super) fn reset_collector(&self) {
+        // SAFETY: see the top of the impl.
+        unsafe {
+            ffi::lua_gc(self.0, ffi::LUA_GCSETPAUSE, 200);
+            ffi::lua_gc(self.0, ffi::LUA_GCSETSTEPMUL, 200);
+        }
+    }
+
+    /// As [`Stack::call`], but errors pass through.
+    pub(super) fn call_unprotected(&self, arguments: c_int, results: c_int) {
+        // SAFETY: see the top of the impl.
+        unsafe { ffi::lua_call(self.0, arguments, results) }
+    }
+
+    /// Compares two values as the operator `<` does.
+    pub(super) fn is_less(&self, left: c_int, right: c_int) -> bool {
+        // SAFETY: see the top of the impl.
+        unsafe { ffi::lua_lessthan(self.0, left, right) != 0 }
+    }
+
+    /// As [`Stack::replace_by_raw`], but with metatables.
+    pub(super) fn replace_by_value(&self, index: c_int) {
+        // SAFETY: see the top of the impl.
+        unsafe { ffi::lua_gettable_(self.0, index) }
+    }
+
+    /// Pushes the first upvalue of the function at `index`, which has one.
+    pub(super) fn push_first_upvalue(&self, index: c_int) {
+        // SAFETY: see the top of the impl.
+        unsafe { ffi::lua_getupvalue(self.0, index, 1) };
+    }
+
+    /// Raises an error unless argument `index` is a table.
+    pub(super) fn check_table(&self, index: c_int) {
+        // SAFETY: see the top of the impl.
+        unsafe { ffi::luaL_checktype(self.0, index, ffi::LUA_TTABLE) }
+    }
+
+    /// Raises an error unless argument `index` is a function.
+    pub(super) fn check_function(&self, index: c_int) {
+        // SAFETY: see the top of the impl.
+        unsafe { ffi::luaL_checktype(self.0, index, ffi::LUA_TFUNCTION) }
+    }
+
+    /// As [`Stack::bytes`] for an argument, but raises an error for other types.
+    pub(super) fn check_bytes(&self, index: c_int) -> &[u8] {
+        // SAFETY: see the top of the impl.
+        unsafe {
+            let mut len = 0;
+            let start = ffi::luaL_checklstring(self.0, index, &mut len);
+            std::slice::from_raw_parts(start.cast(), len)
+        }
+    }
+
+    /// Argument `index`, cut to an `int` of C. Raises an error if it is no number.
+    pub(super) fn check_int(&self, index: c_int) -> i64 {
+        // SAFETY: see the top of the impl.
+        i64::from(unsafe { ffi::luaL_checkinteger(self.0, index) } as c_int)
+    }
+
+    /// Argument `index` as an integer, or `default` for nil. Raises an error for other types.
+    pub(super) fn integer_or(&self, index: c_int, default: i64) -> i64 {
+        // SAFETY: see the top of the impl.
+        unsafe { ffi::luaL_optinteger(self.0, index, default) }
+    }
+
+    /// Raises Lua's error for a bad argument.
+    pub(super) fn fail_argument(&self, index: c_int, why: &CStr) -> ! {
+        // SAFETY: see the top of the impl.
+        unsafe { ffi::luaL_argerror(self.0, index, why.as_ptr()) };
+        unreachable!("Lua has raised the error")
+    }
+
+    /// As [`Stack::integer_or`], cut to an `int` of C.
+    pub(super) fn int_or(&self, index: c_int, default: i64) -> i64 {
+        i64::from(self.integer_or(index, default) as c_int)
+    }
+
+    /// Raises a message of these parts, prefixed with the script's source and line.
+    #[cold]
+    pub(super) fn fail(&self, parts: &[&str]) -> ! {
+        self.truncate(0);
+        self.push_place(1);
+        parts.iter().for_each(|it| self.push_bytes(it.as_bytes()));
+        self.join(self.len());
+        // SAFETY: see the invariant of the module.
+        unsafe { self.raise() }
+    }
+
+    /// Raises a message as it is.
+    #[cold]
+    pub(super) fn fail_without_place(&self, message: &str) -> ! {
+        self.push_bytes(message.as_bytes());
+        // SAFETY: see the invariant of the module.
+        unsafe { self.raise() }
+    }
+
+    /// Raises Lua's error for a lack of memory if `bytes` exceed the machine's limit. Buffers
+    /// outside of Lua's heap need it: a table can refer to one long string many times.
+    #[inline]
+    pub(super) fn check_size(&self, bytes: usize) {
+        if bytes > LIMIT {
+            // SAFETY: see the top of the impl. The heap refuses this size.
+            unsafe { ffi::lua_newuserdata(self.0, bytes) };
+        }
+    }
+
+    fn heap(&self) -> *mut Heap {
+        let mut heap = std::ptr::null_mut();
+        // SAFETY: see the top of the impl.
+        unsafe { ffi::lua_getallocf(self.0, &mut heap) };
+        heap.cast()
+    }
+
+    /// Memory allocated by Lua, in bytes.
+    pub(super) fn used_memory(&self) -> usize {
+        // SAFETY: the heap outlives the state, and Lua borrows it only within an allocation.
+        unsafe { (*self.heap()).used() }
+    }
+
+    /// Reserves room for `count` values on the coroutine at `index`, if that is one. A lack of
+    /// memory is raised on this stack, as the coroutine is not in protected mode.
+    pub(super) fn reserve_in_coroutine(&self, index: c_int, count: c_int) {
+        // SAFETY: as for `used_memory`. A stack at most doubles, which the overdraft covers.
+        unsafe {
+            let (coroutine, heap) = (ffi::lua_tothread(self.0, index), self.heap());
+            if !coroutine.is_null() {
+                self.check_size((*heap).used());
+                (*heap).allow_overdraft(true);
+                // Lua pushes a message if it refuses to resume.
+                ffi::lua_checkstack(coroutine, count.max(1));
+                (*heap).allow_overdraft(false);
+                self.check_size((*heap).used());
+            }
+        }
+    }
+
+    /// Runs the C function at `index` on the current arguments. Returns the number of its results.
+    ///
+    /// # Safety
+    /// The current function has all upvalues that the other one reads, at the same positions.
+    pub(super) unsafe fn run_in_frame(&self, index: c_int) -> c_int {
+        // SAFETY: promised by the caller.
+        unsafe {
+            ffi::lua_tocfunction(self.0, index).expect("Lua's library is written in C")(self.0)
+        }
+    }
+
     /// Raises the value at the top as an error, by a long jump.
     ///
     /// # Safety
@@ -398,5 +554,40 @@ impl Stack {
     pub(super) unsafe fn raise(&self) -> ! {
         // SAFETY: promised by the caller.
         unsafe { ffi::lua_error(self.0) }
+    }
+}
+
+/// Builds a string in Lua's heap, for functions that call the script meanwhile. Its finished
+/// parts lie at the top of the stack, so other values must be popped between its calls.
+pub(super) struct StringBuilder<'a>(*mut ffi::luaL_Buffer, PhantomData<&'a mut ()>);
+
+// SAFETY, for every block below: the buffer, which points into itself, is borrowed and can't move.
+impl<'a> StringBuilder<'a> {
+    /// Begins an empty string.
+    pub(super) fn new(stack: &'a Stack, space: &'a mut MaybeUninit<ffi::luaL_Buffer>) -> Self {
+        // SAFETY: see the top of the impl.
+        unsafe {
+            let buffer = space.as_mut_ptr();
+            ffi::luaL_buffinit(stack.0, buffer);
+            StringBuilder(buffer, PhantomData)
+        }
+    }
+
+    /// Appends bytes.
+    pub(super) fn append(&mut self, bytes: &[u8]) {
+        // SAFETY: see the top of the impl.
+        unsafe { ffi::luaL_addlstring(self.0, bytes.as_ptr().cast(), bytes.len()) }
+    }
+
+    /// Pops a string or number, and appends it.
+    pub(super) fn append_top(&mut self) {
+        // SAFETY: see the top of the impl.
+        unsafe { ffi::luaL_addvalue(self.0) }
+    }
+
+    /// Pushes the whole string.
+    pub(super) fn push(self) {
+        // SAFETY: see the top of the impl.
+        unsafe { ffi::luaL_pushresult(self.0) }
     }
 }

@@ -4,50 +4,64 @@ use std::ffi::c_int;
 
 use engine::resp::reply::{Protocol, ReplyWriter};
 
+use super::context_ptr::ContextPtr;
 use super::names::Name;
 use super::stack::{Kind, Stack};
 
 /// State of the conversion.
-pub(super) struct ReplyEncoder<'a, 'w> {
+pub(super) struct ReplyEncoder<'a> {
     /// Stack with the value at the top.
     pub stack: &'a Stack,
-    /// Writer in the client's RESP version.
-    pub reply: &'a mut ReplyWriter<'w>,
-    /// RESP version that the script chose with `redis.setresp`; it decides how booleans are encoded.
-    pub protocol: Protocol,
+    /// Receives the reply.
+    pub context: &'a mut ContextPtr,
 }
 
 /// Maximum nesting depth of tables.
 const DEEPEST: usize = 1000;
 /// Maximum number of elements of a short array.
 const SHORT: usize = 4;
+/// Bytes that are moved for the header of an array in the time of one step.
+const MOVED_BYTES_PER_STEP: usize = 256;
 
-impl ReplyEncoder<'_, '_> {
+impl ReplyEncoder<'_> {
+    /// A writer in the client's RESP version.
+    #[inline]
+    fn reply(&mut self) -> ReplyWriter<'_> {
+        let protocol = self.context.client_protocol;
+        ReplyWriter::new(&mut self.context.reply, protocol)
+    }
+
     /// Encodes the value at the top and pops it.
     pub(super) fn write_top(&mut self, depth: usize) {
+        // Tables that contain each other several times make a reply of exponential size.
+        self.stack.check_size(self.context.reply.len());
+        self.context.spend(self.stack, 1);
         let kind = self.stack.kind(-1);
         if depth > DEEPEST || (kind == Kind::Table && !self.stack.reserve(8)) {
-            self.reply.error("ERR reached lua stack limit");
+            self.reply().error("ERR reached lua stack limit");
             return self.stack.pop(1);
         }
         match kind {
             Kind::String => match self.stack.bytes(-1) {
-                Some(bytes) => self.reply.bulk(bytes),
-                None => self.reply.null(),
+                Some(bytes) => self.reply().bulk(bytes),
+                None => self.reply().null(),
             },
-            Kind::Number => self.reply.integer(truncated(self.stack.number(-1))),
+            Kind::Number => {
+                let number = truncated(self.stack.number(-1));
+                self.reply().integer(number);
+            }
             Kind::Boolean => self.write_boolean(),
             Kind::Table => self.write_table(depth),
-            _ => self.reply.null(),
+            _ => self.reply().null(),
         }
         self.stack.pop(1);
     }
 
     fn write_boolean(&mut self) {
-        match (self.protocol, self.stack.boolean(-1)) {
-            (Protocol::Resp3, value) => self.reply.boolean(value),
-            (Protocol::Resp2, true) => self.reply.integer(1),
-            (Protocol::Resp2, false) => self.reply.null(),
+        match (self.context.protocol, self.stack.boolean(-1)) {
+            (Protocol::Resp3, value) => self.reply().boolean(value),
+            (Protocol::Resp2, true) => self.reply().integer(1),
+            (Protocol::Resp2, false) => self.reply().null(),
         }
     }
 
@@ -108,14 +122,15 @@ impl ReplyEncoder<'_, '_> {
             other => *other,
         }));
         encoded.extend_from_slice(b"\r\n");
-        self.reply.raw(&encoded);
+        self.reply().raw(&encoded);
         true
     }
 
     fn write_double(&mut self, table: c_int) -> bool {
         let found = self.field(table, Name::Double, Kind::Number);
         if found {
-            self.reply.double(self.stack.number(-1));
+            let number = self.stack.number(-1);
+            self.reply().double(number);
         }
         found
     }
@@ -125,7 +140,7 @@ impl ReplyEncoder<'_, '_> {
         if found {
             let digits = self.stack.bytes(-1).unwrap_or_default();
             let digits = String::from_utf8_lossy(digits).replace(['\r', '\n'], " ");
-            self.reply.big_number(&digits);
+            self.reply().big_number(&digits);
         }
         found
     }
@@ -140,8 +155,22 @@ impl ReplyEncoder<'_, '_> {
         if self.stack.kind(-2) == Kind::String && self.stack.kind(-1) == Kind::String {
             let format = self.stack.bytes(-1).unwrap_or_default();
             let text = self.stack.bytes(-2).unwrap_or_default();
-            let format = String::from_utf8_lossy(format);
-            self.reply.verbatim(&format, text);
+            // RESP3 has room for exactly three bytes, which Redis fills up with spaces.
+            let letters = format
+                .iter()
+                .take_while(|byte| **byte != 0)
+                .chain(b"   ")
+                .take(3);
+            let format: String = letters
+                .map(|byte| {
+                    if byte.is_ascii() {
+                        char::from(*byte)
+                    } else {
+                        '?'
+                    }
+                })
+                .collect();
+            self.reply().verbatim(&format, text);
             return true;
         }
         false
@@ -161,8 +190,8 @@ impl ReplyEncoder<'_, '_> {
         }
         let is_map = name == Name::Map;
         match is_map {
-            true => self.reply.map(count),
-            false => self.reply.set(count),
+            true => self.reply().map(count),
+            false => self.reply().set(count),
         }
         self.stack.push_nil();
         while self.stack.next_pair(inner) {
@@ -181,7 +210,7 @@ impl ReplyEncoder<'_, '_> {
     }
 
     fn write_array(&mut self, table: c_int, depth: usize) {
-        let position = self.reply.position();
+        let position = self.reply().position();
         let mut len = 0;
         loop {
             self.stack.push_element(table, len + 1);
@@ -191,7 +220,9 @@ impl ReplyEncoder<'_, '_> {
             self.write_top(depth + 1);
             len += 1;
         }
-        self.reply.array_at(position, len);
+        self.reply().array_at(position, len);
+        let moved = self.context.reply.len() - position;
+        self.context.spend(self.stack, moved / MOVED_BYTES_PER_STEP);
     }
 }
 

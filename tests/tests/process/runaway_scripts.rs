@@ -291,3 +291,76 @@ fn a_command_after_the_clients_own_slow_script_waits_for_it() {
         assert_eq!(read(), "+PONG");
     }
 }
+
+#[test]
+#[ignore = "starts the server"]
+fn a_script_can_be_killed_within_native_functions() {
+    // `sparse` has the length 2^29, and `twice` is a tree with 2^60 leaves.
+    const VALUES: &str = "local fields = '' for i = 0, 29 do fields = fields .. '[' .. 2^i .. ']=1,' end \
+        local sparse = loadstring('return {' .. fields .. '}')() \
+        local twice = {} for i = 1, 60 do twice = {twice, twice} end \
+        local text, pattern = ('a'):rep(99), ('a*'):rep(20) .. 'b' \
+        local function spin() while true do end end";
+    let server = Server::with_options(4, &["--busy-reply-threshold", "5"]);
+    let (mut runner, mut other) = (connect(&server), connect(&server));
+    for script in [
+        "text:find(pattern)",
+        "while true do pcall(string.match, text, pattern) end",
+        "text:gsub(pattern, '')",
+        "text:gmatch(pattern)()",
+        "('('):rep(1e6):find('%b()')",
+        "table.insert({}, -2^31, 1)",
+        "table.insert(sparse, 1, 1)",
+        "table.remove(sparse, 1)",
+        "table.foreachi(sparse, redis.debug)",
+        "table.sort(sparse, redis.debug)",
+        "cjson.encode(twice)",
+        "cjson.encode_sparse_array(false, 0) cjson.encode({[2^31 - 1] = 1})",
+        "local t = {} for i = 1, 9 do t[i] = t end cmsgpack.pack(t)",
+        "return twice",
+        "xpcall(spin, spin)",
+        "local function f(n) for i = 1, n do pcall(coroutine.wrap(f), n - 1) end end f(30)",
+    ] {
+        let words = ["EVAL", &format!("{VALUES}; {script}"), "0"];
+        runner.queue_words(&words).send().expect("the server reads");
+        until_busy(&mut other);
+        assert_eq!(ask(&mut other, "SCRIPT KILL"), "+OK", "{script}");
+        let reply = runner.flush().expect("the server answers")[0].to_string();
+        assert!(reply.contains("killed by user"), "{script}: {reply}");
+    }
+}
+
+#[test]
+#[ignore = "starts the server"]
+fn a_reply_stays_whole_if_its_script_is_suspended_while_it_is_written() {
+    let server = Server::with_options(4, &["--busy-reply-threshold", "1"]);
+    let script = "for i = 1, 9 do redis.call('get', 'k' .. i) end \
+        local t = {} for i = 1, 3e5 do t[i] = 7 end return t";
+    assert_eq!(
+        eval(&mut connect(&server), script).matches('7').count(),
+        300_000
+    );
+}
+
+#[test]
+#[ignore = "starts the server and takes a gigabyte"]
+fn soak_native_functions_keep_the_memory_limit() {
+    const VALUES: &str = "local s, t = ('x'):rep(1e6), {} for i = 1, 7000 do t[i] = s end";
+    let server = Server::start(1);
+    let mut client = connect(&server);
+    for script in [
+        "return t",
+        "cmsgpack.pack(t)",
+        "struct.pack(('s'):rep(#t), unpack(t))",
+        "redis.log(redis.LOG_DEBUG, unpack(t))",
+        "redis.call('del', unpack(t))",
+        // Memory ends while the stack of a coroutine grows for its arguments.
+        "local all = {} for i = 1, 2e4 do all[i] = coroutine.create(function() end) end \
+         collectgarbage('stop') for i = 1, #all do coroutine.resume(all[i], unpack(t)) end",
+        "local all = {} for i = 1, 2e4 do all[i] = coroutine.wrap(function() end) end \
+         collectgarbage('stop') for i = 1, #all do all[i](unpack(t)) end",
+    ] {
+        let reply = eval(&mut client, &format!("{VALUES} {script}"));
+        assert!(reply.contains("not enough memory"), "{script}: {reply}");
+    }
+}

@@ -121,10 +121,13 @@ fn take_words(stack: &Stack, context: &mut ContextPtr) -> Result<(), &'static st
         return Err(NO_WORDS);
     }
     context.words.clear();
+    let mut bytes = 0;
     for index in 1..=count {
         match stack.kind(index) {
             Kind::String => {
                 let word = stack.bytes(index).unwrap_or_default();
+                bytes += word.len();
+                stack.check_size(bytes);
                 context.words.push(word);
             }
             Kind::Number => push_number(context, stack.number(index)),

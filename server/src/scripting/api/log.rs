@@ -35,6 +35,7 @@ pub(super) fn log(stack: &Stack, context: &mut ContextPtr) -> Result<c_int, Rais
             _ => None,
         };
         let Some(word) = word else { continue };
+        stack.check_size(context.text.len() + word.len());
         if index > 2 {
             context.text.push(b' ');
         }

@@ -2,7 +2,6 @@
 
 mod call;
 mod log;
-pub(super) mod numbers;
 mod random;
 mod registering;
 mod replies;

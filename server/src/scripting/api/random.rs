@@ -10,7 +10,7 @@ type Done = Result<c_int, Raised>;
 /// `math.random`: draws from the generator that all scripts of the process share.
 pub(super) fn random(stack: &Stack, context: &mut ContextPtr) -> Done {
     let count = stack.len();
-    let bound = |index| stack.number(index).floor();
+    let bound = |index| stack.check_int(index) as f64;
     let (low, high) = match count {
         0 => {
             stack.push_number(context.random.next_fraction());
@@ -21,7 +21,7 @@ pub(super) fn random(stack: &Stack, context: &mut ContextPtr) -> Done {
         _ => return Err(Raised::Message("wrong number of arguments")),
     };
     if low > high {
-        return Err(context.bad_argument(count, "random", "interval is empty"));
+        stack.fail_argument(count, c"interval is empty");
     }
     let fraction = context.random.next_fraction();
     stack.push_number((fraction * (high - low + 1.0)).floor() + low);
@@ -30,6 +30,6 @@ pub(super) fn random(stack: &Stack, context: &mut ContextPtr) -> Done {
 
 /// `math.randomseed`.
 pub(super) fn randomseed(stack: &Stack, context: &mut ContextPtr) -> Done {
-    context.random.seed(stack.number(1));
+    context.random.seed(stack.check_int(1) as f64);
     Ok(0)
 }

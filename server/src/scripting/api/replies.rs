@@ -47,11 +47,13 @@ fn only_string(stack: &Stack) -> Option<&[u8]> {
 }
 
 /// Returns the SHA-1 digest of a string in hexadecimal digits.
-pub(super) fn sha1hex(stack: &Stack, _: &mut ContextPtr) -> Done {
+pub(super) fn sha1hex(stack: &Stack, context: &mut ContextPtr) -> Done {
     if stack.len() != 1 {
         return Err(Raised::Reply("ERR wrong number of arguments"));
     }
-    let sha = Sha::of(stack.bytes(1).unwrap_or_default());
+    let text = stack.bytes(1).unwrap_or_default();
+    context.spend(stack, text.len() / 4);
+    let sha = Sha::of(text);
     stack.push_bytes(sha.as_bytes());
     Ok(1)
 }

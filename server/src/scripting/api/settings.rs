@@ -15,7 +15,7 @@ pub(super) fn setresp(stack: &Stack, context: &mut ContextPtr) -> Done {
     if stack.len() != 1 {
         return Err(Raised::Reply("ERR redis.setresp() requires one argument."));
     }
-    context.protocol = match stack.number(1) {
+    context.protocol = match stack.number(1).trunc() {
         2.0 => Protocol::Resp2,
         3.0 => Protocol::Resp3,
         _ => return Err(Raised::Reply("ERR RESP version must be 2 or 3.")),

@@ -62,9 +62,10 @@ fn bits(
         let why = format!("number expected, got {}", stack.kind(index).name());
         return Err(context.bad_argument(index, function, &why));
     }
-    const MODULUS: f64 = 4_294_967_296.0;
-    let number = stack.number(index).round_ties_even();
-    Ok(number.rem_euclid(MODULUS) as u64 as u32)
+    // The sum has the rounded integer in its lowest bits. Beyond 2^51 it has other bits there,
+    // which scripts that multiply hashes get from Redis, too.
+    const ROUNDER: f64 = (3_u64 << 51) as f64;
+    Ok((stack.number(index) + ROUNDER).to_bits() as u32)
 }
 
 fn push(stack: &Stack, bits: u32) -> Done {

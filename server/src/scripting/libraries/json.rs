@@ -75,6 +75,7 @@ fn decode(stack: &Stack, context: &mut ContextPtr) -> Done {
             "JSON parser does not support UTF-16 or UTF-32",
         ));
     }
+    context.spend(stack, text.len() / 4);
     decode_text(stack, context, text)?;
     Ok(1)
 }
@@ -89,9 +90,9 @@ fn chosen(
     if matches!(stack.kind(index), Kind::None | Kind::Nil) {
         return Ok(None);
     }
-    let number = stack.number(index);
+    let number = stack.check_int(index);
     let (least, most) = (*bounds.start(), *bounds.end());
-    if number < f64::from(least) || number > f64::from(most) {
+    if number < i64::from(least) || number > i64::from(most) {
         let why = format!("expected integer between {least} and {most}");
         return Err(context.bad_argument(index, "?", &why));
     }

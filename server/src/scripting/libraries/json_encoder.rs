@@ -20,6 +20,9 @@ pub(super) fn encode_top(
     settings: Settings,
     depth: u32,
 ) -> Result<(), Raised> {
+    // Tables that contain each other several times make a text of exponential size.
+    stack.check_size(context.text.len());
+    context.spend(stack, 1);
     match stack.kind(-1) {
         Kind::String => append_string(&mut context.text, stack.bytes(-1).unwrap_or_default()),
         Kind::Number => append_number(context, settings, stack.number(-1))?,
@@ -62,7 +65,7 @@ fn encode_table(
     }
 }
 
-/// A table is an array if it is marked as one, or if all its keys are positive integers and it is not too sparse.
+/// A table is an array if it is marked as one, or if all its keys are positive 32-bit integers and it is not too sparse.
 fn shape_of(
     stack: &Stack,
     context: &mut ContextPtr,
@@ -80,7 +83,7 @@ fn shape_of(
             Kind::Number => stack.number(-1),
             _ => 0.0,
         };
-        if key < 1.0 || key.fract() != 0.0 {
+        if !(1.0..=f64::from(i32::MAX)).contains(&key) || key.fract() != 0.0 {
             stack.pop(1);
             return Ok(Shape::Object);
         }

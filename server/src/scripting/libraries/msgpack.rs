@@ -20,11 +20,11 @@ pub(super) const LIBRARY: Library = Library {
             unpack_values(stack, context, 0, 0)
         }),
         ("unpack_one", |stack, context| {
-            let from = offset(stack, 2)?;
+            let from = stack.integer_or(2, 0);
             unpack_values(stack, context, 1, from)
         }),
         ("unpack_limit", |stack, context| {
-            let (limit, from) = (offset(stack, 2)?, offset(stack, 3)?);
+            let (limit, from) = (stack.integer_or(2, 0), stack.integer_or(3, 0));
             unpack_values(stack, context, limit, from)
         }),
     ],
@@ -35,13 +35,6 @@ pub(super) const LIBRARY: Library = Library {
         ("_DESCRIPTION", "MessagePack for scripts"),
     ],
 };
-
-fn offset(stack: &Stack, index: c_int) -> Result<i64, Raised> {
-    match stack.kind(index) {
-        Kind::None | Kind::Nil => Ok(0),
-        _ => Ok(stack.number(index) as i64),
-    }
-}
 
 /// Packs all arguments, one after the other.
 fn pack(stack: &Stack, context: &mut ContextPtr) -> Done {
@@ -66,6 +59,9 @@ fn pack(stack: &Stack, context: &mut ContextPtr) -> Done {
 }
 
 fn pack_top(stack: &Stack, context: &mut ContextPtr, depth: u32) {
+    // Tables that contain each other several times make a text of exponential size.
+    stack.check_size(context.text.len());
+    context.spend(stack, 1);
     let out = &mut context.text;
     match stack.kind(-1) {
         Kind::String => pack_bytes(out, stack.bytes(-1).unwrap_or_default()),
@@ -102,7 +98,7 @@ fn pack_len(out: &mut Vec<u8>, len: usize, tag: u8) {
 
 fn pack_number(out: &mut Vec<u8>, number: f64) {
     const LIMIT: f64 = 9_223_372_036_854_775_808.0;
-    if number.trunc() == number && number.abs() < LIMIT {
+    if number.trunc() == number && (-LIMIT..LIMIT).contains(&number) {
         return pack_integer(out, number as i64);
     }
     let short = number as f32;

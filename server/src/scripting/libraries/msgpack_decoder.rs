@@ -44,6 +44,7 @@ pub(super) fn unpack_values(
             format!("Start offset {start} greater than input length {len}."),
         );
     }
+    context.spend(stack, (bytes.len() - start) / 16);
     let is_whole = limit == 0 && from == 0;
     if !is_whole {
         stack.push_nil();

@@ -145,7 +145,7 @@ impl<'a> Format<'a> {
         };
         match bytes.min(self.alignment) {
             0 | 1 => 0,
-            to => position.next_multiple_of(to) - position,
+            to => (to - position % to) % to,
         }
     }
 }
@@ -184,6 +184,7 @@ fn pack(stack: &Stack, context: &mut ContextPtr) -> Done {
     let mut index = 2;
     loop {
         let position = context.reply.len();
+        stack.check_size(position);
         let Some((item, padding)) = format.next(context, position)? else {
             break;
         };
@@ -268,29 +269,28 @@ fn unpack(stack: &Stack, context: &mut ContextPtr) -> Done {
         let why = format!("string expected, got {}", stack.kind(2).name());
         return Err(context.bad_argument(2, "unpack", &why));
     };
-    let start = if stack.is_number(3) {
-        stack.number(3)
-    } else {
-        1.0
-    };
-    if start < 1.0 {
+    let start = stack.integer_or(3, 1);
+    if start == 0 {
         return Err(context.bad_argument(3, "unpack", "offset must be 1 or greater"));
     }
-    let mut position = (start - 1.0) as usize;
+    // A negative offset is beyond any data, as in Redis.
+    let mut position = (start as usize) - 1;
     let first = stack.len();
     while let Some((item, padding)) = format.next(context, position)? {
         position = position.saturating_add(padding);
         if !stack.reserve(2) {
             return Err(fail(context, "too many results"));
         }
-        let rest = data.get(position..).unwrap_or_default();
+        let rest = data
+            .get(position..)
+            .ok_or_else(|| context.bad_argument(2, "unpack", "data string too short"))?;
         let last = (stack.len() > first).then(|| stack.number(-1));
         let Some(len) = unpack_item(stack, &format, item, rest, last) else {
             return Err(unpack_fault(context, item, last));
         };
         position += len;
     }
-    stack.push_number((position + 1) as f64);
+    stack.push_number((position + 1) as i64 as f64);
     Ok(stack.len() - first)
 }
 
@@ -334,7 +334,7 @@ fn unpack_item(
         }
         Item::Counted(0) => {
             // The number before it is the length, not a result of its own.
-            let len = last? as usize;
+            let len = last.filter(|len| *len > -1.0)? as usize;
             let text = data.get(..len)?;
             stack.pop(1);
             stack.push_bytes(text);
