@@ -128,6 +128,27 @@ mod tests {
         }
 
         #[test]
+        fn any_bytes_with_a_right_checksum_are_read_or_refused(
+            payload in prop::collection::vec(prop_oneof![4 => Just(0), 2 => 0..20_u8, 1 => any::<u8>()], 0..40),
+            size in prop_oneof![9 => 0..40_u32, 1 => any::<u32>()],
+            flag in prop_oneof![Just(0), Just(FRAGMENT)],
+        ) {
+            let rest = [&(size | flag).to_le_bytes(), &payload[..]].concat();
+            let summed = &rest[..rest.len().min(4 + (size & !FRAGMENT) as usize)];
+            let file = [&checksum(1, summed), &rest[..]].concat();
+            if let Some(record) = Record::read(1, &file) {
+                let mut again = vec![0; record.len()];
+                record.write(1, &mut again);
+                prop_assert!(file.starts_with(&again));
+            }
+            if let Some(item) = Item::read(&payload) {
+                let mut again = item.stored.to_vec();
+                Item::finish(&mut again, item.key, item.serial);
+                prop_assert_eq!(&again, &payload);
+            }
+        }
+
+        #[test]
         fn an_item_is_read_as_it_was_written(stored: Vec<u8>, key: Vec<u8>, serial: u32) {
             let mut bytes = stored.clone();
             Item::finish(&mut bytes, &key, serial);

@@ -128,6 +128,11 @@ fn broken_snapshots_are_read_or_refused() {
 }
 
 #[test]
+fn broken_cold_values_are_read_or_refused() {
+    fuzz(Target::Cold);
+}
+
+#[test]
 fn broken_payloads_are_restored_or_refused() {
     fuzz(Target::Payload);
 }

@@ -10,12 +10,14 @@ use data::limits::Limits;
 use engine::random::Random;
 use engine::table::HashSeed;
 use engine::time::UnixMillis;
+use engine::value::Value;
 use persistence::aof::commands::{CommandReader, Next};
 use persistence::aof::manifest::Manifest;
 use persistence::rdb::format::Version;
 use persistence::rdb::payload::{self, Check};
 use persistence::rdb::values::Maker;
 use persistence::snapshot::reader::{Record, SnapshotReader};
+use persistence::tier::CODEC;
 
 use crate::breaking::Breaking;
 
@@ -111,6 +113,8 @@ pub(crate) enum Target {
     Commands,
     /// A manifest.
     Manifest,
+    /// A value in a record of the tier.
+    Cold,
 }
 
 /// What one execution was.
@@ -124,11 +128,12 @@ pub(crate) struct Execution {
 
 impl Target {
     /// All of them.
-    pub(crate) const ALL: [Target; 4] = [
+    pub(crate) const ALL: [Target; 5] = [
         Target::Snapshot,
         Target::Payload,
         Target::Commands,
         Target::Manifest,
+        Target::Cold,
     ];
 
     /// What readers take as it is.
@@ -138,6 +143,7 @@ impl Target {
             Target::Payload => values().to_vec(),
             Target::Commands => vec![COMMANDS_OF_A_FILE.to_vec()],
             Target::Manifest => vec![MANIFEST.to_vec()],
+            Target::Cold => cold_values().to_vec(),
         }
     }
 
@@ -155,9 +161,10 @@ impl Target {
     pub(crate) fn read(self, bytes: &[u8], random: &mut Random) -> Execution {
         let is_taken = match self {
             Target::Snapshot => read_snapshot(bytes, random),
-            Target::Payload => read_value(bytes, random),
+            Target::Payload => read_value(bytes, random).is_some(),
             Target::Commands => read_commands(bytes),
             Target::Manifest => read_manifest(bytes),
+            Target::Cold => read_cold(bytes),
         };
         let len = bytes.len();
         Execution { len, is_taken }
@@ -181,8 +188,39 @@ fn read_snapshot(bytes: &[u8], random: &mut Random) -> bool {
     }
 }
 
+/// All [`values`] as the tier stores them.
+fn cold_values() -> &'static [Vec<u8>] {
+    static COLD: OnceLock<Vec<Vec<u8>>> = OnceLock::new();
+    COLD.get_or_init(|| {
+        let restored = |bytes| read_value(bytes, &mut Random::new(1)).expect("a valid example");
+        values()
+            .iter()
+            .map(|bytes| cold_form(&restored(bytes)))
+            .collect()
+    })
+}
+
+fn cold_form(value: &Value) -> Vec<u8> {
+    let mut bytes = Vec::new();
+    (CODEC.encode)(value.as_ref(), &mut bytes);
+    bytes
+}
+
+fn read_cold(bytes: &[u8]) -> bool {
+    let Some(value) = (CODEC.decode)(bytes, HashSeed(7)) else {
+        return false;
+    };
+    let again = (CODEC.decode)(&cold_form(&value), HashSeed(7));
+    assert!(
+        again.is_some_and(|again| again.as_ref().elements() == value.as_ref().elements()),
+        "\"{}\" does not survive a second offload",
+        bytes.escape_ascii()
+    );
+    true
+}
+
 /// Reads type and value.
-fn read_value(bytes: &[u8], random: &mut Random) -> bool {
+fn read_value(bytes: &[u8], random: &mut Random) -> Option<Value> {
     // Small collections, so that examples are tables as often as they are packed.
     let limits = Limits {
         hash_max_listpack_entries: 4,
@@ -197,9 +235,7 @@ fn read_value(bytes: &[u8], random: &mut Random) -> bool {
         random,
         now: NOW,
     };
-    let Ok(value) = payload::read(bytes, &mut maker) else {
-        return false;
-    };
+    let value = payload::read(bytes, &mut maker).ok()?;
     let written = payload::dump(value.as_ref(), Version::NEWEST, true);
     let body = payload::verify(&written, Check::Whole).expect("it was just written");
     let again = payload::read(body, &mut maker);
@@ -208,7 +244,7 @@ fn read_value(bytes: &[u8], random: &mut Random) -> bool {
         "what was written of \"{}\" is not taken",
         bytes.escape_ascii()
     );
-    true
+    Some(value)
 }
 
 fn read_commands(bytes: &[u8]) -> bool {
