@@ -228,6 +228,15 @@ class Pair(PlainTest):
         with contextlib.closing(Client(self.primary.port, PATIENCE)) as link:
             self.assertRegex(link("AUTH replica secret", "FORWARD OPEN default 2 0 0"), "^-WRONGPASS")
 
+    def test_a_client_outlasts_a_new_requirepass(self) -> None:
+        nodes = [self.enterContext(contextlib.closing(Client(node.port, PATIENCE))) for node in (self.primary, self.replica)]
+        for count, word in enumerate(("one", "two"), 1):
+            for node in nodes:
+                self.assertEqual(node(f"CONFIG SET requirepass {word} masterauth {word}"), "OK")
+            if count == 1:
+                self.client("AUTH one")
+            self.assertEqual(self.client("INCR n"), count)
+
     def test_redis_as_the_primary_is_reported(self) -> None:
         redis = self.enterContext(Node("redis-server", self.servers.folder / "redis", self.servers.next_port))
         redis.await_ready()

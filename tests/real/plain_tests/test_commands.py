@@ -2,6 +2,7 @@
 
 import contextlib
 import hashlib
+import itertools
 import random
 import re
 import socket
@@ -178,6 +179,37 @@ class Anywhere:
         self.owner.ask("ACL", "SETUSER", "local", "on", ">other", "~*", "+@all")
         self.assertRegex(self.client("AUTH local one", f"GET {A}"), "^-ERR Can't forward.*other passwords")
 
+    def test_the_owner_locks_users_out_although_links_are_open(self) -> None:
+        for node in self.servers.nodes:
+            self.addCleanup(node.ask, "ACL", "DELUSER", "shop0", "shop1", "shop2")
+        for number, (before, change) in enumerate(((">old", "off"), (">old", "<old"), ("nopass", ">new"))):
+            user = f"shop{number}"
+            for node in self.servers.nodes:
+                node.ask("ACL", "SETUSER", user, "on", ">new", before, "~*", "+@all")
+            self.assertEqual(self.client(f"HELLO 2 AUTH {user} old", f"BLPOP {A}none 0.001", f"SET {A} before"), "OK")
+            self.owner.ask("ACL", "SETUSER", user, change)
+            for client in (self.client, self.connect(self.front)):
+                for reply in client.all(f"AUTH {user} old", f"SET {A} after", f"DEL {A}", f"BLPOP {A}none 0")[1:]:
+                    self.assertRegex(reply, "^-ERR Can't forward.*WRONGPASS", change)
+        self.assertEqual(self.client("AUTH shop1 new", f"GET {A}"), "before")
+
+    def test_a_password_is_in_no_log(self) -> None:
+        nodes = (self.front, self.owner)
+        for node in nodes:
+            node.ask("ACL", "SETUSER", "quiet", "on", ">unseen1", "~*", "+@all")
+            self.addCleanup(node.ask, "ACL", "DELUSER", "quiet")
+            for name, value in (("loglevel", "debug"), ("slowlog-log-slower-than", "0"), ("commandlog-request-larger-than", "0")):
+                self.configure(node, name, value)
+        self.front.ask("ACL", "SETUSER", "quiet", ">unseen2")
+        (monitor := self.enterContext(contextlib.closing(Client(self.owner.port, PATIENCE))))("MONITOR")
+        self.assertRegex(self.client("AUTH quiet unseen2", f"GET {A}"), "WRONGPASS")
+        self.assertEqual(self.client("AUTH quiet unseen1", f"SET {A} last"), "OK")
+        while '"last"' not in (line := monitor.read()):
+            self.assertNotIn("unseen", line)
+        for node in nodes:
+            logs = [node.ask(*line.split()) for line in ("SLOWLOG GET -1", "COMMANDLOG GET -1 large-request", "ACL LOG", "CLIENT LIST")]
+            self.assertNotIn("unseen", str(logs) + node.log.read_text())
+
     def test_a_long_pipeline_is_answered_after_a_half_close(self) -> None:
         self.client.socket.sendall(b"".join(encode(f"APPEND {tag} {'x' * 500}") for tag in (A, B, C)) * 400)
         self.assertEqual([self.client.read() for _ in range(1200)][-3:], [200_000] * 3)
@@ -214,6 +246,19 @@ class InCluster(Anywhere, PlainTest):
     def test_slots_of_one_node_go_together(self) -> None:
         for node in self.servers.nodes:
             self.assertEqual(self.connect(node)(f"MSET {A} 1 {tag_of(100)} 2", f"MGET {tag_of(100)} {A}"), ["2", "1"])
+
+    def test_scripts_use_all_slots_of_one_node(self) -> None:
+        body = "redis.call('incr', ARGV[1]) redis.call('incr', ARGV[2]) return redis.call('mget', ARGV[1], ARGV[2])"
+        self.client(f"FUNCTION LOAD REPLACE \"#!lua name=two\nredis.register_function('two', function(_, ARGV) {body} end)\"")
+        calls = ("FCALL two", f'EVAL "{body}"', f'EVAL "#!lua\n{body}"', f'EVAL "#!lua flags=allow-cross-slot-keys\n{body}"')
+        for node, call, other in itertools.product((self.owner, self.front), calls, map(tag_of, (1, 100, 1000))):
+            client = self.connect(node)
+            for declared in (f"2 {A} {other}", f"1 {A}"):
+                line = f"{call} {declared} {A} {other}"
+                self.assertEqual(client(f"DEL {A} {other}", line), ["1", "1"], line)
+                self.assertEqual(client("MULTI", f"INCR {other}", line, "EXEC"), [2, ["2", "3"]], line)
+        with contextlib.closing(Client(self.owner.port, PATIENCE)) as main:
+            self.assertRegex(main(f"FCALL two 1 {A} {A} {other}"), "same slot")
 
     def test_commands_are_split_on_request(self) -> None:
         self.configure(self.front, "plain-split", "yes")

@@ -1,8 +1,8 @@
 """`plain-tls-port`, and forwarding between servers that have only TLS."""
 
-from cluster_nodes import DARTER
+from cluster_nodes import DARTER, until
 from resp_link import tag_of
-from tls_nodes import TlsTest
+from tls_nodes import TlsTest, flags
 
 
 class PlainPort(TlsTest):
@@ -19,3 +19,15 @@ class PlainPort(TlsTest):
         front.set("plain-port", self.spare)
         self.connect(self.spare, by=None).ask("SET", tag_of(16000), 1)
         self.assertEqual(owner.ask("GET", tag_of(16000)), "1")
+
+    def test_tls_cluster_alone_encrypts_links(self) -> None:
+        self.cluster.options += flags("tls-replication", "no")
+        self.cluster.form([DARTER] * 2)
+        front, owner = self.cluster.nodes
+        front.set("plain-port", self.spare)
+        link = self.connect(self.spare, by=None)
+        for count, port in enumerate((0, self.spare + 1), 1):
+            owner.set("port", port)
+            until("the owner's ports", lambda: not port or f"'port', {port}" in str(front.ask("CLUSTER", "SHARDS")))
+            self.assertEqual(link.ask("INCR", tag_of(16000)), count)
+            self.assertNotIn(f"laddr=127.0.0.1:{self.spare + 1} ", owner.ask("CLIENT", "LIST"))

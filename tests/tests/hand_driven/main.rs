@@ -5,6 +5,7 @@ mod acl;
 mod client_and_config;
 mod command_docs;
 mod fuzz;
+mod fuzz_links;
 mod half_closed;
 mod handover;
 mod hanging_core;
