@@ -29,7 +29,7 @@ end
 
 local globals = {}
 setmetatable(globals, {__index = function(_, name)
-    error("Script attempted to access nonexistent global variable '" .. tostring(name) .. "'", 2)
+    error("Script attempted to access nonexistent global variable '" .. tostring(name):match('%Z*') .. "'", 2)
 end})
 
 for _, name in ipairs {
