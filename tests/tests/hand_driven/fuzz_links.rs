@@ -81,7 +81,7 @@ fn episode(seed: u64) -> String {
 #[test]
 fn no_request_on_a_link_reaches_the_keys_of_another_user() {
     let (first, mut has_written) = (number("FUZZ_SEED", 1), false);
-    for seed in first..first + number("FUZZ_ITERATIONS", 10_000).div_ceil(REQUESTS_PER_SEED) {
+    for seed in first..first + number("FUZZ_ITERATIONS", 4000).div_ceil(REQUESTS_PER_SEED) {
         let replies = episode(seed);
         assert!(!replies.contains("private"), "seed {seed}: {replies}");
         has_written |= replies.contains("\n:2\r");

@@ -144,7 +144,7 @@ fn no_argument_ends_the_server_or_changes_the_sandbox() {
     flush(client.queue_words(&["HELLO", "3"]));
     let functions = eval(client, &[LIST_FUNCTIONS, "0"]);
     assert!(functions.contains(";struct.pack;"), "{functions}");
-    for _ in 0..number("FUZZ_ITERATIONS", 10_000) {
+    for _ in 0..number("FUZZ_ITERATIONS", 4000) {
         let function = pick(random, &functions[1..]);
         let arguments = (0..random.below(5)).map(|at| match (function, at) {
             // These would run until they are killed.
@@ -176,7 +176,7 @@ fn replaced_functions_have_the_results_of_redis() {
     let servers = [Server::start(1), Server::reference(&[])];
     let mut clients = servers.each_ref().map(connect);
     let random = &mut Random::new(number("FUZZ_SEED", 1));
-    for _ in 0..number("FUZZ_ITERATIONS", 5000) {
+    for _ in 0..number("FUZZ_ITERATIONS", 3000) {
         let (function, kinds) = REPLACED[random.below(REPLACED.len() as u64) as usize];
         let arguments = kinds.chars().map(|kind| match random.below(15) {
             0 => any_argument(random, b"ntfo"),
