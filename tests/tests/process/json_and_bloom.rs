@@ -216,6 +216,14 @@ fn short_commands_that_describe_huge_results_are_refused() {
             "JSON.DEL deep $..*..*..*..*..*..*".to_owned(),
             "too many steps",
         ),
+        (
+            format!("JSON.MERGE k $[*] {{{}}}", items(9000, "\"#\":null")),
+            "too many steps",
+        ),
+        (
+            format!("JSON.ARRAPPEND deep $..[?@[0]] {}1", "1 ".repeat(20_000)),
+            "too many steps",
+        ),
         (format!("JSON.SET k $ [{deep}]"), "recursion limit"),
         (format!("JSON.SET k $[0] {deep}"), "recursion limit"),
         (format!("JSON.MERGE k $[0] {deep}"), "recursion limit"),

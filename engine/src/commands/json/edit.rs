@@ -15,10 +15,13 @@ use crate::resp::reply::ReplyWriter;
 use crate::shard::context::ShardContext;
 use crate::shard::guard::Guard;
 use crate::value::json::path::{Budget, Path};
-use crate::value::json::{Document, Json, MOST_LEVELS, Node};
+use crate::value::json::{Document, Json, Kind, MOST_LEVELS, Node};
 
 /// Memory in bytes up to which a client's writes may extend a document.
 const MOST_BYTES: usize = 1 << 30;
+
+/// Steps to add, change or remove one item of a container.
+const ITEM_STEPS: usize = 16;
 
 /// The result of a change for each match; None where it did not fit.
 pub(super) type Outcomes<T> = SmallVec<[Option<T>; 1]>;
@@ -39,7 +42,7 @@ impl Bounds {
 
     pub(super) fn budget(self, root: Json<'_>) -> Budget {
         if self.is_decided {
-            Budget::of(root).times(16)
+            Budget::of_recorded(root)
         } else {
             Budget::of(root)
         }
@@ -61,7 +64,15 @@ impl Bounds {
         match growth.bytes.saturating_mul(matches.fitting.len())
             <= most.saturating_sub(root.memory())
         {
-            true => Ok(()),
+            true => {
+                // The work for the first match is bounded by the size of the request.
+                let repeated = growth
+                    .items
+                    .saturating_mul(matches.fitting.len().saturating_sub(1));
+                Ok(self
+                    .budget(root)
+                    .charge_client(repeated.saturating_mul(ITEM_STEPS))?)
+            }
             false => Err(CommandError::new(
                 "ERR JSON limit exceeded: the document is too large",
             )),
@@ -74,6 +85,8 @@ impl Bounds {
 pub(super) struct Growth {
     levels: usize,
     bytes: usize,
+    /// Number of separate changes.
+    items: usize,
 }
 
 impl Growth {
@@ -82,6 +95,21 @@ impl Growth {
         Growth {
             levels: value.view().levels(),
             bytes: value.view().memory(),
+            items: 1,
+        }
+    }
+
+    /// The value is a merge patch, whose members are applied one by one.
+    pub(super) fn by_patch(patch: &Node) -> Growth {
+        fn items(patch: Json<'_>) -> usize {
+            let members = patch
+                .children()
+                .take_while(|_| patch.kind() == Kind::Object);
+            1 + members.map(|(_, member)| items(member)).sum::<usize>()
+        }
+        Growth {
+            items: items(patch.view()),
+            ..Growth::by(patch)
         }
     }
 
@@ -93,6 +121,7 @@ impl Growth {
             .fold(Growth::default(), |all, one| Growth {
                 levels: all.levels.max(one.levels + 1),
                 bytes: all.bytes + one.bytes,
+                items: all.items + 1,
             })
     }
 }

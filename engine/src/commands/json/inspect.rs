@@ -299,13 +299,18 @@ fn index(context: &mut ShardContext<'_>, args: &Args<'_>, reply: &mut ReplyWrite
             ..0 => nearest(stop, len),
             _ => stop as usize,
         };
-        let mut elements = array
+        let elements = array
             .children()
             .enumerate()
             .take(end)
             .skip(nearest(start, len));
-        let found = elements.find(|(_, (_, element))| element.is_same(wanted.view()));
-        reply.integer(found.map_or(-1, |(at, _)| at as i64));
+        for (at, (_, element)) in elements {
+            if element.is_same(wanted.view(), &mut budget)? {
+                reply.count(at);
+                return Ok(());
+            }
+        }
+        reply.integer(-1);
         Ok(())
     })
 }

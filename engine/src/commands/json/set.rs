@@ -129,7 +129,12 @@ impl<'a> Request<'a> {
         };
         let mut matches = Matches::find(&self.path, root, bounds, |_| true)?;
         if self.may_replace && !matches.is_empty() {
-            bounds.admit(root, &matches, Growth::by(value))?;
+            let growth = if self.merges {
+                Growth::by_patch
+            } else {
+                Growth::by
+            };
+            bounds.admit(root, &matches, growth(value))?;
             return Ok(Target::Values(matches));
         }
         if self.may_add && !self.path.is_singular() {

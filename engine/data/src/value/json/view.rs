@@ -4,6 +4,7 @@ use std::borrow::Cow;
 use std::sync::Arc;
 
 use super::parts::{self, Leaf};
+use super::path::{Budget, TooCostly};
 use super::tree::Tree;
 use super::{Node, Number, packed};
 use crate::table::size_class::size_class;
@@ -135,12 +136,26 @@ impl<'a> Json<'a> {
     }
 
     /// True if both have the same contents, with members in any order. `1` differs from `1.0`.
-    pub fn is_same(self, other: Json<'_>) -> bool {
-        self.equals(other, |one, other| one == other)
+    pub fn is_same(self, other: Json<'_>, budget: &mut Budget) -> Result<bool, TooCostly> {
+        self.equals(other, |one, other| one == other, budget)
     }
 
-    pub(super) fn equals(self, other: Json<'_>, numbers: fn(Number, Number) -> bool) -> bool {
-        match self.kind() {
+    /// Steps that [`Json::len`] takes: a packed container does not store its length.
+    pub(super) fn counting_steps(self) -> usize {
+        match self {
+            Json::Packed(bytes) if self.kind().is_container() => bytes.len() / 16,
+            _ => 0,
+        }
+    }
+
+    pub(super) fn equals(
+        self,
+        other: Json<'_>,
+        numbers: fn(Number, Number) -> bool,
+        budget: &mut Budget,
+    ) -> Result<bool, TooCostly> {
+        budget.charge_client(1 + self.counting_steps() + other.counting_steps())?;
+        Ok(match self.kind() {
             Kind::Integer | Kind::Float => self
                 .number()
                 .zip(other.number())
@@ -148,16 +163,21 @@ impl<'a> Json<'a> {
             kind if kind != other.kind() || self.len() != other.len() => false,
             Kind::Null | Kind::Boolean => self.boolean() == other.boolean(),
             Kind::String => self.string() == other.string(),
-            Kind::Array => {
-                let mut pairs = self.children().zip(other.children());
-                pairs.all(|((_, one), (_, other))| one.equals(other, numbers))
+            Kind::Array | Kind::Object => {
+                for ((name, one), (other_name, beside)) in self.children().zip(other.children()) {
+                    let partner = if name == other_name {
+                        Some(beside)
+                    } else {
+                        budget.charge_client(16 + other.counting_steps())?;
+                        other.member(name).map(|(_, value)| value)
+                    };
+                    if !partner.map_or(Ok(false), |it| one.equals(it, numbers, budget))? {
+                        return Ok(false);
+                    }
+                }
+                true
             }
-            Kind::Object => self.children().all(|(name, one)| {
-                other
-                    .member(name)
-                    .is_some_and(|(_, other)| one.equals(other, numbers))
-            }),
-        }
+        })
     }
 
     /// Copies the value, which takes constant time.

@@ -3,19 +3,16 @@
 use std::cmp::Ordering;
 use std::collections::BTreeMap;
 
-use regex::bytes::{Regex, RegexBuilder};
-
+use super::pattern::Pattern;
 use super::select::{Search, Stop, TooCostly};
 use super::{Dialect, Query, Relation, Term, Test};
 use crate::value::json::{Json, Kind, Node, Number};
 
 /// Maximum number of compiled regular expressions that a search keeps for each dialect.
 const MOST_PATTERNS: usize = 64;
-/// Size limits for compiled regular expressions in bytes. They are tried in turn, so that the cost of a large one is known.
-const PATTERN_SIZES: [usize; 3] = [16 << 10, 256 << 10, 10 << 20];
 
 /// Regular expressions by their text; None for invalid ones, which match nothing.
-pub(super) type Patterns = BTreeMap<Dialect, BTreeMap<Vec<u8>, Option<Regex>>>;
+pub(super) type Patterns = BTreeMap<Dialect, BTreeMap<Vec<u8>, Option<Pattern>>>;
 
 type Verdict = Result<bool, TooCostly>;
 type Check<'c, 'a> = &'c mut dyn FnMut(&mut Search<'a, '_>, Json<'_>) -> Verdict;
@@ -82,7 +79,10 @@ impl<'a> Search<'a, '_> {
                         search.budget.spend(text.len() / 16)?;
                         text.iter().filter(|byte| **byte & 0xc0 != 0x80).count()
                     }
-                    None if value.kind().is_container() => value.len(),
+                    None if value.kind().is_container() => {
+                        search.budget.charge_client(value.counting_steps())?;
+                        value.len()
+                    }
                     None => return Ok(false),
                 };
                 check(search, number(length).view())
@@ -146,7 +146,8 @@ impl<'a> Search<'a, '_> {
                 .and_then(|(one, other)| one.compare(other)),
             _ => {
                 let by_value = |one: Number, other| one.compare(other) == Some(Ordering::Equal);
-                one.equals(other, by_value).then_some(Ordering::Equal)
+                one.equals(other, by_value, self.budget)?
+                    .then_some(Ordering::Equal)
             }
         };
         Ok(order.is_some_and(|order| match relation {
@@ -170,31 +171,13 @@ impl<'a> Search<'a, '_> {
             if known.len() == MOST_PATTERNS {
                 known.pop_last();
             }
-            let mut regex = None;
-            for size in PATTERN_SIZES {
-                self.budget.spend(size / 8 + 256 * pattern.len())?;
-                regex = compile(&String::from_utf8_lossy(pattern), dialect, size);
-                if regex.is_some() {
-                    break;
-                }
-            }
-            known.insert(pattern.to_vec(), regex);
+            let compiled =
+                Pattern::compile(&String::from_utf8_lossy(pattern), dialect, self.budget)?;
+            known.insert(pattern.to_vec(), compiled);
         }
-        Ok(known[pattern]
-            .as_ref()
-            .is_some_and(|regex| regex.is_match(text)))
+        match known.get_mut(pattern) {
+            Some(Some(compiled)) => compiled.is_match(text, self.budget),
+            _ => Ok(false),
+        }
     }
-}
-
-fn compile(pattern: &str, dialect: Dialect, size: usize) -> Option<Regex> {
-    let mut builder = match dialect {
-        Dialect::Match => RegexBuilder::new(&format!("^(?:{pattern})$")),
-        Dialect::Operator | Dialect::Search => RegexBuilder::new(pattern),
-    };
-    // In RFC 9485 a dot matches neither of the two line ends.
-    builder
-        .crlf(dialect != Dialect::Operator)
-        .size_limit(size)
-        .build()
-        .ok()
 }

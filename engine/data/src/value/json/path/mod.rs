@@ -6,6 +6,7 @@
 mod filter;
 mod parse;
 mod parse_filter;
+mod pattern;
 mod select;
 #[cfg(test)]
 mod tests;

@@ -12,23 +12,38 @@ const MATCH_STEPS: usize = 16;
 /// Number of steps that the paths of a command may still take. A short path such as `$..*..*..*` can describe far more work
 /// than the document has values. A step takes about as long as the visit of one value.
 #[derive(Debug)]
-pub struct Budget(usize);
+pub struct Budget {
+    steps: usize,
+    is_recorded: bool,
+}
 
 impl Budget {
     /// Enough to visit and select every value of a document.
     pub fn of(root: Json<'_>) -> Budget {
-        Budget((16 << 20) + 32 * root.memory())
+        Budget {
+            steps: (16 << 20) + 32 * root.memory(),
+            is_recorded: false,
+        }
     }
 
-    /// A multiple of this budget.
-    pub fn times(self, factor: usize) -> Budget {
-        Budget(self.0 * factor)
+    /// The wider budget of a write from a primary or an AOF, which another server has accepted.
+    pub fn of_recorded(root: Json<'_>) -> Budget {
+        Budget {
+            steps: 16 * Budget::of(root).steps,
+            is_recorded: true,
+        }
     }
 
     /// Takes steps from the budget.
     pub fn spend(&mut self, steps: usize) -> Result<(), TooCostly> {
-        self.0 = self.0.checked_sub(steps).ok_or(TooCostly)?;
+        self.steps = self.steps.checked_sub(steps).ok_or(TooCostly)?;
         Ok(())
+    }
+
+    /// Takes steps unless the write is recorded. Earlier releases did not count this work, and
+    /// their AOFs must still load.
+    pub fn charge_client(&mut self, steps: usize) -> Result<(), TooCostly> {
+        self.spend(if self.is_recorded { 0 } else { steps })
     }
 }
 
@@ -157,6 +172,9 @@ impl<'a> Search<'a, '_> {
             Json::Packed(bytes) => 1 + bytes.len() / 16,
             Json::Tree(_) => 16,
         })?;
+        if let Selector::Name(name) = selector {
+            self.budget.charge_client(name.len() / 64)?;
+        }
         let mut children = value.children().enumerate();
         match selector {
             Selector::Name(name) => value
@@ -191,6 +209,10 @@ impl<'a> Search<'a, '_> {
             Selector::Slice(start, end, step) => {
                 let (lowest, count) = slice(*start, *end, *step, value.len() as i64);
                 let stride = step.unsigned_abs().max(1) as usize;
+                if stride > 1 {
+                    // Each jump searches a run from its start.
+                    self.budget.charge_client(count * 16)?;
+                }
                 let mut chosen = children
                     .skip(lowest)
                     .step_by(stride)

@@ -15,7 +15,7 @@ fn selected(document: &str, path: &str) -> Result<String, String> {
         let there = location.iter().fold(root, |parent, at| {
             parent.children().nth(*at as usize).expect("a child").1
         });
-        assert!(there.is_same(value));
+        assert_eq!(there.is_same(value, &mut Budget::of(root)), Ok(true));
         texts.push(String::from_utf8(value.to_text()).expect("UTF-8"));
         true
     });
@@ -90,6 +90,36 @@ fn depth_length_and_work_are_limited() {
     ] {
         let error = selected(&deep, &path).expect_err(problem);
         assert!(error.contains(problem), "{error}");
+    }
+}
+
+#[test]
+#[cfg_attr(miri, ignore = "slow, and without unsafe code")]
+fn regular_expressions_and_comparisons_are_charged_for_their_work() {
+    let random = &mut crate::random::Random::new(1);
+    let genes: String = (0..200_000)
+        .map(|_| ['A', 'C', 'G', 'T'][random.below(4) as usize])
+        .collect();
+    let (ones, empty) = ("1,".repeat(500), "[],".repeat(999));
+    let document = format!(r#"["é{genes}",[{ones}1],[{empty}[]]]"#);
+    for test in [
+        "@ =~ '[AG].{5000}[^ACGT]'".to_owned(),
+        r"search(@, '\\b[AG].{5000}x')".to_owned(),
+        "@ =~ '(.{1000}){1000}'".to_owned(),
+        format!("@ =~ '(?i){}'", r"\\p{Any}".repeat(500)),
+        vec!["$[2][?@ == $[1]]"; 200].join("||"),
+    ] {
+        let found = selected(&document, &format!("$[?{test}]"));
+        assert_eq!(found, Err("TooCostly".to_owned()), "{test:.40}");
+    }
+    for (pattern, matches) in [
+        (r"^\\w{9}.*[ACGT]$", true),
+        (r"(?i)[a-z]+@\\w+", false),
+        (r"\\bé", true),
+        (r"é\\b", false),
+    ] {
+        let found = selected(&document, &format!("$[?@ =~ '{pattern}']"));
+        assert_eq!(found.map(|text| !text.is_empty()), Ok(matches), "{pattern}");
     }
 }
 
