@@ -6,6 +6,7 @@ use super::tracking::Origin;
 use crate::effect::readers::{Reader, Readers};
 use crate::resp::reply::Protocol;
 use crate::resp::reply_bound::ReplyBound;
+use crate::value::json::Source;
 
 /// The number of an ACL user, as passed between cores. The server assigns the numbers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -28,6 +29,7 @@ pub struct Caller {
     /// connection. The other bits are [`CROSS_SLOT`], [`SCRIPT`], [`UNFILED`] and [`UNREPLICATED`]. All share one number to keep the type
     /// small, as each operation between cores contains it.
     pub(crate) core: u16,
+    /// The number of the connection; with [`THE_PRIMARY`] that of a [`Source`].
     pub(crate) connection: u64,
 }
 
@@ -78,6 +80,22 @@ impl Caller {
             core: THE_PRIMARY,
             ..Caller::default()
         }
+    }
+
+    /// As [`Caller::applying`], for JSON writes that `source` has recorded.
+    pub fn applying_from(source: Source) -> Caller {
+        Caller {
+            connection: source as u64,
+            ..Caller::applying()
+        }
+    }
+
+    /// The implementation whose meaning the caller's JSON writes have.
+    pub fn json_source(&self) -> Source {
+        let recorded = Source::ALL
+            .get(self.connection as usize)
+            .filter(|_| self.applies());
+        recorded.copied().unwrap_or_default()
     }
 
     /// True if the caller applies the stream of a primary. For it, keys expire only when the primary deletes them.

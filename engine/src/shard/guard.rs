@@ -97,6 +97,16 @@ impl<'s, T: Collection> Guard<'s, T> {
         self.due_by
     }
 
+    /// Name of the key.
+    pub fn key(&self) -> &'s [u8] {
+        self.key.bytes()
+    }
+
+    /// Time at which the key expires. Takes a lookup.
+    pub fn expiry(&self) -> Option<UnixMillis> {
+        self.shard.database(self.db).get(self.key)?.expiry()
+    }
+
     /// The sizes of compact encodings.
     pub fn limits(&self) -> &Limits {
         &self.shard.limits.values

@@ -75,6 +75,13 @@ impl Inspector<'_> {
                 Record::End => break,
                 Record::Key(key) => {
                     decode(&key)?;
+                    if crate::rdb::values::stored_rounding(&key.key, key.layout, key.value)
+                        .is_some()
+                    {
+                        facts
+                            .dropped
+                            .insert("the last digits of long JSON numbers".to_owned());
+                    }
                     facts.keys += 1;
                     facts.expiring += u64::from(key.expiry.is_some());
                     if facts.keys.is_multiple_of(KEYS_PER_REPORT) {

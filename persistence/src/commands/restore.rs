@@ -174,6 +174,11 @@ fn restore(
     }
     let expiry = options.expiry(args.at(2), now)?;
     let value = read(context, args.at(3))?;
+    if let (Value::Json(_), [_, stored @ ..]) = (&value, args.at(3))
+        && let Some(warning) = crate::rdb::values::stored_rounding(key, ValueType::Module, stored)
+    {
+        context.shard().warn(|| warning);
+    }
     if expiry.is_some_and(|at| at <= context.due_by()) {
         // The key would be expired, so it is not created. An old value is deleted nevertheless.
         let deletion = deletion(context.limits().lazy_server_del);

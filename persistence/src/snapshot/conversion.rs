@@ -164,6 +164,9 @@ impl Conversion<'_> {
         );
         match value.as_ref().type_name() {
             "ReJSON-RL" if !target.has_json => return lose("JSON documents"),
+            "ReJSON-RL" if values::stored_rounding(&raw.key, raw.layout, raw.value).is_some() => {
+                lose("the last digits of long numbers in JSON documents")
+            }
             "MBbloom--" if !target.has_bloom => return lose("Bloom filters"),
             "stream" if needed > target.version || needed > Version::V11 && target.is_valkey => {
                 lose("the state of IDMP or XNACK in streams")

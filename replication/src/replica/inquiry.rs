@@ -41,6 +41,16 @@ pub(super) fn answers(mut bytes: &[u8]) -> Result<Option<Answers>, Malformed> {
     Ok(take_answer(&mut bytes)?.map(|info| Answers { id, info }))
 }
 
+/// Reads the reply to INFO alone: its text, which is empty after any other line. None while it is
+/// incomplete.
+pub(super) fn description(mut bytes: &[u8]) -> Result<Option<String>, Malformed> {
+    match bytes.first() {
+        _ if bytes.len() > LONGEST => Err(Malformed),
+        Some(b'$') => Ok(take_answer(&mut bytes)?.map(Result::unwrap_or_default)),
+        _ => Ok(bytes.ends_with(b"\n").then(String::new)),
+    }
+}
+
 fn take_answer(bytes: &mut &[u8]) -> Result<Option<Answer>, Malformed> {
     let Some(end) = bytes.iter().position(|byte| *byte == b'\n') else {
         return Ok(None);

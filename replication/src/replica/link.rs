@@ -166,6 +166,8 @@ pub struct Link {
     is_halted: bool,
     /// True if each server needs the caller's approval before PSYNC.
     needs_approval: bool,
+    /// The primary's reply to INFO on this connection; None if the caller does not need it.
+    description: Option<String>,
 }
 
 impl Default for Link {
@@ -189,12 +191,24 @@ impl Link {
             next_halt: FIRST_HALT,
             is_halted: false,
             needs_approval: false,
+            description: None,
         }
     }
 
     /// Makes the link ask each server for its id and its data, and wait for [`Link::approve`].
     pub fn require_approval(&mut self) {
         self.needs_approval = true;
+    }
+
+    /// Makes the link ask for INFO before a partial resync, where no snapshot shows the kind of
+    /// server. Called for each connection.
+    pub fn require_description(&mut self) {
+        self.description = Some(String::new());
+    }
+
+    /// The primary's INFO; empty if it was not asked for, or refused.
+    pub fn description(&self) -> &str {
+        self.description.as_deref().unwrap_or_default()
     }
 
     /// Continues after [`Action::Check`].
@@ -409,6 +423,9 @@ impl Link {
                     return out.push(Action::Apply(bytes.to_vec()));
                 }
                 Stage::Loading { behind } => return behind.extend_from_slice(bytes),
+                Stage::Inquiring if !self.needs_approval => {
+                    return self.take_description(now, bytes, out);
+                }
                 Stage::Inquiring => return self.take_answers(now, bytes, out),
                 Stage::Arriving { .. } => bytes = self.store(now, bytes, out),
                 _ => {
@@ -435,10 +452,23 @@ impl Link {
             Ok(None) => {}
             Ok(Some(answers)) => {
                 self.line = Vec::new();
+                self.description = answers.info.clone().ok();
                 self.enter(Stage::Checking, now);
                 out.push(Action::Check(answers));
             }
             Err(Malformed) => self.part(now, "Bad reply to CLUSTER MYID or INFO from MASTER", out),
+        }
+    }
+
+    fn take_description(&mut self, now: SteadyMillis, bytes: &[u8], out: &mut Vec<Action>) {
+        self.line.extend_from_slice(bytes);
+        match inquiry::description(&self.line) {
+            Ok(None) => {}
+            Ok(description) => {
+                (self.line, self.description) = (Vec::new(), description);
+                self.ask(now, out);
+            }
+            Err(Malformed) => self.part(now, "Bad reply to INFO from MASTER", out),
         }
     }
 
@@ -482,6 +512,9 @@ impl Link {
                 if is_last && self.needs_approval {
                     self.enter(Stage::Inquiring, now);
                     out.push(Action::Send(inquiry::questions()));
+                } else if is_last && self.known.is_some() && self.description.is_some() {
+                    self.enter(Stage::Inquiring, now);
+                    out.push(Action::Send(request(&[b"INFO", b"server"])));
                 } else if is_last {
                     self.ask(now, out);
                 }

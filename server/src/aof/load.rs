@@ -1,5 +1,6 @@
 //! Loads the files of an append-only folder one after the other, on a thread of its own.
 
+use std::cell::Cell;
 use std::io::Read;
 use std::path::Path;
 use std::time::Instant;
@@ -9,6 +10,7 @@ use engine::limits::Limits;
 use engine::order::ShardId;
 use engine::order::core::Queued;
 use engine::shard::DbIndex;
+use engine::value::json::Source;
 use persistence::aof::folder::{Folder, FolderFault};
 use persistence::aof::manifest::Manifest;
 use persistence::aof::repair::{Repair, hides_commands};
@@ -21,6 +23,7 @@ use super::repair::apply_or_postpone;
 use crate::config::Settings;
 use crate::config::topic::general::os_text;
 use crate::core::process::Process;
+use crate::log::json_source;
 use crate::log::recorded::{Admitted, Refusal, admit};
 use crate::log::replay::{Step, is_session, queued, step};
 use crate::snapshot::load::load_front;
@@ -158,6 +161,7 @@ fn load_listed(
 ) -> Result<(), String> {
     let folder = folder(settings);
     let last = manifest.files().last().map(|file| file.name.clone());
+    let json_source = &Cell::default();
     for file in manifest.files() {
         let began = Instant::now();
         let loader = FileLoader {
@@ -166,6 +170,7 @@ fn load_listed(
             path: &folder.file(&file.name),
             name: &file.name,
             is_last: last.as_deref() == Some(&file.name),
+            json_source,
         };
         loader.load(end)?;
         // Counts the whole file as loaded, for the progress in INFO.
@@ -191,6 +196,8 @@ struct FileLoader<'l> {
     path: &'l Path,
     name: &'l str,
     is_last: bool,
+    /// The source of the JSON writes, as far as the files have shown it.
+    json_source: &'l Cell<Source>,
 }
 
 impl FileLoader<'_> {
@@ -211,6 +218,7 @@ impl FileLoader<'_> {
                 self.name
             )
         })?;
+        self.json_source.set(brought.author.of_aof());
         self.load_commands(brought.end, end)
     }
 
@@ -234,6 +242,7 @@ impl FileLoader<'_> {
             steps: Vec::new(),
             bytes: 0,
             last_batches: [0; AHEAD],
+            json_source: None,
         };
         let torn_from = self.read(file, start, &mut run, &mut end.notes)?;
         run.flush()?;
@@ -252,6 +261,11 @@ impl FileLoader<'_> {
             return Err("The server is asked to end while it loads".to_owned());
         }
         match replay.take_failure() {
+            Some(failure) if json_source::is_json(failure.command.as_bytes()) => Err(format!(
+                "{failure} reading the append only file {}. Run BGREWRITEAOF on the server that wrote it, or name that server's \
+                 module in json-source",
+                self.name
+            )),
             Some(failure) => Err(format!(
                 "{failure} reading the append only file {}",
                 self.name
@@ -272,7 +286,7 @@ impl FileLoader<'_> {
         loop {
             let before = scanner.whole();
             let fault = match scanner.next_unit() {
-                Ok(Unit::Command(args)) => match run.take(&args)? {
+                Ok(Unit::Command(args)) => match self.take(&args, run)? {
                     Taken::Refused(refusal) => return Err(self.refused(&refusal, scanner.offset())),
                     Taken::Yes => {
                         notes.pass((scanner.whole() - before) as usize);
@@ -284,6 +298,8 @@ impl FileLoader<'_> {
                     Taken::Malformed => LogFault::Malformed,
                 },
                 Ok(Unit::Annotation(line)) => {
+                    self.json_source
+                        .update(|old| json_source::of_annotation(line).unwrap_or(old));
                     if notes.read(line).is_err() {
                         let (name, offset) = (self.name, scanner.offset());
                         tracing::warn!(
@@ -307,6 +323,27 @@ impl FileLoader<'_> {
                 LogFault::Disk(error) => Err(self.cannot_read(&error)),
             };
         }
+    }
+
+    fn take(&self, args: &Args<'_>, run: &mut Run<'_>) -> Result<Taken, String> {
+        if json_source::is_json(args.at(0)) {
+            if self.name.ends_with(".base.aof") {
+                self.json_source
+                    .update(|old| json_source::of_base_command(args).unwrap_or(old));
+            }
+            let source = self
+                .settings
+                .replication
+                .json_source
+                .or(self.json_source.get());
+            if run.json_source.replace(source) != Some(source) {
+                let (file, name) = (self.name, source.name());
+                tracing::info!("Reading the JSON writes in {file} with json-source {name}");
+                run.push(Step::JsonSource(source))?;
+            }
+            json_source::warn_of_rounding(source, args);
+        }
+        run.take(args)
     }
 
     fn refused(&self, refusal: &Refusal, offset: u64) -> String {
@@ -355,6 +392,8 @@ struct Run<'p> {
     bytes: usize,
     /// Numbers of steps in the last batches, the newest first.
     last_batches: [u64; AHEAD],
+    /// The source that core 0 was last sent.
+    json_source: Option<Source>,
 }
 
 /// Database and transaction at the current position in a file.

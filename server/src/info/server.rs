@@ -94,6 +94,12 @@ fn write_own(report: &Report, on_epoll: usize, text: &mut Text) {
         }
     }
     text.line("darter_version", identity::VERSION);
+    let json_source = report
+        .process
+        .replication
+        .following
+        .json_source(&report.settings);
+    text.line(crate::log::json_source::INFO_FIELD, json_source.name());
     text.line("darter_cores", cores).gauge("darter_cores");
     text.line(
         "darter_local_client_cores",

@@ -13,6 +13,7 @@ pub(crate) mod gates;
 pub mod held_output;
 pub(crate) mod horizon;
 pub(crate) mod journaling;
+pub mod json_source;
 pub mod pressure;
 pub mod progress;
 pub mod recorded;

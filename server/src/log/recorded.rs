@@ -84,13 +84,17 @@ impl Refusal {
     }
 
     /// The refusal for a command that was admitted, if its `error` shows a limit of this server, and no conflict with its data.
-    pub fn after(command: &str, error: &[u8]) -> Option<Refusal> {
+    ///
+    /// With `is_exact`, no other writer has changed the data. Any failure of a JSON write then shows
+    /// that a document differs from the source's.
+    pub fn after(command: &str, error: &[u8], is_exact: bool) -> Option<Refusal> {
         let limits = [
             "ERR syntax error",
             "ERR string exceeds",
             "ERR Bad data format",
             "ERR DUMP payload",
             "ERR JSON limit",
+            "ERR can't reproduce",
             "ERR recursion limit",
             "ERR Insufficient memory",
             "ERR problem inserting",
@@ -99,7 +103,8 @@ impl Refusal {
             "IOERR",
         ];
         let is_limit = limits.iter().any(|it| error.starts_with(it.as_bytes()));
-        is_limit.then(|| Refusal {
+        let has_diverged = is_exact && super::json_source::is_json(command.as_bytes());
+        (is_limit || has_diverged).then(|| Refusal {
             command: command.to_owned(),
             error: Some(printable(error.trim_ascii_end())),
         })

@@ -6,7 +6,7 @@
 use super::core_state::CoreLog;
 use super::recorded::Refusal;
 use crate::commands::listing::is_script;
-use crate::config::topic::replication::PropagationError;
+use crate::config::topic::replication::{JsonSource, PropagationError};
 use crate::core::ServerCore;
 use crate::core::context::CoreContext;
 use crate::scripting::library_change::{LibraryChange, Made};
@@ -19,6 +19,7 @@ use engine::order::core::{Queued, Request, Submitted};
 use engine::order::{ExecReply, ShardId};
 use engine::shard::DbIndex;
 use engine::shard::context::Caller;
+use engine::value::json::Source;
 use parking_lot::{Condvar, Mutex, MutexGuard};
 use std::collections::VecDeque;
 use std::iter::Peekable;
@@ -49,6 +50,8 @@ pub enum Step {
     Exec(Vec<Queued>),
     /// A command that runs on no shard, such as FUNCTION LOAD. It runs after all earlier steps have ended.
     Session(CommandId, OwnedArgs),
+    /// The following JSON writes have the meaning of this source.
+    JsonSource(Source),
 }
 
 /// State of a replay, shared by the loader thread and the cores.
@@ -152,6 +155,7 @@ impl Replay {
 pub struct Replaying {
     steps: Peekable<std::vec::IntoIter<Step>>,
     under_way: u64,
+    json_source: Source,
 }
 
 impl Default for Replaying {
@@ -159,6 +163,7 @@ impl Default for Replaying {
         Replaying {
             steps: Vec::new().into_iter().peekable(),
             under_way: 0,
+            json_source: Source::Darter,
         }
     }
 }
@@ -244,6 +249,7 @@ fn replay_step(core: &mut ServerCore, step: Step) {
     let command = match &step {
         Step::Command(id, ..) | Step::Session(id, _) => Some(*id),
         Step::Exec(queue) => queue.first().and_then(|queued| queued.command),
+        Step::JsonSource(_) => None,
     };
     let place = command.map_or(0, |id| id.index() as u32);
     let request = |db| Request {
@@ -251,7 +257,7 @@ fn replay_step(core: &mut ServerCore, step: Step) {
             connection: REPLAY,
             place,
         },
-        caller: Caller::applying(),
+        caller: Caller::applying_from(core.log.replaying.json_source),
         db,
         must_travel: true,
         now: core.context.now,
@@ -287,6 +293,10 @@ fn replay_step(core: &mut ServerCore, step: Step) {
             } else {
                 core.context.engine.submit_exec(request, queue, None);
             }
+        }
+        Step::JsonSource(source) => {
+            core.log.replaying.json_source = source;
+            core.log.replayed(&mut core.context, place, b"");
         }
         Step::Session(id, args) => {
             replay_session(core, id, &args.as_args());
@@ -333,7 +343,9 @@ fn replay_failed(context: &mut CoreContext, name: &str, error: &[u8]) {
         tracing::warn!("The process ends, as propagation-error-behavior says");
         std::process::exit(1);
     }
-    if let Some(refusal) = Refusal::after(name, error) {
+    // `json-source darter` reads a file exactly as earlier releases did.
+    let is_exact = context.settings.replication.json_source != JsonSource::Darter;
+    if let Some(refusal) = Refusal::after(name, error, is_exact) {
         let replay = &context.process.append_only.replay;
         replay.failure().get_or_insert(refusal);
     }

@@ -7,6 +7,9 @@ use std::time::Duration;
 use engine::command::error::CommandError;
 use engine::key::placement::Placement;
 use engine::order::ShardId;
+use engine::value::json::Source;
+use persistence::rdb::format::Version;
+use persistence::rdb::values::stored_rounding;
 use persistence::snapshot::LoadFault;
 use persistence::snapshot::batch::{Batch, Duplicates};
 use persistence::snapshot::reader::{Record, SnapshotReader};
@@ -14,6 +17,7 @@ use persistence::snapshot::reader::{Record, SnapshotReader};
 use crate::config::Settings;
 use crate::core::clock::unix_now;
 use crate::core::process::Process;
+use crate::log::json_source::Author;
 use crate::replication::position::{self, Position};
 use crate::scripting::library::Library;
 use crate::scripting::pool::read_library;
@@ -29,6 +33,8 @@ pub struct Brought {
     pub end: u64,
     /// Replication position in the header.
     pub position: position::Read,
+    /// The server that wrote it.
+    pub author: Author,
 }
 
 /// Loads a snapshot into all shards. Blocks until all keys are stored, so the cores must be running. Clients get LOADING
@@ -186,6 +192,11 @@ impl<'p> Router<'p> {
             match reader.next_record()? {
                 Record::Key(key) => {
                     self.keys += 1;
+                    if self.brought.author.of_stream() == Source::ValkeyJson
+                        && let Some(warning) = stored_rounding(&key.key, key.layout, key.value)
+                    {
+                        tracing::warn!("{warning}");
+                    }
                     let shard = self.placement.of_key(&key.key);
                     if LongValues::takes(&key) {
                         if let Some((shard, batch)) = long.begin(shard, &key) {
@@ -197,7 +208,7 @@ impl<'p> Router<'p> {
                         full = batch.is_full().then_some(shard);
                     }
                 }
-                Record::Aux(name, text) => self.aux(&name, &text),
+                Record::Aux(name, text) => self.aux(&name, &text, reader.version()),
                 Record::Dropped(what, _) => {
                     if dropped.insert(what.clone()) {
                         tracing::warn!("The snapshot contains {what}, which this server drops");
@@ -259,9 +270,10 @@ impl<'p> Router<'p> {
         Ok(())
     }
 
-    fn aux(&mut self, name: &[u8], text: &[u8]) {
+    fn aux(&mut self, name: &[u8], text: &[u8], format: Version) {
         let text = String::from_utf8_lossy(text);
         self.brought.position.take(name, &text);
+        self.brought.author.take(name, &text, format);
         match name {
             b"redis-ver" | b"valkey-ver" => {
                 tracing::info!("Loading RDB produced by version {text}")

@@ -196,8 +196,12 @@ fn load_snapshot(
         Ok(brought) => {
             let position = brought.position.position();
             let note = position.as_ref().and_then(Position::to_note);
-            if let Some(position) = position.filter(|_| settings.replication.replicaof.is_some()) {
-                process.replication.restore_on_replica(position);
+            if settings.replication.replicaof.is_some() {
+                if let Some(position) = position {
+                    process.replication.restore_on_replica(position);
+                }
+                let following = &process.replication.following;
+                following.set_json_source(brought.author.of_stream());
             }
             if let Some((member, note)) = member.zip(note).filter(|(it, note)| it.has_stored(note))
             {

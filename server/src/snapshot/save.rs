@@ -210,6 +210,12 @@ fn snapshot_header(
             u8::from(job.purpose == Purpose::Rewrite).to_string(),
         ),
     ];
+    let source = context
+        .process
+        .replication
+        .following
+        .json_source(&context.settings);
+    aux.push((crate::log::json_source::AUX_FIELD, source.name().to_owned()));
     aux.extend(position.into_iter().flat_map(Position::aux));
     let functions = match job.form.content {
         Content::Nothing => Vec::new(),

@@ -349,6 +349,7 @@ fn announce_full_resync(listener: &TcpListener) -> impl Sized + use<> {
             .expect("the replica sends requests");
         let answer = match line.trim_end() {
             "PING" => "+PONG\r\n".to_owned(),
+            "INFO" => "-NOPERM\r\n".to_owned(),
             "REPLCONF" => "+OK\r\n".to_owned(),
             "PSYNC" => format!("+FULLRESYNC {} 100\r\n", "7".repeat(40)),
             _ => continue,

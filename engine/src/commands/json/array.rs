@@ -3,7 +3,8 @@
 use smallvec::SmallVec;
 
 use super::access::{self, Done, NO_ARRAY, nearest};
-use super::edit::{Edit, Growth, reply_outcomes};
+use super::edit::{Edit, Growth, Matches, reply_outcomes};
+use super::effects::Effect;
 use super::row::{GROWS, INDEX, KEY, PATH, START, STOP, VALUE, docs, row};
 use crate::command::args::Args;
 use crate::command::error::CommandError;
@@ -12,7 +13,7 @@ use crate::command::spec::{Arity, Command};
 use crate::resp::reply::ReplyWriter;
 use crate::shard::context::ShardContext;
 use crate::value::json::path::Path;
-use crate::value::json::{Json, Kind, Node};
+use crate::value::json::{Kind, Node, Source};
 
 pub(super) const ARRAPPEND: Command = row(
     "json.arrappend",
@@ -58,8 +59,19 @@ pub(super) const ARRTRIM: Command = row(
     ),
 );
 
-fn is_array(value: Json<'_>) -> bool {
-    value.kind() == Kind::Array
+/// Finds the arrays at a path. `shifts` is true if the write moves their elements.
+fn arrays(edit: &Edit<'_>, path: &Path<'_>, growth: Growth, shifts: bool) -> Done<Matches> {
+    let matches = edit.find(path, |value| value.kind() == Kind::Array, growth)?;
+    // These modules change an outer array first, and then miss the arrays within it.
+    let misses_inner = match edit.bounds.source {
+        Source::ValkeyJson => true,
+        Source::RedisJson2 | Source::RedisJson8 => shifts,
+        Source::Darter | Source::RedisJson8_8 => false,
+    };
+    match misses_inner && matches.nest() {
+        true => Err(edit.bounds.uncertain("matches within each other")),
+        false => Ok(matches),
+    }
 }
 
 /// Inserts before `index`, or at the end.
@@ -81,17 +93,22 @@ fn insert(
         .map(|text| access::value(text, context.seed()));
     let values: SmallVec<[Node; 1]> = values.collect::<Done<_>>()?;
     let edit = Edit::existing(context, args.at(1))?;
-    let matches = edit.find(&path, is_array, Growth::by_children(&values))?;
+    let matches = arrays(&edit, &path, Growth::by_children(&values), index.is_some())?;
+    let is_valkey = edit.bounds.is_valkey();
     let lengths = edit.apply(&matches, event, &mut |array, seed| {
         let len = array.view().len() as i64;
         let start = index.map_or(len, |index| if index < 0 { len + index } else { index });
+        let (start, effect) = match is_valkey && len == 0 && start < 0 {
+            true => (0, Effect::Value),
+            false => (start, Effect::Repeat(args.skip(3))),
+        };
         if !(0..=len).contains(&start) {
             return Err(CommandError::new("ERR index out of bounds"));
         }
         for (position, value) in (start as usize..).zip(&values) {
             array.insert(position, value.clone(), seed);
         }
-        Ok(len as usize + values.len())
+        Ok((len as usize + values.len(), effect))
     })?;
     reply_outcomes(
         lengths,
@@ -113,7 +130,11 @@ pub(super) fn pop_arguments<'a>(args: &Args<'a>) -> Done<(Path<'a>, i64)> {
 fn pop(context: &mut ShardContext<'_>, args: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
     let (path, index) = pop_arguments(args)?;
     let edit = Edit::existing(context, args.at(1))?;
-    let matches = edit.find(&path, is_array, Growth::default())?;
+    let matches = arrays(&edit, &path, Growth::default(), true)?;
+    // This form is recorded even without an effect, so it does not show the release of its module.
+    if path.is_legacy() && edit.bounds.depends_on_release(&path) {
+        return Err(edit.bounds.uncertain("a filter in a legacy path"));
+    }
     let texts = edit.apply(&matches, "json.arrpop", &mut |array, seed| {
         let at = nearest(index, array.view().len());
         let text = array
@@ -121,7 +142,8 @@ fn pop(context: &mut ShardContext<'_>, args: &Args<'_>, reply: &mut ReplyWriter<
             .children()
             .nth(at)
             .map(|(_, element)| element.to_text());
-        Ok(text.inspect(|_| array.remove(at..at + 1, seed)))
+        let text = text.inspect(|_| array.remove(at..at + 1, seed));
+        Ok((text, Effect::Repeat(args.skip(args.len().min(3)))))
     })?;
     reply_outcomes(
         texts,
@@ -139,7 +161,13 @@ fn trim(context: &mut ShardContext<'_>, args: &Args<'_>, reply: &mut ReplyWriter
     let path = access::path(args.at(2))?;
     let (start, stop) = (access::integer(args.at(3))?, access::integer(args.at(4))?);
     let edit = Edit::existing(context, args.at(1))?;
-    let matches = edit.find(&path, is_array, Growth::default())?;
+    let matches = arrays(&edit, &path, Growth::default(), true)?;
+    // valkey-json does not count negative indexes from the end.
+    let (start, stop) = match edit.bounds.is_valkey() {
+        true if stop < 0 => (1, 0),
+        true => (start.max(0), stop),
+        false => (start, stop),
+    };
     let lengths = edit.apply(&matches, "json.arrtrim", &mut |array, seed| {
         let len = array.view().len();
         let end = len.min(nearest(stop, len) + 1);
@@ -150,7 +178,12 @@ fn trim(context: &mut ShardContext<'_>, args: &Args<'_>, reply: &mut ReplyWriter
         });
         array.remove(end..len, seed);
         array.remove(0..first, seed);
-        Ok(end - first)
+        let effect = if first < end {
+            Effect::Trim(first, end - 1)
+        } else {
+            Effect::Trim(1, 0)
+        };
+        Ok((end - first, effect))
     })?;
     reply_outcomes(
         lengths,

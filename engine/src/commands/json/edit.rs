@@ -8,14 +8,15 @@ use std::ops::Range;
 use smallvec::SmallVec;
 
 use super::access::{Done, NO_KEY, WRONG_TYPE};
+use super::effects::{Effect, Effects};
 use crate::command::error::CommandError;
 use crate::effect::event::Event;
 use crate::keyspace::key::HashSeed;
 use crate::resp::reply::ReplyWriter;
 use crate::shard::context::ShardContext;
 use crate::shard::guard::Guard;
-use crate::value::json::path::{Budget, Path};
-use crate::value::json::{Document, Json, Kind, MOST_LEVELS, Node};
+use crate::value::json::path::{Budget, Found, Path, TooCostly, Unfollowed};
+use crate::value::json::{Document, Json, Kind, MOST_LEVELS, Node, Source};
 
 /// Memory in bytes up to which a client's writes may extend a document.
 const MOST_BYTES: usize = 1 << 30;
@@ -26,18 +27,37 @@ const ITEM_STEPS: usize = 16;
 /// The result of a change for each match; None where it did not fit.
 pub(super) type Outcomes<T> = SmallVec<[Option<T>; 1]>;
 
-/// The limits of a write.
+/// The limits and the meaning of a write.
 #[derive(Clone, Copy)]
 pub(super) struct Bounds {
     /// True if a primary has accepted the write. Its documents may take other amounts of memory than those here.
     is_decided: bool,
+    pub(super) source: Source,
 }
 
 impl Bounds {
     pub(super) fn of(context: &ShardContext<'_>) -> Bounds {
         Bounds {
             is_decided: context.caller().applies(),
+            source: context.caller().json_source(),
         }
+    }
+
+    pub(super) fn is_valkey(self) -> bool {
+        self.source == Source::ValkeyJson
+    }
+
+    /// True if the patch releases of the source may find different matches for `path`.
+    pub(super) fn depends_on_release(self, path: &Path<'_>) -> bool {
+        matches!(self.source, Source::RedisJson2 | Source::RedisJson8) && path.has_filter()
+    }
+
+    /// The error for a recorded write whose effect on its source can't be reproduced.
+    pub(super) fn uncertain(self, construct: &str) -> CommandError {
+        CommandError::with(format!(
+            "ERR can't reproduce the result of {} for {construct}",
+            self.source.name()
+        ))
     }
 
     pub(super) fn budget(self, root: Json<'_>) -> Budget {
@@ -134,6 +154,8 @@ pub(super) struct Matches {
     fitting: SmallVec<[(usize, Range<usize>); 1]>,
     /// Number of all matches.
     count: usize,
+    /// True if the path selects this match in all modules, so that it can be logged as it is.
+    pub(super) is_portable: bool,
 }
 
 impl Matches {
@@ -143,17 +165,78 @@ impl Matches {
         bounds: Bounds,
         fits: fn(Json<'_>) -> bool,
     ) -> Done<Matches> {
-        let mut matches = Matches::default();
-        path.select(root, &mut bounds.budget(root), &mut |location, value| {
-            matches.push(fits(value).then_some(location));
-            true
+        Matches::collect(path, root, bounds, |found| match found {
+            Found::Value(value) => Some(fits(value)),
+            Found::Vacancy => None,
+        })
+    }
+
+    /// Finds the objects to which valkey-json's SET adds the last name of the path.
+    pub(super) fn vacancies(path: &Path<'_>, root: Json<'_>, bounds: Bounds) -> Done<Matches> {
+        Matches::collect(path, root, bounds, |found| {
+            matches!(found, Found::Vacancy).then_some(true)
+        })
+    }
+
+    /// `fits` returns None for a result that does not count as a match.
+    fn collect(
+        path: &Path<'_>,
+        root: Json<'_>,
+        bounds: Bounds,
+        fits: impl Fn(Found<'_>) -> Option<bool>,
+    ) -> Done<Matches> {
+        let mut matches = Matches {
+            is_portable: path.is_portable(),
+            ..Matches::default()
+        };
+        let selected = path.select_as(
+            bounds.source,
+            root,
+            &mut bounds.budget(root),
+            &mut |location, found| {
+                if let Some(fits) = fits(found) {
+                    matches.push(fits.then_some(location));
+                }
+            },
+        );
+        selected.map_err(|reason| match reason {
+            Unfollowed::TooCostly => TooCostly.into(),
+            Unfollowed::Uncertain(construct) => bounds.uncertain(construct),
         })?;
         let Matches {
             positions, fitting, ..
         } = &mut matches;
         // Of the same location, the first match is changed first.
         fitting.sort_unstable_by_key(|(number, range)| (&positions[range.clone()], !*number));
+        if bounds.is_valkey() {
+            fitting.dedup_by_key(|(_, range)| &positions[range.clone()]);
+        }
         Ok(matches)
+    }
+
+    /// True if a match is within another one.
+    pub(super) fn nest(&self) -> bool {
+        let mut pairs = self.locations().zip(self.locations().skip(1));
+        pairs.any(|(outer, inner)| inner.len() > outer.len() && inner.starts_with(outer))
+    }
+
+    /// True if one of `others` is at or within a match.
+    pub(super) fn contain_any(&self, others: &Matches) -> bool {
+        let has = |location: &[u32]| {
+            self.fitting
+                .binary_search_by_key(&location, |(_, range)| &self.positions[range.clone()])
+                .is_ok()
+        };
+        others
+            .locations()
+            .any(|inner| (0..=inner.len()).any(|len| has(&inner[..len])))
+    }
+
+    /// True if a value is matched twice.
+    pub(super) fn repeat(&self) -> bool {
+        self.locations()
+            .zip(self.locations().skip(1))
+            .any(|(one, next)| one == next)
     }
 
     pub(super) fn push(&mut self, location: Option<&[u32]>) {
@@ -217,35 +300,41 @@ impl<'s> Edit<'s> {
     }
 
     /// Changes each match, and records the write if there is one. Invariant: a `change` that fails leaves its value as it was.
-    pub(super) fn apply<T>(
+    pub(super) fn apply<'e, T>(
         mut self,
         matches: &Matches,
         event: &'static str,
-        change: &mut dyn FnMut(&mut Node, HashSeed) -> Done<T>,
+        change: &mut dyn FnMut(&mut Node, HashSeed) -> Done<(T, Effect<'e>)>,
     ) -> Done<Outcomes<T>> {
         let mut outcomes: Outcomes<T> = (0..matches.count).map(|_| None).collect();
         let before = (matches.fitting.len() > 1).then(|| self.document.root.clone());
-        let (seed, mut failure) = (self.document.seed(), None);
+        let (seed, mut effects) = (self.document.seed(), Effects::begin(&mut self.document));
         for (number, range) in matches.fitting.iter().rev() {
-            self.document
-                .root
-                .update(
-                    &matches.positions[range.clone()],
-                    seed,
-                    &mut |node| match change(node, seed) {
-                        Ok(outcome) => outcomes[*number] = Some(outcome),
-                        Err(error) => failure = Some(error),
-                    },
-                );
-            if let Some(error) = failure {
-                if let Some(before) = before {
-                    self.document.root = before;
+            let (location, mut result) = (&matches.positions[range.clone()], None);
+            self.document.root.update(location, seed, &mut |node| {
+                result = Some(change(node, seed))
+            });
+            let (outcome, effect) = match result.expect("the change was called") {
+                Ok(changed) => changed,
+                Err(error) => {
+                    if let Some(before) = before {
+                        self.document.root = before;
+                    }
+                    self.document.leave();
+                    return Err(error);
                 }
-                self.document.leave();
-                return Err(error);
+            };
+            outcomes[*number] = Some(outcome);
+            // The usual write is logged as it is, which takes no copy.
+            effects.take_if(|_| matches.is_portable && matches!(effect, Effect::Repeat(_)));
+            if let Some(effects) = &mut effects {
+                effects.add(event, self.root(), location, effect);
             }
         }
         if !matches.is_empty() {
+            if let Some(effects) = effects {
+                effects.finish(&mut self.document);
+            }
             self.document.commit(Event::module(event));
         }
         Ok(outcomes)

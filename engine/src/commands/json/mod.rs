@@ -2,11 +2,14 @@
 //!
 //! A path that begins with `$` gets an array with an element for each match, null where the type does not fit. A legacy path
 //! gets one reply: a read that of the first match, a write that of the last fitting one.
+//!
+//! A write from a primary or an AOF has the meaning of the module that recorded it.
 
 mod access;
 mod array;
 mod delete;
 mod edit;
+mod effects;
 mod get;
 mod inspect;
 mod row;

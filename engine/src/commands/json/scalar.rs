@@ -2,6 +2,7 @@
 
 use super::access::{self, Done, EXPECTED_STRING};
 use super::edit::{Edit, Growth, reply_outcomes};
+use super::effects::Effect;
 use super::row::{GROWS, KEY, PATH, VALUE, docs, row};
 use crate::command::args::Args;
 use crate::command::error::CommandError;
@@ -10,7 +11,10 @@ use crate::command::spec::{Argument, ArgumentKind, Arity, Command};
 use crate::resp::reply::{Protocol, ReplyWriter};
 use crate::shard::context::ShardContext;
 use crate::value::json::path::Path;
-use crate::value::json::{Kind, Number};
+use crate::value::json::{Json, Kind, Number};
+
+/// Longest string that STRAPPEND searches for a NUL.
+const SEARCHED_BYTES: usize = 2000;
 
 const WITH_NUMBER: &[Argument] = &[KEY, PATH, Argument::new("number", ArgumentKind::Double)];
 
@@ -94,6 +98,29 @@ impl Operation {
             .ok_or(CommandError::new("ERR result is not a number"))
     }
 
+    /// valkey-json multiplies doubles, and adds them after an overflow. It prints no `.0`.
+    fn result_of_valkey(&self, one: Number, other: Number) -> Done<Number> {
+        const EXACT_INTEGERS: f64 = (1_u64 << 53) as f64;
+        let is_sum = self.event == SUM.event;
+        if is_sum && let Ok(sum @ Number::Signed(_)) = self.result(one, other) {
+            return Ok(sum);
+        }
+        let result = self
+            .result(Number::Float(one.to_float()), other)?
+            .to_float();
+        let limit = if is_sum {
+            EXACT_INTEGERS
+        } else {
+            i64::MAX as f64
+        };
+        Ok(
+            match result.fract() == 0.0 && (-limit..limit).contains(&result) {
+                true => Number::Signed(result as i64),
+                false => Number::Float(result),
+            },
+        )
+    }
+
     fn run(
         &self,
         context: &mut ShardContext<'_>,
@@ -106,14 +133,25 @@ impl Operation {
         let operand = access::value(args.at(3), context.seed())?.view().number();
         let edit = Edit::existing(context, args.at(1))?;
         let matches = edit.find(&path, |value| value.kind().is_number(), Growth::default())?;
+        let is_valkey = edit.bounds.is_valkey();
         let results = edit.apply(&matches, self.event, &mut |node, _| {
             let (old, operand) = node
                 .view()
                 .number()
                 .zip(operand)
                 .ok_or(CommandError::new("bad input number"))?;
-            self.result(old, operand)
-                .inspect(|result| *node = (*result).into())
+            let result = match is_valkey {
+                true => self.result_of_valkey(old, operand)?,
+                false => self.result(old, operand)?,
+            };
+            *node = result.into();
+            let are_integers = [old, operand, result]
+                .iter()
+                .all(|it| matches!(it, Number::Signed(_)));
+            Ok(match are_integers && self.event == SUM.event {
+                true => (result, Effect::Repeat(args.skip(3))),
+                false => (result, Effect::Value),
+            })
         })?;
         if reply.protocol() == Protocol::Resp3 {
             return reply_outcomes(results, false, NO_NUMBER, reply, |reply, number| {
@@ -159,7 +197,7 @@ fn toggle(context: &mut ShardContext<'_>, args: &Args<'_>, reply: &mut ReplyWrit
     let values = edit.apply(&matches, "json.toggle", &mut |node, _| {
         let value = node.view().boolean() == Some(false);
         *node = value.into();
-        Ok(value)
+        Ok((value, Effect::Repeat(args.skip(3))))
     })?;
     let no_match = CommandError::new("ERR Path does not exist or not a bool");
     reply_outcomes(
@@ -187,10 +225,25 @@ fn append(context: &mut ShardContext<'_>, args: &Args<'_>, reply: &mut ReplyWrit
         |value| value.kind() == Kind::String,
         Growth::by(&value),
     )?;
-    let more = value.view().string();
+    let (more, bounds) = (value.view().string(), edit.bounds);
     let lengths = edit.apply(&matches, "json.strappend", &mut |node, _| {
-        node.push_str(more.as_ref().ok_or(EXPECTED_STRING)?);
-        Ok(node.view().len())
+        let more = more.as_ref().ok_or(EXPECTED_STRING)?;
+        // valkey-json cuts both strings at a NUL. To search a long one would take linear time.
+        let old = Some(node.view()).filter(|old| old.len() <= SEARCHED_BYTES);
+        let has_nul = more.contains(&0)
+            || old
+                .and_then(Json::string)
+                .is_some_and(|old| old.contains(&0));
+        if has_nul && bounds.is_valkey() {
+            return Err(bounds.uncertain("a string with a NUL"));
+        }
+        node.push_str(more);
+        let effect = if has_nul {
+            Effect::Value
+        } else {
+            Effect::Repeat(args.skip(args.len() - 1))
+        };
+        Ok((node.view().len(), effect))
     })?;
     let no_match = CommandError::new("ERR Path does not exist or not a string");
     reply_outcomes(

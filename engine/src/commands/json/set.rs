@@ -2,6 +2,7 @@
 
 use super::access::{self, Done, WRONG_TYPE};
 use super::edit::{Bounds, Edit, Growth, Matches};
+use super::effects::{Effect, log_document};
 use super::row::{GROWS, KEY, PATH, VALUE, WRITTEN_KEY, docs, row};
 use crate::command::args::Args;
 use crate::command::error::CommandError;
@@ -13,7 +14,7 @@ use crate::resp::reply::ReplyWriter;
 use crate::shard::context::{ShardContext, Ttl};
 use crate::shard::parcel::Parcel;
 use crate::value::json::path::Path;
-use crate::value::json::{Json, Kind, Node, Precision};
+use crate::value::json::{Json, Kind, Node, Precision, Source};
 use crate::value::{NewValue, Value, ValueRef};
 
 const CONDITIONS: &[Argument] = &[Argument::word("nx", "NX"), Argument::word("xx", "XX")];
@@ -70,6 +71,8 @@ pub(super) struct Request<'a> {
     may_replace: bool,
     merges: bool,
     precision: Option<Precision>,
+    /// The argument with the value, if the command can be logged with it.
+    operand: Option<Args<'a>>,
 }
 
 /// The place of a write.
@@ -77,9 +80,8 @@ enum Target<'n> {
     /// The condition is not met, or there is no object for the new member.
     Nowhere,
     Key,
-    Values(Matches),
-    /// A new member of this object.
-    Member(Matches, &'n str),
+    /// Values that are replaced or patched, and objects that get a new member with this name.
+    Within(Matches, Option<(Matches, &'n str)>),
 }
 
 impl<'a> Request<'a> {
@@ -90,6 +92,7 @@ impl<'a> Request<'a> {
             may_replace: true,
             merges: false,
             precision: None,
+            operand: None,
         })
     }
 
@@ -110,6 +113,7 @@ impl<'a> Request<'a> {
                 _ => return Err(CommandError::SYNTAX),
             }
         }
+        request.operand = request.precision.is_none().then(|| args.few(3, 1));
         Ok(request)
     }
 
@@ -128,6 +132,16 @@ impl<'a> Request<'a> {
             (Some(root), _) => root,
         };
         let mut matches = Matches::find(&self.path, root, bounds, |_| true)?;
+        // The modules write to the outer match first, and then look for the inner one in the result.
+        let sets_inner = matches!(bounds.source, Source::ValkeyJson | Source::RedisJson2);
+        let is_order_visible =
+            self.merges || sets_inner && value.view().children().next().is_some();
+        if bounds.source != Source::Darter && is_order_visible && matches.nest() {
+            return Err(bounds.uncertain("matches within each other"));
+        }
+        if bounds.is_valkey() && !self.merges {
+            return self.target_of_valkey(root, matches, value, bounds);
+        }
         if self.may_replace && !matches.is_empty() {
             let growth = if self.merges {
                 Growth::by_patch
@@ -135,7 +149,7 @@ impl<'a> Request<'a> {
                 Growth::by
             };
             bounds.admit(root, &matches, growth(value))?;
-            return Ok(Target::Values(matches));
+            return Ok(Target::Within(matches, None));
         }
         if self.may_add && !self.path.is_singular() {
             return Err(CommandError::new("Err wrong static path"));
@@ -147,6 +161,10 @@ impl<'a> Request<'a> {
             .path
             .last_name()
             .ok_or(CommandError::new("ERR array index out of range"))?;
+        let keeps_escapes = matches!(bounds.source, Source::RedisJson2 | Source::RedisJson8);
+        if keeps_escapes && !self.merges && self.path.has_escapes() && name.contains(['\\', '"']) {
+            return Err(bounds.uncertain("a new name with escapes"));
+        }
         self.path
             .select_parents(root, &mut bounds.budget(root), &mut |location, parent| {
                 matches.push((parent.kind() == Kind::Object).then_some(location));
@@ -160,8 +178,41 @@ impl<'a> Request<'a> {
         Ok(if matches.is_empty() {
             Target::Nowhere
         } else {
-            Target::Member(matches, name)
+            Target::Within(Matches::default(), Some((matches, name)))
         })
+    }
+
+    /// valkey-json adds a member to each object that a wildcard or a filter leads to. It records
+    /// only writes whose NX or XX was met.
+    fn target_of_valkey(
+        &self,
+        root: Json<'_>,
+        matches: Matches,
+        value: &Node,
+        bounds: Bounds,
+    ) -> Done<Target<'_>> {
+        bounds.admit(root, &matches, Growth::by(value))?;
+        let objects = Matches::vacancies(&self.path, root, bounds)?;
+        let Some(name) = self.path.last_name().filter(|_| !objects.is_empty()) else {
+            return Ok(Target::Within(matches, None));
+        };
+        if name.contains(['/', '~']) {
+            return Err(bounds.uncertain("a new name with / or ~"));
+        }
+        // Version 1.0 then gives the new members the old value of the replaced one.
+        if matches.locations().count() == 1 {
+            return Err(bounds.uncertain("a path that replaces one member and adds others"));
+        }
+        // Filters lead to objects at different depths, so that one may be within a replaced value.
+        if matches.contain_any(&objects) {
+            return Err(bounds.uncertain("matches within each other"));
+        }
+        bounds.admit(
+            root,
+            &objects,
+            Growth::by_children(std::slice::from_ref(value)),
+        )?;
+        Ok(Target::Within(matches, Some((objects, name))))
     }
 
     /// Returns false if the value has no place.
@@ -172,31 +223,57 @@ impl<'a> Request<'a> {
         value: Node,
         event: &'static str,
     ) -> Done<bool> {
-        let bounds = Bounds::of(context);
-        let edit = Edit::open(context, key)?;
-        let (matches, name) = match self.target(edit.as_ref().map(Edit::root), &value, bounds)? {
+        let (bounds, is_logged) = (Bounds::of(context), context.log().is_read);
+        let mut edit = Edit::open(context, key)?;
+        let (matches, added) = match self.target(edit.as_ref().map(Edit::root), &value, bounds)? {
             Target::Nowhere => return Ok(false),
             Target::Key => {
-                drop(edit);
+                let expiry = edit
+                    .filter(|_| is_logged)
+                    .and_then(|edit| edit.document.expiry());
+                if is_logged && (expiry.is_some() || self.operand.is_none()) {
+                    let kept = expiry.filter(|_| !bounds.is_valkey());
+                    log_document(context.log(), key, &value.view().to_text(), kept);
+                    if kept != expiry {
+                        context.log().instead(&[b"PERSIST", key]);
+                    }
+                }
+                let ttl = if bounds.is_valkey() {
+                    Ttl::Clear
+                } else {
+                    Ttl::Keep
+                };
                 context.put(
                     key,
                     NewValue::Owned(document(value)),
-                    Ttl::Keep,
+                    ttl,
                     Event::module(event),
                 );
                 return Ok(true);
             }
-            Target::Values(matches) => (matches, None),
-            Target::Member(object, name) => (object, Some(name)),
+            Target::Within(matches, added) => (matches, added),
         };
+        if let Some((objects, name)) = added {
+            let operand = self.operand.filter(|_| objects.is_portable);
+            edit.ok_or(access::NO_KEY)?
+                .apply(&objects, event, &mut |object, seed| {
+                    object.set_member(name.as_bytes(), value.clone(), seed);
+                    Ok(((), operand.map_or(Effect::Member(name), Effect::Repeat)))
+                })?;
+            if matches.is_empty() {
+                return Ok(true);
+            }
+            // New members come last, so the other matches have not moved.
+            edit = Edit::open(context, key)?;
+        }
+        let operand = self.operand.filter(|_| self.merges || matches.is_portable);
         edit.ok_or(access::NO_KEY)?
             .apply(&matches, event, &mut |node, seed| {
-                match name {
-                    Some(name) => node.set_member(name.as_bytes(), value.clone(), seed),
-                    None if self.merges => node.merge(value.view(), seed),
-                    None => *node = value.clone(),
+                match self.merges {
+                    true => node.merge(value.view(), seed),
+                    false => *node = value.clone(),
                 }
-                Ok(())
+                Ok(((), operand.map_or(Effect::Value, Effect::Repeat)))
             })?;
         Ok(true)
     }
@@ -253,6 +330,7 @@ fn set(context: &mut ShardContext<'_>, args: &Args<'_>, reply: &mut ReplyWriter<
 fn merge(context: &mut ShardContext<'_>, args: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
     let request = Request {
         merges: true,
+        operand: Some(args.skip(3)),
         ..Request::new(args.at(2))?
     };
     request.run("json.merge", context, args, reply)
@@ -283,6 +361,18 @@ fn gather(context: &mut ShardContext<'_>, args: &Args<'_>, key: usize) -> Payloa
             Some(ValueRef::Json(document)) => Some(document.root.view()),
             Some(_) => return Err(WRONG_TYPE),
         };
+        // MSET is recorded even without a match, so it does not show the release of its module.
+        if bounds.depends_on_release(&request.path) {
+            return Err(bounds.uncertain("a filter in JSON.MSET"));
+        }
+        // RedisJSON evaluates all paths first, and valkey-json each after the earlier writes.
+        let mut earlier = (1..key).step_by(3);
+        if bounds.source != Source::Darter
+            && !request.path.is_singular()
+            && earlier.any(|at| args.at(at) == args.at(key))
+        {
+            return Err(bounds.uncertain("a search in a key that the command has changed"));
+        }
         Ok(match request.target(root, &value, bounds)? {
             Target::Nowhere => Payload::Nothing,
             _ => Payload::Value(Parcel::new(document(value), None)),
@@ -305,6 +395,14 @@ fn apply(context: &mut ShardContext<'_>, args: &Args<'_>, key: usize, payload: P
         && let Ok(request) = Request::new(args.at(key + 1))
     {
         // An earlier triple for the same key may have taken away the place. Then this one is skipped, as in RedisJSON.
-        drop(request.write(context, args.at(key), value.root, "json.mset"));
+        let written = request.write(context, args.at(key), value.root, "json.mset");
+        if let Err(error) = written
+            && Bounds::of(context).is_valkey()
+        {
+            let (key, error) = (args.at(key).escape_ascii(), error.line());
+            context
+                .shard()
+                .warn(|| format!("JSON.MSET has skipped a write to '{key}': {error}"));
+        }
     }
 }

@@ -13,6 +13,8 @@ mod stream;
 pub(crate) mod stream_tail;
 mod string;
 
+pub use module::stored_rounding;
+
 use super::fault::{Fault, FaultKind};
 use super::format::{ValueType, Version};
 use super::reader::Reader;

@@ -87,7 +87,7 @@ mod tests {
         let mut report = Report::begun(Primary { host, port }, SteadyMillis(0));
         report.was_joined = true;
         assert!(matches!(sync_of(&report, false), Sync::Synced { .. }));
-        report.refusal = Refusal::after("set", b"ERR syntax error");
+        report.refusal = Refusal::after("set", b"ERR syntax error", true);
         assert_eq!(sync_of(&report, false), Sync::Incomplete);
     }
 }

@@ -3,6 +3,7 @@
 use super::network::is_host;
 use super::{NATURAL, PORT, POSITIVE, WIDE_NATURAL};
 use crate::config::value::{Kind, Reason, Text, Value, ValueLine, choice};
+use engine::value::json::Source;
 
 choice! {
     /// Way in which a replica loads a snapshot that it receives.
@@ -29,6 +30,38 @@ choice! {
         Panic = "panic",
         /// End the process if it is a replica.
         PanicOnReplicas = "panic-on-replicas",
+    }
+}
+
+choice! {
+    /// Implementation whose meaning the JSON writes of a primary or an AOF have.
+    pub enum JsonSource {
+        /// The usual module of the server that has recorded them.
+        Auto = "auto",
+        /// Darter.
+        Darter = "darter",
+        /// RedisJSON 2.
+        RedisJson2 = "redisjson-2",
+        /// RedisJSON 8.0 to 8.6.
+        RedisJson8 = "redisjson-8.0",
+        /// RedisJSON 8.8 and later.
+        RedisJson8_8 = "redisjson-8.8",
+        /// valkey-json.
+        ValkeyJson = "valkey-json",
+    }
+}
+
+impl JsonSource {
+    /// The configured source, or else the detected one.
+    pub fn or(self, detected: Source) -> Source {
+        match self {
+            JsonSource::Auto => detected,
+            JsonSource::Darter => Source::Darter,
+            JsonSource::RedisJson2 => Source::RedisJson2,
+            JsonSource::RedisJson8 => Source::RedisJson8,
+            JsonSource::RedisJson8_8 => Source::RedisJson8_8,
+            JsonSource::ValkeyJson => Source::ValkeyJson,
+        }
     }
 }
 
@@ -76,6 +109,8 @@ topic! {
         priority: u32 = 100, "replica-priority" / "slave-priority", NATURAL;
         /// Lets REPLICAOF NO ONE promote a replica that has stopped at a command of its primary, and so lacks writes.
         promote_incomplete: bool = false, "replica-promote-incomplete", Kind::Switch, [OWN];
+        /// Module whose meaning the JSON writes of a primary or an AOF have; auto goes by the kind of server.
+        json_source: JsonSource = JsonSource::Auto, "json-source", Kind::Choice(JsonSource::WORDS), [OWN];
         /// Makes Sentinel report this replica to clients.
         announced: bool = true, "replica-announced", Kind::Switch;
         /// Address announced to the primary and to Sentinel.

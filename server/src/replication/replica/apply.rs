@@ -19,6 +19,7 @@ use crate::config::topic::replication::PropagationError;
 use crate::core::ServerCore;
 use crate::core::context::CoreContext;
 use crate::core::waiting::Waiting;
+use crate::log::json_source::warn_of_rounding;
 use crate::log::recorded::{Admitted, Refusal, admit};
 use crate::replication::core_state::CoreReplication;
 use crate::replication::members::on_replica::learn_members;
@@ -32,6 +33,7 @@ use engine::order::block::Client;
 use engine::order::core::{Queued, Request, Submitted};
 use engine::shard::DbIndex;
 use engine::shard::context::Caller;
+use engine::value::json::Source;
 use replication::replica::{Unit, Units};
 use runtime::net::{ConnId, PeerAddr};
 use std::collections::VecDeque;
@@ -207,6 +209,7 @@ pub(super) fn apply_units(core: &mut ServerCore, applying: &mut Applying) -> Res
                         Admitted::Nothing => return,
                     };
                     *last = Some(id);
+                    warn_of_rounding(json_source(&core.context), &words);
                     match runs_alone(id) {
                         true => waiting.push_back(Step::Alone(id, db, OwnedArgs::copy(&words))),
                         false => *refusal = submit_of_stream(core, under_way, db, id, &words, size),
@@ -296,6 +299,7 @@ fn plan_exec(
             Admitted::Translated(id, words) => (id, words),
             Admitted::Nothing => continue,
         };
+        warn_of_rounding(json_source(context), &words.as_args());
         match runs_alone(id) {
             true => alone.push(Step::Alone(id, db, words)),
             false => data.push(queued(id, db, words)),
@@ -344,6 +348,14 @@ fn submit_of_stream(
     None
 }
 
+fn json_source(context: &CoreContext) -> Source {
+    context
+        .process
+        .replication
+        .following
+        .json_source(&context.settings)
+}
+
 fn stream_request(context: &CoreContext, tag: Tag, db: DbIndex) -> Request {
     let place = tag.to_bits();
     Request {
@@ -351,7 +363,7 @@ fn stream_request(context: &CoreContext, tag: Tag, db: DbIndex) -> Request {
             connection: STREAM,
             place,
         },
-        caller: Caller::applying(),
+        caller: Caller::applying_from(json_source(context)),
         db,
         must_travel: true,
         now: context.now,
@@ -401,7 +413,7 @@ fn check_applied(context: &mut CoreContext, command: usize, reply: &[u8]) -> Opt
         name,
         &String::from_utf8_lossy(error.trim_ascii_end()),
     );
-    let refusal = Refusal::after(name, error)?;
+    let refusal = Refusal::after(name, error, context.settings.replication.read_only)?;
     // The offset includes the command, so no server may take this data for a part of the primary's history.
     replace_history(context, None);
     Some(refusal)

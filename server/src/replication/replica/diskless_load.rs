@@ -112,6 +112,8 @@ fn take_stages(context: &mut CoreContext, attempt: u64, loaded: Loaded) {
         if let Err(error) = libraries.restore(loaded.libraries, Restore::Flush) {
             tracing::warn!("Failed creating the functions library: {}", error.line());
         }
+        let following = &core.context.process.replication.following;
+        following.set_json_source(loaded.brought.author.of_stream());
         replace_history(&mut core.context, Some(known));
         let take = |_| {
             Some(ShardTask::new(|shard: &mut Shard, now| {

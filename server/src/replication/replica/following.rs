@@ -4,8 +4,10 @@ use parking_lot::{Mutex, MutexGuard};
 use std::sync::atomic::{AtomicBool, AtomicU8, Ordering};
 
 use engine::time::SteadyMillis;
+use engine::value::json::Source;
 use replication::replica::LinkState;
 
+use crate::config::Settings;
 use crate::config::topic::replication::Primary;
 use crate::log::recorded::Refusal;
 use crate::replication::position::Position;
@@ -35,6 +37,9 @@ pub struct Following {
     restored: Mutex<Option<Position>>,
     /// True until the data on disk is loaded at the start.
     is_starting: AtomicBool,
+    /// Number of the detected source of the stream's JSON writes. It outlasts a promotion, as
+    /// replicas may still lack writes of the former primary.
+    json_source: AtomicU8,
 }
 
 impl Default for Following {
@@ -46,6 +51,7 @@ impl Default for Following {
             is_read_only: AtomicBool::new(true),
             restored: Mutex::default(),
             is_starting: AtomicBool::new(false),
+            json_source: AtomicU8::new(Source::Darter as u8),
         }
     }
 }
@@ -111,6 +117,18 @@ impl Following {
     #[inline]
     pub fn refuses_writes(&self) -> bool {
         self.is_replica() && self.is_read_only.load(Ordering::Relaxed)
+    }
+
+    /// The implementation whose meaning the JSON writes in the replication stream have.
+    #[inline]
+    pub(crate) fn json_source(&self, settings: &Settings) -> Source {
+        let detected = Source::ALL[usize::from(self.json_source.load(Ordering::Relaxed))];
+        settings.replication.json_source.or(detected)
+    }
+
+    /// Records the source that the primary's RDB or INFO has shown.
+    pub(crate) fn set_json_source(&self, source: Source) {
+        self.json_source.store(source as u8, Ordering::Relaxed);
     }
 
     /// Sets the value of `replica-read-only`.

@@ -441,6 +441,9 @@ fn resume_history(
     followed.applying.tell();
     followed.is_unrelated = false;
     let state = &context.process.replication;
+    if let Some(source) = crate::log::json_source::of_info(followed.link.description()) {
+        state.following.set_json_source(source);
+    }
     let mut history = state.history();
     let is_renamed = id.is_some_and(|id| id != history.id());
     if let Some(id) = id {
@@ -605,6 +608,7 @@ fn greet_primary(
     if context.process.cluster.is_some() {
         followed.link.require_approval();
     }
+    followed.link.require_description();
     // A partial resync would bring the refused command again.
     let known = known.filter(|_| followed.applying.refusal.is_none());
     followed

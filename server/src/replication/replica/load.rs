@@ -195,7 +195,11 @@ fn end_load_of_primary(core: &mut ServerCore, attempt: u64, result: Result<Broug
 fn loaded_of_primary(core: &mut ServerCore, attempt: u64, result: Result<Brought, LoadFault>) {
     let is_good = result.is_ok();
     let db = match result {
-        Ok(brought) => brought.position.db(),
+        Ok(brought) => {
+            let following = &core.context.process.replication.following;
+            following.set_json_source(brought.author.of_stream());
+            brought.position.db()
+        }
         Err(fault) => {
             tracing::warn!("{fault}");
             with_followed(core, attempt, |_, followed| {

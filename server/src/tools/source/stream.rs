@@ -26,6 +26,7 @@ use super::super::progress::ProgressLine;
 use super::super::{UNKNOWN_COMMAND, now};
 use super::{Brought, Source, origin};
 use crate::launch::shutdown_signals::{self, ShutdownSignals};
+use crate::log::json_source::{ANNOTATION, Author};
 use crate::log::recorded::{Refusal, admit_anywhere};
 
 /// Interval of the acknowledgements.
@@ -89,12 +90,9 @@ impl Source for Stream {
         let inside = |name: &str| names.log.file(name).display().to_string();
         receive(client, draft, &inside(&base), progress)?;
         let mut file = draft.create(&inside(&increment)).map_err(unwritten)?;
-        if let Some(db) = selected_after(&draft.folder().join(inside(&base))) {
-            let mut select = Vec::new();
-            let words: OwnedArgs = [&b"SELECT"[..], &db].into_iter().collect();
-            encode(&words.as_args(), &mut select);
-            file.write(&select).map_err(unwritten)?;
-        }
+        let preface = preface(&draft.folder().join(inside(&base)));
+        file.write(&preface.unwrap_or_default())
+            .map_err(unwritten)?;
         draft.reserve().map_err(unwritten)?;
         let mut recorder = Recorder::new(file, offset);
         recorder.follow(client, self.follow, progress)?;
@@ -124,17 +122,24 @@ impl Source for Stream {
     }
 }
 
-/// The database in which the stream continues after a snapshot, as its number in text. A source that is a replica passes on the
-/// stream of its primary, which does not select it again. None if the snapshot does not say.
-fn selected_after(snapshot: &Path) -> Option<Vec<u8>> {
+/// The start of the AOF that follows a snapshot: the database in which the stream continues, and
+/// the source of its JSON writes. A replica passes on the stream of its primary, which does not
+/// select the database again. None if the snapshot is unreadable, which its check then reports.
+fn preface(snapshot: &Path) -> Option<Vec<u8>> {
     let (source, size) = (RealDisk.open(snapshot).ok()?, RealDisk.size(snapshot).ok()?);
     let mut reader = SnapshotReader::new(source, size, u32::MAX, false).ok()?;
+    let (mut bytes, mut author) = (Vec::new(), Author::default());
     while let Ok(Record::Aux(name, text)) = reader.next_record() {
-        if name == b"repl-stream-db" {
-            return Some(text).filter(|number| number != b"0" && !number.starts_with(b"-"));
+        author.take(&name, &String::from_utf8_lossy(&text), reader.version());
+        if name == b"repl-stream-db" && text != b"0" && !text.starts_with(b"-") {
+            let words: OwnedArgs = [&b"SELECT"[..], &text].into_iter().collect();
+            encode(&words.as_args(), &mut bytes);
         }
     }
-    None
+    if author.of_stream() != author.of_aof() {
+        bytes.extend(format!("{ANNOTATION}{}\r\n", author.of_stream().name()).as_bytes());
+    }
+    Some(bytes)
 }
 
 fn unwritten(error: io::Error) -> String {

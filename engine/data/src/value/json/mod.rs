@@ -18,6 +18,8 @@ mod parts;
 mod past;
 pub mod path;
 mod print;
+mod rounding;
+mod source;
 #[cfg(test)]
 mod tests;
 mod tree;
@@ -30,6 +32,8 @@ pub use number::Number;
 pub use parse::{ParseError, parse};
 pub use past::Piece;
 pub use print::{Printer, Style};
+pub use rounding::{rounded_number, rounding_warning};
+pub use source::Source;
 pub use view::{Json, Kind};
 
 use super::collection::Collection;

@@ -45,8 +45,11 @@ impl From<Number> for Node {
 }
 
 impl Node {
-    /// An empty array or object.
+    /// An empty array, object or string.
     pub fn empty(kind: Kind) -> Node {
+        if kind == Kind::String {
+            return Node::short_string(b"");
+        }
         debug_assert!(kind.is_container());
         Node::Packed(packed::header(kind, 0).into())
     }

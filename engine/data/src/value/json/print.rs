@@ -135,7 +135,8 @@ impl<'s> Printer<'s> {
         }
     }
 
-    fn string(&mut self, string: &[u8]) {
+    /// Prints a string, which is UTF-8.
+    pub fn string(&mut self, string: &[u8]) {
         self.text.push(b'"');
         self.escape(string);
         self.text.push(b'"');

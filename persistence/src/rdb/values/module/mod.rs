@@ -14,7 +14,9 @@ mod tests;
 
 use std::borrow::Cow;
 
-use super::{Fault, FaultKind, Maker, Reader, Value, Writer};
+use engine::value::json::rounding_warning;
+
+use super::{Fault, FaultKind, Maker, Reader, Value, ValueType, Writer};
 
 const END: u64 = 0;
 const NUMBER: u64 = 2;
@@ -53,6 +55,16 @@ pub(super) fn read(reader: &mut Reader<'_>, maker: &Maker<'_>) -> Result<Value, 
     };
     expect_field(END, reader)?;
     Ok(value)
+}
+
+/// A warning if this encoded value is a JSON document with a number that is rounded when it is
+/// read. Only valkey-json stores such numbers.
+pub fn stored_rounding(key: &[u8], layout: ValueType, value: &[u8]) -> Option<String> {
+    let reader = &mut Reader::new(value);
+    if layout != ValueType::Module || reader.number().ok()? != json::TYPE | 3 {
+        return None;
+    }
+    rounding_warning(key, &read_string(reader).ok()?)
 }
 
 fn expect_field(kind: u64, reader: &mut Reader<'_>) -> Result<(), Fault> {

@@ -70,7 +70,7 @@ impl<'a> Search<'a, '_> {
         let number = |count: usize| Node::from(Number::from(count as u64));
         match term {
             Term::Literal(value) => check(self, value.view()),
-            Term::Query(query) => {
+            Term::Query(query) if !self.quirks.needs_single_values => {
                 self.any_match(query, current, &mut |search, value| check(search, value))
             }
             Term::Length(term) => self.any(term, current, &mut |search, value| {
@@ -87,7 +87,7 @@ impl<'a> Search<'a, '_> {
                 };
                 check(search, number(length).view())
             }),
-            Term::Count(query) | Term::Value(query) => {
+            Term::Query(query) | Term::Count(query) | Term::Value(query) => {
                 let (mut count, mut last) = (0, current);
                 self.any_match(query, current, &mut |_, value| {
                     (count, last) = (count + 1, value);
@@ -150,15 +150,7 @@ impl<'a> Search<'a, '_> {
                     .then_some(Ordering::Equal)
             }
         };
-        Ok(order.is_some_and(|order| match relation {
-            Relation::Equal => order.is_eq(),
-            Relation::Unequal => order.is_ne(),
-            Relation::Less => order.is_lt(),
-            Relation::AtMost => order.is_le(),
-            Relation::Greater => order.is_gt(),
-            Relation::AtLeast => order.is_ge(),
-            Relation::Matches(_) => false,
-        }))
+        Ok(order.is_some_and(|order| relation.admits(order)))
     }
 
     fn is_match(&mut self, text: &[u8], dialect: Dialect, pattern: &[u8]) -> Verdict {

@@ -1,18 +1,21 @@
 //! Paths into documents: JSONPath (RFC 9535), with the extensions and the legacy syntax of RedisJSON.
 //!
-//! Where both accept a path but select different values, RedisJSON's meaning holds, because writes are replicated with their
+//! Where both accept a path but select different values, RedisJSON's meaning holds, because it replicates writes with their
 //! paths. `docs/json.md` lists these cases.
 
 mod filter;
+mod foreign;
 mod parse;
 mod parse_filter;
 mod pattern;
 mod select;
 #[cfg(test)]
 mod tests;
+mod valkey;
 
 use std::borrow::Cow;
 
+pub use foreign::{Found, Unfollowed};
 pub use parse::SyntaxError;
 pub use select::{Budget, TooCostly};
 
@@ -21,6 +24,7 @@ use super::Node;
 /// A parsed path.
 #[derive(Debug)]
 pub struct Path<'p> {
+    text: &'p [u8],
     segments: Vec<Segment<'p>>,
     is_legacy: bool,
 }
@@ -38,9 +42,21 @@ impl Path<'_> {
 
     /// True if each step is one name or one index, so that at most one value matches.
     pub fn is_singular(&self) -> bool {
-        self.segments.iter().all(|segment| {
-            !segment.descends && matches!(segment.selector, Selector::Name(_) | Selector::Index(_))
-        })
+        self.segments.iter().all(Segment::is_singular)
+    }
+
+    /// True if the path has only simple names and indexes from 0 on, which all modules read alike.
+    pub fn is_portable(&self) -> bool {
+        let is_simple = |byte: &u8| byte.is_ascii_alphanumeric() || b"_.[]".contains(byte);
+        self.is_singular()
+            && self.text[usize::from(!self.is_legacy)..]
+                .iter()
+                .all(is_simple)
+    }
+
+    /// True if a quoted string in the path has an escape.
+    pub fn has_escapes(&self) -> bool {
+        self.text.contains(&b'\\')
     }
 
     /// The last step, if it is a name.
@@ -57,6 +73,12 @@ struct Segment<'p> {
     selector: Selector<'p>,
     /// True after `..`: the selector also applies to all descendants.
     descends: bool,
+}
+
+impl Segment<'_> {
+    fn is_singular(&self) -> bool {
+        !self.descends && matches!(self.selector, Selector::Name(_) | Selector::Index(_))
+    }
 }
 
 #[derive(Debug)]
@@ -88,6 +110,20 @@ enum Relation {
     Greater,
     AtLeast,
     Matches(Dialect),
+}
+
+impl Relation {
+    fn admits(self, order: std::cmp::Ordering) -> bool {
+        match self {
+            Relation::Equal => order.is_eq(),
+            Relation::Unequal => order.is_ne(),
+            Relation::Less => order.is_lt(),
+            Relation::AtMost => order.is_le(),
+            Relation::Greater => order.is_gt(),
+            Relation::AtLeast => order.is_ge(),
+            Relation::Matches(_) => false,
+        }
+    }
 }
 
 /// Way to apply a regular expression.

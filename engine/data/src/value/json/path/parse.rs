@@ -41,6 +41,7 @@ impl<'p> Path<'p> {
         );
         if matches!(text, b"$" | b".") {
             return Ok(Path {
+                text,
                 segments: Vec::new(),
                 is_legacy,
             });
@@ -60,6 +61,7 @@ impl<'p> Path<'p> {
             return parser.fail("expected '.' or '['");
         }
         Ok(Path {
+            text: text.as_bytes(),
             segments,
             is_legacy,
         })

@@ -1,13 +1,14 @@
 //! Finds the values that a path selects, depth first.
 
 use super::filter::Patterns;
+use super::foreign::Quirks;
 use super::{Path, Segment, Selector};
 use crate::value::json::{Json, Kind};
 
 /// Maximum depth of the recursion. A filter can begin again at the root, so the document's depth is no bound.
 const MOST_DEPTH: usize = 256;
 /// Cost of a match in steps, as the caller usually stores it.
-const MATCH_STEPS: usize = 16;
+pub(super) const MATCH_STEPS: usize = 16;
 
 /// Number of steps that the paths of a command may still take. A short path such as `$..*..*..*` can describe far more work
 /// than the document has values. A step takes about as long as the visit of one value.
@@ -75,7 +76,7 @@ impl Path<'_> {
         budget: &mut Budget,
         found: &mut dyn FnMut(&[u32], Json<'a>) -> bool,
     ) -> Result<(), TooCostly> {
-        select(&self.segments, root, budget, found)
+        select(&self.segments, Quirks::default(), root, budget, found)
     }
 
     /// As [`Path::select`], without the last step.
@@ -85,19 +86,21 @@ impl Path<'_> {
         budget: &mut Budget,
         found: &mut dyn FnMut(&[u32], Json<'a>) -> bool,
     ) -> Result<(), TooCostly> {
-        self.segments
-            .split_last()
-            .map_or(Ok(()), |(_, parents)| select(parents, root, budget, found))
+        self.segments.split_last().map_or(Ok(()), |(_, parents)| {
+            select(parents, Quirks::default(), root, budget, found)
+        })
     }
 }
 
-fn select<'a>(
+pub(super) fn select<'a>(
     segments: &[Segment<'_>],
+    quirks: Quirks,
     root: Json<'a>,
     budget: &mut Budget,
     found: &mut dyn FnMut(&[u32], Json<'a>) -> bool,
 ) -> Result<(), TooCostly> {
     let mut search = Search {
+        quirks,
         root,
         budget,
         location: [0; MOST_DEPTH],
@@ -118,6 +121,7 @@ fn select<'a>(
 
 /// State of the evaluation of a path.
 pub(super) struct Search<'a, 'b> {
+    pub(super) quirks: Quirks,
     pub(super) root: Json<'a>,
     pub(super) budget: &'b mut Budget,
     /// The first `depth` positions lead to the current value, except within a filter.
@@ -137,7 +141,14 @@ impl<'a> Search<'a, '_> {
             return found(self, value);
         };
         if !value.kind().is_container() {
-            return Ok(());
+            return match &first.selector {
+                Selector::Filter(test)
+                    if self.quirks.tests_scalars && self.holds(test, value)? =>
+                {
+                    self.follow(rest, value, found)
+                }
+                _ => Ok(()),
+            };
         }
         self.apply(&first.selector, rest, value, found)?;
         if first.descends {
@@ -188,6 +199,9 @@ impl<'a> Search<'a, '_> {
                 .try_for_each(|selector| self.apply(selector, rest, value, found)),
             Selector::Filter(test) => {
                 children.try_for_each(|(at, (_, child))| match self.holds(test, child)? {
+                    true if self.quirks.confuses_members && value.kind() == Kind::Object => {
+                        self.apply(&Selector::Name(at.to_string().into()), rest, value, found)
+                    }
                     true => self.enter((at, child), rest, found),
                     false => Ok(()),
                 })
