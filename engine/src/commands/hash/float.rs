@@ -2,6 +2,7 @@
 
 use super::increment::HINCRBY;
 use super::rules::set_field;
+use super::set_expire::log_expiry;
 use crate::command::args::Args;
 use crate::command::error::CommandError;
 use crate::command::long_double::LongDouble;
@@ -54,17 +55,9 @@ fn hincrbyfloat(
     hash.keep_fields([name]);
     set_field(&mut hash, name, text.as_bytes(), NewExpiry::Keep);
     // Logs the result, as another machine's arithmetic may round differently.
-    match expiry {
-        None => hash.log().instead(&[b"HSET", key, name, text.as_bytes()]),
-        Some(_) => hash.log().instead(&[
-            b"HSETEX",
-            key,
-            b"KEEPTTL",
-            b"FIELDS",
-            b"1",
-            name,
-            text.as_bytes(),
-        ]),
+    hash.log().instead(&[b"HSET", key, name, text.as_bytes()]);
+    if let Some(at) = expiry {
+        log_expiry(hash.log(), key, at, &[name]);
     }
     hash.commit_fields(Event::hash("hincrbyfloat"), || [name]);
     reply.bulk(text.as_bytes());

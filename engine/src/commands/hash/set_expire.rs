@@ -13,6 +13,7 @@ use crate::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Run};
 use crate::command::syntax::Syntax;
 use crate::commands::generic::expiration::EXPIRES_OR_KEEPS;
 use crate::effect::event::Event;
+use crate::effect::log_form::ShardLog;
 use crate::resp::reply::ReplyWriter;
 use crate::shard::context::ShardContext;
 use crate::shard::guard::{Guard, Survival};
@@ -192,28 +193,35 @@ fn log(hash: &mut Guard<'_, Hash>, key: &[u8], options: &Options<'_>) {
     if !hash.log().is_read {
         return;
     }
-    let count = (options.pairs.len() / 2).to_string();
-    let moment;
-    let expires = |name| matches!(hash.get_timed(name, hash.due_by()), Some((_, Some(_))));
-    let mut words: Vec<&[u8]> = match options.expiry {
-        NewExpiry::At(at) => {
-            moment = log_text(at);
-            vec![
-                b"HSETEX",
-                key,
-                b"PXAT",
-                moment.as_bytes(),
-                b"FIELDS",
-                count.as_bytes(),
-            ]
+    let words = [b"HSET", key].into_iter().chain(options.pairs.iter());
+    hash.log().instead_owned(words.collect());
+    let names = options.pairs.iter().step_by(2);
+    match options.expiry {
+        NewExpiry::Clear => {}
+        NewExpiry::At(at) => log_expiry(hash.log(), key, at, &names.collect::<Vec<_>>()),
+        NewExpiry::Keep => {
+            for name in names {
+                if let Some((_, Some(at))) = hash.get_timed(name, hash.due_by()) {
+                    log_expiry(hash.log(), key, at, &[name]);
+                }
+            }
         }
-        NewExpiry::Keep if options.pairs.iter().step_by(2).any(expires) => {
-            vec![b"HSETEX", key, b"KEEPTTL", b"FIELDS", count.as_bytes()]
-        }
-        NewExpiry::Keep | NewExpiry::Clear => vec![b"HSET", key],
-    };
-    words.extend(options.pairs.iter());
-    hash.log().instead(&words);
+    }
+}
+
+/// Logs the expiry of fields after their HSET. HSETEX would do both, but Redis 7.4 lacks it.
+pub(super) fn log_expiry(log: &mut ShardLog, key: &[u8], at: UnixMillis, names: &[&[u8]]) {
+    if log.is_read {
+        let (at, count) = (log_text(at), names.len().to_string());
+        let head = [
+            b"HPEXPIREAT",
+            key,
+            at.as_bytes(),
+            b"FIELDS",
+            count.as_bytes(),
+        ];
+        log.instead(&[&head, names].concat());
+    }
 }
 
 pub(super) const SYNTAX: Syntax = (&["hsetex"], |args, _| {

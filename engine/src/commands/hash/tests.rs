@@ -614,7 +614,7 @@ fn the_log_records_effects() {
             ("HEXPIRE h 10 XX FIELDS 2 x b", String::new()),
             (
                 "HINCRBYFLOAT h a 0.5",
-                "HSETEX h KEEPTTL FIELDS 1 a 3".to_owned(),
+                format!("HSET h a 3; HPEXPIREAT h {} FIELDS 1 a", NOW.0 + 10_000),
             ),
             ("HPERSIST h FIELDS 1 a", "verbatim".to_owned()),
             ("HPERSIST h FIELDS 1 a", String::new()),
@@ -630,11 +630,11 @@ fn the_log_records_effects() {
             ("HEXPIREAT h 1 FIELDS 2 a x", "HDEL h a".to_owned()),
             (
                 "HSETEX h FNX EX 1 FIELDS 1 a 1",
-                format!("HSETEX h PXAT {} FIELDS 1 a 1", LATER.0),
+                format!("HSET h a 1; HPEXPIREAT h {} FIELDS 1 a", LATER.0),
             ),
             (
                 "HSETEX h KEEPTTL FIELDS 1 a 1",
-                "HSETEX h KEEPTTL FIELDS 1 a 1".to_owned(),
+                format!("HSET h a 1; HPEXPIREAT h {} FIELDS 1 a", LATER.0),
             ),
             ("HSETEX h FXX FIELDS 1 x 1", String::new()),
             ("HSETEX h PX 0 FIELDS 2 a 1 x 1", "HDEL h a".to_owned()),
