@@ -38,9 +38,11 @@ pub enum Content {
 /// Kind of server that a replica is, as far as it decides the layout of its snapshot. Of several signs the greatest counts.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Product {
-    /// Redis, Valkey before 9, or a tool.
+    /// Redis, Valkey before 8, or a tool.
     #[default]
     Redis,
+    /// Valkey 8, which reads the layout of Redis 7.2.
+    Valkey8,
     /// Valkey 9 or later: `REPLCONF version`.
     Valkey,
     /// `capa darter`. It reports Valkey's version, too.

@@ -18,6 +18,7 @@ use crate::core::output::Output;
 use crate::core::process::Process;
 use crate::forwarding::events::link_event;
 use crate::forwarding::owner::accept_own;
+use crate::replication::primary::probes::probe_event;
 use crate::replication::replica::link::primary_event;
 use crate::sentinel::core_state::sentinel_event;
 use crate::tls::Certificates;
@@ -42,6 +43,8 @@ pub(crate) struct PeerId(u64);
 pub(crate) enum Owner {
     /// The link of a replica to its primary.
     Replica,
+    /// A primary's question about the commands of a replica.
+    Probe,
     /// A link of the Sentinel.
     Sentinel(LinkId),
     /// A link for the commands of `plain-port`.
@@ -454,6 +457,7 @@ fn tell_owner(core: &mut ServerCore, id: PeerId, event: PeerEvent<'_>) {
 fn pass_event(core: &mut ServerCore, owner: Owner, id: PeerId, event: PeerEvent<'_>) {
     match owner {
         Owner::Forwarding => link_event(core, id, event),
+        Owner::Probe => probe_event(core, id, event),
         Owner::Replica => primary_event(core, id, event),
         Owner::Sentinel(link) => sentinel_event(core, link, id, event),
     }

@@ -4,6 +4,7 @@ use super::members::held::HeldReplies;
 use super::members::notes::Noting;
 use super::primary::full_sync::FullSync;
 use super::primary::heartbeat::Heartbeat;
+use super::primary::probes::Probes;
 use super::primary::wait::{OffsetRequest, ReplicaWaits};
 use super::replica::drain_old_primary::PendingTakeover;
 use super::replica::link::Followed;
@@ -16,6 +17,8 @@ pub(crate) struct CoreReplication {
     pub(super) supplied: Vec<ConnId>,
     /// True if a replica's output filled its window in this tick. It may have room for more in the next one.
     pub(super) has_full_replica: bool,
+    /// Questions to replicas about their commands.
+    pub(super) probes: Probes,
     /// Clients that wait for replicas (WAIT).
     pub(super) waits: ReplicaWaits,
     /// Replies that wait for replicas (`replicas-before-reply`).

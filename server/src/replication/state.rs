@@ -15,6 +15,7 @@ use replication::{Failover, History, Primary, ReplicationId};
 use super::members::shared::Members;
 use super::named_primary::{Inquiry, Sentinels};
 use super::position::Position;
+use super::primary::probes::Dropped;
 use super::replica::following::Following;
 use super::restart::Guard;
 
@@ -42,6 +43,8 @@ pub struct ReplicationState {
     good: AtomicUsize,
     /// Number of replicas that `min-replicas-to-write` requires; 0 if the check is off.
     least: AtomicUsize,
+    /// Replicas that can't run a write of the stream.
+    pub(super) dropped: Dropped,
     /// The primary that this server follows, if any.
     pub following: Following,
     /// State for `replicas-before-reply`.
@@ -72,6 +75,7 @@ impl ReplicationState {
             excess: AtomicU64::new(0),
             good: AtomicUsize::new(0),
             least: AtomicUsize::new(0),
+            dropped: Dropped::default(),
             following: Following::default(),
             members: Members::default(),
             guard: Guard::default(),

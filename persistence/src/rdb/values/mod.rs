@@ -13,7 +13,7 @@ mod stream;
 pub(crate) mod stream_tail;
 mod string;
 
-pub use module::stored_rounding;
+pub use module::{is_json, stored_rounding};
 
 use super::fault::{Fault, FaultKind};
 use super::format::{ValueType, Version};

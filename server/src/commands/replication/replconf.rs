@@ -99,9 +99,11 @@ fn introduce(
         b"capa" => introduction.holding = Holding::parse(value).unwrap_or(introduction.holding),
         b"version" => {
             let major = value.split(|byte| *byte == b'.').next().map(integer);
-            if let Some(Ok(9..)) = major {
-                introduction.product = introduction.product.max(Product::Valkey);
-            }
+            let product = match major {
+                Some(Ok(9..)) => Product::Valkey,
+                _ => Product::Valkey8,
+            };
+            introduction.product = introduction.product.max(product);
         }
         // The bus has the ids of replicas, too.
         b"set-cluster-node-id" => {}

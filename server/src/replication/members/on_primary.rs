@@ -185,6 +185,9 @@ pub(crate) fn admit_member(
         request_member_tasks(context);
     }
     restart::admit(context, connection.replication.introduction(), request)?;
+    core.replication
+        .probes
+        .admit(context, &mut core.peers, connection, request)?;
     core.replication.admit_replica(context, connection, request);
     if let Some(link) = &mut connection.replication.replica
         && let Some(greeted) = &mut link.greeted

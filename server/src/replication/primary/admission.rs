@@ -3,6 +3,7 @@
 
 use super::catching_up::supply_older;
 use super::link::Supply;
+use super::screen::Screen;
 use crate::core::ServerCore;
 use crate::core::context::CoreContext;
 use crate::replication::core_state::CoreReplication;
@@ -72,6 +73,7 @@ impl CoreReplication {
             false => supply_older(context, id, older),
         };
         if let Some(link) = &mut connection.replication.replica {
+            link.screen = Screen::new(&introduction, matches!(supply, Supply::Nothing));
             link.supply = supply;
         }
         connection.update_gates();

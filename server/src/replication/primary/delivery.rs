@@ -6,13 +6,18 @@
 use super::admission::count_good_replicas;
 use super::link::Supply;
 use super::pipe::Next;
+use super::probes::probe_event;
+use super::screen::{Need, Screen};
 use super::wait::end_replica_waits;
 use crate::core::ServerCore;
 use crate::core::context::CoreContext;
+use crate::peers::links::PeerEvent;
 use crate::replication::core_state::CoreReplication;
 use crate::replication::members::on_primary::member_acknowledges;
 use crate::sessions::Connection;
 use engine::order::ShardId;
+use engine::resp::outgoing::Outgoing;
+use engine::value::json::Source;
 use replication::ReplicationOffset;
 use replication::primary::{ReplicaId, Stage};
 use runtime::net::ConnId;
@@ -27,6 +32,8 @@ enum Delivery {
     Enough,
     /// The rest of the promised data is not available, so the connection must be closed.
     Broken,
+    /// The next command waits until the replica has shown that it can run it.
+    Unproven(Need),
 }
 
 impl CoreReplication {
@@ -41,6 +48,9 @@ impl CoreReplication {
 
 /// Sends new data to the replicas of this core. Called at the end of each tick.
 pub(crate) fn supply_replicas(core: &mut ServerCore) {
+    if let Some(peer) = core.replication.probes.overdue(core.context.steady) {
+        probe_event(core, peer, PeerEvent::Closed("timeout".to_owned()));
+    }
     core.replication.has_full_replica = false;
     core.replication.limit_replica_buffers(&mut core.context);
     let replication = &core.context.process.replication;
@@ -65,6 +75,14 @@ pub(crate) fn supply(core: &mut ServerCore, conn: ConnId) {
     if connection.out.len() > before {
         core.context.mark(&mut connection);
     }
+    if let Delivery::Unproven(need) = &delivery {
+        core.replication.probes.begin(
+            &mut core.context,
+            &mut core.peers,
+            &mut connection,
+            need.clone(),
+        );
+    }
     core.context.connections.put(connection);
     if matches!(delivery, Delivery::Broken) {
         core.kill(conn);
@@ -74,6 +92,15 @@ pub(crate) fn supply(core: &mut ServerCore, conn: ConnId) {
 fn fill_replica(context: &mut CoreContext, connection: &mut Connection) -> Delivery {
     let id = connection.replica_id();
     loop {
+        if let Some(screen) = connection
+            .replication
+            .replica
+            .as_mut()
+            .and_then(|it| it.screen.as_mut())
+            && let Some(delivery) = pass_screen(context, screen, &mut connection.out)
+        {
+            return delivery;
+        }
         let room = WINDOW.saturating_sub(connection.owed());
         let Some(link) = connection.replication.replica.as_mut().filter(|_| room > 0) else {
             return Delivery::Enough;
@@ -82,7 +109,10 @@ fn fill_replica(context: &mut CoreContext, connection: &mut Connection) -> Deliv
             Supply::Unasked | Supply::Nothing => return Delivery::Enough,
             Supply::Before(reader) => match reader.pipe.next(id) {
                 Next::Chunk(bytes) => {
-                    connection.out.extend_from_slice(&bytes);
+                    match link.screen.as_mut().filter(|_| reader.pipe.has_stream()) {
+                        Some(screen) => screen.put(&bytes),
+                        None => connection.out.extend_from_slice(&bytes),
+                    }
                     context.statistics.counts.replica_bytes_sent += bytes.len() as u64;
                     let mut primary = context.process.replication.primary();
                     primary.note_progress(id, context.steady);
@@ -104,12 +134,39 @@ fn fill_replica(context: &mut CoreContext, connection: &mut Connection) -> Deliv
                     return Delivery::Enough;
                 }
                 for slice in slices {
-                    connection.out.extend_from_slice(slice.bytes());
+                    match &mut link.screen {
+                        Some(screen) => screen.put(slice.bytes()),
+                        None => connection.out.extend_from_slice(slice.bytes()),
+                    }
                     context.statistics.counts.replica_bytes_sent += slice.bytes().len() as u64;
                 }
             }
         }
     }
+}
+
+/// Sends the commands that the replica can run. Returns None if the screen may get more bytes.
+fn pass_screen(context: &CoreContext, screen: &mut Screen, out: &mut Outgoing) -> Option<Delivery> {
+    let following = &context.process.replication.following;
+    let source = match following.is_replica() {
+        true => following.json_source(&context.settings),
+        false => Source::Darter,
+    };
+    while !screen.is_waiting() {
+        match screen.pass(source, out).transpose()? {
+            Ok(need) if context.settings.replication.check_commands => {
+                return Some(Delivery::Unproven(need));
+            }
+            Ok(need) => screen.grant(need.witness),
+            Err(_) => {
+                tracing::warn!(
+                    "A replica is disconnected: its offset is not the start of a command"
+                );
+                return Some(Delivery::Broken);
+            }
+        }
+    }
+    Some(Delivery::Enough)
 }
 
 fn end_of_snapshot(context: &CoreContext, id: ReplicaId, confirms: bool) -> Supply {

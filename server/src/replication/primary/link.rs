@@ -6,6 +6,7 @@ use replication::members::{Hello, MemberId, Welcome};
 use replication::primary::{Introduction, Link, ReplicaId};
 
 use super::pipe::Pipe;
+use super::screen::Screen;
 use crate::sessions::Connection;
 
 /// Source of the data that a replica is sent at present.
@@ -29,6 +30,8 @@ pub struct ReplicaLink {
     pub introduction: Introduction,
     /// Source of the data that the replica is sent.
     pub supply: Supply,
+    /// Set if the replica may lack commands of the stream.
+    pub screen: Option<Screen>,
     /// Set if the replica has introduced itself as a member.
     pub greeted: Option<Greeted>,
     /// True once it has sent PSYNC FAILOVER, as the primary that hands its role over.

@@ -8,5 +8,8 @@ pub mod full_sync;
 pub(crate) mod gates;
 pub mod heartbeat;
 pub mod link;
+mod needs;
 pub mod pipe;
+pub(crate) mod probes;
+mod screen;
 pub mod wait;

@@ -107,6 +107,11 @@ impl Pipe {
         matches!(self.ending, Ending::Mark(_))
     }
 
+    /// True if the pipe has older parts of the stream, and no snapshot.
+    pub fn has_stream(&self) -> bool {
+        matches!(self.ending, Ending::Stream)
+    }
+
     /// Registers the readers, each at the first chunk. Called once.
     pub fn open(&self, readers: impl Iterator<Item = (ReplicaId, ShardId)>) {
         let mut state = self.state.lock();

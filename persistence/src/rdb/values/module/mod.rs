@@ -37,6 +37,13 @@ pub(crate) fn is_built_in(id: u64) -> bool {
     [json::TYPE, bloom::TYPE].contains(&(id & !ENCODING))
 }
 
+/// True if the encoded value of a module's type is a JSON document.
+pub fn is_json(value: &[u8]) -> bool {
+    Reader::new(value)
+        .number()
+        .is_ok_and(|id| id & !ENCODING == json::TYPE)
+}
+
 /// Reads the id of a value. Errors: its type or form is not supported.
 pub(crate) fn read_id(reader: &mut Reader<'_>) -> Result<u64, Fault> {
     let (start, id) = (reader.clone(), reader.number()?);

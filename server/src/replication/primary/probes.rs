@@ -1,0 +1,235 @@
+//! Asks a Redis or Valkey replica whether it has a command, and drops it if it has not.
+//!
+//! The handshake shows neither the version of a Redis nor any modules. So a *probe* connects to the
+//! replica's port and sends the command's name alone. The error says whether the name is known.
+//!
+//! A dropped replica is refused while it asks to continue: a partial resync would bring the same
+//! write, and a full sync can cost it its data. Each attempt starts another probe.
+
+use std::collections::HashMap;
+use std::time::Duration;
+
+use engine::command::args::OwnedArgs;
+use engine::command::error::CommandError;
+use engine::effect::stream::encode;
+use engine::time::SteadyMillis;
+use parking_lot::Mutex;
+use replication::Resync;
+use replication::primary::{Product, ReplicaId, ResyncRequest};
+use runtime::net::ConnId;
+
+use super::needs::REDIS_7_0;
+use super::screen::Need;
+use crate::core::ServerCore;
+use crate::core::context::CoreContext;
+use crate::core::output::Output;
+use crate::peers::links::{Links, Owner, PeerEvent, PeerId, Route};
+use crate::sessions::Connection;
+
+/// Shows that the replica looks a name up before any other check. The error for a known name
+/// varies: older modules declare no arity, so that READONLY or NOAUTH comes first.
+const NO_COMMAND: &str = "darter-probe";
+const TIMEOUT_MS: i64 = 5000;
+const MAX_REPLY_BYTES: usize = 4096;
+
+/// The dropped replicas by their addresses, each with what it lacks and the reason in words.
+#[derive(Debug, Default)]
+pub(crate) struct Dropped(Mutex<HashMap<String, (Need, String)>>);
+
+/// The running probes of a core.
+#[derive(Default)]
+pub(crate) struct Probes(Vec<Probe>);
+
+struct Probe {
+    peer: PeerId,
+    /// Address of the replica.
+    name: String,
+    /// The connection whose stream waits for the result, if there is one.
+    waiting: Option<(ConnId, ReplicaId)>,
+    need: Need,
+    requests: Vec<OwnedArgs>,
+    replies: Vec<u8>,
+    until: SteadyMillis,
+}
+
+impl Probes {
+    /// Starts a probe of the server behind `connection`.
+    pub(super) fn begin(
+        &mut self,
+        context: &mut CoreContext,
+        peers: &mut Links,
+        connection: &mut Connection,
+        need: Need,
+    ) {
+        let replica = connection.replication.introduction().clone();
+        let source = context.settings.network.bind_source_addr.as_ref();
+        let route = Route {
+            host: replica.ip.clone(),
+            port: replica.port,
+            source: source.and_then(|source| source.to_string().parse().ok()),
+            timeout: Duration::from_millis(TIMEOUT_MS.unsigned_abs()),
+        };
+        // Only Valkey 9 hides its commands before a login.
+        let login = login(context, connection).filter(|_| replica.product == Product::Valkey);
+        let questions =
+            [NO_COMMAND, need.witness].map(|name| [name.as_bytes()].into_iter().collect());
+        self.0.push(Probe {
+            peer: peers.connect_to(context, Owner::Probe, route),
+            name: replica.name(),
+            waiting: connection
+                .is_replica()
+                .then(|| (connection.conn, connection.replica_id())),
+            need,
+            requests: login.into_iter().chain(questions).collect(),
+            replies: Vec::new(),
+            until: SteadyMillis(context.steady.0 + TIMEOUT_MS),
+        });
+    }
+
+    /// A probe that has taken too long. The replica's messages cause a tick each second.
+    #[inline]
+    pub(super) fn overdue(&self, now: SteadyMillis) -> Option<PeerId> {
+        self.0
+            .iter()
+            .find(|probe| probe.until <= now)
+            .map(|probe| probe.peer)
+    }
+
+    /// Refuses the PSYNC of a replica that was dropped, unless it has left this history.
+    pub(in crate::replication) fn admit(
+        &mut self,
+        context: &mut CoreContext,
+        peers: &mut Links,
+        connection: &mut Connection,
+        request: Option<ResyncRequest>,
+    ) -> Result<(), CommandError> {
+        let (state, name) = (
+            &context.process.replication,
+            connection.replication.introduction().name(),
+        );
+        let Some((need, reason)) = state.dropped.0.lock().get(&name).cloned() else {
+            return Ok(());
+        };
+        let continues = request
+            .is_some_and(|it| state.history().resync(&it.history, it.offset) != Resync::Full);
+        if !continues || !context.settings.replication.check_commands {
+            state.dropped.0.lock().remove(&name);
+            return Ok(());
+        }
+        if !self.0.iter().any(|probe| probe.name == name) {
+            self.begin(context, peers, connection, need);
+        }
+        // After any other code, Redis would try SYNC.
+        Err(CommandError::with(format!(
+            "NOMASTERLINK This replica was dropped: {reason}"
+        )))
+    }
+}
+
+/// AUTH with `masterauth`, if the replica has logged in here with that password. It chooses the
+/// address of the probe, so it must not learn a secret by it.
+fn login(context: &CoreContext, connection: &Connection) -> Option<OwnedArgs> {
+    let (password, user) = (
+        context.settings.replication.masterauth.as_ref()?.as_bytes(),
+        connection.login.user(),
+    );
+    let is_shared = user.passwords().hashes().len() == 1 && user.admits(password);
+    is_shared.then(|| [b"AUTH", user.name(), password].into_iter().collect())
+}
+
+impl Probe {
+    /// Returns None while the reply is incomplete, and else whether the replica has the command.
+    fn answer(&self) -> Option<Result<bool, String>> {
+        let lines = self.replies.split_inclusive(|byte| *byte == b'\n');
+        let mut lines = lines
+            .filter(|it| it.ends_with(b"\n"))
+            .skip(self.requests.len() - 2);
+        let Some((control, line)) = lines.next().zip(lines.next()) else {
+            return (self.replies.len() > MAX_REPLY_BYTES)
+                .then(|| Err("the reply is too long".to_owned()));
+        };
+        let is_unknown = |line: &[u8]| line.starts_with(b"-ERR unknown command");
+        // The replica gets the reason, so it must not contain another server's text.
+        Some(match is_unknown(control) {
+            true => Ok(!is_unknown(line)),
+            false if control.starts_with(b"-NOAUTH") => Err("NOAUTH".to_owned()),
+            false => Err("unexpected reply".to_owned()),
+        })
+    }
+
+    /// Errors: the reason to drop the replica.
+    fn verdict(&self, answer: Result<bool, String>) -> Result<(), String> {
+        let (command, witness) = (&self.need.command, self.need.witness.to_uppercase());
+        match answer {
+            Ok(true) => Ok(()),
+            Ok(false) if *command == witness => Err(format!("it lacks the command {command}")),
+            Ok(false) => Err(format!(
+                "it can't run this {command}, which needs a server that has {witness}"
+            )),
+            // Redis 6 is too rare to drop all replicas that can't be asked.
+            Err(_) if self.need.witness == REDIS_7_0 => Ok(()),
+            Err(why) => Err(format!(
+                "it can't be asked whether it runs this {command} ({why}). If it does, set repl-check-commands to no on the primary"
+            )),
+        }
+    }
+}
+
+/// Handles an event of a probe's connection.
+pub(crate) fn probe_event(core: &mut ServerCore, peer: PeerId, event: PeerEvent<'_>) {
+    let probes = &mut core.replication.probes.0;
+    let Some(at) = probes.iter().position(|probe| probe.peer == peer) else {
+        return;
+    };
+    let answer = match event {
+        PeerEvent::Opened { .. } => None,
+        PeerEvent::Connected(ends) => {
+            let mut bytes = Vec::new();
+            probes[at]
+                .requests
+                .iter()
+                .for_each(|words| encode(&words.as_args(), &mut bytes));
+            return core.context.act(Output::Send(ends.conn, bytes));
+        }
+        PeerEvent::Received(bytes) => {
+            probes[at].replies.extend_from_slice(bytes);
+            probes[at].answer()
+        }
+        PeerEvent::Closed(why) => Some(Err(why)),
+    };
+    let Some(answer) = answer else { return };
+    let (probe, context) = (probes.swap_remove(at), &mut core.context);
+    core.peers.hang_up(context, peer);
+    let (state, verdict) = (&context.process.replication, probe.verdict(answer));
+    let waiting = probe.waiting.and_then(|(conn, id)| {
+        context
+            .connections
+            .get_mut(conn)
+            .filter(|it| it.replica_id() == id)
+    });
+    match (verdict, waiting) {
+        (Ok(()), None) => _ = state.dropped.0.lock().remove(&probe.name),
+        (Err(_), None) => {}
+        (Ok(()), Some(connection)) => {
+            if let Some(screen) = connection
+                .replication
+                .replica
+                .as_mut()
+                .and_then(|it| it.screen.as_mut())
+            {
+                screen.grant(probe.need.witness);
+            }
+            state.announce(context.me());
+        }
+        (Err(reason), Some(connection)) => {
+            tracing::warn!("Replica {} is dropped: {reason}", probe.name);
+            state
+                .dropped
+                .0
+                .lock()
+                .insert(probe.name, (probe.need, reason));
+            let conn = connection.conn;
+            core.kill(conn);
+        }
+    }
+}
