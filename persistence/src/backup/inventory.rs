@@ -9,6 +9,8 @@
 //!   shards = 2
 //!   replication-id = "8a4f.."              position of the data in a replication stream, if known
 //!   replication-offset = 1203
+//!   missing-slots = "5461-16383"           only for a node of a cluster
+//!   left-out = ["Bloom filters: 2 keys"]   only if a conversion has lost data
 //!
 //!   [[file]]
 //!   name = "dump.rdb"
@@ -63,6 +65,25 @@ pub struct Origin {
     pub replication_id: Option<String>,
     /// Offset of the data in that stream.
     pub replication_offset: Option<u64>,
+    /// The slots of its cluster whose keys the server does not have, or not all.
+    pub missing_slots: Option<String>,
+    /// Descriptions of the server's data that the backup does not have.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub left_out: Vec<String>,
+}
+
+impl Origin {
+    /// Describes each part of the data set that the backup lacks, in a printable line.
+    pub fn gaps(&self) -> Vec<String> {
+        let slots = self
+            .missing_slots
+            .iter()
+            .map(|slots| format!("the slots {slots}, as it is from one node of a cluster"));
+        slots
+            .chain(self.left_out.iter().cloned())
+            .map(|line| line.replace(char::is_control, "?"))
+            .collect()
+    }
 }
 
 /// A file of a backup.
@@ -223,6 +244,8 @@ mod tests {
                 appendonly: true,
                 replication_id: Some("8a4f".to_owned()),
                 replication_offset: Some(12),
+                missing_slots: Some("0-9".to_owned()),
+                left_out: vec!["a key".to_owned()],
             },
             files: vec![Kept {
                 name: "log/a.1.base.rdb".to_owned(),

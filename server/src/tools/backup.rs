@@ -10,6 +10,7 @@ use persistence::backup::inventory::Inventory;
 use persistence::disk::RealDisk;
 
 use super::client::{Address, Client, Credentials};
+use super::coverage::Coverage;
 use super::for_version::{TargetArguments, convert};
 use super::login::LoginArguments;
 use super::progress::ProgressLine;
@@ -23,7 +24,8 @@ Everything is synced and verified value by value before the folder gets its fina
 Without --files, the data is received as by a replica, from any host. A server that does not support replication is always
 copied by its files.
 
-Exit status: 0 the backup is complete, 1 it failed, 3 it lacks what --for-version lists.";
+Exit status: 0 the backup is complete, 1 it failed, 3 it lacks what is listed: the slots of a cluster's other nodes, or data
+that --for-version leaves out.";
 
 #[derive(Debug, clap::Args)]
 #[command(after_help = DETAILS)]
@@ -93,7 +95,7 @@ pub(super) fn run(arguments: &Arguments) -> Result<ExitCode, String> {
     Ok(ExitCode::SUCCESS)
 }
 
-/// Writes a backup into `folder`. Returns its path, and what a conversion has left out.
+/// Writes a backup into `folder`. Returns its path, and what it lacks.
 fn write(
     folder: &Path,
     wanted: &BackupOptions,
@@ -101,6 +103,7 @@ fn write(
     progress: &mut ProgressLine,
 ) -> Result<(PathBuf, Vec<String>), String> {
     let mut client = Client::connect(&wanted.address, credentials)?;
+    let mut coverage = Coverage::of(&mut client)?;
     progress.observe(|| Client::connect(&wanted.address, credentials));
     let target = folder.join(now().as_name());
     let cannot = |error| format!("can't write {}: {error}", target.display());
@@ -108,11 +111,19 @@ fn write(
     let mut brought = source(wanted).pour(&mut client, &mut draft, progress)?;
     let refusal = brought.refusal.take();
     drop(client);
+    // Slots may have left meanwhile. A recording also ends when its server does, and stays valid.
+    if coverage != Coverage::Standalone
+        && let Ok(later) =
+            Client::connect(&wanted.address, credentials).and_then(|mut it| Coverage::of(&mut it))
+    {
+        coverage = coverage.and(later);
+    }
+    brought.origin.missing_slots = coverage.missing();
     let converted = wanted
         .target
         .map(|target| convert(&mut draft, target, progress))
         .transpose();
-    let losses = converted
+    brought.origin.left_out = converted
         .map_err(|fault| format!("can't convert the snapshot: {fault}"))?
         .unwrap_or_default();
     let inventory = inventory(brought, &wanted.address, &draft);
@@ -126,7 +137,7 @@ fn write(
     draft.write(INVENTORY, text.as_bytes()).map_err(cannot)?;
     let path = draft.finish().map_err(cannot)?;
     match refusal {
-        None => Ok((path, losses)),
+        None => Ok((path, inventory.origin.gaps())),
         Some(refusal) => Err(format!(
             "{} has only the writes before a command that no Darter could restore: {refusal}",
             path.display()

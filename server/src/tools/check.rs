@@ -142,6 +142,11 @@ fn tell(Checked { path, verdict }: &Checked) -> Outcome {
                 "{path}: OK, {}, {bytes} bytes",
                 described(contents)
             ));
+            if let Contents::Backup(inventory) = contents {
+                for gap in inventory.origin.gaps() {
+                    say(format_args!("{path}: the backup lacks {gap}"));
+                }
+            }
             Outcome::Whole
         }
         Verdict::Broken(finding) => {

@@ -8,6 +8,7 @@ use engine::command::missing::missing_feature;
 use engine::command::table::table;
 
 use super::client::{Address, Client, text_of};
+use super::coverage::Coverage;
 use super::key_list::KeyList;
 use super::login::LoginArguments;
 use super::progress::ProgressLine;
@@ -186,11 +187,9 @@ fn indexes(client: &mut Client, findings: &mut Findings) -> Result<(), String> {
 }
 
 fn types(client: &mut Client, findings: &mut Findings) -> Result<(), String> {
-    if client.info("cluster", "cluster_enabled")?.as_deref() == Some("1") {
+    let coverage = Coverage::of(client)?;
+    if coverage != Coverage::Standalone {
         client.ask(&["READONLY"])?;
-        findings
-            .notes
-            .push("these are the keys of one node: check each primary".to_owned());
     }
     let databases = counts(client, "keyspace", "db")?;
     let all = databases
@@ -229,5 +228,15 @@ fn types(client: &mut Client, findings: &mut Findings) -> Result<(), String> {
     findings
         .lacking
         .extend(lacking.iter().map(|(kind, keys)| format!("{kind}{keys}")));
-    Ok(())
+    if let Some(slots) = coverage.missing() {
+        return Err(format!(
+            "the slots {slots} are on other nodes of the cluster: check each primary"
+        ));
+    }
+    match client.info("replication", "master_link_status")?.as_deref() {
+        Some("down") => {
+            Err("this replica has no link to its primary, and may lack keys".to_owned())
+        }
+        _ => Ok(()),
+    }
 }

@@ -7,6 +7,7 @@ mod check;
 mod check_server;
 mod client;
 mod cluster;
+mod coverage;
 mod for_version;
 mod key_list;
 mod login;

@@ -70,7 +70,17 @@ fn default_target(backup: &Path) -> PathBuf {
     PathBuf::from(format!("restored-{name}"))
 }
 
-fn tell(target: &Path, Restored { options, version }: &Restored) {
+fn tell(
+    target: &Path,
+    Restored {
+        options,
+        version,
+        gaps,
+    }: &Restored,
+) {
+    for gap in gaps {
+        say(format_args!("The backup lacks {gap}"));
+    }
     if let Some(version) = version.filter(|version| *version > NEWEST_OF_REDIS_7_0) {
         say(format_args!(
             "The snapshot has version {version}: Darter loads it, but Redis 7.0 reads only versions up to {NEWEST_OF_REDIS_7_0}"
@@ -89,6 +99,8 @@ struct Restored {
     options: String,
     /// Highest version of its snapshots; None if it has only a log of commands.
     version: Option<u32>,
+    /// The parts of the data set that the backup lacks.
+    gaps: Vec<String>,
 }
 
 /// Reason why a backup was not restored.
@@ -141,7 +153,11 @@ fn rebuild(
         .map_err(|fault| Failed::For(format!("can't read {}: {fault}", target.display())))?;
     let finished = draft.finish();
     finished.map_err(|error| Failed::For(format!("can't write {}: {error}", target.display())))?;
-    Ok(Restored { options, version })
+    Ok(Restored {
+        options,
+        version,
+        gaps: inventory.origin.gaps(),
+    })
 }
 
 /// Highest version of the snapshots in `draft`, including one at the start of a log.
