@@ -12,10 +12,11 @@ use super::coverage::Coverage;
 use super::key_list::KeyList;
 use super::login::LoginArguments;
 use super::progress::ProgressLine;
-use super::{complain, say};
+use super::{check_json, complain, say};
 use crate::acl::users::{NewChannels, Users};
 use crate::config::parameter::Effect;
 use crate::config::{Settings, catalogue, change};
+use engine::value::json::Source;
 
 /// Types that Darter has, as TYPE names them. `none` is a key that was deleted meanwhile.
 const TYPES: [&str; 9] = [
@@ -191,6 +192,11 @@ fn types(client: &mut Client, findings: &mut Findings) -> Result<(), String> {
     if coverage != Coverage::Standalone {
         client.ask(&["READONLY"])?;
     }
+    let (module, warning) = check_json::module(client)?;
+    findings.lacking.extend(warning);
+    findings
+        .notes
+        .extend(check_json::differences(module).map(str::to_owned));
     let databases = counts(client, "keyspace", "db")?;
     let all = databases
         .iter()
@@ -217,6 +223,11 @@ fn types(client: &mut Client, findings: &mut Findings) -> Result<(), String> {
                 let kind = text_of(kind)?;
                 if !TYPES.contains(&&*kind) {
                     lacking.entry(kind).or_default().add(key, db);
+                } else if kind == "ReJSON-RL"
+                    && module == Source::ValkeyJson
+                    && let Some(feature) = check_json::obstacle(client, key)?
+                {
+                    lacking.entry(feature.to_owned()).or_default().add(key, db);
                 }
             }
             done += keys.len() as u64;

@@ -4,6 +4,7 @@
 
 mod backup;
 mod check;
+mod check_json;
 mod check_server;
 mod client;
 mod cluster;
