@@ -8,6 +8,8 @@
 //! need: they keep a copy.
 
 mod builder;
+#[cfg(test)]
+mod fuzz;
 mod names;
 mod narrow;
 mod node;
