@@ -1,6 +1,7 @@
 """The newer servers, and a description of data that does not depend on the server."""
 
 import contextlib
+import json
 import os
 import subprocess
 import unittest
@@ -84,10 +85,16 @@ def value(link: Link, key: str) -> Any:
             return {member: float(score) for member, score in by_name(link.ask("ZRANGE", key, 0, -1, "WITHSCORES")).items()}
         case "hash":
             fields = by_name(link.ask("HGETALL", key))
+            if link.ask("COMMAND", "INFO", "HPEXPIRETIME") == [None]:
+                return dict.fromkeys(fields.items(), -1)
             return dict(zip(fields.items(), link.ask("HPEXPIRETIME", key, "FIELDS", len(fields), *fields)))
         case "stream":
             groups = {group["name"]: group["last-delivered-id"] for group in map(by_name, link.ask("XINFO", "GROUPS", key))}
             pending = [(id, owner) for group in groups for id, owner, *_ in link.ask("XPENDING", key, group, "-", "+", 1 << 20)]
             return link.ask("XRANGE", key, "-", "+"), groups, pending
+        case "ReJSON-RL":
+            return json.loads(link.ask("JSON.GET", key))
+        case "MBbloom--":
+            return link.ask("DUMP", key)
         case other:
             raise AssertionError(f"{key} has the type {other}")

@@ -4,8 +4,9 @@
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
+use darter_tests::real::crowd::{ask, connect};
 use darter_tests::real::filling::{bytes, fill, say};
-use darter_tests::real::{Client, Reply, Server, tool};
+use darter_tests::real::{Client, Reply, Server, free_address, tool};
 use engine::random::Random;
 
 const KEYS: u64 = 300;
@@ -317,4 +318,57 @@ fn restore_names_a_version_that_redis_7_0_refuses() {
             assert_eq!(said.contains("has version 12"), is_named, "{said}");
         }
     }
+}
+
+#[test]
+#[ignore = "starts the server and redis-server"]
+fn the_tools_name_the_slots_that_a_cluster_node_lacks() {
+    let bus = free_address().port().to_string();
+    let options = [
+        "--cluster-enabled",
+        "yes",
+        "--cluster-port",
+        &bus,
+        "--repl-diskless-sync-delay",
+        "0",
+    ];
+    let (server, scene) = (
+        Server::with_options(2, &options),
+        Scene::new("backup-of-node"),
+    );
+    let (mut client, from) = (connect(server.address()), server.address().to_string());
+    let expect = |words: &[&str], expected: i32, text: &str| {
+        let (status, said) = tool(words);
+        assert!(
+            status == expected && said.contains(text),
+            "{words:?}: {status}, {said}"
+        );
+    };
+    assert!(ask(&mut client, "CLUSTER ADDSLOTSRANGE 100 8191").is_ok());
+    let (part, slots) = (scene.path("part"), "the slots 0-99,8192-16383");
+    expect(&["backup", &part, "--from", &from], 3, slots);
+    expect(
+        &["backup", &scene.path("files"), "--from", &from, "--files"],
+        3,
+        slots,
+    );
+    expect(
+        &["check", &only_backup(&part).display().to_string()],
+        0,
+        slots,
+    );
+    expect(&["restore", &part, "--into", &scene.path("data")], 0, slots);
+    expect(&["check", "--from", &from], 2, slots);
+    assert!(ask(&mut client, "CLUSTER ADDSLOTSRANGE 0 99 8192 16383").is_ok());
+    expect(
+        &["backup", &scene.path("all"), "--from", &from],
+        0,
+        "whole and verified",
+    );
+    assert!(ask(&mut client, "ACL SETUSER default -@all +psync +replconf").is_ok());
+    expect(
+        &["backup", &scene.path("hidden"), "--from", &from],
+        3,
+        "the slots of all other primaries",
+    );
 }

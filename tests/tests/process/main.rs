@@ -23,6 +23,7 @@ mod hostile_clients;
 mod http;
 mod job_queues;
 mod json_and_bloom;
+mod json_sources;
 mod lua_library;
 mod memory;
 mod migrate;

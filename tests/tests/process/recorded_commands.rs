@@ -19,7 +19,7 @@ use server::log::recorded::admit;
 const EMPTY: &[u8] = b"REDIS0010\xff\0\0\0\0\0\0\0\0";
 
 /// A primary that sends what the test says.
-struct Primary {
+pub(super) struct Primary {
     link: BufReader<TcpStream>,
     offset: usize,
 }
@@ -34,7 +34,7 @@ impl Primary {
     }
 
     /// Makes the server of `client` its replica, and sends `snapshot`.
-    fn with_snapshot(client: &mut Client, snapshot: &[u8]) -> Primary {
+    pub(super) fn with_snapshot(client: &mut Client, snapshot: &[u8]) -> Primary {
         let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).expect("a port is free");
         let port = listener.local_addr().expect("it listens").port();
         assert!(ask(client, &format!("REPLICAOF 127.0.0.1 {port}")).is_ok());
@@ -64,7 +64,7 @@ impl Primary {
             .expect("the replica reads");
     }
 
-    fn send(&mut self, bytes: &[u8]) {
+    pub(super) fn send(&mut self, bytes: &[u8]) {
         self.offset += bytes.len();
         self.write(bytes);
     }
@@ -85,13 +85,13 @@ impl Primary {
     }
 
     /// Sends `bytes`, and waits until they are acknowledged.
-    fn confirm(&mut self, bytes: &[u8]) {
+    pub(super) fn confirm(&mut self, bytes: &[u8]) {
         self.send(&[bytes, &stream("REPLCONF GETACK *")].concat());
         while self.acknowledgement().expect("the link stays") < self.offset {}
     }
 
     /// Reads until the replica closes the connection. Returns its highest acknowledgement.
-    fn await_close(&mut self) -> usize {
+    pub(super) fn await_close(&mut self) -> usize {
         std::iter::from_fn(|| self.acknowledgement())
             .max()
             .unwrap_or(0)
