@@ -101,7 +101,7 @@ impl Certificate {
             lc::ERR_clear_error();
             let all = std::iter::from_fn(next).collect();
             let error = lc::ERR_peek_last_error();
-            let is_at_end = lc::ERR_GET_LIB(error) == lc::ERR_LIB_PEM as i32
+            let is_at_end = lc::ERR_GET_LIB(error) == lc::ERR_LIB_PEM
                 && lc::ERR_GET_REASON(error) == lc::PEM_R_NO_START_LINE;
             is_at_end.then_some(all)
         })

@@ -24,6 +24,9 @@ const MOST_BYTES: usize = 1 << 30;
 /// Steps to add, change or remove one item of a container.
 const ITEM_STEPS: usize = 16;
 
+/// The result of a change of one match, and the effect to log.
+type Changed<'e, T> = Done<(T, Effect<'e>)>;
+
 /// The result of a change for each match; None where it did not fit.
 pub(super) type Outcomes<T> = SmallVec<[Option<T>; 1]>;
 
@@ -304,7 +307,7 @@ impl<'s> Edit<'s> {
         mut self,
         matches: &Matches,
         event: &'static str,
-        change: &mut dyn FnMut(&mut Node, HashSeed) -> Done<(T, Effect<'e>)>,
+        change: &mut dyn FnMut(&mut Node, HashSeed) -> Changed<'e, T>,
     ) -> Done<Outcomes<T>> {
         let mut outcomes: Outcomes<T> = (0..matches.count).map(|_| None).collect();
         let before = (matches.fitting.len() > 1).then(|| self.document.root.clone());
