@@ -3,9 +3,10 @@
 import itertools
 import os
 
-from cluster_nodes import DARTER, Node, until
+from cluster_nodes import DARTER, FIRST_PORT, Node, until
 from common import LATE, REDIS8, VALKEY, NewerTest, data, run
 from resp_link import Link
+from server_process import free_port
 
 # Redis 8.8 stands for 7.4 without these commands, unless REDIS74_SERVER names a real one.
 AFTER_7_4 = "HSETEX HGETEX HGETDEL XDELEX XACKDEL DELEX MSETEX XCFGSET XIDMPRECORD XNACK INCREX"
@@ -122,7 +123,8 @@ class WayBack(NewerTest):
         self.assertEqual(missing, {})
 
     def test_each_write_arrives_or_drops_the_replica(self) -> None:
-        primary, values, keys = self.cluster.server(DARTER, ["--repl-diskless-sync", "no"]), self.placeholders(), itertools.count()
+        primary = self.cluster.server(DARTER, ["--repl-diskless-sync", "no", "--memcached-port", str(free_port(FIRST_PORT + 500))])
+        values, keys = self.placeholders(), itertools.count()
         replicas = {self.follow(program, primary, *options): {"", *features} for (program, *options), features in REPLICAS}
         link, unfit = self.connect(primary), {}
         for feature, line in LINES:
