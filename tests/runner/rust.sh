@@ -131,6 +131,19 @@ many_seeds_steps() {
     step "fuzzing of requests" timeout 3600 cargo test --workspace --lib -- --ignored fuzz_request
 }
 
+# Each step takes a few minutes. The build is not optimized, so that overflows and debug assertions fail.
+fuzz_steps() {
+    local run=(timeout 3600 cargo test --workspace)
+    step "fuzzing of memcached" env PROPTEST_CASES=1000000 "${run[@]}" --lib memcached::fuzz
+    step "fuzzing of JSON" env PROPTEST_CASES=500000 "${run[@]}" --lib json::fuzz
+    step "fuzzing of the journal" env FUZZ_ITERATIONS=100000 "${run[@]}" --lib no_damage_makes
+    step "fuzzing of the tier's records" env PROPTEST_CASES=3000000 "${run[@]}" --lib tier::record
+    step "fuzzing of cold values" env FUZZ_ITERATIONS=5000000 "${run[@]}" --test broken_files cold
+    step "fuzzing of forwarded requests" env FUZZ_ITERATIONS=500000 "${run[@]}" --test hand_driven fuzz_links
+    step "fuzzing of forwarded replies" env FUZZ_ITERATIONS=100000 timeout 3600 tests/real/plain -k Fuzz
+    FUZZ_ITERATIONS=200000 with_soaks=yes process_steps lua_library json_sources
+}
+
 # Checks all interleavings of the mesh's protocol. The flag changes dependencies, too, so the build has its own folder.
 loom_tests() {
     RUSTFLAGS="--cfg loom" timeout 1200 cargo test -p darter-loom --lib --target-dir "$CARGO_TARGET_DIR/loom"
