@@ -136,7 +136,7 @@ fuzz_steps() {
     local run=(timeout 3600 cargo test --workspace)
     step "fuzzing of memcached" env PROPTEST_CASES=1000000 "${run[@]}" --lib memcached::fuzz
     step "fuzzing of JSON" env PROPTEST_CASES=500000 "${run[@]}" --lib json::fuzz
-    step "fuzzing of the journal" env FUZZ_ITERATIONS=100000 "${run[@]}" --lib no_damage_makes
+    step "fuzzing of the journal" env FUZZ_ITERATIONS=1000000 "${run[@]}" --lib no_damage_makes
     step "fuzzing of the tier's records" env PROPTEST_CASES=3000000 "${run[@]}" --lib tier::record
     step "fuzzing of cold values" env FUZZ_ITERATIONS=5000000 "${run[@]}" --test broken_files cold
     step "fuzzing of forwarded requests" env FUZZ_ITERATIONS=500000 "${run[@]}" --test hand_driven fuzz_links

@@ -305,7 +305,8 @@ fn a_start_that_fails_on_a_full_disk_can_be_repeated() {
     let mut server = Server::new(1, 2);
     server.write(0, 0, 1);
     let expected = server.merge().bytes;
-    for steps in 0..3 {
+    // The repair has two steps that can fail: the write and the sync.
+    for steps in 0..2 {
         let disk = server.kill();
         disk.fail_after(Some(steps));
         assert!(matches!(start(&disk), Err(JournalFault::Disk(_))));
@@ -313,6 +314,9 @@ fn a_start_that_fails_on_a_full_disk_can_be_repeated() {
         start(&disk).expect("the journal applies");
         assert_eq!(log(&disk), expected);
     }
+    let disk = server.kill();
+    disk.fail_after(Some(2));
+    start(&disk).expect("there is no further step");
 }
 
 /// A power cut leaves any mixture of old and new bytes.
