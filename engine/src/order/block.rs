@@ -10,6 +10,7 @@
 //! ```
 //!
 //! Large arguments and large strings that are replies are not copied: the block holds references to them.
+//! Neighbouring operations for the keys of one command share its words.
 //!
 //! The sender and the shard write to different vectors. So the sender's own part is still in its cache when the block
 //! comes back, and only the replies move between caches.
@@ -270,6 +271,11 @@ impl Op {
     pub(super) fn words(&self) -> usize {
         self.words as usize
     }
+
+    /// Index of its first word in the block, and the number of its words.
+    fn word_range(&self) -> (u32, u32) {
+        (self.first_word, self.words)
+    }
 }
 
 /// Result of an operation.
@@ -362,6 +368,25 @@ impl Block {
     ) {
         self.add_words(args);
         self.push_words(kind, db, caller, reply_to);
+    }
+
+    /// Adds an operation for one key of a command. Without `new_words` it shares those of the last
+    /// operation.
+    pub(super) fn push_for_key(
+        &mut self,
+        kind: OpKind,
+        db: DbIndex,
+        caller: Caller,
+        reply_to: ReplyTo,
+        new_words: Option<&Args<'_>>,
+    ) {
+        if let Some(args) = new_words {
+            args.iter().for_each(|word| self.add_word(word));
+        }
+        self.push_words(kind, db, caller, reply_to);
+        if let (None, [.., earlier, new]) = (new_words, self.ops.as_mut_slice()) {
+            (new.first_word, new.words) = earlier.word_range();
+        }
     }
 
     /// Records the slot of the last operation's first key, so that the shard need not compute it again.
@@ -681,6 +706,7 @@ impl Block {
             is_split: true,
             ..Block::default()
         };
+        let mut last_moved = None;
         for index in first..first + count {
             let Done { answer, took } = self.done(index);
             let is_awaited = !matches!(
@@ -698,7 +724,7 @@ impl Block {
                 reply => out.replies.extend_from_slice(&reply),
             }
             // The slow log needs the words of the command.
-            self.move_op(index, &mut out);
+            self.move_op(index, last_moved.replace(index), &mut out);
             match shared {
                 Some(string) => out.set_shared_answer(at, string),
                 None => out.set_answer(at, start),
@@ -715,11 +741,15 @@ impl Block {
             is_split: true,
             ..Block::default()
         };
-        (first..first + count).for_each(|index| self.move_op(index, &mut out));
+        let mut last_moved = None;
+        for index in first..first + count {
+            self.move_op(index, last_moved.replace(index), &mut out);
+        }
         out
     }
 
-    fn move_op(&mut self, index: usize, out: &mut Block) {
+    /// `last_moved` is the index in this block of the last operation of `out`.
+    fn move_op(&mut self, index: usize, last_moved: Option<usize>, out: &mut Block) {
         let payload = self.take_payload(index);
         let op = &self.ops[index];
         out.submission = op.submission;
@@ -731,7 +761,14 @@ impl Block {
             }
             kind => kind,
         };
-        out.push(kind, op.db, op.caller, op.reply_to, words.iter());
+        let is_new = last_moved.is_none_or(|last| self.ops[last].word_range() != op.word_range());
+        out.push_for_key(
+            kind,
+            op.db,
+            op.caller,
+            op.reply_to,
+            is_new.then_some(&words),
+        );
         out.attach(payload);
         self.done_mut(index).answer = Answer::Deferred;
     }
@@ -792,6 +829,26 @@ mod tests {
         }
         block.clear();
         block.bytes.capacity()
+    }
+
+    #[test]
+    fn shared_words_stay_shared_in_a_split_block() {
+        let mut block = Block::default();
+        let spans = [Span { start: 0, len: 1 }];
+        let (a, b) = (Args::new(b"a", &spans), Args::new(b"b", &spans));
+        for words in [Some(&a), None, None, Some(&b), None] {
+            block.push_for_key(
+                OpKind::CopyKey,
+                DbIndex(0),
+                Caller::default(),
+                ReplyTo::Nobody,
+                words,
+            );
+        }
+        let split = block.split_out(1, 4);
+        let seen: Vec<_> = split.ops.iter().map(|op| split.args(op).at(0)).collect();
+        assert_eq!(seen.concat(), b"aabb");
+        assert_eq!((block.words(), split.words()), (2, 2));
     }
 
     #[test]

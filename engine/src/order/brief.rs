@@ -60,7 +60,11 @@ impl Core {
             || row.flags.contains(Flags::WRITE) && row.acl.contains(Acl::STRING);
         let args = || block.args(op);
         let is_small = |at: &usize| self.is_small(op, args().at(*at));
-        !row.keys.is_empty() && (is_fast || key_positions(row.keys, &args()).iter().all(is_small))
+        let are_small = || match op.kind {
+            OpKind::Gather { key, .. } => is_small(&(key as usize)),
+            _ => key_positions(row.keys, &args()).iter().all(is_small),
+        };
+        !row.keys.is_empty() && (is_fast || are_small())
     }
 
     /// True if the value of `key` is small, or is not on this shard.
