@@ -2,6 +2,7 @@
 //!
 //! Invariant: the first unparsed byte starts a request.
 
+mod buffer;
 mod large;
 
 use super::batch::{self, Batch, Known};
@@ -12,6 +13,7 @@ use crate::core::output::Output;
 use crate::log::journaling::Journaling;
 use crate::monitoring::note_requests;
 use crate::peers::links::link_received;
+use buffer::InputBuffer;
 use engine::command::args::{Args, Span};
 use engine::command::table::table;
 use engine::order::borrowing::Intake;
@@ -38,7 +40,7 @@ pub(super) const GO_ON_BELOW: usize = MOST_OWED / 2;
 /// request may be longer.
 const READ_AHEAD: usize = 1 << 20;
 
-/// The same for a client of `plain-port`. It may be held for each command, and each time its input is moved.
+/// The same for a client of `plain-port` that waits for other servers.
 const FORWARDING_READ_AHEAD: usize = 16 << 10;
 
 /// An input buffer of at least this capacity, in bytes, is returned to the kernel as soon as it is empty.
@@ -57,9 +59,7 @@ pub enum Awaited {
 pub(crate) struct ClientInput {
     parser: RequestParser,
     /// Received bytes that are not parsed yet.
-    bytes: Vec<u8>,
-    /// Maximum length of `bytes` since the last [`ClientInput::shrink`].
-    peak: usize,
+    bytes: InputBuffer,
     /// Arguments found so far in an incomplete request.
     partial: Vec<Span>,
     /// Arguments of that request that are not in `bytes`.
@@ -87,8 +87,7 @@ impl Default for ClientInput {
     fn default() -> Self {
         ClientInput {
             parser: RequestParser::default(),
-            bytes: Vec::new(),
-            peak: 0,
+            bytes: InputBuffer::default(),
             partial: Vec::new(),
             large: None,
             longest: 0,
@@ -118,7 +117,7 @@ impl ClientInput {
 
     /// Drops all bytes that have not run, before the connection is closed.
     pub(super) fn discard(&mut self) {
-        self.bytes = Vec::new();
+        self.bytes = InputBuffer::default();
         self.large = None;
     }
 
@@ -246,15 +245,11 @@ impl ClientInput {
 
     /// Frees capacity that was not needed since the last call, or all unused capacity if the client is idle.
     pub(crate) fn shrink(&mut self, is_idle: bool) {
-        const KEPT: usize = 16 << 10;
-        let needed = self.peak.max(self.bytes.len());
-        self.peak = 0;
+        self.bytes.shrink_to_peak();
         if is_idle {
-            self.bytes.shrink_to_fit();
+            self.bytes.shrink_to(0);
             self.large.iter_mut().for_each(|large| large.shrink());
             self.longest = 0;
-        } else if self.bytes.capacity() > 2 * needed.max(KEPT) {
-            self.bytes.shrink_to(needed.max(KEPT));
         }
     }
 
@@ -340,20 +335,11 @@ impl CoreContext {
         if connection.hold == hold {
             connection.hold = Hold::None;
             if !connection.input.held_back.is_empty() {
-                let behind = std::mem::replace(
-                    &mut connection.input.bytes,
-                    std::mem::take(&mut connection.input.held_back).into_vec(),
-                );
-                connection.input.bytes.extend_from_slice(&behind);
+                let request = std::mem::take(&mut connection.input.held_back);
+                connection.input.bytes.prepend(request.into_vec());
             }
-            // Otherwise each short hold would let more input in than has run. See `serve_ready`.
-            let paused =
-                hold != Hold::Forwarding && std::mem::take(&mut connection.input.is_paused);
             connection.input.is_ready = true;
             self.make_ready(conn);
-            if paused {
-                self.act(Output::ResumeReceive(conn));
-            }
         }
     }
 
@@ -431,14 +417,13 @@ impl ServerCore {
         }
         let mut input = std::mem::take(&mut connection.input.bytes);
         let Served { used, need } = self.serve(connection, &input);
-        input.drain(..used);
+        input.consume(used);
         if input.is_empty() && input.capacity() >= HUGE {
             // The shard that runs the request may copy its arguments only now. Freeing the input first avoids needing that
             // memory twice.
-            input = Vec::new();
+            input = InputBuffer::default();
             allocator::return_unused_now();
         }
-        connection.input.peak = connection.input.peak.max(input.len());
         connection.input.bytes = input;
         connection.input.separate_large(need);
     }
@@ -564,13 +549,16 @@ impl ServerCore {
             if let Some(mut connection) = self.context.connections.take(conn) {
                 connection.input.is_ready = false;
                 self.serve_input(&mut connection);
+                // The end of a hold is not enough: each short one would let more input in than has run.
                 if connection.input.is_paused
-                    && connection.forwarding.is_plain()
+                    && !is_too_far_ahead(&connection)
                     && !matches!(connection.hold, Hold::Forwarding | Hold::Handover)
                 {
                     connection.input.is_paused = false;
-                    // Its silence was not its own, so it has not given up.
-                    connection.socket.last_active = self.context.steady;
+                    if connection.forwarding.is_plain() {
+                        // Its silence was not its own, so it has not given up.
+                        connection.socket.last_active = self.context.steady;
+                    }
                     self.context.act(Output::ResumeReceive(conn));
                 }
                 if connection.input.large.is_some() {
@@ -716,16 +704,23 @@ fn check_query_buffer(context: &mut CoreContext, connection: &mut Connection) {
         context.act(Output::Close(connection.conn));
         return;
     }
-    let hold = connection.hold;
-    let too_fast = hold.is_for_others()
-        || matches!(
-            hold,
-            Hold::Answer | Hold::UnderWay | Hold::Earlier | Hold::OpenSlot | Hold::Handover
-        );
-    let is_much =
-        waiting > FORWARDING_READ_AHEAD && (waiting > READ_AHEAD || hold == Hold::Forwarding);
-    if is_much && too_fast && !connection.input.is_paused {
+    if is_too_far_ahead(connection) && !connection.input.is_paused {
         connection.input.is_paused = true;
         context.act(Output::PauseReceive(connection.conn));
     }
+}
+
+/// True if much input of a client waits for the server. A client that has to read its replies is
+/// not slowed down, as it may read only after it has sent its whole pipeline.
+#[inline]
+fn is_too_far_ahead(connection: &Connection) -> bool {
+    let (waiting, hold) = (connection.input.waiting(), connection.hold);
+    let is_much =
+        waiting > FORWARDING_READ_AHEAD && (waiting > READ_AHEAD || hold == Hold::Forwarding);
+    is_much
+        && match hold {
+            Hold::None => connection.input.is_ready,
+            Hold::Output | Hold::Closing => false,
+            _ => true,
+        }
 }
