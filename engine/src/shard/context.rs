@@ -328,7 +328,7 @@ impl<'a> ShardContext<'a> {
     }
 
     /// Updates the access bits of `key`, except for a CLIENT NO-TOUCH caller. Counts nothing.
-    pub(crate) fn touch_quietly(&mut self, key: &[u8]) {
+    pub fn touch_quietly(&mut self, key: &[u8]) {
         if !self.caller.no_touch {
             self.renew_access(self.key(key));
         }

@@ -147,6 +147,7 @@ impl Execution<'_, '_, '_> {
         let Some(facts) = self.facts()? else {
             return self.refuse(NOT_FOUND);
         };
+        self.context.touch_quietly(self.key);
         self.renew();
         self.confirm("TOUCHED", b"", facts)
     }
