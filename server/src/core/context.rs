@@ -105,6 +105,7 @@ impl CoreContext {
         if self.me() == ShardId(0) {
             self.process.replication.primary().counts = Default::default();
             self.process.defrag.reset_time();
+            self.process.scripts.reset_evicted();
         }
         let shard = self.engine.shard();
         shard.stats = ShardStats::default();

@@ -20,6 +20,7 @@ use super::{feeds, local_reads, owner, parts, sending, transaction};
 use crate::cluster::routing::{Kind, each_key};
 use crate::commands::cluster::scan::slot_of_cursor;
 use crate::core::ServerCore;
+use crate::scripting::cache::Retention;
 use crate::sessions::Hold;
 use crate::sessions::gates::flags::WRITES;
 use crate::sessions::gates::{Candidate, Gate, Stop, When};
@@ -186,14 +187,14 @@ pub(super) fn forward(candidate: &mut Candidate<'_>, goal: Goal) -> Stop {
 
 /// Applies a command to this server's cache of scripts, too, from which any later owner gets them.
 pub(super) fn keep_script(core: &ServerCore, command: CommandId, args: &Args<'_>) {
-    let text = match table().full_name(command) {
-        "eval" | "eval_ro" => args.at(1),
-        "script|load" => args.at(2),
+    let (text, retention) = match table().full_name(command) {
+        "eval" | "eval_ro" => (args.at(1), Retention::Evictable),
+        "script|load" => (args.at(2), Retention::Permanent),
         "script|flush" => return core.context.process.scripts.flush(),
         _ => return,
     };
     // The owner reports a script that does not compile.
-    let _ = core.scripting.pool.borrow_mut().load(text);
+    let _ = core.scripting.pool.borrow_mut().load(text, retention);
 }
 
 fn scan(candidate: &mut Candidate<'_>) -> Stop {

@@ -26,6 +26,7 @@ use crate::core::ServerCore;
 use crate::core::context::CoreContext;
 use crate::core::process::Process;
 use crate::log::shipping::ask_all_and_merge_log;
+use crate::scripting::cache::Retention;
 use crate::scripting::script::Sha;
 use crate::sessions::Connection;
 use crate::sessions::database_number::database_number;
@@ -260,7 +261,11 @@ fn control(candidate: &mut Candidate<'_>) -> Stop {
                 .any(|name| may_run(client.login.user(), client.db, &[name, b"", b"0"]));
             for text in args.skip(2).iter().filter(|_| runs_scripts) {
                 // The command that names the script reports that it is missing.
-                let _ = core.scripting.pool.borrow_mut().load(text);
+                let _ = core
+                    .scripting
+                    .pool
+                    .borrow_mut()
+                    .load(text, Retention::Evictable);
             }
         }
         b"SCAN" | b"OFFSET" => {

@@ -71,7 +71,7 @@ stats! {
     "evicted_keys" = report.sum.shard.evicted => counter "redis_evicted_keys_total",
     /// Clients closed because all clients together exceeded `maxmemory-clients`.
     evicted_clients: "evicted_clients" => counter "redis_evicted_clients_total",
-    "evicted_scripts" = 0,
+    "evicted_scripts" = report.process.scripts.evicted(),
     "total_eviction_exceeded_time" = report.sum.over_limit.current_and_total(report.steady).1,
     "current_eviction_exceeded_time" = report.sum.over_limit.current_and_total(report.steady).0,
     "keyspace_hits" = report.sum.shard.hits => counter "redis_keyspace_hits_total",

@@ -9,6 +9,7 @@ use crate::commands::listing::is_script;
 use crate::config::topic::replication::{JsonSource, PropagationError};
 use crate::core::ServerCore;
 use crate::core::context::CoreContext;
+use crate::scripting::cache::Retention;
 use crate::scripting::library_change::{LibraryChange, Made};
 use engine::command::args::{Args, OwnedArgs};
 use engine::command::flags::Flags;
@@ -313,7 +314,7 @@ fn replay_session(core: &mut ServerCore, id: CommandId, args: &Args<'_>) {
             .scripting
             .pool
             .borrow_mut()
-            .load(args.at(2))
+            .load(args.at(2), Retention::Permanent)
             .map(|_| None),
         _ => LibraryChange::of(id, args),
     };

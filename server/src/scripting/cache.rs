@@ -1,6 +1,8 @@
 //! Cache of the scripts that clients loaded or ran, shared by all cores.
 //!
-//! SCRIPT FLUSH starts a new generation. Lua machines of an older generation are discarded with their compiled scripts.
+//! SCRIPT FLUSH starts a new generation, and so do enough new scripts of EVAL. Lua machines of an
+//! older generation are discarded with their compiled scripts. A script that is still in use is
+//! therefore fetched in each generation, which marks it as recent at no cost for its other calls.
 
 use parking_lot::Mutex;
 use std::collections::HashMap;
@@ -9,22 +11,124 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use super::script::{Script, Sha};
 
+/// Budget of evictable scripts. A generation adds a quarter of it, and its uses are in no exact
+/// order. So the most recent half always stays: 500 scripts, as in Redis.
+const BUDGET: Amount = Amount {
+    scripts: 1000,
+    bytes: 16 << 20,
+};
+
+/// The time for which a script stays in the cache.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Retention {
+    /// Until SCRIPT FLUSH, for SCRIPT LOAD.
+    Permanent,
+    /// Until more recently used scripts fill the budget, for EVAL.
+    Evictable,
+}
+
+#[derive(Clone, Copy, Default)]
+struct Amount {
+    scripts: usize,
+    bytes: usize,
+}
+
+impl Amount {
+    fn add(&mut self, script: &Script) {
+        self.scripts += 1;
+        self.bytes += script.text.len();
+    }
+
+    fn subtract(&mut self, script: &Script) {
+        self.scripts -= 1;
+        self.bytes -= script.text.len();
+    }
+
+    /// True if it is more than so many quarters of the budget. A single script never is.
+    fn exceeds(self, quarters: usize) -> bool {
+        self.scripts > BUDGET.scripts / 4 * quarters
+            || self.scripts > 1 && self.bytes > BUDGET.bytes / 4 * quarters
+    }
+}
+
+/// Invariant: no script is in both maps.
+#[derive(Default)]
+struct Scripts {
+    permanent: HashMap<Sha, Arc<Script>>,
+    /// Scripts with the number of their last use.
+    evictable: HashMap<Sha, (Arc<Script>, u64)>,
+    /// Size of `evictable`.
+    amount: Amount,
+    /// Evictable scripts that this generation has added.
+    added: Amount,
+    uses: u64,
+}
+
+impl Scripts {
+    fn get(&mut self, sha: Sha) -> Option<&Arc<Script>> {
+        let Some((script, last_use)) = self.evictable.get_mut(&sha) else {
+            return self.permanent.get(&sha);
+        };
+        self.uses += 1;
+        *last_use = self.uses;
+        Some(script)
+    }
+
+    fn add(&mut self, sha: Sha, script: Arc<Script>, retention: Retention) {
+        if retention == Retention::Permanent {
+            self.remove_evictable(sha);
+            self.permanent.insert(sha, script);
+        } else if self.get(sha).is_none() {
+            self.uses += 1;
+            self.amount.add(&script);
+            self.added.add(&script);
+            self.evictable.insert(sha, (script, self.uses));
+        }
+    }
+
+    fn remove_evictable(&mut self, sha: Sha) {
+        if let Some((script, _)) = self.evictable.remove(&sha) {
+            self.amount.subtract(&script);
+        }
+    }
+
+    /// Makes room for a new generation, and returns the number of evicted scripts.
+    fn evict(&mut self) -> u64 {
+        self.added = Amount::default();
+        let uses = self.evictable.iter().map(|(sha, (_, used))| (*used, *sha));
+        let mut oldest_first: Vec<_> = uses.collect();
+        oldest_first.sort_unstable();
+        let mut evicted = 0;
+        while self.amount.exceeds(3) {
+            self.remove_evictable(oldest_first[evicted].1);
+            evicted += 1;
+        }
+        evicted as u64
+    }
+}
+
 /// Scripts by their SHA-1 digests.
 #[derive(Default)]
 pub struct ScriptCache {
-    scripts: Mutex<HashMap<Sha, Arc<Script>>>,
+    scripts: Mutex<Scripts>,
     generation: AtomicU64,
+    evicted: AtomicU64,
 }
 
 impl ScriptCache {
-    /// Returns the script with this digest.
+    /// Returns the script with this digest. That counts as a use.
     pub fn get(&self, sha: Sha) -> Option<Arc<Script>> {
-        self.scripts.lock().get(&sha).cloned()
+        self.scripts.lock().get(sha).cloned()
     }
 
-    /// Adds a script.
-    pub fn add(&self, sha: Sha, script: Arc<Script>) {
-        self.scripts.lock().insert(sha, script);
+    /// Adds a script, and may evict others. A permanent script stays permanent.
+    pub fn add(&self, sha: Sha, script: Arc<Script>, retention: Retention) {
+        let mut scripts = self.scripts.lock();
+        scripts.add(sha, script, retention);
+        if scripts.added.exceeds(1) {
+            self.evicted.fetch_add(scripts.evict(), Ordering::Relaxed);
+            self.generation.fetch_add(1, Ordering::Release);
+        }
     }
 
     /// Removes all scripts and starts a new generation.
@@ -34,15 +138,29 @@ impl ScriptCache {
         drop(former);
     }
 
-    /// Current generation; it increases with every flush.
+    /// Current generation. No script is removed within one.
     pub fn generation(&self) -> u64 {
         self.generation.load(Ordering::Acquire)
+    }
+
+    /// Number of scripts that were evicted.
+    pub fn evicted(&self) -> u64 {
+        self.evicted.load(Ordering::Relaxed)
+    }
+
+    /// Sets that number to zero (CONFIG RESETSTAT).
+    pub fn reset_evicted(&self) {
+        self.evicted.store(0, Ordering::Relaxed);
     }
 
     /// Number of scripts, and total bytes of their sources.
     pub fn size(&self) -> (usize, usize) {
         let scripts = self.scripts.lock();
-        let bytes = scripts.values().map(|script| script.text.len());
-        (scripts.len(), bytes.sum())
+        let mut all = scripts.amount;
+        scripts
+            .permanent
+            .values()
+            .for_each(|script| all.add(script));
+        (all.scripts, all.bytes)
     }
 }

@@ -21,6 +21,7 @@ use engine::resp::reply::{Protocol, ReplyWriter};
 use engine::shard::DbIndex;
 
 use super::busy::RunningFunction;
+use super::cache::Retention;
 use super::call_context::{CallContext, Pause};
 use super::declared::{names_function, names_script};
 use super::learned_keys::{KeyRecorder, LearnedKeys};
@@ -414,7 +415,13 @@ impl Pool {
             let kept = kept.map_err(|why| CommandError::with(format!("ERR {why}")))?;
             return Ok((kept, function.flags));
         }
-        if let Some(compiled) = machine.compiled(wanted.sha) {
+        // A primary or an AOF may name its script by the digest at any later time.
+        let retention = match start.caller.applies() {
+            true => Retention::Permanent,
+            false => Retention::Evictable,
+        };
+        let compiled = machine.compiled(wanted.sha);
+        if let (Some(compiled), Retention::Evictable) = (compiled, retention) {
             return Ok(compiled);
         }
         let cached = self.process.scripts.get(wanted.sha);
@@ -427,13 +434,18 @@ impl Pool {
             }
             (None, false) => Script::new(start.args.at(1))?,
         };
-        let kept = compile(machine, wanted.sha, &script)?;
-        self.process.scripts.add(wanted.sha, script.clone());
+        let kept = match compiled {
+            Some((kept, _)) => kept,
+            None => compile(machine, wanted.sha, &script)?,
+        };
+        self.process
+            .scripts
+            .add(wanted.sha, script.clone(), retention);
         Ok((kept, script.flags))
     }
 
-    /// Compiles a script and adds it to the cache (SCRIPT LOAD).
-    pub fn load(&mut self, text: &[u8]) -> Result<Sha, CommandError> {
+    /// Compiles a script and adds it to the cache.
+    pub fn load(&mut self, text: &[u8], retention: Retention) -> Result<Sha, CommandError> {
         let sha = Sha::of(text);
         let script = Script::new(text)?;
         let (mut machine, stack) = self.machine()?;
@@ -443,7 +455,7 @@ impl Pool {
         };
         self.keep(machine, stack);
         compiled?;
-        self.process.scripts.add(sha, script);
+        self.process.scripts.add(sha, script, retention);
         Ok(sha)
     }
 

@@ -13,6 +13,7 @@ use crate::commands::call::{Answered, Call, Handler};
 use crate::commands::row::container;
 use crate::scripting::busy::Killed;
 use crate::scripting::busy::Origin;
+use crate::scripting::cache::Retention;
 use crate::scripting::script::Sha;
 
 pub(super) const SCRIPT: Command = container(
@@ -174,7 +175,12 @@ fn flush(call: &mut Call<'_>, args: &Args<'_>, _: &mut ReplyWriter<'_>) -> Done 
 }
 
 fn load(call: &mut Call<'_>, args: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
-    let sha = call.core.scripting.pool.borrow_mut().load(args.at(2))?;
+    let sha = call
+        .core
+        .scripting
+        .pool
+        .borrow_mut()
+        .load(args.at(2), Retention::Permanent)?;
     reply.bulk(sha.as_bytes());
     Ok(Answered::Now)
 }
