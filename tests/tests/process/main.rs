@@ -17,6 +17,7 @@ mod failing_disks;
 mod faults;
 mod fixtures;
 mod group_restarts;
+mod growth;
 mod half_closed;
 mod handover;
 mod hostile_clients;
