@@ -246,8 +246,14 @@ fn offered(earlier: &str) -> BTreeSet<String> {
     lines.extend(fields.map(|(name, _)| format!("info {name}")));
 
     let flags = Regex::new("--[a-z][a-z-]+").unwrap();
-    for name in ["backup", "restore", "check"] {
-        let (_, help) = tool(&[name, "--help"]);
+    for name in [
+        "backup",
+        "restore",
+        "check",
+        "cluster drain",
+        "cluster rebalance",
+    ] {
+        let (_, help) = tool(&name.split(' ').chain(["--help"]).collect::<Vec<_>>());
         lines.extend(
             flags
                 .find_iter(&help)
