@@ -88,25 +88,47 @@ apply_ports() {
     fi
 }
 
-# apply_access ARGUMENT..
+# read_access FILE [DEPTH]: sets `acl_file`, `default_user` and `file_password` from a configuration
+# file and those that it includes, or from an ACL file.
+read_access() {
+    local name rest
+    [ -f "$1" ] && [ -r "$1" ] && [ "${2:-0}" -lt 8 ] || return 0
+    while read -r name rest || [ -n "$name" ]; do
+        rest=${rest//[$'"\'\r']/}
+        case ${name,,} in
+            include) read_access "$rest" $((${2:-0} + 1)) ;;
+            aclfile) acl_file=$rest ;;
+            requirepass) file_password=$rest ;;
+            user) [[ $rest != default[[:space:]]* ]] || default_user=" ${rest//$'\t'/ } " ;;
+        esac
+    done <"$1"
+}
+
+# apply_access PROGRAM ARGUMENT..
 apply_access() {
-    local word previous='' password=unset acl_file
+    local word previous='' password=unset acl_file='' default_user='' file_password=''
+    read_access "${2:-}"
     apply aclfile _ACLFILE
-    acl_file=$value
+    acl_file=${value:-$acl_file}
+    if lookup _OVERRIDES_FILE; then read_access "$value"; fi
     for word; do
         case $previous in
             --requirepass) password=${word:+set} ;;
             --aclfile) acl_file=$word ;;
+            --include) read_access "$word" ;;
         esac
         previous=$word
     done
+    read_access "$acl_file"
     if [ "$password" != set ] && lookup _PASSWORD DFLY_{requirepass,PASSWORD}; then
         [ -n "$password" ] || fail "$variable is set, but an empty --requirepass overrides it"
-        if [ -f "$acl_file" ] && ! grep -qE '^\s*user\s+default\s' "$acl_file"; then
+        if [[ -f $acl_file && -z $default_user ]]; then
             fail "$variable has no effect beside an ACL file: add the user default to $acl_file"
+        elif [[ $default_user = *" nopass "* && $default_user = *" on "* ]]; then
+            fail "$variable has no effect, because a file gives the user default the rule nopass"
         fi
         configure requirepass "$value"
-    elif [[ $password != set && -z $acl_file ]] && lookup_switch ALLOW_EMPTY_PASSWORD && [ "$value" = no ]; then
+    elif [[ $password != set && -z $acl_file$default_user$file_password ]] && lookup_switch ALLOW_EMPTY_PASSWORD && [ "$value" = no ]; then
         fail "$variable is no, but REDIS_PASSWORD is empty"
     fi
     if lookup _DISABLE_COMMANDS; then
@@ -119,7 +141,11 @@ apply_persistence() {
     apply dir _DATA_DIR
     if lookup_switch _AOF_ENABLED; then configure appendonly "$value"; fi
     if lookup_switch _RDB_POLICY_DISABLED && [ "$value" = yes ]; then configure save ""; fi
-    if lookup _RDB_POLICY; then configure save "${value//#/ }"; fi
+    if lookup _RDB_POLICY; then
+        # Lines with save points add up.
+        configure save ""
+        configure save "${value//#/ }"
+    fi
 }
 
 apply_replication() {
