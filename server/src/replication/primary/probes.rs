@@ -73,8 +73,13 @@ impl Probes {
         let login = login(context, connection).filter(|_| replica.product == Product::Valkey);
         let questions =
             [NO_COMMAND, need.witness].map(|name| [name.as_bytes()].into_iter().collect());
+        let peer = peers.connect_to(context, Owner::Probe, route);
+        // A replica that connects with TLS announces its TLS port.
+        if connection.socket.is_tls {
+            peers.require_tls(peer);
+        }
         self.0.push(Probe {
-            peer: peers.connect_to(context, Owner::Probe, route),
+            peer,
             name: replica.name(),
             waiting: connection
                 .is_replica()
