@@ -181,7 +181,8 @@ impl Restart {
         self.claims.is_empty() && (self.is_open || self.gap != Gap::Everything)
     }
 
-    fn claim(&mut self, replica: ReplicaAddress, holding: Holding, now: SteadyMillis) {
+    /// Records that a replica has more data.
+    pub fn claim(&mut self, replica: ReplicaAddress, holding: Holding, now: SteadyMillis) {
         let lasts = match holding {
             Holding::Unreported => SINGLE_CLAIM,
             _ => CLAIM,

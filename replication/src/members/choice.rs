@@ -50,7 +50,7 @@ impl fmt::Display for Unelectable {
             Unelectable::NoMembers => write!(formatter, "no member of the group is reachable"),
             Unelectable::TooFew { votes, needed } => write!(
                 formatter,
-                "{votes} of {needed} needed members are reachable, so acknowledged writes could be lost"
+                "{votes} of {needed} needed members are reachable, so acknowledged writes could be lost. Members that were killed count only when all are back"
             ),
             Unelectable::Rivals => write!(formatter, "the replicas belong to different groups"),
         }

@@ -24,10 +24,13 @@ pub(super) fn write(report: &Report, text: &mut Text) {
     let state = &report.process.replication;
     let failover = state.failover().name();
     let member = member(report);
-    let claimants = match state.following.is_replica() {
+    let restart_claims = match state.following.is_replica() {
         true => Vec::new(),
         false => state.guard.claimants(),
     };
+    let is_outdated = !restart_claims.is_empty();
+    let mut claimants = state.members.ahead();
+    claimants.extend(restart_claims);
     let primary = state.primary();
     match state.following.report() {
         Some(following) => write_link(report, &following, text),
@@ -63,7 +66,7 @@ pub(super) fn write(report: &Report, text: &mut Text) {
         if let Some(host) = &report.settings.replication.announce_ip {
             text.line("announced_host", host.as_bytes().escape_ascii());
         }
-        text.switch("master_outdated", !claimants.is_empty());
+        text.switch("master_outdated", is_outdated);
     }
     if let Some((counted, member)) = member {
         text.switch("member_elected", counted.is_some());

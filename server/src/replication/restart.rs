@@ -199,6 +199,24 @@ pub(crate) fn role_ordered(context: &mut CoreContext, is_primary: bool) {
     });
 }
 
+/// Makes this primary outdated for the sake of former members that are known to have newer data.
+/// It was never elected, so it has acknowledged none of its own writes.
+pub(super) fn give_way(
+    context: &mut CoreContext,
+    replicas: impl IntoIterator<Item = ReplicaAddress>,
+) {
+    let now = context.steady;
+    let mut restart = Restart::new(Gap::Everything, now);
+    // They may stop asking until their parameter is changed, too.
+    replicas
+        .into_iter()
+        .for_each(|it| restart.claim(it, Holding::Unreported, now));
+    let has_sentinels = context.process.replication.guard.group().is_some();
+    if has_sentinels && restart.standing() == Standing::Outdated {
+        change(context, |state| state.stage = Stage::Restarted(restart));
+    }
+}
+
 /// Trusts an open primary, because a client is about to write. Returns the standing, which another core may have changed.
 fn accept_write(context: &mut CoreContext) -> Standing {
     change(context, |state| {

@@ -96,6 +96,50 @@ fn killed_members_wait_for_the_last_one() {
 
 #[test]
 #[ignore = "starts processes"]
+fn giving_up_a_member_does_not_spread_the_data_of_an_empty_primary() {
+    for turns in [[0, 1], [1, 0]] {
+        let mut group = group("given-up", &AOF);
+        group.nodes[2].server.kill();
+        order(&group.nodes[0].server, "SET orders 100");
+        let mut client = connect(group.nodes[0].server.address());
+        client
+            .queue("SET synced 1")
+            .queue("WAITAOF 0 1 0")
+            .flush()
+            .unwrap();
+        group.nodes[..2].iter().for_each(|node| node.server.kill());
+        group.configure(0, "appendfilename empty.aof\nappenddirname empty\n");
+        group.nodes[..2]
+            .iter_mut()
+            .for_each(|node| node.server.restart());
+        // A Sentinel that has lost its file learns the replica only from this list.
+        let mut client = connect(group.nodes[0].server.address());
+        let port = format!("port={},", group.nodes[1].cable.address().port());
+        until("the primary lists the replica with newer data", || {
+            info(&mut client, "replication", "slave0").contains(&port)
+        });
+        client.queue("SET unconfirmed 1").send().unwrap();
+        for index in turns {
+            order(
+                &group.nodes[index].server,
+                "CONFIG SET replicas-before-reply 0",
+            );
+            let mut client = connect(group.nodes[0].server.address());
+            until("the primary gives way", || {
+                let state = client.ask("INFO replication");
+                group.primary() == 1
+                    || state.is_ok_and(|it| it.to_string().contains("master_outdated:1"))
+            });
+        }
+        assert_eq!(
+            orders_on_primary(group.nodes.iter().map(|it| &it.server)),
+            Some(100)
+        );
+    }
+}
+
+#[test]
+#[ignore = "starts processes"]
 fn a_primary_that_dies_just_after_a_rejoin_is_replaced() {
     for files in [&[][..], &AOF] {
         let mut group = group("rejoin", files);

@@ -16,6 +16,7 @@ use engine::order::{LogPosition, ShardId};
 use engine::time::SteadyMillis;
 use replication::members::{Hello, Membership, Notice, Refusal, Welcome};
 use replication::primary::{LogStatus, ResyncRequest};
+use replication::restart::ReplicaAddress;
 use replication::{ReplicationOffset, Resync};
 
 /// Time in milliseconds for which a member with newer data makes a primary outdated. It tries again every second.
@@ -46,6 +47,7 @@ impl CoreReplication {
         if was_candidate && !membership.awaits_election() {
             tracing::info!("Elected by the members of the group: writes can be acknowledged");
             state.outdated_at = None;
+            state.ahead.clear();
         }
         if needs_votes {
             dismiss_replicas(context);
@@ -63,6 +65,11 @@ impl CoreReplication {
 
 fn wanted_copies(context: &CoreContext) -> usize {
     context.settings.replication.replicas_before_reply as usize
+}
+
+fn address_of(connection: &mut Connection) -> ReplicaAddress {
+    let replica = connection.replication.introduction();
+    (replica.ip.clone(), replica.port)
 }
 
 /// Makes this server a member if its configuration says so. Any core may call this first, before it serves clients.
@@ -93,6 +100,7 @@ pub(crate) fn update_membership(core: &mut ServerCore) {
         core.replication.put_notice(&mut core.context, &Notice::End);
     }
     let mut state = members.lock();
+    restart::give_way(&mut core.context, std::mem::take(&mut state.ahead));
     members.resign(&mut state, Fate::Confirmed);
     state.membership = None;
     wake_holders(&process, &mut state);
@@ -142,7 +150,7 @@ pub(crate) fn greet_member(
     let greeted = membership.map_or(Ok(None), |it| it.greet(&hello, context.steady));
     let welcome = greeted.map_err(|refusal| {
         if refusal == Refusal::OlderData {
-            state.outdated_at = Some(context.steady);
+            state.note_ahead(address_of(connection), context.steady);
         }
         CommandError::with(format!("NOTMEMBER {refusal}"))
     })?;
@@ -167,6 +175,7 @@ pub(crate) fn admit_member(
 ) -> Result<(), CommandError> {
     let context = &mut core.context;
     let process = context.process.clone();
+    let address = address_of(connection);
     // Held until the replica is registered, so that a change of role either refuses or dismisses it.
     let mut state = process.replication.members.lock();
     if let Some((greeted, membership)) = connection.greeted().zip(state.membership.as_mut()) {
@@ -179,10 +188,14 @@ pub(crate) fn admit_member(
         });
         let welcome = greeted.welcome.as_ref();
         if welcome.is_some_and(|it| !membership.accepted(&greeted.hello, it, is_included)) {
-            state.outdated_at = Some(context.steady);
+            state.note_ahead(address, context.steady);
             return Err(OLDER_DATA);
         }
         request_member_tasks(context);
+    }
+    // A replica whose `replicas-before-reply` was set to 0 no longer protects its newer data.
+    if state.ahead.remove(&address) && connection.greeted().is_none() {
+        restart::give_way(context, [address]);
     }
     restart::admit(context, connection.replication.introduction(), request)?;
     core.replication
@@ -328,8 +341,24 @@ pub(in crate::replication) fn run_member_tasks(core: &mut ServerCore) {
     state.short_since = is_short.then(|| state.short_since.unwrap_or(context.steady));
     let timeout = i64::from(context.settings.replication.replicas_before_reply_timeout);
     let age = |time: Option<SteadyMillis>| time.map(|time| context.steady.0 - time.0);
+    let refuses_writes = age(state.short_since).is_some_and(|age| age >= timeout);
+    if refuses_writes && !replication.members.is_short() {
+        state.membership.iter().for_each(warn_of_open_election);
+    }
     replication.members.publish(
-        age(state.short_since).is_some_and(|age| age >= timeout),
+        refuses_writes,
         age(state.outdated_at).is_some_and(|age| age < OUTDATED_FOR),
+    );
+}
+
+/// Says why a primary refuses writes, although it may have replicas.
+fn warn_of_open_election(membership: &Membership) {
+    let Some(roster) = membership.roster().filter(|_| membership.awaits_election()) else {
+        return;
+    };
+    let addresses: Vec<_> = roster.members.values().map(|it| &it.address).collect();
+    tracing::warn!(
+        "Writes are refused until the members {addresses:?} have elected a primary. After a kill or a power cut that needs \
+         all of them. If one is gone for good, start an empty server at its address"
     );
 }

@@ -11,9 +11,13 @@ use engine::order::ShardId;
 use engine::time::SteadyMillis;
 use replication::ReplicationOffset;
 use replication::members::Membership;
+use replication::restart::ReplicaAddress;
 
 use super::identity::MemberFile;
 use super::reign::{Fate, Reign, ReignNumber};
+
+/// Most members with newer data that are remembered. Their addresses come from clients.
+const MOST_AHEAD: usize = 64;
 
 /// State of the membership that all cores share.
 #[derive(Debug, Default)]
@@ -42,6 +46,8 @@ pub(crate) struct State {
     pub(super) short_since: Option<SteadyMillis>,
     /// Last time at which a member with newer data tried to follow this primary.
     pub(super) outdated_at: Option<SteadyMillis>,
+    /// Addresses of such members, until this primary is elected or they follow it.
+    pub(super) ahead: BTreeSet<ReplicaAddress>,
     /// Time of the first periodic work of this process as a member.
     pub(super) started: Option<SteadyMillis>,
     /// For each note on its way to the AOF: the offset up to which writes can be confirmed without it.
@@ -70,6 +76,14 @@ impl Members {
     /// True if this primary lacks data of its group, so that Sentinels should replace it.
     pub(super) fn is_outdated(&self) -> bool {
         self.is_outdated.load(Ordering::Relaxed)
+    }
+
+    /// Members that can't follow this primary at present, because their data is newer.
+    pub(crate) fn ahead(&self) -> BTreeSet<ReplicaAddress> {
+        match self.is_outdated() {
+            true => self.lock().ahead.clone(),
+            false => BTreeSet::new(),
+        }
     }
 
     /// True if this member knows the age of its data, so that elections protect newer data.
@@ -113,11 +127,20 @@ impl Members {
             reign.rest = rest;
         }
         (state.short_since, state.outdated_at) = (None, None);
+        state.ahead.clear();
         self.publish(false, false);
     }
 }
 
 impl State {
+    /// Records that a member with newer data has tried to follow this primary.
+    pub(super) fn note_ahead(&mut self, member: ReplicaAddress, now: SteadyMillis) {
+        self.outdated_at = Some(now);
+        if self.counted().is_none() && self.ahead.len() < MOST_AHEAD {
+            self.ahead.insert(member);
+        }
+    }
+
     /// Applies the acknowledgements so far to the log. Returns true if more replies may leave.
     pub(super) fn confirm(&mut self) -> bool {
         let leading = self.membership.as_ref().and_then(Membership::leading);
