@@ -16,6 +16,6 @@ pub mod tier;
 
 /// The layer below, under the paths of this crate: whoever runs commands needs both.
 pub use data::{
-    defrag, geo, hyperloglog, key, keyspace, packed, random, ranked, resp, spares, table, time,
-    value,
+    defrag, geo, hyperloglog, key, keyspace, memory, packed, random, ranked, resp, spares, table,
+    time, value,
 };

@@ -9,6 +9,7 @@ pub mod hyperloglog;
 pub mod key;
 pub mod keyspace;
 pub mod limits;
+pub mod memory;
 mod murmur;
 pub mod packed;
 pub mod random;

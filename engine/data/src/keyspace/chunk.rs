@@ -134,11 +134,21 @@ impl Chunk {
 
     /// Heap memory in bytes of the tables, without the entries.
     pub(super) fn bytes(&self) -> usize {
-        let own = match &self.slots {
+        self.own_bytes() + self.tables().map(SlotTable::table_bytes).sum::<usize>()
+    }
+
+    /// The part of [`Chunk::bytes`] that can change when a key of this slot comes or goes.
+    #[inline]
+    pub(super) fn bytes_with(&self, slot: usize) -> usize {
+        self.own_bytes() + self.table(slot).map_or(0, SlotTable::table_bytes)
+    }
+
+    #[inline]
+    fn own_bytes(&self) -> usize {
+        match &self.slots {
             Slots::Sparse(tables) => tables.capacity() * size_of::<(u8, SlotTable)>(),
             Slots::Dense(tables) => size_of_val(tables.as_ref()),
-        };
-        own + self.tables().map(SlotTable::table_bytes).sum::<usize>()
+        }
     }
 }
 

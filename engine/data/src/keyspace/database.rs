@@ -10,6 +10,8 @@
 
 mod cold;
 mod defrag;
+mod memory;
+mod sample;
 mod snapshot;
 
 pub use cold::Offloaded;
@@ -69,6 +71,7 @@ pub struct Database {
     /// Invariant: when the entries leave the database, this leaves with them or is dropped.
     slabs: Slabs,
     len: usize,
+    bytes: memory::ByteCount,
     expiring: usize,
     epoch: bool,
     /// Running snapshot, with the entries that it has not saved yet.
@@ -90,6 +93,7 @@ impl Database {
             chunks: Vec::new(),
             slabs: Slabs::default(),
             len: 0,
+            bytes: Default::default(),
             expiring: 0,
             epoch: false,
             walk: None,
@@ -120,14 +124,6 @@ impl Database {
     /// Number of keys with an expiry.
     pub fn expiring_len(&self) -> usize {
         self.expiring
-    }
-
-    /// Memory in bytes of tables and expiry wheels, without the entries. Takes time in proportion to the number of
-    /// slots in use.
-    pub fn table_bytes(&self) -> usize {
-        self.chunks.iter().map(Chunk::bytes).sum::<usize>()
-            + self.chunks.capacity() * size_of::<Chunk>()
-            + (self.wheel.len() + self.field_wheel.len()) * 8
     }
 
     /// Frees an entry that was removed. A large value is kept for [`Database::take_discarded`].
@@ -202,17 +198,13 @@ impl Database {
         if self.walk.is_some() {
             self.for_walk(key, Walk::before_change);
         }
-        self.get_to_touch(key)
+        self.get_to_resize(key)
     }
 
-    /// Returns the entry of a key for changes that a snapshot ignores, such as its access clock.
+    /// Returns the entry of a key for changes that keep its contents and its size, such as of its access clock.
     #[inline]
     pub fn get_to_touch(&mut self, key: Key<'_>) -> Option<EntryMut<'_>> {
-        let (chunk, slot) = split(key.slot().index());
-        self.chunks
-            .get_mut(chunk)?
-            .table_mut(slot)?
-            .get_mut(key.probe())
+        find(&mut self.chunks, key)
     }
 
     /// Looks a key up for a command that reads it. If the entry has not expired at `now`, replaces its access clock by
@@ -289,7 +281,7 @@ impl Database {
             self.chunks.resize_with(CHUNKS, Chunk::default);
         }
         let (chunk, slot) = split(key.slot().index());
-        let chunk = &mut self.chunks[chunk];
+        let (chunk, bytes) = (&mut self.chunks[chunk], self.bytes.settled());
         if let Some(mut entry) = chunk
             .table_mut(slot)
             .and_then(|table| table.get_mut(key.probe()))
@@ -302,10 +294,12 @@ impl Database {
             if entry.entry().is_cold() {
                 self.cold.discard(entry.entry(), &mut self.discarded);
             } else if entry.value().is_large() {
+                *bytes -= entry.entry().own_bytes();
                 self.discarded.push(Discarded::Value(entry.take_value()));
+                *bytes += entry.entry().own_bytes();
             }
             entry.set_access(access);
-            entry.replace(value, expiry, mark, &self.slabs);
+            *bytes = bytes.wrapping_add_signed(entry.replace(value, expiry, mark, &self.slabs));
             self.sweep_now_and_then(expiry);
             return true;
         }
@@ -326,8 +320,10 @@ impl Database {
         }
         let (epoch, slabs) = (self.epoch, &self.slabs);
         let entry = EntryBox::new(key.bytes(), value, expiry, access, mark, epoch, slabs);
+        *bytes = *bytes + entry.entry().own_bytes() - chunk.bytes_with(slot);
         let table = chunk.table_for_new_key(slot);
         table.insert(key.hash(), entry, self.seed);
+        *bytes += chunk.bytes_with(slot);
         self.len += 1;
         debug_assert!(self.expiring <= self.len);
         self.sweep_now_and_then(expiry);
@@ -370,8 +366,10 @@ impl Database {
     fn take(&mut self, key: Key<'_>) -> Option<EntryBox> {
         let (chunk, slot) = split(key.slot().index());
         let chunk = self.chunks.get_mut(chunk)?;
+        let (bytes, former) = (self.bytes.settled(), chunk.bytes_with(slot));
         let entry = chunk.table_mut(slot)?.remove(key.probe(), self.seed)?;
         chunk.key_was_removed(slot);
+        *bytes = *bytes + chunk.bytes_with(slot) - former - entry.entry().own_bytes();
         self.len -= 1;
         if let Some(expiry) = entry.entry().expiry() {
             self.expiring -= 1;
@@ -388,14 +386,10 @@ impl Database {
         if self.walk.is_some() {
             self.for_walk(key, Walk::before_expiry);
         }
-        let (chunk, slot) = split(key.slot().index());
-        let table = self
-            .chunks
-            .get_mut(chunk)
-            .and_then(|chunk| chunk.table_mut(slot));
-        let Some(mut entry) = table.and_then(|table| table.get_mut(key.probe())) else {
+        let Some(entry) = find(&mut self.chunks, key) else {
             return false;
         };
+        let mut entry = self.bytes.lend(entry);
         self.expiring += usize::from(expiry.is_some());
         self.expiring -= usize::from(entry.expiry().is_some());
         let mark = reschedule(&mut self.wheel, &key, entry.entry(), expiry);
@@ -425,10 +419,7 @@ impl Database {
 
     /// Schedules a due key again that the caller could not delete yet. A snapshot does not regard this as a change.
     pub fn stays_due(&mut self, key: Key<'_>) {
-        let (chunk, slot) = split(key.slot().index());
-        let chunk = self.chunks.get_mut(chunk);
-        let table = chunk.and_then(|chunk| chunk.table_mut(slot));
-        if let Some(mut entry) = table.and_then(|table| table.get_mut(key.probe())) {
+        if let Some(mut entry) = find(&mut self.chunks, key) {
             let expiry = entry.expiry();
             entry.set_mark(reschedule(&mut self.wheel, &key, entry.entry(), expiry));
             self.sweep_now_and_then(expiry);
@@ -653,21 +644,10 @@ impl Database {
         mut random: impl FnMut() -> u64,
         visit: impl FnOnce(Entry<'_>),
     ) -> Option<()> {
-        /// Number of random keys to try first if at least a quarter of all keys have an expiry.
-        const AT_LARGE: usize = 4;
         /// Maximum number of wheel positions to try. Stale ones are removed for good, so most calls need only a few.
         const IN_WHEEL: usize = 4096;
         if self.expiring == 0 {
             return None;
-        }
-        if self.expiring * 4 >= self.len {
-            for _ in 0..AT_LARGE {
-                let entry = self.random(&mut random)?;
-                if entry.expiry().is_some() {
-                    visit(entry);
-                    return Some(());
-                }
-            }
         }
         let mut visit = Some(visit);
         for _ in 0..IN_WHEEL {
@@ -698,6 +678,7 @@ impl Database {
             self.walk.is_none(),
             "a database with a running snapshot is emptied by set_aside"
         );
+        self.take_count();
         self.len = 0;
         self.expiring = 0;
         let time = self.wheel.time();
@@ -725,6 +706,12 @@ impl Database {
         let (chunk, slot) = split(slot);
         self.chunks.get(chunk)?.table(slot)
     }
+}
+
+#[inline]
+fn find<'a>(chunks: &'a mut [Chunk], key: Key<'_>) -> Option<EntryMut<'a>> {
+    let (chunk, slot) = split(key.slot().index());
+    chunks.get_mut(chunk)?.table_mut(slot)?.get_mut(key.probe())
 }
 
 #[inline]

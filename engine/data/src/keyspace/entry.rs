@@ -221,7 +221,7 @@ unsafe impl Item for EntryBox {
     }
 
     fn allocated(entry: &Entry<'_>) -> usize {
-        entry.allocated() - TABLE_SHARE
+        entry.own_bytes()
     }
 }
 
@@ -298,11 +298,26 @@ impl<'a> Entry<'a> {
 
     /// Memory in bytes of the key, its value and its share of the table.
     pub fn allocated(&self) -> usize {
-        let heap = match self.long_string() {
-            Some(string) => size_of::<LongString>() + string.allocated(),
-            None => self.hot_value().map_or(0, |value| value.collection_bytes()),
+        self.own_bytes() + TABLE_SHARE
+    }
+
+    /// Memory in bytes of the key and its value.
+    #[inline]
+    pub(super) fn own_bytes(&self) -> usize {
+        let header = self.header();
+        let boxed = if header.kind().is_boxed() {
+            self.boxed_bytes()
+        } else {
+            0
         };
-        block_size(self.header(), self.len()) + heap + TABLE_SHARE
+        block_size(header, self.len()) + boxed
+    }
+
+    fn boxed_bytes(&self) -> usize {
+        match self.long_string() {
+            Some(string) => size_of::<LongString>() + string.allocated(),
+            None => self.value().collection_bytes(),
+        }
     }
 
     /// Returns the value if it is a string whose bytes can be shared.

@@ -40,6 +40,7 @@ impl Tree {
         Tree {
             root: level.pop(),
             len,
+            leaves: len.div_ceil(LEAF_FILL),
         }
     }
 }

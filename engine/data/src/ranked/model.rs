@@ -93,6 +93,7 @@ impl Both {
         assert!(back.iter().rev().eq(flat.iter()));
         if let Some(root) = &self.tree.root {
             check_node(root);
+            assert_eq!(self.tree.leaves, leaves(root));
         }
     }
 
@@ -132,6 +133,13 @@ impl Both {
                 .walk_back(ranks)
                 .eq(expected.iter().rev().copied())
         );
+    }
+}
+
+fn leaves(node: &Node) -> usize {
+    match node {
+        Node::Leaf(_) => 1,
+        Node::Inner(inner) => inner.children().map(leaves).sum(),
     }
 }
 

@@ -86,10 +86,18 @@ impl Node {
     }
 
     /// Inserts a member that is not in the tree yet. If the node had to be split, returns the new node, which must
-    /// follow this one.
-    pub(super) fn insert(&mut self, key: &Key<'_>, entry: Ranked, edge: Edge) -> Option<Node> {
+    /// follow this one. Here and below, `leaves` is the number of leaves in the tree.
+    pub(super) fn insert(
+        &mut self,
+        key: &Key<'_>,
+        entry: Ranked,
+        edge: Edge,
+        leaves: &mut usize,
+    ) -> Option<Node> {
         match self {
-            Node::Leaf(leaf) => insert_into_leaf(leaf, leaf.position(key), entry, edge),
+            Node::Leaf(leaf) => {
+                insert_into_leaf(leaf, leaf.position(key), entry, edge).inspect(|_| *leaves += 1)
+            }
             Node::Inner(inner) => {
                 let at = inner.child_of(key);
                 let edge_below = Edge {
@@ -97,7 +105,7 @@ impl Node {
                     last: edge.last && at + 1 == inner.len(),
                 };
                 let child = inner.child_mut(at);
-                let split = child.insert(key, entry, edge_below);
+                let split = child.insert(key, entry, edge_below, leaves);
                 match split {
                     None => {
                         inner.counts[at] += 1;
@@ -122,6 +130,7 @@ impl Node {
         rank: usize,
         most: usize,
         gone: &mut impl FnMut(Ranked),
+        leaves: &mut usize,
     ) -> usize {
         debug_assert!(rank < self.count(), "the node has a member of this rank");
         match self {
@@ -133,15 +142,15 @@ impl Node {
             }
             Node::Inner(inner) => {
                 let (at, rank) = inner.child_at(rank);
-                let removed = inner.child_mut(at).remove_run(rank, most, gone);
-                inner.after_removal(at, removed, rank == 0);
+                let removed = inner.child_mut(at).remove_run(rank, most, gone, leaves);
+                *leaves -= inner.after_removal(at, removed, rank == 0);
                 removed
             }
         }
     }
 
     /// Removes the member right before the search position if it has the bytes of `through`.
-    pub(super) fn remove(&mut self, through: &Key<'_>) -> Option<MemberPtr> {
+    pub(super) fn remove(&mut self, through: &Key<'_>, leaves: &mut usize) -> Option<MemberPtr> {
         match self {
             Node::Leaf(leaf) => {
                 let at = find_in_leaf(leaf, through)?;
@@ -151,8 +160,8 @@ impl Node {
             }
             Node::Inner(inner) => {
                 let at = inner.child_of(through);
-                let member = inner.child_mut(at).remove(through)?;
-                inner.after_removal(at, 1, true);
+                let member = inner.child_mut(at).remove(through, leaves)?;
+                *leaves -= inner.after_removal(at, 1, true);
                 Some(member)
             }
         }
@@ -258,6 +267,7 @@ impl Inner {
             .expect("places below the length hold a child")
     }
 
+    #[cfg(test)]
     pub(super) fn children(&self) -> impl Iterator<Item = &Node> {
         self.children.iter().flatten()
     }
@@ -359,21 +369,23 @@ impl Inner {
     }
 
     /// Updates the child at index `at` after `removed` members below it were removed. `first` is true if the first
-    /// member may be among them.
-    fn after_removal(&mut self, at: usize, removed: usize, first: bool) {
+    /// member may be among them. Returns the number of leaves that this has freed.
+    fn after_removal(&mut self, at: usize, removed: usize, first: bool) -> usize {
         self.counts[at] -= removed;
-        let child = self.child(at);
-        let (width, least) = (child.width(), child.least());
+        let (child, children) = (self.child(at), self.len());
+        let (width, least, is_leaf) =
+            (child.width(), child.least(), matches!(child, Node::Leaf(_)));
         if width == 0 {
             self.remove_at(at);
-            return;
+        } else {
+            if first {
+                self.update_first(at);
+            }
+            if width < least && children > 1 {
+                self.join(at.saturating_sub(1));
+            }
         }
-        if first {
-            self.update_first(at);
-        }
-        if width < least && self.len() > 1 {
-            self.join(at.saturating_sub(1));
-        }
+        usize::from(is_leaf && self.len() < children)
     }
 
     /// Merges the children `at` and `at + 1`, or distributes their entries evenly if they do not fit into one node.

@@ -1,10 +1,11 @@
 //! Public interface of the tree.
 
-use super::node::{Edge, Inner, LEAF, Leaf, Node, clamp, find_in_leaf, locate};
+use super::node::{Edge, FAN, Inner, LEAF, Leaf, Node, clamp, find_in_leaf, locate};
 use super::probe::{Key, Probe};
 use super::walk::{Direction, Walk};
 use super::{MemberPtr, Ranked};
 use crate::defrag::Mover;
+use crate::table::size_class::size_class;
 use std::ops::Range;
 
 /// Order statistic tree.
@@ -12,6 +13,8 @@ use std::ops::Range;
 pub struct Tree {
     pub(super) root: Option<Node>,
     pub(super) len: usize,
+    /// Number of leaves, if there is a root.
+    pub(super) leaves: usize,
 }
 
 impl Tree {
@@ -45,10 +48,11 @@ impl Tree {
             first: true,
             last: true,
         };
-        let root = self
-            .root
-            .get_or_insert_with(|| Node::Leaf(Box::new(Leaf::EMPTY)));
-        if let Some(next) = root.insert(&key, entry, edge) {
+        let root = self.root.get_or_insert_with(|| {
+            self.leaves = 1;
+            Node::Leaf(Box::new(Leaf::EMPTY))
+        });
+        if let Some(next) = root.insert(&key, entry, edge, &mut self.leaves) {
             let mut above = Inner::empty();
             above.push(self.root.take().expect("the root was split"));
             above.push(next);
@@ -64,7 +68,7 @@ impl Tree {
             bytes,
             through: true,
         };
-        let member = self.root.as_mut()?.remove(&through)?;
+        let member = self.root.as_mut()?.remove(&through, &mut self.leaves)?;
         self.len -= 1;
         self.lower_root();
         Some(member)
@@ -111,7 +115,7 @@ impl Tree {
         let mut left = ranks.len();
         while left > 0 {
             let Some(root) = &mut self.root else { return };
-            let removed = root.remove_run(ranks.start, left, &mut gone);
+            let removed = root.remove_run(ranks.start, left, &mut gone, &mut self.leaves);
             left -= removed;
             self.len -= removed;
             self.lower_root();
@@ -186,30 +190,18 @@ impl Tree {
         )
     }
 
-    /// Memory of the nodes in bytes. O(number of inner nodes).
+    /// Memory of the nodes in bytes. Inner nodes take only a twentieth of it, and count as two thirds full.
     pub fn allocated(&self) -> usize {
-        self.root.as_ref().map_or(0, allocated)
+        self.root.as_ref().map_or(0, |_| {
+            let inner = (self.leaves - 1).div_ceil(FAN * 2 / 3);
+            self.leaves * size_class(size_of::<Leaf>()) + inner * size_class(size_of::<Inner>())
+        })
     }
 
     /// Moves the nodes on the way to the member of this rank; see [`crate::defrag`]. Returns the first rank of the next leaf.
     pub(crate) fn defrag(&mut self, rank: usize, mover: &mut Mover<'_>) -> Option<usize> {
         let root = self.root.as_mut().filter(|_| rank < self.len)?;
         Some(root.defrag(rank, mover)).filter(|next| *next < self.len)
-    }
-}
-
-fn allocated(node: &Node) -> usize {
-    match node {
-        Node::Leaf(_) => size_of::<Leaf>(),
-        Node::Inner(inner) => {
-            let lowest = matches!(inner.child(0), Node::Leaf(_));
-            let below = if lowest {
-                inner.len() * size_of::<Leaf>()
-            } else {
-                inner.children().map(allocated).sum()
-            };
-            size_of::<Inner>() + below
-        }
     }
 }
 

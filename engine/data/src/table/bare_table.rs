@@ -8,6 +8,7 @@ use super::iter::Iter;
 use super::segment::{CellIndex, Segment, order};
 use super::shape::Shape;
 use crate::defrag::Mover;
+use std::ops::Range;
 
 /// Largest capacity that [`BareTable::with_capacity`] allocates as a single segment.
 const LARGEST_SEGMENT: u32 = 500;
@@ -256,7 +257,31 @@ impl<I: Item> BareTable<I> {
             .find_map(|segment| (0..segment.cells()).find_map(|cell| segment.at(cell)))
     }
 
+    /// Divides the cells into as many parts as there are items, and appends the items of some parts to `sample`. Each item
+    /// belongs to exactly one part.
+    #[inline]
+    pub(crate) fn sample<'a>(&'a self, parts: Range<usize>, sample: &mut Vec<I::Ref<'a>>) {
+        let (segments, len) = (self.segments(), self.len());
+        if parts.len() == len {
+            return segments
+                .iter()
+                .for_each(|segment| segment.sample(0..segment.cells(), sample));
+        }
+        // On this scale each segment has the length `len`.
+        let (from, to) = (parts.start * segments.len(), parts.end * segments.len());
+        let touched = segments
+            .iter()
+            .enumerate()
+            .take(to.div_ceil(len))
+            .skip(from / len);
+        for (number, segment) in touched {
+            let cell = |at: usize| at.saturating_sub(number * len).min(len) * segment.cells() / len;
+            segment.sample(cell(from)..cell(to), sample);
+        }
+    }
+
     /// Heap memory in bytes of buckets and directory, without the items.
+    #[inline]
     pub(crate) fn table_bytes(&self) -> usize {
         match self {
             BareTable::Small(segment) => segment.shape().bytes(),

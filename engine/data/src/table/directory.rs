@@ -26,6 +26,8 @@ pub(crate) struct Directory<I: Item> {
     depth: u8,
     deepest: u32,
     len: usize,
+    /// Memory of all segments in bytes.
+    segment_bytes: usize,
 }
 
 impl<I: Item + Clone> Clone for Directory<I> {
@@ -43,6 +45,7 @@ impl<I: Item> Directory<I> {
         debug_assert_eq!(segment.depth(), 0);
         Directory {
             len: segment.len() as usize,
+            segment_bytes: segment.shape().bytes(),
             positions: vec![segment],
             depth: 0,
             deepest: 1,
@@ -59,6 +62,7 @@ impl<I: Item> Directory<I> {
             .collect();
         Directory {
             deepest: positions.len() as u32,
+            segment_bytes: positions.len() * shape.bytes(),
             positions,
             depth,
             len: 0,
@@ -118,10 +122,15 @@ impl<I: Item> Directory<I> {
             if segment.shape().is_large() && self.can_split(segment.depth()) {
                 self.split(hash, seed);
             } else {
-                let shape = segment.shape().next();
-                self.segment_mut(hash).reshape(shape, seed);
+                self.reshape(hash, segment.shape().next(), seed);
             }
         }
+    }
+
+    fn reshape(&mut self, hash: u64, shape: Shape, seed: HashSeed) {
+        self.segment_bytes =
+            self.segment_bytes + shape.bytes() - self.segment(hash).shape().bytes();
+        self.segment_mut(hash).reshape(shape, seed);
     }
 
     fn can_split(&self, depth: u8) -> bool {
@@ -138,7 +147,9 @@ impl<I: Item> Directory<I> {
         debug_assert!(depth < self.depth, "there is a position for each half");
         let half = 1 << (self.depth - depth - 1);
         let whole = std::mem::replace(&mut self.positions[first], Segment::empty(depth));
+        self.segment_bytes -= whole.shape().bytes();
         let [lower, upper] = whole.split(seed);
+        self.segment_bytes += lower.shape().bytes() + upper.shape().bytes();
         self.set_depths(first, 2 * half, depth + 1);
         self.positions[first] = lower;
         self.positions[first + half] = upper;
@@ -167,9 +178,9 @@ impl<I: Item> Directory<I> {
 
     /// Shrinks or merges the segment of this hash if it has become too large for its items. Called after a removal.
     pub(crate) fn shrink(&mut self, hash: u64, seed: HashSeed) {
-        let segment = self.segment_mut(hash);
+        let segment = self.segment(hash);
         if let Some(shape) = segment.shape().smaller_for(segment.len()) {
-            segment.reshape(shape, seed);
+            self.reshape(hash, shape, seed);
             self.merge(hash, seed);
         }
     }
@@ -190,7 +201,9 @@ impl<I: Item> Directory<I> {
         let [lower, upper] = [first, first + width]
             .map(|at| std::mem::replace(&mut self.positions[at], Segment::empty(depth)));
         self.set_depths(first, 2 * width, depth - 1);
+        self.segment_bytes -= lower.shape().bytes() + upper.shape().bytes();
         self.positions[first] = Segment::merge(lower, upper, seed);
+        self.segment_bytes += self.positions[first].shape().bytes();
         if depth == self.depth {
             self.deepest -= 2;
             if self.deepest == 0 {
@@ -231,12 +244,9 @@ impl<I: Item> Directory<I> {
     }
 
     pub(crate) fn table_bytes(&self) -> usize {
-        let segments: usize = self
-            .positions
-            .iter()
-            .map(|segment| segment.shape().bytes())
-            .sum();
-        size_of::<Directory<I>>() + self.positions.capacity() * size_of::<Segment<I>>() + segments
+        size_of::<Directory<I>>()
+            + self.positions.capacity() * size_of::<Segment<I>>()
+            + self.segment_bytes
     }
 
     #[cfg(test)]
@@ -256,5 +266,7 @@ impl<I: Item> Directory<I> {
             at += width;
         }
         assert_eq!((len, deepest), (self.len, self.deepest));
+        let bytes = self.positions.iter().map(|segment| segment.shape().bytes());
+        assert_eq!(bytes.sum::<usize>(), self.segment_bytes);
     }
 }

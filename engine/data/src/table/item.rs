@@ -61,6 +61,16 @@ pub(super) fn look<I: Item, R>(item: I, see: impl FnOnce(I::Ref<'_>) -> R) -> R 
     seen
 }
 
+/// Returns an item that is in no table, with its memory in bytes.
+#[inline]
+pub(super) fn measured<I: Item>(item: I) -> (I, usize) {
+    let cell = item.into_cell();
+    // SAFETY: the cell owns the item until the next statement.
+    let bytes = I::allocated(&unsafe { I::view(cell) });
+    // SAFETY: the cell owns the item and is not used again.
+    (unsafe { I::from_cell(cell) }, bytes)
+}
+
 /// Clones the item that a cell owns.
 ///
 /// # Safety

@@ -2,20 +2,19 @@
 
 use super::bare_table::BareTable;
 use super::hash::{HashSeed, Probe};
-use super::item::Item;
+use super::item::{Item, measured};
 use super::iter::Iter;
 use super::past::{Past, PastReads};
 use crate::defrag::Mover;
 use crate::random::Random;
 
-/// Number of items whose size [`Table::allocated`] measures. It extrapolates from them if there are more.
-const SAMPLE: usize = 32;
-
-/// Hash table of items that are identified by a key. It takes 32 bytes when empty. See the module [`table`](super) for
+/// Hash table of items that are identified by a key. It takes 40 bytes when empty. See the module [`table`](super) for
 /// its layout.
 pub struct Table<I: Item> {
     bare: BareTable<I>,
     seed: HashSeed,
+    /// Memory of the items in bytes.
+    item_bytes: usize,
     /// Active point-in-time read, started by [`PastReads::begin_past_read`].
     past: Option<Box<Past<I>>>,
 }
@@ -26,6 +25,7 @@ impl<I: Item + Clone> Table<I> {
         Table {
             bare: BareTable::EMPTY,
             seed,
+            item_bytes: 0,
             past: None,
         }
     }
@@ -36,6 +36,7 @@ impl<I: Item + Clone> Table<I> {
         Table {
             bare: BareTable::with_capacity(count),
             seed,
+            item_bytes: 0,
             past: None,
         }
     }
@@ -67,12 +68,18 @@ impl<I: Item + Clone> Table<I> {
         self.bare.get(self.probe(key))
     }
 
-    /// Returns the item with this key for changes.
+    /// Returns the item with this key for changes. A change of its size must be reported by [`Table::resized`].
     #[inline]
     pub fn get_mut(&mut self, key: &[u8]) -> Option<I::Mut<'_>> {
         let probe = self.probe(key);
         self.note(probe);
         self.bare.get_mut(probe)
+    }
+
+    /// Records that an item, which has been changed in place, has `after` bytes instead of `before`.
+    #[inline]
+    pub fn resized(&mut self, before: usize, after: usize) {
+        self.item_bytes = self.item_bytes + after - before;
     }
 
     /// Saves a copy of the item for an active point-in-time read. Must run before the item of this key is changed,
@@ -96,7 +103,11 @@ impl<I: Item + Clone> Table<I> {
     pub fn get_or_insert(&mut self, key: &[u8], make: impl FnOnce() -> I) -> Option<I::Mut<'_>> {
         let probe = self.probe(key);
         self.note(probe);
-        self.bare.get_or_insert(probe, self.seed, make)
+        self.bare.get_or_insert(probe, self.seed, || {
+            let (item, bytes) = measured(make());
+            self.item_bytes += bytes;
+            item
+        })
     }
 
     /// Inserts an item. Its key must not be in the table yet.
@@ -105,6 +116,8 @@ impl<I: Item + Clone> Table<I> {
         let probe = self.probe(key);
         debug_assert!(self.bare.get(probe).is_none(), "insert needs a new key");
         self.note(probe);
+        let (item, bytes) = measured(item);
+        self.item_bytes += bytes;
         self.bare.insert(probe.hash(), item, self.seed);
         debug_assert!(self.bare.get(probe).is_some(), "the item has this key");
     }
@@ -114,7 +127,9 @@ impl<I: Item + Clone> Table<I> {
     pub fn remove(&mut self, key: &[u8]) -> Option<I> {
         let probe = self.probe(key);
         self.note(probe);
-        self.bare.remove(probe, self.seed)
+        let (item, bytes) = measured(self.bare.remove(probe, self.seed)?);
+        self.item_bytes -= bytes;
+        Some(item)
     }
 
     /// Passes some items of the point-in-time read to `reader`, in no particular order. Returns true if there are more;
@@ -162,12 +177,10 @@ impl<I: Item + Clone> Table<I> {
         self.is_empty()
     }
 
-    /// Heap memory in bytes of the table and its items. For more than 32 items it is an estimate.
+    /// Heap memory in bytes of the table and its items.
+    #[inline]
     pub fn allocated(&self) -> usize {
-        let sampled = self.len().min(SAMPLE);
-        let sample = self.iter().take(sampled).map(|item| I::allocated(&item));
-        let items = sample.sum::<usize>() as u128 * self.len() as u128;
-        self.bare.table_bytes() + (items / sampled.max(1) as u128) as usize
+        self.bare.table_bytes() + self.item_bytes
     }
 
     #[cfg(test)]
@@ -211,6 +224,7 @@ impl<I: Item + Clone> Clone for Table<I> {
         Table {
             bare: self.bare.clone(),
             seed: self.seed,
+            item_bytes: self.item_bytes,
             past: None,
         }
     }

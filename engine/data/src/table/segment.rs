@@ -24,6 +24,7 @@ use super::item::{Item, copy};
 use super::shape::{BUCKET_CELLS, Shape};
 use std::marker::PhantomData;
 use std::mem;
+use std::ops::Range;
 use std::ptr::{self, NonNull};
 use std::slice;
 
@@ -659,6 +660,24 @@ impl<I: Item> Segment<I> {
             .get(number % BUCKET_CELLS)?;
         // SAFETY: a cell in use owns a live item, and `self` is borrowed.
         Some(unsafe { I::view(*cell) })
+    }
+
+    /// Appends the items of some cells to `sample`, and prefetches them.
+    #[inline]
+    pub(crate) fn sample<'a>(&'a self, cells: Range<usize>, sample: &mut Vec<I::Ref<'a>>) {
+        for bucket in cells.start / BUCKET_CELLS..cells.end.div_ceil(BUCKET_CELLS) {
+            let (first, used) = (bucket * BUCKET_CELLS, self.used(bucket).1);
+            let index = |cell: usize| cell.saturating_sub(first).min(used.len());
+            sample.extend(
+                used[index(cells.start)..index(cells.end)]
+                    .iter()
+                    .map(|cell| {
+                        cell.prefetch();
+                        // SAFETY: a cell in use owns a live item, and `self` is borrowed.
+                        unsafe { I::view(*cell) }
+                    }),
+            );
+        }
     }
 
     /// Number of cells. A short bucket counts as a full one.

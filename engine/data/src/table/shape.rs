@@ -89,6 +89,7 @@ impl Shape {
     }
 
     /// Memory in bytes.
+    #[inline]
     pub(crate) fn bytes(self) -> usize {
         match self.short_cells() {
             Some(cells) => (cells * 7).next_multiple_of(8),

@@ -32,7 +32,9 @@ pub mod trim;
 use super::collection::Collection;
 use crate::defrag::Mover;
 use crate::limits::Limits;
+use crate::memory::{Allocated, Summed};
 use crate::table::past::PastReads;
+use crate::table::size_class::size_class;
 use crate::time::UnixMillis;
 use group::Group;
 use id::StreamId;
@@ -55,7 +57,7 @@ pub struct Stream {
     max_deleted: StreamId,
     entries_added: u64,
     /// Groups, sorted by name.
-    groups: Box<[Group]>,
+    groups: Summed<Group>,
     /// Shared with copies and point-in-time reads until it changes.
     producers: Option<Arc<Producers>>,
     past: KeptPast,
@@ -173,7 +175,7 @@ impl Stream {
     /// Returns the last node if an entry of `bytes` bytes fits into it. Otherwise frees the node's unused capacity.
     fn open_node(&mut self, bytes: u64, limits: &Limits) -> Option<id_map::PairIndex> {
         let place = self.nodes.last()?;
-        let node = self.nodes.at_mut(place);
+        let (_, node) = self.nodes.at(place);
         let most_bytes = match limits.stream_node_max_bytes {
             0 => LARGEST_NODE,
             most => most.min(LARGEST_NODE),
@@ -182,7 +184,7 @@ impl Stream {
             || (limits.stream_node_max_entries > 0
                 && (node.living() + node.dead()) as i64 >= limits.stream_node_max_entries);
         if is_full {
-            node.close();
+            self.nodes.at_mut(place).close();
             return None;
         }
         Some(place)
@@ -295,7 +297,7 @@ impl Stream {
     fn resize_groups(&mut self, resize: impl FnOnce(&mut Vec<Group>)) {
         let mut groups = std::mem::take(&mut self.groups).into_vec();
         resize(&mut groups);
-        self.groups = groups.into();
+        self.groups = groups.into_iter().collect();
     }
 
     /// Adds a group. Returns false if the name is taken.
@@ -340,13 +342,9 @@ impl Collection for Stream {
     }
 
     fn allocated(&self) -> usize {
-        let nodes: usize = self.nodes.iter().map(|(_, node)| node.allocated()).sum();
-        let groups: usize = self.groups().map(Group::allocated).sum();
-        size_of::<Self>()
+        size_class(size_of::<Self>())
             + self.nodes.allocated()
-            + nodes
-            + self.groups.len() * size_of::<Group>()
-            + groups
+            + self.groups.allocated()
             + self.producers().map_or(0, Producers::allocated)
     }
 

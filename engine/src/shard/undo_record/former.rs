@@ -7,6 +7,7 @@ use super::super::{DbIndex, Shard};
 use crate::keyspace::cold::Cold;
 use crate::keyspace::entry::EntryMut;
 use crate::keyspace::key::Key;
+use crate::memory::Allocated;
 use crate::time::UnixMillis;
 use crate::value::bloom;
 use crate::value::hash::{NewExpiry, Rules};

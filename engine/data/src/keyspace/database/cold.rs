@@ -1,6 +1,6 @@
 //! Values that leave memory and return. Neither is a change of the key.
 
-use super::{Database, Discarded, split};
+use super::{Database, Discarded, find};
 use crate::key::slot::Slot;
 use crate::keyspace::chunk::Chunk;
 use crate::keyspace::cold::{Cold, Extent};
@@ -49,11 +49,7 @@ impl Offloaded {
 }
 
 fn existing<'a>(chunks: &'a mut [Chunk], key: Key<'_>) -> EntryMut<'a> {
-    let (chunk, slot) = split(key.slot().index());
-    let entry = chunks[chunk]
-        .table_mut(slot)
-        .and_then(|table| table.get_mut(key.probe()));
-    entry.expect("the caller has found the key")
+    find(chunks, key).expect("the caller has found the key")
 }
 
 impl Database {
@@ -92,7 +88,7 @@ impl Database {
 
     /// Makes a value cold. Invariant: the key exists, is in memory, and no snapshot saves it in pieces.
     pub fn offload(&mut self, key: Key<'_>, extent: Extent) -> Offloaded {
-        let mut entry = existing(&mut self.chunks, key);
+        let mut entry = self.bytes.lend(existing(&mut self.chunks, key));
         if let Some(walk) = &mut self.walk {
             walk.before_offload(&mut entry, self.epoch);
         }
@@ -108,13 +104,15 @@ impl Database {
 
     /// Gives an existing key the new extent of its cold value. The caller frees the old one.
     pub fn relocate(&mut self, key: Key<'_>, cold: Cold) {
-        existing(&mut self.chunks, key).set_cold(cold, &self.slabs);
+        self.bytes
+            .lend(existing(&mut self.chunks, key))
+            .set_cold(cold, &self.slabs);
     }
 
     /// Replaces the cold value of an existing key by the same value in memory.
     pub fn promote(&mut self, key: Key<'_>, mut value: Value, now: UnixMillis) {
         self.for_walk(key, Walk::hand_over);
-        let mut entry = existing(&mut self.chunks, key);
+        let mut entry = self.bytes.lend(existing(&mut self.chunks, key));
         let alarm = entry.entry().cold().and_then(|cold| cold.alarm);
         if let Value::Hash(hash) = &mut value {
             // The wheel still has a position that was not due yet.

@@ -20,7 +20,7 @@ impl Database {
     pub fn defrag(&mut self, pass: &mut Pass, most: u64, mover: &mut Mover<'_>) -> bool {
         assert!(self.walk.is_none(), "a snapshot refers to values");
         if let Some((key, cursor)) = pass.unfinished.pop() {
-            let entry = self.get_to_touch(Key::new(&key, self.seed));
+            let entry = self.get_to_resize(Key::new(&key, self.seed));
             let cursor = entry.map_or(0, |entry| defrag_value(entry, cursor, most, mover));
             pass.unfinished
                 .extend((cursor != 0).then_some((key, cursor)));
@@ -29,13 +29,15 @@ impl Database {
         if pass.cursor >> 48 == u64::from(Slot::COUNT) {
             return false;
         }
-        let seed = self.seed;
+        let (seed, bytes) = (self.seed, self.bytes.settled());
         pass.cursor = Database::step_tables(&mut self.chunks, pass.cursor, |table, from| {
             table.defrag_segment(from, seed, mover);
             let next = table.scan_step_mut(from, seed, &mut |mut entry| {
                 let hits = mover.blocks.hits;
+                *bytes -= entry.entry().own_bytes();
                 entry.defrag(&self.slabs, mover);
                 let cursor = defrag_value(entry.reborrow(), 0, most, mover);
+                *bytes += entry.entry().own_bytes();
                 if cursor != 0 {
                     pass.unfinished.push((entry.key().into(), cursor));
                 }

@@ -10,7 +10,7 @@ use crate::keyspace::expiry_wheel::ExpiryWheel;
 use crate::keyspace::field_wheel::FieldWheel;
 use crate::keyspace::key::Key;
 use crate::keyspace::walk::{Long, Sink, Walk};
-use crate::random::Random;
+use crate::memory::Allocated;
 use crate::time::UnixMillis;
 
 impl Database {
@@ -164,16 +164,6 @@ impl Database {
         self.walk.as_ref().map_or(0, |walk| walk.gone_bytes())
     }
 
-    /// Estimates the memory of all entries in bytes from a random sample.
-    fn estimated_bytes(&self) -> usize {
-        const SAMPLES: usize = 64;
-        let mut random = Random::new(self.len as u64);
-        let sample = || self.random(|| random.next_u64());
-        let sampled = std::iter::repeat_with(sample).take(SAMPLES).flatten();
-        let bytes: usize = sampled.map(|entry| entry.allocated()).sum();
-        bytes / SAMPLES * self.len
-    }
-
     /// Moves all entries, and the running snapshot of them, into a new database.
     pub fn set_aside(&mut self) -> Database {
         let time = self.wheel.time();
@@ -181,9 +171,10 @@ impl Database {
         aside.epoch = self.epoch;
         aside.cold = std::mem::take(&mut self.cold);
         if let Some(mut walk) = self.walk.take() {
-            walk.put_aside(self.estimated_bytes());
+            walk.put_aside(self.allocated());
             aside.walk = Some(walk);
         }
+        aside.bytes = self.take_count();
         aside.chunks = std::mem::take(&mut self.chunks);
         aside.slabs = std::mem::take(&mut self.slabs);
         aside.wheel = std::mem::replace(&mut self.wheel, ExpiryWheel::starting_at(time));

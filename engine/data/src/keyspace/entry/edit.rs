@@ -22,7 +22,7 @@ pub struct EntryMut<'a> {
 }
 
 /// Location of an entry in its table, with which a guard returns to the entry without a lookup.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct EntryHandle(NonNull<Cell>);
 
 impl EntryHandle {
@@ -175,7 +175,7 @@ impl<'a> EntryMut<'a> {
         self.exchange(zero).detach().value
     }
 
-    /// Replaces value, expiry and wheel mark.
+    /// Replaces value, expiry and wheel mark. Returns the growth of [`Entry::own_bytes`].
     #[inline]
     pub(in crate::keyspace) fn replace(
         &mut self,
@@ -183,8 +183,8 @@ impl<'a> EntryMut<'a> {
         expiry: Option<UnixMillis>,
         mark: WheelMark,
         slabs: &Slabs,
-    ) {
-        self.set_body(expiry, mark, Body::take(&mut value), slabs);
+    ) -> isize {
+        self.set_body(expiry, mark, Body::take(&mut value), slabs)
     }
 
     /// Replaces the value by a cold one. Returns the former entry.
@@ -230,7 +230,7 @@ impl<'a> EntryMut<'a> {
         }
     }
 
-    /// Replaces value, expiry and wheel mark. The entry moves unless its block has the right size.
+    /// As [`EntryMut::replace`]. The entry moves unless its block has the right size.
     #[inline]
     fn set_body(
         &mut self,
@@ -238,7 +238,7 @@ impl<'a> EntryMut<'a> {
         mark: WheelMark,
         body: Body<'_>,
         slabs: &Slabs,
-    ) {
+    ) -> isize {
         let entry = self.entry();
         let (header, at) = (entry.header(), entry.value_at());
         let (old, new) = (entry.len(), at + body.len());
@@ -250,8 +250,9 @@ impl<'a> EntryMut<'a> {
                 prefetch_to_free(entry.0);
             }
             let moved = entry.repack(expiry, mark, body, slabs);
+            let growth = moved.entry().own_bytes() as isize - entry.own_bytes() as isize;
             drop(self.exchange(moved));
-            return;
+            return growth;
         }
         // SAFETY: the new contents need a block of the same size, and all fields begin where they did.
         unsafe {
@@ -262,6 +263,10 @@ impl<'a> EntryMut<'a> {
             self.writer(at).body(body);
         }
         debug_assert_eq!(self.entry().len(), new, "it is read as it was written");
+        match self.entry().header().kind().is_boxed() {
+            true => self.entry().boxed_bytes() as isize,
+            false => 0,
+        }
     }
 
     /// # Safety

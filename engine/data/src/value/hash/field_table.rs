@@ -9,6 +9,7 @@ use super::{NewExpiry, is_alive};
 use crate::defrag::Mover;
 use crate::random::Random;
 use crate::table::hash::hash;
+use crate::table::item::Item;
 use crate::table::iter::Iter;
 use crate::table::past::PastReads;
 use crate::table::{HashSeed, Table};
@@ -80,10 +81,12 @@ impl FieldTable {
             self.note(name, None, first);
             return true;
         };
-        let old = field.get().expiry();
+        let (old, before) = (field.get().expiry(), Field::allocated(&field.get()));
         let lives = old.is_none_or(|old| old > now);
         let new = expiry.over(old.filter(|_| lives));
         field.set(value, new);
+        let after = Field::allocated(&field.get());
+        self.fields.resized(before, after);
         self.note(name, old, new);
         !lives
     }
@@ -93,8 +96,10 @@ impl FieldTable {
         let Some(mut field) = self.fields.get_mut(name) else {
             return false;
         };
-        let old = field.get().expiry();
+        let (old, before) = (field.get().expiry(), Field::allocated(&field.get()));
         field.set_expiry(expiry);
+        let after = Field::allocated(&field.get());
+        self.fields.resized(before, after);
         self.note(name, old, expiry);
         true
     }

@@ -5,6 +5,7 @@ use std::ops::Range;
 use super::node::Node;
 use super::quicklist::Quicklist;
 use super::{Encoding, End, List};
+use crate::memory::Allocated;
 use crate::packed::element::Wanted;
 
 /// Number of nodes on each side of an insertion that may be merged or receive the element.

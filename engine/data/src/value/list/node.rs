@@ -3,8 +3,10 @@
 use super::End;
 use crate::defrag::Mover;
 use crate::limits::Limits;
+use crate::memory::Allocated;
 use crate::packed::element::{Element, Wanted};
 use crate::packed::listpack::{Cursor, Listpack};
+use crate::table::size_class::size_class;
 
 /// Maximum size of a node in bytes if the configured limit counts elements.
 const SAFE_BYTES: usize = 8192;
@@ -115,6 +117,16 @@ enum Body {
     Plain(Box<[u8]>),
 }
 
+impl Allocated for Node {
+    #[inline]
+    fn allocated(&self) -> usize {
+        match &self.body {
+            Body::Packed(pack) => pack.allocated(),
+            Body::Plain(bytes) => size_class(bytes.len()),
+        }
+    }
+}
+
 impl Node {
     /// Creates a node for one element.
     pub(super) fn of(element: &[u8], limit: NodeLimit) -> Node {
@@ -168,13 +180,6 @@ impl Node {
         match &self.body {
             Body::Packed(pack) => NodeRef::Packed(pack),
             Body::Plain(bytes) => NodeRef::Plain(bytes),
-        }
-    }
-
-    pub(super) fn allocated(&self) -> usize {
-        match &self.body {
-            Body::Packed(pack) => pack.allocated(),
-            Body::Plain(bytes) => bytes.len(),
         }
     }
 

@@ -14,12 +14,15 @@ use std::ops::{Deref, Range};
 
 use super::node::{Node, NodeRef};
 use crate::defrag::Mover;
+use crate::memory::{Allocated, Changing};
 use crate::table::past::PastReads;
 
 /// Nodes of a quicklist. It dereferences to the ring buffer for reading.
 #[derive(Debug, Default)]
 pub(super) struct Nodes {
     ring: VecDeque<Node>,
+    /// Memory of the nodes' contents in bytes.
+    bytes: usize,
     past: Option<Box<Past>>,
 }
 
@@ -73,15 +76,22 @@ impl Deref for Nodes {
     }
 }
 
+impl Allocated for Nodes {
+    #[inline]
+    fn allocated(&self) -> usize {
+        self.ring.capacity() * size_of::<Node>() + self.bytes
+    }
+}
+
 impl Nodes {
     /// Returns the node at index `at` for changes.
     #[inline]
-    pub(super) fn change(&mut self, at: usize) -> &mut Node {
+    pub(super) fn change(&mut self, at: usize) -> Changing<'_, Node> {
         let node = &mut self.ring[at];
         if let Some(past) = &mut self.past {
             past.note(node);
         }
-        node
+        Changing::new(node, &mut self.bytes)
     }
 
     /// Inserts a node before index `at`. The capacity grows by a quarter: doubling it would need noticeably more memory
@@ -90,17 +100,24 @@ impl Nodes {
         if self.ring.len() == self.ring.capacity() {
             self.ring.reserve_exact(self.ring.len() / 4 + 1);
         }
+        self.bytes += node.allocated();
         self.ring.insert(at, node);
     }
 
     /// Removes the node at index `at` and returns it.
     pub(super) fn take(&mut self, at: usize) -> Node {
         self.change(at);
+        self.bytes -= self.ring[at].allocated();
         self.ring.remove(at).expect("it was just changed")
     }
 
     /// Removes and frees a range of nodes.
     pub(super) fn remove(&mut self, some: Range<usize>) {
+        self.bytes -= self
+            .ring
+            .range(some.clone())
+            .map(Node::allocated)
+            .sum::<usize>();
         let gone = self.ring.drain(some);
         match &mut self.past {
             Some(past) => gone.for_each(|node| past.take(node)),
@@ -112,13 +129,16 @@ impl Nodes {
     /// Removes the nodes that have become empty.
     pub(super) fn remove_empty(&mut self) {
         self.ring.retain(|node| node.len() > 0);
+        self.bytes = self.ring.iter().map(Node::allocated).sum();
         self.tidy();
     }
 
     /// Frees the last node. Returns its number of elements.
     pub(super) fn release_last(&mut self) -> Option<usize> {
         self.end_past_read();
-        self.ring.pop_back().map(|node| node.len())
+        let node = self.ring.pop_back()?;
+        self.bytes -= node.allocated();
+        Some(node.len())
     }
 
     /// Shrinks the ring buffer if at most a quarter of it is in use.
@@ -193,8 +213,10 @@ impl PastReads for Nodes {
 
 impl Clone for Nodes {
     fn clone(&self) -> Nodes {
+        let ring = self.ring.clone();
         Nodes {
-            ring: self.ring.clone(),
+            bytes: ring.iter().map(Node::allocated).sum(),
+            ring,
             past: None,
         }
     }

@@ -9,6 +9,7 @@ use std::ops::Range;
 use super::node::{Node, NodeLimit, NodeRef};
 use super::nodes::Nodes;
 use super::{End, Side};
+use crate::memory::Allocated;
 use crate::packed::element::Wanted;
 use crate::packed::listpack::Listpack;
 
@@ -25,8 +26,7 @@ impl Quicklist {
     }
 
     pub(super) fn allocated(&self) -> usize {
-        let nodes: usize = self.nodes.iter().map(Node::allocated).sum();
-        size_of::<Quicklist>() + self.nodes.capacity() * size_of::<Node>() + nodes
+        size_of::<Quicklist>() + self.nodes.allocated()
     }
 
     /// Appends a copy of a node, unless it is empty.
@@ -232,7 +232,8 @@ impl Quicklist {
         if number >= self.nodes.len() {
             return false;
         }
-        let room = self.nodes.change(number).room(element, limit);
+        let mut node = self.nodes.change(number);
+        let room = node.room(element, limit);
         let has_room = room.is_some();
         if let Some(room) = room {
             room.push(end, element);
@@ -263,7 +264,7 @@ impl Quicklist {
                 break;
             }
             if self.nodes[at].find(wanted).is_some() {
-                let node = self.nodes.change(at);
+                let mut node = self.nodes.change(at);
                 left -= node.remove_equal(from, wanted, left);
                 has_empty |= node.len() == 0;
             }

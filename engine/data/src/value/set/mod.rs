@@ -51,7 +51,7 @@ enum Form {
     Empty,
     Intset(Intset),
     Listpack(Listpack),
-    Table(Table<Member>),
+    Table(Box<Table<Member>>),
 }
 
 impl Set {
@@ -156,7 +156,7 @@ impl Set {
             for member in self.iter() {
                 member.with_bytes(|member| table.insert(member, Member::new(member)));
             }
-            self.form = Form::Table(table);
+            self.form = Form::Table(Box::new(table));
         }
         match &mut self.form {
             Form::Table(table) => table,
@@ -280,7 +280,7 @@ impl Set {
                 .iter()
                 .for_each(|member| table.insert(member, Member::new(member)));
             return Set {
-                form: Form::Table(table),
+                form: Form::Table(Box::new(table)),
             };
         }
         let mut set = Set::empty_listpack();
@@ -326,7 +326,7 @@ impl Collection for Set {
                 Form::Empty => 0,
                 Form::Intset(ints) => ints.allocated(),
                 Form::Listpack(pack) => pack.allocated(),
-                Form::Table(table) => table.allocated(),
+                Form::Table(table) => size_of::<Table<Member>>() + table.allocated(),
             }
     }
 
@@ -342,20 +342,25 @@ impl Collection for Set {
             Form::Empty => 0,
             Form::Intset(intset) => intset.defrag(mover),
             Form::Listpack(pack) => pack.defrag(mover),
-            Form::Table(table) => table.defrag(cursor, mover, &mut |_| true),
+            Form::Table(table) => {
+                if cursor == 0 {
+                    mover.boxed(table);
+                }
+                table.defrag(cursor, mover, &mut |_| true)
+            }
         }
     }
 
     fn past_reads(&self) -> Option<&dyn PastReads> {
         match &self.form {
-            Form::Table(table) => Some(table),
+            Form::Table(table) => Some(&**table),
             _ => None,
         }
     }
 
     fn past_reads_mut(&mut self) -> Option<&mut dyn PastReads> {
         match &mut self.form {
-            Form::Table(table) => Some(table),
+            Form::Table(table) => Some(&mut **table),
             _ => None,
         }
     }

@@ -30,6 +30,8 @@ impl ConsumerNumber {
 /// All consumers of a group.
 #[derive(Clone, Debug, Default)]
 pub struct Consumers {
+    /// Length of all names in bytes.
+    name_bytes: usize,
     slots: Vec<Option<Consumer>>,
     order: Vec<ConsumerNumber>,
 }
@@ -97,6 +99,7 @@ impl Consumers {
             pending: IdMap::default(),
         });
         let number = ConsumerNumber(slot as u32);
+        self.name_bytes += name.len();
         self.order.insert(index, number);
         Some(number)
     }
@@ -104,6 +107,7 @@ impl Consumers {
     /// Removes a consumer and returns it.
     pub fn remove(&mut self, name: &[u8]) -> Option<Consumer> {
         let index = self.search(name).ok()?;
+        self.name_bytes -= name.len();
         let number = self.order.remove(index);
         self.slots[number.0 as usize].take()
     }
@@ -113,11 +117,10 @@ impl Consumers {
         self.order.iter().map(|number| self.at(*number))
     }
 
-    /// Heap memory in bytes.
+    /// Heap memory in bytes, without the pending IDs.
     pub fn allocated(&self) -> usize {
-        let each = |consumer: &Consumer| consumer.name.len() + consumer.pending.allocated();
         self.slots.capacity() * size_of::<Option<Consumer>>()
             + self.order.capacity() * size_of::<ConsumerNumber>()
-            + self.iter().map(each).sum::<usize>()
+            + self.name_bytes
     }
 }

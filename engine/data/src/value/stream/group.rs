@@ -9,6 +9,7 @@ use std::sync::OnceLock;
 use super::consumer::{ConsumerNumber, Consumers};
 use super::id::StreamId;
 use super::id_map::IdMap;
+use crate::memory::Allocated;
 use crate::time::UnixMillis;
 
 /// Entry that was delivered and is not acknowledged.
@@ -85,6 +86,24 @@ pub struct Group {
     by_idle: OnceLock<BTreeSet<IdleRank>>,
     /// The last turn that a pending entry got.
     turn: u32,
+}
+
+impl Allocated for Pending {
+    fn allocated(&self) -> usize {
+        0
+    }
+}
+
+impl Allocated for Group {
+    #[inline]
+    fn allocated(&self) -> usize {
+        // A pending entry also has its ID at its consumer. The index by idle time is left out, as a read may build it.
+        size_of::<Group>()
+            + self.name.len()
+            + self.pending.allocated()
+            + self.pending.len() * size_of::<StreamId>()
+            + self.consumers.allocated()
+    }
 }
 
 impl Group {
@@ -345,15 +364,6 @@ impl Group {
         if let Some(pending) = pending {
             self.store(id, pending);
         }
-    }
-
-    /// Memory in bytes, including the group itself.
-    pub fn allocated(&self) -> usize {
-        size_of::<Group>()
-            + self.name.len()
-            + self.pending.allocated()
-            + self.consumers.allocated()
-            + self.by_idle.get().map_or(0, BTreeSet::len) * size_of::<IdleRank>()
     }
 }
 

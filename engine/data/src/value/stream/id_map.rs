@@ -13,6 +13,7 @@
 //! - A chunk's floor is at most its first id and greater than every id in the chunks before it.
 
 use crate::defrag::Mover;
+use crate::memory::{Allocated, Changing};
 use std::collections::VecDeque;
 
 use super::id::StreamId;
@@ -27,10 +28,12 @@ struct Chunk<V> {
 }
 
 /// Map in the order of stream ids.
-#[derive(Clone, Debug)]
+#[derive(Debug)]
 pub struct IdMap<V> {
     chunks: VecDeque<Chunk<V>>,
     len: usize,
+    /// Memory that the values own, in bytes.
+    value_bytes: usize,
 }
 
 /// Position of a pair. It is valid until the map changes.
@@ -45,11 +48,25 @@ impl<V> Default for IdMap<V> {
         IdMap {
             chunks: VecDeque::new(),
             len: 0,
+            value_bytes: 0,
         }
     }
 }
 
-impl<V> IdMap<V> {
+/// A copy of a value may have less spare capacity, so the sizes are added again.
+impl<V: Allocated + Clone> Clone for IdMap<V> {
+    fn clone(&self) -> Self {
+        let chunks = self.chunks.clone();
+        let pairs = chunks.iter().flat_map(|chunk| &chunk.pairs);
+        IdMap {
+            value_bytes: pairs.map(|(_, value)| value.allocated()).sum(),
+            chunks,
+            len: self.len,
+        }
+    }
+}
+
+impl<V: Allocated> IdMap<V> {
     /// Number of pairs.
     #[inline]
     pub fn len(&self) -> usize {
@@ -90,8 +107,9 @@ impl<V> IdMap<V> {
 
     /// Returns the value at `place` for changes.
     #[inline]
-    pub fn at_mut(&mut self, place: PairIndex) -> &mut V {
-        &mut self.chunks[place.chunk].pairs[place.index].1
+    pub fn at_mut(&mut self, place: PairIndex) -> Changing<'_, V> {
+        let (_, value) = &mut self.chunks[place.chunk].pairs[place.index];
+        Changing::new(value, &mut self.value_bytes)
     }
 
     /// Returns the value of `id`.
@@ -100,10 +118,14 @@ impl<V> IdMap<V> {
         self.find(id).map(|place| self.at(place).1)
     }
 
-    /// Returns the value of `id` for changes.
+    /// Returns the value of `id` for changes, if values own no memory.
     #[inline]
-    pub fn get_mut(&mut self, id: StreamId) -> Option<&mut V> {
-        self.find(id).map(|place| self.at_mut(place))
+    pub fn get_mut(&mut self, id: StreamId) -> Option<&mut V>
+    where
+        V: Copy,
+    {
+        let place = self.find(id)?;
+        Some(&mut self.chunks[place.chunk].pairs[place.index].1)
     }
 
     /// Position of the first pair.
@@ -195,13 +217,15 @@ impl<V> IdMap<V> {
     /// Inserts a pair. Returns the previous value of `id`.
     #[inline]
     pub fn insert(&mut self, id: StreamId, value: V) -> Option<V> {
+        self.value_bytes += value.allocated();
         let Some(last) = self.chunks.back_mut() else {
             self.push_chunk(id, value);
             return None;
         };
         let is_behind_all = last.pairs.last().is_none_or(|(other, _)| *other < id);
         if !is_behind_all {
-            return self.insert_within(id, value);
+            let replaced = self.insert_within(id, value);
+            return replaced.inspect(|replaced| self.value_bytes -= replaced.allocated());
         }
         if last.pairs.len() < FULL {
             last.pairs.push((id, value));
@@ -256,6 +280,7 @@ impl<V> IdMap<V> {
         let pair = pairs.remove(place.index);
         let left = pairs.len();
         self.len -= 1;
+        self.value_bytes -= pair.1.allocated();
         if left == 0 {
             self.chunks.remove(place.chunk);
         } else if left < FULL / 4 {
@@ -287,17 +312,29 @@ impl<V> IdMap<V> {
     pub fn release_some(&mut self, count: usize) -> bool {
         for _ in 0..count.div_ceil(FULL).max(1) {
             match self.chunks.pop_back() {
-                Some(chunk) => self.len -= chunk.pairs.len(),
+                Some(chunk) => {
+                    self.len -= chunk.pairs.len();
+                    self.value_bytes -= chunk
+                        .pairs
+                        .iter()
+                        .map(|(_, value)| value.allocated())
+                        .sum::<usize>();
+                }
                 None => break,
             }
         }
         self.chunks.is_empty()
     }
 
-    /// Heap memory in bytes of the map, without what its values own.
+    /// Heap memory in bytes of the map and its values. Chunks before the last count with the capacity of a full one.
+    #[inline]
     pub fn allocated(&self) -> usize {
-        let pairs: usize = self.chunks.iter().map(|chunk| chunk.pairs.capacity()).sum();
-        self.chunks.capacity() * size_of::<Chunk<V>>() + pairs * size_of::<(StreamId, V)>()
+        let pairs = self.chunks.back().map_or(0, |last| {
+            (self.chunks.len() - 1) * FULL + last.pairs.capacity()
+        });
+        self.chunks.capacity() * size_of::<Chunk<V>>()
+            + pairs * size_of::<(StreamId, V)>()
+            + self.value_bytes
     }
 
     /// Takes a step of defragmentation; see [`crate::defrag`].
@@ -336,6 +373,12 @@ mod tests {
     use super::*;
     use proptest::prelude::*;
     use std::collections::BTreeMap;
+
+    impl Allocated for u16 {
+        fn allocated(&self) -> usize {
+            usize::from(*self)
+        }
+    }
 
     impl<V> IdMap<V> {
         fn check(&self) {
@@ -396,6 +439,7 @@ mod tests {
             }
             map.check();
             prop_assert_eq!(map.len(), model.len());
+            prop_assert_eq!(map.value_bytes, model.values().map(u16::allocated).sum::<usize>());
             prop_assert!(map.iter().eq(model.iter().map(|(k, v)| (*k, v))));
             let back = std::iter::successors(map.last(), |place| map.previous(*place)).map(|place| map.at(place));
             prop_assert!(back.eq(model.iter().rev().map(|(k, v)| (*k, v))));

@@ -17,6 +17,7 @@
 
 use super::id::StreamId;
 use crate::defrag::Mover;
+use crate::memory::Allocated;
 use crate::packed::element::Element;
 use crate::packed::listpack::{Cursor, Iter, Listpack};
 
@@ -78,6 +79,13 @@ impl<'a> Entry<'a> {
     }
 }
 
+impl Allocated for Node {
+    #[inline]
+    fn allocated(&self) -> usize {
+        self.pack.allocated()
+    }
+}
+
 impl Node {
     /// Creates a node with a single entry, which has the node's first id.
     pub fn new<'a>(pairs: impl ExactSizeIterator<Item = (&'a [u8], &'a [u8])> + Clone) -> Node {
@@ -120,11 +128,6 @@ impl Node {
     /// Returns the bytes in Redis's layout.
     pub fn bytes(&self) -> &[u8] {
         self.pack.bytes()
-    }
-
-    /// Heap memory in bytes.
-    pub fn allocated(&self) -> usize {
-        self.pack.allocated()
     }
 
     /// Frees unused capacity. Called when no more entries will be appended.

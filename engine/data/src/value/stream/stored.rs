@@ -56,7 +56,7 @@ impl Stream {
             first_id: StreamId::MIN,
             max_deleted: counters.max_deleted,
             entries_added: counters.entries_added,
-            groups: Box::default(),
+            groups: Default::default(),
             producers: None,
             past: KeptPast::default(),
         };

@@ -121,9 +121,8 @@ impl Stream {
             }
         };
         self.note_node(first);
-        let node = self.nodes.at_mut(place);
-        let killed = node.kill_front(first, goes) as u64;
-        if node.living() == 0 {
+        let killed = self.nodes.at_mut(place).kill_front(first, goes) as u64;
+        if self.nodes.at(place).1.living() == 0 {
             self.remove_node(place);
         }
         self.len -= killed;

@@ -1,0 +1,70 @@
+//! Samples of keys, for eviction.
+//!
+//! A single random key costs a search through the slots and two cache misses in a row. A sample takes short runs of neighbours at
+//! even distances instead: one pass finds all of them, and their misses overlap. Neighbours in hash order are unrelated, unless
+//! they have one hash tag, and the distances give each slot its share.
+
+use super::Database;
+use crate::keyspace::entry::Entry;
+use crate::random::Random;
+
+/// Number of keys in a run: about those of a bucket.
+const RUN: usize = 8;
+
+impl Database {
+    /// Appends each key to `sample` with the probability `share`.
+    pub fn sample<'a>(&'a self, share: f64, random: &mut Random, sample: &mut Vec<Entry<'a>>) {
+        let distance = ((RUN as f64 / share).round() as usize).max(RUN);
+        // Keys are numbered through all slots, from a random number on. Runs begin at the multiples of the distance.
+        let mut first = random.below(distance as u64) as usize;
+        let mut run = if first < RUN { 0 } else { distance };
+        for chunk in &self.chunks {
+            let chunk_end = first + chunk.keys();
+            let mut tables = chunk.tables();
+            while run < chunk_end
+                && let Some(table) = tables.next()
+            {
+                let end = first + table.len();
+                while run < end {
+                    table.sample(run.max(first) - first..end.min(run + RUN) - first, sample);
+                    if run + RUN > end {
+                        break;
+                    }
+                    run += distance;
+                }
+                first = end;
+            }
+            first = chunk_end;
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::HashMap;
+
+    use super::*;
+    use crate::keyspace::key::{HashSeed, Key};
+    use crate::value::NewValue;
+
+    #[test]
+    fn all_keys_are_equally_likely() {
+        let (seed, mut random) = (HashSeed(1), Random::new(1));
+        let mut database = Database::new(seed);
+        for number in 0..3000 {
+            let tag =
+                ["", "{large}", "{large}", &format!("{{{}}}", number % 20)][number % 4].to_owned();
+            let key = format!("{tag}{number}");
+            database.put(Key::new(key.as_bytes(), seed), NewValue::Int(1), None, 0);
+        }
+        for (share, rounds, expected) in [(1.0, 3, 3..=3), (0.1, 2000, 130..=270)] {
+            let (mut sample, mut counts) = (Vec::new(), HashMap::new());
+            (0..rounds).for_each(|_| database.sample(share, &mut random, &mut sample));
+            for entry in sample {
+                *counts.entry(entry.key()).or_insert(0) += 1;
+            }
+            assert_eq!(counts.len(), 3000);
+            assert!(counts.values().all(|count| expected.contains(count)));
+        }
+    }
+}
