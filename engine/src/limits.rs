@@ -12,6 +12,15 @@ pub enum AccessPolicy {
     Frequency,
     /// Time of the last write in seconds, for LRM policies.
     Modification,
+    /// Number of uses and the turnover clock at the last one, for `allkeys-adaptive`.
+    Adaptive,
+}
+
+impl AccessPolicy {
+    /// True if the bits have a counter for OBJECT FREQ, and no time for OBJECT IDLETIME.
+    pub fn counts_uses(self) -> bool {
+        matches!(self, AccessPolicy::Frequency | AccessPolicy::Adaptive)
+    }
 }
 
 /// The keys that may be evicted.
@@ -37,12 +46,15 @@ pub enum Policy {
     Random(Among),
     /// The key that expires first.
     SoonestExpiry,
+    /// The key that is likely to get the fewest hits for its bytes.
+    Adaptive,
 }
 
 impl Policy {
     pub(crate) fn among(self) -> Among {
         match self {
             Policy::Never | Policy::SoonestExpiry => Among::Volatile,
+            Policy::Adaptive => Among::All,
             Policy::Recency(among) | Policy::Frequency(among) | Policy::Random(among) => among,
         }
     }
@@ -90,6 +102,8 @@ pub struct Limits {
     /// DEBUG SET-SKIP-CHECKSUM-VALIDATION: RESTORE accepts payloads with a wrong checksum. A configuration change keeps
     /// the value.
     pub skips_checksums: bool,
+    /// The time for [`AccessPolicy::Adaptive`]. It is no parameter: the shard updates it in each tick.
+    pub turnover_clock: u16,
 }
 
 impl Default for Limits {
@@ -113,6 +127,7 @@ impl Default for Limits {
             rdb_version: 10,
             rdb_compression: true,
             skips_checksums: false,
+            turnover_clock: 0,
         }
     }
 }

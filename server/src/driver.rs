@@ -4,7 +4,7 @@
 //!   turn of the sockets:      submit operations of the last tick, reap completions
 //!   before the first event:   take a logical time, run requests of other cores in order        (`begin`)
 //!   events:                   parse and run clients' commands
-//!   tick:                     background work, clients that can continue, deliveries to borrowed cores, flush,
+//!   tick:                     background work, clients that can continue, deliveries to borrowed cores, eviction, flush,
 //!                             replies to the sockets, visits or wake-ups of the receivers
 //! ```
 //!
@@ -485,6 +485,7 @@ impl CoreTask for Driver {
         }
         self.core.work_on();
         loans::deliver(self, ops, peers);
+        self.core.make_room(&|shard| peers.visit(CoreId(shard.0)));
         self.core.conclude_tick();
         if let Some(tier) = &mut self.tier {
             tier.start_jobs(&mut self.core.context, ops);

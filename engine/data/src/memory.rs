@@ -135,6 +135,15 @@ impl<T> DerefMut for Summed<T> {
     }
 }
 
+impl<'a, T> IntoIterator for &'a mut Summed<T> {
+    type Item = &'a mut T;
+    type IntoIter = std::slice::IterMut<'a, T>;
+
+    fn into_iter(self) -> Self::IntoIter {
+        self.iter_mut()
+    }
+}
+
 impl<T> Index<usize> for Summed<T> {
     type Output = T;
 

@@ -90,7 +90,10 @@ fn expiry_and_eviction_do_not_count_as_changes() {
     let start = shard.changed_elements();
     run_at(&mut shard, later, Protocol::Resp2, "GET a");
     shard.expire_some(later, 10);
-    shard.evict(crate::shard::DbIndex(0), b"c");
+    shard.evict(
+        crate::shard::DbIndex(0),
+        crate::keyspace::Key::new(b"c", shard.seed()),
+    );
     assert_eq!(run(&mut shard, "DBSIZE"), ":0");
     assert_eq!(shard.changed_elements(), start);
 }
@@ -112,7 +115,10 @@ fn lazy_deletions_are_logged_as_such() {
         run(&mut shard, "SET b 1");
         shard.log.is_read = true;
         shard.expire_some(UnixMillis(NOW.0 + 10), 10);
-        shard.evict(crate::shard::DbIndex(0), b"b");
+        shard.evict(
+            crate::shard::DbIndex(0),
+            crate::keyspace::Key::new(b"b", shard.seed()),
+        );
         let (expired, _) = shard.log.take();
         shard.log.is_read = false;
         let first = |at: usize| expired[at].1.as_args().at(0).to_vec();

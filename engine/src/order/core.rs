@@ -16,7 +16,7 @@ use super::borrowing::{Intake, ScriptTimes};
 use super::hops::{APPLIED, GROUP, LENT, LOOKED_UP, TURN, UNLOCKED};
 use super::key_copies::KeyCopies;
 use super::links::Linked;
-use super::participant::{EvictionResult, Participant};
+use super::participant::Participant;
 use super::plan::{Owners, Plan, first_key_at, plan_on};
 use super::requests::Requests;
 use super::scattered::ScatteredTable;
@@ -217,10 +217,9 @@ impl Core {
         self.participant.is_unlocked() && self.participant.is_settled()
     }
 
-    /// See [`Participant::make_room`].
-    pub fn make_room(&mut self, now: UnixMillis) -> EvictionResult {
-        self.begin_own();
-        self.participant.make_room(now)
+    /// Takes a turn at [eviction](crate::shard::eviction). Returns false if none is owed, or if the whole shard is locked.
+    pub fn take_eviction_turn(&mut self, now: UnixMillis) -> bool {
+        self.participant.take_eviction_turn(now)
     }
 
     /// Deletes up to `most` expired keys and hash fields, except for those that are locked or requested. Returns the

@@ -96,16 +96,6 @@ impl LockTable {
         self.everything.shrink_to(room_for(self.everything.len()));
     }
 
-    /// Number of requests so far, without reservations.
-    pub fn requested(&self) -> i64 {
-        self.next
-    }
-
-    /// True if one of the first `count` requests has not ended.
-    pub fn has_any_of_first(&self, count: i64) -> bool {
-        self.requests.range(0..count).next().is_some()
-    }
-
     /// True if a command over `scope` could run right now without a request of its own.
     pub fn is_free(&self, scope: &Scope) -> bool {
         match scope {

@@ -34,7 +34,6 @@ pub mod stamp;
 mod submit;
 mod transaction;
 mod undo;
-pub mod unfinished;
 mod waits;
 mod walk;
 

@@ -60,17 +60,6 @@ struct Parked {
     place: LogPosition,
 }
 
-/// Result of [`Participant::make_room`].
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum EvictionResult {
-    /// Memory use is below the limit.
-    BelowLimit,
-    /// Memory use is above the limit, and there are more keys to evict.
-    InProgress,
-    /// Memory use is above the limit, and this shard has nothing to evict.
-    NothingToEvict,
-}
-
 /// A shard with its locks and the operations that wait for them.
 pub struct Participant {
     /// The data.
@@ -169,33 +158,18 @@ impl Participant {
         std::mem::take(&mut self.late)
     }
 
-    /// Evicts keys until memory use is below the limit. The work per call is bounded. Keys that are locked or requested
-    /// stay.
-    pub fn make_room(&mut self, now: UnixMillis) -> EvictionResult {
-        const MOST: usize = 64;
-        const SLICE: usize = 512;
-        let mut steps = 0;
-        while self.shard.is_over_limit() {
-            steps += 1;
-            if steps > MOST {
-                return EvictionResult::InProgress;
-            }
-            if self.shard.retired() > 0 {
-                self.shard.free_some(SLICE);
-                continue;
-            }
-            let locks = &self.locks;
-            let seed = self.shard.seed();
-            let is_free = |key: &[u8]| {
-                locks.is_empty() || locks.is_free(&Scope::of([LockKey(Key::new(key, seed).hash())]))
-            };
-            let Some((db, key)) = self.shard.choose_victim(now, is_free) else {
-                return EvictionResult::NothingToEvict;
-            };
-            self.shard.evict(db, &key);
-            self.record_deletions();
+    /// Takes a turn at eviction. Keys that are locked or requested stay. Returns false if no turn is owed, or if it has to wait
+    /// for a lock of the whole shard.
+    pub(super) fn take_eviction_turn(&mut self, now: UnixMillis) -> bool {
+        if !self.shard.owes_turn() || !self.locks.is_free(&Scope::of([])) {
+            return false;
         }
-        EvictionResult::BelowLimit
+        self.begin_own();
+        let locks = &self.locks;
+        let is_free = |key: Key<'_>| locks.is_empty() || !locks.is_named(LockKey(key.hash()));
+        self.shard.take_turn(now, is_free);
+        self.record_deletions();
+        true
     }
 
     /// Deletes up to `most` expired keys and hash fields. Keys that are locked or requested stay.
@@ -220,9 +194,6 @@ impl Participant {
     /// Runs the operations of `block` that need not wait; the block then returns to its sender `from`. `first` is the
     /// position of submission number 0.
     pub fn run(&mut self, from: ShardId, first: LogPosition, block: &mut Block, now: UnixMillis) {
-        if self.shard.has_memory_limit() {
-            self.make_room(now);
-        }
         self.shard.meter.start();
         let mut lookahead = self.lookahead.take().unwrap_or_default();
         lookahead.restart();

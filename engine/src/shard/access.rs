@@ -3,8 +3,10 @@
 //! ```text
 //! Recency:    [ 24 bits: seconds, wrapping after 194 days ]
 //! Frequency:  [ 16 bits: minute of the last decay, wrapping after 45 days ][ 8 bits: logarithmic counter ]
+//! Adaptive:   see eviction/adaptive.rs
 //! ```
 
+use super::eviction::adaptive::{self, Evidence};
 use crate::limits::{AccessPolicy, Limits};
 use crate::random::Random;
 use crate::time::UnixMillis;
@@ -19,14 +21,23 @@ pub fn fresh(limits: &Limits, now: UnixMillis) -> u32 {
     match limits.access {
         AccessPolicy::Recency | AccessPolicy::Modification => seconds(now),
         AccessPolicy::Frequency => minutes(now) << 8 | NEW_COUNTER,
+        AccessPolicy::Adaptive => adaptive::bits(0, limits.turnover_clock),
     }
 }
 
 /// The bits after one more access.
-pub fn touched(old: u32, limits: &Limits, now: UnixMillis, random: &mut Random) -> u32 {
+#[inline]
+pub(super) fn touched(
+    old: u32,
+    limits: &Limits,
+    now: UnixMillis,
+    random: &mut Random,
+    evidence: &mut Evidence,
+) -> u32 {
     match limits.access {
         AccessPolicy::Recency => seconds(now),
         AccessPolicy::Modification => old,
+        AccessPolicy::Adaptive => evidence.count_hit(old, limits.turnover_clock),
         AccessPolicy::Frequency => {
             let counter = frequency(old, limits, now);
             debug_assert!(counter <= 255, "the counter has 8 bits");
@@ -45,8 +56,8 @@ pub fn frequency(bits: u32, limits: &Limits, now: UnixMillis) -> u32 {
     let counter = bits & 0xff;
     let elapsed = minutes(now).wrapping_sub(bits >> 8) & MINUTES_MASK as u32;
     match elapsed.checked_div(limits.lfu_decay_minutes) {
-        Some(periods) => counter.saturating_sub(periods),
-        None => counter,
+        Some(periods) if limits.access != AccessPolicy::Adaptive => counter.saturating_sub(periods),
+        _ => counter,
     }
 }
 
@@ -56,8 +67,8 @@ pub fn idle_for(idle: u64, now: UnixMillis) -> u32 {
 }
 
 /// The bits of a key with this counter (RESTORE FREQ).
-pub fn with_frequency(counter: u8, now: UnixMillis) -> u32 {
-    minutes(now) << 8 | u32::from(counter)
+pub fn with_frequency(counter: u8, limits: &Limits, now: UnixMillis) -> u32 {
+    fresh(limits, now) & !0xff | u32::from(counter)
 }
 
 fn incremented(counter: u32, log_factor: u32, random: &mut Random) -> u32 {

@@ -256,6 +256,7 @@ impl<'a> ShardContext<'a> {
             databases,
             limits,
             random,
+            eviction,
             stats,
             ..
         } = &mut *self.shard;
@@ -265,7 +266,7 @@ impl<'a> ShardContext<'a> {
             if no_touch {
                 old
             } else {
-                access::touched(old, limits, now, random)
+                access::touched(old, limits, now, random, &mut eviction.evidence)
             }
         };
         // SAFETY: the database is borrowed from `self.shard`, which is borrowed for as long as the returned entry. The
@@ -341,10 +342,11 @@ impl<'a> ShardContext<'a> {
             databases,
             limits,
             random,
+            eviction,
             ..
         } = &mut *self.shard;
         if let Some(mut entry) = databases[db].get_to_touch(key) {
-            let bits = access::touched(entry.access(), limits, now, random);
+            let bits = access::touched(entry.access(), limits, now, random, &mut eviction.evidence);
             entry.set_access(bits);
         }
     }
@@ -434,6 +436,7 @@ impl<'a> ShardContext<'a> {
         }
         self.shard.keep_whole(self.db, key);
         let access = access::fresh(&self.shard.limits, self.now);
+        self.shard.eviction.note_created(key);
         let empty = Box::new(T::default()).into_value();
         let database = self.shard.database_mut(self.db);
         database.put(key, NewValue::Owned(empty), None, access);
@@ -464,6 +467,7 @@ impl<'a> ShardContext<'a> {
             databases,
             limits,
             random,
+            eviction,
             ..
         } = &mut *self.shard;
         let mut entry = databases[self.db.0 as usize].get_mut(key)?;
@@ -479,7 +483,13 @@ impl<'a> ShardContext<'a> {
         if !self.caller.no_touch {
             let (old, new) = (
                 entry.access(),
-                access::touched(entry.access(), limits, self.now, random),
+                access::touched(
+                    entry.access(),
+                    limits,
+                    self.now,
+                    random,
+                    &mut eviction.evidence,
+                ),
             );
             if old != new {
                 entry.set_access(new);
@@ -592,6 +602,7 @@ impl<'a> ShardContext<'a> {
             databases,
             limits,
             random,
+            eviction,
             ..
         } = &mut *self.shard;
         let expiry = |old: Option<UnixMillis>| match ttl {
@@ -601,11 +612,12 @@ impl<'a> ShardContext<'a> {
         };
         let access = |old| match (own_access, old) {
             (Some(own), _) => own,
-            (None, Some(old)) => access::touched(old, limits, now, random),
+            (None, Some(old)) => access::touched(old, limits, now, random, &mut eviction.evidence),
             (None, None) => access::fresh(limits, now),
         };
         let was_there = databases[db].put_with(key, value, expiry, access);
         if !was_there {
+            eviction.note_created(key);
             self.shard.notify(self.db, key, Event::NEW);
         }
         self.shard.collect_discarded(self.db);

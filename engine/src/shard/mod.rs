@@ -35,11 +35,13 @@ use crate::keyspace::database::Discarded;
 use crate::keyspace::key::{HashSeed, Key};
 use crate::keyspace::retired::Retired;
 use crate::limits::{AccessPolicy, Limits};
+use crate::memory::Summed;
+use crate::order::ShardId;
 use crate::random::Random;
 use crate::shard::tiering::{Tier, tier_of};
 use crate::time::UnixMillis;
 use crate::value::string::shared::SharedBytes;
-use eviction::{Gauge, Pool};
+use eviction::{Eviction, Ledger};
 use meter::Meter;
 use own_expiries::OwnExpiries;
 use owned_slots::OwnedSlots;
@@ -54,7 +56,7 @@ const MOST_WARNINGS: usize = 64;
 
 /// A shard of the keyspace: the keys of its slots, in every database.
 pub struct Shard {
-    databases: Vec<Database>,
+    databases: Summed<Database>,
     seed: HashSeed,
     /// Parameters for commands; replaced as a whole when the configuration changes.
     pub limits: Limits,
@@ -93,16 +95,13 @@ pub struct Shard {
     notices: Vec<Notice>,
     /// Messages for the server's log, with details that clients don't get.
     warnings: Vec<String>,
-    gauge: Gauge,
-    /// Duration of the longest eviction in the meter's unit, since the server last set this to 0.
-    pub longest_eviction: u64,
-    pool: Pool,
+    eviction: Eviction,
     /// Data to be freed in slices by [`Shard::free_some`], e.g. after FLUSHALL.
     retired: Vec<Retired>,
     /// Former contents of databases that a snapshot has not saved yet.
     set_aside: Vec<Database>,
     /// Databases into which a data set is loaded while the others are served; empty otherwise.
-    stage: Vec<Database>,
+    stage: Summed<Database>,
     is_walking: bool,
     /// Number of times that all databases were emptied at once.
     pub flushes: u64,
@@ -118,6 +117,8 @@ pub struct Shard {
     pub tier: Option<Box<Tier>>,
     /// True while the tier keeps memory within `maxmemory`, so that no key is evicted and no write refused.
     pub is_relieved: bool,
+    /// True while the tier's disk takes no writes. Evicting a cold key would then make room for no other value.
+    pub spares_cold: bool,
 }
 
 impl Shard {
@@ -147,12 +148,10 @@ impl Shard {
             random: Random::new(random_seed),
             notices: Vec::new(),
             warnings: Vec::new(),
-            gauge: Box::new(|_| 0),
-            longest_eviction: 0,
-            pool: Pool::default(),
+            eviction: Eviction::new(Ledger::new(1, 0).into(), ShardId(0)),
             retired: Vec::new(),
             set_aside: Vec::new(),
-            stage: Vec::new(),
+            stage: Summed::default(),
             is_walking: false,
             flushes: 0,
             changes_at_flush: 0,
@@ -162,6 +161,7 @@ impl Shard {
             spare_undo: None,
             tier: None,
             is_relieved: false,
+            spares_cold: false,
         }
     }
 

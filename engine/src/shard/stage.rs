@@ -5,10 +5,11 @@
 use super::{DbIndex, Shard, presence};
 use crate::keyspace::database::Database;
 use crate::keyspace::key::Key;
+use crate::memory::Summed;
 use crate::time::UnixMillis;
 
 impl Shard {
-    fn empty_databases(&self) -> Vec<Database> {
+    fn empty_databases(&self) -> Summed<Database> {
         let seed = self.seed;
         self.databases.iter().map(|_| Database::new(seed)).collect()
     }
@@ -31,7 +32,7 @@ impl Shard {
 
     /// Drops the data loaded so far. Later calls of [`Shard::free_some`] free the memory.
     pub fn clear_stage(&mut self) {
-        for mut database in std::mem::take(&mut self.stage) {
+        for mut database in std::mem::take(&mut self.stage).into_vec() {
             self.retired.push(database.take_all());
         }
     }
@@ -43,7 +44,7 @@ impl Shard {
             false => std::mem::take(&mut self.stage),
         };
         assert_eq!(staged.len(), self.databases.len());
-        for (index, database) in staged.into_iter().enumerate() {
+        for (index, database) in staged.into_vec().into_iter().enumerate() {
             let (db, seed) = (DbIndex(index as u32), self.seed);
             let before = &self.databases[index];
             self.watch.replace(

@@ -143,8 +143,8 @@ impl RestoreOptions {
             (Usage::Idle(idle), AccessPolicy::Recency | AccessPolicy::Modification) => {
                 Some(access::idle_for(idle, now))
             }
-            (Usage::Frequency(counter), AccessPolicy::Frequency) => {
-                Some(access::with_frequency(counter, now))
+            (Usage::Frequency(counter), AccessPolicy::Frequency | AccessPolicy::Adaptive) => {
+                Some(access::with_frequency(counter, limits, now))
             }
             _ => None,
         }

@@ -154,9 +154,10 @@ impl Batch {
             (Some(RawUsage::Idle(seconds)), AccessPolicy::Recency | AccessPolicy::Modification) => {
                 access::idle_for(seconds, now)
             }
-            (Some(RawUsage::Frequency(count)), AccessPolicy::Frequency) => {
-                access::with_frequency(count, now)
-            }
+            (
+                Some(RawUsage::Frequency(count)),
+                AccessPolicy::Frequency | AccessPolicy::Adaptive,
+            ) => access::with_frequency(count, &limits, now),
             _ => access::fresh(&limits, now),
         };
         let was_there = shard.load(item.db, key, value, item.expiry, access);

@@ -4,9 +4,9 @@
 //! Invariant: no client is served between a change of the logical time and the delivery of the requests that were collected
 //! before it. Its next command could overtake them.
 
+use super::ServerCore;
 use super::context::CoreContext;
 use super::mail::{Mail, Request};
-use super::{ServerCore, working_memory};
 use crate::scripting::cross_shard::resume_cross_shard_runs;
 use crate::scripting::trace_report::publish_script_traces;
 use crate::tracking::invalidation::notify_readers;
@@ -74,7 +74,6 @@ pub(crate) fn begin(core: &mut ServerCore, loan: LoanRole) {
 /// Delivers the collected requests, and handles their answers. Returns false if they have to be sent as messages.
 pub(crate) fn deliver(core: &mut ServerCore, errand: Errand, borrowed: &mut dyn Borrowed) -> bool {
     let context = &mut core.context;
-    working_memory::publish(context);
     if !context.engine.deliver(errand, borrowed, context.now) {
         return false;
     }

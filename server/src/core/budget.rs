@@ -9,7 +9,7 @@
 
 use std::cell::RefCell;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicI64, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicI64, Ordering};
 
 use engine::command::error::CommandError;
 use engine::order::ShardId;
@@ -24,8 +24,6 @@ pub(crate) const OUT_OF_MEMORY: CommandError =
 #[repr(align(64))]
 struct Share {
     allocated: AtomicI64,
-    /// True if the core's shard had nothing to evict at the last attempt.
-    is_bare: AtomicBool,
 }
 
 /// Memory use by core.
@@ -34,10 +32,6 @@ pub struct Budget {
     shares: Box<[Share]>,
     /// Bytes held by threads that are not cores, including threads that have ended.
     rest: Arc<AtomicI64>,
-    /// Bytes of `super::working_memory` of all cores.
-    working: AtomicUsize,
-    /// Number of MIGRATEs whose payloads are being made, or are on their way to the core of their client.
-    packing: AtomicUsize,
 }
 
 /// Published memory use of a thread that is not a core. It is dropped when the thread ends, which publishes the last changes.
@@ -75,8 +69,6 @@ impl Budget {
         Budget {
             shares: (0..cores).map(|_| Share::default()).collect(),
             rest: Arc::default(),
-            working: AtomicUsize::new(0),
-            packing: AtomicUsize::new(0),
         }
     }
 
@@ -110,54 +102,6 @@ impl Budget {
             teller.get_or_insert_with(new).tell();
         });
     }
-
-    /// Bytes in use for commands that are under way, see `super::working_memory`.
-    pub fn working(&self) -> u64 {
-        self.working.load(Ordering::Acquire) as u64
-    }
-
-    /// Replaces the working memory of core `me`, and publishes its memory use. The caller is the thread of that core.
-    pub(super) fn change_working(&self, me: ShardId, before: usize, now: usize) {
-        self.working.fetch_add(now, Ordering::AcqRel);
-        self.note(me);
-        self.working.fetch_sub(before, Ordering::AcqRel);
-    }
-
-    /// Counts a MIGRATE that begins to dump its keys.
-    pub(crate) fn begin_packing(&self) {
-        self.packing.fetch_add(1, Ordering::AcqRel);
-    }
-
-    /// Counts a MIGRATE that has received its payloads.
-    pub(crate) fn end_packing(&self) {
-        self.packing.fetch_sub(1, Ordering::AcqRel);
-    }
-
-    /// True if any shard may be making a payload for MIGRATE.
-    pub(super) fn is_packing(&self) -> bool {
-        self.packing.load(Ordering::Acquire) > 0
-    }
-
-    /// Records whether core `me` has nothing to evict.
-    pub fn set_bare(&self, me: ShardId, is_bare: bool) {
-        self.shares[me.index()]
-            .is_bare
-            .store(is_bare, Ordering::Relaxed);
-    }
-
-    /// Cores other than `me` that may have something to evict.
-    pub fn others_with_keys(&self, me: ShardId) -> impl Iterator<Item = ShardId> + '_ {
-        let cores = ShardId::first(self.shares.len() as u16).zip(&self.shares);
-        cores
-            .filter(move |(core, share)| *core != me && !share.is_bare.load(Ordering::Relaxed))
-            .map(|(core, _)| core)
-    }
-
-    /// True if no core has anything to evict.
-    pub fn is_bare(&self) -> bool {
-        let is_bare = |share: &Share| share.is_bare.load(Ordering::Relaxed);
-        self.shares.iter().all(is_bare)
-    }
 }
 
 #[cfg(test)]
@@ -189,16 +133,5 @@ mod tests {
         }
         let after = budget.used(ShardId(0));
         assert!(after.abs_diff(before) < 4096, "{before} became {after}");
-    }
-
-    #[test]
-    fn all_are_bare_or_not() {
-        let budget = Budget::new(2);
-        budget.set_bare(ShardId(0), true);
-        assert!(!budget.is_bare());
-        assert!(budget.others_with_keys(ShardId(0)).eq([ShardId(1)]));
-        assert_eq!(budget.others_with_keys(ShardId(1)).count(), 0);
-        budget.set_bare(ShardId(1), true);
-        assert!(budget.is_bare());
     }
 }

@@ -59,16 +59,7 @@ impl CoreContext {
     pub(super) fn new(me: ShardId, process: Arc<Process>, settings: Arc<Settings>) -> Self {
         let seed = process.seed.0 ^ u64::from(me.0).wrapping_mul(0x9e37);
         let mut shard = Shard::new(process.seed, seed, limits(&settings));
-        let shared = process.clone();
-        shard.set_gauge(Box::new(move |kept| {
-            shared.saves.memory().set_kept(me, kept);
-            // A load evicts nothing: its buffers are soon free, and a later command of a log would rebuild a part of the value.
-            if shared.loading.is_under_way() {
-                return 0;
-            }
-            let used = shared.budget.used(me);
-            used.saturating_sub(shared.not_counted_for_eviction())
-        }));
+        shard.join_ledger(process.ledger.clone(), me);
         shard.meter = Meter::new(clock(), settings.slow_log.latency_tracking);
         CoreContext {
             engine: Core::new(me, process.placement(), shard),

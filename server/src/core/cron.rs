@@ -1,11 +1,9 @@
-//! Periodic work of a core: expires and evicts keys, frees memory in time slices, and calls the periodic work of the modules.
+//! Periodic work of a core: expires keys, frees memory in time slices, and calls the periodic work of the modules.
 
 use super::context::CoreContext;
-use super::{ServerCore, modules, working_memory};
-use crate::monitoring::latency::{end_timing, note_latency, start_timing};
-use crate::monitoring::to_micros;
+use super::{ServerCore, modules};
+use crate::monitoring::latency::{end_timing, start_timing};
 use engine::order::ShardId;
-use engine::order::participant::EvictionResult;
 use engine::time::SteadyMillis;
 use runtime::allocator::{self, Retention};
 use std::time::{Duration, Instant};
@@ -19,10 +17,6 @@ const BATCH: usize = 32;
 /// Period of active expiry in milliseconds. While more keys are due, it runs in every tick.
 const EXPIRY_PERIOD: i64 = 10;
 
-/// Delay of further background eviction in milliseconds, after clients were sent invalidations of evicted keys. These messages
-/// take memory, too, often more than the eviction has freed.
-const AFTER_INVALIDATIONS: i64 = 20;
-
 /// Time in milliseconds after a large argument for which further ones are expected.
 const LARGE_RECENT: i64 = 1000;
 
@@ -34,68 +28,15 @@ const PERIOD: i64 = 100;
 pub struct Cron {
     next_expiry: SteadyMillis,
     next_period: SteadyMillis,
-    next_eviction: SteadyMillis,
-
-    /// Time at which this core last woke the others to evict keys, as its own shard had none left.
-    asked_others: SteadyMillis,
     more: bool,
     /// True after DEBUG PAUSE-CRON, until it is undone.
     pub paused: bool,
-
-    /// True if memory use exceeds `maxmemory` and this shard has keys to evict.
-    over_limit: bool,
-    /// True from a check of the limit until a tick without one.
-    has_had_limit: bool,
 }
 
 impl Cron {
     /// True if the last time slice ended before the work was done.
     pub fn has_more(&self) -> bool {
-        self.more || self.over_limit
-    }
-}
-
-impl Cron {
-    #[inline]
-    pub(super) fn evict_if_due(&mut self, context: &mut CoreContext) {
-        if !context.engine.shard_ref().has_memory_limit() {
-            // The limit may have ended in the middle of an eviction, or a tier may keep it again.
-            if std::mem::take(&mut self.has_had_limit) {
-                self.over_limit = false;
-                context.statistics.over_limit.note(false, context.steady);
-            }
-        } else if context.steady >= self.next_eviction {
-            self.make_room(context);
-        }
-    }
-
-    /// Evicts keys while memory use exceeds `maxmemory`. Returns true if a command that needs memory may run.
-    pub(crate) fn make_room(&mut self, context: &mut CoreContext) -> bool {
-        working_memory::publish(context);
-        self.has_had_limit = true;
-        let began = start_timing(context);
-        let room = context.engine.make_room(context.now);
-        end_timing(context, "eviction-cycle", began);
-        let longest = std::mem::take(&mut context.engine.shard().longest_eviction);
-        if longest > 0 {
-            note_latency(context, "eviction-del", to_micros(context, longest));
-        }
-        let has_invalidated = context.engine.shard_ref().tracking.has_invalid();
-        self.over_limit = room == EvictionResult::InProgress && !has_invalidated;
-        let is_over = room != EvictionResult::BelowLimit;
-        context.statistics.over_limit.note(is_over, context.steady);
-        if has_invalidated {
-            self.next_eviction = SteadyMillis(context.steady.0 + AFTER_INVALIDATIONS);
-        }
-        let (me, budget) = (context.engine.me(), &context.process.budget);
-        budget.set_bare(me, room == EvictionResult::NothingToEvict);
-        if room == EvictionResult::NothingToEvict && context.steady > self.asked_others {
-            // The other cores share the limit, but may be asleep.
-            self.asked_others = context.steady;
-            let others = budget.others_with_keys(me);
-            others.for_each(|core| context.process.wake(core));
-        }
-        room != EvictionResult::NothingToEvict || !budget.is_bare()
+        self.more
     }
 
     /// Expires keys and frees memory until everything is done or the time slice is over.
@@ -137,7 +78,6 @@ impl ServerCore {
         self.handle_end_request();
         modules::run(self, |module| module.background);
         self.finish_file_work();
-        self.cron.evict_if_due(&mut self.context);
         if self.cron.more || self.context.steady >= self.cron.next_expiry {
             let began = start_timing(&self.context);
             self.choose_retention();
@@ -180,7 +120,10 @@ impl ServerCore {
     /// Time at which this core has to wake up without any input.
     pub fn next_wake(&self) -> SteadyMillis {
         // An idle core wakes up only every 100 ms, so it may delete expired keys up to 100 ms late.
-        let periodic = self.cron.next_period;
+        let periodic = self
+            .evictor
+            .deadline(self.context.steady)
+            .unwrap_or(self.cron.next_period);
         modules::earliest(self, |module| module.deadline).map_or(periodic, |at| at.min(periodic))
     }
 
@@ -201,7 +144,7 @@ fn serve_timed(context: &mut CoreContext) {
 
 /// Records the memory use, and frees buffers and pages that are not in use.
 fn return_memory(context: &mut CoreContext) {
-    working_memory::publish(context);
+    context.engine.shard().publish_memory();
     let used = context.process.budget.used(context.me());
     context.process.memory.saw(used as usize);
     context.engine.release_unused();

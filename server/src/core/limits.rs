@@ -17,6 +17,8 @@ pub(crate) fn limits(settings: &Settings) -> Limits {
         max_bulk: settings.memory.proto_max_bulk_len,
         access: if policy.counts_frequency() {
             AccessPolicy::Frequency
+        } else if policy == EvictionPolicy::AllkeysAdaptive {
+            AccessPolicy::Adaptive
         } else if policy.ignores_reads() {
             AccessPolicy::Modification
         } else {
@@ -58,6 +60,7 @@ pub(crate) fn limits(settings: &Settings) -> Limits {
         rdb_version: settings.snapshot.rdb_version,
         rdb_compression: settings.snapshot.rdbcompression,
         skips_checksums: false,
+        turnover_clock: 0,
     }
 }
 
@@ -72,6 +75,7 @@ fn eviction(policy: EvictionPolicy) -> Policy {
         EvictionPolicy::AllkeysLru | EvictionPolicy::AllkeysLrm => Policy::Recency(Among::All),
         EvictionPolicy::AllkeysLfu => Policy::Frequency(Among::All),
         EvictionPolicy::AllkeysRandom => Policy::Random(Among::All),
+        EvictionPolicy::AllkeysAdaptive => Policy::Adaptive,
         EvictionPolicy::Noeviction => Policy::Never,
     }
 }

@@ -19,6 +19,7 @@ pub mod clock;
 pub mod context;
 pub mod cron;
 pub mod defrag;
+mod eviction;
 pub mod exclusive;
 pub mod graceful_shutdown;
 pub mod hanging;
@@ -42,7 +43,6 @@ pub(crate) mod tick_time;
 pub mod visit;
 pub mod waiting;
 pub mod workers;
-pub(crate) mod working_memory;
 
 use crate::cluster::core_state::CoreCluster;
 use crate::config::Settings;
@@ -99,6 +99,7 @@ pub struct ServerCore {
     /// Set with `tier-dir`.
     pub(crate) tier: Option<Box<crate::tier::CoreTier>>,
     pub(crate) cron: cron::Cron,
+    pub(crate) evictor: eviction::Evictor,
     defrag: defrag::CoreDefrag,
     pub(crate) checks: hanging::Checks,
     pub(crate) reconfigured: reconfigure::Reconfigured,
@@ -126,6 +127,7 @@ impl ServerCore {
             forwarding: None,
             tier: None,
             cron: Default::default(),
+            evictor: Default::default(),
             defrag: Default::default(),
             checks: Default::default(),
             reconfigured: Default::default(),
@@ -148,6 +150,9 @@ impl ServerCore {
             context.engine.shard().clock_was_set_back(now);
         }
         self.sessions.forget_gates();
+        if context.settings.memory.maxmemory.bytes() > 0 {
+            context.engine.shard().read_ledger();
+        }
         context.engine.begin_tick(logical);
         context.engine.shard().log.is_awaited = holds_replies(context);
         refresh_monitored(self);
@@ -212,13 +217,13 @@ impl ServerCore {
         let context = &mut self.context;
         context.statistics.blocks += 1;
         self.log.journaling.note_received(&mut block);
-        working_memory::publish(context);
         context.engine.run_block(tag, block, context.now);
     }
 
     /// Ends a tick: runs background work in its time slice, resumes clients that may continue, and publishes side effects.
     pub fn end_tick(&mut self) {
         self.work_on();
+        self.make_room(&|_| false);
         self.conclude_tick();
     }
 
@@ -239,7 +244,6 @@ impl ServerCore {
     pub fn conclude_tick(&mut self) {
         self.record_effects();
         modules::run(self, |module| module.before_flush);
-        working_memory::end_tick(&mut self.context);
         self.context.statistics.counts.ticks += 1;
         self.context.count_tick_time();
     }
@@ -293,7 +297,7 @@ impl ServerCore {
 
     /// True if this core has more work at once, without further input.
     pub fn has_work(&self) -> bool {
-        self.cron.has_more() || modules::has_work(self)
+        self.cron.has_more() || self.evictor.has_more() || modules::has_work(self)
     }
 
     /// True if output that has waited for other cores or for the disk can leave now.

@@ -25,6 +25,7 @@ use crate::config::load::Source;
 use crate::core::graceful_shutdown::GracefulShutdown;
 use crate::core::hanging::Turns;
 use crate::tls::SharedTls;
+use engine::shard::eviction::Ledger;
 
 use crate::migration::Links;
 use crate::monitoring::hot_keys::Searches;
@@ -80,6 +81,8 @@ pub struct Process {
     pub tracking: SharedTracking,
     /// Memory use of all cores and threads.
     pub budget: Budget,
+    /// The memory that counts towards `maxmemory`.
+    pub ledger: Arc<Ledger>,
     /// State of the values on a disk.
     pub(crate) tier: crate::tier::shared::SharedTier,
     /// Rounds of active defragmentation.
@@ -158,6 +161,7 @@ impl Process {
             directory: Directory::default(),
             tracking: SharedTracking::new(cores),
             budget: Budget::new(cores),
+            ledger: Arc::new(Ledger::new(cores, super::eviction::reserve(cores))),
             tier: Default::default(),
             defrag: Rounds::default(),
             workers: Workers::default(),
@@ -305,14 +309,14 @@ impl Process {
         }
     }
 
-    /// Bytes in use that don't count towards `maxmemory`. Eviction would not free the buffers for disks, replicas and
-    /// running commands. Many cores also use more than a small `maxmemory` before any key exists.
+    /// `used_memory`: all allocated bytes, but at least those that count towards `maxmemory`, whose reserve may be partly unused.
+    pub fn used_memory(&self) -> u64 {
+        self.budget.total().max(self.ledger.used())
+    }
+
+    /// Bytes in use that don't count towards `maxmemory`.
     pub fn not_counted_for_eviction(&self) -> u64 {
-        self.replication.excess()
-            + self.budget.working()
-            + self.append_only.pressure.memory()
-            + self.saves.memory().total()
-            + self.memory.of_many_cores(self.cores)
+        self.budget.total().saturating_sub(self.ledger.used())
     }
 
     /// Assignment of slots to cores. A node of a cluster serves only some ranges of slots, which must not end up on few cores.
@@ -338,23 +342,10 @@ pub struct MemoryMarks {
 
 impl MemoryMarks {
     /// Adds the memory that the calling thread has taken for the start. Each thread reports its own before it serves clients, whose
-    /// data would otherwise count as a fixed cost, beyond `maxmemory`.
+    /// data would otherwise count as a fixed cost.
     pub fn thread_started(&self) {
         let used = runtime::allocator::thread_allocated().max(0) as usize;
         self.saw(self.start.fetch_add(used, Ordering::Relaxed) + used);
-    }
-
-    /// Bytes that `cores` cores use without any data, beyond the use of a server with few cores.
-    #[inline]
-    pub fn of_many_cores(&self, cores: u16) -> u64 {
-        /// Bytes that each core allocates when it starts to serve clients.
-        const SERVING: usize = 48 << 10;
-        /// Bytes that each core allocates for messages to one other core.
-        const MESSAGES: usize = 1536;
-        const FEW_CORES: usize = 2 << 20;
-        let (start, cores) = (self.start.load(Ordering::Relaxed), usize::from(cores));
-        let working = cores * (SERVING + cores * MESSAGES);
-        (start + working).saturating_sub(FEW_CORES) as u64
     }
 
     /// Raises the peak to the current memory use, if that is higher.

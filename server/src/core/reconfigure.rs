@@ -194,6 +194,7 @@ impl ServerCore {
             skips_checksums: shard.limits.skips_checksums,
             ..limits
         };
+        shard.accept_excess();
         let was_on = context.settings.append_only.appendonly;
         let was_read_only = context.settings.replication.read_only;
         let was_member = waits_for_replicas(context);

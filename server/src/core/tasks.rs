@@ -4,7 +4,6 @@ use super::ask::Asks;
 use super::background::Awaited;
 use super::exclusive::Exclusives;
 use super::own_units::OwnUnits;
-use super::working_memory::WorkingMemory;
 
 /// Unfinished work of a core.
 #[derive(Default)]
@@ -17,6 +16,4 @@ pub(crate) struct Tasks {
     pub(super) own_units: OwnUnits,
     /// Work on other threads.
     pub(super) background: Awaited,
-    /// Buffers of commands that are under way.
-    pub(crate) working: WorkingMemory,
 }

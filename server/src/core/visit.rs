@@ -27,7 +27,7 @@ impl ServerCore {
 
     /// Ends a visit, in place of [`ServerCore::end_tick`].
     pub fn end_visit(&mut self) {
-        self.cron.evict_if_due(&mut self.context);
+        self.make_room_in_visit();
         publish_script_traces(self, None);
         self.publish_effects();
         self.record_effects();

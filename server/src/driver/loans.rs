@@ -17,7 +17,7 @@ use runtime::lending::{Lent, Peers, Taking};
 use runtime::net::NetOps;
 
 use super::Driver;
-use crate::core::{borrowing, working_memory};
+use crate::core::borrowing;
 
 /// Time after which a tick takes no further commands. Its replies and its lenders wait meanwhile.
 const INTAKE: Duration = Duration::from_micros(500);
@@ -180,7 +180,6 @@ impl Borrowed for Loans<'_> {
             return false;
         };
         lender.driver.with(|lender| {
-            working_memory::publish(&mut lender.core.context);
             work(&mut lender.core.context.engine);
         });
         true

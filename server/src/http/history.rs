@@ -98,7 +98,7 @@ impl History {
             commands: self.loads.iter().map(|load| load.commands).sum(),
             errors: growth(&before, &self.readings, |core| core.errors) as f64 / seconds,
             latency: latency.map(|(mean, p99)| (mean as f64 * micros, p99 as f64 * micros)),
-            used_memory: process.budget.total(),
+            used_memory: process.used_memory(),
             resident_memory: allocator::rss(),
         });
     }

@@ -5,8 +5,8 @@ use super::cpu::CpuTime;
 use super::metrics::{CommandMetrics, DatabaseMetrics, Gauges, Metrics};
 use super::statistics::CommandCount;
 use super::usage::Usage;
+use crate::core::ServerCore;
 use crate::core::context::CoreContext;
-use crate::core::{ServerCore, working_memory};
 use crate::listeners;
 use crate::sessions::Connection;
 use crate::sessions::pause::blocked_clients;
@@ -38,7 +38,7 @@ pub(crate) fn info_report(core: &ServerCore, cores: Vec<Metrics>) -> Report {
 
 /// Collects the current figures of this core. Those of single commands are copied only if `with_commands` is true.
 pub(crate) fn core_metrics(core: &mut ServerCore, with_commands: bool) -> Metrics {
-    working_memory::publish(&mut core.context);
+    core.context.engine.shard().publish_memory();
     core.context.process.budget.note(core.context.me());
     let databases = 0..core.context.settings.general.databases;
     let databases = databases.map(|db| database_metrics(&mut core.context, DbIndex(db)));

@@ -27,7 +27,7 @@ pub(crate) struct Usage {
 impl Usage {
     /// Measures the memory and updates the peak.
     pub(crate) fn measure(process: &Process, sum: &Metrics) -> Self {
-        let used = process.budget.total() as usize;
+        let used = process.used_memory() as usize;
         process.memory.saw(used);
         let (start, peak) = process.memory.start_and_peak();
         let system = rustix::system::sysinfo();

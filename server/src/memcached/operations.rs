@@ -296,7 +296,7 @@ impl Execution<'_, '_, '_> {
                 .token(self.key)
                 .unwrap_or_default(),
         );
-        let has_times = self.context.limits().access != engine::limits::AccessPolicy::Frequency;
+        let has_times = !self.context.limits().access.counts_uses();
         let Some(entry) = self.context.peek(self.key) else {
             return Ok(None);
         };

@@ -5,11 +5,11 @@ use super::options::MigrateOptions;
 use super::target::{Delivery, Parcel, deliver};
 use super::write_blocks::{Mover, WriteBlock};
 use crate::cluster::open_slots::between_commands_on;
+use crate::core::ServerCore;
 use crate::core::context::CoreContext;
 use crate::core::own_units::own_command;
 use crate::core::process::Process;
 use crate::core::waiting::Waiting;
-use crate::core::{ServerCore, working_memory};
 use engine::command::args::OwnedArgs;
 use engine::command::error::CommandError;
 use engine::key::slot::Slot;
@@ -137,11 +137,8 @@ fn dump_keys(context: &mut CoreContext, moving: Moving) {
         .iter()
         .flat_map(|key| asked(key))
         .collect();
-    context.process.budget.begin_packing();
     context.run_as_one(units, None, |core, replies| {
         send_dumps(core, moving, watching, replies.unwrap_or_default());
-        working_memory::publish(&mut core.context);
-        core.context.process.budget.end_packing();
     });
 }
 
@@ -162,8 +159,6 @@ fn send_dumps(
         );
     }
     let (options, sender) = (moving.options.clone(), (moving.clone(), watching.clone()));
-    let bytes: usize = parcels.iter().map(|parcel| parcel.dumped.capacity()).sum();
-    core.context.tasks.working.migrating += bytes;
     let work = move |process: &Process| {
         let delivery = deliver(
             &process.links,
@@ -176,11 +171,9 @@ fn send_dumps(
         delivery
     };
     let then = move |core: &mut ServerCore, delivery| {
-        core.context.tasks.working.migrating -= bytes;
         handed_over(core, moving, watching, delivery);
     };
     if let Err(error) = core.context.on_thread(work, then) {
-        core.context.tasks.working.migrating -= bytes;
         let error = CommandError::with(format!("IOERR there is no thread for it: {error}"));
         end_moving(core, &sender.0, sender.1, Err(error));
     }

@@ -18,7 +18,6 @@ use engine::shard::context::Caller;
 use super::busy::RunningFunction;
 use super::learned_keys::KeyRecorder;
 use super::library::Function;
-use super::lua_memory::LuaMemory;
 use super::permissions::Permissions;
 use super::random::ScriptRandom;
 use super::restrictions::Restrictions;
@@ -113,8 +112,6 @@ pub struct CallContext {
     pub(super) steps: usize,
     /// Statistics, ACL denials and MONITOR lines of the script, published when it has ended.
     pub traces: Traces,
-    /// The machine's part in the memory of its pool.
-    pub(super) memory: LuaMemory,
     /// True if at least one client runs MONITOR.
     pub is_monitored: bool,
 }

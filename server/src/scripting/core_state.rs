@@ -19,7 +19,6 @@ impl CoreScripts {
     pub(crate) fn new(context: &mut CoreContext) -> Self {
         let (settings, users) = (context.settings.clone(), context.users.users.clone());
         let pool = Pool::new(context.process.clone(), context.me().0, settings, users);
-        context.tasks.working.count_lua(pool.lua_bytes());
         let pool = Rc::new(RefCell::new(pool));
         let runner = Box::new(Shared(pool.clone()));
         context.engine.set_script_runner(runner);

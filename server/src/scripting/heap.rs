@@ -77,11 +77,6 @@ impl Heap {
         self.used
     }
 
-    /// Estimate of the bytes that the machine takes from the global allocator, which rounds each size up.
-    pub(super) fn footprint(&self) -> usize {
-        self.used + self.used / 4 + self.cached + self.cached / 8
-    }
-
     /// Returns a block of `size` bytes, or null. Invariant: `size` is above 0 and within the heap's limit.
     #[inline]
     fn take(&mut self, size: usize) -> *mut u8 {

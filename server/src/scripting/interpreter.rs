@@ -32,11 +32,6 @@ impl Interpreter {
         self.state.as_ptr()
     }
 
-    /// The heap, valid as long as the interpreter. It may be read while Lua is not running.
-    pub(super) fn heap(&self) -> NonNull<Heap> {
-        self.heap
-    }
-
     /// Memory allocated by Lua, in bytes.
     pub(super) fn used_memory(&self) -> usize {
         // SAFETY: see the invariant of `heap`.

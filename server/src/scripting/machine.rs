@@ -2,13 +2,10 @@
 //!
 //! Invariant: every operation that can run out of memory happens in protected mode, inside [`Machine::protected`].
 
-use super::lua_memory::LuaMemory;
 use super::lua_ref::LuaRef;
-use std::cell::Cell;
 use std::collections::HashMap;
 use std::ffi::{CStr, c_int, c_void};
 use std::ptr::NonNull;
-use std::rc::Rc;
 use std::time::Instant;
 
 use engine::command::args::{Args, OwnedArgs};
@@ -112,12 +109,6 @@ impl Machine {
     /// Memory allocated by Lua, in bytes.
     pub(super) fn used_memory(&self) -> usize {
         self.lua.used_memory()
-    }
-
-    /// Counts the machine's memory in `total` from now on.
-    pub(super) fn count_memory_in(&mut self, total: &Rc<Cell<usize>>) {
-        // SAFETY: the context is dropped before the interpreter.
-        self.context().memory = unsafe { LuaMemory::new(self.lua.heap(), total) };
     }
 
     /// Runs `work` in protected mode. Returns false, with the error at the top of the stack, if Lua raised one.
@@ -401,7 +392,6 @@ impl CallContext {
             turn_began: Instant::now(),
             steps: 0,
             traces: Default::default(),
-            memory: Default::default(),
             is_monitored: false,
         }
     }

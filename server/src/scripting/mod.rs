@@ -27,7 +27,6 @@ pub mod library;
 pub mod library_change;
 pub(crate) mod library_changes;
 mod loading;
-mod lua_memory;
 mod lua_ref;
 mod machine;
 mod names;

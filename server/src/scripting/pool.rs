@@ -4,7 +4,7 @@
 //! shards, see `crate::scripting::cross_shard`. Both take machines from the same pool; a machine is missing there while a script runs or
 //! is suspended on it.
 
-use std::cell::{Cell, RefCell};
+use std::cell::RefCell;
 use std::collections::HashMap;
 use std::rc::Rc;
 use std::sync::Arc;
@@ -19,6 +19,7 @@ use engine::effect::readers::Readers;
 use engine::order::script::{Needs, ScriptResult, ScriptRunner, ScriptShard, Start};
 use engine::resp::reply::{Protocol, ReplyWriter};
 use engine::shard::DbIndex;
+use engine::shard::eviction::Room;
 
 use super::busy::RunningFunction;
 use super::cache::Retention;
@@ -73,8 +74,6 @@ pub struct Pool {
     is_monitored: bool,
     /// This core's view of the cluster, on a node of one.
     view: Option<LocalView>,
-    /// Memory of all machines in bytes, as of their last use.
-    lua_bytes: Rc<Cell<usize>>,
 }
 
 /// The script or function that a command runs.
@@ -118,7 +117,6 @@ impl Pool {
             least_idle: 0,
             paused: None,
             view: None,
-            lua_bytes: Rc::default(),
             learned: HashMap::default(),
             generation: 0,
             settings,
@@ -192,11 +190,6 @@ impl Pool {
             .sum()
     }
 
-    /// Memory of all Lua machines in bytes, including those of suspended scripts.
-    pub(crate) fn lua_bytes(&self) -> Rc<Cell<usize>> {
-        self.lua_bytes.clone()
-    }
-
     /// Replaces the users whose ACL rules apply to scripts that start afterwards.
     pub fn set_users(&mut self, users: Arc<Users>) {
         self.users = users;
@@ -256,7 +249,6 @@ impl Pool {
                     busy_threshold
                         .is_some_and(|busy_threshold| context.began.elapsed() >= busy_threshold)
                 };
-                running.context().memory.count();
                 if is_long(&running.context()) {
                     running.context().time = None;
                     let (origin, has_written) =
@@ -285,8 +277,7 @@ impl Pool {
         Step::Ended(reply)
     }
 
-    fn keep(&mut self, mut machine: Machine, stack: DefaultStack) {
-        machine.context().memory.count();
+    fn keep(&mut self, machine: Machine, stack: DefaultStack) {
         let is_fit = machine.generation() == self.process.scripts.generation()
             && machine.used_memory() <= KEPT_BYTES;
         if is_fit {
@@ -328,7 +319,8 @@ impl Pool {
             }
         };
         let mut restrictions = self.restrictions(start, flags);
-        restrictions.is_out_of_memory = script_shard.shard().is_over_limit();
+        restrictions.is_out_of_memory =
+            script_shard.shard().room() == Room::Exhausted && !self.process.loading.is_under_way();
         if let Err(error) = restrictions.admit(flags, wanted.is_read_only) {
             self.keep(machine, stack);
             return Err(error);
@@ -395,7 +387,6 @@ impl Pool {
             return Ok(idle);
         }
         let (mut machine, stack) = Machine::new(generation).zip(new_stack()).ok_or(NO_MEMORY)?;
-        machine.count_memory_in(&self.lua_bytes);
         machine.context().random = self.process.script_random.clone();
         Ok((machine, stack))
     }

@@ -138,7 +138,9 @@ fn snapshot_encoding(context: &CoreContext, job: &Job) -> Encoding {
         | EvictionPolicy::VolatileLru
         | EvictionPolicy::AllkeysLrm
         | EvictionPolicy::VolatileLrm => Usage::Idle(context.now),
-        EvictionPolicy::AllkeysLfu | EvictionPolicy::VolatileLfu => Usage::Frequency,
+        EvictionPolicy::AllkeysLfu
+        | EvictionPolicy::VolatileLfu
+        | EvictionPolicy::AllkeysAdaptive => Usage::Frequency,
         _ => Usage::None,
     };
     Encoding {

@@ -79,10 +79,9 @@ impl CoreTier {
     /// Publishes the figures of this core, and applies those of all.
     pub(super) fn assess(&mut self, context: &mut CoreContext) {
         let (process, settings) = (&context.process, &context.settings);
-        let used = process
-            .budget
-            .used(context.me())
-            .saturating_sub(process.not_counted_for_eviction());
+        context.engine.shard().publish_growth();
+        context.engine.shard().read_ledger();
+        let used = context.engine.shard_ref().used_memory();
         let (max_memory, shard) = (settings.memory.maxmemory.bytes(), context.engine.shard());
         let Some(tier) = &mut shard.tier else { return };
         // The buffers of a load may have filled memory. Eviction stays off until this core has forgotten that.
@@ -115,6 +114,7 @@ impl CoreTier {
         };
         let can_help = trouble.is_none() && !settings.tier.always;
         shard.is_relieved = can_help || is_loading;
+        shard.spares_cold = trouble == Some(Trouble::Failing);
         if process.tier.regulate(used, max_memory, can_help) {
             process.wake_all();
         }

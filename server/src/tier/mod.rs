@@ -36,12 +36,6 @@ pub(crate) const MODULE: Module = Module {
             continue_commands(core)
         }
     },
-    // A visit or loan may have filled this shard, and its core may sleep on.
-    publish: |core| {
-        if core.tier.is_some() {
-            core.context.process.budget.note(core.context.me())
-        }
-    },
     before_flush: |core| {
         if let Some(tier) = &mut core.tier {
             tier.end_tick(&mut core.context);

@@ -15,7 +15,7 @@ use engine::shard::watch::WatcherId;
 
 use super::client::{Client, NOW};
 use super::disk::Disk;
-use super::eviction::{Eviction, evicts, take_evictions};
+use super::eviction::{Eviction, relieve, take_evictions};
 use super::fault::Fault;
 use super::history::Moment;
 use super::loans::{self, Others};
@@ -369,9 +369,7 @@ impl SimCore {
             return Phase::Borrow(loans::Step::Take { has_time });
         }
         let index = around.dice.below(waiting.len() as u64) as usize;
-        if evicts(&self.engine.shard_ref().limits) {
-            make_room(&mut self.engine, fault);
-        }
+        relieve(&mut self.engine, NOW, fault == Fault::LockedEvicted);
         waiting[index].serve(&mut self.engine, logical, names, fault);
         Phase::Serve
     }
@@ -480,18 +478,6 @@ impl SimCore {
             cores.swap(last, around.dice.below(last as u64 + 1) as usize);
         }
         cores
-    }
-}
-
-/// Evicts keys until memory is within its limit.
-fn make_room(engine: &mut Core, fault: Fault) {
-    let shard = engine.shard();
-    if fault != Fault::LockedEvicted {
-        engine.make_room(NOW);
-    } else if shard.is_over_limit()
-        && let Some((db, key)) = shard.choose_victim(NOW, |_| true)
-    {
-        shard.evict(db, &key);
     }
 }
 

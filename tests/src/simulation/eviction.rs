@@ -1,23 +1,17 @@
 //! Simulated memory pressure, which evicts keys.
 //!
-//! Each core has a pressure: the number of keys to evict. Its shard reads that as memory in use, and evicts one key each time.
+//! Pressure on a core is a limit just below the memory of its shard, which ends with the next eviction.
 //! The shard's notifications tell which keys were evicted, and in which step of the core.
-
-use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
 
 use engine::effect::event::EventClass;
 use engine::effect::notice::EventMask;
-use engine::limits::Limits;
+use engine::order::core::Core;
 use engine::shard::Shard;
 use engine::shard::eviction::{Among, Policy};
+use engine::time::UnixMillis;
 
 use super::command::KeyNumber;
 use super::history::Moment;
-
-/// Memory pressure of a core. Clones share it.
-#[derive(Clone, Default)]
-pub(super) struct Pressure(Arc<AtomicU64>);
 
 /// An evicted key.
 #[derive(Clone, Copy, Debug)]
@@ -26,34 +20,38 @@ pub(super) struct Eviction {
     pub happened: Moment,
 }
 
-impl Pressure {
-    /// Connects the pressure to `shard`.
-    pub(super) fn install(&self, shard: &mut Shard) {
-        shard.limits.max_memory = 1;
-        shard.limits.eviction = Policy::Random(Among::All);
-        shard.limits.notify = EventMask::default().with(EventClass::Evicted);
-        let own = self.clone();
-        shard.set_gauge(Box::new(move |_| own.ease()));
-    }
-
-    /// Requests the eviction of another key.
-    pub(super) fn rise(&self) {
-        self.0.fetch_add(1, Ordering::Relaxed);
-    }
-
-    /// Number of bytes above the limit: positive if a key is to be evicted. Each call reduces the pressure by one key.
-    fn ease(&self) -> u64 {
-        let less = |left: u64| left.checked_sub(1);
-        let was = self
-            .0
-            .fetch_update(Ordering::Relaxed, Ordering::Relaxed, less);
-        was.map_or(0, |_| u64::MAX)
-    }
+/// Lets `shard` evict under pressure.
+pub(super) fn enable(shard: &mut Shard) {
+    shard.limits.eviction = Policy::Random(Among::All);
+    shard.limits.notify = EventMask::default().with(EventClass::Evicted);
 }
 
-/// True if a shard with these limits evicts keys.
-pub(super) fn evicts(limits: &Limits) -> bool {
-    limits.max_memory > 0
+/// Requests the eviction of a key.
+pub(super) fn press(shard: &mut Shard) {
+    shard.limits.max_memory = 1;
+}
+
+/// Evicts a key if the shard is under pressure.
+pub(super) fn relieve(engine: &mut Core, now: UnixMillis, ignores_locks: bool) {
+    const MOST_TURNS: usize = 4;
+    let shard = engine.shard();
+    if !shard.has_memory_limit() {
+        return;
+    }
+    let evicted = shard.stats.evicted;
+    shard.limits.max_memory = shard.used_memory().max(2) - 1;
+    shard.publish_memory();
+    for _ in 0..MOST_TURNS {
+        let shard = engine.shard();
+        shard.request_turns(&mut Vec::new());
+        if ignores_locks && shard.owes_turn() {
+            shard.take_turn(now, |_| true);
+        }
+        engine.take_eviction_turn(now);
+    }
+    if engine.shard().stats.evicted > evicted {
+        engine.shard().limits.max_memory = 0;
+    }
 }
 
 /// Keys evicted from a shard since the last call.

@@ -15,7 +15,7 @@ use super::blocking::{LOOK, SHIFT, TAKE};
 use super::client::Client;
 use super::command::{Command, KEYS, Mix, Operation};
 use super::cores::{SimCore, Surroundings};
-use super::eviction::Pressure;
+use super::eviction;
 use super::fault::Fault;
 use super::following::FOLLOW;
 use super::history::{History, Moment};
@@ -53,8 +53,6 @@ pub(super) struct World {
     /// See [`Surroundings::loans`].
     loans: u64,
     log: Log,
-    /// Memory pressure of each core.
-    pressures: Vec<Pressure>,
     /// Number of evictions left.
     evictions: u64,
     /// Steps until which cores, then clients, are stalled.
@@ -67,7 +65,6 @@ impl World {
         let mut dice = Random::new(seed ^ 0x5eed_0000_0000);
         let mix = Mix::draw(&mut dice);
         let cores = 2 + dice.below(mix.most_cores as u64 - 1) as usize;
-        let pressures = (0..cores).map(|_| Pressure::default()).collect::<Vec<_>>();
         let placement = Placement::even(cores as u16);
         let log_is_awaited = dice.below(4) == 0;
         let core = |index: usize| {
@@ -79,7 +76,7 @@ impl World {
             shard.log.is_read = true;
             shard.log.is_awaited = log_is_awaited && fault != Fault::AnsweredUntold;
             if mix.evicts {
-                pressures[index].install(&mut shard);
+                eviction::enable(&mut shard);
             }
             let mut engine = Core::new(ShardId(index as u16), placement.clone(), shard);
             engine.set_script_runner(Box::new(StandIn::new(fault)));
@@ -117,7 +114,6 @@ impl World {
             loans: [0, 50, 100][(seed % 3) as usize] * u64::from(fault.allows_loans()),
             log: Log::new(cores, log_is_awaited),
             evictions: if mix.evicts { MOST_EVICTIONS } else { 0 },
-            pressures,
             stalled_until: vec![0; cores + CLIENTS],
             dice,
         }
@@ -211,8 +207,8 @@ impl World {
     fn step(&mut self, step: usize) {
         if self.evictions > 0 && self.dice.below(100) == 0 {
             self.evictions -= 1;
-            let core = self.dice.below(self.pressures.len() as u64) as usize;
-            self.pressures[core].rise();
+            let core = self.dice.below(self.cores.len() as u64) as usize;
+            eviction::press(self.cores[core].engine.shard());
         }
         if self.dice.below(100) < self.pace {
             self.mesh.clock += 1;

@@ -7,7 +7,6 @@ use crate::command::help::{help, help_row};
 use crate::command::keys::{KeyFlags, KeySpec};
 use crate::command::spec::{Argument, Arity, Command, Docs, Handler, Run};
 use crate::keyspace::entry::Entry;
-use crate::limits::AccessPolicy;
 use crate::resp::reply::ReplyWriter;
 use crate::shard::access;
 use crate::shard::context::ShardContext;
@@ -80,8 +79,7 @@ const FREQ: Command = row(
     |context, args, reply| {
         let (limits, now) = (*context.limits(), context.now());
         // As Redis does, a missing key is answered before the memory policy is checked.
-        let tracked =
-            limits.access == AccessPolicy::Frequency || context.peek(args.at(2)).is_none();
+        let tracked = limits.access.counts_uses() || context.peek(args.at(2)).is_none();
         with_entry(context, args, reply, |entry, reply| {
             reply.integer(access::frequency(entry.access(), &limits, now).into());
         });
@@ -95,8 +93,7 @@ const IDLETIME: Command = row(
     "Returns the time since the last use of a key, in seconds",
     |context, args, reply| {
         let (limits, now) = (*context.limits(), context.now());
-        let tracked =
-            limits.access != AccessPolicy::Frequency || context.peek(args.at(2)).is_none();
+        let tracked = !limits.access.counts_uses() || context.peek(args.at(2)).is_none();
         with_entry(context, args, reply, |entry, reply| {
             reply.integer((access::idle_millis(entry.access(), now) / 1000) as i64);
         });

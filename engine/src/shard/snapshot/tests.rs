@@ -12,7 +12,6 @@ use crate::keyspace::key::{HashSeed, Key};
 use crate::keyspace::walk::Sink;
 use crate::limits::Limits;
 use crate::random::Random;
-use crate::shard::eviction::{Among, Policy};
 use crate::shard::{DbIndex, Shard};
 use crate::time::UnixMillis;
 use crate::value::hash::{NewExpiry, Rules};
@@ -310,10 +309,11 @@ fn take(shard: &mut Shard, step: &Step) {
         Step::Walk(steps) => walk(shard, *steps),
         Step::Expire(later) => drop(shard.expire_some(UnixMillis(NOW.0 + later), 100)),
         Step::Evict => {
-            let victim = shard.choose_victim(NOW, |_| true);
-            victim
-                .into_iter()
-                .for_each(|(db, key)| shard.evict(db, &key));
+            let db = DbIndex(shard.random.below(2) as u32);
+            let victim = shard
+                .hidden
+                .random_key(&shard.databases[db.0 as usize], &mut shard.random);
+            victim.inspect(|key| shard.evict(db, Key::new(key, shard.seed)));
         }
     }
 }
@@ -340,7 +340,6 @@ proptest! {
     ) {
         let mut shard = shard();
         shard.limits = Limits {
-            eviction: Policy::Random(Among::All),
             values: data::limits::Limits {
                 list_max_listpack_size: 2,
                 hash_max_listpack_entries: 2,
@@ -429,7 +428,6 @@ proptest! {
 #[test]
 fn a_large_value_expires_after_the_snapshot_has_saved_it() {
     let mut shard = shard();
-    shard.limits.eviction = Policy::Random(Among::All);
     shard.limits.values.list_max_listpack_size = 2;
     shard.limits.values.hash_max_listpack_entries = 2;
     for key in ["first", "due"] {
@@ -454,7 +452,7 @@ fn a_large_value_expires_after_the_snapshot_has_saved_it() {
         );
     }
     // An evicted key stays in memory for the snapshot, and counts as memory for it.
-    shard.evict(DbIndex(0), b"first");
+    shard.evict(DbIndex(0), Key::new(b"first", shard.seed));
     assert!(shard.bytes_for_snapshot() > 0);
     finish(&mut shard);
     assert_eq!(shard.bytes_for_snapshot(), 0);

@@ -5,6 +5,7 @@ use super::{Fill, Tier, tier_of};
 use crate::keyspace::{Database, DbIndex, Entry, Key};
 use crate::limits::{AccessPolicy, Limits};
 use crate::resp::args::OwnedArgs;
+use crate::shard::eviction::adaptive::idle_ticks;
 use crate::shard::{Shard, access};
 use crate::tier::LARGE;
 use crate::tier::record::Item;
@@ -63,11 +64,15 @@ impl Hand {
     }
 }
 
-/// The higher, the less a key is used: idle seconds, or the lack of frequency.
+/// The higher, the less a key is used: idle seconds, the lack of frequency, or idle ticks for each use.
 fn coldness(bits: u32, limits: &Limits, now: UnixMillis) -> u64 {
     match limits.access {
         AccessPolicy::Frequency => 255 - u64::from(access::frequency(bits, limits, now)),
         AccessPolicy::Recency | AccessPolicy::Modification => access::idle_millis(bits, now) / 1000,
+        AccessPolicy::Adaptive => {
+            let idle = u64::from(idle_ticks(bits, limits.turnover_clock)) + 1;
+            16 * idle / u64::from(access::frequency(bits, limits, now).min(15) + 1)
+        }
     }
 }
 
@@ -84,7 +89,9 @@ impl Tier {
                 let leaving = threshold / 2 + (now.0 - decided.0).unsigned_abs() / 1000;
                 coldness(bits, limits, now) < (leaving / 2).max(1)
             }
-            AccessPolicy::Frequency => coldness(bits, limits, now) < threshold / 2,
+            AccessPolicy::Frequency | AccessPolicy::Adaptive => {
+                coldness(bits, limits, now) < threshold / 2
+            }
             // These bits know nothing of reads.
             AccessPolicy::Modification => true,
         }
@@ -231,14 +238,11 @@ impl Shard {
 
     /// Offloads a new value if memory is tight, and waits for the disk. For a command that makes more data than memory holds.
     pub(crate) fn offload_blocking(&mut self, db: DbIndex, key: &[u8]) {
+        self.publish_growth();
         let Some(tier) = self.tier.as_ref().filter(|_| self.undo.is_none()) else {
             return;
         };
-        if Fill::of(
-            (self.gauge)(self.bytes_for_snapshot()),
-            tier.policy.max_memory,
-        ) >= Fill::Tight
-        {
+        if Fill::of(self.used_memory(), tier.policy.max_memory) >= Fill::Tight {
             let file = tier.file.clone();
             tier_of(&mut self.tier)
                 .offload(&mut self.databases[db.0 as usize], Key::new(key, self.seed));

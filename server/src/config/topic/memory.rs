@@ -26,6 +26,8 @@ choice! {
         AllkeysRandom = "allkeys-random",
         /// The least recently written of all keys.
         AllkeysLrm = "allkeys-lrm",
+        /// Of all keys, the one that is likely to get the fewest hits for its size, as learned from the hits so far.
+        AllkeysAdaptive = "allkeys-adaptive",
         /// None: commands that need more memory are refused.
         Noeviction = "noeviction",
     }
@@ -34,8 +36,10 @@ choice! {
 impl EvictionPolicy {
     /// True if the choice depends on the use of each key.
     pub fn looks_at_use(self) -> bool {
-        matches!(self, Self::AllkeysLru | Self::VolatileLru)
-            || self.counts_frequency()
+        matches!(
+            self,
+            Self::AllkeysLru | Self::VolatileLru | Self::AllkeysAdaptive
+        ) || self.counts_frequency()
             || self.ignores_reads()
     }
 

@@ -1,23 +1,33 @@
 //! The memory limit `maxmemory`.
 
+use super::flags::may_write;
 use super::{Candidate, Gate, Stop, When};
 use crate::core::budget::OUT_OF_MEMORY;
-use crate::tracking::invalidation::notify_readers;
+use crate::sessions::Hold;
 use engine::command::flags::Flags;
+use engine::shard::eviction::Room;
 
-/// Evicts keys if memory use exceeds `maxmemory`. Refuses commands that need memory if that is not enough.
+/// Refuses commands that need memory if nothing can be evicted, and holds writers that outrun eviction.
 pub(super) const MEMORY: Gate = Gate {
     when: When::Core(|core| core.context.engine.shard_ref().has_memory_limit()),
     check,
 };
 
 fn check(candidate: &mut Candidate<'_>) -> Result<(), Stop> {
-    let has_room = candidate.core.cron.make_room(&mut candidate.core.context);
-    // If this client has cached an evicted key, the invalidation has to come before the reply to this command.
-    notify_readers(&mut candidate.core.context, Some(candidate.connection));
-    match has_room || !needs_memory(candidate) {
-        true => Ok(()),
-        false => Err(OUT_OF_MEMORY.into()),
+    let context = &candidate.core.context;
+    match context.engine.shard_ref().room() {
+        Room::Exhausted if needs_memory(candidate) && !context.process.loading.is_under_way() => {
+            Err(OUT_OF_MEMORY.into())
+        }
+        Room::Awaited
+            if !candidate.is_queued()
+                && candidate
+                    .any(|core, command, args| may_write(&core.context.process, command, args)) =>
+        {
+            candidate.core.evictor.has_waiting_writers = true;
+            Err(Stop::Hold(Hold::Memory))
+        }
+        _ => Ok(()),
     }
 }
 

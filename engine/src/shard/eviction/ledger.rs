@@ -1,0 +1,139 @@
+//! The state of eviction that all shards of a server share: their memory, their numbers of keys, and the turns that each owes.
+//!
+//! All figures are hints, which guard no other memory.
+
+use std::sync::Mutex;
+use std::sync::atomic::Ordering::Relaxed;
+use std::sync::atomic::{AtomicU32, AtomicU64};
+
+use super::adaptive::TICKS_PER_TURNOVER;
+use super::ranking::Ranking;
+use crate::limits::Among;
+use crate::order::ShardId;
+
+/// Number of bits in the fraction of a tick of the turnover clock.
+const CLOCK_FRACTION: u32 = 32;
+
+/// The figures of one shard, or of all.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(super) struct Figures<T> {
+    /// Memory of keys, values and their tables.
+    pub bytes: T,
+    /// Number of keys that may be evicted, with [`Among`] as the index.
+    pub candidates: [T; 2],
+}
+
+/// The part of a shard that other cores write to, in a cache line of its own.
+#[derive(Debug, Default)]
+#[repr(align(64))]
+struct OwedTurns(AtomicU32);
+
+/// The state that all shards share.
+#[derive(Debug)]
+pub struct Ledger {
+    /// Bytes of `maxmemory` that are set aside for the server itself.
+    reserve: u64,
+    sums: Figures<AtomicU64>,
+    /// The candidates of each shard, side by side, as they are read together.
+    candidates: Box<[[AtomicU64; 2]]>,
+    turns: Box<[OwedTurns]>,
+    all_turns: OwedTurns,
+    /// Advances with the creation of keys, see [`super::adaptive`].
+    clock: AtomicU64,
+    pub(super) ranking: Mutex<Ranking>,
+}
+
+impl Ledger {
+    /// A ledger for `shards` empty shards, in which `reserve` bytes always count as used.
+    pub fn new(shards: u16, reserve: u64) -> Ledger {
+        Ledger {
+            reserve,
+            sums: Figures::default(),
+            candidates: (0..shards).map(|_| Default::default()).collect(),
+            turns: (0..shards).map(|_| Default::default()).collect(),
+            all_turns: OwedTurns::default(),
+            clock: AtomicU64::new(0),
+            ranking: Mutex::default(),
+        }
+    }
+
+    /// Memory of all keys, values and their tables in bytes, as the shards have published it.
+    #[inline]
+    pub fn data_bytes(&self) -> u64 {
+        self.sums.bytes.load(Relaxed)
+    }
+
+    /// Bytes that count towards `maxmemory`: the data and the reserve.
+    #[inline]
+    pub fn used(&self) -> u64 {
+        self.reserve + self.data_bytes()
+    }
+
+    /// Number of turns that were requested of `shard`, and that it has not taken yet.
+    #[inline]
+    pub fn owed_turns(&self, shard: ShardId) -> u32 {
+        self.turns[shard.index()].0.load(Relaxed)
+    }
+
+    pub(super) fn shards(&self) -> usize {
+        self.turns.len()
+    }
+
+    pub(super) fn candidates(&self, among: Among) -> u64 {
+        self.sums.candidates[among as usize].load(Relaxed)
+    }
+
+    pub(super) fn candidates_by_shard(&self, among: Among) -> impl Iterator<Item = u64> {
+        self.candidates
+            .iter()
+            .map(move |counts| counts[among as usize].load(Relaxed))
+    }
+
+    /// Replaces the figures of a shard.
+    pub(super) fn publish(&self, shard: ShardId, before: Figures<u64>, now: Figures<u64>) {
+        if now.bytes != before.bytes {
+            self.sums
+                .bytes
+                .fetch_add(now.bytes.wrapping_sub(before.bytes), Relaxed);
+        }
+        for (among, (before, now)) in before
+            .candidates
+            .into_iter()
+            .zip(now.candidates)
+            .enumerate()
+        {
+            if now != before {
+                self.sums.candidates[among].fetch_add(now.wrapping_sub(before), Relaxed);
+                self.candidates[shard.index()][among].store(now, Relaxed);
+            }
+        }
+    }
+
+    /// Advances the turnover clock by `created` new keys.
+    pub(super) fn count_created(&self, created: u64) {
+        let keys = self.candidates(Among::All).max(TICKS_PER_TURNOVER);
+        let step = (TICKS_PER_TURNOVER << CLOCK_FRACTION) / keys;
+        self.clock.fetch_add(step.wrapping_mul(created), Relaxed);
+    }
+
+    #[inline]
+    pub(super) fn clock(&self) -> u16 {
+        (self.clock.load(Relaxed) >> CLOCK_FRACTION) as u16
+    }
+
+    pub(super) fn all_owed_turns(&self) -> u32 {
+        self.all_turns.0.load(Relaxed)
+    }
+
+    /// Requests a turn of `shard`. Returns true if it owed none, so that it has to be told.
+    pub(super) fn request_turn(&self, shard: ShardId) -> bool {
+        self.all_turns.0.fetch_add(1, Relaxed);
+        self.turns[shard.index()].0.fetch_add(1, Relaxed) == 0
+    }
+
+    /// Invariant: only `shard` itself calls this, for a turn that it owes.
+    pub(super) fn end_turn(&self, shard: ShardId) {
+        self.turns[shard.index()].0.fetch_sub(1, Relaxed);
+        self.all_turns.0.fetch_sub(1, Relaxed);
+    }
+}

@@ -1,0 +1,317 @@
+//! Eviction of keys when the data of all shards exceeds `maxmemory`.
+//!
+//! As in Redis, keys are sampled at random, and the worst of them are evicted. A shard can only sample its own keys, so shards
+//! take **turns**. A core that finds memory over the limit requests turns of shards in proportion to their keys, which makes all
+//! keys equally likely. In its turn a shard evicts the sampled keys that are below the cutoff of the whole server ([`ranking`]).
+//! So a shard with only good keys loses none, whichever shard grows.
+//!
+//! Invariants:
+//! - Only the memory of databases counts, and a fixed reserve. No buffer can cause an eviction.
+//! - A shard that is late is not passed over, as others would lose better keys. Writers wait instead ([`Room::Awaited`]).
+//! - A command reads no shared state while memory is below the limit: shards publish their growth in steps, and read the sum once a
+//!   tick.
+
+pub(super) mod adaptive;
+mod ledger;
+mod ranking;
+#[cfg(test)]
+mod tests;
+mod turn;
+
+use std::sync::Arc;
+
+pub use ledger::Ledger;
+
+use super::Shard;
+use crate::keyspace::database::Database;
+use crate::keyspace::key::Key;
+pub use crate::limits::{Among, Policy};
+use crate::memory::Allocated;
+use crate::order::ShardId;
+use adaptive::{Evidence, Worth};
+use ledger::Figures;
+
+/// Largest change of a shard's memory that it does not publish at once, in bytes.
+const LARGEST_STEP: u64 = 16 << 10;
+/// Largest number of turns that a shard may owe.
+const MOST_OWED: u64 = 64;
+/// Writers wait when data has grown beyond the limit by this part of it, or by [`LEAST_OVERSHOOT`] bytes if that is more.
+const OVERSHOOT: u64 = 32;
+const LEAST_OVERSHOOT: u64 = 256 << 10;
+/// Number of turns in a row without a sampled key after which a shard publishes that it has no candidates.
+const MOST_EMPTY_TURNS: u32 = 64;
+
+/// The answer to a command that needs memory.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Room {
+    /// Memory is below the limit, or eviction keeps up.
+    Available,
+    /// Eviction has to catch up first.
+    Awaited,
+    /// Memory is over the limit, and no key may be evicted.
+    Exhausted,
+}
+
+/// A shard's part in eviction.
+pub(super) struct Eviction {
+    ledger: Arc<Ledger>,
+    me: ShardId,
+    published: Figures<u64>,
+    /// Bytes that counted besides the published ones when the ledger was last read.
+    others: u64,
+    /// The use that eviction has got down to, but at least the limit. After the limit was lowered, writers only wait for growth
+    /// beyond this.
+    reached: u64,
+    /// Number of keys created since the last publication.
+    created: u64,
+    /// Hash of the key that was created last.
+    newest: Option<u64>,
+    /// Position among all candidates, as a fraction of 2^64, whose shard is asked next.
+    next_request: u64,
+    /// Number of turns in a row that have sampled nothing, as all keys are hidden or cold.
+    empty_turns: u32,
+    /// The latest results of the shared ranking, for turns that find it locked.
+    cutoff: Option<u64>,
+    worth: Box<Worth>,
+    pub(super) evidence: Box<Evidence>,
+}
+
+impl Eviction {
+    pub(super) fn new(ledger: Arc<Ledger>, me: ShardId) -> Eviction {
+        Eviction {
+            others: ledger.used(),
+            next_request: u64::MAX / ledger.shards() as u64 * u64::from(me.0),
+            ledger,
+            me,
+            published: Figures::default(),
+            reached: u64::MAX,
+            created: 0,
+            newest: None,
+            empty_turns: 0,
+            cutoff: None,
+            worth: Box::default(),
+            evidence: Box::default(),
+        }
+    }
+
+    #[inline]
+    pub(super) fn note_created(&mut self, key: Key<'_>) {
+        self.created += 1;
+        self.newest = Some(key.hash());
+    }
+}
+
+/// Number of keys that a turn samples on a server with this many candidates. A turn thus evicts less than a hundredth of them.
+fn sample_size(candidates: u64) -> u64 {
+    (candidates / 128).clamp(16, 256)
+}
+
+impl Shard {
+    /// Makes this shard, which is still empty, the shard `me` of a server with this ledger.
+    pub fn join_ledger(&mut self, ledger: Arc<Ledger>, me: ShardId) {
+        self.eviction = Eviction::new(ledger, me);
+    }
+
+    /// True if there is a memory limit that eviction has to keep. Without one, commands check only this.
+    #[inline]
+    pub fn has_memory_limit(&self) -> bool {
+        self.limits.max_memory > 0 && !self.is_relieved
+    }
+
+    #[inline]
+    fn data_bytes(&self) -> u64 {
+        (self.databases.allocated() + self.stage.allocated()) as u64
+    }
+
+    /// Bytes of all shards that count towards `maxmemory`.
+    #[inline]
+    pub fn used_memory(&self) -> u64 {
+        self.eviction.others + self.data_bytes()
+    }
+
+    /// True if memory use exceeds the limit.
+    #[inline]
+    pub fn is_over_limit(&self) -> bool {
+        self.has_memory_limit() && self.used_memory() > self.limits.max_memory
+    }
+
+    /// True if memory is over the limit, and has grown since eviction has brought it lowest.
+    pub fn is_eviction_behind(&self) -> bool {
+        self.is_over_limit() && self.used_memory() > self.eviction.reached
+    }
+
+    /// Decides whether a command that needs memory may run.
+    #[inline]
+    pub fn room(&self) -> Room {
+        match self.is_over_limit() {
+            true => self.room_over_limit(),
+            false => Room::Available,
+        }
+    }
+
+    fn room_over_limit(&self) -> Room {
+        let (
+            Eviction {
+                ledger,
+                reached,
+                published,
+                ..
+            },
+            policy,
+        ) = (&self.eviction, self.limits.eviction);
+        let among = policy.among() as usize;
+        let has_candidates = || {
+            published.candidates[among] > 0
+                || ledger.candidates(policy.among()) > 0
+                || self.figures().candidates[among] > 0
+        };
+        let overshoot = (self.limits.max_memory / OVERSHOOT).max(LEAST_OVERSHOOT);
+        if policy == Policy::Never || !has_candidates() {
+            Room::Exhausted
+        } else if self.used_memory() > reached.saturating_add(overshoot) {
+            Room::Awaited
+        } else {
+            Room::Available
+        }
+    }
+
+    /// Reads the memory of the other shards. Called at the start of each tick.
+    #[inline]
+    pub fn read_ledger(&mut self) {
+        let eviction = &mut self.eviction;
+        eviction.others = eviction.ledger.used() - eviction.published.bytes;
+        self.limits.turnover_clock = eviction.ledger.clock();
+    }
+
+    /// Publishes the memory of this shard if it has changed by a step, or if memory is over the limit. Called at the end of each
+    /// tick. The steps of all shards add up to at most a thousandth of the limit.
+    #[inline]
+    pub fn publish_growth(&mut self) {
+        let (limit, published) = (self.limits.max_memory, self.eviction.published.bytes);
+        let change = self.data_bytes().abs_diff(published);
+        if limit == 0 && change < LARGEST_STEP {
+            return;
+        }
+        self.read_ledger();
+        let is_step =
+            change >= LARGEST_STEP || change * 1024 * self.eviction.ledger.shards() as u64 >= limit;
+        if is_step || change > 0 && self.eviction.others + published + change > limit {
+            self.publish();
+        }
+        self.eviction.reached = self.eviction.reached.min(self.used_memory()).max(limit);
+    }
+
+    /// Publishes the exact figures of this shard. Called periodically and for reports.
+    pub fn publish_memory(&mut self) {
+        self.eviction.empty_turns = 0;
+        self.publish();
+    }
+
+    /// Lets writers go on while the present excess is evicted. Called when the limit has changed, or has not been in force.
+    pub fn accept_excess(&mut self) {
+        self.publish_memory();
+        self.eviction.reached = self.used_memory().max(self.limits.max_memory);
+    }
+
+    fn publish(&mut self) {
+        let figures = self.figures();
+        let Eviction {
+            ledger,
+            me,
+            published,
+            created,
+            ..
+        } = &mut self.eviction;
+        ledger.publish(*me, std::mem::replace(published, figures), figures);
+        if let (created @ 1.., Policy::Adaptive) = (std::mem::take(created), self.limits.eviction) {
+            ledger.count_created(created);
+        }
+        self.read_ledger();
+    }
+
+    fn figures(&self) -> Figures<u64> {
+        let mut candidates = [0; 2];
+        if self.eviction.empty_turns < MOST_EMPTY_TURNS {
+            for database in self
+                .databases
+                .iter()
+                .filter(|database| !database.is_empty())
+            {
+                for among in [Among::All, Among::Volatile] {
+                    candidates[among as usize] += self.candidates_in(database, among) as u64;
+                }
+            }
+        }
+        Figures {
+            bytes: self.data_bytes(),
+            candidates,
+        }
+    }
+
+    /// Number of keys that may be evicted, or more.
+    fn candidates_in(&self, database: &Database, among: Among) -> usize {
+        let spared = if self.spares_cold {
+            database.cold_len()
+        } else {
+            0
+        };
+        match among {
+            Among::All => database.len() - spared,
+            Among::Volatile => database.expiring_len().min(database.len() - spared),
+        }
+    }
+
+    /// Requests as many turns as should bring memory down to the limit, counting those that are owed already. Adds the shards
+    /// that owed none to `asked`. The caller has to make them take their turns.
+    pub fn request_turns(&mut self, asked: &mut Vec<ShardId>) {
+        /// 2^64 divided by the golden ratio. Any few of its multiples in a row are spread evenly.
+        const GOLDEN_STEP: u64 = 0x9e37_79b9_7f4a_7c15;
+        if !self.is_over_limit() || self.limits.eviction == Policy::Never {
+            return;
+        }
+        let (excess, among) = (
+            self.used_memory() - self.limits.max_memory,
+            self.limits.eviction.among(),
+        );
+        let Eviction {
+            ledger,
+            next_request,
+            ..
+        } = &mut self.eviction;
+        let size = sample_size(ledger.candidates(among));
+        let key_bytes = ledger.data_bytes() / ledger.candidates(Among::All).max(1);
+        let turn_bytes = (key_bytes * size / ranking::samples_per_victim(&self.limits)).max(1);
+        let missing = excess
+            .div_ceil(turn_bytes)
+            .saturating_sub(ledger.all_owed_turns().into());
+        if missing == 0 || ledger.candidates(among) == 0 {
+            return;
+        }
+        // A shard with fewer keys than a sample needs as many turns as if it had that many, or its keys would be sampled less.
+        let weight = |keys: u64| if keys == 0 { 0 } else { keys.max(size) };
+        let mut total = 0;
+        let spans = ledger.candidates_by_shard(among).map(|keys| {
+            total += weight(keys);
+            (total, keys)
+        });
+        let spans: Vec<(u64, u64)> = spans.collect();
+        for _ in 0..missing {
+            let position = ((u128::from(*next_request) * u128::from(total)) >> 64) as u64;
+            let index = spans.partition_point(|(end, _)| *end <= position);
+            let (shard, Some((_, keys))) = (ShardId(index as u16), spans.get(index)) else {
+                return;
+            };
+            if u64::from(ledger.owed_turns(shard)) >= (keys / (4 * size)).clamp(1, MOST_OWED) {
+                return;
+            }
+            *next_request = next_request.wrapping_add(GOLDEN_STEP);
+            asked.extend(ledger.request_turn(shard).then_some(shard));
+        }
+    }
+
+    /// True if a turn has been requested of this shard.
+    #[inline]
+    pub fn owes_turn(&self) -> bool {
+        self.eviction.ledger.owed_turns(self.eviction.me) > 0
+    }
+}

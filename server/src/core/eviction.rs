@@ -1,0 +1,153 @@
+//! Keeps `maxmemory`: at the end of a tick, a core requests turns of all shards, takes its own, and has the others take theirs.
+//! [`engine::shard::eviction`] chooses the shards and the keys.
+
+use std::time::{Duration, Instant};
+
+use engine::order::ShardId;
+use engine::shard::eviction::Room;
+use engine::time::SteadyMillis;
+
+use super::ServerCore;
+use super::context::CoreContext;
+use crate::monitoring::latency::{end_timing, start_timing};
+use crate::sessions::Hold;
+
+/// Time for which a tick evicts, and the longest if it needs more to make up for its writes.
+const SLICE: Duration = Duration::from_micros(250);
+const LONGEST_SLICE: Duration = Duration::from_millis(2);
+
+/// Number of turns in a row. A visit has to be brief.
+const TURNS: usize = 4;
+
+/// Bytes of `maxmemory` that are set aside for the server itself, as even an empty Redis uses some. They are about the memory of
+/// an idle server, so that `used_memory` stays near the limit, but many cores must not use up a small one.
+pub(super) fn reserve(cores: u16) -> u64 {
+    ((256 + 160 * u64::from(cores)) << 10).min(2 << 20)
+}
+
+/// The state of eviction on one core.
+#[derive(Default)]
+pub(crate) struct Evictor {
+    /// Shards of which turns were requested. Kept for its memory.
+    asked: Vec<ShardId>,
+    /// True if the last time slice ended before the work was done.
+    has_more: bool,
+    /// True if the last tick ended over the limit.
+    was_over_limit: bool,
+    /// True if clients wait for eviction to catch up.
+    pub(crate) has_waiting_writers: bool,
+}
+
+impl Evictor {
+    pub(super) fn has_more(&self) -> bool {
+        self.has_more
+    }
+
+    /// The cores that make room don't know who waits for it.
+    pub(super) fn deadline(&self, now: SteadyMillis) -> Option<SteadyMillis> {
+        self.has_waiting_writers.then_some(SteadyMillis(now.0 + 1))
+    }
+
+    /// Evicts until memory is below the limit, the time slice is over, or the rest is up to other cores.
+    fn run_slice(&mut self, context: &mut CoreContext, visit: &dyn Fn(ShardId) -> bool) {
+        let began = Instant::now();
+        loop {
+            context.engine.shard().request_turns(&mut self.asked);
+            let mut has_progressed = take_turns(context);
+            self.asked.retain(|shard| {
+                let owed = || context.process.ledger.owed_turns(*shard);
+                let before = owed();
+                if *shard == context.me() || before == 0 {
+                    return false;
+                }
+                let has_taken = visit(*shard) && owed() < before;
+                has_progressed |= has_taken;
+                if !has_taken {
+                    context.process.wake(*shard);
+                }
+                has_taken && owed() > 0
+            });
+            let shard = context.engine.shard();
+            shard.publish_growth();
+            let slice = if shard.is_eviction_behind() {
+                LONGEST_SLICE
+            } else {
+                SLICE
+            };
+            self.has_more = has_progressed
+                && (shard.is_over_limit() || shard.owes_turn() || !self.asked.is_empty());
+            if !self.has_more || began.elapsed() >= slice {
+                return self
+                    .asked
+                    .drain(..)
+                    .for_each(|shard| context.process.wake(shard));
+            }
+        }
+    }
+}
+
+/// Takes some of the turns that this shard owes. Returns true if it has taken any.
+fn take_turns(context: &mut CoreContext) -> bool {
+    let began = start_timing(context);
+    let taken = (0..TURNS)
+        .take_while(|_| context.engine.take_eviction_turn(context.now))
+        .count();
+    end_timing(context, "eviction-del", began);
+    taken > 0
+}
+
+impl ServerCore {
+    /// Publishes the growth of the data, and evicts keys if it exceeds `maxmemory`. `visit` lets a sleeping core take its turns on
+    /// this thread, and returns false if that core has to be woken instead.
+    #[inline]
+    pub fn make_room(&mut self, visit: &dyn Fn(ShardId) -> bool) {
+        let (shard, evictor) = (self.context.engine.shard(), &self.evictor);
+        shard.publish_growth();
+        let is_busy = evictor.has_more || evictor.was_over_limit || evictor.has_waiting_writers;
+        if is_busy || shard.is_over_limit() || shard.owes_turn() {
+            self.evict(visit);
+        }
+    }
+
+    #[inline(never)]
+    fn evict(&mut self, visit: &dyn Fn(ShardId) -> bool) {
+        let (may_evict, context, evictor) =
+            (self.may_evict(), &mut self.context, &mut self.evictor);
+        if may_evict {
+            let began = start_timing(context);
+            evictor.run_slice(context, visit);
+            end_timing(context, "eviction-cycle", began);
+        } else {
+            evictor.has_more = false;
+            context.engine.shard().accept_excess();
+        }
+        let shard = context.engine.shard_ref();
+        evictor.was_over_limit = shard.is_over_limit();
+        context
+            .statistics
+            .over_limit
+            .note(evictor.was_over_limit, context.steady);
+        if evictor.has_waiting_writers && shard.room() != Room::Awaited {
+            evictor.has_waiting_writers = false;
+            context.release_all(Hold::Memory);
+        }
+        self.publish_effects();
+    }
+
+    /// The part of [`ServerCore::make_room`] that a visitor does.
+    #[inline]
+    pub(super) fn make_room_in_visit(&mut self) {
+        let shard = self.context.engine.shard();
+        shard.publish_growth();
+        if shard.owes_turn() && self.may_evict() {
+            take_turns(&mut self.context);
+        }
+    }
+
+    /// A pause promises that the data stays as it is. A load evicts nothing, as a later command of the AOF would rebuild a part of
+    /// the value.
+    fn may_evict(&self) -> bool {
+        self.sessions.pause.what(self.context.steady).is_none()
+            && !self.context.process.loading.is_under_way()
+    }
+}
