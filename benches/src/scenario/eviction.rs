@@ -10,6 +10,7 @@ use crate::client::{append_key, append_request};
 use crate::contestant::Contestant;
 use crate::machine;
 use crate::processors::Processors;
+use crate::redis_benchmark::{Load, Test};
 use crate::running::Running;
 use crate::table::{Table, figure};
 use crate::zipf::random;
@@ -65,6 +66,63 @@ pub(super) fn run(plan: &Plan) -> Result<Table, Failure> {
                 of_limit(seen.most_resident),
                 figure((LIMIT * FLOOD) as f64 / 1e6 / seen.took.as_secs_f64()),
                 seen.evicted.to_string(),
+            ]);
+        }
+    }
+    Ok(table)
+}
+
+/// Processor time of a SET of a new key into a full cache.
+pub(super) fn run_full(plan: &Plan) -> Result<Table, Failure> {
+    let load = Load {
+        keys: 1 << 30,
+        value: 100,
+        ..plan.load(Test::Set, 16)
+    };
+    let title = "full: SET of new keys with 100 bytes into a full cache of 100 MiB, in pipelines of 16; server CPU";
+    let mut table = Table::new(
+        title,
+        &["policy", "server", "shards", "us", "of the best peer"],
+    );
+    for policy in [
+        "allkeys-lru",
+        "allkeys-lfu",
+        "allkeys-random",
+        "allkeys-adaptive",
+    ]
+    .into_iter()
+    .filter(|policy| plan.wants(policy))
+    {
+        let mut rows = Vec::new();
+        for contestant in &plan.contestants {
+            let (policy, counts) = match contestant.has_shards() {
+                true => (policy.to_owned(), plan.shards(&[2, 16])),
+                false => (policy.replace("adaptive", "lru"), vec![1]),
+            };
+            for shards in counts {
+                let limited =
+                    contestant.with(&["--maxmemory", "100mb", "--maxmemory-policy", &policy]);
+                let server = Running::start(&limited, shards, &Processors::first(2))?;
+                load.run(&server, 1_200_000)?;
+                rows.push((contestant, policy.clone(), shards, server));
+            }
+        }
+        let samples = plan.measure(
+            &rows.iter().map(|(.., server)| server).collect::<Vec<_>>(),
+            &load,
+        )?;
+        let peers = rows
+            .iter()
+            .zip(&samples)
+            .filter(|((contestant, ..), _)| !contestant.has_shards());
+        let best = peers.map(|(_, sample)| sample.cpu).fold(f64::NAN, f64::min);
+        for ((contestant, policy, shards, _), sample) in rows.into_iter().zip(samples) {
+            table.row(vec![
+                policy,
+                contestant.name.clone(),
+                shards.to_string(),
+                figure(sample.cpu),
+                figure(sample.cpu / best),
             ]);
         }
     }

@@ -60,7 +60,7 @@ pub struct Plan {
     pub pipelines: Option<Vec<u32>>,
     /// Numbers of shards to compare with one shard. If empty, those of the scenario.
     pub shards: Vec<u16>,
-    /// Names of rows with remote clients, of commands for `types` and the scenarios on many shards, and of policies for `eviction` and `hits`. If empty,
+    /// Names of rows with remote clients, of commands for `types` and the scenarios on many shards, of policies for `eviction` and `full`, and of traces for `hits`. If empty,
     /// all are measured.
     pub commands: Vec<String>,
     /// Number of connections of a synthetic remote load.
@@ -69,7 +69,7 @@ pub struct Plan {
     pub io_threads: Option<usize>,
     /// Number of processors that are reserved for a server with remote clients; None if both share all processors.
     pub processors: Option<usize>,
-    /// File into which the scenario `applications` draws its ratios.
+    /// File into which the scenarios `applications` and `sizing` draw their results.
     pub chart: Option<std::path::PathBuf>,
 }
 
@@ -125,8 +125,12 @@ pub enum Scenario {
     Scripts,
     /// Memory while far more data is written than fits.
     Eviction,
-    /// Hit rate with eviction.
+    /// Misses of each policy at an equal number of keys.
     Hits,
+    /// Misses against resident memory, beside memcached.
+    Sizing,
+    /// Cost of a SET into a full cache.
+    Full,
     /// Processor time and memory of `memcached-port`, beside memcached.
     Memcached,
     /// Processor time of a command that `plain-port` forwards, beside twemproxy.
@@ -157,7 +161,7 @@ pub enum Scenario {
 
 impl Scenario {
     /// All scenarios in the order in which they run.
-    pub const ALL: [Scenario; 35] = [
+    pub const ALL: [Scenario; 37] = [
         Scenario::Applications,
         Scenario::Logged,
         Scenario::Scaling,
@@ -180,6 +184,8 @@ impl Scenario {
         Scenario::Scripts,
         Scenario::Eviction,
         Scenario::Hits,
+        Scenario::Sizing,
+        Scenario::Full,
         Scenario::Memcached,
         Scenario::Plain,
         Scenario::Tiering,
@@ -218,6 +224,8 @@ impl Scenario {
             Scenario::Snapshot => "snapshot",
             Scenario::Pubsub => "pubsub",
             Scenario::Hits => "hits",
+            Scenario::Sizing => "sizing",
+            Scenario::Full => "full",
             Scenario::Memcached => "memcached",
             Scenario::Plain => "plain",
             Scenario::Tiering => "tiering",
@@ -262,6 +270,8 @@ impl Scenario {
             Scenario::Snapshot => snapshot::run(plan),
             Scenario::Pubsub => pubsub::run(plan),
             Scenario::Hits => hits::run(plan),
+            Scenario::Sizing => hits::run_sizing(plan),
+            Scenario::Full => eviction::run_full(plan),
             Scenario::Memcached => memcached::run(plan),
             Scenario::Plain => plain::run(plan),
             Scenario::Tiering => tiering::run(plan),
