@@ -339,7 +339,10 @@ mod tests {
             let reply = reply
                 .replace("KEtmdn'", "KEtmdnocaSTIV'")
                 .replace("volatile-ttl, ", "volatile-ttl, volatile-lrm, ")
-                .replace(", noeviction", ", allkeys-lrm, noeviction");
+                .replace(
+                    ", noeviction",
+                    ", allkeys-lrm, allkeys-adaptive, noeviction",
+                );
             assert_eq!(ours, reply, "CONFIG SET {name} '{value}'");
             checked += 1;
         }

@@ -50,7 +50,7 @@ impl Evictor {
 
     /// Evicts until memory is below the limit, the time slice is over, or the rest is up to other cores.
     fn run_slice(&mut self, context: &mut CoreContext, visit: &dyn Fn(ShardId) -> bool) {
-        let began = Instant::now();
+        let (began, is_tiered) = (Instant::now(), has_tier(context));
         loop {
             context.engine.shard().request_turns(&mut self.asked);
             let mut has_progressed = take_turns(context);
@@ -60,7 +60,7 @@ impl Evictor {
                 if *shard == context.me() || before == 0 {
                     return false;
                 }
-                let has_taken = visit(*shard) && owed() < before;
+                let has_taken = !is_tiered && visit(*shard) && owed() < before;
                 has_progressed |= has_taken;
                 if !has_taken {
                     context.process.wake(*shard);
@@ -76,7 +76,7 @@ impl Evictor {
             };
             self.has_more = has_progressed
                 && (shard.is_over_limit() || shard.owes_turn() || !self.asked.is_empty());
-            if !self.has_more || began.elapsed() >= slice {
+            if !self.has_more || is_tiered || began.elapsed() >= slice {
                 return self
                     .asked
                     .drain(..)
@@ -86,10 +86,16 @@ impl Evictor {
     }
 }
 
+/// Evicting a cold key frees little memory, but room on the disk, which the end of the shard's own tick notices. So a shard with a
+/// tier takes one turn in each of these.
+fn has_tier(context: &CoreContext) -> bool {
+    context.engine.shard_ref().tier.is_some()
+}
+
 /// Takes some of the turns that this shard owes. Returns true if it has taken any.
 fn take_turns(context: &mut CoreContext) -> bool {
     let began = start_timing(context);
-    let taken = (0..TURNS)
+    let taken = (0..if has_tier(context) { 1 } else { TURNS })
         .take_while(|_| context.engine.take_eviction_turn(context.now))
         .count();
     end_timing(context, "eviction-del", began);
@@ -139,7 +145,7 @@ impl ServerCore {
     pub(super) fn make_room_in_visit(&mut self) {
         let shard = self.context.engine.shard();
         shard.publish_growth();
-        if shard.owes_turn() && self.may_evict() {
+        if shard.owes_turn() && !has_tier(&self.context) && self.may_evict() {
             take_turns(&mut self.context);
         }
     }

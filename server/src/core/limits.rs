@@ -8,7 +8,7 @@ use engine::value::stream::producers::Retention;
 
 /// Extracts the limits that commands use from the configuration.
 pub(crate) fn limits(settings: &Settings) -> Limits {
-    let policy = settings.memory.maxmemory_policy;
+    let policy = settings.eviction_policy();
     let sizes = &settings.advanced;
     let replica = &settings.replication;
     let is_spared = replica.replicaof.is_some() && replica.ignore_maxmemory;

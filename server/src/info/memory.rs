@@ -26,6 +26,8 @@ pub(super) fn write(report: &Report, text: &mut Text) {
         "used_memory_dataset_perc",
         format_args!("{:.2}%", usage.dataset_percent()),
     );
+    text.line("used_memory_data", report.process.ledger.data_bytes())
+        .gauge("darter_memory_used_data_bytes");
     text.line("allocator_allocated", usage.figures.allocated)
         .gauge("redis_allocator_allocated_bytes");
     text.line("allocator_active", usage.figures.active)

@@ -35,7 +35,7 @@ impl Usage {
             used,
             figures: allocator::figures(),
             rss: allocator::rss(),
-            start,
+            start: start.max(process.ledger.reserve() as usize),
             peak,
             clients: sum.gauges.client_bytes as usize,
             bus: process.cluster.as_ref().map_or(0, |bus| bus.unsent()),

@@ -133,7 +133,7 @@ fn cut_snapshot(context: &mut CoreContext, exclusive: Exclusive, mut beginning: 
 }
 
 fn snapshot_encoding(context: &CoreContext, job: &Job) -> Encoding {
-    let usage = match context.settings.memory.maxmemory_policy {
+    let usage = match context.settings.eviction_policy() {
         EvictionPolicy::AllkeysLru
         | EvictionPolicy::VolatileLru
         | EvictionPolicy::AllkeysLrm

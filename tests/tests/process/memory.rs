@@ -103,9 +103,9 @@ fn the_load_of_a_log_leaves_no_memory_behind() {
     server.kill();
     server.restart();
     let mut client = connect(server.address());
-    let start = count(&mut client, "memory", "used_memory_startup");
     until("the buffers of the load are free", || {
-        count(&mut client, "memory", "used_memory") < start + (512 << 10)
+        count(&mut client, "persistence", "loading") == 0
+            && count(&mut client, "memory", "mem_not_counted_for_evict") == 0
     });
 }
 

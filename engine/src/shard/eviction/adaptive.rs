@@ -46,7 +46,7 @@ pub(in crate::shard) fn bits(uses: u8, clock: u16) -> u32 {
 
 /// Ticks since the last use.
 #[inline]
-pub(in crate::shard) fn idle_ticks(bits: u32, clock: u16) -> u16 {
+fn idle_ticks(bits: u32, clock: u16) -> u16 {
     // A value may come from a shard that has read the clock a little later.
     match clock.wrapping_sub((bits >> 8) as u16) {
         0xff00.. => 0,
@@ -145,14 +145,9 @@ impl Worth {
             class_of(entry.access(), clock),
             idle_ticks(entry.access(), clock),
         );
-        let bytes = entry.allocated()
-            + if entry.is_cold() {
-                entry.outline().len
-            } else {
-                0
-            };
         // Positive floats have the order of their bits.
-        let density = (self.0[uses][age] / bytes as f32).to_bits() | u32::from(idle < GRACE) << 31;
+        let density = (self.0[uses][age] / entry.allocated() as f32).to_bits()
+            | u32::from(idle < GRACE) << 31;
         u64::from(density) << 16 | u64::from(!idle)
     }
 }

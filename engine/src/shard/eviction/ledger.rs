@@ -41,6 +41,8 @@ pub struct Ledger {
     /// Advances with the creation of keys, see [`super::adaptive`].
     clock: AtomicU64,
     pub(super) ranking: Mutex<Ranking>,
+    /// For each shard, the score from which its values would move to the tier, and its memory if it has any such values.
+    thresholds: Box<[[AtomicU64; 2]]>,
 }
 
 impl Ledger {
@@ -54,7 +56,13 @@ impl Ledger {
             all_turns: OwedTurns::default(),
             clock: AtomicU64::new(0),
             ranking: Mutex::default(),
+            thresholds: (0..shards).map(|_| Default::default()).collect(),
         }
+    }
+
+    /// Bytes that always count as used.
+    pub fn reserve(&self) -> u64 {
+        self.reserve
     }
 
     /// Memory of all keys, values and their tables in bytes, as the shards have published it.
@@ -121,6 +129,22 @@ impl Ledger {
         (self.clock.load(Relaxed) >> CLOCK_FRACTION) as u16
     }
 
+    /// Replaces the threshold of a shard with `bytes` of memory. Returns the highest one that shards with a third of all memory reach.
+    pub(super) fn share_threshold(&self, shard: ShardId, threshold: u64, bytes: u64) -> u64 {
+        let [own_threshold, own_bytes] = &self.thresholds[shard.index()];
+        own_threshold.store(threshold, Relaxed);
+        own_bytes.store(bytes, Relaxed);
+        let read = |shard: &[AtomicU64; 2]| shard.each_ref().map(|figure| figure.load(Relaxed));
+        let mut all: Vec<[u64; 2]> = self.thresholds.iter().map(read).collect();
+        all.sort_unstable();
+        let (third, mut sum) = (all.iter().map(|[_, bytes]| bytes).sum::<u64>() / 3, 0);
+        let reached = all.into_iter().rfind(|[_, bytes]| {
+            sum += bytes;
+            sum > third
+        });
+        reached.map_or(0, |[threshold, _]| threshold)
+    }
+
     pub(super) fn all_owed_turns(&self) -> u32 {
         self.all_turns.0.load(Relaxed)
     }
@@ -135,5 +159,19 @@ impl Ledger {
     pub(super) fn end_turn(&self, shard: ShardId) {
         self.turns[shard.index()].0.fetch_sub(1, Relaxed);
         self.all_turns.0.fetch_sub(1, Relaxed);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_least_used_third_of_memory_sets_the_threshold_of_the_tier() {
+        let ledger = Ledger::new(3, 0);
+        ledger.share_threshold(ShardId(0), 90, 100);
+        ledger.share_threshold(ShardId(1), 50, 400);
+        assert_eq!(ledger.share_threshold(ShardId(2), 1, 500), 50);
+        assert_eq!(ledger.share_threshold(ShardId(1), 50, 0), 1);
     }
 }

@@ -94,6 +94,13 @@ impl Eviction {
         }
     }
 
+    /// Publishes the score from which this shard would move values to its tier, if it has any. Returns that of the whole server.
+    pub(super) fn share_threshold(&self, threshold: Option<u64>) -> u64 {
+        let bytes = threshold.map_or(0, |_| self.published.bytes);
+        self.ledger
+            .share_threshold(self.me, threshold.unwrap_or(0), bytes)
+    }
+
     #[inline]
     pub(super) fn note_created(&mut self, key: Key<'_>) {
         self.created += 1;

@@ -245,12 +245,12 @@ fn writers_go_on_while_a_lowered_limit_is_reached() {
 #[test]
 fn memory_is_exhausted_if_only_hidden_keys_are_left() {
     let mut cache = Cache::new(1, LRU, |_| Ttl::Clear);
-    cache.set("{moving}:0", Ttl::Clear);
-    cache.shards[0].hidden.slots = vec![Slot::of(b"moving")];
+    cache.set("{copied}:0", Ttl::Clear);
+    cache.shards[0].hidden.slots = vec![Slot::of(b"copied")];
     cache.set_limit(1);
     cache.evict(|_| true);
     assert_eq!(
-        (cache.count("old", 0..KEYS), cache.count("{moving}", 0..1)),
+        (cache.count("old", 0..KEYS), cache.count("{copied}", 0..1)),
         (0, 1)
     );
     assert_eq!(cache.shards[0].room(), Room::Exhausted);

@@ -1,11 +1,12 @@
 //! Chooses the values that leave memory. A hand moves through the tables, and takes the least used third of the values that it
-//! meets. Random samples, as for eviction, would mostly hit cold keys.
+//! meets. Random samples, as for eviction, would mostly hit cold keys. Shards compare their thresholds, so that one whose values
+//! are all in use keeps them while others have idle ones.
 
 use super::{Fill, Tier, tier_of};
 use crate::keyspace::{Database, DbIndex, Entry, Key};
 use crate::limits::{AccessPolicy, Limits};
 use crate::resp::args::OwnedArgs;
-use crate::shard::eviction::adaptive::idle_ticks;
+use crate::shard::eviction::Eviction;
 use crate::shard::{Shard, access};
 use crate::tier::LARGE;
 use crate::tier::record::Item;
@@ -33,6 +34,8 @@ pub enum Offloading {
 /// State of the search.
 #[derive(Default)]
 pub(super) struct Hand {
+    /// The threshold of the whole server.
+    common_threshold: u64,
     scores: Vec<u64>,
     /// Lowest score with which a value leaves, and the time at which that was decided.
     threshold: Option<(u64, UnixMillis)>,
@@ -46,33 +49,35 @@ pub(super) struct Hand {
 
 impl Hand {
     /// Adds a score to the sample. Returns true if its value should leave.
-    fn judge(&mut self, score: u64, now: UnixMillis) -> bool {
+    fn judge(&mut self, score: u64, memory: Fill, shards: &Eviction, now: UnixMillis) -> bool {
         self.scores.push(score);
         if self.scores.len() == SAMPLE {
-            self.decide(now);
+            self.decide(shards, now);
         }
-        self.threshold
-            .is_some_and(|(threshold, _)| score >= threshold)
+        // While writers wait, every shard helps: the idlest values may be unable to leave.
+        let is_idlest = score >= self.common_threshold || memory == Fill::Exceeded;
+        is_idlest
+            && self
+                .threshold
+                .is_some_and(|(threshold, _)| score >= threshold)
     }
 
-    fn decide(&mut self, now: UnixMillis) {
+    fn decide(&mut self, shards: &Eviction, now: UnixMillis) {
         self.scores.sort_unstable();
-        if let Some(score) = self.scores.get(self.scores.len() * 2 / 3) {
-            self.threshold = Some((*score, now));
-        }
+        let score = self.scores.get(self.scores.len() * 2 / 3).copied();
+        self.threshold = score.map(|score| (score, now)).or(self.threshold);
+        self.common_threshold = shards.share_threshold(score);
         self.scores.clear();
     }
 }
 
-/// The higher, the less a key is used: idle seconds, the lack of frequency, or idle ticks for each use.
+/// The higher, the less a key is used: idle seconds, or the lack of frequency.
 fn coldness(bits: u32, limits: &Limits, now: UnixMillis) -> u64 {
     match limits.access {
-        AccessPolicy::Frequency => 255 - u64::from(access::frequency(bits, limits, now)),
-        AccessPolicy::Recency | AccessPolicy::Modification => access::idle_millis(bits, now) / 1000,
-        AccessPolicy::Adaptive => {
-            let idle = u64::from(idle_ticks(bits, limits.turnover_clock)) + 1;
-            16 * idle / u64::from(access::frequency(bits, limits, now).min(15) + 1)
+        AccessPolicy::Frequency | AccessPolicy::Adaptive => {
+            255 - u64::from(access::frequency(bits, limits, now))
         }
+        AccessPolicy::Recency | AccessPolicy::Modification => access::idle_millis(bits, now) / 1000,
     }
 }
 
@@ -154,8 +159,8 @@ impl Tier {
         Some(bytes)
     }
 
-    fn end_lap(&mut self, now: UnixMillis) -> Offloading {
-        self.hand.decide(now);
+    fn end_lap(&mut self, shards: &Eviction, now: UnixMillis) -> Offloading {
+        self.hand.decide(shards, now);
         if self.policy.is_always
             && self.store.unwritten() == 0
             && std::mem::take(&mut self.hand.has_moved)
@@ -187,7 +192,7 @@ impl Shard {
                 .iter_mut()
                 .chain(&mut self.stage)
                 .for_each(Database::rewind_hand);
-            return tier.end_lap(now);
+            return tier.end_lap(&self.eviction, now);
         };
         let mut chosen = OwnedArgs::new();
         let mut visit = |entry: Entry<'_>| {
@@ -204,9 +209,12 @@ impl Shard {
                 // Of two equally used values the large one stays, as its return costs more.
                 false => {
                     is_free(Key::new(entry.key(), self.seed))
-                        && tier
-                            .hand
-                            .judge(2 * coldness + u64::from(bytes < LARGE), now)
+                        && tier.hand.judge(
+                            2 * coldness + u64::from(bytes < LARGE),
+                            tier.policy.memory,
+                            &self.eviction,
+                            now,
+                        )
                 }
             };
             // Active expiry would fetch such a hash again.

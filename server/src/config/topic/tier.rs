@@ -1,5 +1,6 @@
 //! Values on a disk.
 
+use super::memory::EvictionPolicy;
 use super::{POSITIVE, SIZE};
 use crate::config::memory_size;
 use crate::config::settings::Settings;
@@ -75,6 +76,16 @@ impl Settings {
     /// `tier-max-size` in bytes, for reports.
     pub fn tier_max_bytes(&self) -> u64 {
         self.tier.max_size.bytes(self.memory.maxmemory.bytes())
+    }
+
+    /// The policy in force. A tier needs the time of each key's last use, which `allkeys-adaptive` does not record.
+    pub(crate) fn eviction_policy(&self) -> EvictionPolicy {
+        match self.memory.maxmemory_policy {
+            EvictionPolicy::AllkeysAdaptive if self.tier.dir.is_some() => {
+                EvictionPolicy::AllkeysLru
+            }
+            policy => policy,
+        }
     }
 
     /// The parameter that does not suit those of the tier, and the reason.

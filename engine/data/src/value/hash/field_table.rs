@@ -209,9 +209,9 @@ impl FieldTable {
 
     /// Heap memory in bytes, without `self`.
     pub(super) fn allocated(&self) -> usize {
-        // A B-tree node of the expiry index has room for 11 keys of 16 bytes, is two thirds full, and has a header of
+        // A B-tree node of the expiry index has room for 11 keys of 16 bytes, is about half full, and has a header of
         // 16 bytes.
-        self.fields.allocated() + self.due.len() * 24
+        self.fields.allocated() + self.due.len() * 32
     }
 
     /// Adds a field with a new name.

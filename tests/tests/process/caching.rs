@@ -1,0 +1,213 @@
+//! A full cache with default settings: the oldest keys of all shards leave, and the count of data agrees with the allocator.
+
+use std::ops::Range;
+use std::time::Duration;
+
+use darter_tests::real::crowd::{ask, connect};
+use darter_tests::real::replicas::{count, until};
+use darter_tests::real::{Client, Reply, Server};
+
+const LIMIT: u64 = 12 << 20;
+
+fn cache(shards: u16, policy: &str, more: &[&str]) -> (Server, Client) {
+    let limit = LIMIT.to_string();
+    let options = ["--maxmemory", &limit, "--maxmemory-policy", policy];
+    let server = Server::with_options(shards, &[&options[..], more].concat());
+    let client = connect(server.address());
+    (server, client)
+}
+
+/// Sends a command for each number, in pipelines. Returns the sum of the replies that are numbers.
+fn for_each(client: &mut Client, numbers: Range<u64>, command: impl Fn(u64) -> String) -> u64 {
+    let pipeline = |first: u64| {
+        (first..numbers.end.min(first + 100)).for_each(|number| _ = client.queue(&command(number)));
+        client.flush().expect("the server answers")
+    };
+    let replies = numbers.clone().step_by(100).flat_map(pipeline);
+    let replies = replies.inspect(|reply| assert!(!matches!(reply, Reply::Error(_)), "{reply}"));
+    replies.filter_map(|reply| reply.number()).sum::<i64>() as u64
+}
+
+/// Writes keys of 4 KB, of which about 2,500 fit.
+fn fill(client: &mut Client, prefix: &str, keys: u64) {
+    for_each(client, 0..keys, |key| {
+        format!("SETRANGE {prefix}:{key} 3999 x")
+    });
+}
+
+fn data_bytes(client: &mut Client) -> u64 {
+    count(client, "memory", "used_memory_data")
+}
+
+#[test]
+#[ignore = "starts the server"]
+fn new_keys_displace_the_old_keys_of_all_shards() {
+    let cases = [
+        (2, "allkeys-lru", "new"),
+        (16, "allkeys-lru", "{tag}"),
+        (64, "allkeys-lru", "new"),
+        (16, "allkeys-adaptive", "{tag}"),
+    ];
+    let mut caches = cases.map(|(shards, policy, _)| cache(shards, policy, &[]));
+    caches
+        .iter_mut()
+        .for_each(|(_, client)| fill(client, "old", 20_000));
+    // Ages count in whole seconds.
+    std::thread::sleep(Duration::from_secs(1));
+    for ((_, client), case @ (.., prefix)) in caches.iter_mut().zip(cases) {
+        fill(client, prefix, 1000);
+        let kept = for_each(client, 0..1000, |key| format!("EXISTS {prefix}:{key}"));
+        assert!(kept >= 990, "{case:?}: {kept}");
+        until("memory is within the limit", || data_bytes(client) < LIMIT);
+        assert!(data_bytes(client) > LIMIT / 4 * 3, "{case:?}");
+    }
+}
+
+#[test]
+#[ignore = "starts the server"]
+fn scripts_that_lock_all_shards_do_not_outrun_eviction() {
+    let (server, _) = cache(16, "allkeys-lru", &[]);
+    let write = |writer: u64| {
+        let mut client = connect(server.address());
+        for round in 0..20 {
+            let script =
+                "redis.call('setrange',ARGV[1],9999,1);redis.call('setrange','x'..ARGV[1],9999,1)";
+            for_each(&mut client, 0..20, |key| {
+                format!("EVAL {script} 0 {writer}:{round}:{key}")
+            });
+            assert!(data_bytes(&mut client) < LIMIT / 2 * 3);
+        }
+    };
+    std::thread::scope(|scope| (0..8).for_each(|writer| _ = scope.spawn(move || write(writer))));
+}
+
+#[test]
+#[ignore = "starts the server"]
+fn nothing_is_evicted_during_a_pause() {
+    let (_server, mut client) = cache(4, "allkeys-lru", &[]);
+    fill(&mut client, "key", 100);
+    ask(&mut client, "CLIENT PAUSE 100000 WRITE");
+    ask(&mut client, "CONFIG SET maxmemory 1");
+    (0..100).for_each(|_| assert_eq!(ask(&mut client, "DBSIZE"), Reply::Integer(100)));
+    ask(&mut client, "CLIENT UNPAUSE");
+    until("all keys are evicted", || {
+        ask(&mut client, "DBSIZE") == Reply::Integer(0)
+    });
+}
+
+#[test]
+#[ignore = "starts the server"]
+fn the_aof_has_the_evictions_of_all_shards() {
+    let (mut server, mut client) = cache(
+        16,
+        "allkeys-adaptive",
+        &["--appendonly", "yes", "--enable-debug-command", "yes"],
+    );
+    for_each(&mut client, 0..20_000, |at| {
+        format!("SETRANGE key:{} {} x", at * at % 9973, 3000 + at % 1000)
+    });
+    assert!(count(&mut client, "stats", "evicted_keys") > 1000);
+    // The restart must not evict, although a value may take more memory then.
+    ask(&mut client, "CONFIG SET maxmemory 6mb");
+    until("memory is within the limit", || {
+        data_bytes(&mut client) < LIMIT / 2
+    });
+    ask(&mut client, "CONFIG SET maxmemory 0");
+    let digest = ask(&mut client, "DEBUG DIGEST");
+    server.kill();
+    server.restart();
+    let mut client = connect(server.address());
+    until("the load ends", || {
+        count(&mut client, "persistence", "loading") == 0
+    });
+    assert_eq!(ask(&mut client, "DEBUG DIGEST"), digest);
+}
+
+#[test]
+#[ignore = "starts the server"]
+fn the_count_of_data_agrees_with_the_allocator() {
+    let server = Server::start(1);
+    let mut client = connect(server.address());
+    // Uses up the reserve, so that `used_memory` follows the allocator.
+    ask(
+        &mut client,
+        &format!("SCRIPT LOAD --{}", "x".repeat(1 << 20)),
+    );
+    let commands = [
+        "APPEND K E",
+        "HSET K E 1",
+        "HSETEX K EX 999 FIELDS 1 E 1",
+        "SADD K E",
+        "ZADD K 1 E",
+        "RPUSH K E",
+        "XADD K * f E",
+    ];
+    for (number, command) in commands.into_iter().enumerate() {
+        for keys in [20_000, 2000, 20] {
+            let measure = |client: &mut Client| {
+                [data_bytes(client), count(client, "memory", "used_memory")]
+                    .map(|bytes| bytes as f64)
+            };
+            let before = measure(&mut client);
+            let word = |word, at: u64| match word {
+                "K" => format!("{number}:{keys}:{}", at % keys),
+                "E" => format!("element{at:055}"),
+                other => other.to_owned(),
+            };
+            for_each(&mut client, 0..20_000, |at| {
+                command
+                    .split(' ')
+                    .map(|it| word(it, at))
+                    .collect::<Vec<_>>()
+                    .join(" ")
+            });
+            let after = measure(&mut client);
+            let ratio = (after[0] - before[0]) / (after[1] - before[1]);
+            assert!(
+                (0.85..1.15).contains(&ratio),
+                "{command} on {keys} keys: {ratio}"
+            );
+        }
+    }
+}
+
+#[test]
+#[ignore = "starts the server"]
+fn a_full_tier_evicts_only_as_many_cold_keys_as_a_value_needs() {
+    let (_server, mut client) = cache(
+        4,
+        "allkeys-lru",
+        &["--tier-dir", ".", "--tier-max-size", "60mb"],
+    );
+    fill(&mut client, "old", 20_000);
+    let before = count(&mut client, "stats", "evicted_keys");
+    assert!(before > 0);
+    for key in 0..10 {
+        ask(&mut client, &format!("SETRANGE large:{key} 400000 x"));
+    }
+    until("memory is within the limit", || {
+        data_bytes(&mut client) < LIMIT
+    });
+    // The large values are as much as 1,000 others.
+    let evicted = count(&mut client, "stats", "evicted_keys") - before;
+    assert!(evicted < 3000, "{evicted}");
+}
+
+#[test]
+#[ignore = "starts the server"]
+fn a_failing_tier_keeps_its_cold_keys() {
+    let options = [
+        "--tier-dir",
+        ".",
+        "--maxmemory",
+        "12mb",
+        "--maxmemory-policy",
+        "allkeys-lru",
+    ];
+    let server = Server::with_file_limit(4 << 20, 2, &options);
+    let mut client = connect(server.address());
+    fill(&mut client, "old", 8000);
+    let cold = count(&mut client, "tiering", "tier_keys");
+    fill(&mut client, "new", 8000);
+    assert!(cold > 1000 && count(&mut client, "tiering", "tier_keys") >= cold);
+}
