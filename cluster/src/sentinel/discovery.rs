@@ -50,7 +50,7 @@ impl Sentinel {
         }
         self.peers.join(&hello.id, &hello.sender, cx);
         group.voters.insert(hello.id.clone(), Voter::new(cx.now));
-        cx.saves.need_soon(cx.now);
+        cx.saves.need();
         let message = notice::sentinel(group, &hello.id, &hello.sender, cx);
         group.emit(notice::SENTINEL_FOUND, message, cx);
     }
@@ -75,7 +75,7 @@ impl Sentinel {
             let message = format!("{sentinel} {others} additional matching instances");
             group.emit(notice::SENTINEL_UPDATED, message, cx);
         }
-        cx.saves.need_soon(cx.now);
+        cx.saves.need();
     }
 
     /// Another Sentinel runs at the address of `old`, so that one is gone.

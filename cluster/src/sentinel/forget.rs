@@ -59,7 +59,7 @@ impl Group {
             cx.log(Level::Warning, line);
             self.voters.remove(&gone);
             peers.leave(&gone, cx);
-            cx.saves.need_soon(cx.now);
+            cx.saves.need();
         }
         self.take_census(peers, cx);
     }
@@ -91,7 +91,7 @@ impl Group {
             Level::Warning,
             format!("Forgotten, because it is gone: {replica}"),
         );
-        cx.saves.need_soon(cx.now);
+        cx.saves.need();
     }
 
     fn take_census(&mut self, peers: &mut Peers, cx: &mut Context) {

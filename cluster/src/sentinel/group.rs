@@ -321,7 +321,7 @@ impl Group {
                 self.emit(notice::REPLICA_FOUND, message, cx);
             }
         }
-        cx.saves.need_soon(cx.now);
+        cx.saves.need();
     }
 
     /// Closes the connections to all servers, so that new ones use a changed login.
@@ -347,7 +347,7 @@ impl Group {
             peers.leave(&id, cx);
         }
         self.primary = Server::new(self.primary.address.clone(), Role::Primary, cx);
-        cx.saves.need_soon(cx.now);
+        cx.saves.need();
     }
 
     /// Closes all connections of a group that is removed.

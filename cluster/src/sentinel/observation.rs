@@ -94,7 +94,7 @@ impl Group {
             if self.add_replica(address.clone(), cx) {
                 let message = notice::replica(self, &address, cx);
                 self.emit(notice::REPLICA_FOUND, message, cx);
-                cx.saves.need_soon(cx.now);
+                cx.saves.need();
             }
         }
     }

@@ -12,8 +12,6 @@ use data::time::SteadyMillis;
 
 use super::event::{ClientId, SaveId};
 
-/// Longest delay of a change that nothing waits for, in milliseconds.
-const SOON: i64 = 1000;
 /// Pause after a failed save, in milliseconds.
 const RETRY: i64 = 1000;
 
@@ -53,12 +51,6 @@ impl Saves {
     pub(super) fn need(&mut self) -> SaveId {
         self.due = Some(SteadyMillis(i64::MIN));
         SaveId(self.last + 1)
-    }
-
-    /// Requests a save within a second.
-    pub(super) fn need_soon(&mut self, now: SteadyMillis) {
-        let soon = SteadyMillis(now.0 + SOON);
-        self.due = Some(self.due.map_or(soon, |due| due.min(soon)));
     }
 
     /// Requests a save, and a reply after it: OK or an error.
@@ -162,14 +154,5 @@ mod tests {
         assert!(saves.end(SaveId(2), true, NOW));
         assert!(!saves.is_failing());
         assert_eq!(saves.outcome(first), Outcome::Saved);
-    }
-
-    #[test]
-    fn changes_that_nothing_waits_for_are_collected() {
-        let mut saves = Saves::default();
-        saves.need_soon(NOW);
-        saves.need_soon(SteadyMillis(NOW.0 + 500));
-        assert_eq!(saves.start(SteadyMillis(NOW.0 + 999)), None);
-        assert!(saves.start(SteadyMillis(NOW.0 + 1000)).is_some());
     }
 }

@@ -23,6 +23,13 @@ fn group(name: &str, options: &[&str]) -> Group {
     let group = Group::with_options(name, &[Watcher::Darter; 3], &options);
     (0..3).for_each(|server| group.configure(server, &group.sentinels_line()));
     until_counted(&group.nodes[0].server, 2);
+    // A Sentinel lists a replica while a thread still writes it to the file.
+    until("the Sentinels have saved the group", || {
+        (0..3).all(|index| {
+            let file = fs::read_to_string(group.scene.path(&format!("sentinel{index}.conf")));
+            file.is_ok_and(|text| text.matches("sentinel known-").count() == 4)
+        })
+    });
     group
 }
 

@@ -185,3 +185,22 @@ proptest! {
         let _ = Sentinel::new(setup, SteadyMillis(0));
     }
 }
+
+/// After a restart without the primary, nobody could name them again.
+#[test]
+fn replicas_and_sentinels_are_saved_as_soon_as_they_are_found() {
+    let mut world = World::new(&[]);
+    let known = |world: &World| {
+        world
+            .file
+            .iter()
+            .filter(|it| it.starts_with("known-"))
+            .count()
+    };
+    while world.field("SENTINEL MASTER m", "num-slaves") != "2" {
+        world.run(1);
+    }
+    assert_eq!(known(&world), 2);
+    world.hello(SENTINELS[0], LOW, 0, PRIMARY, 0);
+    assert_eq!(known(&world), 3);
+}
