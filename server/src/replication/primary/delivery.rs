@@ -108,7 +108,7 @@ fn fill_replica(context: &mut CoreContext, connection: &mut Connection) -> Deliv
         match &link.supply {
             Supply::Unasked | Supply::Nothing => return Delivery::Enough,
             Supply::Before(reader) => match reader.pipe.next(id) {
-                Next::Chunk(bytes) => {
+                Next::Chunk { bytes, is_last } => {
                     match link.screen.as_mut().filter(|_| reader.pipe.has_stream()) {
                         Some(screen) => screen.put(&bytes),
                         None => connection.out.extend_from_slice(&bytes),
@@ -116,13 +116,14 @@ fn fill_replica(context: &mut CoreContext, connection: &mut Connection) -> Deliv
                     context.statistics.counts.replica_bytes_sent += bytes.len() as u64;
                     let mut primary = context.process.replication.primary();
                     primary.note_progress(id, context.steady);
+                    drop(primary);
+                    if is_last {
+                        let confirms = reader.pipe.needs_confirmation();
+                        link.supply = end_of_snapshot(context, id, confirms);
+                    }
                 }
                 Next::Nothing => return Delivery::Enough,
                 Next::Broken => return Delivery::Broken,
-                Next::End => {
-                    let confirms = reader.pipe.needs_confirmation();
-                    link.supply = end_of_snapshot(context, id, confirms);
-                }
             },
             Supply::Stream => {
                 let state = &context.process.replication;

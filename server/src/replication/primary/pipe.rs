@@ -5,6 +5,9 @@
 //!   thread ── chunk │ chunk │ chunk ── reader, reader, reader
 //!             first                    each with its own next chunk; chunks that all have taken are freed
 //! ```
+//!
+//! Invariant: a reader learns of the end together with the last byte. A replica acknowledges its
+//! snapshot at once, and an acknowledgement before the known end would be ignored.
 
 use parking_lot::{Condvar, Mutex, MutexGuard};
 use std::collections::VecDeque;
@@ -47,11 +50,14 @@ enum End {
 #[derive(Debug)]
 pub enum Next {
     /// The next chunk.
-    Chunk(Arc<[u8]>),
+    Chunk {
+        /// Its data.
+        bytes: Arc<[u8]>,
+        /// True if the reader has received everything with it.
+        is_last: bool,
+    },
     /// No chunk at present; more will follow.
     Nothing,
-    /// End of the data: the reader has received everything.
-    End,
     /// Error: the thread failed before the end of the data.
     Broken,
 }
@@ -144,18 +150,18 @@ impl Pipe {
         let Some(place) = readers.iter_mut().find(|place| place.id == id) else {
             return Next::Broken;
         };
-        let Some(chunk) = chunks.get((place.next - *first) as usize).cloned() else {
+        let Some(bytes) = chunks.get((place.next - *first) as usize).cloned() else {
             return match end {
                 None => Next::Nothing,
-                Some(End::Whole) => Next::End,
-                Some(End::Broken) => Next::Broken,
+                Some(_) => Next::Broken,
             };
         };
         place.next += 1;
+        let is_last = *end == Some(End::Whole) && place.next == *first + chunks.len() as u64;
         state.free_taken();
         drop(state);
         self.room.notify_all();
-        Next::Chunk(chunk)
+        Next::Chunk { bytes, is_last }
     }
 
     /// True if the reader has taken all chunks there are, so that it waits for the thread or for slower readers.
@@ -175,7 +181,7 @@ impl Pipe {
             || self.process.is_shutting_down()
     }
 
-    fn push(&self, bytes: &[u8]) -> io::Result<()> {
+    fn push(&self, bytes: &[u8], end: Option<End>) -> io::Result<()> {
         let mut state = self.state.lock();
         loop {
             if self.is_unwanted(&state) {
@@ -188,14 +194,9 @@ impl Pipe {
         }
         state.bytes += bytes.len();
         state.chunks.push_back(Arc::from(bytes));
+        state.end = end;
         self.announce(state);
         Ok(())
-    }
-
-    fn end(&self, end: End) {
-        let mut state = self.state.lock();
-        state.end.get_or_insert(end);
-        self.announce(state);
     }
 
     /// Wakes the cores of all readers.
@@ -252,24 +253,23 @@ impl PipeWriter {
         if let Ending::Mark(mark) = &self.pipe.ending {
             self.buffer.extend_from_slice(mark.as_str().as_bytes());
         }
-        self.flush()?;
-        self.pipe.end(End::Whole);
-        Ok(())
+        self.pipe.push(&self.buffer, Some(End::Whole))
     }
 }
 
 impl Write for PipeWriter {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        self.buffer.extend_from_slice(bytes);
+        // The newest bytes stay here, as they may be the last ones.
         if self.buffer.len() >= CHUNK {
             self.flush()?;
         }
+        self.buffer.extend_from_slice(bytes);
         Ok(bytes.len())
     }
 
     fn flush(&mut self) -> io::Result<()> {
         if !self.buffer.is_empty() {
-            self.pipe.push(&self.buffer)?;
+            self.pipe.push(&self.buffer, None)?;
             self.buffer.clear();
         }
         Ok(())
@@ -278,6 +278,34 @@ impl Write for PipeWriter {
 
 impl Drop for PipeWriter {
     fn drop(&mut self) {
-        self.pipe.end(End::Broken);
+        let mut state = self.pipe.state.lock();
+        state.end.get_or_insert(End::Broken);
+        self.pipe.announce(state);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::core::testing::process;
+
+    #[test]
+    fn the_end_comes_with_the_last_byte() {
+        for size in [1, CHUNK, 3 * CHUNK] {
+            for ending in [Ending::Size(size as u64), Ending::Mark(ReplicationId::NONE)] {
+                let pipe = Arc::new(Pipe::new(process(), ending));
+                pipe.open([(ReplicaId(1), ShardId(0))].into_iter());
+                let mut writer = PipeWriter::new(pipe.clone());
+                for part in vec![0; size].chunks(CHUNK) {
+                    writer.write_all(part).unwrap();
+                }
+                while let Next::Chunk { is_last, .. } = pipe.next(ReplicaId(1)) {
+                    assert!(!is_last);
+                }
+                writer.finish().unwrap();
+                let last = pipe.next(ReplicaId(1));
+                assert!(matches!(last, Next::Chunk { bytes, is_last: true } if !bytes.is_empty()));
+            }
+        }
     }
 }
