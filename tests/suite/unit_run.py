@@ -70,19 +70,22 @@ class UnitRun:
     def run(self):
         """Runs the unit until no further test hangs, or until the attempts or the time are used up."""
         started = time.monotonic()
-        aside, hangs = [], []
+        aside, earlier = [], []
         for _ in range(self.setup.attempts):
             left = self.setup.wall - (time.monotonic() - started)
             log = self.attempt(aside, left)
             new = [test for test in log.hung if test not in aside and test != OUTSIDE]
             if not new or left < self.setup.idle * 2:
                 break
-            hangs += [failure for failure in log.failures if failure.kind == "hang"]
+            # A hang often follows from another failure, which has left a server stopped.
+            earlier += log.failures
             aside += new
         outcome = Outcome(self.mode, self.unit, log.passed)
         outcome.skipped = [test for test in log.skipped if test not in aside]
-        known = {failure.test for failure in log.failures if failure.kind == "hang"}
-        outcome.failures = log.failures + [hang for hang in hangs if hang.test not in known]
+        first = {}
+        for failure in earlier + log.failures:
+            first.setdefault((failure.test, failure.kind), failure)
+        outcome.failures = list(first.values())
         if log.whole:
             outcome.stale = [test for test in self.skips if test not in log.skipped]
         outcome.seconds = time.monotonic() - started
