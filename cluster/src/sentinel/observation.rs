@@ -33,7 +33,10 @@ impl Group {
         self.report_changes(id, role, changes, cx);
         // The replicas of a stranger belong to others.
         if is_primary && !self.primary.identity.is_stranger() {
-            self.find_replicas(&info, cx);
+            self.find_replicas(&info.replicas, cx);
+        }
+        if self.primary.down.is_down {
+            self.find_replicas(&self.unknown_members(id), cx);
         }
         if cx.tilt.is_active() || is_primary {
             return;
@@ -85,8 +88,30 @@ impl Group {
         }
     }
 
-    fn find_replicas(&mut self, info: &Info, cx: &mut Context) {
-        for (host, port) in &info.replicas {
+    /// Replicas in this replica's list of members that have not reported here. A failover needs
+    /// their votes, and the primary may have failed before it has named them.
+    fn unknown_members(&self, id: ServerId) -> Vec<(String, u16)> {
+        let replica = self.replica(id).filter(|it| !self.has_foreign_data(it));
+        let Some(roster) = replica.and_then(|it| it.member.as_ref()?.roster.as_ref()) else {
+            return Vec::new();
+        };
+        let known = self
+            .servers()
+            .filter_map(|it| Some(it.member.as_ref()?.member));
+        // The author of the list is the primary, which may have another address there.
+        let known: Vec<u64> = known.map(|id| id.0).chain([roster.term.tag]).collect();
+        let unknown = roster
+            .members
+            .iter()
+            .filter(|(id, _)| !known.contains(&id.0));
+        unknown
+            .filter_map(|(_, listed)| listed.address.rsplit_once(':'))
+            .filter_map(|(host, port)| Some((host.to_owned(), port.parse().ok()?)))
+            .collect()
+    }
+
+    fn find_replicas(&mut self, replicas: &[(String, u16)], cx: &mut Context) {
+        for (host, port) in replicas {
             let Some(address) = cx.address(host, *port) else {
                 self.refuse_name(host, *port, cx);
                 continue;

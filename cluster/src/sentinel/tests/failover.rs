@@ -519,3 +519,21 @@ fn a_waiting_switch_is_not_added_to_that_of_another_sentinel() {
     assert_eq!(world.replies.get(&client), Some(&Value::status("OK")));
     assert_eq!(world.primary(), 2);
 }
+
+#[test]
+fn a_member_that_the_primary_has_not_named_is_found_in_the_list_of_another() {
+    let lines = [
+        "monitor m 127.0.0.1 1 1",
+        "known-replica m 127.0.0.1 2",
+        FAST[0],
+    ];
+    let mut world = World::of(setup(&lines));
+    world.fake(2).lines =
+        "member_report:2 10 1 4-1 7 1 1 +1@10.0.0.1:1 +2@10.0.0.2:2 +3@127.0.0.1:3";
+    world.fake(3).lines =
+        "member_report:3 12 1 4-1 7 1 1 +1@10.0.0.1:1 +2@10.0.0.2:2 +3@127.0.0.1:3";
+    world.kill(PRIMARY);
+    world.run(8000);
+    assert_eq!(world.primary(), 3);
+    assert_eq!(world.field("SENTINEL MASTER m", "num-slaves"), "2");
+}
