@@ -360,6 +360,13 @@ impl Group {
 
     /// True if no failover may start yet.
     pub(super) fn is_delayed(&mut self, cx: &mut Context) -> bool {
+        // As the leader, it would keep Sentinels that know a replica waiting for two timeouts.
+        if self.replicas.is_empty() && !self.voters.is_empty() {
+            if !std::mem::replace(&mut self.delay.is_logged, true) {
+                self.log_obstacles(&[], cx);
+            }
+            return true;
+        }
         let until = match &self.delay.reason {
             Reason::None => return false,
             Reason::Until(until) => *until,

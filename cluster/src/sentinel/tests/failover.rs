@@ -537,3 +537,21 @@ fn a_member_that_the_primary_has_not_named_is_found_in_the_list_of_another() {
     assert_eq!(world.primary(), 3);
     assert_eq!(world.field("SENTINEL MASTER m", "num-slaves"), "2");
 }
+
+#[test]
+fn a_sentinel_that_knows_no_replica_leaves_the_failover_to_others() {
+    let mut world = World::new(&FAST);
+    world.kill(PRIMARY);
+    for (port, id) in SENTINELS.into_iter().zip([LOW, HIGH]) {
+        world.fakes.insert(port, Fake::sentinel());
+        world.hello(port, id, 0, PRIMARY, 0);
+    }
+    agree(&mut world);
+    world.run(30_000);
+    assert_eq!(world.take_events().last().unwrap(), "+odown");
+    assert_eq!(world.log.last().unwrap(), "m: no replica is known");
+    let vote = world.text(&format!(
+        "SENTINEL IS-MASTER-DOWN-BY-ADDR 127.0.0.1 1 1 {LOW}"
+    ));
+    assert!(vote.contains(LOW), "{vote}");
+}
