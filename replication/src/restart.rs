@@ -97,6 +97,45 @@ pub enum Standing {
     Outdated,
 }
 
+/// Replicas that have more data than their primary, each with the time at which it counts as gone.
+#[derive(Clone, Debug, Default)]
+pub struct Claims(BTreeMap<ReplicaAddress, SteadyMillis>);
+
+impl Claims {
+    /// Records or renews a claim. If there are too many, the one that ends first is dropped.
+    pub fn insert(&mut self, replica: ReplicaAddress, until: SteadyMillis) {
+        self.0.insert(replica, until);
+        if self.0.len() > MOST_REPLICAS
+            && let Some((first, _)) = self.0.iter().min_by_key(|(_, until)| **until)
+        {
+            self.0.remove(&first.clone());
+        }
+    }
+
+    /// Returns true if the replica had a claim.
+    pub fn remove(&mut self, replica: &ReplicaAddress) -> bool {
+        self.0.remove(replica).is_some()
+    }
+
+    /// True if one of the replicas does not count as gone yet.
+    pub fn has_current(&self, now: SteadyMillis) -> bool {
+        self.0.values().any(|until| now < *until)
+    }
+
+    /// The replicas, including those that count as gone.
+    pub fn replicas(&self) -> impl Iterator<Item = &ReplicaAddress> {
+        self.0.keys()
+    }
+
+    fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    fn drop_ended(&mut self, now: SteadyMillis) {
+        self.0.retain(|_, until| now < *until);
+    }
+}
+
 /// State of a restarted primary that is not trusted yet.
 #[derive(Clone, Debug)]
 pub struct Restart {
@@ -105,8 +144,7 @@ pub struct Restart {
     is_open: bool,
     /// Replicas that have asked, and have no more data.
     met: BTreeSet<ReplicaAddress>,
-    /// Replicas with more data, and the times at which they count as gone.
-    claims: BTreeMap<ReplicaAddress, SteadyMillis>,
+    claims: Claims,
 }
 
 impl Restart {
@@ -117,7 +155,7 @@ impl Restart {
             since: now,
             is_open: false,
             met: BTreeSet::new(),
-            claims: BTreeMap::new(),
+            claims: Claims::default(),
         }
     }
 
@@ -132,13 +170,13 @@ impl Restart {
 
     /// Replicas with more data.
     pub fn claimants(&self) -> impl Iterator<Item = &ReplicaAddress> {
-        self.claims.keys()
+        self.claims.replicas()
     }
 
     /// Handles timers. `expected` is the number of replicas that the Sentinels consider up.
     pub fn tick(&mut self, expected: usize, now: SteadyMillis) {
         if !self.claims.is_empty() {
-            self.claims.retain(|_, until| now < *until);
+            self.claims.drop_ended(now);
             self.since = now;
             return;
         }
@@ -189,9 +227,7 @@ impl Restart {
         };
         self.is_open = false;
         self.met.remove(&replica);
-        if self.claims.len() < MOST_REPLICAS || self.claims.contains_key(&replica) {
-            self.claims.insert(replica, SteadyMillis(now.0 + lasts));
-        }
+        self.claims.insert(replica, SteadyMillis(now.0 + lasts));
     }
 }
 

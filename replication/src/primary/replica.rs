@@ -9,6 +9,7 @@
 use engine::time::SteadyMillis;
 
 use crate::offset::ReplicationOffset;
+use crate::restart::ReplicaAddress;
 
 /// Client number of a replica.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -88,6 +89,11 @@ impl Introduction {
             content: self.content,
             is_for_valkey: self.product == Product::Valkey && self.knows_eof,
         }
+    }
+
+    /// Host and port at which the replica accepts connections.
+    pub fn address(&self) -> ReplicaAddress {
+        (self.ip.clone(), self.port)
     }
 
     /// Name of the replica in log lines.

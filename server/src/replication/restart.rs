@@ -250,7 +250,7 @@ pub(super) fn admit(
         true => Holding::Nothing,
         false => replica.holding,
     };
-    let (address, now) = ((replica.ip.clone(), replica.port), context.steady);
+    let (address, now) = (replica.address(), context.steady);
     let is_admitted = change(context, |state| match &mut state.stage {
         Stage::Starting => false,
         Stage::Restarted(restart) => is_server && restart.admits(address, holding, request, now),

@@ -16,11 +16,8 @@ use engine::order::{LogPosition, ShardId};
 use engine::time::SteadyMillis;
 use replication::members::{Hello, Membership, Notice, Refusal, Welcome};
 use replication::primary::{LogStatus, ResyncRequest};
-use replication::restart::ReplicaAddress;
+use replication::restart::Claims;
 use replication::{ReplicationOffset, Resync};
-
-/// Time in milliseconds for which a member with newer data makes a primary outdated. It tries again every second.
-const OUTDATED_FOR: i64 = 2500;
 
 /// Time in milliseconds after the start in which a primary lists no members. It may have restarted, and must then meet a replica
 /// of its former group before it founds a new one with empty replicas.
@@ -46,8 +43,7 @@ impl CoreReplication {
         state.has_unnoted_term |= term != membership.roster().map(|it| it.term);
         if was_candidate && !membership.awaits_election() {
             tracing::info!("Elected by the members of the group: writes can be acknowledged");
-            state.outdated_at = None;
-            state.ahead.clear();
+            state.ahead = Claims::default();
         }
         if needs_votes {
             dismiss_replicas(context);
@@ -65,11 +61,6 @@ impl CoreReplication {
 
 fn wanted_copies(context: &CoreContext) -> usize {
     context.settings.replication.replicas_before_reply as usize
-}
-
-fn address_of(connection: &mut Connection) -> ReplicaAddress {
-    let replica = connection.replication.introduction();
-    (replica.ip.clone(), replica.port)
 }
 
 /// Makes this server a member if its configuration says so. Any core may call this first, before it serves clients.
@@ -100,7 +91,9 @@ pub(crate) fn update_membership(core: &mut ServerCore) {
         core.replication.put_notice(&mut core.context, &Notice::End);
     }
     let mut state = members.lock();
-    restart::give_way(&mut core.context, std::mem::take(&mut state.ahead));
+    if state.counted().is_none() {
+        restart::give_way(&mut core.context, state.ahead.replicas().cloned());
+    }
     members.resign(&mut state, Fate::Confirmed);
     state.membership = None;
     wake_holders(&process, &mut state);
@@ -150,7 +143,10 @@ pub(crate) fn greet_member(
     let greeted = membership.map_or(Ok(None), |it| it.greet(&hello, context.steady));
     let welcome = greeted.map_err(|refusal| {
         if refusal == Refusal::OlderData {
-            state.note_ahead(address_of(connection), context.steady);
+            state.note_ahead(
+                connection.replication.introduction().address(),
+                context.steady,
+            );
         }
         CommandError::with(format!("NOTMEMBER {refusal}"))
     })?;
@@ -175,7 +171,7 @@ pub(crate) fn admit_member(
 ) -> Result<(), CommandError> {
     let context = &mut core.context;
     let process = context.process.clone();
-    let address = address_of(connection);
+    let address = connection.replication.introduction().address();
     // Held until the replica is registered, so that a change of role either refuses or dismisses it.
     let mut state = process.replication.members.lock();
     if let Some((greeted, membership)) = connection.greeted().zip(state.membership.as_mut()) {
@@ -194,7 +190,7 @@ pub(crate) fn admit_member(
         request_member_tasks(context);
     }
     // A replica whose `replicas-before-reply` was set to 0 no longer protects its newer data.
-    if state.ahead.remove(&address) && connection.greeted().is_none() {
+    if state.ahead.remove(&address) && connection.greeted().is_none() && state.counted().is_none() {
         restart::give_way(context, [address]);
     }
     restart::admit(context, connection.replication.introduction(), request)?;
@@ -340,15 +336,15 @@ pub(in crate::replication) fn run_member_tasks(core: &mut ServerCore) {
     let is_short = state.counted() < Some(wanted_copies(context));
     state.short_since = is_short.then(|| state.short_since.unwrap_or(context.steady));
     let timeout = i64::from(context.settings.replication.replicas_before_reply_timeout);
-    let age = |time: Option<SteadyMillis>| time.map(|time| context.steady.0 - time.0);
-    let refuses_writes = age(state.short_since).is_some_and(|age| age >= timeout);
+    let refuses_writes = state
+        .short_since
+        .is_some_and(|since| context.steady.0 - since.0 >= timeout);
     if refuses_writes && !replication.members.is_short() {
         state.membership.iter().for_each(warn_of_open_election);
     }
-    replication.members.publish(
-        refuses_writes,
-        age(state.outdated_at).is_some_and(|age| age < OUTDATED_FOR),
-    );
+    replication
+        .members
+        .publish(refuses_writes, state.ahead.has_current(context.steady));
 }
 
 /// Says why a primary refuses writes, although it may have replicas.

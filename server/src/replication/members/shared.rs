@@ -11,13 +11,13 @@ use engine::order::ShardId;
 use engine::time::SteadyMillis;
 use replication::ReplicationOffset;
 use replication::members::Membership;
-use replication::restart::ReplicaAddress;
+use replication::restart::{Claims, ReplicaAddress};
 
 use super::identity::MemberFile;
 use super::reign::{Fate, Reign, ReignNumber};
 
-/// Most members with newer data that are remembered. Their addresses come from clients.
-const MOST_AHEAD: usize = 64;
+/// Time in milliseconds for which a member with newer data makes a primary outdated. It tries again every second.
+const OUTDATED_FOR: i64 = 2500;
 
 /// State of the membership that all cores share.
 #[derive(Debug, Default)]
@@ -44,10 +44,9 @@ pub(crate) struct State {
     pub(super) waiting: BTreeSet<ShardId>,
     /// Time since which this primary has too few members.
     pub(super) short_since: Option<SteadyMillis>,
-    /// Last time at which a member with newer data tried to follow this primary.
-    pub(super) outdated_at: Option<SteadyMillis>,
-    /// Addresses of such members, until this primary is elected or they follow it.
-    pub(super) ahead: BTreeSet<ReplicaAddress>,
+    /// Members with newer data that have tried to follow this primary, until it is elected or they
+    /// follow it.
+    pub(super) ahead: Claims,
     /// Time of the first periodic work of this process as a member.
     pub(super) started: Option<SteadyMillis>,
     /// For each note on its way to the AOF: the offset up to which writes can be confirmed without it.
@@ -81,7 +80,7 @@ impl Members {
     /// Members that can't follow this primary at present, because their data is newer.
     pub(crate) fn ahead(&self) -> BTreeSet<ReplicaAddress> {
         match self.is_outdated() {
-            true => self.lock().ahead.clone(),
+            true => self.lock().ahead.replicas().cloned().collect(),
             false => BTreeSet::new(),
         }
     }
@@ -126,8 +125,7 @@ impl Members {
             membership.resign();
             reign.rest = rest;
         }
-        (state.short_since, state.outdated_at) = (None, None);
-        state.ahead.clear();
+        (state.short_since, state.ahead) = (None, Claims::default());
         self.publish(false, false);
     }
 }
@@ -135,10 +133,8 @@ impl Members {
 impl State {
     /// Records that a member with newer data has tried to follow this primary.
     pub(super) fn note_ahead(&mut self, member: ReplicaAddress, now: SteadyMillis) {
-        self.outdated_at = Some(now);
-        if self.counted().is_none() && self.ahead.len() < MOST_AHEAD {
-            self.ahead.insert(member);
-        }
+        self.ahead
+            .insert(member, SteadyMillis(now.0 + OUTDATED_FOR));
     }
 
     /// Applies the acknowledgements so far to the log. Returns true if more replies may leave.
