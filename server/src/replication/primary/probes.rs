@@ -6,7 +6,7 @@
 //! A dropped replica is refused while it asks to continue: a partial resync would bring the same
 //! write, and a full sync can cost it its data. Each attempt starts another probe.
 
-use std::collections::HashMap;
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use engine::command::args::OwnedArgs;
@@ -31,10 +31,23 @@ use crate::sessions::Connection;
 const NO_COMMAND: &str = "darter-probe";
 const TIMEOUT_MS: i64 = 5000;
 const MAX_REPLY_BYTES: usize = 4096;
+/// Most dropped replicas that are remembered. Their addresses come from clients.
+const MAX_DROPPED: usize = 256;
 
 /// The dropped replicas by their addresses, each with what it lacks and the reason in words.
 #[derive(Debug, Default)]
-pub(crate) struct Dropped(Mutex<HashMap<String, (Need, String)>>);
+pub(crate) struct Dropped(Mutex<BTreeMap<String, (Need, String)>>);
+
+impl Dropped {
+    /// Forgets another replica if there are too many. That one is dropped again if it returns.
+    fn insert(&self, name: String, need: Need, reason: String) {
+        let mut dropped = self.0.lock();
+        if dropped.len() >= MAX_DROPPED {
+            dropped.pop_first();
+        }
+        dropped.insert(name, (need, reason));
+    }
+}
 
 /// The running probes of a core.
 #[derive(Default)]
@@ -228,11 +241,7 @@ pub(crate) fn probe_event(core: &mut ServerCore, peer: PeerId, event: PeerEvent<
         }
         (Err(reason), Some(connection)) => {
             tracing::warn!("Replica {} is dropped: {reason}", probe.name);
-            state
-                .dropped
-                .0
-                .lock()
-                .insert(probe.name, (probe.need, reason));
+            state.dropped.insert(probe.name, probe.need, reason);
             let conn = connection.conn;
             core.kill(conn);
         }
