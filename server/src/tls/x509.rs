@@ -107,8 +107,10 @@ impl Certificate {
         })
     }
 
+    /// Takes ownership of a certificate that was just parsed, and adjusts it to OpenSSL's rules.
+    ///
     /// # Safety
-    /// `parsed` is null, or a new certificate that nobody else refers to.
+    /// `parsed` is null, or the only reference to a valid certificate.
     unsafe fn adopt(parsed: *mut lc::X509) -> Option<Self> {
         // SAFETY: the caller passes its reference on.
         let mut certificate = Certificate(unsafe { Owned::new(parsed, lc::X509_free)? });
