@@ -84,6 +84,13 @@ fn check(path: &Path, fixes: bool) -> Outcome {
         line.borrow_mut().clear();
         let outcome = match (tell(&checked), whole_part(&checked)) {
             (Outcome::Broken, Some(whole)) if fixes => cut_off(&checked.path, whole),
+            (Outcome::Broken, Some(whole)) => {
+                say(format_args!(
+                    "{}: `darter check --fix` truncates it to its first {whole} bytes",
+                    checked.path.display()
+                ));
+                Outcome::Broken
+            }
             (outcome, _) => outcome,
         };
         worst = worst.max(Some(outcome));

@@ -79,6 +79,20 @@ fn a_log_that_is_cut_short_is_repaired_if_the_operator_agrees() {
 
 #[test]
 #[ignore = "starts processes"]
+fn check_names_the_repair_of_a_log_that_ends_in_zeros() {
+    let scene = Scene::new("zeros");
+    let path = scene.path("log.aof");
+    std::fs::write(&path, "*1\r\n$4\r\nPING\r\n\0\0\0\0").expect("there is room");
+    let (status, text) = tool(&["check", &path]);
+    assert_eq!(status, 1);
+    assert!(
+        text.contains("--fix` truncates it to its first 14 bytes"),
+        "{text}"
+    );
+}
+
+#[test]
+#[ignore = "starts processes"]
 fn the_soft_limit_of_open_files_is_raised() {
     let command = limited(&["--nofile=64:2000"]);
     let server = Server::by(command, 2, &["--maxclients", "300"]);
