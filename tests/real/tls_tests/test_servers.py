@@ -30,6 +30,15 @@ class Pairs(TlsTest):
             command = [DARTER, "backup", second.folder / "backups", "--from", second.address, *CLI]
             self.assertIn(b"whole and verified", subprocess.check_output(command, timeout=PATIENCE))
 
+    def test_a_replica_that_connects_by_tls_is_probed_by_tls(self) -> None:
+        for outgoing in ("yes", "no"):
+            primary, replica = self.start("tls-replication", outgoing), self.start(program=PEER)
+            replica.ask("REPLICAOF", "127.0.0.1", primary.port)
+            until("the link", lambda: is_linked(replica))
+            primary.ask("JSON.SET", "document", "$", 1)
+            # A probe that fails gives another reason: that the replica can't be asked.
+            primary.await_line("is dropped: it lacks the command JSON.SET")
+
     def test_both_sides_log_why_a_replica_is_refused(self) -> None:
         primary, replica = self.start(), self.start(*identity("stranger", "tls-client"))
         replica.ask("SET", "kept", 1)
