@@ -10,7 +10,7 @@
 //! ```
 //!
 //! Large arguments and large strings that are replies are not copied: the block holds references to them.
-//! Neighbouring operations for the keys of one command share its words.
+//! The same holds for all words of a long command with several hops, and for words beyond 4 GiB.
 //!
 //! The sender and the shard write to different vectors. So the sender's own part is still in its cache when the block
 //! comes back, and only the replies move between caches.
@@ -20,9 +20,10 @@
 
 use std::borrow::Cow;
 use std::num::NonZeroU32;
+use std::sync::Arc;
 
 use super::stamp::ShardId;
-use crate::command::args::{Args, SharedWords, Span};
+use crate::command::args::{Args, OwnedArgs, SharedWords, Span};
 use crate::command::flags::Flags;
 use crate::command::payload::Payload;
 use crate::command::table::{CommandId, table};
@@ -42,6 +43,12 @@ const ROOM_KEPT: usize = 64 << 10;
 /// Additional capacity in bytes for each operation that the block has room for. Buffers that many small operations have
 /// filled are needed again in the next tick, and new ones would cause page faults.
 const ROOM_PER_OP: usize = 512;
+/// Highest offset in the buffers for words and replies. Unit tests reach it with little memory.
+const MAX_OFFSET: usize = if cfg!(test) {
+    1 << 20
+} else {
+    u32::MAX as usize
+};
 
 /// The id of a transaction. The top 16 bits are the number of its coordinating core.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
@@ -260,6 +267,8 @@ pub struct Op {
     pub submission: u32,
     /// Slot of the command's first key, if the sender has computed it.
     pub(super) slot: Option<Slot>,
+    /// Index in `spans`, or the complement of an index in `outside`. The bounds check tells the two
+    /// apart at no further cost.
     first_word: u32,
     words: u32,
     /// Index of the payload in `payloads` plus 1.
@@ -272,9 +281,19 @@ impl Op {
         self.words as usize
     }
 
-    /// Index of its first word in the block, and the number of its words.
-    fn word_range(&self) -> (u32, u32) {
-        (self.first_word, self.words)
+    #[inline]
+    fn args<'b>(
+        &self,
+        bytes: &'b [u8],
+        spans: &'b [Span],
+        shared: &'b SharedWords,
+        outside: &'b [Arc<OwnedArgs>],
+    ) -> Args<'b> {
+        let first = self.first_word as usize;
+        match spans.get(first..first + self.words()) {
+            Some(spans) => Args::with_shared(bytes, spans, shared),
+            None => outside[!self.first_word as usize].as_args(),
+        }
     }
 }
 
@@ -319,7 +338,11 @@ pub struct Block {
     /// Results of the operations. Shorter than `ops` while the last operations have not run.
     done: Vec<Done>,
     spans: Vec<Span>,
+    /// Number of spans that belong to operations.
+    taken_spans: usize,
     bytes: Vec<u8>,
+    /// Words of operations that are not in `bytes`.
+    outside: Vec<Arc<OwnedArgs>>,
     /// Large arguments, and large strings that are replies.
     shared: SharedWords,
     payloads: Vec<Payload>,
@@ -333,7 +356,8 @@ impl Block {
 
     /// Number of words of all operations, as a measure of their work.
     pub fn words(&self) -> usize {
-        self.spans.len()
+        let outside = self.outside.iter().map(|words| words.as_args().len());
+        self.spans.len() + outside.sum::<usize>()
     }
 
     /// Adds an operation with the arguments `words`.
@@ -351,9 +375,39 @@ impl Block {
 
     #[inline]
     fn add_word(&mut self, word: &[u8]) {
-        let (start, len) = (self.bytes.len() as u32, word.len() as u32);
+        let (start, len) = (self.offset_for(word.len()), word.len() as u32);
         self.bytes.extend_from_slice(word);
         self.spans.push(Span { start, len });
+    }
+
+    /// Offset at which the next `len` bytes of words begin.
+    #[inline(always)]
+    fn offset_for(&mut self, len: usize) -> u32 {
+        if self.bytes.len() + len > MAX_OFFSET && self.taken_spans > 0 {
+            self.move_words_outside();
+        }
+        self.bytes.len() as u32
+    }
+
+    /// Leaves `bytes` to the operation that is being added, which fits as its request did.
+    #[cold]
+    fn move_words_outside(&mut self) {
+        let (bytes, spans) = (
+            std::mem::take(&mut self.bytes),
+            std::mem::take(&mut self.spans),
+        );
+        let all = Args::with_shared(&bytes, &spans, &self.shared);
+        for op in self
+            .ops
+            .iter_mut()
+            .filter(|op| op.first_word as usize <= spans.len())
+        {
+            let words = OwnedArgs::copy(&all.few(op.first_word as usize, op.words()));
+            op.first_word = !(self.outside.len() as u32);
+            self.outside.push(Arc::new(words));
+        }
+        let loose = OwnedArgs::copy(&all.skip(std::mem::take(&mut self.taken_spans)));
+        loose.as_args().iter().for_each(|word| self.add_word(word));
     }
 
     /// Adds an operation with all of `args`. Inlined, so that values in the caller's registers are written only once.
@@ -370,22 +424,26 @@ impl Block {
         self.push_words(kind, db, caller, reply_to);
     }
 
-    /// Adds an operation for one key of a command. Without `new_words` it shares those of the last
-    /// operation.
-    pub(super) fn push_for_key(
+    /// Adds an operation without a copy of its words.
+    pub(super) fn push_shared(
         &mut self,
         kind: OpKind,
         db: DbIndex,
         caller: Caller,
         reply_to: ReplyTo,
-        new_words: Option<&Args<'_>>,
+        words: &Arc<OwnedArgs>,
     ) {
-        if let Some(args) = new_words {
-            args.iter().for_each(|word| self.add_word(word));
+        if !self
+            .outside
+            .last()
+            .is_some_and(|last| Arc::ptr_eq(last, words))
+        {
+            self.outside.push(words.clone());
         }
         self.push_words(kind, db, caller, reply_to);
-        if let (None, [.., earlier, new]) = (new_words, self.ops.as_mut_slice()) {
-            (new.first_word, new.words) = earlier.word_range();
+        if let Some(op) = self.ops.last_mut() {
+            op.first_word = !(self.outside.len() as u32 - 1);
+            op.words = words.as_args().len() as u32;
         }
     }
 
@@ -401,10 +459,10 @@ impl Block {
     /// one copy takes them including the bytes between them.
     #[inline(always)]
     pub(super) fn add_words(&mut self, words: &Args<'_>) {
-        let base = self.bytes.len() as u32;
         let Some((stretch, spans)) = words.stretch() else {
             return self.add_shared_words(words);
         };
+        let base = self.offset_for(stretch.len());
         self.bytes.extend_from_slice(stretch);
         // Most commands have too few words to repay the preparations of `extend`.
         for Span { start, len } in spans {
@@ -428,14 +486,7 @@ impl Block {
     /// True if words were added that belong to no operation yet.
     #[inline]
     pub(super) fn has_loose_words(&self) -> bool {
-        self.spans.len() > self.taken_words()
-    }
-
-    /// Number of words that belong to operations.
-    #[inline]
-    fn taken_words(&self) -> usize {
-        let last = self.ops.last();
-        last.map_or(0, |op| (op.first_word + op.words) as usize)
+        self.spans.len() > self.taken_spans
     }
 
     /// Adds an operation over the words added since the last one. Inlined for the reason given at [`Block::push_args`].
@@ -447,7 +498,7 @@ impl Block {
         caller: Caller,
         reply_to: ReplyTo,
     ) {
-        let first_word = self.taken_words();
+        let first_word = std::mem::replace(&mut self.taken_spans, self.spans.len());
         debug_assert!(
             u32::try_from(self.bytes.len()).is_ok(),
             "places of words have 32 bits"
@@ -571,19 +622,13 @@ impl Block {
     /// The arguments of an operation.
     #[inline]
     pub fn args(&self, op: &Op) -> Args<'_> {
-        Args::with_shared(
-            &self.bytes,
-            &self.spans[op.first_word as usize..][..op.words as usize],
-            &self.shared,
-        )
+        op.args(&self.bytes, &self.spans, &self.shared, &self.outside)
     }
 
     /// The arguments of an operation, and the buffer for its reply.
     #[inline]
     pub(super) fn args_and_replies(&mut self, op: usize) -> (Args<'_>, &mut Vec<u8>) {
-        let op = &self.ops[op];
-        let spans = &self.spans[op.first_word as usize..][..op.words as usize];
-        let args = Args::with_shared(&self.bytes, spans, &self.shared);
+        let args = self.ops[op].args(&self.bytes, &self.spans, &self.shared, &self.outside);
         (args, &mut self.replies)
     }
 
@@ -669,7 +714,7 @@ impl Block {
             "an operation is answered once"
         );
         let len = self.replies.len() - start;
-        let answer = match len < LARGE {
+        let answer = match len < LARGE && start <= MAX_OFFSET {
             true => Answer::Reply {
                 start: start as u32,
                 len: len as u32,
@@ -706,7 +751,6 @@ impl Block {
             is_split: true,
             ..Block::default()
         };
-        let mut last_moved = None;
         for index in first..first + count {
             let Done { answer, took } = self.done(index);
             let is_awaited = !matches!(
@@ -724,7 +768,7 @@ impl Block {
                 reply => out.replies.extend_from_slice(&reply),
             }
             // The slow log needs the words of the command.
-            self.move_op(index, last_moved.replace(index), &mut out);
+            self.move_op(index, &mut out);
             match shared {
                 Some(string) => out.set_shared_answer(at, string),
                 None => out.set_answer(at, start),
@@ -741,15 +785,13 @@ impl Block {
             is_split: true,
             ..Block::default()
         };
-        let mut last_moved = None;
         for index in first..first + count {
-            self.move_op(index, last_moved.replace(index), &mut out);
+            self.move_op(index, &mut out);
         }
         out
     }
 
-    /// `last_moved` is the index in this block of the last operation of `out`.
-    fn move_op(&mut self, index: usize, last_moved: Option<usize>, out: &mut Block) {
+    fn move_op(&mut self, index: usize, out: &mut Block) {
         let payload = self.take_payload(index);
         let op = &self.ops[index];
         out.submission = op.submission;
@@ -761,14 +803,10 @@ impl Block {
             }
             kind => kind,
         };
-        let is_new = last_moved.is_none_or(|last| self.ops[last].word_range() != op.word_range());
-        out.push_for_key(
-            kind,
-            op.db,
-            op.caller,
-            op.reply_to,
-            is_new.then_some(&words),
-        );
+        match self.outside.get(!op.first_word as usize) {
+            Some(words) => out.push_shared(kind, op.db, op.caller, op.reply_to, words),
+            None => out.push(kind, op.db, op.caller, op.reply_to, words.iter()),
+        }
         out.attach(payload);
         self.done_mut(index).answer = Answer::Deferred;
     }
@@ -793,7 +831,9 @@ impl Block {
         self.replies.clear();
         self.large.clear();
         self.spans.clear();
+        self.taken_spans = 0;
         self.bytes.clear();
+        self.outside.clear();
         self.shared.clear();
         self.payloads.clear();
         let kept = ROOM_KEPT + ROOM_PER_OP * self.ops.capacity();
@@ -817,43 +857,4 @@ impl Reusable for Block {
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-
-    /// Capacity for words that remains after `count` operations with a word of `len` bytes each.
-    fn kept(count: usize, len: usize) -> usize {
-        let (mut block, word) = (Block::default(), vec![b'x'; len]);
-        for _ in 0..count {
-            let (kind, words) = (OpKind::CopyKey, std::iter::once(word.as_slice()));
-            block.push(kind, DbIndex(0), Caller::default(), ReplyTo::Nobody, words);
-        }
-        block.clear();
-        block.bytes.capacity()
-    }
-
-    #[test]
-    fn shared_words_stay_shared_in_a_split_block() {
-        let mut block = Block::default();
-        let spans = [Span { start: 0, len: 1 }];
-        let (a, b) = (Args::new(b"a", &spans), Args::new(b"b", &spans));
-        for words in [Some(&a), None, None, Some(&b), None] {
-            block.push_for_key(
-                OpKind::CopyKey,
-                DbIndex(0),
-                Caller::default(),
-                ReplyTo::Nobody,
-                words,
-            );
-        }
-        let split = block.split_out(1, 4);
-        let seen: Vec<_> = split.ops.iter().map(|op| split.args(op).at(0)).collect();
-        assert_eq!(seen.concat(), b"aabb");
-        assert_eq!((block.words(), split.words()), (2, 2));
-    }
-
-    #[test]
-    fn room_of_many_small_words_is_kept_and_that_of_a_large_one_is_freed() {
-        assert!(kept(4096, 100) >= 4096 * 100);
-        assert_eq!(kept(1, 4096 * 100), 0);
-    }
-}
+mod tests;

@@ -3,8 +3,6 @@
 //!
 //! Invariant: [`Transaction::remaining`] counts every operation that will be answered.
 
-use smallvec::SmallVec;
-
 use super::block::{Group, OpKind, ReplyTo};
 use super::borrowing::Intake;
 use super::core::{Core, Watching};
@@ -44,24 +42,6 @@ pub(super) struct Parts<'a> {
     pub caller: Caller,
     pub plan: &'a Plan,
     pub args: Args<'a>,
-}
-
-/// The shards that have got the words of a command in this hop, as bits. Each gets them once: a
-/// copy for each key would grow with the square of their number.
-#[derive(Default)]
-struct Recipients(SmallVec<[u64; 2]>);
-
-impl Recipients {
-    /// Returns true if the shard is new.
-    fn insert(&mut self, shard: ShardId) -> bool {
-        let (word, bit) = (usize::from(shard.0 / 64), 1 << (shard.0 % 64));
-        if self.0.len() <= word {
-            self.0.resize(word + 1, 0);
-        }
-        let is_new = self.0[word] & bit == 0;
-        self.0[word] |= bit;
-        is_new
-    }
 }
 
 impl Core {
@@ -295,7 +275,6 @@ impl Core {
         let (Some(command), Plan::Steps(keys)) = (unit.command, &unit.plan) else {
             return;
         };
-        let (args, mut recipients) = (unit.args.as_args(), Recipients::default());
         for (number, (at, shard)) in keys.iter().enumerate() {
             if only.is_none_or(|only| only == *shard) {
                 let kind = OpKind::Gather {
@@ -307,8 +286,7 @@ impl Core {
                     unit: transaction.number(index),
                     part: number as u32,
                 };
-                let words = recipients.insert(*shard).then_some(&args);
-                self.requests[*shard].push_for_key(kind, unit.db, caller, reply_to, words);
+                unit.push_for_key(&mut self.requests[*shard], kind, caller, reply_to);
                 transaction.remaining += 1;
             }
         }
@@ -346,9 +324,8 @@ impl Core {
         let (Some(command), Plan::Steps(keys)) = (unit.command, &unit.plan) else {
             return;
         };
-        let (args, mut recipients) = (unit.args.as_args(), Recipients::default());
-        for ((at, shard), payload) in keys.iter().zip(&mut unit.payloads) {
-            let payload = payload.take();
+        for (place, (at, shard)) in keys.iter().enumerate() {
+            let payload = unit.payloads[place].take();
             if !matches!(payload, Payload::Nothing) {
                 let key = *at as u32;
                 let kind = OpKind::Apply { command, key };
@@ -363,8 +340,7 @@ impl Core {
                 transaction.remaining += usize::from(is_awaited);
                 self.participant.shard.log.has_writes_under_way |= !is_awaited;
                 let block = &mut self.requests[*shard];
-                let words = recipients.insert(*shard).then_some(&args);
-                block.push_for_key(kind, unit.db, caller, reply_to, words);
+                unit.push_for_key(block, kind, caller, reply_to);
                 block.attach(payload);
             }
         }

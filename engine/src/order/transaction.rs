@@ -10,7 +10,9 @@
 //! - All locks are requested in one flush, so that every core puts transactions in the same order.
 //! - The unlock is sent after the last apply, in the same or a later flush. The reply leaves after that flush.
 
-use super::block::{Client, TransactionId};
+use std::sync::Arc;
+
+use super::block::{Block, Client, OpKind, ReplyTo, TransactionId};
 use super::core::Queued;
 use super::exclusive::Exclusive;
 use super::key_copies::KeyCopies;
@@ -30,6 +32,10 @@ use crate::shard::context::Caller;
 use crate::shard::tiering::UNREADABLE;
 use crate::shard::waiting::WaiterId;
 use crate::value::string::shared::SharedBytes;
+
+/// Most bytes that are copied to give each key of a command its words. Longer commands are shared,
+/// which costs allocations and a counter that several cores write.
+const MAX_COPIED_BYTES: usize = 2048;
 
 /// One element of EXEC's reply.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -70,6 +76,8 @@ pub(super) struct Unit {
     pub command: Option<CommandId>,
     pub db: DbIndex,
     pub args: OwnedArgs,
+    /// The same words for all blocks, if copies would exceed [`MAX_COPIED_BYTES`].
+    shared_args: Option<Arc<OwnedArgs>>,
     pub plan: Plan,
     /// Replies of the parts, indexed by shard if there are several.
     pub parts: Vec<Vec<u8>>,
@@ -107,6 +115,8 @@ impl Unit {
         Unit {
             command: Some(command),
             db,
+            shared_args: (payloads * args.allocated() > MAX_COPIED_BYTES)
+                .then(|| Arc::new(args.clone())),
             args,
             plan,
             parts: vec![Vec::new(); parts],
@@ -129,6 +139,7 @@ impl Unit {
             command: None,
             db,
             args: OwnedArgs::new(),
+            shared_args: None,
             plan: Plan::One(here),
             parts: Vec::new(),
             payloads: Vec::new(),
@@ -144,6 +155,20 @@ impl Unit {
 
     pub(super) fn row(&self) -> Option<&'static Command> {
         self.command.map(|id| table().row(id))
+    }
+
+    /// Adds an operation on one of the command's keys to `block`.
+    pub(super) fn push_for_key(
+        &self,
+        block: &mut Block,
+        kind: OpKind,
+        caller: Caller,
+        reply_to: ReplyTo,
+    ) {
+        match &self.shared_args {
+            Some(words) => block.push_shared(kind, self.db, caller, reply_to, words),
+            None => block.push_args(kind, self.db, caller, reply_to, &self.args.as_args()),
+        }
     }
 
     /// Joins the replies of the parts.
