@@ -2,6 +2,8 @@
 //! (<https://redis.io/docs/latest/develop/reference/key-specs/>). Each specification gives the start of a group of keys and the
 //! way to find its other keys.
 
+use std::ops::Range;
+
 use super::args::Args;
 
 bitflags::bitflags! {
@@ -188,37 +190,39 @@ impl KeySpec {
     /// Calls `found` with the index of each key of this group. Returns false if the arguments do not contain the group: the
     /// number of keys is not a number, or the range ends before it begins.
     pub fn each(&self, args: &Args<'_>, found: &mut dyn FnMut(usize)) -> bool {
+        self.positions(args)
+            .map(|(range, step)| range.step_by(step).for_each(found))
+            .is_some()
+    }
+
+    /// True if the argument at index `at` is a key of this group.
+    pub fn contains(&self, args: &Args<'_>, at: usize) -> bool {
+        self.positions(args).is_some_and(|(range, step)| {
+            range.contains(&at) && (at - range.start).is_multiple_of(step)
+        })
+    }
+
+    /// The range of the keys' indices, and the distance between two of them.
+    fn positions(&self, args: &Args<'_>) -> Option<(Range<usize>, usize)> {
         let Some(begin) = self.beginning(args) else {
-            return self.begin_is_optional();
+            return self.begin_is_optional().then_some((0..0, 1));
         };
-        if matches!(self.begin, Begin::Option(_)) {
-            found(begin);
-            return true;
-        }
         match self.find {
+            _ if matches!(self.begin, Begin::Option(_)) => Some((begin..begin + 1, 1)),
             Find::Range { last, step, limit } => {
-                let Some(last) = range_end(args.len(), begin, last, limit) else {
-                    return false;
-                };
-                (begin..=last).step_by(step.max(1)).for_each(found);
-                true
+                let last = range_end(args.len(), begin, last, limit)?;
+                Some((begin..last + 1, step.max(1)))
             }
             Find::Count { count, first, step } => {
-                let number = args
-                    .get(begin + count)
-                    .and_then(|text| std::str::from_utf8(text).ok()?.parse::<usize>().ok());
-                let Some(number) = number else { return false };
+                let number: usize = std::str::from_utf8(args.get(begin + count)?)
+                    .ok()?
+                    .parse()
+                    .ok()?;
                 let start = begin + first;
-                let fits = number
-                    .checked_mul(step)
-                    .is_some_and(|width| start.saturating_add(width) < args.len() + step);
-                if !fits {
-                    return false;
-                }
-                (0..number).map(|n| start + n * step).for_each(found);
-                true
+                let end = start.checked_add(number.checked_mul(step)?)?;
+                (end < args.len() + step).then_some((start..end, step))
             }
-            Find::Unknown => true,
+            Find::Unknown => Some((0..0, 1)),
         }
     }
 

@@ -138,7 +138,8 @@ pub(super) fn needs_of(
                 });
             }
         };
-        match spec.only_index() {
+        match only.or(spec.only_index()) {
+            Some(at) if only.is_some() && !spec.contains(args, at) => {}
             Some(at) => check(at),
             None => drop(spec.each(args, &mut check)),
         }
