@@ -1,5 +1,6 @@
 //! MGET, MSET and MSETNX: several strings in one command.
 
+use super::set::log_plain;
 use super::stored::{from_argument, reply_string};
 use crate::command::args::Args;
 use crate::command::error::CommandError;
@@ -193,6 +194,8 @@ fn to_value(bytes: &[u8]) -> Value {
 fn fill(context: &mut ShardContext<'_>, args: &Args<'_>, key: usize, payload: Payload) {
     if let Payload::Value(parcel) = payload {
         context.install(args.at(key), parcel, Event::SET);
+        // Otherwise each key would log the whole command.
+        log_plain(context, args.at(key), args.at(key + 1), Ttl::Clear);
     }
 }
 
