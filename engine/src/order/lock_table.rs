@@ -129,7 +129,7 @@ impl LockTable {
             return false;
         };
         let covers = match &request.scope {
-            Scope::Keys(keys) => keys.contains(&key),
+            Scope::Keys(keys) => keys.binary_search(&key).is_ok(),
             Scope::Everything => true,
         };
         request.granted && covers
@@ -317,9 +317,10 @@ impl LockTable {
         self.check();
     }
 
-    /// Checks in debug builds that requests, holders and queues agree.
+    /// Checks in debug builds that requests, holders and queues agree. A large table is skipped, as
+    /// its checks would grow with the square of its size.
     fn check(&self) {
-        if !cfg!(debug_assertions) {
+        if !cfg!(debug_assertions) || self.requests.len() + self.queues.len() > 64 {
             return;
         }
         assert_eq!(

@@ -9,6 +9,7 @@
 //!   check by EXEC.
 
 use hashbrown::HashMap;
+use std::collections::BTreeSet;
 
 use super::block::{Answer, Block, Group, OpKind};
 use super::borrowing::LoanRole;
@@ -67,7 +68,7 @@ pub struct Participant {
     pub(super) locks: LockTable,
     parked: HashMap<Holder, Parked, foldhash::fast::RandomState>,
     /// The keys that each connection watches here, including those of a WATCH that has to wait.
-    watched: HashMap<WatcherId, Vec<LockKey>, foldhash::fast::RandomState>,
+    watched: HashMap<WatcherId, BTreeSet<LockKey>, foldhash::fast::RandomState>,
     pub(super) next_passing: u64,
     /// Blocks to be sent to other cores: operations that had to wait and have run since, and messages to the home cores
     /// of blocked clients.
@@ -405,10 +406,7 @@ impl Participant {
                     .iter()
                     .map(|key| self.lock_key(key))
                     .collect();
-                let all = self.watched.entry(watcher).or_default();
-                all.extend(&keys);
-                all.sort_unstable();
-                all.dedup();
+                self.watched.entry(watcher).or_default().extend(&keys);
                 keys.push(lock_of(watcher));
                 keys
             }
@@ -422,9 +420,8 @@ impl Participant {
     }
 
     fn end_watch_keys(&mut self, watcher: WatcherId) -> LockKeys {
-        let mut keys: LockKeys = self.watched.remove(&watcher).unwrap_or_default().into();
-        keys.push(lock_of(watcher));
-        keys
+        let keys = self.watched.remove(&watcher).unwrap_or_default();
+        keys.into_iter().chain([lock_of(watcher)]).collect()
     }
 
     fn run_when_free(

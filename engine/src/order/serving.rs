@@ -112,12 +112,10 @@ impl Participant {
         let args = words.as_args();
         let mut keys = waited_keys(table().row(asker.command), waits, &args);
         keys.retain(|key| self.shard.owned_slots().holds(args.at(*key)));
-        let mut seen: Vec<&[u8]> = Vec::with_capacity(keys.len());
-        keys.retain(|key| {
-            let is_new = !seen.contains(&args.at(*key));
-            seen.push(args.at(*key));
-            is_new
-        });
+        // A key that is named twice counts at its first place.
+        keys.sort_unstable_by_key(|key| (args.at(*key), *key));
+        keys.dedup_by_key(|key| args.at(*key));
+        keys.sort_unstable();
         debug_assert!(!keys.is_empty(), "a command is blocked on at least one key");
         self.shard.waiting.add(Waiter {
             id: asker.id,
@@ -400,7 +398,8 @@ impl Participant {
             .into_iter()
             .filter(|key| !needs_one_key || args.at(*key) == name)
             .collect();
-        self.attempt_for(id, |key| open.contains(&key), now, &mut reply);
+        debug_assert!(open.is_sorted());
+        self.attempt_for(id, |key| open.binary_search(&key).is_ok(), now, &mut reply);
         if !reply.is_empty() {
             self.shard.waiting.remove(id);
             let kind = OpKind::TryBlocking {

@@ -75,14 +75,16 @@ impl WatchTable {
     pub fn watch(&mut self, watcher: WatcherId, db: DbIndex, key: &[u8], expired: bool) {
         let name: KeyName = (db, key.into());
         let keys = self.keys_of.entry(watcher).or_default();
-        if keys.contains(&name) {
-            return;
+        let watches = self.by_key.entry(name.clone()).or_default();
+        // A client may watch many keys, and a key may have many watchers.
+        let is_known = match keys.len() < watches.len() {
+            true => keys.contains(&name),
+            false => watches.iter().any(|watch| watch.watcher == watcher),
+        };
+        if !is_known {
+            keys.push(name);
+            watches.push(Watch { watcher, expired });
         }
-        keys.push(name.clone());
-        self.by_key
-            .entry(name)
-            .or_default()
-            .push(Watch { watcher, expired });
     }
 
     /// Removes all watches of `watcher`.
