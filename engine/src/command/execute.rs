@@ -1,6 +1,7 @@
 //! Execution of one command, or of one shard's part of it. All commands pass through here: those of clients,
 //! transactions, blocks from other cores, and tests.
 
+use hashbrown::HashSet;
 use smallvec::SmallVec;
 
 use super::args::{Args, OwnedArgs};
@@ -117,6 +118,7 @@ pub fn attempt(
 ) -> Attempt {
     let steps = &waits.steps;
     let keys = key_positions(command.keys, args);
+    context.may_repeat_keys = may_repeat_keys(command, args, keys.iter().copied());
     let gather = |key: &usize| match is_open(*key) {
         true => (steps.gather)(context, args, *key),
         false => Payload::Nothing,
@@ -190,6 +192,7 @@ fn steps_in_a_row(
     reply: &mut ReplyWriter<'_>,
 ) -> Result<(), CommandError> {
     let keys = key_positions(command.keys, args);
+    context.may_repeat_keys = may_repeat_keys(command, args, keys.iter().copied());
     let mut payloads: Vec<Payload> = keys
         .iter()
         .map(|key| (steps.gather)(context, args, *key))
@@ -208,6 +211,22 @@ fn steps_in_a_row(
         (steps.apply)(context, args, key, payload);
     }
     result
+}
+
+/// False if a write is known to name no key twice. Some gather steps search the earlier keys for
+/// their own, which would grow with the square. For a few keys that is cheaper than this check.
+pub(crate) fn may_repeat_keys(
+    command: &Command,
+    args: &Args<'_>,
+    mut keys: impl ExactSizeIterator<Item = usize>,
+) -> bool {
+    const FEW_KEYS: usize = 64;
+    if keys.len() <= FEW_KEYS || !command.flags.contains(Flags::WRITE) {
+        return true;
+    }
+    let mut seen =
+        HashSet::with_capacity_and_hasher(keys.len(), foldhash::fast::RandomState::default());
+    !keys.all(|at| seen.insert(args.at(at)))
 }
 
 /// Index of the first key of a split command: after the command's name, or after the subcommand.

@@ -127,6 +127,8 @@ pub enum OpKind {
         command: CommandId,
         /// Index of the key among the words.
         key: u32,
+        /// False if the command is known to name no key twice.
+        may_repeat_keys: bool,
     },
     /// Copy a key for a script that holds its lock. The word is the key. Answers with a payload and the time of the
     /// copy in milliseconds since 1970 (8 bytes, little endian).

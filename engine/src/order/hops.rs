@@ -280,6 +280,7 @@ impl Core {
                 let kind = OpKind::Gather {
                     command,
                     key: *at as u32,
+                    may_repeat_keys: unit.may_repeat_keys,
                 };
                 let reply_to = ReplyTo::Transaction {
                     id: transaction.id,

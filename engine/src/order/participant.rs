@@ -619,7 +619,11 @@ impl Participant {
                 let watcher = block.group(group).watcher;
                 return self.check_watch(block, watcher, now);
             }
-            OpKind::Gather { command, key } => {
+            OpKind::Gather {
+                command,
+                key,
+                may_repeat_keys,
+            } => {
                 let row = table().row(command);
                 let steps = row
                     .run
@@ -627,6 +631,7 @@ impl Participant {
                     .expect("only commands with steps are gathered");
                 let mut context = ShardContext::new(&mut self.shard, db, now, caller);
                 let args = block.args(&block.ops[index]);
+                context.may_repeat_keys = may_repeat_keys;
                 let payload = (steps.gather)(&mut context, &args, key as usize);
                 remember_read(&mut context, row, &args, key as usize);
                 block.set_payload(index, payload);

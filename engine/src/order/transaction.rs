@@ -21,6 +21,7 @@ use super::lookups::Lookups;
 use super::plan::Plan;
 use super::stamp::ShardId;
 use crate::command::args::OwnedArgs;
+use crate::command::execute::may_repeat_keys;
 use crate::command::payload::Payload;
 use crate::command::spec::{Command, Join, Reach, Run};
 use crate::command::table::{CommandId, table};
@@ -79,6 +80,8 @@ pub(super) struct Unit {
     /// The same words for all blocks, if copies would exceed [`MAX_COPIED_BYTES`].
     shared_args: Option<Arc<OwnedArgs>>,
     pub plan: Plan,
+    /// False if the command is known to name no key twice.
+    pub may_repeat_keys: bool,
     /// Replies of the parts, indexed by shard if there are several.
     pub parts: Vec<Vec<u8>>,
     /// Payloads read from the keys, in the order of the keys, followed by the results of each round of lookups.
@@ -112,8 +115,17 @@ impl Unit {
             Plan::Split(_) | Plan::Everywhere => (shards as usize, 0),
             Plan::Steps(keys) => (0, keys.len()),
         };
+        let may_repeat_keys = match &plan {
+            Plan::Steps(keys) => may_repeat_keys(
+                table().row(command),
+                &args.as_args(),
+                keys.iter().map(|it| it.0),
+            ),
+            _ => true,
+        };
         Unit {
             command: Some(command),
+            may_repeat_keys,
             db,
             shared_args: (payloads * args.allocated() > MAX_COPIED_BYTES)
                 .then(|| Arc::new(args.clone())),
@@ -140,6 +152,7 @@ impl Unit {
             db,
             args: OwnedArgs::new(),
             shared_args: None,
+            may_repeat_keys: true,
             plan: Plan::One(here),
             parts: Vec::new(),
             payloads: Vec::new(),

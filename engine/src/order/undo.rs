@@ -131,7 +131,7 @@ impl Uncommitted {
     fn keep_for(&mut self, shard: &mut Shard, block: &Block, op: &Op) -> bool {
         let (command, key) = match op.kind {
             OpKind::RunHeld(command) => (command, None),
-            OpKind::Gather { command, key } | OpKind::Apply { command, key } => {
+            OpKind::Gather { command, key, .. } | OpKind::Apply { command, key } => {
                 (command, Some(key as usize))
             }
             _ => return true,

@@ -53,6 +53,8 @@ pub struct ShardContext<'a> {
     known: &'a [KnownKey],
     /// True if the handler may leave its reply in [`Shard::shared_reply`].
     may_share_reply: bool,
+    /// False if the command is known to name no key twice.
+    pub(crate) may_repeat_keys: bool,
 }
 
 impl<'a> ShardContext<'a> {
@@ -76,6 +78,7 @@ impl<'a> ShardContext<'a> {
             caller,
             known: &[],
             may_share_reply: false,
+            may_repeat_keys: true,
         }
     }
 

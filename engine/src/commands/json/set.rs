@@ -356,6 +356,7 @@ fn check_count(args: &Args<'_>) -> Done {
 
 /// Checks a triple against the document as it is before the command, and returns its value if that has a place.
 fn gather(context: &mut ShardContext<'_>, args: &Args<'_>, key: usize) -> Payload {
+    let may_repeat_keys = context.may_repeat_keys;
     let mut check = || {
         check_count(args)?;
         let (request, bounds) = (Request::new(args.at(key + 1))?, Bounds::of(context));
@@ -373,6 +374,7 @@ fn gather(context: &mut ShardContext<'_>, args: &Args<'_>, key: usize) -> Payloa
         let mut earlier = (1..key).step_by(3);
         if bounds.source != Source::Darter
             && !request.path.is_singular()
+            && may_repeat_keys
             && earlier.any(|at| args.at(at) == args.at(key))
         {
             return Err(bounds.uncertain("a search in a key that the command has changed"));

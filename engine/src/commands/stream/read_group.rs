@@ -97,6 +97,7 @@ fn gather(context: &mut ShardContext<'_>, args: &Args<'_>, key: usize) -> Payloa
     };
     let (protocol, now) = (context.caller().protocol, context.now());
     let name = args.at(key);
+    let may_repeat_keys = context.may_repeat_keys;
     let stream = match context.read_as::<Stream>(name) {
         Err(error) => return Payload::Refused(error),
         Ok(None) => return Payload::Refused(no_group(name, options.group)),
@@ -113,6 +114,10 @@ fn gather(context: &mut ShardContext<'_>, args: &Args<'_>, key: usize) -> Payloa
         group,
         now,
     };
+    let start = || match may_repeat_keys {
+        true => reader_of_group.start(args, key),
+        false => (0, group.last_delivered),
+    };
     let delivery = match options.position(args, key, Reader::Member) {
         Ok(Position::After(id)) => {
             write_head(name, &mut reply);
@@ -121,7 +126,7 @@ fn gather(context: &mut ShardContext<'_>, args: &Args<'_>, key: usize) -> Payloa
         }
         Ok(_) if options.claim.is_some() => {
             write_head(name, &mut reply);
-            let (claimed, ids) = reader_of_group.write_idle_and_new(args, key, &mut reply);
+            let (claimed, ids) = reader_of_group.write_idle_and_new(start(), &mut reply);
             if claimed.is_empty() && ids.is_empty() {
                 bytes.clear();
             }
@@ -130,7 +135,7 @@ fn gather(context: &mut ShardContext<'_>, args: &Args<'_>, key: usize) -> Payloa
             delivery
         }
         Ok(_) => {
-            let (_, after) = reader_of_group.start(args, key);
+            let (_, after) = start();
             let ids = match after.next().filter(|_| stream.has_entries_after(after)) {
                 Some(first) => {
                     write_head(name, &mut reply);
@@ -190,11 +195,9 @@ impl GroupReader<'_> {
     /// Writes the entries for `CLAIM`. Returns the ids of the idle ones and of the new ones.
     fn write_idle_and_new(
         &self,
-        args: &Args<'_>,
-        key: usize,
+        (skipped, after): (usize, StreamId),
         reply: &mut ReplyWriter<'_>,
     ) -> (Vec<StreamId>, Vec<StreamId>) {
-        let (skipped, after) = self.start(args, key);
         let (mut claimed, mut ids) = (Vec::new(), Vec::new());
         write_array(reply, |reply| {
             for (entry, pending) in self.idle_entries().skip(skipped).take(self.options.most) {

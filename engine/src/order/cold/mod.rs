@@ -206,7 +206,7 @@ impl Participant {
             | OpKind::TryBlocking { command, .. } => {
                 needs_of(shard, table().row(command), op.db, args, None, now)
             }
-            OpKind::Gather { command, key } => needs_of(
+            OpKind::Gather { command, key, .. } => needs_of(
                 shard,
                 table().row(command),
                 op.db,
