@@ -36,18 +36,14 @@ pub enum Invalidation {
 /// Changed keys with a subscribed prefix. The value is the connection that has changed the key, if it was only one.
 pub type Broadcast = BTreeMap<Box<[u8]>, Option<Origin>>;
 
-struct Prefix {
-    bytes: Box<[u8]>,
-    listeners: usize,
-}
-
 /// Tracked keys and prefixes of a shard, with unsent invalidations.
 #[derive(Default)]
 pub struct TrackTable {
     /// The readers of each key, sorted and never empty.
     readers: HashMap<Box<[u8]>, Vec<Origin>, foldhash::fast::RandomState>,
     items: usize,
-    prefixes: Vec<Prefix>,
+    /// The number of listeners of each prefix.
+    prefixes: BTreeMap<Box<[u8]>, usize>,
     /// The connection that runs the current command.
     writer: Option<Origin>,
     /// True if a database was emptied; that comes before the entries of `invalid`.
@@ -111,8 +107,7 @@ impl TrackTable {
         if let Some((key, readers)) = self.readers.remove_entry(key) {
             self.queue_invalidation(key, readers, writer);
         }
-        let is_match = |prefix: &Prefix| key.starts_with(&prefix.bytes);
-        if self.prefixes.iter().any(is_match) {
+        if self.prefixes.keys().any(|prefix| key.starts_with(prefix)) {
             // With NOLOOP a client gets no invalidations for its own changes, but still those for changes that others
             // made to the same key.
             self.broadcast
@@ -153,21 +148,15 @@ impl TrackTable {
 
     /// Adds a subscription to keys that begin with `prefix`.
     pub fn listen(&mut self, prefix: &[u8]) {
-        match self.prefixes.iter_mut().find(|own| *own.bytes == *prefix) {
-            Some(own) => own.listeners += 1,
-            None => self.prefixes.push(Prefix {
-                bytes: prefix.into(),
-                listeners: 1,
-            }),
-        }
+        *self.prefixes.entry(prefix.into()).or_default() += 1;
     }
 
     /// Removes such a subscription.
     pub fn unlisten(&mut self, prefix: &[u8]) {
-        self.prefixes.retain_mut(|own| {
-            own.listeners -= usize::from(*own.bytes == *prefix);
-            own.listeners > 0
-        });
+        match self.prefixes.get_mut(prefix) {
+            Some(listeners) if *listeners > 1 => *listeners -= 1,
+            _ => _ = self.prefixes.remove(prefix),
+        }
     }
 
     /// True if there are invalidations to send.

@@ -141,7 +141,9 @@ impl TrackingOptions {
     /// Combines the existing prefixes `there` with the requested ones, and returns the new ones separately. Prefixes must not
     /// overlap. The only exception is the empty prefix, which is used when no prefix is given.
     fn listen(&self, there: &BTreeSet<Box<[u8]>>) -> Result<(Mode, Prefixes), CommandError> {
-        for (index, prefix) in self.prefixes.iter().enumerate() {
+        let faulty = with_overlap(there.iter().chain(&self.prefixes).map(|it| &**it).collect());
+        if let Some(index) = self.prefixes.iter().position(|it| faulty.contains(&**it)) {
+            let prefix = &self.prefixes[index];
             if let Some(other) = there.iter().find(|other| overlap(prefix, other)) {
                 return Err(overlapping(prefix, "an existing prefix", other));
             }
@@ -158,6 +160,20 @@ impl TrackingOptions {
         let all = there.iter().chain(&wanted).cloned().collect();
         Ok((Mode::Broadcast(all), wanted))
     }
+}
+
+/// The prefixes that overlap with another one. Sorting puts each right before its extensions.
+fn with_overlap(mut prefixes: Vec<&[u8]>) -> BTreeSet<&[u8]> {
+    prefixes.sort_unstable();
+    let mut found = BTreeSet::new();
+    prefixes.dedup_by(|later, kept| {
+        let extends = later.starts_with(kept);
+        if extends {
+            found.extend([*later, *kept]);
+        }
+        extends
+    });
+    found
 }
 
 fn overlap(one: &[u8], other: &[u8]) -> bool {
