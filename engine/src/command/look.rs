@@ -25,6 +25,11 @@ impl Found {
         self.missing.push(value.is_none());
     }
 
+    /// All results, with an empty word for each missing one.
+    pub fn values(&self) -> &OwnedArgs {
+        &self.values
+    }
+
     /// The result of the lookup with this number.
     pub fn get(&self, number: usize) -> Option<&[u8]> {
         if self.missing.get(number).copied().unwrap_or(true) {

@@ -148,6 +148,17 @@ const ORDER: Argument = Argument::new(
 .optional();
 const ALPHA: Argument = Argument::word("sorting", "ALPHA").optional();
 
+/// Refuses a list of words that their 32-bit offsets can't address.
+fn check_size(bytes: usize) -> Result<(), CommandError> {
+    let error =
+        CommandError::new("ERR SORT can't handle more than 4 GiB of elements, keys or values");
+    u32::try_from(bytes).map(drop).or(Err(error))
+}
+
+fn bytes_of(words: &OwnedArgs) -> usize {
+    words.as_args().iter().map(<[u8]>::len).sum()
+}
+
 fn gather(
     context: &mut ShardContext<'_>,
     args: &Args<'_>,
@@ -156,7 +167,8 @@ fn gather(
 ) -> Payload {
     match Options::parse(args, storing) {
         Ok(options) if key == SOURCE => match source::elements(context, args.at(key), &options) {
-            Ok(elements) => Payload::Words(elements),
+            Ok(elements) => check_size(bytes_of(&elements))
+                .map_or_else(Payload::Refused, |()| Payload::Words(elements)),
             Err(error) => Payload::Refused(error),
         },
         // The old value of the destination is not needed. Errors in the options are reported by the decision.
@@ -171,7 +183,21 @@ fn reach(args: &Args<'_>, storing: Storing) -> Reach {
 /// Keys for the next round of lookups. The first round is that of `BY`; its weights sort the elements, and the second round
 /// follows `GET` for the selected range.
 fn next(args: &Args<'_>, payloads: &mut [Payload], storing: Storing) -> OwnedArgs {
-    let nothing = OwnedArgs::new();
+    try_next(args, payloads, storing).unwrap_or_else(|error| {
+        payloads[0] = Payload::Refused(error);
+        OwnedArgs::new()
+    })
+}
+
+fn try_next(
+    args: &Args<'_>,
+    payloads: &mut [Payload],
+    storing: Storing,
+) -> Result<OwnedArgs, CommandError> {
+    let nothing = Ok(OwnedArgs::new());
+    if let Some(Payload::Found(found)) = payloads.last() {
+        check_size(bytes_of(found.values()))?;
+    }
     let (Ok(options), Some(Payload::Words(elements))) =
         (Options::parse(args, storing), payloads.first())
     else {
@@ -190,8 +216,7 @@ fn next(args: &Args<'_>, payloads: &mut [Payload], storing: Storing) -> OwnedArg
             (Some(_), Some(Payload::Found(found))) => Some(found),
             _ => None,
         };
-        let arranged = arrange(&options, elements, weights);
-        payloads[0] = arranged.map_or_else(Payload::Refused, Payload::Words);
+        payloads[0] = Payload::Words(arrange(&options, elements, weights)?);
     }
     match &payloads[0] {
         Payload::Words(elements) => lookups(elements, options.gets()),
@@ -199,12 +224,12 @@ fn next(args: &Args<'_>, payloads: &mut [Payload], storing: Storing) -> OwnedArg
     }
 }
 
-fn lookups(elements: &OwnedArgs, patterns: &[Pattern<'_>]) -> OwnedArgs {
-    let elements = elements.as_args();
+fn lookups(elements: &OwnedArgs, patterns: &[Pattern<'_>]) -> Result<OwnedArgs, CommandError> {
+    let (bytes, elements) = (bytes_of(elements), elements.as_args());
     let count = elements.len() * patterns.len();
     let sizes: usize = patterns.iter().map(Pattern::size).sum();
-    let bytes: usize = elements.iter().map(<[u8]>::len).sum();
     let bytes = bytes * patterns.len() + sizes * elements.len();
+    check_size(bytes)?;
     let mut words = OwnedArgs::with_capacity(count * WIDTH, bytes);
     let mut name = Vec::new();
     for element in elements.iter() {
@@ -216,7 +241,7 @@ fn lookups(elements: &OwnedArgs, patterns: &[Pattern<'_>]) -> OwnedArgs {
             }
         }
     }
-    words
+    Ok(words)
 }
 
 fn decide(
@@ -252,6 +277,7 @@ fn decide(
     each_value(&options, &elements, &found, |value| {
         values.push(value.unwrap_or_default())
     });
+    check_size(bytes_of(&values))?;
     payloads[1] = if length > 0 {
         Payload::Words(values)
     } else {
