@@ -176,6 +176,31 @@ fn pair(scene: &Scene) -> (Server, Server) {
     (primary, replica)
 }
 
+#[test]
+#[ignore = "starts processes"]
+fn a_primary_lists_a_member_of_a_later_term_under_its_address() {
+    let scene = Scene::new("member-later-term");
+    let (mut primary, second) = pair(&scene);
+    let third = Server::with_options(2, &MEMBER);
+    follow(&mut connect(third.address()), primary.address());
+    until_counted(&primary, 2);
+    order(&primary, "SET orders 1");
+    shut_down(&mut primary);
+    order(&second, "REPLICAOF NO ONE");
+    follow(&mut connect(third.address()), second.address());
+    assert_eq!(orders_on_primary([&second].into_iter()), Some(1));
+    primary.restart();
+    order(
+        &third,
+        &format!("REPLICAOF 127.0.0.1 {}", primary.address().port()),
+    );
+    let listed = format!("ip=127.0.0.1,port={},", third.address().port());
+    let mut client = connect(primary.address());
+    until("the primary lists the replica with newer data", || {
+        info(&mut client, "replication", "slave0").starts_with(&listed)
+    });
+}
+
 /// Messages are in the stream, but not in the AOF. The primary must not seem to be behind for that.
 #[test]
 #[ignore = "starts processes"]

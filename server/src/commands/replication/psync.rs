@@ -150,14 +150,17 @@ fn begin(
             "ERR SYNC and PSYNC are invalid with pending output",
         ));
     }
-    let peer = ip(connection);
-    let introduction = connection.replication.introduction();
-    introduction.is_mute = is_mute;
-    if introduction.ip.is_empty() {
-        introduction.ip = peer;
-    }
+    note_address(connection);
+    connection.replication.introduction().is_mute = is_mute;
     admit_member(core, connection, request)?;
     Ok(Answered::Nothing)
+}
+
+/// Takes the address of the connection for that of the replica, unless it has announced one.
+pub(super) fn note_address(connection: &mut Connection) {
+    if connection.replication.introduction().ip.is_empty() {
+        connection.replication.introduction().ip = ip(connection);
+    }
 }
 
 fn ip(connection: &Connection) -> String {

@@ -58,6 +58,7 @@ fn replconf(
         let text = std::str::from_utf8(args.at(2)).ok();
         let hello = text.and_then(|text| text.parse().ok());
         let hello = hello.ok_or(CommandError::SYNTAX)?;
+        super::psync::note_address(call.connection);
         match greet_member(&mut call.core.context, call.connection, hello)? {
             Some(welcome) => reply.simple(&format!("MEMBER {welcome}")),
             None => reply.ok(),
