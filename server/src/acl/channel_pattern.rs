@@ -1,5 +1,7 @@
 //! Channels that a selector allows: all, or those that match one of its glob patterns (`&p`).
 
+use std::collections::BTreeSet;
+
 use engine::key::glob::{Case, matches};
 
 use super::rule::{RuleError, has_blanks};
@@ -19,22 +21,23 @@ pub enum Channels {
     /// All channels.
     All,
     /// Channels that match one of these glob patterns.
-    Of(Vec<Box<[u8]>>),
+    /// The list has their order, and the set finds them.
+    Of(Vec<Box<[u8]>>, BTreeSet<Box<[u8]>>),
 }
 
 impl Channels {
     /// No channels.
-    pub const NONE: Self = Channels::Of(Vec::new());
+    pub const NONE: Self = Channels::Of(Vec::new(), BTreeSet::new());
 
     /// True if the channel or the pattern is allowed.
     pub fn permit(&self, named: Named<'_>) -> bool {
-        let Channels::Of(globs) = self else {
+        let Channels::Of(globs, known) = self else {
             return true;
         };
-        globs.iter().any(|glob| match named {
-            Named::Channel(name) => matches(glob, name, Case::Exact),
-            Named::Pattern(pattern) => **glob == *pattern,
-        })
+        match named {
+            Named::Channel(name) => globs.iter().any(|glob| matches(glob, name, Case::Exact)),
+            Named::Pattern(pattern) => known.contains(pattern),
+        }
     }
 
     /// Adds a glob pattern.
@@ -42,13 +45,13 @@ impl Channels {
     /// # Errors
     /// All channels are allowed already, or the pattern contains blanks. Then nothing changes.
     pub(super) fn add(&mut self, glob: &[u8]) -> Result<(), RuleError> {
-        let Channels::Of(globs) = self else {
+        let Channels::Of(globs, known) = self else {
             return Err(RuleError::AllChannelsAlready);
         };
         if has_blanks(glob) {
             return Err(RuleError::Syntax);
         }
-        if !globs.iter().any(|known| **known == *glob) {
+        if known.insert(glob.into()) {
             globs.push(glob.into());
         }
         Ok(())
@@ -58,7 +61,7 @@ impl Channels {
     pub fn globs(&self) -> &[Box<[u8]>] {
         match self {
             Channels::All => &[],
-            Channels::Of(globs) => globs,
+            Channels::Of(globs, _) => globs,
         }
     }
 }

@@ -79,9 +79,9 @@ impl KeyPattern {
         self.permission.read && *self.glob == *b"*"
     }
 
-    /// True if both patterns match the same keys.
-    pub(super) fn has_glob_of(&self, other: &Self) -> bool {
-        self.glob == other.glob
+    /// The pattern without its permission.
+    pub(super) fn glob(&self) -> &[u8] {
+        &self.glob
     }
 
     /// Adds the permissions of `other`.

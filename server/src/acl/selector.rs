@@ -1,6 +1,8 @@
 //! Selector: a set of allowed commands, with the keys and channels they may access. A user has a root selector, and optionally
 //! others in parentheses.
 
+use std::collections::BTreeMap;
+
 use super::channel_pattern::Channels;
 use super::check::Use;
 use super::command_rules::CommandRules;
@@ -14,17 +16,17 @@ use super::rule::RuleError;
 pub enum Keys {
     /// All keys.
     All,
-    /// Keys that match one of these patterns.
-    Of(Vec<KeyPattern>),
+    /// Keys that match one of these patterns. The map has the index of each glob.
+    Of(Vec<KeyPattern>, BTreeMap<Box<[u8]>, usize>),
 }
 
 impl Keys {
-    const NONE: Self = Keys::Of(Vec::new());
+    const NONE: Self = Keys::Of(Vec::new(), BTreeMap::new());
 
     fn permit(&self, key: &[u8], needed: Permission) -> bool {
         match self {
             Keys::All => true,
-            Keys::Of(patterns) => patterns.iter().any(|pattern| pattern.permits(key, needed)),
+            Keys::Of(patterns, _) => patterns.iter().any(|pattern| pattern.permits(key, needed)),
         }
     }
 
@@ -32,16 +34,17 @@ impl Keys {
     fn permit_reading_all(&self) -> bool {
         match self {
             Keys::All => true,
-            Keys::Of(patterns) => patterns.iter().any(KeyPattern::permits_reading_all),
+            Keys::Of(patterns, _) => patterns.iter().any(KeyPattern::permits_reading_all),
         }
     }
 
     fn add(&mut self, rule: &[u8]) -> Result<(), RuleError> {
-        let Keys::Of(patterns) = self else {
+        let Keys::Of(patterns, indices) = self else {
             return Err(RuleError::AllKeysAlready);
         };
         let new = KeyPattern::read(rule)?;
-        match patterns.iter_mut().find(|known| known.has_glob_of(&new)) {
+        let index = *indices.entry(new.glob().into()).or_insert(patterns.len());
+        match patterns.get_mut(index) {
             Some(known) => known.widen(&new),
             None => patterns.push(new),
         }
@@ -178,7 +181,7 @@ impl Selector {
     pub fn key_rules(&self) -> Vec<u8> {
         match &self.keys {
             Keys::All => b"~*".to_vec(),
-            Keys::Of(patterns) => {
+            Keys::Of(patterns, _) => {
                 let rules: Vec<Vec<u8>> = patterns.iter().map(KeyPattern::rule).collect();
                 rules.join(&b' ')
             }
@@ -189,7 +192,7 @@ impl Selector {
     pub fn channel_rules(&self) -> Vec<u8> {
         match &self.channels {
             Channels::All => b"&*".to_vec(),
-            Channels::Of(globs) => {
+            Channels::Of(globs, _) => {
                 let rules = globs.iter().map(|glob| [b"&", &glob[..]].concat());
                 rules.collect::<Vec<_>>().join(&b' ')
             }
@@ -210,7 +213,7 @@ impl Selector {
     pub(super) fn rules(&self) -> Vec<u8> {
         let reset = match self.channels {
             Channels::All => Vec::new(),
-            Channels::Of(_) => b"resetchannels".to_vec(),
+            Channels::Of(..) => b"resetchannels".to_vec(),
         };
         let parts = [
             self.key_rules(),

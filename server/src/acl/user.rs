@@ -184,7 +184,7 @@ impl User {
         let is_all = |selector: &Selector| matches!(selector.channels(), Channels::All);
         let has = |glob: &[u8]| {
             self.selectors()
-                .any(|selector| selector.channels().globs().iter().any(|own| **own == *glob))
+                .any(|selector| selector.channels().permit(Named::Pattern(glob)))
         };
         self.selectors().any(is_all)
             || before.selectors().all(|selector| {
