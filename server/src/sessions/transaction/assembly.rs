@@ -28,7 +28,7 @@ pub(super) struct Assembly {
     pub(super) later: Option<ShardsPart>,
     /// All queued commands.
     pub(super) queue: Vec<QueuedCommand>,
-    /// Number of these commands that were reported to MONITOR clients.
+    /// Number of these commands that were reported to MONITOR clients. All of them have replies.
     pub(super) shown: usize,
     /// Arguments of EXEC.
     pub(super) exec: OwnedArgs,
@@ -37,6 +37,6 @@ pub(super) struct Assembly {
 impl Assembly {
     /// Returns the index of the first missing reply.
     pub(super) fn next_missing(&self) -> Option<usize> {
-        self.pieces.iter().position(Option::is_none)
+        (self.shown..self.pieces.len()).find(|at| self.pieces[*at].is_none())
     }
 }
