@@ -5,6 +5,7 @@ pub mod command_table;
 pub mod differential;
 pub mod fuzz;
 pub mod hand_driven;
+pub mod instructions;
 pub mod members;
 pub mod memory_tier;
 mod network;

@@ -6,6 +6,7 @@ mod client_and_config;
 mod command_docs;
 mod fuzz;
 mod fuzz_links;
+mod growth;
 mod half_closed;
 mod handover;
 mod hanging_core;

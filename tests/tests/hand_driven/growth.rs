@@ -1,0 +1,400 @@
+//! Ten times the keys, elements or pipeline cost about ten times the memory and work, for every
+//! command of the table. The cases are in `data/growth.txt`.
+//!
+//! `GROWTH_CASES` selects the cases that contain one of its texts, which commas separate.
+
+use std::collections::BTreeSet;
+
+use darter_tests::hand_driven::{ClientId, HandDriven, with_cold_values};
+use darter_tests::instructions::with_counter;
+use engine::command::args::OwnedArgs;
+use engine::command::spec::{Argument, ArgumentKind, Run};
+use engine::command::table::{CommandId, table};
+use engine::effect::stream::encode;
+use server::config::settings::Settings;
+
+const CASES: &str = include_str!("../../data/growth.txt");
+
+/// Words of the cases that stand for texts with spaces or special characters.
+const TEXTS: [(&str, &str); 5] = [
+    ("NEW", ">"),
+    ("EMPTY", ""),
+    (
+        "READER",
+        "for _, key in ipairs(KEYS) do redis.call('get', key) end",
+    ),
+    (
+        "WRITER",
+        "for _, key in ipairs(KEYS) do redis.call('incr', key) end",
+    ),
+    (
+        "LIBRARY",
+        "#!lua name=l\nredis.register_function{function_name='read', flags={'no-writes'}, \
+         callback=function(keys) return redis.call('mget', unpack(keys)) end}",
+    ),
+];
+
+/// Variadic commands that refuse many arguments on a single server.
+#[rustfmt::skip]
+const WITHOUT_CASE: &[&str] = &[
+    // These take each slot or parameter at most once.
+    "cluster|addslots", "cluster|addslotsrange", "cluster|delslots", "cluster|delslotsrange",
+    "cluster|migrateslots", "trimslots", "debug|trim-slots", "hotkeys|start", "config|set",
+    // DEBUG is off by default.
+    "debug|digest-value",
+    // There are no modules, and only other servers may forward.
+    "module|load", "module|loadex", "forward",
+];
+
+/// Commands that can't be repeated in a pipeline.
+#[rustfmt::skip]
+const WITHOUT_PIPELINE: &[&str] = &[
+    // These end the connection, or change what it is.
+    "quit", "shutdown", "sync", "psync", "monitor",
+    // These need another server, or wait.
+    "replicaof", "slaveof", "migrate", "wait", "client|pause",
+    // The work of these is fixed and long, or done by a thread.
+    "save", "bgsave", "bgrewriteaof", "pfselftest", "memory|malloc-stats", "memory|purge",
+];
+
+struct Case {
+    setup: String,
+    measured: String,
+    /// The smaller of the two sizes.
+    size: usize,
+    /// True if the arguments are generated, so that the command may refuse them.
+    is_generated: bool,
+}
+
+/// Splits `text` into the parts before, within and after its first pair of brackets.
+fn around(text: &str, open: char, close: char) -> Option<(&str, &str, &str)> {
+    let (before, rest) = text.split_once(open)?;
+    let (within, after) = rest.split_once(close)?;
+    Some((before, within, after))
+}
+
+fn written_cases() -> Vec<Case> {
+    let mut cases = Vec::new();
+    for line in CASES
+        .lines()
+        .filter(|it| !it.is_empty() && !it.starts_with('#'))
+    {
+        let (setup, measured) = line.split_once(" => ").unwrap_or(("", line));
+        let (before, choices, after) = around(measured, '(', ')').unwrap_or((measured, "", ""));
+        cases.extend(choices.split('|').map(|choice| Case {
+            setup: setup.to_owned(),
+            measured: format!("{before}{choice}{after}"),
+            size: 200,
+            is_generated: false,
+        }));
+    }
+    cases
+}
+
+/// The required arguments, with 1 for each value. Adds the names of the keys to `keys`.
+fn sample(arguments: &[Argument], keys: &mut Vec<String>) -> String {
+    let words = |argument: &Argument| {
+        let value = match argument.kind {
+            ArgumentKind::Key(_) => {
+                keys.push(format!("{}#", argument.name));
+                keys[keys.len() - 1].clone()
+            }
+            ArgumentKind::PureToken => String::new(),
+            ArgumentKind::OneOf(choices) => sample(&choices[..1], keys),
+            ArgumentKind::Block(parts) => sample(parts, keys),
+            _ if argument.name == "path" => "$".to_owned(),
+            _ => "1".to_owned(),
+        };
+        format!(" {} {value}", argument.token)
+    };
+    arguments
+        .iter()
+        .filter(|it| !it.optional)
+        .map(words)
+        .collect()
+}
+
+/// A pipeline of the command, on keys of its type.
+fn pipeline_of(id: CommandId) -> Case {
+    let (docs, mut keys) = (&table().row(id).docs, Vec::new());
+    let command = table().full_name(id).replace('|', " ") + &sample(docs.arguments, &mut keys);
+    let create = match docs.group {
+        "string" | "bitmap" | "generic" => "<SET @ 1;>",
+        "list" => "<RPUSH @ 1;>",
+        "set" => "<SADD @ 1;>",
+        "hash" => "<HSET @ 1 1;>",
+        "sorted-set" | "geo" => "<ZADD @ 1 1;>",
+        "stream" => "<XADD @ 1 1 1;XGROUP CREATE @ 1 0;>",
+        "json" => "<JSON.SET @ $ [1];>",
+        _ => "",
+    };
+    Case {
+        setup: keys.iter().map(|key| create.replace('@', key)).collect(),
+        measured: format!("<{command};>"),
+        // Some commands about the server take milliseconds.
+        size: if keys.is_empty() { 2 } else { 20 },
+        is_generated: true,
+    }
+}
+
+fn pipelines() -> Vec<Case> {
+    server::commands::register();
+    let has_pipeline = |id: &CommandId| {
+        !matches!(table().row(*id).run, Run::Container)
+            && !WITHOUT_PIPELINE.contains(&table().full_name(*id))
+    };
+    table()
+        .ids()
+        .filter(has_pipeline)
+        .map(pipeline_of)
+        .collect()
+}
+
+fn commands(pattern: &str, size: usize) -> Vec<OwnedArgs> {
+    let pattern = pattern.replace('%', &size.to_string());
+    let (mut text, mut rest) = (String::new(), pattern.as_str());
+    while let Some((before, repeated, after)) = around(rest, '<', '>') {
+        text += before;
+        text.extend((1..=size).map(|number| repeated.replace('#', &number.to_string())));
+        rest = after;
+    }
+    text += rest;
+    let bytes = |word| {
+        TEXTS
+            .iter()
+            .find(|it| it.0 == word)
+            .map_or(word, |it| it.1)
+            .as_bytes()
+    };
+    text.split_terminator(';')
+        .map(|line| line.split_ascii_whitespace().map(bytes).collect())
+        .collect()
+}
+
+/// The commands in RESP, and a PING whose reply shows that all have run.
+fn request(pattern: &str, size: usize) -> Vec<u8> {
+    let mut bytes = Vec::new();
+    for words in commands(pattern, size) {
+        encode(&words.as_args(), &mut bytes);
+    }
+    [&bytes[..], b"PING done\r\n"].concat()
+}
+
+/// Leaves a replication backlog behind, so that the cost of a write includes its log entries.
+fn record_writes(server: &mut HandDriven) {
+    let (replica, observer) = (server.connect(), server.connect());
+    server.send(replica, b"SYNC\r\n");
+    server.settle();
+    server.leave(replica);
+    assert!(
+        server
+            .ask(observer, "INFO replication")
+            .contains("repl_backlog_active:1")
+    );
+}
+
+/// The quantity that is compared.
+#[derive(Clone, Copy)]
+enum Meter<'a> {
+    /// All allocated bytes, including those that were freed again.
+    Bytes,
+    /// Instructions, with their counter.
+    Instructions(&'a dyn Fn() -> u64),
+}
+
+impl Meter<'_> {
+    fn read(self) -> u64 {
+        match self {
+            Meter::Bytes => tikv_jemalloc_ctl::thread::allocatedp::read().unwrap().get(),
+            Meter::Instructions(count) => count(),
+        }
+    }
+
+    /// Highest cost of ten times the size. Buffers double, and sorting costs a little more.
+    fn limit(self, small: u64) -> u64 {
+        match self {
+            Meter::Bytes => 20 * small + (256 << 10),
+            Meter::Instructions(_) => 16 * small,
+        }
+    }
+}
+
+impl Case {
+    fn check_replies(&self, server: &mut HandDriven, client: ClientId) -> Result<(), String> {
+        let replies = String::from_utf8_lossy(&server.take_received(client)).into_owned();
+        match replies.lines().find(|line| line.starts_with('-')) {
+            Some(error) if !self.is_generated => Err(error.to_owned()),
+            _ if replies.ends_with("done\r\n") || replies.ends_with("+QUEUED\r\n") => Ok(()),
+            _ => Err("replies are missing".to_owned()),
+        }
+    }
+
+    fn cost(&self, mut server: HandDriven, size: usize, meter: Meter<'_>) -> Result<u64, String> {
+        let client = server.connect();
+        if !self.is_generated {
+            record_writes(&mut server);
+            // Both sizes must have the same encoding.
+            server.ask(client, "CONFIG SET hash-max-listpack-entries 128");
+        }
+        server.send(client, &request(&self.setup, size));
+        server.settle();
+        self.check_replies(&mut server, client)?;
+        // With `tier-always`, each turn of this server would walk through all fetched values.
+        let operator = server.connect();
+        let reply = server.ask(operator, "CONFIG SET tier-always no maxmemory 100gb");
+        assert_eq!(reply, "+OK\r\n");
+        server.send(client, &request(&self.measured, size));
+        let before = meter.read();
+        server.settle();
+        // Blocked commands reach their timeout.
+        server.pass(5);
+        let cost = meter.read() - before;
+        assert!(cost > 0, "the meter counts");
+        self.check_replies(&mut server, client).map(|()| cost)
+    }
+
+    fn check(&self, server: impl Fn() -> HandDriven, meter: Meter<'_>) -> Result<(), String> {
+        let small = self.cost(server(), self.size, meter)?;
+        let large = self.cost(server(), 10 * self.size, meter)?;
+        match large <= meter.limit(small) {
+            true => Ok(()),
+            false => Err(format!("grows from {small} to {large}")),
+        }
+    }
+}
+
+fn check_all(cases: &[Case], settings: &Settings, meter: Meter<'_>) {
+    let wanted = std::env::var("GROWTH_CASES").unwrap_or_default();
+    let is_wanted = |case: &&Case| wanted.split(',').any(|it| case.measured.contains(it));
+    let mut faults = Vec::new();
+    for case in cases.iter().filter(is_wanted) {
+        for shards in [1, 16] {
+            if let Err(why) = case.check(|| HandDriven::new(shards, settings.clone()), meter) {
+                eprintln!("{} {shards} {why}", case.measured); // TEMP
+                faults.push(format!("{} on {shards} shards: {why}", case.measured));
+            }
+        }
+    }
+    assert!(faults.is_empty(), "\n{}", faults.join("\n"));
+}
+
+fn check_instructions(test: &str, cases: &[Case], settings: &Settings) {
+    with_counter(test, |count| {
+        check_all(cases, settings, Meter::Instructions(count))
+    });
+}
+
+fn is_variadic(arguments: &[Argument]) -> bool {
+    arguments.iter().any(|it| match it.kind {
+        ArgumentKind::OneOf(inner) | ArgumentKind::Block(inner) => {
+            it.multiple || is_variadic(inner)
+        }
+        _ => it.multiple,
+    })
+}
+
+#[test]
+fn every_variadic_command_has_a_case() {
+    server::commands::register();
+    let variadic = table()
+        .ids()
+        .filter(|id| is_variadic(table().row(*id).docs.arguments));
+    let mut lacking: BTreeSet<&str> = variadic.map(|id| table().full_name(id)).collect();
+    for case in written_cases() {
+        for words in commands(&case.measured, 50)
+            .iter()
+            .map(OwnedArgs::as_args)
+            .filter(|it| it.len() > 50)
+        {
+            lacking.remove(table().full_name(table().resolve(&words).unwrap()));
+        }
+    }
+    assert_eq!(lacking, WITHOUT_CASE.iter().copied().collect());
+}
+
+#[test]
+fn memory_follows_the_arguments() {
+    check_all(&written_cases(), &Settings::default(), Meter::Bytes);
+}
+
+#[test]
+fn memory_follows_the_pipeline() {
+    check_all(&pipelines(), &Settings::default(), Meter::Bytes);
+}
+
+#[test]
+fn a_command_is_not_copied_for_each_shard() {
+    let case = Case {
+        setup: String::new(),
+        measured: format!("MSETNX <k# {} >", "v".repeat(4000)),
+        size: 200,
+        is_generated: false,
+    };
+    let [few, many] = [2, 32].map(|shards| {
+        case.cost(
+            HandDriven::new(shards, Settings::default()),
+            case.size,
+            Meter::Bytes,
+        )
+        .unwrap()
+    });
+    assert!(many < 2 * few, "{few} and {many} bytes");
+}
+
+#[test]
+fn sort_refuses_keys_beyond_4_gib() {
+    let mut server = HandDriven::new(2, Settings::default());
+    let client = server.connect();
+    let pattern = "p".repeat(1 << 20);
+    server.send(
+        client,
+        &request(&format!("RPUSH k <1 >;SORT k BY {pattern}*"), 4097),
+    );
+    server.settle();
+    assert!(server.take_text(client).contains("-ERR SORT can't handle"));
+}
+
+#[test]
+fn a_stream_that_is_named_twice_among_many_delivers_once() {
+    let lines =
+        "<XADD k# 1 f entry;XGROUP CREATE k# g 0;>XREADGROUP GROUP g c STREAMS <k# > k1 <NEW > NEW";
+    for shards in [1, 16] {
+        let mut server = HandDriven::new(shards, Settings::default());
+        let client = server.connect();
+        server.send(client, &request(lines, 100));
+        server.settle();
+        assert_eq!(server.take_text(client).matches("entry").count(), 100);
+    }
+}
+
+#[test]
+#[ignore = "needs valgrind"]
+fn work_follows_the_arguments() {
+    check_instructions(
+        "work_follows_the_arguments",
+        &written_cases(),
+        &Settings::default(),
+    );
+}
+
+#[test]
+#[ignore = "needs valgrind"]
+fn work_follows_the_pipeline() {
+    check_instructions(
+        "work_follows_the_pipeline",
+        &pipelines(),
+        &Settings::default(),
+    );
+}
+
+#[test]
+#[ignore = "needs valgrind"]
+fn work_follows_the_cold_keys() {
+    let mut cases = written_cases();
+    cases.retain(|case| case.setup.contains("k#"));
+    check_instructions(
+        "work_follows_the_cold_keys",
+        &cases,
+        &with_cold_values(Settings::default()),
+    );
+}
