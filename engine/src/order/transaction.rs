@@ -10,7 +10,9 @@
 //! - All locks are requested in one flush, so that every core puts transactions in the same order.
 //! - The unlock is sent after the last apply, in the same or a later flush. The reply leaves after that flush.
 
-use super::block::{Client, TransactionId};
+use std::sync::Arc;
+
+use super::block::{Block, Client, OpKind, ReplyTo, TransactionId};
 use super::core::Queued;
 use super::exclusive::Exclusive;
 use super::key_copies::KeyCopies;
@@ -19,6 +21,7 @@ use super::lookups::Lookups;
 use super::plan::Plan;
 use super::stamp::ShardId;
 use crate::command::args::OwnedArgs;
+use crate::command::execute::may_repeat_keys;
 use crate::command::payload::Payload;
 use crate::command::spec::{Command, Join, Reach, Run};
 use crate::command::table::{CommandId, table};
@@ -30,6 +33,10 @@ use crate::shard::context::Caller;
 use crate::shard::tiering::UNREADABLE;
 use crate::shard::waiting::WaiterId;
 use crate::value::string::shared::SharedBytes;
+
+/// Most bytes that are copied to give each key of a command its words. Longer commands are shared,
+/// which costs allocations and a counter that several cores write.
+const MAX_COPIED_BYTES: usize = 2048;
 
 /// One element of EXEC's reply.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -70,7 +77,11 @@ pub(super) struct Unit {
     pub command: Option<CommandId>,
     pub db: DbIndex,
     pub args: OwnedArgs,
+    /// The same words for all blocks, if copies would exceed [`MAX_COPIED_BYTES`].
+    shared_args: Option<Arc<OwnedArgs>>,
     pub plan: Plan,
+    /// False if the command is known to name no key twice.
+    pub may_repeat_keys: bool,
     /// Replies of the parts, indexed by shard if there are several.
     pub parts: Vec<Vec<u8>>,
     /// Payloads read from the keys, in the order of the keys, followed by the results of each round of lookups.
@@ -104,9 +115,20 @@ impl Unit {
             Plan::Split(_) | Plan::Everywhere => (shards as usize, 0),
             Plan::Steps(keys) => (0, keys.len()),
         };
+        let may_repeat_keys = match &plan {
+            Plan::Steps(keys) => may_repeat_keys(
+                table().row(command),
+                &args.as_args(),
+                keys.iter().map(|it| it.0),
+            ),
+            _ => true,
+        };
         Unit {
             command: Some(command),
+            may_repeat_keys,
             db,
+            shared_args: (payloads * args.allocated() > MAX_COPIED_BYTES)
+                .then(|| Arc::new(args.clone())),
             args,
             plan,
             parts: vec![Vec::new(); parts],
@@ -129,6 +151,8 @@ impl Unit {
             command: None,
             db,
             args: OwnedArgs::new(),
+            shared_args: None,
+            may_repeat_keys: true,
             plan: Plan::One(here),
             parts: Vec::new(),
             payloads: Vec::new(),
@@ -144,6 +168,20 @@ impl Unit {
 
     pub(super) fn row(&self) -> Option<&'static Command> {
         self.command.map(|id| table().row(id))
+    }
+
+    /// Adds an operation on one of the command's keys to `block`.
+    pub(super) fn push_for_key(
+        &self,
+        block: &mut Block,
+        kind: OpKind,
+        caller: Caller,
+        reply_to: ReplyTo,
+    ) {
+        match &self.shared_args {
+            Some(words) => block.push_shared(kind, self.db, caller, reply_to, words),
+            None => block.push_args(kind, self.db, caller, reply_to, &self.args.as_args()),
+        }
     }
 
     /// Joins the replies of the parts.

@@ -23,6 +23,13 @@ fn group(name: &str, options: &[&str]) -> Group {
     let group = Group::with_options(name, &[Watcher::Darter; 3], &options);
     (0..3).for_each(|server| group.configure(server, &group.sentinels_line()));
     until_counted(&group.nodes[0].server, 2);
+    // A Sentinel lists a replica while a thread still writes it to the file.
+    until("the Sentinels have saved the group", || {
+        (0..3).all(|index| {
+            let file = fs::read_to_string(group.scene.path(&format!("sentinel{index}.conf")));
+            file.is_ok_and(|text| text.matches("sentinel known-").count() == 4)
+        })
+    });
     group
 }
 
@@ -167,6 +174,31 @@ fn pair(scene: &Scene) -> (Server, Server) {
     follow(&mut connect(replica.address()), primary.address());
     until_counted(&primary, 1);
     (primary, replica)
+}
+
+#[test]
+#[ignore = "starts processes"]
+fn a_primary_lists_a_member_of_a_later_term_under_its_address() {
+    let scene = Scene::new("member-later-term");
+    let (mut primary, second) = pair(&scene);
+    let third = Server::with_options(2, &MEMBER);
+    follow(&mut connect(third.address()), primary.address());
+    until_counted(&primary, 2);
+    order(&primary, "SET orders 1");
+    shut_down(&mut primary);
+    order(&second, "REPLICAOF NO ONE");
+    follow(&mut connect(third.address()), second.address());
+    assert_eq!(orders_on_primary([&second].into_iter()), Some(1));
+    primary.restart();
+    order(
+        &third,
+        &format!("REPLICAOF 127.0.0.1 {}", primary.address().port()),
+    );
+    let listed = format!("ip=127.0.0.1,port={},", third.address().port());
+    let mut client = connect(primary.address());
+    until("the primary lists the replica with newer data", || {
+        info(&mut client, "replication", "slave0").starts_with(&listed)
+    });
 }
 
 /// Messages are in the stream, but not in the AOF. The primary must not seem to be behind for that.

@@ -138,7 +138,8 @@ pub(super) fn needs_of(
                 });
             }
         };
-        match spec.only_index() {
+        match only.or(spec.only_index()) {
+            Some(at) if only.is_some() && !spec.contains(args, at) => {}
             Some(at) => check(at),
             None => drop(spec.each(args, &mut check)),
         }
@@ -205,7 +206,7 @@ impl Participant {
             | OpKind::TryBlocking { command, .. } => {
                 needs_of(shard, table().row(command), op.db, args, None, now)
             }
-            OpKind::Gather { command, key } => needs_of(
+            OpKind::Gather { command, key, .. } => needs_of(
                 shard,
                 table().row(command),
                 op.db,
