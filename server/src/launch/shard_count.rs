@@ -13,7 +13,7 @@ const MOST: u64 = 1024;
 /// Bytes of the memory limit for each shard. An idle shard takes about 1 MiB, and a busy one some more for its buffers.
 const MEMORY_PER_SHARD: u64 = 32 << 20;
 
-/// Threads of the limit for each shard. A shard has up to two, and the others are left for files and for probes.
+/// Threads of the limit for each shard. A shard has up to two, the tier takes one, and one is left for files and probes.
 const THREADS_PER_SHARD: u64 = 4;
 
 /// Returns the number of shards. Logs the limit that lowers it.
@@ -34,6 +34,13 @@ pub fn available_memory() -> u64 {
     let system = rustix::system::sysinfo();
     let machine = system.totalram as u64 * u64::from(system.mem_unit.max(1));
     machine.min(Limits::of_process().memory.unwrap_or(u64::MAX))
+}
+
+/// Number of threads that the control group and the user's limit of processes allow.
+pub fn available_threads() -> u64 {
+    let of_user = rustix::process::getrlimit(rustix::process::Resource::Nproc).current;
+    let limits = Limits::of_process().threads.into_iter().chain(of_user);
+    limits.min().unwrap_or(u64::MAX)
 }
 
 /// The lowest limits among the control groups of the process and their parents.

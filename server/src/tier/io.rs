@@ -1,20 +1,17 @@
 //! Runs the jobs of a core's tier: reads are passed to the kernel, and all else to threads. A write that allocates blocks would
 //! need a thread of the kernel anyway.
 
-use std::collections::VecDeque;
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::{Arc, mpsc};
 
-use engine::order::ShardId;
 use engine::shard::Shard;
 use engine::tier::{Done, Job};
-use parking_lot::{Condvar, Mutex};
 use runtime::net::{NetOps, ReadEnd};
 
 use super::file::DiskFile;
+use super::pool::Owner;
 use crate::core::ServerCore;
 use crate::core::context::CoreContext;
-use crate::core::process::Process;
 
 /// Number of reads in flight for commands, on a ring. The engine's default suits threads.
 const RING_DEPTH: usize = 128;
@@ -23,43 +20,12 @@ const AIO_DEPTH: usize = 32;
 
 /// The I/O of one core's tier.
 pub(crate) struct TierIo {
-    pool: Arc<Pool>,
+    owner: Arc<Owner>,
     results: mpsc::Receiver<Done>,
-    /// Threads are kept until the process ends. The engine bounds its jobs, and so their number.
-    threads: usize,
     on_threads: usize,
     in_kernel: usize,
     /// False if all reads need threads.
     has_kernel_reads: bool,
-}
-
-/// Shared state of a core's I/O threads.
-struct Pool {
-    file: Arc<DiskFile>,
-    jobs: Mutex<VecDeque<Job>>,
-    has_job: Condvar,
-    results: mpsc::Sender<Done>,
-    process: Arc<Process>,
-    core: ShardId,
-}
-
-impl Pool {
-    fn work(&self) {
-        loop {
-            let mut jobs = self.jobs.lock();
-            self.has_job.wait_while(&mut jobs, |jobs| jobs.is_empty());
-            let Some(job) = jobs.pop_front() else {
-                continue;
-            };
-            drop(jobs);
-            let done = job.run(&*self.file);
-            self.process.budget.note_thread();
-            if self.results.send(done).is_err() {
-                return;
-            }
-            self.process.wake(self.core);
-        }
-    }
 }
 
 impl TierIo {
@@ -68,18 +34,15 @@ impl TierIo {
         super::open(core, file.clone());
         let ((sender, results), process) = (mpsc::channel(), core.context.process.clone());
         process.tier.is_direct.store(file.is_direct, Relaxed);
-        let pool = Pool {
+        let owner = Owner {
             file,
-            jobs: Mutex::default(),
-            has_job: Condvar::new(),
             results: sender,
             process,
             core: core.context.me(),
         };
         Box::new(TierIo {
-            pool: Arc::new(pool),
+            owner: Arc::new(owner),
             results,
-            threads: 0,
             on_threads: 0,
             in_kernel: 0,
             has_kernel_reads: false,
@@ -88,7 +51,7 @@ impl TierIo {
 
     /// Chooses the way of reading, once the core has its sockets.
     pub(crate) fn start(&mut self, context: &mut CoreContext, ops: &mut NetOps) {
-        if let Err(error) = ops.prepare_reads(&self.pool.file.file) {
+        if let Err(error) = ops.prepare_reads(&self.owner.file.file) {
             if !context.process.tier.reads_on_threads.swap(true, Relaxed) {
                 tracing::info!(
                     "Cold values are read by threads, which is slower. Linux AIO is not available for tier-dir: {error}"
@@ -138,7 +101,7 @@ impl TierIo {
             match job {
                 Job::Read(read) if self.has_kernel_reads => {
                     self.in_kernel += 1;
-                    ops.read_file(self.pool.file.file.clone(), read);
+                    ops.read_file(self.owner.file.file.clone(), read);
                 }
                 job => self.run_on_thread(shard, job),
             }
@@ -146,23 +109,9 @@ impl TierIo {
     }
 
     fn run_on_thread(&mut self, shard: &mut Shard, job: Job) {
-        if !self.provide_thread() {
-            return shard.finish_job(job.run(&*self.pool.file));
+        match self.owner.process.tier.pool.submit(job, &self.owner) {
+            None => self.on_threads += 1,
+            Some(job) => shard.finish_job(job.run(&*self.owner.file)),
         }
-        self.on_threads += 1;
-        self.pool.jobs.lock().push_back(job);
-        self.pool.has_job.notify_one();
-    }
-
-    /// Starts a thread unless one is idle. Returns false if the system allows none at all.
-    fn provide_thread(&mut self) -> bool {
-        if self.on_threads >= self.threads {
-            let (pool, thread) = (
-                self.pool.clone(),
-                std::thread::Builder::new().name("darter-tier".into()),
-            );
-            self.threads += usize::from(thread.spawn(move || pool.work()).is_ok());
-        }
-        self.threads > 0
     }
 }

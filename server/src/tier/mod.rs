@@ -10,6 +10,7 @@ mod core_state;
 pub(crate) mod file;
 pub(crate) mod gates;
 pub(crate) mod io;
+mod pool;
 pub(crate) mod shared;
 
 use std::sync::Arc;

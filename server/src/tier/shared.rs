@@ -68,8 +68,9 @@ impl<T> Figures<T> {
 }
 
 /// State shared by all cores.
-#[derive(Debug, Default)]
+#[derive(Default)]
 pub(crate) struct SharedTier {
+    pub(super) pool: super::pool::Pool,
     /// True if the files bypass the system's cache.
     pub(crate) is_direct: AtomicBool,
     /// True if the kernel takes no reads from some core.
