@@ -54,14 +54,15 @@ fn a_pipeline_is_read_only_as_fast_as_it_runs() {
         "EVAL redis.call('set',KEYS[2],ARGV[1]) 2 other",
         "MSETNX other 1",
     ] {
-        // With io_uring one read takes all that the socket holds, which depends on the system.
-        let server = Server::with_options(2, &["--io-backend", "epoll"]);
-        let mut client = connect(server.address());
-        for number in 0..8000 {
-            client.queue(&format!("{command} row{} {value}", number % 10));
+        for backend in ["auto", "epoll"] {
+            let server = Server::with_options(2, &["--io-backend", backend]);
+            let mut client = connect(server.address());
+            for number in 0..8000 {
+                client.queue(&format!("{command} row{} {value}", number % 10));
+            }
+            let grown = growth(&server, &mut client);
+            assert!(grown < 32, "{grown} MB for 64 MB of {command} on {backend}");
         }
-        let grown = growth(&server, &mut client);
-        assert!(grown < 32, "{grown} MB for 64 MB of {command}");
     }
 }
 

@@ -24,6 +24,9 @@ use std::sync::atomic::{AtomicU16, Ordering};
 /// ID of the only buffer group of the ring.
 pub(super) const GROUP: u16 = 0;
 
+/// Number of buffers up to which a ring grows however few its connections are.
+const ENOUGH_FOR_FEW: usize = 64;
+
 pub(super) struct Buffers {
     /// Ring shared with the kernel; None for epoll, which takes buffers from `free`.
     entries: Option<Mapping>,
@@ -138,8 +141,19 @@ impl Buffers {
         };
     }
 
+    /// Adds buffers unless there are enough for this many connections. Returns true if it has. One
+    /// fast sender would otherwise fill any number of them.
+    pub(super) fn grow_for(&mut self, connections: usize) -> bool {
+        let wanted = (2 * connections).max(ENOUGH_FOR_FEW).min(self.most.into());
+        let grows = usize::from(self.known) < wanted;
+        if grows {
+            self.grow();
+        }
+        grows
+    }
+
     /// Doubles the number of buffers, up to `most`.
-    pub(super) fn grow(&mut self) {
+    fn grow(&mut self) {
         self.add(self.known.max(1));
     }
 

@@ -3,6 +3,9 @@
 //! Usually the kernel fills receive buffers for as long as bytes arrive. A direct read would overtake these. So a connection with
 //! long runs changes to single receptions of a few bytes: after each, the rest is still in the socket. It changes back when its
 //! long runs have ended.
+//!
+//! Single receptions of whole buffers pace a peer that sends faster than the owner works. The usual
+//! operation would take all that its socket holds, before the owner can pause it.
 
 use std::os::fd::{AsFd, RawFd};
 
@@ -20,6 +23,8 @@ const LONG_RUN: usize = 16 << 10;
 const SINGLE_BYTES: u32 = 2 << 10;
 /// The same with TLS, where the owner sees nothing before a whole record.
 const SINGLE_RECORD: u32 = crate::tls::RECORD as u32;
+/// Largest number of bytes in a paced reception.
+const PACED_BYTES: u32 = 16 << 10;
 /// Number of single receptions without a long run after which a connection changes back.
 const SINGLES: u8 = 16;
 /// Largest number of bytes in one direct read, so that other connections do not wait long.
@@ -32,18 +37,35 @@ pub(super) struct Receptions {
     singles_left: u8,
     /// True if the last operation is a single reception.
     is_single: bool,
+    /// Number of further operations that take at most one buffer.
+    paced_left: u8,
 }
 
 impl Receptions {
+    /// Paces a connection whose socket may have filled during a pause. If the peer is still too
+    /// fast, the owner pauses it again before these receptions end.
+    pub(super) fn pace_after_pause(&mut self) {
+        self.paced_left = u8::MAX;
+    }
+
+    /// Paces a connection that has found no buffer, so that all such connections get one next.
+    pub(super) fn pace_after_shortage(&mut self) {
+        self.paced_left = self.paced_left.max(2);
+    }
+
     /// The next receive operation on `fd`.
     pub(super) fn next(&mut self, fd: RawFd, is_encrypted: bool) -> Operation {
-        self.is_single = self.singles_left > 0;
+        let most = match self.singles_left {
+            0 => (self.paced_left > 0).then_some(PACED_BYTES),
+            _ if is_encrypted => Some(SINGLE_RECORD),
+            _ => Some(SINGLE_BYTES),
+        };
+        self.is_single = most.is_some();
         self.singles_left = self.singles_left.saturating_sub(1);
-        match self.is_single {
-            true if is_encrypted => Operation::ReceiveOnce(fd, SINGLE_RECORD),
-            true => Operation::ReceiveOnce(fd, SINGLE_BYTES),
-            false => Operation::Receive(fd),
-        }
+        self.paced_left = self.paced_left.saturating_sub(1);
+        most.map_or(Operation::Receive(fd), |most| {
+            Operation::ReceiveOnce(fd, most)
+        })
     }
 }
 
@@ -85,7 +107,7 @@ impl NetOps {
         }
         if must_change {
             self.pause_receive(conn);
-            self.resume_receive(conn);
+            self.change_receive(conn, Receive::resume);
         }
     }
 }

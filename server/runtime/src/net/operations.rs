@@ -220,6 +220,9 @@ impl NetOps {
 
     /// Receives again after [`NetOps::pause_receive`].
     pub fn resume_receive(&mut self, conn: ConnId) {
+        if let Some(connection) = self.conns.get_mut(conn) {
+            connection.receptions.pace_after_pause();
+        }
         self.change_receive(conn, Receive::resume);
     }
 
@@ -431,7 +434,11 @@ impl NetOps {
         next
     }
 
-    fn change_receive(&mut self, conn: ConnId, change: impl FnOnce(&mut Receive) -> Order) {
+    pub(super) fn change_receive(
+        &mut self,
+        conn: ConnId,
+        change: impl FnOnce(&mut Receive) -> Order,
+    ) {
         if self.conns.get(conn).is_some_and(Connection::is_open) {
             self.change_receive_of_any_stage(conn, change);
         }

@@ -278,7 +278,11 @@ impl Net {
             }
             error => match -error {
                 libc::ENOBUFS => {
-                    self.buffers.grow();
+                    if !self.buffers.grow_for(self.ops.conns.len())
+                        && let Some(connection) = self.ops.conns.get_mut(conn)
+                    {
+                        connection.receptions.pace_after_shortage();
+                    }
                     self.ops
                         .change_receive_of_any_stage(conn, Receive::disarmed);
                 }
