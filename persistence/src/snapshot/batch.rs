@@ -25,6 +25,7 @@ pub struct Batch {
     keys: Vec<Item>,
     /// The decoded value of the only key, after [`Batch::decode`]. Its encoded bytes are freed.
     made: Option<Value>,
+    size: usize,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -67,6 +68,7 @@ impl Batch {
         self.bytes.extend_from_slice(&key.key);
         let key_end = self.bytes.len();
         self.bytes.extend_from_slice(key.value);
+        self.size = self.bytes.len();
         self.keys.push(Item {
             db: key.db,
             expiry: key.expiry,
@@ -90,6 +92,11 @@ impl Batch {
                 self.bytes.shrink_to_fit();
             }
         }
+    }
+
+    /// Approximate memory in bytes. Decoding does not change it.
+    pub fn size(&self) -> usize {
+        self.size + size_of_val(&self.keys[..])
     }
 
     /// Number of keys.

@@ -4,6 +4,7 @@ use super::core_state::CoreSnapshots;
 use crate::core::context::CoreContext;
 use engine::shard::Shard;
 use persistence::snapshot::batch::{Batch, Loaded};
+use runtime::allocator::thread_allocated;
 use std::time::{Duration, Instant};
 
 /// Maximum duration of decoding in a tick. Clients may wait that long for a reply, but most of their commands are refused
@@ -12,6 +13,10 @@ const SLICE: Duration = Duration::from_millis(5);
 
 /// Number of keys that are decoded between two readings of the clock.
 const AT_ONCE: usize = 32;
+
+/// Bytes of new values after which a slice ends on a server with a tier. The core then checks
+/// whether memory is full.
+const TIER_SLICE_BYTES: i64 = 256 << 10;
 
 /// Maximum number of empty keys that the log names. The summary at the end of the load has their total.
 const MOST_NAMED: u64 = 10;
@@ -29,6 +34,13 @@ impl CoreSnapshots {
             return false;
         }
         let end = Instant::now() + SLICE;
+        let max_allocated = context
+            .engine
+            .shard_ref()
+            .tier
+            .as_ref()
+            .map(|_| thread_allocated() + TIER_SLICE_BYTES);
+        let is_full = || max_allocated.is_some_and(|most| thread_allocated() >= most);
         while Instant::now() < end {
             if crate::tier::holds_load(context) {
                 return false;
@@ -40,22 +52,27 @@ impl CoreSnapshots {
             let Some(decoding) = next else {
                 return false;
             };
-            self.decode(context, decoding);
-            if crate::tier::has_jobs(context) {
+            self.decode(context, decoding, is_full);
+            if crate::tier::has_jobs(context) || is_full() {
                 break;
             }
         }
         true
     }
 
-    fn decode(&mut self, context: &mut CoreContext, mut decoding: Decoding) {
+    fn decode(
+        &mut self,
+        context: &mut CoreContext,
+        mut decoding: Decoding,
+        is_full: impl Fn() -> bool,
+    ) {
         let process = context.process.clone();
         let (now, due_by) = (context.now, process.loading_time(context.now));
         let loading = &process.loading;
         let duplicates = loading.duplicates();
         let last = decoding.batch.len().min(decoding.next + AT_ONCE);
         let mut decode = |shard: &mut Shard| {
-            (decoding.next..last).try_for_each(|index| {
+            for index in decoding.next..last {
                 let batch = &mut decoding.batch;
                 let loaded = batch.load(index, shard, now, due_by, duplicates);
                 let loaded = loaded.inspect_err(|fault| {
@@ -65,16 +82,19 @@ impl CoreSnapshots {
                     tracing::info!("Rdb loading: skipping empty key: {}", batch.name(index));
                 }
                 loading.count(loaded);
-                Ok(())
-            })
+                decoding.next = index + 1;
+                if is_full() {
+                    break;
+                }
+            }
+            Ok(())
         };
         let result = context.engine.load(|shard| match loading.is_staged() {
             true => shard.on_stage(decode),
             false => decode(shard),
         });
-        decoding.next = last;
-        if result.is_err() || last == decoding.batch.len() {
-            loading.decoded(result);
+        if result.is_err() || decoding.next == decoding.batch.len() {
+            loading.decoded(&decoding.batch, result);
         } else {
             self.decoding = Some(decoding);
         }

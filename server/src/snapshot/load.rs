@@ -199,9 +199,10 @@ impl<'p> Router<'p> {
                     }
                     let shard = self.placement.of_key(&key.key);
                     if LongValues::takes(&key) {
-                        if let Some((shard, batch)) = long.begin(shard, &key) {
+                        while let Some((shard, batch)) = long.make_room(&key) {
                             self.send(shard, batch)?;
                         }
+                        long.begin(shard, &key);
                     } else {
                         let batch = &mut self.batches[shard.index()];
                         batch.push(&key);

@@ -14,8 +14,9 @@ use persistence::snapshot::batch::{Batch, Duplicates, Loaded};
 
 use crate::core::clock::unix_now;
 
-/// Maximum number of undecoded batches per core. The limit applies to the sum over all cores.
-const MOST_WAITING: usize = 8;
+/// Bytes of undecoded batches from which the reader waits: once, and for each core.
+const MAX_WAITING_BYTES: usize = 3 << 20;
+const WAITING_BYTES_OF_CORE: usize = 512 << 10;
 /// Maximum time that the reader thread sleeps before it checks again. This bounds the delay if a notification comes between its
 /// check and its sleep, and is lost.
 const LOOK_AGAIN: Duration = Duration::from_millis(20);
@@ -29,7 +30,7 @@ pub struct Loading {
     since: Mutex<Option<Instant>>,
     began: Mutex<Option<Began>>,
     queues: Box<[Mutex<VecDeque<Batch>>]>,
-    /// Number of batches that are queued or being decoded.
+    /// Bytes of the batches that are queued or being decoded.
     waiting: AtomicUsize,
     fault: Mutex<Option<LoadFault>>,
     /// Notifies the reader thread that a batch was decoded.
@@ -243,10 +244,20 @@ impl Loading {
         self.queues[core.index()].lock()
     }
 
+    /// Bytes of the batches that are queued or being decoded.
+    pub(crate) fn memory(&self) -> usize {
+        self.waiting.load(Ordering::Relaxed)
+    }
+
+    /// Value of [`Loading::memory`] from which the reader waits.
+    pub(crate) fn budget(&self) -> usize {
+        MAX_WAITING_BYTES + self.queues.len() * WAITING_BYTES_OF_CORE
+    }
+
     /// Queues a batch for a core. Blocks while too many batches wait. Errors: the first fault that a core has found.
     pub(super) fn send(&self, core: ShardId, batch: Batch) -> Result<(), LoadFault> {
-        self.wait_until(self.queues.len() * MOST_WAITING)?;
-        self.waiting.fetch_add(1, Ordering::AcqRel);
+        self.wait_until(self.budget())?;
+        self.waiting.fetch_add(batch.size(), Ordering::AcqRel);
         self.queue(core).push_back(batch);
         Ok(())
     }
@@ -256,7 +267,7 @@ impl Loading {
         self.wait_until(1)
     }
 
-    /// Waits until fewer than `most` batches are queued or being decoded.
+    /// Waits until fewer than `most` bytes are queued or being decoded.
     fn wait_until(&self, most: usize) -> Result<(), LoadFault> {
         let mut fault = self.fault.lock();
         loop {
@@ -285,12 +296,12 @@ impl Loading {
     }
 
     /// Notes that a core has decoded a batch, or has failed to.
-    pub(super) fn decoded(&self, result: Result<(), LoadFault>) {
+    pub(super) fn decoded(&self, batch: &Batch, result: Result<(), LoadFault>) {
         if let Err(fault) = result {
             let mut first = self.fault.lock();
             first.get_or_insert(fault);
         }
-        self.waiting.fetch_sub(1, Ordering::AcqRel);
+        self.waiting.fetch_sub(batch.size(), Ordering::AcqRel);
         self.decoded.notify_one();
     }
 
@@ -308,7 +319,7 @@ impl Loading {
     /// would be attributed to the next file.
     pub(super) fn give_up(&self) {
         for core in ShardId::first(self.queues.len() as u16) {
-            let dropped = self.queue(core).drain(..).count();
+            let dropped = self.queue(core).drain(..).map(|it| it.size()).sum();
             self.waiting.fetch_sub(dropped, Ordering::AcqRel);
         }
         while !self.is_stopped.load(Ordering::Acquire) {

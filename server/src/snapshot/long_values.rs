@@ -28,6 +28,9 @@ pub(super) struct LongValues<'scope, 'env> {
     scope: &'scope Scope<'scope, 'env>,
     process: &'env Process,
     limits: Limits,
+    /// Encoded size of the values in bytes, and its limit. One value may be larger.
+    bytes: usize,
+    max_bytes: usize,
     /// Threads with the shard of their value, in the order of the file.
     under_way: VecDeque<(ShardId, ScopedJoinHandle<'scope, Batch>)>,
 }
@@ -42,6 +45,11 @@ impl<'scope, 'env> LongValues<'scope, 'env> {
             scope,
             process,
             limits: limits(settings).values,
+            bytes: 0,
+            max_bytes: match settings.memory.maxmemory.bytes() {
+                0 => usize::MAX,
+                memory => memory as usize / 32,
+            },
             under_way: VecDeque::new(),
         }
     }
@@ -51,13 +59,18 @@ impl<'scope, 'env> LongValues<'scope, 'env> {
         key.value.len() >= LONG
     }
 
-    /// Starts a thread that decodes the value. If there are as many threads as cores already, waits for the oldest one and
-    /// returns its value, which the caller has to send.
-    pub(super) fn begin(&mut self, shard: ShardId, key: &RawKey<'_>) -> Option<(ShardId, Batch)> {
-        let is_full = self.under_way.len() >= usize::from(self.process.cores);
-        let first = if is_full { self.next() } else { None };
+    /// Waits for the oldest thread and returns its value, unless there is room for that of `key`.
+    pub(super) fn make_room(&mut self, key: &RawKey<'_>) -> Option<(ShardId, Batch)> {
+        let is_full = self.under_way.len() >= usize::from(self.process.cores)
+            || self.bytes + key.value.len() > self.max_bytes;
+        if is_full { self.next() } else { None }
+    }
+
+    /// Starts a thread that decodes the value.
+    pub(super) fn begin(&mut self, shard: ShardId, key: &RawKey<'_>) {
         let mut batch = Batch::default();
         batch.push(key);
+        self.bytes += batch.size();
         let (process, limits) = (self.process, self.limits);
         let seed = process.seed.0 ^ key.offset;
         let thread = self.scope.spawn(move || {
@@ -71,13 +84,13 @@ impl<'scope, 'env> LongValues<'scope, 'env> {
             batch
         });
         self.under_way.push_back((shard, thread));
-        first
     }
 
     /// Waits for the oldest thread and returns its value. Returns `None` if there is no thread.
     pub(super) fn next(&mut self) -> Option<(ShardId, Batch)> {
         let (shard, thread) = self.under_way.pop_front()?;
         let batch = thread.join().unwrap_or_else(|panic| resume_unwind(panic));
+        self.bytes -= batch.size();
         Some((shard, batch))
     }
 }
