@@ -8,8 +8,10 @@
 //! needlessly.
 
 use super::Connection;
+use super::budgets::{BufferSizes, SharedBuffers};
 use super::core_state::CoreSessions;
 use crate::core::ServerCore;
+use crate::core::context::CoreContext;
 use engine::order::ShardId;
 use parking_lot::{Mutex, MutexGuard};
 use runtime::net::ConnId;
@@ -27,6 +29,7 @@ const LIGHT: usize = 32 << 10;
 pub struct ClientSize {
     bytes: usize,
     class: Class,
+    pub(super) buffers: BufferSizes,
 }
 
 /// Clients of one core, ordered by size class, and their total memory use.
@@ -67,6 +70,7 @@ pub struct SharedClientSizes {
     shares: Box<[Share]>,
     /// Locked by the core that closes clients.
     turn: Mutex<()>,
+    pub(super) buffers: SharedBuffers,
 }
 
 impl SharedClientSizes {
@@ -75,6 +79,7 @@ impl SharedClientSizes {
         SharedClientSizes {
             shares: (0..cores).map(|_| Share::default()).collect(),
             turn: Mutex::default(),
+            buffers: SharedBuffers::default(),
         }
     }
 
@@ -113,17 +118,26 @@ fn class(connection: &Connection, bytes: usize) -> Class {
 
 impl CoreSessions {
     /// Removes the memory use of a closed connection from the total.
-    pub(super) fn forget_memory(&mut self, connection: &mut Connection) {
+    pub(super) fn forget_memory(&mut self, context: &CoreContext, connection: &mut Connection) {
         let client_size = std::mem::take(&mut connection.client_size);
+        self.buffers
+            .change(context, client_size.buffers, BufferSizes::default());
         self.by_size
             .change(connection.conn, client_size, ClientSize::default());
     }
 
     /// Measures the memory use of `connection` after activity on it.
-    pub(super) fn measure_memory(&mut self, connection: &mut Connection) {
+    pub(crate) fn measure_memory(&mut self, context: &CoreContext, connection: &mut Connection) {
         let bytes = connection.memory();
         let class = class(connection, bytes);
-        let client_size = ClientSize { bytes, class };
+        let buffers = BufferSizes::of(connection);
+        self.buffers
+            .change(context, connection.client_size.buffers, buffers);
+        let client_size = ClientSize {
+            bytes,
+            class,
+            buffers,
+        };
         let before = std::mem::replace(&mut connection.client_size, client_size);
         self.by_size.change(connection.conn, before, client_size);
     }
@@ -134,8 +148,9 @@ impl ServerCore {
     pub(crate) fn limit_clients(&mut self) {
         let context = &mut self.context;
         for conn in &context.outgoing.dirty {
-            if let Some(connection) = context.connections.get_mut(*conn) {
-                self.sessions.measure_memory(connection);
+            if let Some(mut connection) = context.connections.take(*conn) {
+                self.sessions.measure_memory(context, &mut connection);
+                context.connections.put(connection);
             }
         }
         let client_sizes = &context.process.client_sizes;
@@ -189,7 +204,11 @@ mod tests {
 
     fn client_size(bytes: usize) -> ClientSize {
         let class = bytes.max(LIGHT).ilog2() as Class;
-        ClientSize { bytes, class }
+        ClientSize {
+            bytes,
+            class,
+            ..ClientSize::default()
+        }
     }
 
     #[test]
@@ -217,7 +236,7 @@ mod tests {
         let mut by_size = ClientsBySize::default();
         let kept = ClientSize {
             bytes: 1 << 30,
-            class: 0,
+            ..ClientSize::default()
         };
         by_size.change(ConnId::from_bits(1), ClientSize::default(), kept);
         client_sizes.publish(ShardId(0), &by_size);

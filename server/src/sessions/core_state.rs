@@ -5,6 +5,7 @@ use engine::time::SteadyMillis;
 use super::balance::LoadMeter;
 use super::batch::Batch;
 use super::blocked::Deadlines;
+use super::budgets::CoreBuffers;
 use super::client_memory::ClientsBySize;
 use super::gate_set::GateSet;
 use super::handover::Departures;
@@ -22,6 +23,8 @@ pub(crate) struct CoreSessions {
     pub(crate) deadlines: Deadlines,
     /// Clients ordered by memory use.
     pub(super) by_size: ClientsBySize,
+    /// Use of the budgets that all clients share.
+    pub(super) buffers: CoreBuffers,
     /// Recent maximum sizes of clients' buffers, for INFO.
     pub(crate) peaks: Peaks,
     /// Requests parsed in advance for the connection that is being served.

@@ -2,6 +2,7 @@
 //! to a session handler.
 
 use super::batch::Known;
+use super::budgets::{Buffer, QUEUES_FULL};
 use super::core_state::CoreSessions;
 use super::gates::Stop;
 use super::gates::flags::{WRITES, gate_flags};
@@ -92,6 +93,17 @@ impl ServerCore {
             connection.replication.note_write();
         }
         if connection.transaction.is_open() && !leaves_queue(row) {
+            if Buffer::Transactions.is_exceeded(&self.context.process, &self.context.settings)
+                && connection.transaction.memory() >= LARGE
+            {
+                return refuse_command(
+                    &mut self.context,
+                    connection,
+                    Some(id),
+                    &QUEUES_FULL,
+                    muted,
+                );
+            }
             let flags = gate_flags(&self.context.process, id, args);
             connection.transaction.push(id, flags, args);
             return respond(connection, muted, |reply| reply.simple("QUEUED"));

@@ -1,28 +1,48 @@
-//! Limits how many commands of one client run on other cores at the same time, by the size of its recent replies.
+//! Limits the unread replies of one client, and the number of its commands that run on other cores
+//! at the same time.
 //!
-//! The size of a reply is known only when the command has run, and then the reply already takes memory on this core. So a
-//! client with large replies, or with replies of unknown size, gets a low limit, and one with small replies soon gets
-//! thousands.
+//! The size of a reply is known only when the command has run, and then the reply already takes
+//! memory. So a client with large requests or replies, or with replies of unknown size, gets a low
+//! limit, and one with small ones soon gets thousands.
 
-/// Maximum memory in bytes for the replies of a client's unanswered commands, by their estimated size.
-const BUDGET: usize = 32 << 20;
-/// Minimum number of commands that may run at the same time, however large the replies are.
-const FEWEST: usize = 8;
+/// Largest room in bytes for a client's unread replies, and again for its unanswered commands.
+pub(super) const MAX_ROOM: usize = 32 << 20;
+/// Number of commands that may always run at the same time.
+const MIN_COMMANDS: usize = 2;
 /// Maximum number of commands that may run at the same time.
-const MOST: usize = 4096;
-/// Estimated reply size of a new client, in bytes.
+const MAX_COMMANDS: usize = 4096;
+/// Room in bytes that each command needs at least, as small replies may be followed by large ones.
+const MIN_BYTES: u32 = 4 << 10;
+/// Estimated reply size of a command that a client uses for the first time, in bytes.
 const AT_FIRST: u32 = 512 << 10;
 
-/// Estimated reply size of a client.
+/// Room of a client, and the estimated size of its commands.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Expectation {
-    /// Size in bytes of the largest recent reply. It decays by an eighth with each smaller reply.
+    /// A bit for each command that the client has used. Several commands share one.
+    used: u64,
+    /// Size in bytes of the largest recent request or reply. It decays by an eighth with each reply.
     largest: u32,
+    /// The client's part of the budget for replies, in bytes.
+    pub(super) room: u32,
+    /// Bytes of the cold values that are being read with the permission of the client's core.
+    pub(crate) cold_bytes: u32,
+    /// Number of replies that precede that of a new command, and so say nothing about it.
+    outdated: u16,
+    /// True while reads of cold values wait for room.
+    pub(crate) has_deferred_reads: bool,
 }
 
 impl Default for Expectation {
     fn default() -> Self {
-        Expectation { largest: AT_FIRST }
+        Expectation {
+            used: 0,
+            largest: 0,
+            room: MAX_ROOM as u32,
+            cold_bytes: 0,
+            outdated: 0,
+            has_deferred_reads: false,
+        }
     }
 }
 
@@ -30,13 +50,44 @@ impl Expectation {
     /// Updates the estimate with a reply of `len` bytes.
     #[inline]
     pub(crate) fn learn(&mut self, len: usize) {
-        self.largest = (len.min(BUDGET) as u32).max(self.largest - self.largest / 8);
+        match self.outdated {
+            0 => self.largest -= self.largest / 8,
+            _ => self.outdated -= 1,
+        }
+        self.raise(len);
     }
 
-    /// Maximum number of commands that may run on other cores at the same time.
+    /// Raises the estimate to `len` bytes.
     #[inline]
-    pub(crate) fn most_under_way(&self) -> usize {
-        (BUDGET / self.largest.max(1) as usize).clamp(FEWEST, MOST)
+    pub(super) fn raise(&mut self, len: usize) {
+        self.largest = self.largest.max(len.min(MAX_ROOM) as u32);
+    }
+
+    /// Notes the number of the last of `depth` unanswered commands.
+    #[inline]
+    pub(super) fn note_command(&mut self, number: usize, depth: usize) {
+        let bit = 1 << (number % 64);
+        if self.used & bit == 0 {
+            self.used |= bit;
+            self.largest = self.largest.max(AT_FIRST);
+            self.outdated = depth.saturating_sub(1) as u16;
+        }
+    }
+
+    /// True if no command may follow `depth` unanswered ones.
+    #[inline]
+    pub(super) fn is_full(&self, depth: usize) -> bool {
+        let bytes = depth * self.largest.max(MIN_BYTES) as usize;
+        depth >= MAX_COMMANDS || depth >= MIN_COMMANDS && bytes >= self.room as usize
+    }
+
+    /// Estimated bytes of `depth` unanswered commands. One is left out, as it may block for long.
+    #[inline]
+    pub(super) fn reserved(&self, depth: usize) -> usize {
+        let estimate = depth.saturating_sub(1) * self.largest as usize;
+        estimate
+            .min(self.room as usize)
+            .max(self.cold_bytes as usize)
     }
 }
 
@@ -44,15 +95,29 @@ impl Expectation {
 mod tests {
     use super::*;
 
+    fn window(expectation: &Expectation) -> Option<usize> {
+        (0..=MAX_COMMANDS).find(|depth| expectation.is_full(*depth))
+    }
+
     #[test]
     fn small_replies_earn_room_and_large_ones_lose_it() {
         let mut expectation = Expectation::default();
-        assert_eq!(expectation.most_under_way(), 64);
+        expectation.note_command(1, 1);
+        assert_eq!(window(&expectation), Some(64));
         (0..64).for_each(|_| expectation.learn(5));
-        assert_eq!(expectation.most_under_way(), MOST);
+        expectation.note_command(1, 1);
+        assert_eq!(window(&expectation), Some(MAX_COMMANDS));
         expectation.learn(1 << 20);
-        assert_eq!(expectation.most_under_way(), 32);
+        assert_eq!(window(&expectation), Some(32));
         expectation.learn(100 << 20);
-        assert_eq!(expectation.most_under_way(), FEWEST);
+        assert_eq!(window(&expectation), Some(MIN_COMMANDS));
+    }
+
+    #[test]
+    fn the_replies_of_earlier_commands_earn_no_room_for_a_new_one() {
+        let mut expectation = Expectation::default();
+        expectation.note_command(2, 101);
+        (0..100).for_each(|_| expectation.learn(5));
+        assert_eq!(window(&expectation), Some(64));
     }
 }

@@ -162,7 +162,7 @@ impl CoreSessions {
         let Some(mut connection) = context.connections.take(conn) else {
             return;
         };
-        self.forget_memory(&mut connection);
+        self.forget_memory(context, &mut connection);
         connection.output.unlist();
         if let Mobility::Active { among, .. } = &mut connection.mobility {
             *among = 0;
@@ -295,7 +295,7 @@ impl ServerCore {
         (connection.conn, connection.core) = (conn, self.context.me());
         let may_stay =
             users >= self.context.users.revision || update_user(&self.context, &mut connection);
-        self.sessions.measure_memory(&mut connection);
+        self.sessions.measure_memory(&self.context, &mut connection);
         self.context.connections.put(connection);
         match may_stay {
             true => self.context.release(conn, Hold::Handover),

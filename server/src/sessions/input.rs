@@ -6,6 +6,7 @@ mod buffer;
 mod large;
 
 use super::batch::{self, Batch, Known};
+use super::budgets::Buffer;
 use super::{Connection, Hold};
 use crate::core::ServerCore;
 use crate::core::context::CoreContext;
@@ -29,12 +30,6 @@ use runtime::net::ConnId;
 /// A large argument gets all its memory when one of this many bytes has arrived. An announced length alone reserves nothing,
 /// unless the client has just sent an argument of about this length.
 const RESERVED_PER_BYTE: usize = 8;
-
-/// Back-pressure: with this many bytes of unsent replies, a client's next commands wait.
-const MOST_OWED: usize = 32 << 20;
-
-/// A client held for that reason continues when its socket has fewer unsent bytes than this.
-pub(super) const GO_ON_BELOW: usize = MOST_OWED / 2;
 
 /// Maximum input in bytes that is buffered for a held client before the core stops reading from its socket. A single incomplete
 /// request may be longer.
@@ -77,6 +72,8 @@ pub(crate) struct ClientInput {
     may_block: bool,
     /// True while the runtime does not read from the socket.
     is_paused: bool,
+    /// True if the client seems to read its replies only after it has sent its whole pipeline.
+    pub(super) reads_last: bool,
     /// True while the client is among those that the core will serve without further input.
     is_ready: bool,
     /// True if the client has closed its sending side.
@@ -96,6 +93,7 @@ impl Default for ClientInput {
             held_back: Box::default(),
             may_block: false,
             is_paused: false,
+            reads_last: false,
             is_ready: false,
             has_ended: false,
         }
@@ -188,7 +186,7 @@ impl ClientInput {
 
     /// Number of received bytes that have not run.
     #[inline]
-    fn waiting(&self) -> usize {
+    pub(super) fn waiting(&self) -> usize {
         self.bytes.len() + self.of_large(LargeArguments::received)
     }
 
@@ -216,6 +214,12 @@ impl ClientInput {
     /// Notes that the runtime does not read from the socket until the client's hold ends.
     pub(super) fn note_paused(&mut self) {
         self.is_paused = true;
+    }
+
+    /// Ends a pause of the socket until the client reads replies. Returns false if there is none.
+    pub(super) fn resume_until_read(&mut self) -> bool {
+        self.reads_last |= self.is_paused;
+        std::mem::take(&mut self.is_paused)
     }
 
     /// Keeps a request, to run it when the client's hold ends. It is encoded again, as the original bytes may be gone by then.
@@ -305,9 +309,14 @@ fn add_large(input: &mut ClientInput, batch: &mut Batch, end: usize) -> Result<(
 
 /// Holds a client that has too many unsent replies. `owed` is their size in bytes. Returns true if the client is held.
 #[cold]
-fn owes_much(connection: &mut Connection, owed: usize) -> bool {
+fn owes_much(
+    context: &CoreContext,
+    connection: &mut Connection,
+    owed: usize,
+    input: usize,
+) -> bool {
     connection.out.seal();
-    let has_to_read = owed >= MOST_OWED;
+    let has_to_read = owed >= connection.room_before(context, input);
     if has_to_read {
         connection.hold = Hold::Output;
     }
@@ -377,17 +386,22 @@ impl ServerCore {
                 &commands
             }
         };
-        if connection.input.bytes.is_empty() && !must_wait(&mut self.context, &mut connection) {
+        connection.renew_room(&self.context);
+        if connection.input.bytes.is_empty() && !must_wait(&mut self.context, &mut connection, 0) {
             let Served { used, need } = self.serve(&mut connection, bytes);
             if used < bytes.len() && connection.hold != Hold::Closing {
                 connection.input.keep(&bytes[used..], need);
             }
         } else {
             connection.input.append(bytes);
+            if connection.hold == Hold::Output {
+                // More input may give it more room.
+                connection.hold = Hold::None;
+            }
             self.serve_input(&mut connection);
         }
         check_query_buffer(&mut self.context, &mut connection);
-        self.sessions.measure_memory(&mut connection);
+        self.sessions.measure_memory(&self.context, &mut connection);
         let awaited = connection.input.awaited();
         self.context.connections.put(connection);
         awaited
@@ -412,7 +426,9 @@ impl ServerCore {
 
     /// Runs the buffered requests of a client, unless it is held.
     pub(super) fn serve_input(&mut self, connection: &mut Connection) {
-        if connection.input.bytes.is_empty() || must_wait(&mut self.context, connection) {
+        connection.renew_room(&self.context);
+        let waiting = connection.input.waiting();
+        if connection.input.bytes.is_empty() || must_wait(&mut self.context, connection, waiting) {
             return;
         }
         let mut input = std::mem::take(&mut connection.input.bytes);
@@ -448,6 +464,8 @@ impl ServerCore {
             if has_large {
                 self.sessions.last_large_argument = Some(self.context.steady);
                 let (_, end) = batch.request(0, input);
+                let size = connection.input.of_large(LargeArguments::received);
+                connection.output.expectation.raise(size);
                 if let Err(error) = add_large(&mut connection.input, &mut batch, end) {
                     batch.clear();
                     behind = Behind::Broken(error);
@@ -493,7 +511,7 @@ impl ServerCore {
                     input.len()
                 }
             };
-            if must_wait(&mut self.context, connection) {
+            if must_wait(&mut self.context, connection, input.len() - at) {
                 break;
             }
         }
@@ -518,7 +536,7 @@ impl ServerCore {
             connection.input.request_len = (end - done) as u32;
             self.dispatch(connection, &args, batch.known(index).get());
             done = end;
-            if must_wait(&mut self.context, connection) {
+            if must_wait(&mut self.context, connection, input.len() - done) {
                 return (done, Some(index + 1));
             }
         }
@@ -551,7 +569,7 @@ impl ServerCore {
                 self.serve_input(&mut connection);
                 // The end of a hold is not enough: each short one would let more input in than has run.
                 if connection.input.is_paused
-                    && !is_too_far_ahead(&connection)
+                    && !is_too_far_ahead(&self.context, &connection)
                     && !matches!(connection.hold, Hold::Forwarding | Hold::Handover)
                 {
                     connection.input.is_paused = false;
@@ -561,10 +579,8 @@ impl ServerCore {
                     }
                     self.context.act(Output::ResumeReceive(conn));
                 }
-                if connection.input.large.is_some() {
-                    // The buffer may have shrunk, without a reply that leads to a new measurement.
-                    self.sessions.measure_memory(&mut connection);
-                }
+                // The next client must not get the same room.
+                self.sessions.measure_memory(&self.context, &mut connection);
                 if connection.output.delayed_since.is_some() {
                     self.context.mark(&mut connection);
                 }
@@ -579,7 +595,8 @@ impl ServerCore {
 }
 
 /// Returns true if the next command of `connection` has to wait. The connection is served again when the reason is gone.
-fn must_wait(context: &mut CoreContext, connection: &mut Connection) -> bool {
+/// `input` is the number of its received bytes that have not run.
+fn must_wait(context: &mut CoreContext, connection: &mut Connection, input: usize) -> bool {
     if connection.hold != Hold::None {
         return true;
     }
@@ -588,12 +605,17 @@ fn must_wait(context: &mut CoreContext, connection: &mut Connection) -> bool {
         context.make_ready(connection.conn);
         return true;
     }
-    if connection.pipeline.depth() >= connection.output.expectation.most_under_way() {
-        connection.hold = Hold::UnderWay;
-        return true;
+    if let depth @ 1.. = connection.pipeline.depth() {
+        let expectation = &mut connection.output.expectation;
+        expectation.note_command(connection.last_command.map_or(0, |id| id.index()), depth);
+        expectation.raise(connection.input.request_len());
+        if expectation.is_full(depth) {
+            connection.hold = Hold::UnderWay;
+            return true;
+        }
     }
     let owed = connection.owed() + connection.pipeline.held();
-    owed >= LARGE && owes_much(connection, owed)
+    owed >= LARGE && owes_much(context, connection, owed, input)
 }
 
 /// Parses up to a batch of complete requests, starting at `at`. Returns the kind of input that follows them.
@@ -704,23 +726,23 @@ fn check_query_buffer(context: &mut CoreContext, connection: &mut Connection) {
         context.act(Output::Close(connection.conn));
         return;
     }
-    if is_too_far_ahead(connection) && !connection.input.is_paused {
+    if is_too_far_ahead(context, connection) && !connection.input.is_paused {
         connection.input.is_paused = true;
         context.act(Output::PauseReceive(connection.conn));
     }
 }
 
-/// True if much input of a client waits for the server. A client that has to read its replies is
-/// not slowed down, as it may read only after it has sent its whole pipeline.
+/// True if much input of a client waits, unless the client has to send more before it reads.
 #[inline]
-fn is_too_far_ahead(connection: &Connection) -> bool {
+fn is_too_far_ahead(context: &CoreContext, connection: &Connection) -> bool {
     let (waiting, hold) = (connection.input.waiting(), connection.hold);
-    let is_much =
-        waiting > FORWARDING_READ_AHEAD && (waiting > READ_AHEAD || hold == Hold::Forwarding);
+    let is_much = waiting > FORWARDING_READ_AHEAD
+        && (hold == Hold::Forwarding
+            || waiting > Buffer::Input.room(context, connection, READ_AHEAD));
     is_much
         && match hold {
             Hold::None => connection.input.is_ready,
-            Hold::Output | Hold::Closing => false,
-            _ => true,
+            Hold::Closing => false,
+            _ => !(connection.input.reads_last && connection.has_to_read()),
         }
 }

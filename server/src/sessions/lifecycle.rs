@@ -1,5 +1,6 @@
 //! Accepts and closes connections, and disconnects clients that do not read their replies.
 
+use super::budgets::Buffer;
 use super::core_state::CoreSessions;
 use super::handover::{Mobility, kill_departed};
 use super::{Connection, Hold};
@@ -18,6 +19,10 @@ const GIVEN_UP_AFTER: Duration = Duration::from_millis(100);
 
 /// Time without input after which a client's unused input buffer is freed.
 const INPUT_KEPT: Duration = Duration::from_secs(2);
+
+/// A client that reads nothing for this long while its socket is paused may be waiting to send the
+/// rest of its pipeline first.
+const READS_LAST_AFTER: Duration = Duration::from_millis(50);
 
 impl Connection {
     /// True if the held command of a client that has closed its sending side must be dropped, as Redis does. It could take a job
@@ -56,16 +61,26 @@ impl CoreSessions {
     /// Closes idle clients, and frees input buffers that are not in use.
     pub(super) fn run_client_tasks(&mut self, context: &mut CoreContext) {
         let idle_limit = Duration::from_secs(context.settings.network.timeout.into());
-        let mut timed_out = Vec::new();
+        let (mut timed_out, mut resumed) = (Vec::new(), Vec::new());
         for connection in context.connections.iter_mut() {
             let idle = connection.idle(context.steady);
             let output = connection.owed();
             self.peaks
                 .note(context.steady, connection.input.capacity(), output);
             connection.input.shrink(idle > INPUT_KEPT);
+            if idle >= READS_LAST_AFTER
+                && output > 0
+                && connection.has_to_read()
+                && connection.input.resume_until_read()
+            {
+                resumed.push(connection.conn);
+            }
             if idle > idle_limit && !idle_limit.is_zero() && !connection.may_be_silent() {
                 timed_out.push(connection.conn);
             }
+        }
+        for conn in resumed {
+            context.act(Output::ResumeReceive(conn));
         }
         for conn in timed_out {
             context.act(Output::Close(conn));
@@ -116,7 +131,7 @@ impl ServerCore {
             Connection::new(conn, context.me(), id, peer, local, context.steady, user);
         connection.socket.descriptor = descriptor.unwrap_or(-1);
         connection.mobility = Mobility::new(descriptor.is_some() && context.process.cores > 1);
-        self.sessions.measure_memory(&mut connection);
+        self.sessions.measure_memory(context, &mut connection);
         Ok(Box::new(connection))
     }
 
@@ -200,8 +215,7 @@ impl ServerCore {
     /// True if something may continue once a buffer was sent to `conn`.
     pub fn waits_for_output(&self, conn: ConnId) -> bool {
         let connection = self.context.connections.get(conn);
-        connection
-            .is_none_or(|it| matches!(it.hold, Hold::Output | Hold::Handover) || it.is_replica())
+        connection.is_none_or(|it| it.has_to_read() || it.hold == Hold::Handover || it.is_replica())
     }
 
     /// Sets the number of bytes that the runtime still has to send to `conn`. Called after a buffer was sent.
@@ -211,11 +225,12 @@ impl ServerCore {
             return;
         };
         connection.output.unsent = unsent;
+        connection.input.reads_last = false;
         connection.socket.last_active = context.steady;
-        self.sessions.measure_memory(&mut connection);
+        self.sessions.measure_memory(context, &mut connection);
         replica_has_room(context, &connection);
-        let goes_on =
-            connection.hold == Hold::Output && unsent < crate::sessions::input::GO_ON_BELOW;
+        let goes_on = connection.hold == Hold::Output
+            && unsent < connection.output.expectation.room as usize / 2;
         context.connections.put(connection);
         if goes_on {
             context.release(conn, Hold::Output);
@@ -228,7 +243,12 @@ impl ServerCore {
         let context = &mut self.context;
         let limits = &context.settings.memory.client_output_buffer_limit;
         let now = context.steady;
-        let over = |connection: &mut &mut Connection| connection.owes_too_much(limits, now);
+        let budget = Buffer::Pushes.budget(&context.settings);
+        let is_exceeded = Buffer::Pushes.is_exceeded(&context.process, &context.settings);
+        let over = |connection: &mut &mut Connection| {
+            connection.owes_too_much(limits, now)
+                || is_exceeded && connection.hoards_pushes(budget, now)
+        };
         let slow: Vec<ConnId> = context
             .connections
             .iter_mut()

@@ -3,6 +3,7 @@
 pub mod balance;
 pub(crate) mod batch;
 pub mod blocked;
+pub(crate) mod budgets;
 pub mod client_memory;
 pub(crate) mod core_state;
 pub(crate) mod database_number;
@@ -79,7 +80,7 @@ pub(crate) const MODULE: Module = Module {
     },
     client_closed: |core, client| {
         core.forget_wait(client);
-        core.sessions.forget_memory(client);
+        core.sessions.forget_memory(&core.context, client);
         core.context.process.client_gone();
         transaction::watch::end_watch(&mut core.context, client);
     },
@@ -366,7 +367,7 @@ impl Connection {
     #[inline(always)]
     fn ended_hold(&self) -> Option<Hold> {
         let goes_on = match self.hold {
-            Hold::UnderWay => self.pipeline.depth() <= self.output.expectation.most_under_way() / 2,
+            Hold::UnderWay => !self.output.expectation.is_full(2 * self.pipeline.depth()),
             Hold::Earlier => self.pipeline.is_idle(),
             _ => false,
         };

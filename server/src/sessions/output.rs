@@ -1,6 +1,7 @@
 //! Output of one client after its replies are written: bytes on their way to the socket, delays, and limits.
 
-use super::expectation::Expectation;
+use super::budgets::Buffer;
+use super::expectation::{Expectation, MAX_ROOM};
 use super::{Connection, Hold};
 use crate::config::topic::memory::{OutputBufferLimit, OutputBufferLimits};
 use crate::core::context::CoreContext;
@@ -30,7 +31,7 @@ pub(crate) struct ClientOutput {
     /// then.
     bound: ReplyBound,
     /// Estimated size of replies from other cores.
-    pub(super) expectation: Expectation,
+    pub(crate) expectation: Expectation,
 }
 
 impl ClientOutput {
@@ -89,6 +90,37 @@ impl Connection {
     #[inline]
     pub(crate) fn owed(&self) -> usize {
         self.out.len() + self.output.unsent
+    }
+
+    /// Takes the client's present part of the budget for replies.
+    #[inline]
+    pub(super) fn renew_room(&mut self, context: &CoreContext) {
+        let room = Buffer::Replies.room(context, self, MAX_ROOM);
+        let is_exempt = room == MAX_ROOM || self.gets_pushes();
+        self.output.expectation.room = if is_exempt { MAX_ROOM } else { room } as u32;
+    }
+
+    /// Bytes of unread replies from which commands wait, if `input` bytes of them have arrived.
+    ///
+    /// A client may send its whole pipeline before it reads. Holding its commands saves memory only
+    /// while their replies are larger than they are, and must not get it closed for its input.
+    pub(super) fn room_before(&self, context: &CoreContext, input: usize) -> usize {
+        match input as u64 > context.settings.memory.client_query_buffer_limit / 2 {
+            true => MAX_ROOM,
+            false => input.clamp(self.output.expectation.room as usize, MAX_ROOM),
+        }
+    }
+
+    /// Bytes of unread replies that the client may have now.
+    pub(crate) fn room_for_replies(&mut self, context: &CoreContext) -> usize {
+        self.renew_room(context);
+        self.room_before(context, self.input.waiting())
+    }
+
+    /// True if commands wait until the client reads its replies.
+    #[inline]
+    pub(super) fn has_to_read(&self) -> bool {
+        self.hold == Hold::Output || self.output.expectation.has_deferred_reads
     }
 
     /// Size limit for the reply to the next command, from the output buffer limits.

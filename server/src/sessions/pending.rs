@@ -2,9 +2,12 @@
 
 use engine::command::args::{Args, OwnedArgs};
 
-/// The command that a client waits for.
+/// The command that a client waits for. Most clients never do, so it is allocated at the first.
 #[derive(Debug, Default)]
-pub(crate) struct PendingCommand {
+pub(crate) struct PendingCommand(Option<Box<Command>>);
+
+#[derive(Debug, Default)]
+struct Command {
     args: OwnedArgs,
     /// Time at which it began to wait for other cores, on the clock of the shard's latency meter.
     since: u64,
@@ -13,21 +16,27 @@ pub(crate) struct PendingCommand {
 impl PendingCommand {
     /// Notes a command that began to wait for other cores at `since`.
     pub(super) fn begin(&mut self, args: OwnedArgs, since: u64) {
-        *self = PendingCommand { args, since };
+        **self.0.get_or_insert_default() = Command { args, since };
     }
 
     /// Notes a blocked command.
     pub(super) fn block(&mut self, args: OwnedArgs) {
-        self.args = args;
+        self.0.get_or_insert_default().args = args;
     }
 
     /// Arguments of the command.
     pub(crate) fn args(&self) -> Args<'_> {
-        self.args.as_args()
+        self.0
+            .as_ref()
+            .map_or(Args::new(&[], &[]), |it| it.args.as_args())
     }
 
     /// Takes the arguments of the command, and the time at which it began to wait for other cores.
     pub(crate) fn take(&mut self) -> (OwnedArgs, u64) {
-        (std::mem::take(&mut self.args), self.since)
+        let taken = self
+            .0
+            .as_mut()
+            .map(|it| (std::mem::take(&mut it.args), it.since));
+        taken.unwrap_or_default()
     }
 }
