@@ -39,6 +39,7 @@ mod walk;
 
 pub use crate::effect::log_position::LogPosition;
 pub use crate::shard::shard_task::ShardTask;
+pub use cold::DeferredRead;
 pub use exclusive::Exclusive;
 pub use inbox::Inbox;
 pub use logical_time::LogicalTime;

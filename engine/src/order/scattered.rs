@@ -106,6 +106,17 @@ impl ScatteredTable {
 }
 
 impl Core {
+    /// The client of this core that waits for a command with one hop.
+    pub fn client_of(&self, reply_to: ReplyTo) -> Option<Client> {
+        match reply_to {
+            ReplyTo::Client(client) => Some(client),
+            ReplyTo::Part { of, .. } => {
+                Some(self.scattered.places.get(of.index())?.as_ref()?.client)
+            }
+            _ => None,
+        }
+    }
+
     /// Sends each shard its part of a command.
     pub(super) fn scatter(
         &mut self,

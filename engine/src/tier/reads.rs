@@ -20,7 +20,7 @@ use crate::time::SteadyMillis;
 use crate::value::Value;
 
 /// Bytes in flight from which a lane begins no further read.
-const MOST_BYTES: usize = 1 << 20;
+pub(crate) const MOST_BYTES: usize = 1 << 20;
 /// Number of large values being decoded from which no further one is read.
 const MOST_DECODING: usize = 2;
 
@@ -199,6 +199,10 @@ impl Reads {
                 missing,
             },
         );
+    }
+
+    pub(crate) fn bytes_in_flight(&self) -> usize {
+        self.queues.iter().map(|queue| queue.bytes).sum()
     }
 
     fn is_open(&self, lane: Lane) -> bool {

@@ -5,6 +5,7 @@ use std::time::{Duration, Instant};
 use engine::shard::tiering::{Fill, Offloading, Policy};
 use engine::time::SteadyMillis;
 
+use super::deferred_reads::DeferredReads;
 use super::holds_data;
 use super::shared::{Figures, Trouble};
 use crate::core::context::CoreContext;
@@ -35,6 +36,7 @@ pub(crate) struct CoreTier {
     was_loading: bool,
     /// True while clients of this core wait for memory.
     pub(super) has_waiting_writers: bool,
+    pub(super) deferred: DeferredReads,
 }
 
 impl CoreTier {
@@ -104,6 +106,7 @@ impl CoreTier {
         }
         let max_size = settings.tier.max_size.bytes(max_memory);
         let (files, trouble) = process.tier.judge(max_memory, max_size);
+        let is_failing = trouble == Some(Trouble::Failing);
         tier.policy = Policy {
             max_memory,
             min_value: settings.tier.min_value.try_into().unwrap_or(usize::MAX),
@@ -111,11 +114,18 @@ impl CoreTier {
             is_always: settings.tier.always,
             memory: Fill::of(used, max_memory),
             files,
+            is_stuck: is_failing || trouble == Some(Trouble::Full),
+            refuses_promotions: is_failing
+                && !process.loading.keeps_clients()
+                && Fill::of(used, max_memory.saturating_add(max_memory / 8)) == Fill::Exceeded,
+            defers_reads: true,
         };
         let can_help = trouble.is_none() && !settings.tier.always;
         shard.is_relieved = can_help || is_loading;
-        shard.spares_cold = trouble == Some(Trouble::Failing);
-        if process.tier.regulate(used, max_memory, can_help) {
+        shard.spares_cold = is_failing;
+        // A replica can't refuse its primary's data, so it waits for its disk to work again.
+        let waits = can_help || is_failing && process.replication.following.is_replica();
+        if process.tier.regulate(used, max_memory, waits) {
             process.wake_all();
         }
         // A load's temporary buffers can fill memory, so this warning would be a false alarm until the load ends.
@@ -154,6 +164,7 @@ impl CoreTier {
     #[inline(never)]
     pub(super) fn has_work(&self, context: &CoreContext) -> bool {
         self.has_more
+            || context.engine.has_deferred_reads()
             || context
                 .engine
                 .shard_ref()

@@ -7,6 +7,7 @@
 //! ```
 
 mod core_state;
+mod deferred_reads;
 pub(crate) mod file;
 pub(crate) mod gates;
 pub(crate) mod io;
@@ -39,6 +40,8 @@ pub(crate) const MODULE: Module = Module {
     },
     before_flush: |core| {
         if let Some(tier) = &mut core.tier {
+            deferred_reads::announce(&mut core.context);
+            tier.deferred.resume(&mut core.context, &mut core.sessions);
             tier.end_tick(&mut core.context);
             core.sessions.forget_gates();
         }

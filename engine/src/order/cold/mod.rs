@@ -20,6 +20,7 @@ use std::collections::HashMap;
 
 use smallvec::SmallVec;
 
+pub use reads::DeferredRead;
 pub(super) use scripts::{MANY_VALUES, Missed, READ_FIRST};
 
 use super::block::{Block, Op, OpKind, ReplyTo};
@@ -103,7 +104,11 @@ impl ColdWaits {
 
     /// Frees the room that a burst has left.
     pub(super) fn release_unused(&mut self) {
-        if self.waiters.is_empty() && self.stalls.is_empty() && self.scripts.is_empty() {
+        if self.waiters.is_empty()
+            && self.reads.is_empty()
+            && self.stalls.is_empty()
+            && self.scripts.is_empty()
+        {
             *self = ColdWaits {
                 gathered: self.gathered.take(),
                 ..ColdWaits::default()

@@ -1,5 +1,10 @@
 //! Commands that only read. An item never changes, so a reference to it is as good as a copy. The command takes its values at its
 //! position, and runs later in a shard of its own. Nothing waits for it: no write of its keys, no SCAN, and not the log.
+//!
+//! So a command can also wait for its client. Beyond a few values in flight, its reads are deferred
+//! until the client's core has room for the reply.
+
+use std::collections::BTreeSet;
 
 use smallvec::SmallVec;
 
@@ -21,6 +26,7 @@ use crate::order::participant::{Participant, Turn};
 use crate::resp::args::Args;
 use crate::shard::Shard;
 use crate::shard::parcel::Parcel;
+use crate::shard::tiering::tier_of;
 use crate::shard::undo_record::is_too_large;
 use crate::tier::LARGE;
 use crate::time::UnixMillis;
@@ -30,6 +36,25 @@ use crate::value::{NewValue, Value};
 /// The only database of the shard in which the commands run.
 const DB: DbIndex = DbIndex(0);
 
+/// Bytes of cold values that a shard reads at a time without the permission of clients' cores.
+const UNASKED_BYTES: usize = 256 << 10;
+
+/// Size in bytes up to which a reply needs no permission.
+const SMALL_REPLY: usize = 4 << 10;
+
+/// A command whose reads begin with [`Core::resume_read`]. It may also be answered before.
+#[derive(Clone, Copy, Debug)]
+pub struct DeferredRead {
+    /// Its number on its shard.
+    pub id: u64,
+    /// The core of its client.
+    pub from: ShardId,
+    /// See [`Core::client_of`].
+    pub reply_to: ReplyTo,
+    /// Size of its cold values.
+    pub bytes: usize,
+}
+
 /// The commands that wait.
 #[derive(Default)]
 pub(super) struct Reads {
@@ -37,6 +62,18 @@ pub(super) struct Reads {
     next: u64,
     /// Empty between two commands.
     scratch: Option<Box<Shard>>,
+    /// Sum of [`Read::unasked_bytes`].
+    unasked_bytes: usize,
+    /// The deferred commands, by [`Read::last_extent`].
+    deferred: BTreeSet<(Option<Extent>, u64)>,
+    /// Deferred commands that the caller has yet to take.
+    announced: Vec<DeferredRead>,
+}
+
+impl Reads {
+    pub(super) fn is_empty(&self) -> bool {
+        self.waiting.is_empty()
+    }
 }
 
 struct Read {
@@ -48,6 +85,18 @@ struct Read {
     /// Sorted by extent.
     keys: Keys,
     missing: usize,
+    /// Size of its cold values; 0 if it was deferred.
+    unasked_bytes: usize,
+}
+
+impl Read {
+    fn extents(&self) -> impl Iterator<Item = Extent> {
+        self.keys.iter().filter_map(|key| key.extent)
+    }
+
+    fn last_extent(&self) -> Option<Extent> {
+        self.keys.last()?.extent
+    }
 }
 
 type Keys = SmallVec<[KeyAtPosition; 1]>;
@@ -91,7 +140,9 @@ fn take_keys(
         let is_unsuited = match cold {
             Some(cold) => {
                 cold.may_have_due_fields(now)
-                    || positions.len() > 1 && shard.tier.as_ref()?.size_of(cold.extent) >= LARGE
+                    || positions.len() > 1
+                        && entry.outline().type_name != "string"
+                        && shard.tier.as_ref()?.size_of(cold.extent) >= LARGE
             }
             None => {
                 entry.has_due_fields(now)
@@ -117,6 +168,35 @@ fn take_keys(
 }
 
 impl Core {
+    /// True if [`Core::take_deferred_reads`] has any.
+    pub fn has_deferred_reads(&self) -> bool {
+        !self.participant.cold.reads.announced.is_empty()
+    }
+
+    /// Takes the commands that were deferred since the last call. Each has to be resumed.
+    pub fn take_deferred_reads(&mut self) -> Vec<DeferredRead> {
+        std::mem::take(&mut self.participant.cold.reads.announced)
+    }
+
+    /// Begins the reads of a deferred command, unless it is answered.
+    pub fn resume_read(&mut self, id: u64, now: UnixMillis) {
+        let participant = &mut self.participant;
+        let Some(read) = participant.cold.reads.waiting.remove(&id) else {
+            return;
+        };
+        if participant
+            .cold
+            .reads
+            .deferred
+            .remove(&(read.last_extent(), id))
+        {
+            participant.fetch_values(id, &read, now);
+            let tier = tier_of(&mut participant.shard.tier);
+            read.extents().for_each(|extent| tier.release(extent));
+        }
+        participant.cold.reads.waiting.insert(id, read);
+    }
+
     /// Begins a command of this core's own client that could run now but for its cold values, if it only reads. That spares it a
     /// message and a tick.
     #[inline(never)]
@@ -167,32 +247,72 @@ impl Participant {
         let Some(keys) = take_keys(&self.shard, row, op.db, &args, turn.now) else {
             return false;
         };
-        let (id, mut missing) = (self.cold.reads.next, 0);
-        self.cold.reads.next += 1;
-        for (key, extent) in keys.iter().filter_map(|key| Some((key, key.extent?))) {
-            let promotes =
-                !op.caller.no_touch && self.shard.read_promotes(extent, key.access, turn.now);
-            self.await_value(Waiter::Read(id), args.at(key.at), extent, promotes);
-            missing += 1;
-        }
-        let now = self.time_of(op.kind, turn.now);
-        let read = Read {
+        let (now, reply_to) = (self.time_of(op.kind, turn.now), op.reply_to);
+        let mut read = Read {
             from: turn.from,
             command,
             block: split(block),
             now,
+            missing: keys.iter().filter(|key| key.extent.is_some()).count(),
             keys,
-            missing,
+            unasked_bytes: 0,
         };
+        let (reads, tier) = (&mut self.cold.reads, tier_of(&mut self.shard.tier));
+        let (id, from) = (reads.next, turn.from);
+        reads.next += 1;
+        let bytes: usize = read.extents().map(|extent| tier.size_of(extent)).sum();
+        // A transaction may hold locks, so it must not wait for its client.
+        if tier.policy.defers_reads
+            && reads.unasked_bytes + bytes > UNASKED_BYTES
+            && matches!(reply_to, ReplyTo::Client(_) | ReplyTo::Part { .. })
+        {
+            read.extents().for_each(|extent| tier.retain(extent));
+            reads.deferred.insert((read.last_extent(), id));
+            reads.announced.push(DeferredRead {
+                id,
+                from,
+                reply_to,
+                bytes,
+            });
+        } else {
+            read.unasked_bytes = bytes;
+            reads.unasked_bytes += bytes;
+            self.fetch_values(id, &read, turn.now);
+        }
         self.cold.reads.waiting.insert(id, read);
         true
     }
 
+    fn fetch_values(&mut self, id: u64, read: &Read, now: UnixMillis) {
+        let op = &read.block.ops[0];
+        let args = read.block.args(op);
+        for (key, extent) in read.keys.iter().filter_map(|key| Some((key, key.extent?))) {
+            let promotes = !op.caller.no_touch && self.shard.read_promotes(extent, key.access, now);
+            self.await_value(Waiter::Read(id), args.at(key.at), extent, promotes);
+        }
+    }
+
     /// Passes a fetched value to a command, which runs if that was its last one. `None` lets it fail.
-    pub(super) fn give_to_read(&mut self, id: u64, extent: Extent, value: Option<&mut Value>) {
-        let Some(mut read) = self.cold.reads.waiting.remove(&id) else {
-            return;
-        };
+    ///
+    /// Deferred commands on this value run, too, while the replies are small. A pipeline of HGETs
+    /// would otherwise read a large hash once for each.
+    pub(super) fn give_to_read(&mut self, id: u64, extent: Extent, mut value: Option<&mut Value>) {
+        let same_value = (Some(extent), 0)..=(Some(extent), u64::MAX);
+        let mut replied = self.give_value(id, extent, value.as_deref_mut());
+        while replied.is_some_and(|bytes| bytes <= SMALL_REPLY)
+            && let reads = &mut self.cold.reads
+            && let Some(&next @ (_, id)) = reads.deferred.range(same_value.clone()).next()
+            && reads.waiting[&id].missing == 1
+        {
+            reads.deferred.remove(&next);
+            tier_of(&mut self.shard.tier).release(extent);
+            replied = self.give_value(id, extent, value.as_deref_mut());
+        }
+    }
+
+    /// Returns the size of the reply, if the command has ended now.
+    fn give_value(&mut self, id: u64, extent: Extent, value: Option<&mut Value>) -> Option<usize> {
+        let mut read = self.cold.reads.waiting.remove(&id)?;
         let index = read.keys.partition_point(|key| key.extent < Some(extent));
         read.missing -= 1;
         match value {
@@ -200,7 +320,7 @@ impl Participant {
             Some(value) if read.missing > 0 => {
                 read.keys[index].value = Some(value.clone());
                 self.cold.reads.waiting.insert(id, read);
-                return;
+                return None;
             }
             Some(value) => {
                 read.keys[index].value =
@@ -212,7 +332,10 @@ impl Participant {
                     .expect("a read leaves its keys");
             }
         }
+        self.cold.reads.unasked_bytes -= read.unasked_bytes;
+        let replied = read.block.reply_len(read.block.done(0).answer);
         self.late.push((read.from, read.block));
+        Some(replied)
     }
 
     fn run_read(&mut self, read: &mut Read) {

@@ -47,6 +47,7 @@ impl Shard {
         self.tier
             .as_ref()
             .is_some_and(|tier| match tier.policy.memory {
+                Fill::Tight | Fill::Exceeded if tier.policy.is_stuck => false,
                 _ if tier.size_of(extent) >= LARGE => true,
                 _ if tier.policy.is_always => false,
                 Fill::Ample => true,
@@ -61,6 +62,14 @@ impl Shard {
             let tier = self.tier.as_mut()?;
             match tier.reads.arrived.pop_front()? {
                 Arrival::Bytes(purpose, bytes) => self.sweep(purpose, bytes),
+                Arrival::Value(extent, Ok(_))
+                    if tier.policy.refuses_promotions && tier.fetches[&extent].promotes =>
+                {
+                    let error = io::Error::other("memory is full, and the disk takes no writes");
+                    tier.reads
+                        .arrived
+                        .push_front(Arrival::Value(extent, Err(error)));
+                }
                 Arrival::Value(extent, Ok(fetched)) => return Some((extent, Some(fetched))),
                 Arrival::Value(extent, Err(error)) => {
                     let key = tier.fetches[&extent].key.clone();

@@ -26,6 +26,11 @@ use crate::time::SteadyMillis;
 pub const UNREADABLE: CommandError =
     CommandError::new("IOERR A value can't be read from tier-dir. The server's log has the reason");
 
+/// Limit of [`Tier::queued_bytes`]: the unwritten segments and three lanes of reads. One large value
+/// may exceed it.
+pub const QUEUE_BYTES: usize =
+    crate::tier::store::MOST_UNWRITTEN * crate::tier::SEGMENT + 3 * crate::tier::reads::MOST_BYTES;
+
 /// Parameters of a tier, and the state of the resources that all shards share.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Policy {
@@ -41,6 +46,12 @@ pub struct Policy {
     pub memory: Fill,
     /// Use of `tier-max-size`.
     pub files: Fill,
+    /// True while values can't leave memory, as a disk is full or failing.
+    pub is_stuck: bool,
+    /// True if a value that has to return to memory counts as unreadable, as there is no room.
+    pub refuses_promotions: bool,
+    /// True if the caller handles [`crate::order::DeferredRead`]s.
+    pub defers_reads: bool,
 }
 
 /// Use of a limited resource.
@@ -170,16 +181,21 @@ impl Tier {
         )
     }
 
+    /// Bytes on their way to and from the disk.
+    pub fn queued_bytes(&self) -> u64 {
+        self.backlog() + self.reads.bytes_in_flight() as u64
+    }
+
     /// Bytes of memory that become free when the disk has caught up.
     pub fn backlog(&self) -> u64 {
         self.store.backlog() as u64
     }
 
-    pub(super) fn retain(&mut self, extent: Extent) {
+    pub(crate) fn retain(&mut self, extent: Extent) {
         self.store.retain(extent);
     }
 
-    pub(super) fn release(&mut self, extent: Extent) {
+    pub(crate) fn release(&mut self, extent: Extent) {
         self.store.release(extent);
     }
 
