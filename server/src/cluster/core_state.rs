@@ -88,6 +88,11 @@ impl CoreCluster {
             || self.export.as_ref().is_some_and(Export::has_work)
     }
 
+    /// Bytes of the writes that wait for the target of a move.
+    pub(crate) fn move_bytes(&self) -> usize {
+        self.export.as_ref().map_or(0, Export::memory)
+    }
+
     /// End of the rest between two deletions.
     pub(super) fn next_deletion(&self, context: &CoreContext) -> Option<SteadyMillis> {
         Some(self.deletes_from).filter(|at| *at > context.steady)

@@ -32,6 +32,12 @@ pub(crate) struct CoreForwarding {
 }
 
 impl CoreForwarding {
+    /// Number of links, and the bytes of their unanswered requests.
+    pub(crate) fn links_and_bytes(&self) -> (usize, usize) {
+        let links = self.links.all.values();
+        (links.len(), links.map(|link| link.bytes).sum())
+    }
+
     /// Replaces the topology, and schedules the clients that may profit.
     fn set_topology(&mut self, context: &CoreContext, topology: Topology) {
         if topology == self.topology {

@@ -20,7 +20,7 @@ use super::wire::Frames;
 use crate::peers::links::PeerId;
 
 /// With this many bytes of unanswered requests a link takes no more. Those of closed clients count, too.
-const MOST_BYTES: usize = 8 << 20;
+pub(crate) const MAX_LINK_BYTES: usize = 8 << 20;
 /// A link takes no more while a reply is this many milliseconds late. If its server is dead, writes that were held back can still
 /// go to the successor.
 const SUSPECT_AFTER: i64 = 250;
@@ -79,7 +79,7 @@ pub(super) struct Link {
     pub(super) out: Vec<u8>,
     pub(super) frames: Frames,
     expected: VecDeque<Expected>,
-    bytes: usize,
+    pub(super) bytes: usize,
     /// True between a refusal and the reply to FORWARD RESUME.
     pub(super) is_resuming: bool,
     /// True while its command may block for any time.
@@ -97,7 +97,7 @@ impl Link {
 
     pub(super) fn has_room(&self, now: SteadyMillis) -> bool {
         self.expected.is_empty()
-            || self.bytes < MOST_BYTES && now.0 - self.active_at.0 < SUSPECT_AFTER
+            || self.bytes < MAX_LINK_BYTES && now.0 - self.active_at.0 < SUSPECT_AFTER
     }
 
     pub(super) fn expects_replies(&self) -> bool {

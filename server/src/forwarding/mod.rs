@@ -29,6 +29,8 @@ mod topology;
 pub(crate) mod transaction;
 mod wire;
 
+pub(crate) use links::MAX_LINK_BYTES;
+
 use runtime::net::{ConnId, PeerAddr};
 
 use crate::core::ServerCore;

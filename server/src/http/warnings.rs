@@ -8,6 +8,8 @@ use super::access::has_open_port;
 use super::routes::Facts;
 use crate::config::topic::memory::EvictionPolicy;
 use crate::config::topic::threads::IoBackend;
+use crate::info::budgets::container_minimum;
+use crate::launch::shard_count::available_memory;
 use crate::replication::refusals::lacks_replicas;
 use crate::replication::replica::following::ReplicationRole;
 use crate::tier::shared::Trouble;
@@ -108,6 +110,14 @@ pub(super) const WARNINGS: &[Warning] = &[
             memory.maxmemory_policy == EvictionPolicy::Noeviction
                 && report.settings.tier.dir.is_none()
                 && is_near(used, memory.maxmemory.bytes())
+        },
+    },
+    Warning {
+        name: "memory_limit_low",
+        problem: "The container or machine has too little memory for maxmemory and the buffers",
+        remedy: "Give it at least mem_container_minimum of INFO memory, or lower maxmemory or shards.",
+        applies: |Facts { report, .. }| {
+            container_minimum(&report.settings, report.process.cores) > available_memory()
         },
     },
     Warning {

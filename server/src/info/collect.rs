@@ -9,6 +9,7 @@ use crate::core::ServerCore;
 use crate::core::context::CoreContext;
 use crate::listeners;
 use crate::sessions::Connection;
+use crate::sessions::budgets::{Buffer, BufferSizes};
 use crate::sessions::pause::blocked_clients;
 use engine::command::table::table;
 use engine::random::Random;
@@ -76,7 +77,26 @@ fn core_gauges(core: &ServerCore) -> Gauges {
     let count = |is_so: fn(&&Connection) -> bool| {
         core.context.connections.iter().filter(is_so).count() as u64
     };
+    let buffers: Vec<_> = core
+        .context
+        .connections
+        .iter()
+        .map(BufferSizes::of)
+        .collect();
+    let bytes = |buffer| buffers.iter().map(|sizes| sizes.bytes(buffer)).sum();
+    let (links, link_bytes) = core
+        .forwarding
+        .as_ref()
+        .map_or((0, 0), |it| it.links_and_bytes());
     Gauges {
+        input_bytes: bytes(Buffer::Input),
+        reply_bytes: bytes(Buffer::Replies),
+        transaction_bytes: bytes(Buffer::Transactions),
+        push_bytes: bytes(Buffer::Pushes),
+        links: links as u64,
+        link_bytes: link_bytes as u64,
+        move_bytes: core.cluster.as_ref().map_or(0, |it| it.move_bytes() as u64),
+        tier_bytes: shard.tier.as_ref().map_or(0, |tier| tier.queued_bytes()),
         changes: shard.changed_elements(),
         changes_at_flush: shard.changes_at_flush,
         retired: shard.retired() as u64,

@@ -1,5 +1,7 @@
 //! `# Memory`.
 
+use super::budgets::{BUDGETS, container_minimum};
+use super::families::{Family, Kind};
 use super::ratio::{human, part};
 use super::{Report, Text};
 use crate::config::value::Value;
@@ -72,6 +74,30 @@ pub(super) fn write(report: &Report, text: &mut Text) {
         .gauge("redis_lazyfree_pending_objects");
     text.line("lazyfreed_objects", report.sum.shard.lazy_freed)
         .gauge("redis_lazyfreed_objects");
+    budgets(report, text);
+}
+
+fn budgets(report: &Report, text: &mut Text) {
+    const USED: Family<'_> = Family::new(
+        Kind::Gauge,
+        "darter_memory_budget_used_bytes",
+        "Memory other than data, by its user.",
+    );
+    const LIMIT: Family<'_> = Family::new(
+        Kind::Gauge,
+        "darter_memory_budget_limit_bytes",
+        "Limit of a user of memory; 0 for none.",
+    );
+    for budget in BUDGETS {
+        let (name, used, limit) = (budget.name, (budget.used)(report), (budget.limit)(report));
+        text.line(&format!("mem_budget_{name}"), used);
+        text.line(&format!("mem_budget_{name}_limit"), limit);
+        text.sample(USED, &[("budget", &name)], used);
+        text.sample(LIMIT, &[("budget", &name)], limit);
+    }
+    let minimum = container_minimum(&report.settings, report.process.cores);
+    text.line("mem_container_minimum", minimum)
+        .gauge("darter_memory_container_minimum_bytes");
 }
 
 /// Writes the memory of scripts. Scripts and functions share Lua machines, so all of Lua's memory is reported for scripts.

@@ -91,6 +91,22 @@ counters! {
         keys_awaiting_deletion,
         /// Memory of clients and their buffers, in bytes.
         client_bytes,
+        /// Bytes of requests that have not run.
+        input_bytes,
+        /// Bytes of unread and expected replies.
+        reply_bytes,
+        /// Bytes of the commands between MULTI and EXEC.
+        transaction_bytes,
+        /// Bytes that subscribers and monitors have not read.
+        push_bytes,
+        /// Links that forward commands.
+        links,
+        /// Bytes of their unanswered requests.
+        link_bytes,
+        /// Bytes of the writes that wait for the target of a slot move.
+        move_bytes,
+        /// Bytes on their way to and from the tier's disk.
+        tier_bytes,
         /// Memory of the Lua machines, in bytes.
         lua_bytes,
         /// Keys that clients track.

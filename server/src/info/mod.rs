@@ -9,6 +9,7 @@ pub mod statistics;
 pub mod stats;
 pub mod usage;
 
+pub(crate) mod budgets;
 mod clients;
 pub(crate) mod collect;
 mod commands;

@@ -128,6 +128,11 @@ impl Pressure {
         self.most.store(most, Ordering::Relaxed);
     }
 
+    /// The largest limit, in bytes.
+    pub(crate) fn ceiling(&self) -> u64 {
+        self.ceiling.load(Ordering::Relaxed)
+    }
+
     /// Sets the largest limit, in bytes.
     pub(crate) fn set_ceiling(&self, bytes: u64) {
         let ceiling = bytes.clamp(LEAST, MOST);

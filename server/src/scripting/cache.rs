@@ -15,8 +15,10 @@ use super::script::{Script, Sha};
 /// order. So the most recent half always stays: 500 scripts, as in Redis.
 const BUDGET: Amount = Amount {
     scripts: 1000,
-    bytes: 16 << 20,
+    bytes: MAX_EVICTABLE_BYTES,
 };
+/// Largest size of the texts of all evictable scripts.
+pub(crate) const MAX_EVICTABLE_BYTES: usize = 16 << 20;
 
 /// The time for which a script stays in the cache.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -141,6 +143,11 @@ impl ScriptCache {
     /// Current generation. No script is removed within one.
     pub fn generation(&self) -> u64 {
         self.generation.load(Ordering::Acquire)
+    }
+
+    /// Size of the texts of all evictable scripts.
+    pub(crate) fn evictable_bytes(&self) -> usize {
+        self.scripts.lock().amount.bytes
     }
 
     /// Number of scripts that were evicted.

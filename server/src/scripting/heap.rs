@@ -18,7 +18,7 @@ use std::ptr::{self, NonNull};
 use engine::table::cell::prefetch;
 
 /// Memory limit of one Lua machine, in bytes.
-pub(super) const LIMIT: usize = 1 << 30;
+pub(crate) const LIMIT: usize = 1 << 30;
 /// Alignment that suits all of Lua's objects.
 const ALIGN: usize = 8;
 /// Distance between the sizes of small blocks, in bytes.

@@ -43,6 +43,8 @@ mod to_reply;
 pub(crate) mod trace_report;
 pub mod traces;
 
+pub(crate) use heap::LIMIT as MAX_LUA_BYTES;
+
 use crate::core::modules::Module;
 
 /// Resumes scripts that wait for a time slice or for other shards.

@@ -2,44 +2,39 @@
 
 use super::Done;
 use crate::commands::call::Call;
-use crate::info::collect::core_metrics;
-use crate::info::metrics::{DatabaseMetrics, Metrics};
+use crate::info::Report;
+use crate::info::budgets::BUDGETS;
+use crate::info::collect::{core_metrics, info_report};
+use crate::info::metrics::DatabaseMetrics;
 use crate::info::ratio::part;
-use crate::info::usage::Usage;
 use engine::command::args::Args;
 use engine::resp::reply::ReplyWriter;
 
-/// Number of entries besides those of the databases.
+/// Number of entries besides those of the databases and budgets.
 const PAIRS: usize = 27;
 
 pub(super) fn stats(call: &mut Call<'_>, _: &Args<'_>, _: &mut ReplyWriter<'_>) -> Done {
     Ok(call.ask_all(
         |core| core_metrics(core, false),
         |core, cores, reply| {
-            let sum = Metrics::sum(&cores);
-            write(&Usage::measure(&core.context.process, &sum), &sum, reply);
+            write(&info_report(core, cores), reply);
             Ok(())
         },
     ))
 }
 
-fn write(usage: &Usage, sum: &Metrics, reply: &mut ReplyWriter<'_>) {
+fn write(report: &Report, reply: &mut ReplyWriter<'_>) {
+    let Report { usage, sum, .. } = report;
     let databases = sum
         .databases
         .iter()
         .enumerate()
         .filter(|(_, database)| database.keys > 0);
-    reply.map(PAIRS + databases.clone().count());
+    reply.map(PAIRS + 2 * BUDGETS.len() + databases.clone().count());
     count("peak.allocated", usage.peak, reply);
     count("total.allocated", usage.used(), reply);
     count("startup.allocated", usage.start, reply);
-    count("replication.backlog", 0, reply);
-    count("clients.slaves", 0, reply);
-    count("clients.normal", usage.clients, reply);
-    count("cluster.links", usage.bus, reply);
-    for name in ["aof.buffer", "lua.caches", "functions.caches"] {
-        count(name, 0, reply);
-    }
+    write_buffers(report, reply);
     databases.for_each(|(number, database)| write_database(number, database, reply));
     count("overhead.total", usage.overhead(), reply);
     let keys = sum.all_databases().keys as usize;
@@ -84,6 +79,42 @@ fn write(usage: &Usage, sum: &Metrics, reply: &mut ReplyWriter<'_>) {
         usage.used(),
         reply,
     );
+    write_budgets(report, reply);
+}
+
+/// Writes Redis's entries for memory other than data.
+fn write_buffers(report: &Report, reply: &mut ReplyWriter<'_>) {
+    let process = &report.process;
+    let excess = process.replication.excess();
+    let kept = process
+        .replication
+        .primary()
+        .backlog()
+        .map_or(0, |it| it.len());
+    count(
+        "replication.backlog",
+        kept.saturating_sub(excess) as usize,
+        reply,
+    );
+    count("clients.slaves", excess as usize, reply);
+    count("clients.normal", report.usage.clients, reply);
+    count("cluster.links", report.usage.bus, reply);
+    count(
+        "aof.buffer",
+        process.append_only.pressure.waiting() as usize,
+        reply,
+    );
+    count("lua.caches", process.scripts.size().1, reply);
+    count("functions.caches", process.libraries.bytes(), reply);
+}
+
+fn write_budgets(report: &Report, reply: &mut ReplyWriter<'_>) {
+    for budget in BUDGETS {
+        let name = format!("budget.{}", budget.name);
+        let limit = (budget.limit)(report).min(i64::MAX as u64);
+        count(&name, (budget.used)(report) as usize, reply);
+        count(&format!("{name}.limit"), limit as usize, reply);
+    }
 }
 
 /// The other two tables of Redis do not exist here: expiries are stored in the main table's entries, and slots have no list of
