@@ -5,6 +5,7 @@
 mod acknowledged_writes;
 mod aof_exchange;
 mod backups;
+mod budgets;
 mod cluster_node;
 mod cluster_peers;
 mod command_table;

@@ -1,5 +1,6 @@
 //! Atomic moves of slots between real servers. The slot of `{b}` moves; `{c}` stays on the source.
 
+mod full_node;
 mod nodes;
 mod under_load;
 

@@ -1,0 +1,252 @@
+//! Memory other than data stays within its budgets, and ordinary programs don't notice them.
+
+use std::process::Command;
+
+use darter_tests::real::crowd::{ask, connect, flush};
+use darter_tests::real::filling::{bytes, settle};
+use darter_tests::real::replicas::{count, follow, info, until};
+use darter_tests::real::{Client, Reply, Server};
+
+fn start(shards: u16, options: &str) -> (Server, Client) {
+    let options = format!(
+        "--maxmemory 32mb --enable-debug-command yes --repl-diskless-sync-delay 0 {options}"
+    );
+    let server = Server::with_options(shards, &Vec::from_iter(options.split_whitespace()));
+    let client = connect(server.address());
+    (server, client)
+}
+
+/// Checks the highest resident memory against the manual's formula, with these further budgets.
+pub(crate) fn assert_within_formula(server: &Server, budgets: &[&str]) {
+    let client = &mut connect(server.address());
+    let mut limit = count(client, "memory", "mem_container_minimum");
+    for name in budgets {
+        limit += count(client, "memory", &format!("mem_budget_{name}_limit"));
+    }
+    // The code of a debug build is larger than the whole allowance.
+    let status = format!("/proc/{}/status", count(client, "server", "process_id"));
+    let status = std::fs::read_to_string(status).expect("the server runs");
+    let mut words = status.split_whitespace().skip_while(|it| *it != "RssFile:");
+    let code: u64 = words
+        .nth(1)
+        .and_then(|it| it.parse().ok())
+        .expect("it is listed");
+    let peak = server.peak_resident() - (code << 10);
+    assert!(peak <= limit, "{} MiB of {}", peak >> 20, limit >> 20);
+}
+
+/// Waits until late readers have replies, and the server produces no more.
+pub(crate) fn until_readers_wait(client: &mut Client) {
+    let mut hits = Vec::new();
+    until("the readers wait", || {
+        hits.push(count(client, "stats", "keyspace_hits"));
+        hits.len() > 5
+            && hits[hits.len() - 1] == hits[hits.len() - 5]
+            && count(client, "memory", "mem_budget_replies") > 0
+    });
+}
+
+/// Lets all writes of the tier fail from now on.
+fn break_disk(client: &mut Client) {
+    let id = info(client, "server", "process_id");
+    let status = Command::new("prlimit")
+        .args(["--pid", &id, "--fsize=100000:"])
+        .status();
+    assert!(status.expect("prlimit is installed").success());
+}
+
+#[test]
+#[ignore = "starts the server"]
+fn late_readers_of_cold_values_take_little_memory() {
+    for (shards, keys, size) in [(2, 1200, 100_000), (16, 240, 500_000)] {
+        let (server, mut client) = start(shards, "--tier-dir . --maxmemory-policy allkeys-lru");
+        for key in 0..keys {
+            ask(
+                &mut client,
+                &format!("SETRANGE {key} {} {key:04}", size - 4),
+            );
+        }
+        let readers = ["GET", "GET", "MGET missing"].map(|command| {
+            let mut reader = connect(server.address());
+            // Small replies let the server expect more of them.
+            (0..200).for_each(|key| _ = reader.queue(&format!("{command} missing{key}")));
+            flush(&mut reader);
+            (0..keys).for_each(|key| _ = reader.queue(&format!("{command} {key}")));
+            reader.send().expect("the server reads");
+            reader
+        });
+        until_readers_wait(&mut client);
+        // The first one closes its connection instead.
+        for mut reader in readers.into_iter().skip(1) {
+            for key in 0..keys {
+                let reply = reader.read().expect("the server answers");
+                let value = bytes(reply.leaves().pop().expect("it has a value").clone());
+                assert_eq!(value[size - 4..], *format!("{key:04}").as_bytes());
+            }
+        }
+        assert_within_formula(&server, &[]);
+        assert_eq!(count(&mut client, "stats", "evicted_keys"), 0);
+        ask(&mut client, "FLUSHALL");
+        until("no read refers to the files", || {
+            count(&mut client, "tiering", "tier_live_bytes") == 0
+        });
+    }
+}
+
+#[test]
+#[ignore = "starts the server"]
+fn a_pipeline_on_one_cold_value_reads_it_once() {
+    let (_server, mut client) = start(2, "--tier-dir .");
+    ask(&mut client, "DEBUG POPULATE 60 filler 500000");
+    (0..200).for_each(|_| _ = client.queue("GETRANGE key:0 0 4"));
+    flush(&mut client);
+    ask(&mut client, "DEBUG POPULATE 1 key 4000000");
+    (0..200).for_each(|_| _ = client.queue("GETRANGE key:0 0 4"));
+    assert!(
+        flush(&mut client)
+            .into_iter()
+            .all(|it| bytes(it) == b"value")
+    );
+    let reads = count(&mut client, "tiering", "tier_reads");
+    assert!((1..10).contains(&reads), "{reads}");
+}
+
+#[test]
+#[ignore = "starts the server"]
+fn a_client_may_send_its_whole_pipeline_before_it_reads() {
+    let padding = "p".repeat(20_000);
+    for options in ["--maxmemory 64mb", "--tier-dir . --maxmemory 16mb"] {
+        let (_server, mut client) = start(2, options);
+        ask(&mut client, "DEBUG POPULATE 400 key 100000");
+        for key in 0..1000 {
+            client.queue(&format!("GET key:{}", key % 400));
+            client.queue_words(&["EXISTS", &padding]);
+        }
+        let mut values = flush(&mut client).into_iter().step_by(2);
+        assert!(values.all(|it| bytes(it).len() == 100_000));
+    }
+}
+
+#[test]
+#[ignore = "starts the server"]
+fn reads_keep_the_bound_while_the_disk_takes_no_writes() {
+    let (server, mut client) = start(2, "--tier-dir .");
+    ask(&mut client, "DEBUG POPULATE 240 key 500000");
+    break_disk(&mut client);
+    for command in ["GET", "MGET {key:#}"] {
+        for key in 0..240 {
+            let reply = ask(
+                &mut client,
+                &format!("{command} key:#").replace('#', &key.to_string()),
+            );
+            assert!(!matches!(reply, Reply::Error(_)), "{reply}");
+        }
+    }
+    // A script needs its values in memory.
+    let script = |key| format!("EVAL return#redis.call('get',KEYS[1]) 1 key:{key}");
+    let refused = Vec::from_iter((0..240).filter(|key| {
+        ask(&mut client, &script(*key))
+            .to_string()
+            .contains("IOERR")
+    }));
+    assert_within_formula(&server, &[]);
+    server.lift_file_limit();
+    until("the disk is used again", || {
+        ask(&mut client, &script(refused[0])) == Reply::Integer(500_000)
+    });
+}
+
+#[test]
+#[ignore = "starts the server"]
+fn a_swapdb_load_keeps_the_bound_and_waits_for_a_failing_disk() {
+    let (primary, mut client) = start(2, "--maxmemory 0");
+    ask(&mut client, "DEBUG POPULATE 300 key 500000");
+    for (shards, fails) in [(16, false), (2, true)] {
+        let (server, mut replica) = start(shards, "--tier-dir . --repl-diskless-load swapdb");
+        ask(&mut replica, "DEBUG POPULATE 10000 old 4000");
+        if fails {
+            break_disk(&mut replica);
+            ask(
+                &mut replica,
+                &format!("REPLICAOF 127.0.0.1 {}", primary.address().port()),
+            );
+            until("the primary has sent everything", || {
+                info(&mut client, "replication", "slave0").contains("online")
+                    && count(&mut client, "stats", "sync_full") == 2
+            });
+            until("the disk fails", || {
+                info(&mut replica, "tiering", "tier_status") == "failing"
+            });
+            server.lift_file_limit();
+            until("the load ends", || {
+                info(&mut replica, "replication", "master_link_status") == "up"
+            });
+        } else {
+            follow(&mut replica, primary.address());
+        }
+        assert_eq!(ask(&mut replica, "DBSIZE"), Reply::Integer(300));
+        assert_within_formula(&server, &[]);
+    }
+}
+
+#[test]
+#[ignore = "starts the server"]
+fn all_shards_share_the_threads_of_the_tier() {
+    let (_server, mut client) = start(16, "--tier-dir . --tier-always yes --io-backend epoll");
+    ask(&mut client, "DEBUG POPULATE 2000 key 3000");
+    until("all values are cold", || {
+        count(&mut client, "tiering", "tier_keys") == 2000
+    });
+    (0..2000).for_each(|key| _ = client.queue(&format!("APPEND key:{key} x")));
+    settle(&mut client);
+    let tasks = format!("/proc/{}/task", count(&mut client, "server", "process_id"));
+    let tasks = std::fs::read_dir(tasks).expect("the server runs").flatten();
+    let names = tasks.flat_map(|task| std::fs::read_to_string(task.path().join("comm")));
+    let threads = names.filter(|name| name.trim() == "darter-tier").count();
+    assert!((1..=12).contains(&threads), "{threads}");
+}
+
+#[test]
+#[ignore = "starts the server"]
+fn transactions_beyond_their_budget_fail_unless_they_are_small() {
+    let (server, mut client) = start(2, "");
+    let (mut other, value) = (connect(server.address()), "v".repeat(1 << 20));
+    client.queue("MULTI");
+    (0..100).for_each(|_| _ = client.queue_words(&["SET", "key", &value]));
+    let replies = flush(&mut client);
+    assert_eq!(replies[30].to_string(), "+QUEUED");
+    assert!(replies[34].to_string().starts_with("-OOM"));
+    assert_eq!(
+        count(&mut other, "memory", "mem_budget_transactions") >> 22,
+        8
+    );
+    settle(other.queue("MULTI").queue("SET key small").queue("EXEC"));
+    assert!(
+        ask(&mut client, "EXEC")
+            .to_string()
+            .starts_with("-EXECABORT")
+    );
+    assert_eq!(count(&mut other, "memory", "mem_budget_transactions"), 0);
+}
+
+#[test]
+#[ignore = "starts the server"]
+fn subscribers_that_read_nothing_are_closed_beyond_their_budget() {
+    let (server, mut client) = start(2, "");
+    let mut subscribers = [(); 4].map(|()| connect(server.address()));
+    subscribers
+        .iter_mut()
+        .for_each(|it| _ = ask(it, "SUBSCRIBE news"));
+    let message = "m".repeat(1 << 20);
+    (0..24).for_each(|_| settle(client.queue_words(&["PUBLISH", "news", &message])));
+    until("the budget is kept", || {
+        count(&mut client, "memory", "mem_budget_subscribers") < 33 << 20
+    });
+    assert!(
+        count(
+            &mut client,
+            "stats",
+            "client_output_buffer_limit_disconnections"
+        ) > 0
+    );
+}
