@@ -20,6 +20,9 @@ const REST: i64 = 10;
 /// Period of timeouts and retries in milliseconds.
 const PERIOD: i64 = 100;
 
+/// Bytes that wait for the disk on a busy shard without large values.
+const USUAL_BACKLOG: u64 = 1 << 20;
+
 /// State of the tier on one core.
 #[derive(Default)]
 pub(crate) struct CoreTier {
@@ -96,6 +99,7 @@ impl CoreTier {
             live_bytes,
             used_bytes,
             movable_bytes: self.movable.map_or(1 << 48, |bytes| bytes + tier.backlog()),
+            leaving_bytes: tier.backlog().saturating_sub(USUAL_BACKLOG),
             failing: tier.is_failing().into(),
             shrinking: tier.will_shrink().into(),
         };

@@ -36,7 +36,7 @@ impl Trouble {
             Trouble::Failing => "The disk of tier-dir takes no writes",
             Trouble::Full => "The values in tier-dir have reached 80 % of tier-max-size",
             Trouble::KeysFillMemory => {
-                "Memory is full of keys, buffers and values that can't move to tier-dir"
+                "Memory is full of keys and values that can't move to tier-dir"
             }
         }
     }
@@ -49,6 +49,8 @@ pub(super) struct Figures<T> {
     pub(super) used_bytes: T,
     /// Bytes of memory that offloading may free.
     pub(super) movable_bytes: T,
+    /// Bytes of large values that no longer count as data, but are not written yet.
+    pub(super) leaving_bytes: T,
     /// Number of cores whose writes fail.
     pub(super) failing: T,
     /// Number of cores whose file will shrink.
@@ -56,11 +58,12 @@ pub(super) struct Figures<T> {
 }
 
 impl<T> Figures<T> {
-    fn each(&self) -> [&T; 5] {
+    fn each(&self) -> [&T; 6] {
         [
             &self.live_bytes,
             &self.used_bytes,
             &self.movable_bytes,
+            &self.leaving_bytes,
             &self.failing,
             &self.shrinking,
         ]
@@ -106,7 +109,7 @@ impl SharedTier {
 
     /// The use of `max_size` bytes, and the trouble if there is one. The last fifth of the files is left to compaction.
     pub(super) fn judge(&self, max_memory: u64, max_size: u64) -> (Fill, Option<Trouble>) {
-        let [live, used, movable, failing, shrinking] =
+        let [live, used, movable, _, failing, shrinking] =
             self.sums.each().map(|sum| sum.load(Relaxed));
         let files = Fill::of(used, max_size);
         let is_full =
@@ -122,7 +125,7 @@ impl SharedTier {
     /// Decides whether cores offload and writers wait. Returns true if the other cores have to be woken for that.
     pub(super) fn regulate(&self, used: u64, max_memory: u64, can_help: bool) -> bool {
         // Each ends a percent below its start, so that cores are not woken for every value.
-        let switch = |flag: &AtomicBool, percent: u64, is_possible: bool| {
+        let switch = |flag: &AtomicBool, used: u64, percent: u64, is_possible: bool| {
             let was_on = flag.load(Relaxed);
             let is_on = is_possible
                 && max_memory > 0
@@ -131,8 +134,9 @@ impl SharedTier {
                 .then(|| flag.store(is_on, Relaxed))
                 .map(|()| is_on)
         };
-        let offloads = switch(&self.offloads, 90, true);
-        switch(&self.holds_writes, 100, can_help).is_some() || offloads == Some(true)
+        let offloads = switch(&self.offloads, used, 90, true);
+        let taken = used + self.sums.leaving_bytes.load(Relaxed);
+        switch(&self.holds_writes, taken, 100, can_help).is_some() || offloads == Some(true)
     }
 
     /// Records a trouble for INFO, and logs it.
