@@ -58,7 +58,7 @@ resources:
   requests: {cpu: 100m}
   limits: {memory: 1Gi}
 
-# A share of the memory limit, or a size such as 500mb.
+# A share of the memory limit, or a size such as 500mb. The limit must be at least 1.25 times this, 32Mi, and 4Mi for each core.
 maxmemory: 75%
 # Further lines of redis.conf for the servers.
 config: ""

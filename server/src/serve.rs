@@ -68,6 +68,7 @@ fn run(launched: &mut Launched) -> Result<(), String> {
         0 => shard_count::automatic(),
         shards => shards,
     };
+    crate::info::budgets::warn_of_low_limit(&settings, cores);
     let certificates = Certificates::load(&settings.tls)?;
     open_files::prepare(&mut settings, cores)?;
     let tier_files = crate::tier::file::create_all(&settings, if is_sentinel { 0 } else { cores })?;

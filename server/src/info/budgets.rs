@@ -3,6 +3,7 @@
 
 use super::Report;
 use crate::config::Settings;
+use crate::launch::shard_count::available_memory;
 use crate::sessions::budgets::Buffer;
 
 /// Approximate bytes for a tracked key with one reader.
@@ -125,5 +126,17 @@ pub(crate) fn container_minimum(settings: &Settings, cores: u16) -> u64 {
     match settings.memory.maxmemory.bytes() {
         0 => 0,
         memory => memory.saturating_add(memory / 4 + (32 << 20) + u64::from(cores) * (4 << 20)),
+    }
+}
+
+/// Logs a warning if the container or machine has less than [`container_minimum`].
+pub(crate) fn warn_of_low_limit(settings: &Settings, cores: u16) {
+    let (needed, available) = (container_minimum(settings, cores), available_memory());
+    if needed > available {
+        tracing::warn!(
+            "maxmemory and the buffers of {cores} shards may take {} MiB, but the container or machine has {} MiB. Lower maxmemory or shards",
+            needed >> 20,
+            available >> 20
+        );
     }
 }

@@ -13,10 +13,6 @@ use rustix::fs::{FallocateFlags, Mode, OFlags};
 
 use crate::config::settings::Settings;
 
-/// Bytes of memory that a server with a tier needs besides its data: once, and for each shard.
-const LEAST_MEMORY: u64 = 4 << 20;
-const MEMORY_OF_SHARD: u64 = 2 << 20;
-
 /// The file of one shard.
 pub(crate) struct DiskFile {
     pub(super) file: Arc<File>,
@@ -40,13 +36,6 @@ pub(crate) fn create_all(settings: &Settings, cores: u16) -> Result<Vec<Arc<Disk
         files.map_err(|error| format!("Can't create a file in tier-dir '{folder}': {error}"))?;
     let most = settings.tier_max_bytes();
     tracing::info!("Rarely used values move to '{folder}', which may take {most} bytes");
-    let least = LEAST_MEMORY + u64::from(cores) * MEMORY_OF_SHARD;
-    if (1..least).contains(&settings.memory.maxmemory.bytes()) {
-        tracing::warn!(
-            "The buffers of a tier with {cores} shards may fill maxmemory. Raise it to {}mb or more, or use fewer shards",
-            least >> 20
-        );
-    }
     if let Ok(system) = rustix::fs::statfs(folder.as_path()) {
         let free = system
             .f_bavail

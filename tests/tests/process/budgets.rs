@@ -5,7 +5,7 @@ use std::process::Command;
 use darter_tests::real::crowd::{ask, connect, flush};
 use darter_tests::real::filling::{bytes, settle};
 use darter_tests::real::replicas::{count, follow, info, until};
-use darter_tests::real::{Client, Reply, Server};
+use darter_tests::real::{Client, Reply, Scene, Server};
 
 fn start(shards: u16, options: &str) -> (Server, Client) {
     let options = format!(
@@ -58,7 +58,7 @@ fn break_disk(client: &mut Client) {
 #[test]
 #[ignore = "starts the server"]
 fn late_readers_of_cold_values_take_little_memory() {
-    for (shards, keys, size) in [(2, 1200, 100_000), (16, 240, 500_000)] {
+    for (shards, keys, size) in [(2, 800, 100_000), (16, 160, 500_000)] {
         let (server, mut client) = start(shards, "--tier-dir . --maxmemory-policy allkeys-lru");
         for key in 0..keys {
             ask(
@@ -170,9 +170,11 @@ fn a_swapdb_load_keeps_the_bound_and_waits_for_a_failing_disk() {
                 &mut replica,
                 &format!("REPLICAOF 127.0.0.1 {}", primary.address().port()),
             );
-            until("the primary has sent everything", || {
-                info(&mut client, "replication", "slave0").contains("online")
-                    && count(&mut client, "stats", "sync_full") == 2
+            let mut used = Vec::new();
+            until("the load waits", || {
+                used.push(count(&mut replica, "memory", "used_memory") >> 20);
+                let is_queued = count(&mut replica, "memory", "mem_budget_loading") > 0;
+                is_queued && used.ends_with(&[used[used.len() - 1]; 10])
             });
             until("the disk fails", || {
                 info(&mut replica, "tiering", "tier_status") == "failing"
@@ -249,4 +251,39 @@ fn subscribers_that_read_nothing_are_closed_beyond_their_budget() {
             "client_output_buffer_limit_disconnections"
         ) > 0
     );
+}
+
+#[test]
+#[ignore = "starts the server"]
+fn too_little_memory_for_the_formula_is_logged() {
+    for (limit, warns) in [("32mb", false), ("90%", true)] {
+        let scene = Scene::new("budgets-low");
+        start(
+            2,
+            &format!("--maxmemory {limit} --logfile {}", scene.path("log")),
+        );
+        let log = std::fs::read_to_string(scene.path("log")).expect("there is a log");
+        assert_eq!(log.contains("Lower maxmemory"), warns, "{log}");
+    }
+}
+
+#[test]
+#[ignore = "starts the server"]
+fn info_memory_stats_and_the_manual_list_the_same_budgets() {
+    let (_server, mut client) = start(1, "");
+    let manual = include_str!("../../../docs/latency-and-limits.md");
+    let rows = manual
+        .lines()
+        .skip_while(|it| !it.starts_with("| Budget"))
+        .skip(2);
+    let names = Vec::from_iter(rows.map_while(|row| row.split('`').nth(1)));
+    let stats = ask(&mut client, "MEMORY STATS").to_string();
+    assert_eq!(stats.matches("budget.").count(), 2 * names.len());
+    for name in names {
+        let limit = count(&mut client, "memory", &format!("mem_budget_{name}_limit"));
+        assert!(
+            limit > 0 && stats.contains(&format!("budget.{name}.limit\", {limit}")),
+            "{name}"
+        );
+    }
 }

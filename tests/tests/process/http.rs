@@ -375,6 +375,7 @@ fn warnings_follow_their_causes() {
     assert_eq!(server.status()["warnings"], json!([]));
     for (name, parameter, bad, good) in [
         ("memory_full", "maxmemory", "1", "1gb"),
+        ("memory_limit_low", "maxmemory", "1000000gb", "0"),
         ("clients_full", "maxclients", "1", "100"),
         ("too_few_replicas", "min-replicas-to-write", "1", "0"),
         ("no_password", "protected-mode", "no", "yes"),

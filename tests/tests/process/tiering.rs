@@ -297,20 +297,6 @@ fn values_in_use_return_to_memory_and_stay_during_a_scan() {
 
 #[test]
 #[ignore = "starts the server"]
-fn too_little_memory_for_the_shards_is_logged() {
-    for (shards, warns) in [(6, false), (7, true)] {
-        let scene = Scene::new("tier-small");
-        connect(&Server::with_options(
-            shards,
-            &options(&["--logfile", &scene.path("log")]),
-        ));
-        let log = std::fs::read_to_string(scene.path("log")).expect("there is a log");
-        assert_eq!(log.contains("may fill maxmemory"), warns, "{log}");
-    }
-}
-
-#[test]
-#[ignore = "starts the server"]
 fn a_full_tier_refuses_or_evicts_as_the_policy_says() {
     let server = Server::with_options(2, &options(&["--tier-max-size", "200%"]));
     let mut client = connect(&server);
