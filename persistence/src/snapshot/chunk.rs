@@ -13,7 +13,7 @@ use engine::time::UnixMillis;
 use crate::rdb::format::{ValueType, Version, opcode};
 use crate::rdb::reader::Reader;
 use crate::rdb::values;
-use crate::rdb::values::pieces::{Pieces, is_long};
+use crate::rdb::values::pieces::{Pieces, is_long, stream_without_entries};
 use crate::rdb::writer::Writer;
 use crate::tier::Stored;
 
@@ -91,6 +91,12 @@ pub trait Outlet: Send {
     /// False for keys that the snapshot leaves out.
     fn wants(&self, _key: &[u8]) -> bool {
         true
+    }
+
+    /// True if the chunks become [commands](super::commands), which need a stream's groups before
+    /// its entries. A long stream is then preceded by AUX and one string, which is not valid RDB.
+    fn needs_groups_first(&self) -> bool {
+        false
     }
 
     /// Receives a chunk.
@@ -184,6 +190,12 @@ impl<O: Outlet> ChunkMaker<O> {
     /// Begins a long entry: writes everything that precedes its elements.
     fn open(&mut self, entry: Entry<'_>) -> Open {
         let mut bytes = self.begin();
+        if self.outlet.needs_groups_first()
+            && let Some(empty) = stream_without_entries(entry, self.encoding.version)
+        {
+            bytes.push(opcode::AUX);
+            self.encoding.writer(&mut bytes).string(&empty);
+        }
         let pieces = self.encoding.begin_pieces(entry, &mut bytes);
         let has_left = false;
         Open {

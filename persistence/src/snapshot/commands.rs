@@ -94,14 +94,17 @@ struct Head {
     expiry: Option<String>,
     /// An option of RESTORE with its value.
     usage: Option<(&'static [u8], String)>,
+    /// A long stream without its entries, see [`super::chunk::Outlet::needs_groups_first`].
+    empty_stream: Option<Vec<u8>>,
 }
 
 impl Head {
     fn read(reader: &mut Reader<'_>) -> Result<Head, Fault> {
-        let (mut expiry, mut usage) = (None, None);
+        let (mut expiry, mut usage, mut empty_stream) = (None, None, None);
         loop {
             match reader.byte()? {
                 opcode::SELECT_DB => _ = reader.number()?,
+                opcode::AUX => empty_stream = Some(reader.string()?.into_owned()),
                 opcode::EXPIRE_MILLIS => expiry = Some(reader.millis()?.max(1).to_string()),
                 opcode::IDLE => usage = Some((&b"IDLETIME"[..], reader.number()?.to_string())),
                 opcode::FREQ => usage = Some((&b"FREQ"[..], reader.byte()?.to_string())),
@@ -113,6 +116,7 @@ impl Head {
                         layout,
                         expiry,
                         usage,
+                        empty_stream,
                     });
                 }
             }
@@ -161,6 +165,8 @@ struct LongValue {
     size: usize,
     /// Fields among them that expire.
     expiring: Vec<(Vec<u8>, i64)>,
+    /// Number of a stream's nodes that are not converted. None until the stream is created.
+    nodes_left: Option<u64>,
 }
 
 impl LongValue {
@@ -172,6 +178,7 @@ impl LongValue {
             words: Vec::new(),
             size: 0,
             expiring: Vec::new(),
+            nodes_left: None,
         }
     }
 
@@ -193,6 +200,15 @@ impl LongValue {
             return Ok(());
         }
         self.rest.extend_from_slice(bytes);
+        if matches!(
+            self.head.layout,
+            ValueType::StreamListpacks2
+                | ValueType::StreamListpacks3
+                | ValueType::StreamListpacks4
+                | ValueType::StreamListpacks5
+        ) {
+            return self.convert_stream(is_last, out);
+        }
         let Some(command) = self.command() else {
             return if is_last {
                 self.convert_whole(out)
@@ -279,10 +295,6 @@ impl LongValue {
 
     fn convert_whole(&self, out: &mut impl Commands) -> Result<(), Fault> {
         match self.head.layout {
-            ValueType::StreamListpacks2
-            | ValueType::StreamListpacks3
-            | ValueType::StreamListpacks4
-            | ValueType::StreamListpacks5 => self.convert_stream(out)?,
             // A compressed one, as it comes from the tier.
             ValueType::String => {
                 let string = Reader::new(&self.rest).string()?;
@@ -297,41 +309,70 @@ impl LongValue {
     }
 
     /// Restores the stream without its entries, and adds these afterwards. Commands could not create all state of its groups.
-    fn convert_stream(&self, out: &mut impl Commands) -> Result<(), Fault> {
-        let (mut reader, key) = (Reader::new(&self.rest), &self.head.key[..]);
-        let (count, mut nodes) = (reader.count(2)?, reader.clone());
-        (0..2 * count).try_for_each(|_| reader.skip_string())?;
-        reader.number()?;
-        let mut id = || Ok::<_, Fault>(format!("{}-{}", reader.number()?, reader.number()?));
-        let (last, _first, deleted) = (id()?, id()?, id()?);
-        let added = reader.number()?.to_string();
-        // The number of nodes, and the eight numbers above.
-        self.head
-            .restore(&[&[0; 9], &self.rest[reader.offset()..]].concat(), out);
-        for _ in 0..count {
-            let fault = nodes.fault(FaultKind::Stream);
-            let first = u128::from_be_bytes((*nodes.string()?).try_into().map_err(|_| fault)?);
-            let node = Node::from_listpack(listpack(&mut nodes)?).ok_or(fault)?;
-            for entry in node
-                .walk(StreamId::new((first >> 64) as u64, first as u64))
-                .filter(|it| !it.is_deleted())
-            {
-                let mut words = vec![format!("{}-{}", entry.id.ms, entry.id.seq).into_bytes()];
-                entry.each(|element| words.push(element.to_vec()));
-                put_with(&[b"XADD", key], &words, out);
+    fn convert_stream(&mut self, is_last: bool, out: &mut impl Commands) -> Result<(), Fault> {
+        let mut reader = Reader::new(&self.rest);
+        let mut nodes_left = match (self.nodes_left, self.head.empty_stream.take()) {
+            (Some(left), _) => left,
+            // A cold stream comes as a whole.
+            (None, None) if !is_last => return Ok(()),
+            (None, empty) => {
+                let empty = empty.map_or_else(|| without_entries(&self.rest), Ok)?;
+                self.head.restore(&empty, out);
+                reader.number()?
             }
+        };
+        let has_node = |mut reader: Reader<'_>| (0..2).all(|_| reader.skip_string().is_ok());
+        while nodes_left > 0 && (is_last || has_node(reader.clone())) {
+            add_entries(&self.head.key, &mut reader, out)?;
+            nodes_left -= 1;
         }
-        out.put(&[
-            b"XSETID",
-            key,
-            last.as_bytes(),
-            b"ENTRIESADDED",
-            added.as_bytes(),
-            b"MAXDELETEDID",
-            deleted.as_bytes(),
-        ]);
+        if is_last {
+            set_counters(&self.head.key, &mut reader, out)?;
+        }
+        self.nodes_left = Some(nodes_left);
+        self.rest.drain(..reader.offset());
         Ok(())
     }
+}
+
+/// Removes the nodes of an encoded stream, and resets the eight numbers that follow them.
+fn without_entries(stream: &[u8]) -> Result<Vec<u8>, Fault> {
+    let mut reader = Reader::new(stream);
+    (0..2 * reader.count(2)?).try_for_each(|_| reader.skip_string())?;
+    (0..8).try_for_each(|_| reader.number().map(drop))?;
+    Ok([&[0; 9], &stream[reader.offset()..]].concat())
+}
+
+/// Converts the next node of a stream.
+fn add_entries(key: &[u8], reader: &mut Reader<'_>, out: &mut impl Commands) -> Result<(), Fault> {
+    let fault = reader.fault(FaultKind::Stream);
+    let first = u128::from_be_bytes((*reader.string()?).try_into().map_err(|_| fault)?);
+    let node = Node::from_listpack(listpack(reader)?).ok_or(fault)?;
+    let entries = node.walk(StreamId::new((first >> 64) as u64, first as u64));
+    for entry in entries.filter(|it| !it.is_deleted()) {
+        let mut words = vec![format!("{}-{}", entry.id.ms, entry.id.seq).into_bytes()];
+        entry.each(|element| words.push(element.to_vec()));
+        put_with(&[b"XADD", key], &words, out);
+    }
+    Ok(())
+}
+
+/// Converts the numbers that follow the nodes of a stream.
+fn set_counters(key: &[u8], reader: &mut Reader<'_>, out: &mut impl Commands) -> Result<(), Fault> {
+    reader.number()?;
+    let mut id = || Ok::<_, Fault>(format!("{}-{}", reader.number()?, reader.number()?));
+    let (last, _first, deleted) = (id()?, id()?, id()?);
+    let added = reader.number()?.to_string();
+    out.put(&[
+        b"XSETID",
+        key,
+        last.as_bytes(),
+        b"ENTRIESADDED",
+        added.as_bytes(),
+        b"MAXDELETEDID",
+        deleted.as_bytes(),
+    ]);
+    Ok(())
 }
 
 fn put_with(first: &[&[u8]], more: &[Vec<u8>], out: &mut impl Commands) {

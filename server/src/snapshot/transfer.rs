@@ -324,6 +324,10 @@ impl Outlet for Pipe {
             .is_none_or(|slots| slots.contains(Slot::of(key)))
     }
 
+    fn needs_groups_first(&self) -> bool {
+        self.transfer.slots.get().is_some()
+    }
+
     fn buffer(&mut self) -> Vec<u8> {
         // A buffer counts as `ROOM` bytes until its chunk is sent.
         self.transfer.add_buffers(ROOM as i64);

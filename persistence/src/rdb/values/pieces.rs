@@ -27,6 +27,21 @@ pub fn is_long(entry: Entry<'_>) -> bool {
     has_much && entry.can_keep_past()
 }
 
+/// Encodes a long stream without its entries, before its first piece. `None` for other values.
+pub fn stream_without_entries(entry: Entry<'_>, version: Version) -> Option<Vec<u8>> {
+    let ValueRef::Stream(value) = entry.value() else {
+        return None;
+    };
+    let (mut bytes, mut tail) = (Vec::new(), Tail::default());
+    let mut writer = Writer::new(&mut bytes, version, false);
+    writer.number(0);
+    for part in value.past_groups()? {
+        stream::write_part(part, &mut tail, &mut writer);
+    }
+    tail.write(stream::layout(version), &mut writer);
+    Some(bytes)
+}
+
 /// Progress of a value that is written in pieces.
 #[derive(Debug, Default)]
 pub struct Pieces {

@@ -40,6 +40,8 @@ pub(in crate::cluster) struct Export {
     link: Arc<Mutex<Link>>,
     /// True while a thread uses the link.
     is_sending: bool,
+    /// Bytes of the tail that this thread has.
+    round_bytes: usize,
     is_stopped: Arc<AtomicBool>,
 }
 
@@ -54,6 +56,11 @@ enum Stage {
 }
 
 impl Export {
+    /// Bytes of the writes that the target has not confirmed.
+    pub(in crate::cluster) fn memory(&self) -> usize {
+        self.tail.size() + self.round_bytes
+    }
+
     /// True if a round can begin.
     pub(in crate::cluster) fn has_work(&self) -> bool {
         !self.is_sending
@@ -81,6 +88,7 @@ pub(super) fn begin(core: &mut ServerCore, name: JobName, slots: SlotSet, endpoi
         mark: Some(mark),
         tail: Tail::new(slots.clone()),
         is_sending: true,
+        round_bytes: 0,
         is_stopped: link.is_stopped.clone(),
         link: Arc::new(Mutex::new(link)),
     });
@@ -162,7 +170,7 @@ pub(crate) fn tap_log(core: &mut ServerCore, batch: &Batch) {
     let (name, result) = (running.name, running.tail.add(&batch.bytes[start..]));
     let why = match result {
         Err(why) => why,
-        Ok(()) if limit == 0 || running.tail.size() as u64 <= limit => return,
+        Ok(()) if limit == 0 || running.memory() as u64 <= limit => return,
         Ok(()) => "The writes during the copy exceed client-output-buffer-limit for replicas. Move fewer slots at a time".to_owned(),
     };
     tracing::warn!("Move {name}: {why}");
@@ -181,12 +189,12 @@ pub(super) fn send_tail(core: &mut ServerCore) {
     let (name, stage, link) = (running.name, running.stage, running.link.clone());
     let commands = std::mem::take(&mut running.tail.commands);
     let (size, began) = (commands.len(), Instant::now());
-    running.is_sending = true;
+    (running.is_sending, running.round_bytes) = (true, size);
     let end = move |core: &mut ServerCore, result| {
         let Some(running) = export(core, name) else {
             return;
         };
-        running.is_sending = false;
+        (running.is_sending, running.round_bytes) = (false, 0);
         match (result, stage) {
             (Err(why), _) => fail(core, name, why),
             (Ok(bytes), Stage::CatchingUp(last))

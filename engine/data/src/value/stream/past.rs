@@ -137,6 +137,34 @@ impl Stream {
         }
     }
 
+    /// Returns the groups and producers of a point-in-time read that has not reached them, in a
+    /// stream without entries.
+    pub fn past_groups(&self) -> Option<impl Iterator<Item = Part<'_>>> {
+        let past = self.past.0.as_ref()?;
+        let former = &past.groups.former;
+        let unchanged = self
+            .groups
+            .iter()
+            .filter(|it| !former.contains_key(it.name()));
+        let groups = unchanged.chain(former.values().flatten()).map(Part::Group);
+        let summary = Summary {
+            entries: 0,
+            first_id: StreamId::MIN,
+            counters: Counters {
+                last_id: StreamId::MIN,
+                max_deleted: StreamId::MIN,
+                entries_added: 0,
+            },
+            groups: past.summary?.groups,
+        };
+        let producers = past.producers.as_deref().map(Part::Producers);
+        Some(
+            std::iter::once(Part::Summary(summary))
+                .chain(groups)
+                .chain(producers),
+        )
+    }
+
     /// Records that the node with this first id is about to be changed, added or removed.
     #[inline]
     pub(super) fn note_node(&mut self, first: StreamId) {
