@@ -147,12 +147,11 @@ impl AutoClaim {
         while let Some(place) = cursor.filter(|_| inspections > 0 && left > 0) {
             let (id, pending) = group.pending().at(place);
             inspections -= 1;
-            cursor = group.pending().next(place);
+
             if !stream.has_entry(id) {
                 target.log_dropped(log, group, id, pending);
                 group.acknowledge(id);
-                // Removing an entry invalidates the position, so it is looked up again.
-                cursor = group.pending().at_or_after(id);
+
                 deleted.push(id);
                 left -= 1;
             } else if pending.is_idle_for(self.least_idle, self.now) {
@@ -161,6 +160,8 @@ impl AutoClaim {
                 claimed.push(id);
                 left -= 1;
             }
+            // Both changes invalidate the position.
+            cursor = id.next().and_then(|next| group.pending().at_or_after(next));
         }
         if created && claimed.is_empty() {
             target.log_consumer(log, consumer);

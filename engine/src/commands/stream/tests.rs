@@ -313,3 +313,21 @@ fn xreadgroup_logs_the_position_in_each_stream() {
         ]
     );
 }
+
+#[test]
+fn an_automatic_claim_may_begin_at_any_pending_entry() {
+    for start in 1..=130 {
+        let mut shard = with_entries(200);
+        run(&mut shard, "XGROUP CREATE s g 0");
+        run(&mut shard, "XREADGROUP GROUP g one STREAMS s >");
+        let reply = run(
+            &mut shard,
+            &format!("XAUTOCLAIM s g other 0 {start} COUNT 2 JUSTID"),
+        );
+        let ids: Vec<_> = reply
+            .split(' ')
+            .filter(|word| word.ends_with("-0"))
+            .collect();
+        assert_eq!(ids, [2, 0, 1].map(|step| format!("{}-0", start + step)));
+    }
+}
