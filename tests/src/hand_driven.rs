@@ -255,7 +255,9 @@ impl HandDriven {
             engine.shard().tier.as_mut()?.next_job()
         }));
         let due: Vec<Job> = jobs
-            .extract_if(.., |job| !(self.holds_reads && matches!(job, Job::Read(_))))
+            .extract_if(.., |job| {
+                !(self.holds_reads && matches!(job, Job::Read(_) | Job::ReadPiece(..)))
+            })
             .collect();
         for job in due.into_iter().rev() {
             engine.shard().finish_job(job.run(&**file));

@@ -15,11 +15,14 @@ mod json;
 pub mod keyspace_admin;
 mod lending;
 mod list;
+mod pieces;
 mod set;
 pub mod sorted_set;
 mod stored_result;
 mod stream;
 mod string;
+
+pub(crate) use pieces::{may_touch_pieces, wanted_pieces};
 
 use crate::command::spec::Command;
 use crate::command::syntax::Syntax;

@@ -454,9 +454,9 @@ impl Participant {
         let began = self.shard.meter.now();
         let mut context = ShardContext::new(&mut self.shard, db, now, caller);
         let mut fetch = |at| {
-            context
-                .shard()
-                .fetch_blocking(db, words.as_args().at(at), now)
+            let (shard, args) = (context.shard(), words.as_args());
+            shard.fetch_blocking(db, args.at(at), now)?;
+            shard.fetch_pieces_blocking(row, db, &args, at)
         };
         match key_positions(row.keys, &words.as_args())
             .into_iter()

@@ -61,7 +61,14 @@ impl Participant {
         for spec in row.keys.iter().filter(|spec| takes_elsewhere(row, spec)) {
             spec.each(args, &mut |at| {
                 let key = Key::new(args.at(at), self.shard.seed());
-                if self.shard.is_kept_for_walk(db, key) {
+                // A value with pieces leaves a copy behind instead.
+                if self.shard.is_kept_for_walk(db, key)
+                    && self
+                        .shard
+                        .database(db)
+                        .get(key)
+                        .is_some_and(|it| !it.may_have_pieces())
+                {
                     kept.push(args.at(at));
                 }
             });

@@ -69,7 +69,10 @@ impl Shard {
         match next {
             Some(database) if database.awaits_cold() => self.scan_some(),
             Some(database) => {
-                database.walk_some();
+                match &mut self.tier {
+                    Some(tier) => tier.walk_some(database),
+                    None => _ = database.walk_some(),
+                }
                 retire_discarded(database, &mut self.retired, &mut self.tier);
             }
             None => self.tier.iter_mut().for_each(|tier| tier.end_scan()),

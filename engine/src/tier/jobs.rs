@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use super::reads::Arrival;
 use super::segments::SEGMENT;
+use crate::value::piece::Stored;
 
 /// Alignment of buffers and writes in bytes, which suits direct I/O on all disks.
 pub(super) const PAGE: usize = 4096;
@@ -98,6 +99,8 @@ impl Read {
 pub enum Job {
     /// Reads a part of the file.
     Read(Read),
+    /// Reads a piece of a list or stream, which may be in the file of another shard.
+    ReadPiece(u64, Arc<dyn Stored>),
     /// Writes this many bytes of a buffer to the segment with this number.
     Write(u32, Arc<Buffer>, usize),
     /// Gives up the room of a segment.
@@ -128,6 +131,7 @@ impl Job {
                 file.discard(start(segment), SEGMENT as u64),
             )),
             Job::Compute(work) => work(),
+            Job::ReadPiece(id, stored) => Done(Ended::ReadPiece(id, stored.read())),
         }
     }
 }
@@ -137,6 +141,7 @@ pub struct Done(pub(crate) Ended);
 
 pub(crate) enum Ended {
     Read(u64, io::Result<Buffer>),
+    ReadPiece(u64, io::Result<Vec<u8>>),
     Written(u32, io::Result<()>),
     Discarded(u32, io::Result<()>),
     Encoded,

@@ -8,6 +8,8 @@
 //! The file is scratch space. It has no index, as the entries of the keyspace point into it, and no later process reads it.
 
 mod jobs;
+pub(crate) mod piece_reads;
+mod places;
 pub(crate) mod reads;
 pub(crate) mod record;
 pub(crate) mod segments;

@@ -12,11 +12,13 @@ use std::sync::{Arc, LazyLock};
 
 use smallvec::SmallVec;
 
-use super::jobs::{Buffer, Ended, Job, PAGE};
+use super::jobs::{Buffer, Ended, Job, PAGE, TierFile};
+use super::places::{Fragment, Places};
 use super::record::{FRAGMENT_HEAD, Record};
 use super::segments::{SEGMENT, Segments, bytes_of, locate};
 use crate::keyspace::cold::Extent;
 use crate::time::SteadyMillis;
+use crate::value::piece::Stored;
 
 /// Largest short item in bytes. It bounds the unused end of a segment.
 const SHORT: usize = 16 << 10;
@@ -70,6 +72,7 @@ pub(crate) struct Store {
     unwritten: BTreeMap<u32, Unwritten>,
     spare: Vec<Buffer>,
     long: BTreeMap<u64, LongItem>,
+    places: Places,
     next_id: u64,
     incoming: Option<Incoming>,
     /// True while room is being returned, and for good if the file system can't take it.
@@ -92,6 +95,24 @@ impl Store {
         }
         let fragments = self.append_fragments(self.next_id, item);
         self.add_long(fragments)
+    }
+
+    /// Stores a piece of a list or stream. It is a long item, which compaction moves without a key.
+    pub(crate) fn add_piece(&mut self, bytes: &[u8], file: Arc<dyn TierFile>) -> Arc<dyn Stored> {
+        let fragments = self.append_fragments(self.next_id, bytes);
+        let id = self.add_long(fragments).address;
+        let stored = self.places.add(id, file);
+        self.publish_place(id);
+        stored
+    }
+
+    fn publish_place(&mut self, id: u64) {
+        let fragments = self.long[&id].fragments.iter().map(|&extent| Fragment {
+            extent,
+            seed: self.segments.seed(extent),
+            unwritten: self.buffered(extent).map(Arc::from),
+        });
+        self.places.set(id, fragments.collect());
     }
 
     fn add_long(&mut self, fragments: Extents) -> Extent {
@@ -194,6 +215,9 @@ impl Store {
         let fragments = &mut self.long_mut(id).fragments;
         fragments.remove(at);
         fragments.insert_many(at, moved);
+        if self.places.contains(id) {
+            self.publish_place(id);
+        }
         self.segments.release(extent);
         true
     }
@@ -212,14 +236,17 @@ impl Store {
         }
     }
 
-    /// Adds a reference to each long item, and returns them.
+    /// Adds a reference to each long item that is a whole value, and returns them.
     pub(crate) fn retain_long_items(&mut self) -> VecDeque<Extent> {
-        self.long.values_mut().for_each(|item| item.references += 1);
         self.long
-            .keys()
-            .map(|id| Extent {
-                address: *id,
-                units: 0,
+            .iter_mut()
+            .filter(|(id, _)| !self.places.contains(**id))
+            .map(|(id, item)| {
+                item.references += 1;
+                Extent {
+                    address: *id,
+                    units: 0,
+                }
             })
             .collect()
     }
@@ -318,6 +345,7 @@ impl Store {
         if self.spare.len() + self.unwritten.len() < MOST_UNWRITTEN {
             self.spare.extend(Arc::into_inner(unwritten.buffer));
         }
+        self.places.written(number);
         let bytes = bytes_of(self.segments.filled(number));
         self.segments.unpin(number);
         Ok(bytes)
@@ -352,6 +380,9 @@ impl Store {
 
     /// Continues with the large item, and returns room to the file system.
     pub(crate) fn advance(&mut self) {
+        while let Some(address) = self.places.take_dropped() {
+            self.release(Extent { address, units: 0 });
+        }
         while self.unwritten.len() < MOST_UNWRITTEN
             && let Some(mut incoming) = self.incoming.take_if(|it| it.appended.is_some())
             && self.long.contains_key(&incoming.id)

@@ -9,7 +9,7 @@
 use std::io;
 use std::path::Path;
 
-use crate::rdb::values::version_for;
+use crate::rdb::values::{parts, version_for};
 use engine::command::args::OwnedArgs;
 use engine::effect::stream::encode;
 use engine::resp::double::precise_text;
@@ -20,9 +20,11 @@ use engine::value::{Value, ValueRef};
 
 use crate::disk::{Disk, DiskFile};
 use crate::rdb::format::Version;
-use crate::rdb::payload;
+use crate::rdb::reader::Reader;
+use crate::rdb::{Fault, FaultKind, payload};
 use crate::snapshot::LoadFault;
-use crate::snapshot::reader::{RawKey, Record, SnapshotReader};
+use crate::snapshot::commands::{Commands, add_entries, set_counters, without_entries};
+use crate::snapshot::reader::{Portion, RawKey, Record, SnapshotReader};
 
 /// Maximum number of elements that one command adds, as in Redis.
 const AT_ONCE: usize = 64;
@@ -32,7 +34,7 @@ const BLOCK: usize = 1 << 20;
 const SYNC_EVERY: usize = 32 << 20;
 
 /// Converts the snapshot `from` to the file `to`, and syncs it. If `second` is given, in seconds since 1970, the file begins
-/// with an annotation of that time.
+/// with an annotation of that time. With `splits`, long lists and streams need not fit in memory.
 ///
 /// # Errors
 /// Those of the disk, or a damaged snapshot. The file `to` is deleted then.
@@ -41,8 +43,17 @@ pub fn translate(
     from: &Path,
     to: &Path,
     second: Option<u64>,
+    splits: bool,
 ) -> Result<(), LoadFault> {
-    let reader = SnapshotReader::new(disk.open(from)?, disk.size(from)?, u32::MAX, true)?;
+    let open = |verifies| {
+        let mut reader =
+            SnapshotReader::new(disk.open(from)?, disk.size(from)?, u32::MAX, verifies)?;
+        if splits {
+            reader.split_long_values();
+        }
+        Ok::<_, LoadFault>(reader)
+    };
+    let (reader, ahead) = (open(true)?, open(false)?);
     let mut script = Script {
         file: disk.create(to)?,
         version: reader.version(),
@@ -53,7 +64,7 @@ pub fn translate(
     if let Some(second) = second {
         script.bytes = format!("#TS:{second}\r\n").into_bytes();
     }
-    script.take(reader).inspect_err(|_| {
+    script.take(reader, ahead).inspect_err(|_| {
         // If this fails, the next conversion overwrites the file.
         let _ = disk.remove(to);
     })
@@ -71,13 +82,49 @@ struct Script {
     db: Option<u32>,
 }
 
+impl Commands for Script {
+    fn wants(&self, _: &[u8]) -> bool {
+        true
+    }
+
+    fn put(&mut self, words: &[&[u8]]) {
+        self.command(words);
+    }
+}
+
+/// Reads on to the end of the next split stream, and returns that stream without its entries.
+fn next_groups<R: io::Read>(ahead: &mut SnapshotReader<R>) -> Result<Value, LoadFault> {
+    loop {
+        let offset = ahead.offset() as usize;
+        match ahead.next_record()? {
+            Record::Key(raw) if raw.portion == Portion::End && raw.layout.is_stream() => {
+                let value = &without_entries(&[&[0], raw.value].concat())?;
+                return Ok(RawKey { value, ..raw }.decode()?);
+            }
+            Record::End => {
+                return Err(Fault {
+                    kind: FaultKind::Truncated,
+                    offset,
+                }
+                .into());
+            }
+            _ => {}
+        }
+    }
+}
+
 impl Script {
-    fn take<R: io::Read>(&mut self, mut reader: SnapshotReader<R>) -> Result<(), LoadFault> {
+    /// `ahead` reads the same file, as the groups of a split stream are needed before its entries.
+    fn take<R: io::Read>(
+        &mut self,
+        mut reader: SnapshotReader<R>,
+        mut ahead: SnapshotReader<R>,
+    ) -> Result<(), LoadFault> {
         loop {
             match reader.next_record()? {
                 Record::Aux(..) | Record::Dropped(..) => {}
                 Record::Function(source) => self.command(&[b"FUNCTION", b"LOAD", &source]),
-                Record::Key(key) => self.key(&key)?,
+                Record::Key(key) => self.key(&key, &mut ahead)?,
                 Record::End => break,
             }
             if self.bytes.len() >= BLOCK {
@@ -104,13 +151,40 @@ impl Script {
         encode(&words.as_args(), &mut self.bytes);
     }
 
-    fn key(&mut self, raw: &RawKey<'_>) -> Result<(), LoadFault> {
+    fn key<R: io::Read>(
+        &mut self,
+        raw: &RawKey<'_>,
+        ahead: &mut SnapshotReader<R>,
+    ) -> Result<(), LoadFault> {
         if self.db.replace(raw.db) != Some(raw.db) {
             self.command(&[b"SELECT", raw.db.to_string().as_bytes()]);
         }
-        self.value(&raw.key, &raw.decode()?);
+        match (raw.portion, raw.layout.is_stream()) {
+            (Portion::Whole, _) => self.value(&raw.key, &raw.decode()?),
+            (Portion::FirstNodes, true) => {
+                self.value(&raw.key, &next_groups(ahead)?);
+                return self.nodes(raw);
+            }
+            (Portion::FirstNodes | Portion::Nodes, _) => return self.nodes(raw),
+            (Portion::End, true) => set_counters(&raw.key, &mut Reader::new(raw.value), self)?,
+            (Portion::End, false) => {}
+        }
         if let Some(at) = raw.expiry {
             self.command(&[b"PEXPIREAT", &raw.key, at.0.to_string().as_bytes()]);
+        }
+        Ok(())
+    }
+
+    fn nodes(&mut self, raw: &RawKey<'_>) -> Result<(), LoadFault> {
+        let mut reader = Reader::new(raw.value);
+        if raw.layout.is_stream() {
+            while reader.left() > 0 {
+                add_entries(&raw.key, &mut reader, self)?;
+            }
+        } else {
+            let mut list = parts::begin(raw.layout);
+            parts::append(&mut list, &mut reader)?;
+            self.value(&raw.key, &list);
         }
         Ok(())
     }
@@ -204,6 +278,7 @@ mod tests {
             Path::new("from"),
             Path::new("to"),
             Some(1_600_000_000),
+            true,
         );
         (result, disk)
     }

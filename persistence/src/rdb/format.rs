@@ -105,6 +105,9 @@ macro_rules! value_types {
         }
 
         impl ValueType {
+/// True for the layouts of streams.
+pub(crate) fn is_stream(self) -> bool { matches!(self, Self::StreamListpacks | Self::StreamListpacks2 | Self::StreamListpacks3 | Self::StreamListpacks4 | Self::StreamListpacks5) }
+
             /// Layout with this number, `None` if it is unknown.
             pub fn from_code(code: u8) -> Option<ValueType> {
                 match code {

@@ -60,7 +60,10 @@ pub fn skip(layout: ValueType, reader: &mut Reader<'_>) -> Result<(), Fault> {
         | ValueType::StreamListpacks2
         | ValueType::StreamListpacks3
         | ValueType::StreamListpacks4
-        | ValueType::StreamListpacks5 => stream(layout, reader),
+        | ValueType::StreamListpacks5 => {
+            each(reader, pair)?;
+            skip_stream_after_nodes(layout, reader)
+        }
     }
 }
 
@@ -89,13 +92,15 @@ fn numbers(count: usize, reader: &mut Reader<'_>) -> Result<(), Fault> {
     (0..count).try_for_each(|_| reader.number().map(drop))
 }
 
-fn stream(layout: ValueType, reader: &mut Reader<'_>) -> Result<(), Fault> {
+pub(super) fn skip_stream_after_nodes(
+    layout: ValueType,
+    reader: &mut Reader<'_>,
+) -> Result<(), Fault> {
     let has_counters = layout != ValueType::StreamListpacks;
     let consumer_times = match has_active_times(layout) {
         true => 16,
         false => 8,
     };
-    each(reader, pair)?;
     numbers(if has_counters { 8 } else { 3 }, reader)?;
     each(reader, |reader| {
         reader.skip_string()?;

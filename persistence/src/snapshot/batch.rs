@@ -8,10 +8,10 @@ use engine::time::UnixMillis;
 use engine::value::Value;
 
 use super::load_fault::LoadFault;
-use super::reader::{RawKey, RawUsage};
+use super::reader::{Portion, RawKey, RawUsage};
 use crate::rdb::format::ValueType;
 use crate::rdb::reader::Reader;
-use crate::rdb::values::{self, Maker};
+use crate::rdb::values::{self, Maker, parts};
 use crate::rdb::{Fault, FaultKind};
 
 /// Limits at which a batch counts as full: its size in bytes, and its number of keys.
@@ -33,11 +33,35 @@ struct Item {
     expiry: Option<UnixMillis>,
     usage: Option<RawUsage>,
     layout: ValueType,
+    portion: Portion,
     start: usize,
     key_end: usize,
     end: usize,
     /// Position of the value in the file.
     offset: usize,
+}
+
+impl Item {
+    /// Gives a fault within the value its position in the file.
+    fn locate(&self, fault: Fault) -> Fault {
+        Fault {
+            offset: self.offset + fault.offset,
+            ..fault
+        }
+    }
+
+    /// Adds nodes to the value that the shard's tier keeps until it is complete.
+    fn load_nodes(&self, reader: &mut Reader<'_>, shard: &mut Shard) -> Result<(), Fault> {
+        let lost = reader.fault(FaultKind::Truncated);
+        let tier = shard.tier.as_mut().ok_or(lost)?;
+        let (mut value, progress) = match self.portion {
+            Portion::FirstNodes => (parts::begin(self.layout), Default::default()),
+            _ => tier.take_partial().ok_or(lost)?,
+        };
+        parts::append(&mut value, reader)?;
+        tier.keep_partial(value, progress);
+        Ok(())
+    }
 }
 
 /// Result of loading a key.
@@ -49,6 +73,8 @@ pub enum Loaded {
     Expired,
     /// The key held an empty collection and was skipped.
     Empty,
+    /// A part of the value was read, and more follow.
+    Partial,
 }
 
 /// Handling of a key that exists already.
@@ -72,6 +98,7 @@ impl Batch {
             expiry: key.expiry,
             usage: key.usage,
             layout: key.layout,
+            portion: key.portion,
             start,
             key_end,
             end: self.bytes.len(),
@@ -124,6 +151,23 @@ impl Batch {
     ) -> Result<Loaded, LoadFault> {
         let item = self.keys[index];
         let key = &self.bytes[item.start..item.key_end];
+        let reader = &mut Reader::new(self.bytes.get(item.key_end..item.end).unwrap_or_default());
+        let partial = match item.portion {
+            Portion::Whole => None,
+            Portion::FirstNodes | Portion::Nodes => {
+                item.load_nodes(reader, shard)
+                    .map_err(|fault| item.locate(fault))?;
+                return Ok(Loaded::Partial);
+            }
+            Portion::End => {
+                let partial = shard.tier.as_mut().and_then(|tier| tier.take_partial());
+                Some(
+                    partial
+                        .ok_or(item.locate(reader.fault(FaultKind::Truncated)))?
+                        .0,
+                )
+            }
+        };
         if item.expiry.is_some_and(|at| at < due_by) {
             shard.load_expired(item.db, key);
             return Ok(Loaded::Expired);
@@ -135,9 +179,9 @@ impl Batch {
             now: due_by,
             random: &mut Random::new(shard.random().next_u64()),
         };
-        let read = || {
-            let bytes = &self.bytes[item.key_end..item.end];
-            values::read(item.layout, &mut Reader::new(bytes), &mut maker)
+        let read = || match partial {
+            Some(value) => parts::finish(value, item.layout, reader, &maker),
+            None => values::read(item.layout, reader, &mut maker),
         };
         let value = match self.made.take().map_or_else(read, Ok) {
             Ok(value) => value,
@@ -145,10 +189,7 @@ impl Batch {
                 kind: FaultKind::Empty,
                 ..
             }) => return Ok(Loaded::Empty),
-            Err(fault) => {
-                let offset = item.offset + fault.offset;
-                return Err(Fault { offset, ..fault }.into());
-            }
+            Err(fault) => return Err(item.locate(fault).into()),
         };
         let access = match (item.usage, limits.access) {
             (Some(RawUsage::Idle(seconds)), AccessPolicy::Recency | AccessPolicy::Modification) => {

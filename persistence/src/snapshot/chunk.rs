@@ -2,6 +2,7 @@
 //! piece by piece, in between other entries.
 
 use std::borrow::Cow;
+use std::sync::Arc;
 
 use engine::keyspace::HashSeed;
 use engine::keyspace::entry::{Entry, EntryMut};
@@ -9,6 +10,7 @@ use engine::keyspace::walk::Head;
 use engine::keyspace::walk::Sink;
 use engine::shard::access;
 use engine::time::UnixMillis;
+use engine::value::piece::Piece;
 
 use crate::rdb::format::{ValueType, Version, opcode};
 use crate::rdb::reader::Reader;
@@ -128,6 +130,8 @@ pub struct ChunkMaker<O: Outlet> {
     bytes: Vec<u8>,
     keys: u64,
     open: Option<Open>,
+    /// True after a cold node could not be read. No further chunk is sent.
+    has_failed: bool,
     outlet: O,
 }
 
@@ -141,6 +145,7 @@ impl<O: Outlet> ChunkMaker<O> {
             bytes: Vec::new(),
             keys: 0,
             open: None,
+            has_failed: false,
             outlet,
         }
     }
@@ -178,6 +183,9 @@ impl<O: Outlet> ChunkMaker<O> {
     }
 
     fn send(&mut self, bytes: Vec<u8>, keys: u64, part: Part) {
+        if self.has_failed {
+            return;
+        }
         let source = self.source;
         self.outlet.take(Chunk {
             bytes,
@@ -185,6 +193,22 @@ impl<O: Outlet> ChunkMaker<O> {
             source,
             part,
         });
+    }
+
+    /// Writes the next piece of a long entry. Returns true if more follow.
+    fn write_piece(
+        &mut self,
+        pieces: &mut Pieces,
+        mut entry: EntryMut<'_>,
+        bytes: &mut Vec<u8>,
+    ) -> bool {
+        let written = pieces.write_next(entry.reborrow(), &mut self.encoding.writer(bytes));
+        written.unwrap_or_else(|_| {
+            entry.end_past_read();
+            self.has_failed = true;
+            self.outlet.fail();
+            false
+        })
     }
 
     /// Begins a long entry: writes everything that precedes its elements.
@@ -258,10 +282,14 @@ impl<O: Outlet> Sink for ChunkMaker<O> {
         if self.keys == 0 {
             self.bytes = self.begin();
         }
+        if entry.entry().may_have_pieces() {
+            entry.begin_past_read();
+        }
         if entry.entry().past_read_left().is_some() {
             let mut pieces = self.encoding.begin_pieces(entry.entry(), &mut self.bytes);
-            let mut writer = self.encoding.writer(&mut self.bytes);
-            while pieces.write_next(entry.reborrow(), &mut writer) {}
+            let mut bytes = std::mem::take(&mut self.bytes);
+            while self.write_piece(&mut pieces, entry.reborrow(), &mut bytes) {}
+            self.bytes = bytes;
         } else {
             self.encoding.write(entry.entry(), &mut self.bytes);
         }
@@ -306,6 +334,14 @@ impl<O: Outlet> Sink for ChunkMaker<O> {
         self.outlet.fail();
     }
 
+    fn upcoming(&self) -> Vec<Arc<Piece>> {
+        self.open
+            .iter()
+            .flat_map(|open| open.pieces.cold.pieces())
+            .cloned()
+            .collect()
+    }
+
     fn is_long(&self, entry: Entry<'_>) -> bool {
         is_long(entry) && self.outlet.wants(entry.key())
     }
@@ -313,8 +349,7 @@ impl<O: Outlet> Sink for ChunkMaker<O> {
     fn piece(&mut self, entry: EntryMut<'_>) -> bool {
         let open = self.open.take();
         let mut open = open.unwrap_or_else(|| self.open(entry.entry()));
-        let mut writer = self.encoding.writer(&mut open.bytes);
-        let has_more = open.pieces.write_next(entry, &mut writer);
+        let has_more = self.write_piece(&mut open.pieces, entry, &mut open.bytes);
         match (has_more, open.has_left) {
             (false, true) => self.send(open.bytes, 1, Part::Last),
             (false, false) => self.send(open.bytes, 1, Part::Whole),
@@ -336,7 +371,9 @@ impl<O: Outlet> Sink for ChunkMaker<O> {
         if self.keys > 0 {
             self.flush();
         }
-        self.outlet.end();
+        if !self.has_failed {
+            self.outlet.end();
+        }
     }
 }
 

@@ -336,7 +336,7 @@ impl LongValue {
 }
 
 /// Removes the nodes of an encoded stream, and resets the eight numbers that follow them.
-fn without_entries(stream: &[u8]) -> Result<Vec<u8>, Fault> {
+pub(crate) fn without_entries(stream: &[u8]) -> Result<Vec<u8>, Fault> {
     let mut reader = Reader::new(stream);
     (0..2 * reader.count(2)?).try_for_each(|_| reader.skip_string())?;
     (0..8).try_for_each(|_| reader.number().map(drop))?;
@@ -344,7 +344,11 @@ fn without_entries(stream: &[u8]) -> Result<Vec<u8>, Fault> {
 }
 
 /// Converts the next node of a stream.
-fn add_entries(key: &[u8], reader: &mut Reader<'_>, out: &mut impl Commands) -> Result<(), Fault> {
+pub(crate) fn add_entries(
+    key: &[u8],
+    reader: &mut Reader<'_>,
+    out: &mut impl Commands,
+) -> Result<(), Fault> {
     let fault = reader.fault(FaultKind::Stream);
     let first = u128::from_be_bytes((*reader.string()?).try_into().map_err(|_| fault)?);
     let node = Node::from_listpack(listpack(reader)?).ok_or(fault)?;
@@ -358,7 +362,11 @@ fn add_entries(key: &[u8], reader: &mut Reader<'_>, out: &mut impl Commands) -> 
 }
 
 /// Converts the numbers that follow the nodes of a stream.
-fn set_counters(key: &[u8], reader: &mut Reader<'_>, out: &mut impl Commands) -> Result<(), Fault> {
+pub(crate) fn set_counters(
+    key: &[u8],
+    reader: &mut Reader<'_>,
+    out: &mut impl Commands,
+) -> Result<(), Fault> {
     reader.number()?;
     let mut id = || Ok::<_, Fault>(format!("{}-{}", reader.number()?, reader.number()?));
     let (last, _first, deleted) = (id()?, id()?, id()?);

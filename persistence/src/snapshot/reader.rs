@@ -18,11 +18,14 @@ use crate::rdb::crc64::crc64;
 use crate::rdb::format::{ValueType, Version, opcode};
 use crate::rdb::reader::Reader;
 use crate::rdb::skip::{skip, skip_array, skip_module};
-use crate::rdb::values::{module, stream_tail};
+use crate::rdb::values::{module, parts, stream_tail};
 use crate::rdb::{Fault, FaultKind};
 
 /// Number of bytes to read at once.
 const BLOCK: usize = 1 << 20;
+/// Limits of a part of a value. The bytes alone would say little, as nodes are compressed.
+const PART_NODES: u64 = 32;
+const PART_BYTES: usize = 128 << 10;
 /// Length of the magic string with the version: `REDIS` and four digits, or `VALKEY` and three.
 const MAGIC: usize = 9;
 /// First bytes of both kinds of files.
@@ -43,6 +46,36 @@ pub enum RawUsage {
     Frequency(u8),
 }
 
+/// The share of a value that a record has; see [`SnapshotReader::split_long_values`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Portion {
+    /// All of it.
+    Whole,
+    /// The first nodes, without their number.
+    FirstNodes,
+    /// Further nodes.
+    Nodes,
+    /// All that follows the last node.
+    End,
+}
+
+/// A value whose next part is the next record.
+struct Split {
+    key: Vec<u8>,
+    layout: ValueType,
+    nodes_left: u64,
+}
+
+/// Skips the nodes of a part. Returns the number of those that are left.
+fn skip_part(layout: ValueType, nodes: u64, reader: &mut Reader<'_>) -> Result<u64, Fault> {
+    let (end, mut skipped) = (reader.offset() + PART_BYTES, 0);
+    while skipped < nodes.min(PART_NODES) && reader.offset() < end {
+        parts::skip_node(layout, reader)?;
+        skipped += 1;
+    }
+    Ok(nodes - skipped)
+}
+
 /// A key with its encoded value.
 #[derive(Debug)]
 pub struct RawKey<'a> {
@@ -58,6 +91,8 @@ pub struct RawKey<'a> {
     pub layout: ValueType,
     /// The encoded value.
     pub value: &'a [u8],
+    /// The share of the value that these bytes are.
+    pub portion: Portion,
     /// Position of the value in the file.
     pub offset: u64,
 }
@@ -101,7 +136,7 @@ enum Parsed {
     Skipped,
     Dropped(String),
     DroppedKey(String, Vec<u8>),
-    Key(Bytes, ValueType, Bytes),
+    Key(Bytes, ValueType, Bytes, Portion),
     End,
 }
 
@@ -131,6 +166,8 @@ pub struct SnapshotReader<R: Read> {
     /// Position in the buffer up to which `crc` was computed.
     summed: usize,
     drops_missing_types: bool,
+    splits: bool,
+    split: Option<Split>,
     verifies: bool,
     version: Version,
     databases: u32,
@@ -154,6 +191,8 @@ impl<R: Read> SnapshotReader<R> {
             crc: 0,
             summed: 0,
             drops_missing_types: false,
+            splits: false,
+            split: None,
             verifies,
             version: Version::V10,
             databases,
@@ -169,6 +208,11 @@ impl<R: Read> SnapshotReader<R> {
     /// Reports arrays and the values of unknown modules as dropped, instead of refusing the file.
     pub fn drop_missing_types(&mut self) {
         self.drops_missing_types = true;
+    }
+
+    /// Returns long lists and streams in several records each, so that they need not fit in memory.
+    pub fn split_long_values(&mut self) {
+        self.splits = true;
     }
 
     /// Number of bytes parsed so far.
@@ -234,8 +278,11 @@ impl<R: Read> SnapshotReader<R> {
                     self.check_end()?;
                     return Ok(Record::End);
                 }
-                Parsed::Key(name, layout, value) => {
-                    let Attributes { expiry, usage } = std::mem::take(&mut self.attributes);
+                Parsed::Key(name, layout, value, portion) => {
+                    let Attributes { expiry, usage } = match self.split {
+                        Some(_) => self.attributes,
+                        None => std::mem::take(&mut self.attributes),
+                    };
                     let (offset, value) = match value {
                         Bytes::At(at) => (self.before + at.start as u64, &self.buffer[at]),
                         Bytes::Unpacked(value) => {
@@ -254,6 +301,7 @@ impl<R: Read> SnapshotReader<R> {
                         layout,
                         offset,
                         value,
+                        portion,
                     }));
                 }
             }
@@ -270,6 +318,8 @@ impl<R: Read> SnapshotReader<R> {
                 version: self.version,
                 bytes: &self.buffer[self.at..],
                 templates: &mut self.templates,
+                splits: self.splits,
+                split: &mut self.split,
                 drops_missing_types: self.drops_missing_types,
                 db: self.db,
                 attributes: self.attributes,
@@ -373,6 +423,8 @@ struct RecordContext<'a> {
     /// The buffer from the start of the record on.
     bytes: &'a [u8],
     templates: &'a mut Templates,
+    splits: bool,
+    split: &'a mut Option<Split>,
     drops_missing_types: bool,
     db: u32,
     attributes: Attributes,
@@ -380,6 +432,9 @@ struct RecordContext<'a> {
 
 impl RecordContext<'_> {
     fn record(&mut self, reader: &mut Reader<'_>) -> Result<Parsed, LoadFault> {
+        if let Some(part) = self.next_part(reader)? {
+            return Ok(part);
+        }
         match reader.byte()? {
             opcode::EOF => return Ok(Parsed::End),
             opcode::AUX => {
@@ -429,7 +484,12 @@ impl RecordContext<'_> {
             code if REFERRING.contains(&code) && !self.version.is_valkey() => {
                 let name = Bytes::Unpacked(reader.string()?.into_owned());
                 let (layout, value) = self.templates.resolve(code, self.bytes, reader)?;
-                return Ok(Parsed::Key(name, layout, Bytes::Unpacked(value)));
+                return Ok(Parsed::Key(
+                    name,
+                    layout,
+                    Bytes::Unpacked(value),
+                    Portion::Whole,
+                ));
             }
             ARRAY if self.drops_missing_types && !self.version.is_valkey() => {
                 let name = reader.string()?.into_owned();
@@ -444,7 +504,56 @@ impl RecordContext<'_> {
         Ok(Parsed::Skipped)
     }
 
-    fn key(&self, code: u8, reader: &mut Reader<'_>) -> Result<Parsed, LoadFault> {
+    /// Parses the next part of a split value, if there is one. An error changes nothing.
+    fn next_part(&mut self, reader: &mut Reader<'_>) -> Result<Option<Parsed>, Fault> {
+        let Some(split) = self.split else {
+            return Ok(None);
+        };
+        let (name, layout) = (Bytes::Unpacked(split.key.clone()), split.layout);
+        let portion = if split.nodes_left > 0 {
+            split.nodes_left = skip_part(layout, split.nodes_left, reader)?;
+            Portion::Nodes
+        } else {
+            parts::skip_end(layout, reader)?;
+            *self.split = None;
+            Portion::End
+        };
+        Ok(Some(Parsed::Key(
+            name,
+            layout,
+            Bytes::At(self.start..self.start + reader.offset()),
+            portion,
+        )))
+    }
+
+    /// Parses a key with the first part of its value, unless that has all nodes.
+    fn first_part(
+        &mut self,
+        layout: ValueType,
+        reader: &mut Reader<'_>,
+    ) -> Result<Option<Parsed>, Fault> {
+        let before = reader.clone();
+        let (key, nodes, start) = (reader.string()?, reader.number()?, reader.offset());
+        let nodes_left = skip_part(layout, nodes, reader)?;
+        if nodes_left == 0 {
+            *reader = before;
+            return Ok(None);
+        }
+        *self.split = Some(Split {
+            key: key.to_vec(),
+            layout,
+            nodes_left,
+        });
+        let value = Bytes::At(self.start + start..self.start + reader.offset());
+        Ok(Some(Parsed::Key(
+            Bytes::Unpacked(key.into_owned()),
+            layout,
+            value,
+            Portion::FirstNodes,
+        )))
+    }
+
+    fn key(&mut self, code: u8, reader: &mut Reader<'_>) -> Result<Parsed, LoadFault> {
         let fault = Fault {
             kind: FaultKind::ValueType(code),
             offset: 0,
@@ -471,6 +580,12 @@ impl RecordContext<'_> {
             *reader = start;
         }
         let layout = layout_of(code, Some(self.version)).ok_or(fault)?;
+        if self.splits
+            && parts::has_nodes(layout)
+            && let Some(part) = self.first_part(layout, reader)?
+        {
+            return Ok(part);
+        }
         let name = match reader.string()? {
             Cow::Borrowed(name) => {
                 let end = self.start + reader.offset();
@@ -485,6 +600,7 @@ impl RecordContext<'_> {
             name,
             layout,
             Bytes::At(start..self.start + reader.offset()),
+            Portion::Whole,
         ))
     }
 }

@@ -216,9 +216,9 @@ fn translate_and_adopt(context: &mut CoreContext, snapshot: PathBuf, mark: Optio
     let second = wanted
         .aof_timestamp_enabled
         .then(|| context.now.seconds() as u64);
-    let path = commands.clone();
+    let (path, has_tier) = (commands.clone(), context.settings.tier.dir.is_some());
     let work = move |process: &Process| {
-        let result = translate(&*process.disk, &snapshot, &path, second);
+        let result = translate(&*process.disk, &snapshot, &path, second, has_tier);
         // A file that cannot be deleted is overwritten by the next rewrite.
         let _ = process.disk.remove(&snapshot);
         result

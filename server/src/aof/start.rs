@@ -107,7 +107,7 @@ pub fn adopt_snapshot(process: &Process, settings: &Settings) -> Result<Manifest
             let second = wanted
                 .aof_timestamp_enabled
                 .then(|| unix_now().seconds() as u64);
-            translate(disk, snapshot, &temp, second)?;
+            translate(disk, snapshot, &temp, second, settings.tier.dir.is_some())?;
         }
         let folder = load::folder(settings);
         let mut appender = Appender::new(process.disk.clone(), folder, Manifest::default());

@@ -26,6 +26,10 @@ impl CoreSnapshots {
     /// Decodes keys for one slice. Returns true if there may be more to do now.
     pub(super) fn decode_some(&mut self, context: &mut CoreContext) -> bool {
         if !context.process.loading.is_under_way() {
+            // A load may have failed within a value.
+            if let Some(tier) = &mut context.engine.shard().tier {
+                tier.take_partial();
+            }
             return false;
         }
         let end = Instant::now() + SLICE;

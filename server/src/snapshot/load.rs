@@ -12,7 +12,7 @@ use persistence::rdb::format::Version;
 use persistence::rdb::values::stored_rounding;
 use persistence::snapshot::LoadFault;
 use persistence::snapshot::batch::{Batch, Duplicates};
-use persistence::snapshot::reader::{Record, SnapshotReader};
+use persistence::snapshot::reader::{Portion, Record, SnapshotReader};
 
 use crate::config::Settings;
 use crate::core::clock::unix_now;
@@ -89,7 +89,10 @@ pub fn load_keys(
     process.loading.expect_keys(duplicates);
     let verifies = settings.snapshot.rdbchecksum;
     let reader = SnapshotReader::new(source, size, settings.general.databases, verifies);
-    let result = reader.and_then(|reader| {
+    let result = reader.and_then(|mut reader| {
+        if settings.tier.dir.is_some() {
+            reader.split_long_values();
+        }
         std::thread::scope(|scope| {
             let long = LongValues::new(scope, process, settings);
             Router::new(process, settings.testing.key_load_delay).run(reader, long)
@@ -188,24 +191,26 @@ impl<'p> Router<'p> {
     ) -> Result<Brought, LoadFault> {
         let mut dropped = std::collections::HashSet::new();
         loop {
-            let mut full = None;
+            let (mut full, mut is_within_value) = (None, false);
             match reader.next_record()? {
                 Record::Key(key) => {
-                    self.keys += 1;
+                    is_within_value = matches!(key.portion, Portion::FirstNodes | Portion::Nodes);
+                    self.keys += u64::from(!is_within_value);
                     if self.brought.author.of_stream() == Source::ValkeyJson
                         && let Some(warning) = stored_rounding(&key.key, key.layout, key.value)
                     {
                         tracing::warn!("{warning}");
                     }
                     let shard = self.placement.of_key(&key.key);
-                    if LongValues::takes(&key) {
+                    let is_whole = key.portion == Portion::Whole;
+                    if is_whole && LongValues::takes(&key) {
                         if let Some((shard, batch)) = long.begin(shard, &key) {
                             self.send(shard, batch)?;
                         }
                     } else {
                         let batch = &mut self.batches[shard.index()];
                         batch.push(&key);
-                        full = batch.is_full().then_some(shard);
+                        full = (batch.is_full() || !is_whole).then_some(shard);
                     }
                 }
                 Record::Aux(name, text) => self.aux(&name, &text, reader.version()),
@@ -224,7 +229,7 @@ impl<'p> Router<'p> {
                 self.send_own(shard)?;
                 self.process.loading.note_progress(reader.offset());
             }
-            if self.delay != 0 {
+            if self.delay != 0 && !is_within_value {
                 self.dawdle()?;
                 self.process.loading.note_progress(reader.offset());
             }

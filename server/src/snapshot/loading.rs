@@ -277,6 +277,7 @@ impl Loading {
 
     pub(super) fn count(&self, loaded: Loaded) {
         let count = match loaded {
+            Loaded::Partial => return,
             Loaded::Kept => &self.counts.kept,
             Loaded::Expired => &self.counts.expired,
             Loaded::Empty => &self.counts.empty,

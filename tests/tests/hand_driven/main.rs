@@ -14,6 +14,7 @@ mod loaded_times;
 mod periodic;
 mod recorded_commands;
 mod served_under_locks;
+mod tiered_queues;
 mod tiering;
 mod transcripts;
 mod visits;

@@ -44,6 +44,7 @@ mod slot_moves;
 mod slow_disks;
 mod snapshots;
 mod starts;
+mod tiered_queues;
 mod tiering;
 mod tracking;
 mod waits;

@@ -19,13 +19,13 @@ use darter_tests::real::{Client, Reply, Scene, Server, filling, free_address, ru
 use darter_tests::seeds::number;
 use engine::random::Random;
 
-const MEMORY: u64 = 16 << 20;
+pub(crate) const MEMORY: u64 = 16 << 20;
 const VALUE: u64 = 4096;
 /// Number of values that are as large as memory.
-const KEYS: u64 = MEMORY / VALUE;
+pub(crate) const KEYS: u64 = MEMORY / VALUE;
 const DEBUG: [&str; 2] = ["--enable-debug-command", "yes"];
 
-fn options<'a>(more: &[&'a str]) -> Vec<&'a str> {
+pub(crate) fn options<'a>(more: &[&'a str]) -> Vec<&'a str> {
     [
         &[
             "--tier-dir",
@@ -41,7 +41,7 @@ fn options<'a>(more: &[&'a str]) -> Vec<&'a str> {
     .concat()
 }
 
-fn connect(server: &Server) -> Client {
+pub(crate) fn connect(server: &Server) -> Client {
     let mut client = Client::connect(server.address()).expect("the server runs");
     until("the load ends", || {
         info(&mut client, "persistence", "loading") == "0"
@@ -50,20 +50,24 @@ fn connect(server: &Server) -> Client {
     client
 }
 
-fn ask(client: &mut Client, command: &str) -> Reply {
+pub(crate) fn ask(client: &mut Client, command: &str) -> Reply {
     client.ask(command).expect("the server answers")
 }
 
-fn tier(client: &mut Client, name: &str) -> u64 {
+pub(crate) fn tier(client: &mut Client, name: &str) -> u64 {
     count(client, "tiering", &format!("tier_{name}"))
 }
 
-fn value(key: u64) -> String {
+pub(crate) fn value(key: u64) -> String {
     format!("{key:016}").repeat(VALUE as usize / 16)
 }
 
 /// Sends a command for each key, and returns the replies.
-fn for_each(client: &mut Client, keys: Range<u64>, command: impl Fn(u64) -> String) -> Vec<Reply> {
+pub(crate) fn for_each(
+    client: &mut Client,
+    keys: Range<u64>,
+    command: impl Fn(u64) -> String,
+) -> Vec<Reply> {
     let batch = |first: u64| {
         for key in first..keys.end.min(first + 64) {
             client.queue(&command(key));
@@ -104,7 +108,7 @@ fn verify(client: &mut Client, keys: &[u64]) {
 }
 
 /// Checks the highest resident memory that the process has had.
-fn assert_memory_kept(client: &mut Client) {
+pub(crate) fn assert_memory_kept(client: &mut Client) {
     let status = std::fs::read_to_string(format!(
         "/proc/{}/status",
         count(client, "server", "process_id")

@@ -332,6 +332,18 @@ impl Database {
 
     /// Removes a key and returns its contents. Invariant: its value is not cold.
     pub fn remove(&mut self, key: Key<'_>) -> Option<Detached> {
+        if self.is_kept_for_walk(key)
+            && let Some(entry) = self.get(key).filter(Entry::may_have_pieces)
+        {
+            // Saving it at once would need all pieces in memory. A copy shares them.
+            let copy = Detached {
+                value: entry.value().to_owned(),
+                expiry: entry.expiry(),
+                access: entry.access(),
+            };
+            self.delete(key);
+            return Some(copy);
+        }
         let mut entry = self.take(key)?;
         if let Some(walk) = &mut self.walk {
             entry.edit(|mut entry| walk.last_look(&mut entry, self.epoch));

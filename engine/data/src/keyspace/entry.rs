@@ -276,6 +276,12 @@ impl<'a> Entry<'a> {
         (!self.is_cold()).then(|| self.value())
     }
 
+    /// True for a list or stream in memory that may have cold nodes.
+    #[inline]
+    pub fn may_have_pieces(&self) -> bool {
+        matches!(self.header().kind(), Kind::List | Kind::Stream) && self.value().may_have_pieces()
+    }
+
     /// Type, encoding and length of the value, wherever it is.
     #[inline]
     pub fn outline(&self) -> Outline {

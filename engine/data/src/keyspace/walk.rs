@@ -21,12 +21,14 @@
 
 use std::borrow::Cow;
 use std::collections::{BTreeMap, VecDeque};
+use std::sync::Arc;
 
 use super::cold::Extent;
 use super::entry::{Entry, EntryBox, EntryMut};
 use super::slabs::Slabs;
 use crate::key::slot::Slot;
 use crate::time::UnixMillis;
+use crate::value::piece::Piece;
 
 /// The parts of an entry that a snapshot saves besides its value.
 #[derive(Clone, Copy, Debug)]
@@ -65,6 +67,12 @@ pub trait Sink: Send {
     /// same entry. If the value supports point-in-time reads, the sink reads a part of that in each call. Otherwise the
     /// value does not change before the last piece. Only the first call shows the expiry that the entry had at the cut.
     fn piece(&mut self, entry: EntryMut<'_>) -> bool;
+
+    /// The cold pieces of the current long entry that come next. Unless the first one is loaded, the
+    /// next call of [`Sink::piece`] waits for the disk.
+    fn upcoming(&self) -> Vec<Arc<Piece>> {
+        Vec::new()
+    }
 
     /// Receives a cold entry with its value in the stored form. Returns false if it can't use that form.
     fn cold(&mut self, _head: Head<'_>, _stored: Cow<'_, [u8]>) -> bool {
@@ -158,6 +166,12 @@ impl Walk {
             sink.fail();
         }
         self.give_up();
+    }
+
+    pub(super) fn upcoming(&self) -> Vec<Arc<Piece>> {
+        self.sink
+            .as_ref()
+            .map_or_else(Vec::new, |sink| sink.upcoming())
     }
 
     pub(super) fn has_sink(&self) -> bool {

@@ -32,6 +32,11 @@ pub struct Wanted<'a> {
 }
 
 impl<'a> Wanted<'a> {
+    /// The text that is wanted.
+    pub fn bytes(&self) -> &'a [u8] {
+        self.bytes
+    }
+
     /// Prepares `bytes` for comparisons.
     #[inline]
     pub fn new(bytes: &'a [u8]) -> Wanted<'a> {

@@ -11,6 +11,7 @@ mod iter;
 mod node;
 mod nodes;
 mod past;
+mod pieces;
 mod quicklist;
 
 use super::collection::Collection;
@@ -31,6 +32,16 @@ pub enum End {
     Front,
     /// Back of the list, where index -1 is.
     Back,
+}
+
+impl End {
+    /// The numbers below `count`, beginning at this end.
+    fn order(self, count: usize) -> impl Iterator<Item = usize> {
+        (0..count).map(move |step| match self {
+            End::Front => step,
+            End::Back => count - 1 - step,
+        })
+    }
 }
 
 /// Position of a new element relative to an existing one.
@@ -73,9 +84,35 @@ impl List {
         for node in nodes {
             quick.push_node(node);
         }
-        if quick.len() == 0 {
-            return List::default();
+        List::of_quick(quick, is_packed)
+    }
+
+    /// Appends a copy of a node. [`List::finish`] has to follow the last one.
+    pub fn append_node(&mut self, node: NodeRef<'_>) {
+        self.make_quick().push_node(node);
+    }
+
+    /// Chooses the encoding of a list that was built of nodes.
+    pub fn finish(self, limit: NodeLimit) -> List {
+        match self.0 {
+            Encoding::Quick(quick) => List::of_quick(*quick, |pack| limit.admits(pack)),
+            Encoding::Packed(_) => self,
         }
+    }
+
+    fn make_quick(&mut self) -> &mut Quicklist {
+        if let Encoding::Packed(pack) = &mut self.0 {
+            let mut quick = Quicklist::default();
+            quick.push_pack(std::mem::take(pack));
+            self.0 = Encoding::Quick(Box::new(quick));
+        }
+        match &mut self.0 {
+            Encoding::Quick(quick) => quick,
+            Encoding::Packed(_) => unreachable!("it was just converted"),
+        }
+    }
+
+    fn of_quick(quick: Quicklist, is_packed: impl Fn(&Listpack) -> bool) -> List {
         match quick.into_listpack(is_packed) {
             Ok(pack) => List(Encoding::Packed(pack)),
             Err(quick) => List(Encoding::Quick(Box::new(quick))),
@@ -125,9 +162,7 @@ impl List {
             return;
         };
         if limit.is_exceeded(pack.bytes().len() + bytes, pack.len() + count) {
-            let mut quick = Quicklist::default();
-            quick.push_pack(std::mem::take(pack));
-            self.0 = Encoding::Quick(Box::new(quick));
+            self.make_quick();
         }
     }
 
@@ -175,6 +210,38 @@ impl List {
     /// Iterates over the elements, starting at the end `from`, without the first `skip` ones.
     pub fn iter_from(&self, from: End, skip: usize) -> Iter<'_> {
         Iter::skipping(self, from, skip)
+    }
+
+    /// Passes the distance from an end of each element that equals `bytes` to `found`, while that
+    /// returns true. Compares only the first `most` elements.
+    pub fn search(
+        &self,
+        from: End,
+        bytes: &[u8],
+        most: usize,
+        mut found: impl FnMut(usize) -> bool,
+    ) {
+        let (wanted, mut distance) = (Wanted::new(bytes), 0);
+        for number in from.order(self.node_count()) {
+            if distance >= most {
+                return;
+            }
+            if let Encoding::Quick(quick) = &self.0
+                && quick.nodes[number].is_known_to_lack(&wanted)
+            {
+                distance += quick.nodes[number].len();
+                continue;
+            }
+            let mut inside = iter::Inside::whole(self.node(number).expect("it is in range"));
+            while distance < most
+                && let Some(element) = inside.take(from)
+            {
+                if element.matches(&wanted) && !found(distance) {
+                    return;
+                }
+                distance += 1;
+            }
+        }
     }
 
     /// Removes up to `count` elements from an end. [`List::settle`] must be called afterwards.

@@ -6,6 +6,7 @@ pub mod hash;
 pub mod json;
 pub mod list;
 pub mod past;
+pub mod piece;
 pub mod set;
 pub mod sorted_set;
 pub mod stream;

@@ -20,6 +20,7 @@ pub mod id_map;
 mod lag;
 pub mod node;
 pub mod past;
+mod pieces;
 pub mod producers;
 mod radix;
 pub mod range;
@@ -61,6 +62,8 @@ pub struct Stream {
     /// Shared with copies and point-in-time reads until it changes.
     producers: Option<Arc<Producers>>,
     past: KeptPast,
+    /// True if a node is or was cold.
+    may_have_pieces: bool,
 }
 
 /// Requested id of a new entry.

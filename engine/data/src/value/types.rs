@@ -66,6 +66,14 @@ macro_rules! value_enums {
                 }
             }
 
+            /// Borrows a collection for changes.
+            pub fn collection_mut(&mut self) -> Option<ValueMut<'_>> {
+                match self {
+                    Value::String(_) => None,
+                    $(Value::$variant(collection) => Some(ValueMut::$variant(collection)),)*
+                }
+            }
+
             /// Frees about `elements` elements. Returns true when the rest is small enough to be dropped at once.
             pub fn release_some(&mut self, elements: usize) -> bool {
                 match self {

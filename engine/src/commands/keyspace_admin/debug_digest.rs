@@ -74,7 +74,7 @@ fn digest_shard(
     for db in filled.map(|(db, _)| db).collect::<Vec<_>>() {
         let mut all = Digest::default();
         shard.inspect_all(db, |entry: Entry<'_>, value| {
-            all.add(&Digest::of_key(entry, value).0)
+            Digest::of_key(entry, value).map(|digest| all.add(&digest.0))
         })?;
         digests.push((db, all));
     }
@@ -116,12 +116,8 @@ fn digest_values(
     reply.array(args.len() - 2);
     for name in args.iter().skip(2) {
         let entry = database.get(Key::new(name, database.seed()));
-        reply.simple(
-            &entry
-                .map(|entry| Digest::of_value(entry, entry.value()))
-                .unwrap_or_default()
-                .hex(),
-        );
+        let digest = entry.map(|entry| Digest::of_value(entry, entry.value()));
+        reply.simple(&digest.transpose()?.unwrap_or_default().hex());
     }
     Ok(())
 }

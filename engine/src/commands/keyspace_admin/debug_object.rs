@@ -10,9 +10,10 @@ use crate::commands::generic::refcount;
 use crate::resp::reply::ReplyWriter;
 use crate::shard::access;
 use crate::shard::context::ShardContext;
+use crate::shard::tiering::UNREADABLE;
 use crate::value::ValueRef;
 use crate::value::collection::Collection;
-use crate::value::list::{List, NodeRef};
+use crate::value::list::List;
 use crate::value::string::StringRef;
 use data::limits::Limits;
 
@@ -41,11 +42,13 @@ fn describe(
 ) -> Result<(), CommandError> {
     let (db, now, limits) = (context.db(), context.now(), *context.limits());
     let line = context.shard().inspect(db, args.at(2), |entry, value| {
-let nodes = match value {
-ValueRef::List(list) if list.encoding() == "quicklist" => describe_nodes(list, &limits.values),
-_ => String::new(),
-};
-        format!(
+        let nodes = match value {
+            ValueRef::List(list) if list.encoding() == "quicklist" => {
+                describe_nodes(list, &limits.values)?
+            }
+            _ => String::new(),
+        };
+        Ok::<_, CommandError>(format!(
             "Value at:{:p} refcount:{} encoding:{} serializedlength:{} lru:{} lru_seconds_idle:{}{nodes}{}",
             entry.key().as_ptr(),
             refcount(value, limits.shared_integers),
@@ -54,27 +57,22 @@ _ => String::new(),
             entry.access(),
             access::idle_millis(entry.access(), now) / 1000,
             if entry.is_cold() { " cold:1" } else { "" },
-        )
-})?;
-    reply.simple(&line.ok_or(CommandError::NO_SUCH_KEY)?);
+        ))
+    })?;
+    reply.simple(&line.ok_or(CommandError::NO_SUCH_KEY)??);
     Ok(())
 }
 
 /// Describes a list's nodes. They are never compressed.
-fn describe_nodes(list: &List, limits: &Limits) -> String {
-    let nodes = list.nodes();
-    let count = nodes.len();
-    let bytes: usize = nodes
-        .map(|node| match node {
-            NodeRef::Packed(pack) => pack.bytes().len(),
-            NodeRef::Plain(bytes) => bytes.len(),
-        })
-        .sum();
-    format!(
+fn describe_nodes(list: &List, limits: &Limits) -> Result<String, CommandError> {
+    let (count, mut bytes) = (list.nodes().len(), 0);
+    list.inspect_nodes(|node| bytes += node.bytes().len())
+        .map_err(|_| UNREADABLE)?;
+    Ok(format!(
         " ql_nodes:{count} ql_avg_node:{:.2} ql_listpack_max:{} ql_compressed:0 ql_uncompressed_size:{bytes}",
         list.len() as f64 / count as f64,
         limits.list_max_listpack_size,
-    )
+    ))
 }
 
 /// Size of the value in an RDB file before compression. For collections, their size in memory.

@@ -22,12 +22,12 @@
 
 use sha1::{Digest as _, Sha1};
 
+use crate::command::error::CommandError;
 use crate::keyspace::entry::Entry;
 use crate::packed::element::Element;
 use crate::resp::double::precise_text;
+use crate::shard::tiering::UNREADABLE;
 use crate::value::ValueRef;
-use crate::value::list::End;
-use crate::value::stream::id::StreamId;
 
 const TYPE_STRING: u32 = 0;
 const TYPE_LIST: u32 = 1;
@@ -43,21 +43,21 @@ pub(super) struct Digest(pub(super) [u8; 20]);
 
 impl Digest {
     /// Digest of a value, including the fact that it expires.
-    pub(super) fn of_value(entry: Entry<'_>, value: ValueRef<'_>) -> Digest {
+    pub(super) fn of_value(entry: Entry<'_>, value: ValueRef<'_>) -> Result<Digest, CommandError> {
         let mut digest = Digest::default();
-        digest.mix_value(entry, value);
-        digest
+        digest.mix_value(entry, value).map_err(|_| UNREADABLE)?;
+        Ok(digest)
     }
 
     /// Digest of a key with its value.
-    pub(super) fn of_key(entry: Entry<'_>, value: ValueRef<'_>) -> Digest {
+    pub(super) fn of_key(entry: Entry<'_>, value: ValueRef<'_>) -> Result<Digest, CommandError> {
         let mut digest = Digest::default();
         digest.mix(entry.key());
-        digest.mix_value(entry, value);
-        digest
+        digest.mix_value(entry, value).map_err(|_| UNREADABLE)?;
+        Ok(digest)
     }
 
-    fn mix_value(&mut self, entry: Entry<'_>, value: ValueRef<'_>) {
+    fn mix_value(&mut self, entry: Entry<'_>, value: ValueRef<'_>) -> std::io::Result<()> {
         match value {
             ValueRef::String(string) => {
                 self.mix_type(TYPE_STRING);
@@ -65,8 +65,10 @@ impl Digest {
             }
             ValueRef::List(list) => {
                 self.mix_type(TYPE_LIST);
-                list.iter(End::Front)
-                    .for_each(|element| self.mix_element(element));
+                list.inspect_nodes(|node| {
+                    node.elements()
+                        .for_each(|element| self.mix_element(element))
+                })?;
             }
             ValueRef::Set(set) => {
                 self.mix_type(TYPE_SET);
@@ -107,15 +109,16 @@ impl Digest {
             }
             ValueRef::Stream(stream) => {
                 self.mix_type(TYPE_STREAM);
-                for entry in stream.range(StreamId::MIN, StreamId::MAX) {
+                stream.inspect_entries(|entry| {
                     self.mix(format!("{}.{}", entry.id.ms, entry.id.seq).as_bytes());
                     entry.each(|part| self.mix_element(part));
-                }
+                })?;
             }
         }
         if entry.expiry().is_some() {
             self.add(b"!!expire!!");
         }
+        Ok(())
     }
 
     fn mix_type(&mut self, number: u32) {

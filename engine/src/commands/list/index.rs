@@ -68,6 +68,15 @@ fn distance(index: i64) -> (End, usize) {
     }
 }
 
+/// The index counted from the front of a list of `len` elements.
+pub(super) fn within(index: i64, len: usize) -> Result<usize, CommandError> {
+    let index = match distance(index) {
+        (End::Front, skip) => Some(skip),
+        (End::Back, skip) => len.checked_sub(skip.saturating_add(1)),
+    };
+    index.filter(|index| *index < len).ok_or(OUT_OF_LIST)
+}
+
 fn look(
     context: &mut ShardContext<'_>,
     args: &Args<'_>,
@@ -93,12 +102,7 @@ fn set(
     let (index, element) = (args.at(2), args.at(3));
     let list = context.edit::<List>(args.at(1))?;
     let mut list = list.ok_or(CommandError::NO_SUCH_KEY)?;
-    let index = match distance(integer(index)?) {
-        (End::Front, skip) => Some(skip),
-        (End::Back, skip) => list.len().checked_sub(skip.saturating_add(1)),
-    };
-    let index = index.filter(|index| *index < list.len());
-    let index = index.ok_or(OUT_OF_LIST)?;
+    let index = within(integer(index)?, list.len())?;
     let limit = NodeLimit::of(list.limits());
     list.keep_nodes(|chain| chain.for_set(index));
     list.make_room(element.len(), 1, limit);

@@ -8,6 +8,7 @@ mod direction;
 mod index;
 mod insert;
 mod length;
+pub(super) mod pieces;
 mod pop;
 pub(crate) mod pop_many;
 mod position;

@@ -67,8 +67,8 @@ const NO_COUNT: CommandError = CommandError::new("ERR count should be greater th
 pub(crate) struct PopMany {
     /// Index of the first key.
     first_key: usize,
-    end: End,
-    count: usize,
+    pub(super) end: End,
+    pub(super) count: usize,
 }
 
 impl PopMany {

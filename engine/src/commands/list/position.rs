@@ -1,12 +1,13 @@
 //! LPOS: returns the indexes of elements that equal a value.
 
+use smallvec::SmallVec;
+
 use crate::command::args::Args;
 use crate::command::error::CommandError;
 use crate::command::flags::{Acl, Flags};
 use crate::command::keys::{KeyFlags, KeySpec};
 use crate::command::number::integer;
 use crate::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Run};
-use crate::packed::element::Wanted;
 use crate::resp::reply::ReplyWriter;
 use crate::shard::context::ShardContext;
 use crate::value::collection::Collection;
@@ -52,18 +53,18 @@ const RANK_OUT_OF_RANGE: CommandError = CommandError::new(
 const NEGATIVE_COUNT: CommandError = CommandError::new("ERR COUNT can't be negative");
 const NEGATIVE_LEN: CommandError = CommandError::new("ERR MAXLEN can't be negative");
 
-struct Search {
-    from: End,
+pub(super) struct Search {
+    pub(super) from: End,
     /// `RANK`: number of matches to skip.
     skip: usize,
     /// `COUNT`: maximum number of matches, 0 for all. `None` if the reply is a single index instead of an array.
     count: Option<usize>,
     /// `MAXLEN`: maximum number of elements to compare.
-    max_len: usize,
+    pub(super) max_len: usize,
 }
 
 impl Search {
-    fn parse(args: &Args<'_>) -> Result<Search, CommandError> {
+    pub(super) fn parse(args: &Args<'_>) -> Result<Search, CommandError> {
         let mut search = Search {
             from: End::Front,
             skip: 0,
@@ -101,20 +102,28 @@ impl Search {
         Ok(())
     }
 
-    /// Indexes of the matching elements, in the direction of the search.
-    fn matches<'l>(
-        &self,
-        list: &'l List,
-        wanted: &'l Wanted<'l>,
-    ) -> impl Iterator<Item = usize> + 'l {
-        let (from, last) = (self.from, list.len() - 1);
-        let elements = list.iter(from).take(self.max_len).enumerate();
-        let matches = elements.filter(|(_, element)| element.matches(wanted));
-        let indices = matches.map(move |(distance, _)| match from {
-            End::Front => distance,
-            End::Back => last - distance,
+    /// Number of the match at which the search ends.
+    pub(super) fn last_rank(&self) -> usize {
+        match self.count {
+            Some(0) => usize::MAX,
+            count => self.skip.saturating_add(count.unwrap_or(1)),
+        }
+    }
+
+    /// Indexes of the requested elements, in the direction of the search.
+    fn matches(&self, list: &List, element: &[u8]) -> SmallVec<[usize; 1]> {
+        let (mut indices, mut rank) = (SmallVec::new(), 0);
+        list.search(self.from, element, self.max_len, |distance| {
+            rank += 1;
+            if rank > self.skip {
+                indices.push(match self.from {
+                    End::Front => distance,
+                    End::Back => list.len() - 1 - distance,
+                });
+            }
+            rank < self.last_rank()
         });
-        indices.skip(self.skip)
+        indices
     }
 }
 
@@ -136,19 +145,12 @@ fn position(
         }
         return Ok(());
     };
-    let wanted = Wanted::new(args.at(2));
-    let mut matches = search.matches(list, &wanted);
+    let indices = search.matches(list, args.at(2));
     match search.count {
-        None => match matches.next() {
-            Some(index) => reply.count(index),
-            None => reply.null(),
-        },
-        Some(count) => {
-            let limit = if count == 0 { usize::MAX } else { count };
-            let indices: Vec<usize> = matches.take(limit).collect();
-            reply.array(indices.len());
-            indices.into_iter().for_each(|index| reply.count(index));
-        }
+        Some(_) => reply.array(indices.len()),
+        None if indices.is_empty() => reply.null(),
+        None => {}
     }
+    indices.into_iter().for_each(|index| reply.count(index));
     Ok(())
 }

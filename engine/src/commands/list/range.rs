@@ -57,13 +57,13 @@ pub(super) const LTRIM: Command = Command {
 
 /// Inclusive range of indexes; negative ones count from the end.
 #[derive(Clone, Copy)]
-struct Span {
+pub(super) struct Span {
     start: i64,
     stop: i64,
 }
 
 impl Span {
-    fn parse(args: &Args<'_>) -> Result<Span, CommandError> {
+    pub(super) fn parse(args: &Args<'_>) -> Result<Span, CommandError> {
         Ok(Span {
             start: integer(args.at(2))?,
             stop: integer(args.at(3))?,
@@ -71,7 +71,7 @@ impl Span {
     }
 
     /// Index of the first element and number of elements within a list of length `len`.
-    fn within(self, len: usize) -> (usize, usize) {
+    pub(super) fn within(self, len: usize) -> (usize, usize) {
         let from_front = |index: i64| match index {
             0.. => index,
             _ => index.saturating_add(len as i64),

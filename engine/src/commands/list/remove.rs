@@ -33,17 +33,22 @@ pub(super) const LREM: Command = Command {
     subcommands: &[],
 };
 
+/// Returns the end at which to begin, and the largest number of elements to remove.
+pub(super) fn parse(args: &Args<'_>) -> Result<(End, usize), CommandError> {
+    let count = integer(args.at(2))?;
+    Ok(match count {
+        0 => (End::Front, usize::MAX),
+        1.. => (End::Front, count as usize),
+        _ => (End::Back, count.unsigned_abs() as usize),
+    })
+}
+
 fn remove(
     context: &mut ShardContext<'_>,
     args: &Args<'_>,
     reply: &mut ReplyWriter<'_>,
 ) -> Result<(), CommandError> {
-    let count = integer(args.at(2))?;
-    let (from, max) = match count {
-        0 => (End::Front, usize::MAX),
-        1.. => (End::Front, count as usize),
-        _ => (End::Back, count.unsigned_abs() as usize),
-    };
+    let (from, max) = parse(args)?;
     let Some(mut list) = context.edit::<List>(args.at(1))? else {
         reply.integer(0);
         return Ok(());

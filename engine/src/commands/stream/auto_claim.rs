@@ -15,6 +15,7 @@ use crate::effect::log_form::ShardLog;
 use crate::resp::reply::ReplyWriter;
 use crate::shard::context::ShardContext;
 use crate::time::UnixMillis;
+use crate::value::piece::Wants;
 use crate::value::stream::Stream;
 use crate::value::stream::group::{Deliveries, Group};
 use crate::value::stream::id::StreamId;
@@ -83,6 +84,21 @@ fn xautoclaim(
         return Err(no_group(key, name));
     };
     settle(guard, outcome);
+    Ok(())
+}
+
+/// Names the pieces of the entries that the command may inspect.
+pub(super) fn want_pieces(
+    args: &Args<'_>,
+    stream: &Stream,
+    wants: &mut Wants,
+) -> Result<(), CommandError> {
+    let claim = AutoClaim::parse(args, UnixMillis::default())?;
+    if let Some(group) = stream.group(args.at(2)) {
+        let inspected = claim.count.saturating_mul(INSPECTED_PER_CLAIM) as usize;
+        let pending = group.pending().iter_from(claim.start).take(inspected);
+        pending.for_each(|(id, _)| stream.want_entry(id, wants));
+    }
     Ok(())
 }
 

@@ -142,21 +142,26 @@ fn stream(
 ) -> Result<(), CommandError> {
     let now = context.now();
     let stream = stream_at(context, args.at(2))?;
-    let is_full = args.is(3, "FULL");
-    match args.len() {
-        3 => write_short(stream, now, reply),
-        4 if is_full => write_full(stream, now, DEFAULT_COUNT as usize, reply),
-        6 if is_full && args.is(4, "COUNT") => {
-            let most = match integer(args.at(5))? {
-                0 => usize::MAX,
-                ..0 => DEFAULT_COUNT as usize,
-                count => count as usize,
-            };
-            write_full(stream, now, most, reply);
-        }
-        _ => return Err(CommandError::subcommand_syntax("XINFO", args.at(1))),
+    match full_count(args)? {
+        None => write_short(stream, now, reply),
+        Some(most) => write_full(stream, now, most, reply),
     }
     Ok(())
+}
+
+/// Number of entries that XINFO STREAM lists with `FULL`; `None` without that option.
+pub(super) fn full_count(args: &Args<'_>) -> Result<Option<usize>, CommandError> {
+    let is_full = args.is(3, "FULL");
+    match args.len() {
+        3 => Ok(None),
+        4 if is_full => Ok(Some(DEFAULT_COUNT as usize)),
+        6 if is_full && args.is(4, "COUNT") => Ok(Some(match integer(args.at(5))? {
+            0 => usize::MAX,
+            ..0 => DEFAULT_COUNT as usize,
+            count => count as usize,
+        })),
+        _ => Err(CommandError::subcommand_syntax("XINFO", args.at(1))),
+    }
 }
 
 fn write_short(stream: &Stream, now: UnixMillis, reply: &mut ReplyWriter<'_>) {

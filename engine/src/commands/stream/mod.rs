@@ -15,6 +15,7 @@ mod info;
 mod info_full;
 mod length;
 mod pending;
+pub(super) mod pieces;
 mod propagation;
 mod range;
 mod read;

@@ -90,7 +90,7 @@ fn between(
 }
 
 /// Parses `COUNT`. A negative number counts as 0.
-fn count(args: &Args<'_>) -> Result<usize, CommandError> {
+pub(super) fn count(args: &Args<'_>) -> Result<usize, CommandError> {
     let mut most = usize::MAX;
     let mut at = 4;
     while at < args.len() {

@@ -156,12 +156,15 @@ struct GroupReader<'a> {
 impl GroupReader<'_> {
     /// The entries that `CLAIM` takes, in their order. Deleted ones stay pending.
     fn idle_entries(&self) -> impl Iterator<Item = (Entry<'_>, &Pending)> {
+        self.idle_ids()
+            .filter_map(|(id, pending)| Some((self.stream.entry(id)?, pending)))
+    }
+
+    fn idle_ids(&self) -> impl Iterator<Item = (StreamId, &Pending)> {
         self.options.claim.into_iter().flat_map(move |least| {
-            let idle = self
-                .group
+            self.group
                 .longest_idle()
-                .take_while(move |(_, pending)| pending.idle(self.now).max(0) >= least);
-            idle.filter_map(|(id, pending)| Some((self.stream.entry(id)?, pending)))
+                .take_while(move |(_, pending)| pending.idle(self.now).max(0) >= least)
         })
     }
 
@@ -391,7 +394,8 @@ fn ready(args: &Args<'_>, _: usize, value: Option<ValueRef<'_>>, now: UnixMillis
                 group,
                 now,
             };
-            stream.has_entries_after(group.last_delivered) || reader.idle_entries().next().is_some()
+            stream.has_entries_after(group.last_delivered)
+                || reader.idle_ids().any(|(id, _)| stream.may_have_entry(id))
         }
     }
 }

@@ -51,6 +51,15 @@ impl References {
         self == References::Spare && stream.is_referenced(id)
     }
 
+    /// The id after which all entries are spared, as a group has yet to read them.
+    pub(super) fn last_removable(self, stream: &Stream) -> StreamId {
+        let groups = stream.groups().filter(|_| self == References::Spare);
+        groups
+            .map(|group| group.last_delivered)
+            .min()
+            .unwrap_or(StreamId::MAX)
+    }
+
     /// For `DELREF`, acknowledges entries in all groups. Returns the number of acknowledgements.
     pub(super) fn clear(
         self,
@@ -91,7 +100,9 @@ impl References {
             Precision::Exact => None,
             Precision::WholeNodes(limit) => limit,
         };
-        let ids = stream.surplus(keep, limit, |id| self.spares(stream, id));
+        let ids = stream.surplus(keep, limit, self.last_removable(stream), |id| {
+            self.spares(stream, id)
+        });
         self.clear(stream, key, &ids);
         let entries = stream.range(StreamId::MIN, StreamId::MAX).zip(&ids);
         let front = entries.take_while(|(entry, id)| entry.id == **id).count();

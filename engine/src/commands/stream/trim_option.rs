@@ -11,6 +11,7 @@ use crate::command::spec::{Argument, ArgumentKind};
 use crate::effect::log_form::ShardLog;
 use crate::shard::guard::Guard;
 use crate::value::collection::Collection;
+use crate::value::piece::Wants;
 use crate::value::stream::id::{Sequence, StreamId};
 use crate::value::stream::trim::{Keep, Precision};
 use crate::value::stream::{NewId, Stream};
@@ -173,6 +174,26 @@ impl Options {
         idempotence::check(&option)?;
         self.idempotence_at = at as u32;
         Ok(option.len() - 1)
+    }
+
+    /// Names the pieces that the trim touches.
+    pub(super) fn want_pieces(&self, stream: &Stream, limits: &Limits, wants: &mut Wants) {
+        let Some(trim) = self.trim else { return };
+        let limit = match trim.precision(limits) {
+            Precision::Exact => None,
+            Precision::WholeNodes(limit) => limit,
+        };
+        let added = u64::from(self.id.is_some());
+        match self.references.unwrap_or_default() {
+            References::Keep => stream.want_trim(trim.keep, limit, added, wants),
+            references => stream.want_surplus(
+                trim.keep,
+                limit,
+                added,
+                references.last_removable(stream),
+                wants,
+            ),
+        }
     }
 
     fn set_limit(&mut self, limit: Option<(i64, usize)>) -> Result<(), CommandError> {

@@ -9,6 +9,7 @@
 //! Invariants:
 //! - A value stays in memory while its key is locked or requested by name, or pinned. So only the first step of a command on a
 //!   key can wait or fail, and never a decision, a postponed write or a rollback.
+//! - So do the loaded pieces of a list or stream, from the first step of a command to its last.
 //! - An operation that can't get a value changes nothing.
 
 mod listings;
@@ -25,32 +26,57 @@ pub(super) use scripts::{MANY_VALUES, Missed, READ_FIRST};
 use super::block::{Block, Op, OpKind, ReplyTo};
 use super::core::Core;
 use super::lock_table::{Holder, LockKey};
-use super::participant::{Participant, Turn};
+use super::participant::{PASSING, Participant, Turn};
 use crate::command::execute::{Positions, key_positions};
 use crate::command::look::WIDTH;
 use crate::command::payload::Payload;
 use crate::command::spec::Command;
 use crate::command::table::table;
 use crate::command::value_use::needs_value;
+use crate::commands::may_touch_pieces;
 use crate::keyspace::cold::Extent;
 use crate::keyspace::{DbIndex, Key};
 use crate::resp::args::Args;
 use crate::shard::Shard;
 use crate::shard::known_key::KnownKey;
 use crate::shard::tiering::{Offloading, UNREADABLE};
+use crate::tier::piece_reads::PieceId;
 use crate::time::UnixMillis;
+use crate::value::piece::Want;
 
 /// Number of expired fields that are deleted as soon as their hash is back. Active expiry takes the others.
 const FIELDS_AT_ONCE: usize = 32;
 
 type Map<K, V> = HashMap<K, V, foldhash::fast::RandomState>;
 
-/// A cold value of an operation.
-#[derive(Clone, Copy)]
+/// Data that is on the disk.
+#[derive(Clone)]
+enum Lack {
+    Value(Extent),
+    Piece(Want),
+}
+
+/// The identity of a [`Lack`].
+#[derive(Clone, Copy, PartialEq, Eq, Hash)]
+enum Awaited {
+    Value(Extent),
+    Piece(PieceId),
+}
+
+impl Lack {
+    fn id(&self) -> Awaited {
+        match self {
+            Lack::Value(extent) => Awaited::Value(*extent),
+            Lack::Piece(want) => Awaited::Piece(PieceId::of(&want.piece)),
+        }
+    }
+}
+
+/// A cold value of an operation, or a piece of one.
 pub(super) struct Need {
     /// Index of its key among the words.
     at: usize,
-    extent: Extent,
+    lack: Lack,
     /// False if it is only fetched to delete expired fields.
     is_essential: bool,
 }
@@ -77,7 +103,7 @@ pub(super) enum Admission {
 /// The operations of a shard that wait for cold values.
 #[derive(Default)]
 pub(super) struct ColdWaits {
-    waiters: Map<Extent, SmallVec<[Waiter; 1]>>,
+    waiters: Map<Awaited, SmallVec<[Waiter; 1]>>,
     reads: reads::Reads,
     stalls: Map<Holder, stalls::Stall>,
     scripts: Map<scripts::ScriptId, scripts::Repeated>,
@@ -122,18 +148,27 @@ pub(super) fn needs_of(
     now: UnixMillis,
 ) -> Needs {
     let (database, mut needs) = (shard.database(db), Needs::new());
-    for spec in row.keys.iter().filter(|_| database.cold_len() > 0) {
+    let may_lack = database.cold_len() > 0 || shard.tier.is_some() && may_touch_pieces(row);
+    for spec in row.keys.iter().filter(|_| may_lack) {
         let mut check = |at: usize| {
-            if only.is_none_or(|only| only == at)
-                && let Some(cold) = args
-                    .get(at)
-                    .and_then(|key| database.get(Key::new(key, shard.seed()))?.cold())
+            let key = args.get(at).filter(|_| only.is_none_or(|only| only == at));
+            let Some(entry) = key.and_then(|key| database.get(Key::new(key, shard.seed()))) else {
+                return;
+            };
+            if entry.may_have_pieces() {
+                let pieces = shard.lacking_pieces(row, args, at, entry).into_iter();
+                needs.extend(pieces.map(|want| Need {
+                    at,
+                    lack: Lack::Piece(want),
+                    is_essential: true,
+                }));
+            } else if let Some(cold) = entry.cold()
                 && let is_essential = needs_value(row, spec, args)
                 && (is_essential || cold.may_have_due_fields(now))
             {
                 needs.push(Need {
                     at,
-                    extent: cold.extent,
+                    lack: Lack::Value(cold.extent),
                     is_essential,
                 });
             }
@@ -164,7 +199,7 @@ pub(super) fn needs_cold(
         if shard
             .database(db)
             .get(key)
-            .is_none_or(|entry| !entry.is_cold())
+            .is_none_or(|entry| !entry.is_cold() && !entry.may_have_pieces())
         {
             return false;
         }
@@ -223,7 +258,7 @@ impl Participant {
                 let need = |at| {
                     Some(Need {
                         at,
-                        extent: cold(at)?.extent,
+                        lack: Lack::Value(cold(at)?.extent),
                         is_essential: true,
                     })
                 };
@@ -252,7 +287,7 @@ impl Participant {
                 .shard
                 .database(op.db)
                 .get(key)
-                .is_none_or(|entry| !entry.is_cold())
+                .is_none_or(|entry| !entry.is_cold() && !entry.may_have_pieces())
         {
             return true;
         }
@@ -270,10 +305,12 @@ impl Participant {
     ) -> Admission {
         let holder = self.note_holder(block, index).or(turn.own);
         let stall = holder.and_then(|holder| self.cold.stalls.get(&holder));
+        let is_new = stall.is_none() && holder.is_none_or(|holder| holder.0 >= PASSING);
+        let mut needs = Needs::new();
         if stall.is_none_or(|stall| stall.missing == 0) {
-            let mut needs = self.needs(block, index, turn.now);
+            needs = self.needs(block, index, turn.now);
             let has_failed =
-                |need: &Need| stall.is_some_and(|stall| stall.failed.contains(&need.extent));
+                |need: &Need| stall.is_some_and(|stall| stall.failed.contains(&need.lack.id()));
             if needs
                 .iter()
                 .any(|need| need.is_essential && has_failed(need))
@@ -289,7 +326,20 @@ impl Participant {
                 return Admission::Settled;
             }
         }
-        self.stall(block, group, index, holder, turn);
+        if is_new {
+            let op = &block.ops[index];
+            for of_key in needs.chunk_by(|one, other| one.at == other.at) {
+                self.shard
+                    .unload_pieces_if_crowded(op.db, block.args(op).at(of_key[0].at));
+            }
+        }
+        let holder = holder.unwrap_or_else(|| self.lock_running(block, group.clone()));
+        self.stall(
+            block.split_out(index, group.end - index),
+            needs,
+            holder,
+            turn,
+        );
         Admission::Stalled
     }
 
@@ -323,29 +373,58 @@ impl Participant {
 
     fn await_value(&mut self, waiter: Waiter, key: &[u8], extent: Extent, promotes: bool) {
         self.shard.fetch(key, extent, promotes);
-        self.cold.waiters.entry(extent).or_default().push(waiter);
+        self.cold
+            .waiters
+            .entry(Awaited::Value(extent))
+            .or_default()
+            .push(waiter);
+    }
+
+    /// Lets a stall or script wait until something is back in memory.
+    fn await_return(&mut self, waiter: Waiter, key: &[u8], lack: Lack) {
+        self.cold.waiters.entry(lack.id()).or_default().push(waiter);
+        match lack {
+            Lack::Value(extent) => self.shard.fetch(key, extent, true),
+            Lack::Piece(want) => self.shard.fetch_piece(key, want),
+        }
+    }
+
+    fn count_fetch(&mut self, waiters: &[Waiter], failed: Option<Awaited>, now: UnixMillis) {
+        for waiter in waiters {
+            match *waiter {
+                Waiter::Read(_) => {}
+                Waiter::Stall(holder) => self.count_for_stall(holder, failed, now),
+                Waiter::Script(id) => self.count_for_script(id, failed.is_some()),
+            }
+        }
     }
 
     /// Returns the number of values for which no operation has waited: hashes with expired fields.
     fn take_fetched(&mut self, now: UnixMillis) -> usize {
         let mut for_expiry = 0;
         while let Some((extent, mut fetched)) = self.shard.next_fetched() {
-            let waiters = self.cold.waiters.remove(&extent).unwrap_or_default();
+            let waiters = self
+                .cold
+                .waiters
+                .remove(&Awaited::Value(extent))
+                .unwrap_or_default();
             for_expiry += usize::from(waiters.is_empty());
             for waiter in &waiters {
                 if let Waiter::Read(id) = waiter {
                     self.give_to_read(*id, extent, fetched.as_mut().map(|it| &mut it.value));
                 }
             }
-            let failed = fetched.is_none().then_some(extent);
+            let failed = fetched.is_none().then_some(Awaited::Value(extent));
             self.shard.end_fetch(extent, fetched, now);
-            for waiter in waiters {
-                match waiter {
-                    Waiter::Read(_) => {}
-                    Waiter::Stall(holder) => self.count_for_stall(holder, failed, now),
-                    Waiter::Script(id) => self.count_for_script(id, failed.is_some()),
-                }
-            }
+            self.count_fetch(&waiters, failed, now);
+        }
+        while let Some((id, is_read)) = self.shard.next_fetched_piece() {
+            let waiters = self
+                .cold
+                .waiters
+                .remove(&Awaited::Piece(id))
+                .unwrap_or_default();
+            self.count_fetch(&waiters, (!is_read).then_some(Awaited::Piece(id)), now);
         }
         for_expiry
     }

@@ -3,11 +3,10 @@
 //!
 //! Invariant: the values that a script has met stay in memory until its last run. So each run gets further.
 
-use super::{Needs, Waiter, fail, keys_of};
+use super::{Lack, Needs, Waiter, fail, keys_of};
 use crate::command::table::CommandId;
 use crate::key::slot::Slot;
 use crate::keyspace::Key;
-use crate::keyspace::cold::Extent;
 use crate::order::ShardId;
 use crate::order::block::{Block, Client, Op, OpKind, ReplyTo};
 use crate::order::core::Core;
@@ -28,14 +27,14 @@ pub(super) type ScriptId = (ShardId, Client);
 
 /// The cold values at which a script has stopped.
 #[derive(Default)]
-pub(in crate::order) struct Missed(Vec<(Box<[u8]>, Extent)>);
+pub(in crate::order) struct Missed(Vec<(Box<[u8]>, Lack)>);
 
 impl Missed {
     pub(in crate::order) fn of(needs: &Needs, args: &Args<'_>) -> Missed {
         Missed(
             needs
                 .iter()
-                .map(|need| (args.at(need.at).into(), need.extent))
+                .map(|need| (args.at(need.at).into(), need.lack.clone()))
                 .collect(),
         )
     }
@@ -90,14 +89,14 @@ impl Participant {
                 .and_then(|entry| entry.cold());
             values.extend(
                 cold.filter(|cold| !is_long(cold.extent))
-                    .map(|cold| (key.into(), cold.extent)),
+                    .map(|cold| (key.into(), Lack::Value(cold.extent))),
             );
         }
         (script.missing, script.repeats, script.block) = (values.len(), script.repeats + 1, block);
-        for (key, extent) in values {
+        for (key, lack) in values {
             script.slot.get_or_insert_with(|| Slot::of(&key));
             self.cold.pin(self.lock_key(&key), &mut script.pins);
-            self.await_value(Waiter::Script(id), &key, extent, true);
+            self.await_return(Waiter::Script(id), &key, lack);
         }
         self.cold.scripts.insert(id, script);
     }

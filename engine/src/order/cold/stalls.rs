@@ -4,10 +4,10 @@
 //! - Later operations of the same holder queue behind a stalled one, and all keep their position and their time.
 //! - The coordinator awaits each operation that can stall. So no unlock or rollback arrives during a stall.
 
+use std::collections::HashSet;
 use std::ops::Range;
 
-use super::{Waiter, keys_of};
-use crate::keyspace::cold::Extent;
+use super::{Awaited, Lack, Needs, Waiter, keys_of};
 use crate::order::LogPosition;
 use crate::order::block::Block;
 use crate::order::lock_table::{Holder, LockKey, LockKeys};
@@ -20,7 +20,7 @@ pub(super) struct Stall {
     queue: Vec<(Block, Turn, LogPosition)>,
     /// Number of fetches that have not ended.
     pub(super) missing: usize,
-    pub(super) failed: Vec<Extent>,
+    pub(super) failed: HashSet<Awaited>,
     pins: Vec<LockKey>,
 }
 
@@ -38,25 +38,20 @@ impl Participant {
         }
     }
 
-    /// Queues the operations of a group from `index` on, and begins all their reads.
-    pub(super) fn stall(
-        &mut self,
-        block: &mut Block,
-        group: Range<usize>,
-        index: usize,
-        holder: Option<Holder>,
-        turn: Turn,
-    ) {
-        let holder = holder.unwrap_or_else(|| self.lock_running(block, group.clone()));
+    /// Queues the rest of a group, and begins the reads of all its values, and of the pieces among the
+    /// needs of its `first` operation. The pieces of the others depend on what runs before them.
+    pub(super) fn stall(&mut self, block: Block, mut first: Needs, holder: Holder, turn: Turn) {
         let mut stall = self.cold.stalls.remove(&holder).unwrap_or_default();
-        let block = block.split_out(index, group.end - index);
+        first.retain(|need| matches!(need.lack, Lack::Piece(_)));
         for (index, op) in block.ops.iter().enumerate() {
             let args = block.args(op);
             for at in keys_of(op, &args) {
                 self.cold.pin(self.lock_key(args.at(at)), &mut stall.pins);
             }
-            for need in self.needs(&block, index, turn.now) {
-                self.await_value(Waiter::Stall(holder), args.at(need.at), need.extent, true);
+            let mut values = self.needs(&block, index, turn.now);
+            values.retain(|need| matches!(need.lack, Lack::Value(_)));
+            for need in first.drain(..).chain(values) {
+                self.await_return(Waiter::Stall(holder), args.at(need.at), need.lack);
                 stall.missing += 1;
             }
         }
@@ -72,7 +67,7 @@ impl Participant {
     }
 
     /// Locks the keys of a group that has begun without locks, as they were free.
-    fn lock_running(&mut self, block: &Block, group: Range<usize>) -> Holder {
+    pub(super) fn lock_running(&mut self, block: &Block, group: Range<usize>) -> Holder {
         let holder = Holder(self.next_passing);
         self.next_passing += 1;
         let scope = self.scope_of_ops(block, group.start, group.len(), LockKeys::new());
@@ -85,7 +80,7 @@ impl Participant {
     pub(super) fn count_for_stall(
         &mut self,
         holder: Holder,
-        failed: Option<Extent>,
+        failed: Option<Awaited>,
         now: UnixMillis,
     ) {
         let stall = self
@@ -103,7 +98,7 @@ impl Participant {
             let count = block.ops.len();
             self.as_of(place);
             self.shard.meter.start();
-            // SWAPDB may bring other cold values, so the operations can stall again.
+            // They can stall again: for further pieces, or for values that SWAPDB has brought.
             self.run_ops(&mut block, 0, count, turn);
             answered.push((turn.from, block));
         }

@@ -101,7 +101,7 @@ impl Shard {
         }
     }
 
-    fn note_unreadable(&mut self, key: &[u8], error: &io::Error) -> CommandError {
+    pub(super) fn note_unreadable(&mut self, key: &[u8], error: &io::Error) -> CommandError {
         tier_of(&mut self.tier).counts.errors += 1;
         self.warn(|| {
             format!(
@@ -171,17 +171,19 @@ impl Shard {
     pub(crate) fn inspect_all(
         &mut self,
         db: DbIndex,
-        mut inspect: impl FnMut(Entry<'_>, ValueRef<'_>),
+        mut inspect: impl FnMut(Entry<'_>, ValueRef<'_>) -> Result<(), CommandError>,
     ) -> Result<(), CommandError> {
         for slot in (0..Slot::COUNT).filter_map(Slot::new) {
-            let mut cold = Vec::new();
+            let (mut cold, mut result) = (Vec::new(), Ok(()));
             self.database(db)
                 .for_each_in_slot(slot, &mut |entry| match entry.hot_value() {
-                    Some(value) => inspect(entry, value),
+                    Some(_) if result.is_err() => {}
+                    Some(value) => result = inspect(entry, value),
                     None => cold.push(entry.key().to_vec()),
                 });
+            result?;
             cold.iter()
-                .try_for_each(|key| self.inspect(db, key, &mut inspect).map(drop))?;
+                .try_for_each(|key| self.inspect(db, key, &mut inspect)?.unwrap_or(Ok(())))?;
         }
         Ok(())
     }

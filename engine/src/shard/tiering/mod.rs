@@ -6,8 +6,11 @@
 
 mod fetch;
 mod offload;
+mod pieces;
+mod shedding;
 mod sweeps;
 
+use std::cell::RefCell;
 use std::collections::HashMap;
 use std::sync::Arc;
 
@@ -17,10 +20,12 @@ use super::Shard;
 use crate::command::error::CommandError;
 use crate::keyspace::Database;
 use crate::keyspace::cold::Extent;
+use crate::tier::piece_reads::PieceReads;
 use crate::tier::reads::Reads;
 use crate::tier::store::Store;
 use crate::tier::{Codec, Done, Ended, Job, TierFile};
 use crate::time::SteadyMillis;
+use crate::value::piece::Account;
 
 /// The reply of a command whose value the disk did not return.
 pub const UNREADABLE: CommandError =
@@ -106,6 +111,11 @@ pub struct Tier {
     codec: Codec,
     store: Store,
     reads: Reads,
+    /// In a cell, as the check of a command, which changes nothing else, reads ahead.
+    piece_reads: RefCell<PieceReads>,
+    passes: shedding::Passes,
+    /// The pieces that this shard has loaded for commands.
+    loaded: Account,
     fetches: HashMap<Extent, fetch::Fetch, foldhash::fast::RandomState>,
     hand: offload::Hand,
     sweeps: sweeps::Sweeps,
@@ -126,6 +136,9 @@ impl Tier {
     /// Ends late reads, and repeats failed writes. To be called a few times a second.
     pub fn tend(&mut self) {
         self.reads.end_late(&mut self.store, self.policy.timeout);
+        self.piece_reads
+            .get_mut()
+            .end_late(self.store.clock, self.policy.timeout);
         self.reads.release_unused();
         self.store.tend();
         self.fetches
@@ -137,7 +150,10 @@ impl Tier {
         if self.store.jobs.is_empty() {
             self.advance();
         }
-        self.store.jobs.pop_front()
+        self.store
+            .jobs
+            .pop_front()
+            .or_else(|| self.piece_reads.get_mut().next_job(self.store.clock))
     }
 
     fn advance(&mut self) {
@@ -154,7 +170,9 @@ impl Tier {
 
     /// True if there is a job to take, or a result to handle.
     pub fn has_work(&self) -> bool {
-        !self.store.jobs.is_empty() || self.reads.has_work(self.delays_large_reads())
+        !self.store.jobs.is_empty()
+            || self.reads.has_work(self.delays_large_reads())
+            || self.piece_reads.borrow().has_work()
     }
 
     /// True while the disk does not take writes.
@@ -206,6 +224,9 @@ impl Shard {
             reads: Reads::new(codec, self.seed, file.alignment()),
             file,
             fetches: HashMap::default(),
+            piece_reads: RefCell::default(),
+            passes: Default::default(),
+            loaded: Account::default(),
             hand: Default::default(),
             sweeps: Default::default(),
             next_serial: 0,
@@ -234,6 +255,7 @@ impl Shard {
         let was_failing = tier.store.is_failing(i64::MAX);
         match done.0 {
             Ended::Read(id, result) => tier.reads.done(&mut tier.store, id, result),
+            Ended::ReadPiece(id, result) => tier.piece_reads.get_mut().done(id, result),
             Ended::Decoded(arrival) => tier.reads.decoded(arrival),
             Ended::Encoded => tier.store.encoded(),
             Ended::Written(segment, result) => match tier.store.written(segment, result) {

@@ -37,9 +37,9 @@ pub(super) struct Hand {
     /// Lowest score with which a value leaves, and the time at which that was decided.
     threshold: Option<(u64, UnixMillis)>,
     /// Bytes of the values in this lap that could leave.
-    movable: u64,
+    pub(super) movable: u64,
     /// True if a value has left since `tier-always` last forced a write. Compaction alone forces none, or it would never end.
-    has_moved: bool,
+    pub(super) has_moved: bool,
     /// Kept for its memory.
     item: Vec<u8>,
 }
@@ -126,6 +126,9 @@ impl Tier {
             self.next_serial
         });
         let (entry, encode) = (database.get(key)?, self.codec.encode);
+        if self.goes_in_pieces(entry) {
+            return None;
+        }
         let (bytes, is_unsaved) = (self.movable_bytes(entry)?, database.is_unsaved(entry));
         let extent = if bytes < LARGE {
             let item = &mut self.hand.item;
@@ -173,10 +176,13 @@ impl Shard {
         now: UnixMillis,
         is_free: impl Fn(Key<'_>) -> bool,
     ) -> Offloading {
-        let tier = tier_of(&mut self.tier);
-        if !tier.has_room() {
+        if !tier_of(&mut self.tier).has_room() {
             return Offloading::Waits;
         }
+        if let Some(bytes) = self.shed_some(&is_free) {
+            return Offloading::Moved(bytes);
+        }
+        let tier = tier_of(&mut self.tier);
         // Databases take turns, so that a sample has values of all.
         let all = self.databases.iter_mut().chain(&mut self.stage).zip(0..);
         let Some((database, db)) = all
@@ -191,6 +197,15 @@ impl Shard {
         };
         let mut chosen = OwnedArgs::new();
         let mut visit = |entry: Entry<'_>| {
+            if tier.goes_in_pieces(entry) {
+                let is_spared = tier.policy.is_always
+                    && entry.allocated() >= SPARED
+                    && coldness(entry.access(), &self.limits, now) < 2;
+                if !is_spared {
+                    tier.begin_pass(db, entry.key());
+                }
+                return;
+            }
             let Some(bytes) = tier
                 .movable_bytes(entry)
                 .filter(|_| !self.waiting.needs(DbIndex(db), entry.key()))

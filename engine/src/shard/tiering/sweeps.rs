@@ -13,6 +13,7 @@ use crate::keyspace::Key;
 use crate::keyspace::cold::Extent;
 use crate::shard::Shard;
 use crate::tier::SEGMENT;
+use crate::tier::piece_reads::PieceId;
 use crate::tier::reads::Purpose;
 use crate::tier::record::{Item, Record};
 use crate::tier::segments::locate;
@@ -34,6 +35,8 @@ pub(super) struct Sweeps {
     /// Number of the last snapshot. Reads of a cancelled one may arrive during the next.
     snapshot: u64,
     scan: Option<Scan>,
+    /// The piece of a list or stream that the snapshot saves next.
+    pub(super) next_piece: Option<PieceId>,
 }
 
 #[derive(Default)]
@@ -112,6 +115,7 @@ impl Tier {
     }
 
     pub(in crate::shard) fn end_scan(&mut self) {
+        self.sweeps.next_piece = None;
         let Some(scan) = self.sweeps.scan.take() else {
             return;
         };
@@ -146,9 +150,13 @@ impl Tier {
     /// True if the snapshot can't go on before a read has ended.
     pub fn scan_waits(&self) -> bool {
         self.sweeps
-            .scan
-            .as_ref()
-            .is_some_and(|scan| scan.arrived.is_empty() && !scan.requested.is_empty())
+            .next_piece
+            .is_some_and(|id| self.piece_reads.borrow().is_requested(id))
+            || self
+                .sweeps
+                .scan
+                .as_ref()
+                .is_some_and(|scan| scan.arrived.is_empty() && !scan.requested.is_empty())
     }
 }
 

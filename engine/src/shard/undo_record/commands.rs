@@ -19,7 +19,7 @@ pub(crate) fn is_too_large(value: ValueRef<'_>) -> bool {
         ValueRef::String(string) => string.len() > MOST_BYTES,
         // A copy shares its memory with the original.
         ValueRef::Json(_) => false,
-        _ => value.elements() > MOST_ELEMENTS,
+        _ => value.elements() > MOST_ELEMENTS || value.may_have_pieces(),
     }
 }
 

@@ -62,6 +62,11 @@ pub(super) fn read(
     Ok(List::from_nodes(nodes.iter().map(Node::as_ref), limit))
 }
 
+/// Reads a node of the layout `ListQuicklist2`, and appends it.
+pub(super) fn append_node(reader: &mut Reader<'_>, list: &mut List) -> Result<(), Fault> {
+    node(reader).map(|node| list.append_node(node.as_ref()))
+}
+
 fn read_elements(reader: &mut Reader<'_>, limit: NodeLimit) -> Result<List, Fault> {
     let mut list = List::default();
     for _ in 0..reader.count(1)? {

@@ -5,6 +5,7 @@ mod hash;
 pub(crate) mod hash_template;
 mod list;
 pub(crate) mod module;
+pub(crate) mod parts;
 pub mod pieces;
 mod producers;
 mod set;

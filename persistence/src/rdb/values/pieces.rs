@@ -3,9 +3,15 @@
 //!
 //! Invariant: from the first call on, the value keeps a copy of everything that changes, so that its old state is written.
 
+use std::collections::VecDeque;
+use std::io;
+
 use super::stream_tail::Tail;
 use super::{ValueType, Version, Writer, hash, layout, list, module, sorted_set, stream};
 use engine::keyspace::entry::{Entry, EntryMut};
+use engine::value::piece::Preview;
+use engine::value::stream::id::StreamId;
+use engine::value::stream::past::Part;
 use engine::value::{ValueMut, ValueRef};
 
 /// A collection with more elements counts as long.
@@ -21,7 +27,9 @@ pub fn is_long(entry: Entry<'_>) -> bool {
     let has_much = match entry.value() {
         ValueRef::String(string) => string.len() > MANY_BYTES,
         collection => {
-            collection.elements() > MANY_ELEMENTS || collection.collection_bytes() > MANY_BYTES
+            collection.elements() > MANY_ELEMENTS
+                || collection.may_have_pieces()
+                || collection.collection_bytes() > MANY_BYTES
         }
     };
     has_much && entry.can_keep_past()
@@ -49,6 +57,10 @@ pub struct Pieces {
     least: Option<i64>,
     /// The end of a stream.
     tail: Tail,
+    /// The cold nodes that come next.
+    pub(crate) cold: Preview,
+    /// Their first ids, in a stream.
+    first_ids: VecDeque<StreamId>,
 }
 
 impl Pieces {
@@ -81,18 +93,62 @@ impl Pieces {
         writer.number(entry.past_read_left().unwrap_or(0) as u64);
         Pieces {
             least,
-            tail: Tail::default(),
+            ..Pieces::default()
         }
     }
 
-    /// Writes the next piece. Returns true if more follow.
-    pub fn write_next(&mut self, entry: EntryMut<'_>, writer: &mut Writer<'_>) -> bool {
-        let end = writer.len() + PIECE;
-        let Some(mut value) = entry.into_value_mut() else {
-            return false;
+    /// Takes the cold nodes that come next, so that they can be read ahead.
+    fn take_cold(&mut self, value: &mut ValueMut<'_>) -> Option<()> {
+        while self.cold.has_room() {
+            match value {
+                ValueMut::List(list) => self.cold.push(&list.take_absent_past()?),
+                ValueMut::Stream(stream) => {
+                    let (first, node) = stream.take_absent_past()?;
+                    self.first_ids.push_back(first);
+                    self.cold.push(&node);
+                }
+                _ => break,
+            }
+        }
+        Some(())
+    }
+
+    /// Writes the first of these nodes. Returns false if there is none.
+    fn write_cold(&mut self, writer: &mut Writer<'_>) -> io::Result<bool> {
+        let Some(node) = self.cold.pop()? else {
+            return Ok(false);
         };
+        match self.first_ids.pop_front() {
+            Some(first) => {
+                stream::write_part(Part::Node(first, &node.into()), &mut self.tail, writer)
+            }
+            None => list::write_node(node.contents(), writer),
+        }
+        Ok(true)
+    }
+
+    /// Writes the next piece. Returns true if more follow. It ends before a cold node that is not
+    /// loaded; the next call reads that node unless the caller has.
+    ///
+    /// # Errors
+    /// The disk did not return the node.
+    pub fn write_next(&mut self, entry: EntryMut<'_>, writer: &mut Writer<'_>) -> io::Result<bool> {
+        let (end, may_have_pieces) = (writer.len() + PIECE, entry.entry().may_have_pieces());
+        let Some(mut value) = entry.into_value_mut() else {
+            return Ok(false);
+        };
+        self.write_cold(writer)?;
         let mut has_more = true;
         while has_more && writer.len() < end {
+            if may_have_pieces {
+                self.take_cold(&mut value);
+                if self.cold.would_block() {
+                    break;
+                }
+                if self.write_cold(writer)? {
+                    continue;
+                }
+            }
             has_more = write_some(&mut value, self, writer);
             // A step through a document is a whole piece of work, even if it only measures the text.
             if matches!(value, ValueMut::Json(_)) {
@@ -102,7 +158,7 @@ impl Pieces {
         if !has_more && matches!(value, ValueMut::Stream(_)) {
             std::mem::take(&mut self.tail).write(stream::layout(writer.version()), writer);
         }
-        has_more
+        Ok(has_more)
     }
 }
 

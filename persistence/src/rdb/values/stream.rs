@@ -161,7 +161,20 @@ pub(super) fn read(
     reader: &mut Reader<'_>,
     maker: &Maker<'_>,
 ) -> Result<Stream, Fault> {
-    let nodes = read_nodes(reader)?;
+    let mut stream = Stream::default();
+    for _ in 0..reader.count(RAW_ID + 1)? {
+        append_node(reader, &mut stream)?;
+    }
+    read_after_nodes(stream, layout, reader, maker)
+}
+
+/// Completes a stream that has all its nodes.
+pub(super) fn read_after_nodes(
+    stream: Stream,
+    layout: ValueType,
+    reader: &mut Reader<'_>,
+    maker: &Maker<'_>,
+) -> Result<Stream, Fault> {
     let fault = reader.fault(FaultKind::Stream);
     let len = reader.number()?;
     let last_id = id(reader)?;
@@ -180,7 +193,7 @@ pub(super) fn read(
             entries_added: reader.number()?,
         }
     };
-    let mut stream = Stream::from_nodes(nodes, counters).ok_or(fault)?;
+    let mut stream = stream.finish(counters).ok_or(fault)?;
     if stream.len() as u64 != len {
         return Err(fault);
     }
@@ -195,17 +208,20 @@ pub(super) fn read(
     Ok(stream)
 }
 
-fn read_nodes(reader: &mut Reader<'_>) -> Result<Vec<(StreamId, Node)>, Fault> {
-    let count = reader.count(RAW_ID + 1)?;
-    let mut nodes = Vec::with_capacity(count);
-    for _ in 0..count {
-        let fault = reader.fault(FaultKind::Stream);
-        let first = reader.string()?;
-        let first = <[u8; RAW_ID]>::try_from(&*first).map_err(|_| fault)?;
-        let node = Node::from_listpack(listpack(reader)?).ok_or(fault)?;
-        nodes.push((from_raw(first), node));
-    }
-    Ok(nodes)
+/// Reads a node with its first id.
+fn read_node(reader: &mut Reader<'_>) -> Result<(StreamId, Node), Fault> {
+    let fault = reader.fault(FaultKind::Stream);
+    let first = reader.string()?;
+    let first = <[u8; RAW_ID]>::try_from(&*first).map_err(|_| fault)?;
+    let node = Node::from_listpack(listpack(reader)?).ok_or(fault)?;
+    Ok((from_raw(first), node))
+}
+
+pub(super) fn append_node(reader: &mut Reader<'_>, stream: &mut Stream) -> Result<(), Fault> {
+    let (first, node) = read_node(reader)?;
+    stream
+        .append_node(first, node)
+        .ok_or(reader.fault(FaultKind::Stream))
 }
 
 pub(super) fn from_raw(id: [u8; RAW_ID]) -> StreamId {

@@ -368,6 +368,32 @@ fn more_than_fits_into_memory_moves_between_tiers() {
 
 #[test]
 #[ignore = "needs the binary"]
+fn queues_that_are_cold_in_pieces_move_between_tiers() {
+    let [mut source, mut target] = cluster(
+        HALVES,
+        "--tier-dir . --tier-always no --maxmemory 24mb --rdbcompression no",
+    );
+    for job in 1..=600 {
+        let text = format!("{job:05}").repeat(10_000);
+        source.run(&format!("RPUSH {{b}}list {text}"));
+        source.run(&format!("XADD {{b}}stream {job} job {text}"));
+    }
+    source.run("XGROUP CREATE {b}stream workers 0");
+    source.run("XREADGROUP GROUP workers me COUNT 3 STREAMS {b}stream >");
+    let questions = [
+        "LLEN {b}list",
+        "LINDEX {b}list 100",
+        "XLEN {b}stream",
+        "XRANGE {b}stream 100 100",
+        "XINFO GROUPS {b}stream",
+    ];
+    let answers = questions.map(|it| source.say(it));
+    source.move_to(&target);
+    assert!(questions.map(|it| target.say(it)) == answers);
+}
+
+#[test]
+#[ignore = "needs the binary"]
 fn a_full_cache_evicts_its_own_keys_for_the_copy() {
     let [mut source, mut target] = cluster(
         HALVES,

@@ -1,6 +1,7 @@
 //! A snapshot of a database: its steps, and the entries that it saves before they change; see [`crate::keyspace::walk`].
 
 use std::borrow::Cow;
+use std::sync::Arc;
 
 use super::Database;
 use crate::key::slot::Slot;
@@ -12,6 +13,7 @@ use crate::keyspace::key::Key;
 use crate::keyspace::walk::{Long, Sink, Walk};
 use crate::memory::Allocated;
 use crate::time::UnixMillis;
+use crate::value::piece::Piece;
 
 impl Database {
     /// Starts a snapshot: the current entries are passed to `sink` step by step. Invariant: no other snapshot is
@@ -80,6 +82,13 @@ impl Database {
         }
         self.walk = Some(walk);
         true
+    }
+
+    /// See [`Sink::upcoming`].
+    pub fn upcoming_pieces(&self) -> Vec<Arc<Piece>> {
+        self.walk
+            .as_ref()
+            .map_or_else(Vec::new, |walk| walk.upcoming())
     }
 
     /// True if the running snapshot has saved everything except for cold values.

@@ -9,7 +9,7 @@ use crate::memory::Allocated;
 use crate::packed::element::Wanted;
 
 /// Number of nodes on each side of an insertion that may be merged or receive the element.
-const NEIGHBOURS: usize = 3;
+pub(super) const NEIGHBOURS: usize = 3;
 
 /// Adjacent nodes of a list, with the number of nodes before and after them.
 #[derive(Debug)]
@@ -128,15 +128,9 @@ impl List {
     /// Reverses the change for which `excerpt` was taken. Invariant: all later changes have been reversed.
     pub fn restore(&mut self, excerpt: Excerpt) {
         // The change may have left so little that the list was converted.
-        if let Encoding::Packed(pack) = &mut self.0 {
-            let mut quick = Quicklist::default();
-            quick.push_pack(std::mem::take(pack));
-            self.0 = Encoding::Quick(Box::new(quick));
-        }
-        if let Encoding::Quick(quick) = &mut self.0 {
-            let end = quick.nodes.len() - excerpt.after;
-            quick.replace_nodes(excerpt.before..end, excerpt.nodes);
-        }
+        let quick = self.make_quick();
+        let end = quick.nodes.len() - excerpt.after;
+        quick.replace_nodes(excerpt.before..end, excerpt.nodes);
     }
 
     /// Returns an element to the node at an end, from which it was removed. Invariant: all later changes have been

@@ -15,7 +15,7 @@ pub struct Iter<'a> {
     inside: Inside<'a>,
 }
 
-enum Inside<'a> {
+pub(super) enum Inside<'a> {
     Packed(listpack::Iter<'a>),
     Plain(Option<&'a [u8]>),
 }
@@ -71,7 +71,7 @@ impl<'a> Iter<'a> {
 
 impl<'a> Inside<'a> {
     #[inline]
-    fn whole(node: NodeRef<'a>) -> Inside<'a> {
+    pub(super) fn whole(node: NodeRef<'a>) -> Inside<'a> {
         match node {
             NodeRef::Packed(pack) => Inside::Packed(pack.iter()),
             NodeRef::Plain(bytes) => Inside::Plain(Some(bytes)),
@@ -87,7 +87,7 @@ impl<'a> Inside<'a> {
     }
 
     #[inline]
-    fn take(&mut self, from: End) -> Option<Element<'a>> {
+    pub(super) fn take(&mut self, from: End) -> Option<Element<'a>> {
         match (self, from) {
             (Inside::Packed(iter), End::Front) => iter.next(),
             (Inside::Packed(iter), End::Back) => iter.next_back(),

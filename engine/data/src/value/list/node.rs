@@ -7,6 +7,7 @@ use crate::memory::Allocated;
 use crate::packed::element::{Element, Wanted};
 use crate::packed::listpack::{Cursor, Listpack};
 use crate::table::size_class::size_class;
+use crate::value::piece::{ColdNode, Sheddable};
 
 /// Maximum size of a node in bytes if the configured limit counts elements.
 const SAFE_BYTES: usize = 8192;
@@ -101,6 +102,30 @@ pub enum NodeRef<'a> {
     Plain(&'a [u8]),
 }
 
+impl<'a> NodeRef<'a> {
+    /// The bytes of the listpack or element.
+    pub fn bytes(self) -> &'a [u8] {
+        match self {
+            NodeRef::Packed(pack) => pack.bytes(),
+            NodeRef::Plain(bytes) => bytes,
+        }
+    }
+
+    /// Iterates over the elements.
+    pub fn elements(self) -> impl Iterator<Item = Element<'a>> {
+        let mut inside = super::iter::Inside::whole(self);
+        std::iter::from_fn(move || inside.take(End::Front))
+    }
+
+    /// Returns the offset of the first element that equals `wanted`.
+    pub(in crate::value) fn find(self, wanted: &Wanted<'_>) -> Option<usize> {
+        match self {
+            NodeRef::Packed(pack) => pack.iter().position(|element| element.matches(wanted)),
+            NodeRef::Plain(bytes) => Element::Bytes(bytes).matches(wanted).then_some(0),
+        }
+    }
+}
+
 /// Node of a quicklist. Invariant: it is not empty, and `count` is its number of elements.
 #[derive(Debug, Clone)]
 pub(super) struct Node {
@@ -115,6 +140,30 @@ pub(super) struct Node {
 enum Body {
     Packed(Listpack),
     Plain(Box<[u8]>),
+    Cold(ColdNode),
+}
+
+const _: () = assert!(size_of::<Body>() == size_of::<Listpack>());
+
+impl Sheddable for Node {
+    fn cold(&self) -> Option<&ColdNode> {
+        match &self.body {
+            Body::Cold(cold) => Some(cold),
+            _ => None,
+        }
+    }
+
+    fn contents(&self) -> NodeRef<'_> {
+        self.as_ref()
+    }
+
+    fn elements(&self) -> usize {
+        self.len()
+    }
+
+    fn set_cold(&mut self, cold: ColdNode) {
+        self.body = Body::Cold(cold);
+    }
 }
 
 impl Allocated for Node {
@@ -123,6 +172,7 @@ impl Allocated for Node {
         match &self.body {
             Body::Packed(pack) => pack.allocated(),
             Body::Plain(bytes) => size_class(bytes.len()),
+            Body::Cold(cold) => cold.allocated(),
         }
     }
 }
@@ -163,10 +213,31 @@ impl Node {
         }
     }
 
+    /// Gives a cold node its own copy of its contents. All methods that change a node require that.
+    #[inline]
+    pub(super) fn make_hot(&mut self) {
+        #[cold]
+        fn copy(cold: &ColdNode) -> Body {
+            match cold.contents() {
+                NodeRef::Packed(pack) => Body::Packed(pack.clone()),
+                NodeRef::Plain(bytes) => Body::Plain(bytes.into()),
+            }
+        }
+        if let Body::Cold(cold) = &self.body {
+            self.body = copy(cold);
+        }
+    }
+
+    /// True if a search can pass this node without its contents.
+    pub(super) fn is_known_to_lack(&self, wanted: &Wanted<'_>) -> bool {
+        self.cold()
+            .is_some_and(|cold| cold.is_known_to_lack(wanted.bytes()))
+    }
+
     pub(super) fn into_listpack(self) -> Result<Listpack, Node> {
         match self.body {
             Body::Packed(pack) => Ok(pack),
-            Body::Plain(_) => Err(self),
+            Body::Plain(_) | Body::Cold(_) => Err(self),
         }
     }
 
@@ -180,6 +251,7 @@ impl Node {
         match &self.body {
             Body::Packed(pack) => NodeRef::Packed(pack),
             Body::Plain(bytes) => NodeRef::Plain(bytes),
+            Body::Cold(cold) => cold.contents(),
         }
     }
 
@@ -234,17 +306,20 @@ impl Node {
 
     /// Returns the offset of the first element that equals `wanted`.
     pub(super) fn find(&self, wanted: &Wanted<'_>) -> Option<usize> {
-        match &self.body {
-            Body::Packed(pack) => pack.iter().position(|element| element.matches(wanted)),
-            Body::Plain(bytes) => Element::Bytes(bytes).matches(wanted).then_some(0),
+        match self.is_known_to_lack(wanted) {
+            true => None,
+            false => self.as_ref().find(wanted),
         }
     }
 
     /// Number of elements that equal `wanted`.
     pub(super) fn count_equal(&self, wanted: &Wanted<'_>) -> usize {
-        match &self.body {
-            Body::Packed(pack) => pack.iter().filter(|one| one.matches(wanted)).count(),
-            Body::Plain(bytes) => usize::from(Element::Bytes(bytes).matches(wanted)),
+        if self.is_known_to_lack(wanted) {
+            return 0;
+        }
+        match self.as_ref() {
+            NodeRef::Packed(pack) => pack.iter().filter(|one| one.matches(wanted)).count(),
+            NodeRef::Plain(bytes) => usize::from(Element::Bytes(bytes).matches(wanted)),
         }
     }
 
@@ -252,6 +327,7 @@ impl Node {
         let removed = match &mut self.body {
             Body::Packed(pack) => remove_equal(pack, from, wanted, max),
             Body::Plain(bytes) => usize::from(max > 0 && Element::Bytes(bytes).matches(wanted)),
+            Body::Cold(_) => unreachable!("a node is made hot before it changes"),
         };
         self.count -= removed as u32;
         removed
@@ -271,7 +347,7 @@ impl Node {
 
     /// True if this node and the next one can be merged within `limit`.
     pub(super) fn goes_with(&self, next: &Node, limit: NodeLimit) -> bool {
-        let (Body::Packed(own), Body::Packed(other)) = (&self.body, &next.body) else {
+        let (NodeRef::Packed(own), NodeRef::Packed(other)) = (self.as_ref(), next.as_ref()) else {
             return false;
         };
         let bytes = own.bytes().len() + other.bytes().len() - FRAMING;

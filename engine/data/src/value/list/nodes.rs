@@ -16,6 +16,7 @@ use super::node::{Node, NodeRef};
 use crate::defrag::Mover;
 use crate::memory::{Allocated, Changing};
 use crate::table::past::PastReads;
+use crate::value::piece::{ColdNode, Sheddable, Shedder, WINDOW};
 
 /// Nodes of a quicklist. It dereferences to the ring buffer for reading.
 #[derive(Debug, Default)]
@@ -24,6 +25,8 @@ pub(super) struct Nodes {
     /// Memory of the nodes' contents in bytes.
     bytes: usize,
     past: Option<Box<Past>>,
+    /// True if a node is or was cold.
+    pub(super) may_have_pieces: bool,
 }
 
 /// State of a point-in-time read.
@@ -44,7 +47,7 @@ impl Past {
     #[cold]
     fn note(&mut self, node: &mut Node) {
         if node.number >= self.next {
-            self.former.insert(node.number, node.clone());
+            self.take(node.clone());
         }
         node.number = 0;
     }
@@ -52,6 +55,12 @@ impl Past {
     /// Takes a removed node, and saves it unless the reader has received it.
     fn take(&mut self, node: Node) {
         if node.number >= self.next {
+            // The last node stays in memory, so that the read lasts until its reader has all others.
+            let node = if node.number == self.last {
+                node
+            } else {
+                node.unloaded()
+            };
             self.former.insert(node.number, node);
         }
     }
@@ -91,7 +100,9 @@ impl Nodes {
         if let Some(past) = &mut self.past {
             past.note(node);
         }
-        Changing::new(node, &mut self.bytes)
+        let mut node = Changing::new(node, &mut self.bytes);
+        node.make_hot();
+        node
     }
 
     /// Inserts a node before index `at`. The capacity grows by a quarter: doubling it would need noticeably more memory
@@ -101,6 +112,7 @@ impl Nodes {
             self.ring.reserve_exact(self.ring.len() / 4 + 1);
         }
         self.bytes += node.allocated();
+        self.may_have_pieces |= node.cold().is_some();
         self.ring.insert(at, node);
     }
 
@@ -169,6 +181,46 @@ impl Nodes {
         has_more
     }
 
+    /// Takes the next node of the point-in-time read if it is not in memory.
+    pub(super) fn take_absent_past(&mut self) -> Option<ColdNode> {
+        let past = self
+            .past
+            .as_mut()
+            .filter(|past| self.may_have_pieces && past.next < past.last)?;
+        let node = match past.former.get(&past.next) {
+            Some(node) => node,
+            None => {
+                past.found = past.find(&self.ring);
+                &self.ring[past.found]
+            }
+        };
+        let cold = node.absent()?.clone();
+        past.former.remove(&past.next);
+        past.next += 1;
+        Some(cold)
+    }
+
+    /// Moves some nodes out of memory, from index `next` on. Returns true if there are more.
+    pub(super) fn shed(&mut self, next: &mut usize, shedder: &mut Shedder<'_>) -> bool {
+        let (first, last) = (1.max(*next), self.ring.len().saturating_sub(1));
+        if first >= last {
+            return false;
+        }
+        // The ends would keep their whole pieces in memory.
+        for end in [0, last] {
+            Changing::new(&mut self.ring[end], &mut self.bytes).make_hot();
+        }
+        let mut nodes: Vec<_> = self.ring.range_mut(first..last).take(WINDOW).collect();
+        if let Some(past) = &mut self.past
+            && let Some(node) = nodes.iter_mut().find(|node| node.number == past.last)
+        {
+            past.note(node);
+        }
+        self.may_have_pieces = true;
+        *next = first + shedder.step(&mut nodes, &mut self.bytes);
+        *next < last
+    }
+
     /// Takes a step of defragmentation; see [`crate::defrag`].
     /// The cursor is the index of a node.
     pub(super) fn defrag(&mut self, cursor: u64, mover: &mut Mover<'_>) -> u64 {
@@ -218,6 +270,7 @@ impl Clone for Nodes {
             bytes: ring.iter().map(Node::allocated).sum(),
             ring,
             past: None,
+            may_have_pieces: self.may_have_pieces,
         }
     }
 }

@@ -210,6 +210,20 @@ impl<V: Allocated> IdMap<V> {
         self.iter_at(self.at_or_after(id))
     }
 
+    /// Iterates over the pairs from `place` on, for changes of their values. The caller updates the total
+    /// of their memory, which is returned, too.
+    pub(super) fn iter_mut_at(
+        &mut self,
+        place: PairIndex,
+    ) -> (impl Iterator<Item = (StreamId, &mut V)>, &mut usize) {
+        let pairs = self
+            .chunks
+            .range_mut(place.chunk..)
+            .flat_map(|chunk| &mut chunk.pairs);
+        let pairs = pairs.skip(place.index).map(|(id, value)| (*id, value));
+        (pairs, &mut self.value_bytes)
+    }
+
     fn iter_at(&self, first: Option<PairIndex>) -> impl Iterator<Item = (StreamId, &V)> {
         std::iter::successors(first, |place| self.next(*place)).map(|place| self.at(place))
     }

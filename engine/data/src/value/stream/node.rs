@@ -20,6 +20,8 @@ use crate::defrag::Mover;
 use crate::memory::Allocated;
 use crate::packed::element::Element;
 use crate::packed::listpack::{Cursor, Iter, Listpack};
+use crate::value::list::NodeRef;
+use crate::value::piece::{ColdNode, Sheddable};
 
 /// Flag of a dead entry.
 const DELETED: i64 = 1;
@@ -28,8 +30,50 @@ const SAME_FIELDS: i64 = 2;
 
 /// Node of a stream.
 #[derive(Clone, Debug)]
-pub struct Node {
-    pack: Listpack,
+pub struct Node(Body);
+
+#[derive(Clone, Debug)]
+enum Body {
+    Hot(Listpack),
+    Cold(ColdNode),
+}
+
+const _: () = assert!(size_of::<Node>() == size_of::<Listpack>());
+
+impl From<ColdNode> for Node {
+    fn from(cold: ColdNode) -> Node {
+        Node(Body::Cold(cold))
+    }
+}
+
+impl Sheddable for Node {
+    #[inline]
+    fn cold(&self) -> Option<&ColdNode> {
+        match &self.0 {
+            Body::Cold(cold) => Some(cold),
+            Body::Hot(_) => None,
+        }
+    }
+
+    fn contents(&self) -> NodeRef<'_> {
+        NodeRef::Packed(self.pack())
+    }
+
+    fn elements(&self) -> usize {
+        self.living()
+    }
+
+    fn set_cold(&mut self, cold: ColdNode) {
+        self.0 = Body::Cold(cold);
+    }
+}
+
+#[cold]
+fn pack_of(cold: &ColdNode) -> &Listpack {
+    match cold.contents() {
+        NodeRef::Packed(pack) => pack,
+        NodeRef::Plain(_) => unreachable!("the nodes of streams are listpacks"),
+    }
 }
 
 /// Entry borrowed from its node.
@@ -82,7 +126,10 @@ impl<'a> Entry<'a> {
 impl Allocated for Node {
     #[inline]
     fn allocated(&self) -> usize {
-        self.pack.allocated()
+        match &self.0 {
+            Body::Hot(pack) => pack.allocated(),
+            Body::Cold(cold) => cold.allocated(),
+        }
     }
 }
 
@@ -97,7 +144,7 @@ impl Node {
             pack.push_back(field);
         }
         pack.push_back(0);
-        let mut node = Node { pack };
+        let mut node = Node(Body::Hot(pack));
         node.push_entry(StreamId::MIN, StreamId::MIN, true, pairs);
         node
     }
@@ -105,7 +152,7 @@ impl Node {
     /// Validates a node from a snapshot. All of its entries may be dead. Returns None if the elements do not have the
     /// layout of a node.
     pub fn from_listpack(pack: Listpack) -> Option<Node> {
-        let node = Node { pack };
+        let node = Node(Body::Hot(pack));
         let (mut living, mut dead) = (0, 0);
         let mut walk = node.try_walk(StreamId::MIN)?;
         while walk.rest.cursor().is_some() {
@@ -125,20 +172,48 @@ impl Node {
         (node.living() == living && node.dead() == dead).then_some(node)
     }
 
+    #[inline]
+    fn pack(&self) -> &Listpack {
+        match &self.0 {
+            Body::Hot(pack) => pack,
+            Body::Cold(cold) => pack_of(cold),
+        }
+    }
+
+    /// Gives a cold node its own copy of its contents.
+    #[inline]
+    pub(super) fn make_hot(&mut self) {
+        if let Body::Cold(cold) = &self.0 {
+            self.0 = Body::Hot(pack_of(cold).clone());
+        }
+    }
+
+    #[inline]
+    fn pack_mut(&mut self) -> &mut Listpack {
+        self.make_hot();
+        match &mut self.0 {
+            Body::Hot(pack) => pack,
+            Body::Cold(_) => unreachable!("it was just made hot"),
+        }
+    }
+
     /// Returns the bytes in Redis's layout.
     pub fn bytes(&self) -> &[u8] {
-        self.pack.bytes()
+        self.pack().bytes()
     }
 
     /// Frees unused capacity. Called when no more entries will be appended.
     pub fn close(&mut self) {
-        self.pack.shrink();
+        self.pack_mut().shrink();
     }
 
     /// Number of living entries.
     #[inline]
     pub fn living(&self) -> usize {
-        self.number(0)
+        match &self.0 {
+            Body::Hot(_) => self.number(0),
+            Body::Cold(cold) => cold.elements(),
+        }
     }
 
     /// Number of dead entries.
@@ -149,19 +224,19 @@ impl Node {
 
     #[inline]
     fn number(&self, index: usize) -> usize {
-        let element = self.pack.iter().nth(index);
+        let element = self.pack().iter().nth(index);
         element.and_then(|element| element.as_int()).unwrap_or(0) as usize
     }
 
     fn set_living(&mut self, living: usize) {
-        if let Some(at) = self.pack.first() {
-            self.pack.replace(at, living as i64);
+        if let Some(at) = self.pack().first() {
+            self.pack_mut().replace(at, living as i64);
         }
     }
 
     fn set_dead(&mut self, dead: usize) {
-        if let Some(at) = self.pack.seek(1) {
-            self.pack.replace(at, dead as i64);
+        if let Some(at) = self.pack().seek(1) {
+            self.pack_mut().replace(at, dead as i64);
         }
     }
 
@@ -177,7 +252,7 @@ impl Node {
     }
 
     fn has_fields<'a>(&self, mut fields: impl ExactSizeIterator<Item = &'a [u8]>) -> bool {
-        let mut master = self.pack.iter().skip(2);
+        let mut master = self.pack().iter().skip(2);
         let count = master.next().and_then(|count| count.as_int());
         count == Some(fields.len() as i64)
             && fields.all(|field| master.next().is_some_and(|own| own.is(field)))
@@ -191,7 +266,7 @@ impl Node {
         pairs: impl ExactSizeIterator<Item = (&'a [u8], &'a [u8])>,
     ) {
         let fields = pairs.len() as i64;
-        let pack = &mut self.pack;
+        let pack = self.pack_mut();
         pack.push_back(if same { SAME_FIELDS } else { 0 });
         pack.push_back(id.ms.wrapping_sub(first.ms) as i64);
         pack.push_back(id.seq.wrapping_sub(first.seq) as i64);
@@ -214,7 +289,7 @@ impl Node {
         let removed = self.living() + self.dead() - entries;
         let first_removed = self.walk_back(StreamId::MIN).take(removed).last();
         if let Some(at) = first_removed.map(|entry| entry.flags_at) {
-            self.pack.remove_range(at, usize::MAX);
+            self.pack_mut().remove_range(at, usize::MAX);
             self.set_living(self.living() - removed);
         }
     }
@@ -232,8 +307,8 @@ impl Node {
 
     /// Marks an entry as dead. All flags are encoded in the same size, so cursors stay valid.
     fn mark_dead(&mut self, flags_at: Cursor) {
-        let flags = self.pack.get(flags_at).as_int().unwrap_or(0);
-        self.pack.replace(flags_at, flags | DELETED);
+        let flags = self.pack().get(flags_at).as_int().unwrap_or(0);
+        self.pack_mut().replace(flags_at, flags | DELETED);
     }
 
     /// Marks living entries as dead, from the first one until `goes` returns false. Returns their number. If no living
@@ -243,7 +318,7 @@ impl Node {
         loop {
             let mut walk = self.walk(first);
             if let Some(from) = from {
-                walk.rest = self.pack.iter_from(from);
+                walk.rest = self.pack().iter_from(from);
             }
             let Some(entry) = walk.find(|entry| !entry.is_deleted()) else {
                 break;
@@ -283,7 +358,7 @@ impl Node {
     }
 
     fn try_walk(&self, first: StreamId) -> Option<Walk<'_>> {
-        let mut rest = self.pack.iter();
+        let mut rest = self.pack().iter();
         rest.nth(1)?;
         let fields = usize::try_from(rest.next()?.as_int()?).ok()?;
         let names = rest.clone();
@@ -303,15 +378,17 @@ impl Node {
     /// Iterates over all entries from the last to the first, including dead ones.
     pub fn walk_back(&self, first: StreamId) -> WalkBack<'_> {
         WalkBack {
-            pack: &self.pack,
+            pack: self.pack(),
             forward: self.walk(first),
-            end: self.pack.last(),
+            end: self.pack().last(),
         }
     }
 
     /// Moves the bytes; see [`crate::defrag`].
     pub(super) fn defrag(&mut self, mover: &mut Mover<'_>) {
-        self.pack.defrag(mover);
+        if let Body::Hot(pack) = &mut self.0 {
+            pack.defrag(mover);
+        }
     }
 }
 

@@ -10,11 +10,12 @@ use std::sync::Arc;
 use super::Stream;
 use super::group::Group;
 use super::id::StreamId;
-use super::id_map::PairIndex;
+use super::id_map::{IdMap, PairIndex};
 use super::node::Node;
 use super::producers::Producers;
 use super::stored::Counters;
 use crate::table::past::PastReads;
+use crate::value::piece::{ColdNode, Sheddable};
 
 /// Properties of a stream besides its nodes and groups.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -86,40 +87,52 @@ impl<K: Ord, V> Ahead<K, V> {
         }
     }
 
-    /// Passes the next item to `reader`. `there` returns the first existing item after a key, or the first of all.
-    /// Invariant: at least one item is left.
+    /// Offers the next item to `reader`, which returns true to consume it. `there` returns the first
+    /// existing item after a key, or the first of all. Invariant: at least one item is left.
     fn read_next<'v>(
         &mut self,
         there: impl Fn(Option<&K>) -> Option<(K, &'v V)>,
-        mut reader: impl FnMut(&K, &V),
+        mut reader: impl FnMut(&K, &V) -> bool,
     ) where
         V: 'v,
     {
         assert!(self.left > 0, "the reader has not received everything");
-        self.left -= 1;
         loop {
             let next = there(self.at.as_ref());
             let noted = self.former.first_key_value().map(|(key, _)| key);
             if let Some((key, value)) = next
                 && noted.is_none_or(|noted| key < *noted)
             {
-                reader(&key, value);
-                self.at = Some(key);
+                if reader(&key, value) {
+                    (self.at, self.left) = (Some(key), self.left - 1);
+                }
                 return;
             }
-            let (key, former) = self
+            let saved = self
                 .former
-                .pop_first()
+                .first_entry()
                 .expect("an item that is not in the stream was saved");
-            if let Some(value) = &former {
-                reader(&key, value);
+            if saved
+                .get()
+                .as_ref()
+                .is_some_and(|value| !reader(saved.key(), value))
+            {
+                return;
             }
+            let (key, former) = saved.remove_entry();
             self.at = Some(key);
             if former.is_some() {
+                self.left -= 1;
                 return;
             }
         }
     }
+}
+
+fn node_after<'a>(nodes: &'a IdMap<Node>, at: Option<&StreamId>) -> Option<(StreamId, &'a Node)> {
+    nodes
+        .iter_from(at.map_or(Some(StreamId::MIN), |at| at.next())?)
+        .next()
 }
 
 impl Stream {
@@ -169,7 +182,8 @@ impl Stream {
     #[inline]
     pub(super) fn note_node(&mut self, first: StreamId) {
         if let Some(past) = &mut self.past.0 {
-            past.nodes.note(first, || self.nodes.get(first).cloned());
+            past.nodes
+                .note(first, || self.nodes.get(first).cloned().map(Node::unloaded));
         }
     }
 
@@ -177,7 +191,7 @@ impl Stream {
     pub(super) fn remove_node(&mut self, place: PairIndex) {
         let (first, node) = self.nodes.remove_at(place);
         if let Some(past) = &mut self.past.0 {
-            past.nodes.note(first, || Some(node));
+            past.nodes.note(first, || Some(node.unloaded()));
         }
     }
 
@@ -190,6 +204,24 @@ impl Stream {
         }
     }
 
+    /// Takes the next part of the point-in-time read if it is a node that is not in memory.
+    pub fn take_absent_past(&mut self) -> Option<(StreamId, ColdNode)> {
+        let past = self
+            .past
+            .0
+            .as_mut()
+            .filter(|past| self.may_have_pieces && past.nodes.left > 0)?;
+        let mut taken = None;
+        past.nodes.read_next(
+            |at| node_after(&self.nodes, at),
+            |first, node| {
+                taken = node.absent().map(|cold| (*first, cold.clone()));
+                taken.is_some()
+            },
+        );
+        taken
+    }
+
     /// Passes the next part of the point-in-time read to `reader`: nodes ordered by id, the summary, then groups ordered
     /// by name. Returns true if there are more; otherwise the read has ended.
     pub fn read_past(&mut self, reader: &mut dyn FnMut(Part<'_>)) -> bool {
@@ -197,12 +229,12 @@ impl Stream {
             return false;
         };
         if past.nodes.left > 0 {
-            let nodes = |at: Option<&StreamId>| {
-                let from = at.map_or(Some(StreamId::MIN), |at| at.next());
-                self.nodes.iter_from(from?).next()
+            let reader = |id: &StreamId, node: &Node| {
+                reader(Part::Node(*id, node));
+                true
             };
-            let reader = |id: &StreamId, node: &Node| reader(Part::Node(*id, node));
-            past.nodes.read_next(nodes, reader);
+            past.nodes
+                .read_next(|at| node_after(&self.nodes, at), reader);
         } else if let Some(summary) = past.summary.take() {
             reader(Part::Summary(summary));
         } else if past.groups.left > 0 {
@@ -213,8 +245,10 @@ impl Stream {
                     .get(next)
                     .map(|group| (group.name().into(), group))
             };
-            past.groups
-                .read_next(groups, |_, group| reader(Part::Group(group)));
+            past.groups.read_next(groups, |_, group| {
+                reader(Part::Group(group));
+                true
+            });
         }
         let has_more = past.nodes.left > 0 || past.summary.is_some() || past.groups.left > 0;
         if !has_more {

@@ -81,6 +81,8 @@ impl<'a> Iterator for Forward<'a> {
                 }
             }
             let next = self.stream.nodes.next(*place);
+            // A node beyond the range may be cold.
+            let next = next.filter(|next| self.stream.nodes.at(*next).0 <= self.end);
             self.node = next.map(|place| (place, self.stream.walk_at(place)));
         }
     }
@@ -102,6 +104,7 @@ impl<'a> Iterator for Backward<'a> {
                 }
             }
             let next = self.stream.nodes.previous(*place);
+            let next = next.filter(|_| self.stream.nodes.at(*place).0 > self.start);
             self.node = next.map(|place| (place, self.stream.walk_back_at(place)));
         }
     }

@@ -4,9 +4,7 @@ use super::Stream;
 use super::consumer::{Consumer, ConsumerNumber};
 use super::group::Group;
 use super::id::StreamId;
-use super::id_map::IdMap;
 use super::node::Node;
-use super::past::KeptPast;
 
 /// Stored properties of a stream that do not follow from its nodes and groups.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -27,41 +25,44 @@ impl Stream {
         nodes: impl IntoIterator<Item = (StreamId, Node)>,
         counters: Counters,
     ) -> Option<Stream> {
-        let (mut map, mut len) = (IdMap::default(), 0);
-        let mut last: Option<StreamId> = None;
+        let mut stream = Stream::default();
         for (first, node) in nodes {
-            if last.is_some_and(|last| last >= first) {
-                return None;
-            }
-            let mut above = None;
-            for entry in node.walk(first).filter(|entry| !entry.is_deleted()) {
-                if entry.id < first || above.is_some_and(|above| above >= entry.id) {
-                    return None;
-                }
-                above = Some(entry.id);
-            }
-            last = above.or(last);
-            if node.living() > 0 {
-                len += node.living() as u64;
-                map.insert(first, node);
-            }
+            stream.append_node(first, node)?;
         }
-        if last.is_some_and(|last| last > counters.last_id) {
+        stream.finish(counters)
+    }
+
+    /// Adds one node as [`Stream::from_nodes`] does. [`Stream::finish`] has to follow the last one.
+    pub fn append_node(&mut self, first: StreamId, node: Node) -> Option<()> {
+        if self.len > 0 && self.last_id >= first {
             return None;
         }
-        let mut stream = Stream {
-            nodes: map,
-            len,
-            last_id: counters.last_id,
-            first_id: StreamId::MIN,
-            max_deleted: counters.max_deleted,
-            entries_added: counters.entries_added,
-            groups: Default::default(),
-            producers: None,
-            past: KeptPast::default(),
-        };
-        stream.renew_first_id();
-        Some(stream)
+        let mut above = None;
+        for entry in node.walk(first).filter(|entry| !entry.is_deleted()) {
+            if entry.id < first || above.is_some_and(|above| above >= entry.id) {
+                return None;
+            }
+            above = Some(entry.id);
+        }
+        if let Some(last) = above {
+            (self.last_id, self.len) = (last, self.len + node.living() as u64);
+            self.nodes.insert(first, node);
+        }
+        Some(())
+    }
+
+    /// Completes a stream that was built of nodes. Returns None if an entry is beyond the last id.
+    pub fn finish(mut self, counters: Counters) -> Option<Stream> {
+        if self.last_id > counters.last_id {
+            return None;
+        }
+        self.set_id(
+            counters.last_id,
+            Some(counters.entries_added),
+            Some(counters.max_deleted),
+        );
+        self.renew_first_id();
+        Some(self)
     }
 
     /// Number of entries that a group has read if it received all up to `id`, or None if it cannot be determined.

@@ -49,7 +49,7 @@ impl Stream {
             }
             let goes_whole = match keep {
                 Keep::Last(count) => self.len - entries >= count,
-                Keep::From(id) => node.last_id(first) < id,
+                Keep::From(id) => self.is_cold_before(place, id) || node.last_id(first) < id,
             };
             if goes_whole {
                 show(first, node);
@@ -71,11 +71,12 @@ impl Stream {
     }
 
     /// Returns the entries that a trim removes if it spares some. As in Redis, it ends with the first node that it would not
-    /// remove whole, and before a node that could take it past `limit` entries.
+    /// remove whole, and before a node that could take it past `limit` entries. All entries after `until` are spared.
     pub fn surplus(
         &self,
         keep: Keep,
         limit: Option<u64>,
+        until: StreamId,
         is_spared: impl Fn(StreamId) -> bool,
     ) -> Vec<StreamId> {
         let mut ids = Vec::new();
@@ -83,7 +84,7 @@ impl Stream {
             Keep::Last(count) => self.len - entries as u64 >= count,
             Keep::From(start) => last < start,
         };
-        for (first, node) in self.nodes.iter() {
+        for (first, node) in self.nodes.iter().take_while(|(first, _)| *first <= until) {
             let with_node = ids.len() + node.living();
             if limit.is_some_and(|limit| with_node as u64 > limit) {
                 break;

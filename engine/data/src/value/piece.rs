@@ -1,0 +1,265 @@
+//! Pieces: runs of nodes of a long list or stream whose contents are on a disk.
+//!
+//! A cold node keeps its place and its number of elements, and refers to its piece. So copies, undo
+//! records and point-in-time reads treat it like any node, and the last reference frees the disk.
+//!
+//! ```text
+//! piece   kind 1 | size 4, little-endian | listpack or element | kind ..
+//! ```
+//!
+//! Invariants:
+//! - A piece never changes. A node that is about to change takes a copy of its contents.
+//! - A loaded piece stays loaded. To free its memory, a value exchanges it for an unloaded twin.
+//! - The first and the last node of a value are in memory.
+
+mod preview;
+mod shed;
+mod wants;
+
+use std::collections::VecDeque;
+use std::sync::atomic::AtomicUsize;
+use std::sync::atomic::Ordering::Relaxed;
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::{fmt, io};
+
+pub use preview::Preview;
+pub use shed::{Middle, Progress, Shedder};
+pub(super) use shed::{Sheddable, WINDOW};
+pub use wants::{Want, Wants};
+
+use super::list::NodeRef;
+use super::{ValueMut, ValueRef};
+use crate::packed::element::Wanted;
+use crate::packed::listpack::Listpack;
+
+/// Number of fruitless searches that a piece remembers. A script may search for several elements.
+const MOST_MISSES: usize = 4;
+/// Approximate memory of a piece that is not loaded in bytes, with the records of its store.
+const OVERHEAD: usize = 480;
+
+/// A total of the bytes of loaded pieces. They are shared, so they are not part of any value's size.
+pub type Account = Arc<AtomicUsize>;
+
+/// The bytes of a piece on a disk. Their room becomes free when this is dropped.
+pub trait Stored: Send + Sync {
+    /// Reads them, on any thread.
+    fn read(&self) -> io::Result<Vec<u8>>;
+}
+
+enum Contents {
+    Packed(Listpack),
+    Plain(Box<[u8]>),
+}
+
+impl Contents {
+    fn as_ref(&self) -> NodeRef<'_> {
+        match self {
+            Contents::Packed(pack) => NodeRef::Packed(pack),
+            Contents::Plain(element) => NodeRef::Plain(element),
+        }
+    }
+
+    fn encode(node: NodeRef<'_>, out: &mut Vec<u8>) {
+        out.push(matches!(node, NodeRef::Plain(_)).into());
+        out.extend((node.bytes().len() as u32).to_le_bytes());
+        out.extend_from_slice(node.bytes());
+    }
+
+    fn decode(rest: &mut &[u8]) -> Option<Contents> {
+        let (&[kind, ref size @ ..], after) = rest.split_first_chunk::<5>()?;
+        let (bytes, after) = after.split_at_checked(u32::from_le_bytes(*size) as usize)?;
+        *rest = after;
+        match kind {
+            0 => Listpack::from_bytes(bytes.to_vec()).map(Contents::Packed),
+            _ => Some(Contents::Plain(bytes.into())),
+        }
+    }
+}
+
+/// The contents of some adjacent nodes.
+pub struct Piece {
+    stored: Arc<dyn Stored>,
+    size: usize,
+    nodes: usize,
+    contents: OnceLock<Box<[Contents]>>,
+    /// The total that includes these contents.
+    account: OnceLock<Account>,
+    /// Elements that it is known to lack, so that a search passes it without keeping it in memory.
+    misses: Mutex<VecDeque<Arc<[u8]>>>,
+}
+
+impl Piece {
+    fn new(stored: Arc<dyn Stored>, size: usize, nodes: usize) -> Arc<Piece> {
+        Arc::new(Piece {
+            stored,
+            size,
+            nodes,
+            contents: OnceLock::new(),
+            account: OnceLock::new(),
+            misses: Mutex::default(),
+        })
+    }
+
+    fn unloaded_twin(&self) -> Arc<Piece> {
+        Piece::new(self.stored.clone(), self.size, self.nodes)
+    }
+
+    fn misses(&self) -> MutexGuard<'_, VecDeque<Arc<[u8]>>> {
+        self.misses.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Its bytes on the disk.
+    pub fn stored(&self) -> &Arc<dyn Stored> {
+        &self.stored
+    }
+
+    /// Number of these bytes.
+    pub fn size(&self) -> usize {
+        self.size
+    }
+
+    /// True if its contents are in memory.
+    pub fn is_loaded(&self) -> bool {
+        self.contents.get().is_some()
+    }
+
+    /// Takes the stored bytes. If they lack the element `sought`, only that fact is kept.
+    ///
+    /// # Errors
+    /// They can't be decoded.
+    pub fn load(&self, mut bytes: &[u8], sought: Option<Arc<[u8]>>) -> io::Result<()> {
+        let contents: Option<Box<[Contents]>> = (0..self.nodes)
+            .map(|_| Contents::decode(&mut bytes))
+            .collect();
+        let contents = contents.ok_or_else(|| io::Error::other("the piece can't be decoded"))?;
+        if let Some(sought) = sought
+            && let wanted = Wanted::new(&sought)
+            && contents
+                .iter()
+                .all(|node| node.as_ref().find(&wanted).is_none())
+        {
+            let mut misses = self.misses();
+            misses.truncate(MOST_MISSES - 1);
+            misses.push_front(sought);
+        } else {
+            self.contents.get_or_init(|| contents);
+        }
+        Ok(())
+    }
+
+    /// Adds a loaded piece to a total until it is dropped, unless it is in one already.
+    pub fn charge(&self, account: &Account) {
+        if self.is_loaded() && self.account.set(account.clone()).is_ok() {
+            account.fetch_add(self.size, Relaxed);
+        }
+    }
+
+    /// Loads it on the calling thread, if necessary.
+    ///
+    /// # Errors
+    /// The disk did not return it.
+    pub fn load_blocking(&self) -> io::Result<()> {
+        match self.is_loaded() {
+            true => Ok(()),
+            false => self.load(&self.stored.read()?, None),
+        }
+    }
+}
+
+impl Drop for Piece {
+    fn drop(&mut self) {
+        if let Some(account) = self.account.get() {
+            account.fetch_sub(self.size, Relaxed);
+        }
+    }
+}
+
+impl fmt::Debug for Piece {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "Piece({} nodes, {} bytes)", self.nodes, self.size)
+    }
+}
+
+/// A node whose contents are in a piece.
+#[derive(Clone, Debug)]
+pub struct ColdNode {
+    piece: Arc<Piece>,
+    index: u32,
+    elements: u32,
+}
+
+impl ColdNode {
+    /// Its contents. Invariant: the piece is loaded, as the running command has named it in its
+    /// [`Wants`]. A release build survives an omission there by blocking.
+    #[cold]
+    pub fn contents(&self) -> NodeRef<'_> {
+        debug_assert!(
+            self.is_loaded(),
+            "a command names the pieces that it touches"
+        );
+        let loaded = self
+            .piece
+            .load_blocking()
+            .ok()
+            .and(self.piece.contents.get());
+        loaded.expect("the piece was loaded before")[self.index as usize].as_ref()
+    }
+
+    pub(super) fn elements(&self) -> usize {
+        self.elements as usize
+    }
+
+    pub(super) fn is_loaded(&self) -> bool {
+        self.piece.is_loaded()
+    }
+
+    /// True if a search has not found this element in the piece.
+    pub(super) fn is_known_to_lack(&self, element: &[u8]) -> bool {
+        self.piece.misses().iter().any(|miss| **miss == *element)
+    }
+
+    pub(super) fn allocated(&self) -> usize {
+        OVERHEAD / self.piece.nodes
+    }
+
+    fn with_piece(&self, piece: Arc<Piece>) -> ColdNode {
+        ColdNode {
+            piece,
+            index: self.index,
+            elements: self.elements,
+        }
+    }
+}
+
+impl ValueRef<'_> {
+    /// True for a list or stream that has or has had cold nodes.
+    #[inline]
+    pub fn may_have_pieces(&self) -> bool {
+        match self {
+            ValueRef::List(list) => list.may_have_pieces(),
+            ValueRef::Stream(stream) => stream.may_have_pieces(),
+            _ => false,
+        }
+    }
+
+    /// Measures the nodes between the ends of a list or stream, up to a size of `largest` each.
+    pub fn middle(&self, largest: usize) -> Middle {
+        match self {
+            ValueRef::List(list) => list.middle(largest),
+            ValueRef::Stream(stream) => stream.middle(largest),
+            _ => Middle::Hot(0),
+        }
+    }
+}
+
+impl ValueMut<'_> {
+    /// Takes a step of a pass that moves the middle of a list or stream out of memory. Returns true
+    /// if there is more. The value may change between two steps.
+    pub fn shed(&mut self, progress: &mut Progress, shedder: &mut Shedder<'_>) -> bool {
+        match self {
+            ValueMut::List(list) => list.shed(&mut progress.node, shedder),
+            ValueMut::Stream(stream) => stream.shed(&mut progress.id, shedder),
+            _ => false,
+        }
+    }
+}

@@ -1,0 +1,154 @@
+//! Moves nodes out of memory: hot ones into new pieces, and loaded pieces back to their disk.
+
+use std::sync::Arc;
+
+use super::{ColdNode, Contents, Piece, Stored};
+use crate::memory::Allocated;
+use crate::value::list::NodeRef;
+use crate::value::stream::id::StreamId;
+
+/// Number of nodes that a step looks at.
+pub(in crate::value) const WINDOW: usize = 512;
+/// Bytes from which a piece takes no further node.
+const PIECE: usize = 60 << 10;
+/// Bytes from which a step writes no further piece.
+const STEP: usize = 2 * PIECE;
+
+/// A node of a list or stream.
+pub(in crate::value) trait Sheddable: Allocated + Sized {
+    fn cold(&self) -> Option<&ColdNode>;
+    fn contents(&self) -> NodeRef<'_>;
+    fn elements(&self) -> usize;
+    fn set_cold(&mut self, cold: ColdNode);
+
+    /// The node, if its contents are not in memory.
+    fn absent(&self) -> Option<&ColdNode> {
+        self.cold().filter(|cold| !cold.is_loaded())
+    }
+
+    /// The same node for a slow reader, which must not keep a loaded piece in memory.
+    fn unloaded(mut self) -> Self {
+        if let Some(cold) = self.cold() {
+            self.set_cold(cold.with_piece(cold.piece.unloaded_twin()));
+        }
+        self
+    }
+}
+
+/// The nodes between the ends of a value.
+#[derive(Clone, Copy, Debug)]
+pub enum Middle {
+    /// All are hot, and this many of their bytes can leave.
+    Hot(usize),
+    /// One is cold, or they are too many to measure.
+    Long,
+}
+
+impl Middle {
+    pub(in crate::value) fn of<'a, N: Sheddable + 'a>(
+        nodes: impl Iterator<Item = &'a N>,
+        largest: usize,
+    ) -> Middle {
+        let mut movable = 0;
+        for (number, node) in nodes.enumerate() {
+            if number == WINDOW || node.cold().is_some() {
+                return Middle::Long;
+            }
+            if node.contents().bytes().len() <= largest {
+                movable += node.allocated();
+            }
+        }
+        Middle::Hot(movable)
+    }
+}
+
+/// Position of a pass in a list or stream.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Progress {
+    pub(super) node: usize,
+    pub(super) id: StreamId,
+}
+
+/// The destination of nodes.
+pub struct Shedder<'a> {
+    /// Puts the bytes of a piece on the disk.
+    pub store: &'a mut dyn FnMut(&[u8]) -> Arc<dyn Stored>,
+    /// Size of the largest node that is written, below 4 GiB. With 0 pieces are only unloaded.
+    pub largest: usize,
+    /// Largest number of nodes in a piece.
+    pub most_nodes: usize,
+    /// Bytes that have left memory.
+    pub freed: usize,
+}
+
+impl Shedder<'_> {
+    /// Takes a step, and updates a `total` of memory that includes the nodes. Returns the number of nodes that it has passed.
+    pub(in crate::value) fn step<N: Sheddable>(
+        &mut self,
+        nodes: &mut [&mut N],
+        total: &mut usize,
+    ) -> usize {
+        *total -= nodes.iter().map(|node| node.allocated()).sum::<usize>();
+        let (mut at, mut written) = (0, 0);
+        while at < nodes.len() && written < STEP {
+            let rest = &mut nodes[at..];
+            let Some(piece) = rest[0].cold().map(|cold| cold.piece.clone()) else {
+                let hot = rest.iter().take_while(|node| node.cold().is_none()).count();
+                at += self.write(&mut rest[..hot], &mut written).max(1);
+                continue;
+            };
+            let is_its = |cold: &ColdNode| Arc::ptr_eq(&cold.piece, &piece);
+            let run = rest
+                .iter()
+                .take_while(|node| node.cold().is_some_and(is_its))
+                .count();
+            // A few nodes must not keep a whole piece on the disk. Those at an end leave soon anyway.
+            let is_remnant = at > 0 && run < rest.len() && 2 * run < piece.nodes;
+            if piece.is_loaded() && is_remnant && piece.size <= self.largest {
+                at += self.write(&mut rest[..run], &mut written);
+                continue;
+            }
+            if piece.is_loaded() {
+                self.unload(&mut rest[..run], &piece.unloaded_twin());
+            }
+            at += run;
+        }
+        *total += nodes.iter().map(|node| node.allocated()).sum::<usize>();
+        at
+    }
+
+    fn unload<N: Sheddable>(&mut self, nodes: &mut [&mut N], twin: &Arc<Piece>) {
+        for node in nodes {
+            if let Some(cold) = node.cold() {
+                self.freed += cold.contents().bytes().len();
+                node.set_cold(cold.with_piece(twin.clone()));
+            }
+        }
+    }
+
+    /// Makes a piece of the first nodes. Returns their number.
+    fn write<N: Sheddable>(&mut self, nodes: &mut [&mut N], written: &mut usize) -> usize {
+        let (mut bytes, mut count) = (Vec::new(), 0);
+        for node in nodes.iter().take(self.most_nodes) {
+            if bytes.len() >= PIECE || node.contents().bytes().len() > self.largest {
+                break;
+            }
+            Contents::encode(node.contents(), &mut bytes);
+            count += 1;
+        }
+        if count > 0 {
+            let piece = Piece::new((self.store)(&bytes), bytes.len(), count);
+            for (node, index) in nodes[..count].iter_mut().zip(0..) {
+                let (piece, elements) = (piece.clone(), node.elements() as u32);
+                node.set_cold(ColdNode {
+                    piece,
+                    index,
+                    elements,
+                });
+            }
+        }
+        self.freed += bytes.len();
+        *written += bytes.len();
+        count
+    }
+}

@@ -1,0 +1,130 @@
+//! Brings the [pieces](crate::value::piece) of lists and streams back, for commands and snapshots.
+
+use super::{Tier, tier_of};
+use crate::command::error::CommandError;
+use crate::command::spec::Command;
+use crate::commands::wanted_pieces;
+use crate::keyspace::{Database, DbIndex, Entry, Key};
+use crate::resp::args::Args;
+use crate::shard::Shard;
+use crate::tier::piece_reads::{PieceId, Request};
+use crate::value::piece::Want;
+
+impl Tier {
+    /// Takes a step of a database's snapshot if its next piece has arrived, and reads ahead.
+    pub(in crate::shard) fn walk_some(&mut self, database: &mut Database) {
+        let reads = self.piece_reads.get_mut();
+        match database
+            .upcoming_pieces()
+            .first()
+            .filter(|piece| !piece.is_loaded())
+        {
+            Some(piece) if reads.is_requested(PieceId::of(piece)) => return,
+            Some(_) => _ = database.fail_walk(),
+            None => _ = database.walk_some(),
+        }
+        let upcoming = database.upcoming_pieces();
+        self.sweeps.next_piece = upcoming.first().map(PieceId::of);
+        for piece in upcoming.into_iter().filter(|piece| !piece.is_loaded()) {
+            reads
+                .request(Want {
+                    piece,
+                    sought: None,
+                })
+                .is_data = false;
+        }
+    }
+}
+
+impl Shard {
+    /// The pieces that a command lacks of `entry`, whose key is its word `at`. Begins to read those
+    /// that a consumer will need next.
+    pub(crate) fn lacking_pieces(
+        &self,
+        row: &Command,
+        args: &Args<'_>,
+        at: usize,
+        entry: Entry<'_>,
+    ) -> Vec<Want> {
+        let Some(tier) = self.tier.as_ref().filter(|_| entry.may_have_pieces()) else {
+            return Vec::new();
+        };
+        let wants = wanted_pieces(row, args, at, entry.value(), &self.limits.values);
+        if !tier.is_crowded() {
+            for piece in wants.ahead {
+                tier.piece_reads.borrow_mut().request(Want {
+                    piece,
+                    sought: None,
+                });
+            }
+        }
+        wants.needed
+    }
+
+    /// Begins to read a piece of the value of `key`, unless that is under way.
+    pub(crate) fn fetch_piece(&mut self, key: &[u8], want: Want) {
+        let request = tier_of(&mut self.tier).piece_reads.get_mut().request(want);
+        request
+            .waiter
+            .get_or_insert_with(|| (key.into(), self.meter.now()));
+    }
+
+    /// Loads the next piece whose read has ended. Returns it, and true unless the read has failed.
+    pub(crate) fn next_fetched_piece(&mut self) -> Option<(PieceId, bool)> {
+        let tier = self.tier.as_mut()?;
+        let (
+            Request {
+                want,
+                is_data,
+                waiter,
+            },
+            bytes,
+        ) = tier.piece_reads.get_mut().next_arrived()?;
+        tier.counts.reads += 1;
+        tier.counts.read_bytes += want.piece.size() as u64;
+        if let Some((_, began)) = waiter {
+            tier.longest_fetch = tier
+                .longest_fetch
+                .max(self.meter.now().saturating_sub(began));
+        }
+        let result = bytes.and_then(|bytes| want.piece.load(&bytes, want.sought));
+        if is_data {
+            want.piece.charge(&tier.loaded);
+        }
+        match (&result, waiter) {
+            (Ok(()), _) => {}
+            (Err(error), Some((key, _))) => _ = self.note_unreadable(&key, error),
+            (Err(error), None) => {
+                tier.counts.errors += 1;
+                self.warn(|| {
+                    format!("Can't read a piece of a list or stream from tier-dir: {error}")
+                });
+            }
+        }
+        Some((PieceId::of(&want.piece), result.is_ok()))
+    }
+
+    /// Loads the pieces that a command needs at its word `at`, while the whole shard waits.
+    pub(crate) fn fetch_pieces_blocking(
+        &mut self,
+        row: &Command,
+        db: DbIndex,
+        args: &Args<'_>,
+        at: usize,
+    ) -> Result<(), CommandError> {
+        while self.tier.is_some()
+            && let Some(entry) = self.database(db).get(Key::new(args.at(at), self.seed))
+            && let lacking = self.lacking_pieces(row, args, at, entry)
+            && !lacking.is_empty()
+        {
+            for Want { piece, .. } in lacking {
+                tier_of(&mut self.tier).counts.blocking_reads += 1;
+                piece
+                    .load_blocking()
+                    .map_err(|error| self.note_unreadable(args.at(at), &error))?;
+                piece.charge(&tier_of(&mut self.tier).loaded);
+            }
+        }
+        Ok(())
+    }
+}

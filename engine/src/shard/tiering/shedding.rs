@@ -1,0 +1,168 @@
+//! Moves the middle of long lists and streams to the file, in [pieces](crate::value::piece). A queue
+//! is used at its ends, so the age of its key says nothing about the rest.
+
+use std::collections::VecDeque;
+use std::sync::atomic::Ordering::Relaxed;
+
+use super::{Fill, Tier, tier_of};
+use crate::keyspace::{Database, DbIndex, Entry, Key};
+use crate::shard::Shard;
+use crate::tier::LARGE;
+use crate::value::piece::{Middle, Progress, Shedder};
+use crate::value::{Value, ValueMut, ValueRef};
+
+/// Number of nodes in a piece with `tier-always`, so that the short values of tests have several.
+const FEW_NODES: usize = 3;
+
+/// The values that are giving up pieces.
+#[derive(Default)]
+pub(super) struct Passes {
+    /// Keys with the number of their database; those of the stage follow the others.
+    keys: VecDeque<(u32, Box<[u8]>, Progress)>,
+    /// The value that a load has read in part.
+    partial: Option<(Value, Progress)>,
+    /// Bytes of loaded pieces that the last unloading outside a pass has left, or fewer.
+    left_loaded: usize,
+}
+
+fn value_of<'a>(database: &'a mut Database, key: Key<'_>) -> Option<ValueMut<'a>> {
+    database.get_to_resize(key)?.into_value_mut()
+}
+
+impl Tier {
+    /// Size of the largest node that leaves. It is in memory four times while it does.
+    fn largest_node(&self) -> usize {
+        match self.policy.is_always {
+            true => 1 << 30,
+            false => (self.policy.max_memory / 8).min(1 << 30) as usize,
+        }
+    }
+
+    /// True if the entry's value leaves in pieces, and not as a whole.
+    pub(super) fn goes_in_pieces(&self, entry: Entry<'_>) -> bool {
+        let Some(value @ (ValueRef::List(_) | ValueRef::Stream(_))) = entry.hot_value() else {
+            return false;
+        };
+        let (bytes, policy) = (value.collection_bytes(), self.policy);
+        let is_large = bytes >= LARGE.max(policy.min_value);
+        (is_large || policy.is_always || value.may_have_pieces())
+            && match value.middle(self.largest_node()) {
+                Middle::Long => true,
+                Middle::Hot(0) => false,
+                Middle::Hot(_) if policy.is_always || bytes as u64 > policy.max_memory / 2 => true,
+                // Its ends and groups would stay in memory for good.
+                Middle::Hot(movable) => is_large && movable >= bytes / 2,
+            }
+    }
+
+    /// Bytes of data that no database counts: loaded pieces, and the value that a load has read in part.
+    pub fn data_bytes(&self) -> usize {
+        let partial = self.passes.partial.as_ref();
+        self.loaded.load(Relaxed)
+            + partial.map_or(0, |(value, _)| value.as_ref().collection_bytes())
+    }
+
+    /// True if loaded pieces pile up, and the next pass may come too late: their readers may keep the
+    /// keys locked all the time, or the file may take no more. They would then cause evictions.
+    pub(super) fn is_crowded(&self) -> bool {
+        let is_short = match self.policy.memory {
+            Fill::Ample => false,
+            Fill::Tight => self.policy.files == Fill::Exceeded || self.is_failing(),
+            Fill::Exceeded => true,
+        };
+        // Unloading visits all nodes of a value, so it has to be worth that.
+        is_short
+            && self.loaded.load(Relaxed)
+                > self.passes.left_loaded + (self.policy.max_memory / 64) as usize
+    }
+
+    /// Lets a value give up its pieces in the next steps of offloading.
+    pub(super) fn begin_pass(&mut self, db: u32, key: &[u8]) {
+        self.passes
+            .keys
+            .push_back((db, key.into(), Progress::default()));
+    }
+
+    /// Takes a step of a pass. Returns the freed bytes, and true if there is more.
+    fn shed(
+        &mut self,
+        value: &mut ValueMut<'_>,
+        progress: &mut Progress,
+        largest: usize,
+    ) -> (usize, bool) {
+        let mut shedder = Shedder {
+            store: &mut |bytes| {
+                self.hand.has_moved = true;
+                self.store.add_piece(bytes, self.file.clone())
+            },
+            largest,
+            most_nodes: if self.policy.is_always {
+                FEW_NODES
+            } else {
+                usize::MAX
+            },
+            freed: 0,
+        };
+        let has_more = value.shed(progress, &mut shedder);
+        (shedder.freed, has_more)
+    }
+
+    /// Takes the value that a load has read in part.
+    pub fn take_partial(&mut self) -> Option<(Value, Progress)> {
+        self.passes.partial.take()
+    }
+
+    /// Keeps such a value until its next part. Its middle leaves if memory is tight.
+    pub fn keep_partial(&mut self, mut value: Value, mut progress: Progress) {
+        if (self.policy.memory >= Fill::Tight || self.policy.is_always)
+            && let Some(mut value) = value.collection_mut()
+        {
+            while self.has_room() && self.shed(&mut value, &mut progress, self.largest_node()).1 {}
+        }
+        self.passes.partial = Some((value, progress));
+    }
+}
+
+impl Shard {
+    /// Takes a step of the first pass, if there is one. Returns the freed bytes.
+    pub(super) fn shed_some(&mut self, is_free: impl Fn(Key<'_>) -> bool) -> Option<usize> {
+        let tier = tier_of(&mut self.tier);
+        let (db, name, mut progress) = tier.passes.keys.pop_front()?;
+        let key = Key::new(&name, self.seed);
+        let database = self
+            .databases
+            .iter_mut()
+            .chain(&mut self.stage)
+            .nth(db as usize);
+        if !is_free(key) {
+            // It can move when its lock ends.
+            let own = database
+                .and_then(|it| it.get(key))
+                .map_or(0, |entry| entry.allocated());
+            tier.hand.movable += (own + tier.loaded.load(Relaxed)) as u64;
+            return Some(0);
+        }
+        let Some(mut value) = database.and_then(|it| value_of(it, key)) else {
+            return Some(0);
+        };
+        let (freed, has_more) = tier.shed(&mut value, &mut progress, tier.largest_node());
+        if has_more {
+            tier.passes.keys.push_front((db, name, progress));
+        }
+        tier.hand.movable += freed as u64;
+        Some(freed)
+    }
+
+    /// Unloads the pieces of a key if they crowd memory. Invariant: no command is half done with it.
+    pub(crate) fn unload_pieces_if_crowded(&mut self, db: DbIndex, key: &[u8]) {
+        let (tier, key) = (tier_of(&mut self.tier), Key::new(key, self.seed));
+        tier.passes.left_loaded = tier.passes.left_loaded.min(tier.loaded.load(Relaxed));
+        if tier.is_crowded()
+            && let Some(mut value) = value_of(&mut self.databases[db.0 as usize], key)
+        {
+            let mut progress = Progress::default();
+            while tier.shed(&mut value, &mut progress, 0).1 {}
+            tier.passes.left_loaded = tier.loaded.load(Relaxed);
+        }
+    }
+}
