@@ -54,7 +54,7 @@ impl Pool {
             wanted.min(available_threads() / 4)
         });
         let (lane, max_threads) = match job {
-            Job::Read(_) => (&self.reads, max_threads / 2),
+            Job::Read(_) | Job::ReadPiece(..) => (&self.reads, max_threads / 2),
             Job::Write(..) | Job::Discard(_) => (&self.writes, max_threads / 4),
             Job::Compute(_) => (&self.computations, max_threads / 4),
         };

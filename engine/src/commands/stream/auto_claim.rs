@@ -15,6 +15,7 @@ use crate::effect::log_form::ShardLog;
 use crate::resp::reply::ReplyWriter;
 use crate::shard::context::ShardContext;
 use crate::time::UnixMillis;
+use crate::value::piece::Wants;
 use crate::value::stream::Stream;
 use crate::value::stream::group::{Deliveries, Group};
 use crate::value::stream::id::StreamId;
@@ -86,6 +87,21 @@ fn xautoclaim(
     Ok(())
 }
 
+/// Names the pieces of the entries that the command may inspect.
+pub(super) fn want_pieces(
+    args: &Args<'_>,
+    stream: &Stream,
+    wants: &mut Wants,
+) -> Result<(), CommandError> {
+    let claim = AutoClaim::parse(args, UnixMillis::default())?;
+    if let Some(group) = stream.group(args.at(2)) {
+        let inspected = claim.count.saturating_mul(INSPECTED_PER_CLAIM) as usize;
+        let pending = group.pending().iter_from(claim.start).take(inspected);
+        pending.for_each(|(id, _)| stream.want_entry(id, wants));
+    }
+    Ok(())
+}
+
 /// Arguments after the consumer.
 struct AutoClaim {
     now: UnixMillis,
@@ -147,12 +163,11 @@ impl AutoClaim {
         while let Some(place) = cursor.filter(|_| inspections > 0 && left > 0) {
             let (id, pending) = group.pending().at(place);
             inspections -= 1;
-            cursor = group.pending().next(place);
+
             if !stream.has_entry(id) {
                 target.log_dropped(log, group, id, pending);
                 group.acknowledge(id);
-                // Removing an entry invalidates the position, so it is looked up again.
-                cursor = group.pending().at_or_after(id);
+
                 deleted.push(id);
                 left -= 1;
             } else if pending.is_idle_for(self.least_idle, self.now) {
@@ -161,6 +176,8 @@ impl AutoClaim {
                 claimed.push(id);
                 left -= 1;
             }
+            // Both changes invalidate the position.
+            cursor = id.next().and_then(|next| group.pending().at_or_after(next));
         }
         if created && claimed.is_empty() {
             target.log_consumer(log, consumer);
