@@ -428,8 +428,8 @@ impl CoreTask for Driver {
         }
         let opened = std::mem::take(&mut self.opened);
         self.listen(ops, opened);
-        let budget = &self.core.context.process.budget;
-        budget.note(self.core.context.me());
+        let allocations = &self.core.context.process.allocations;
+        allocations.note(self.core.context.me());
         self.core.context.process.memory.thread_started();
         // Counted here, because INFO may be answered before the main thread knows that all cores run.
         let on_epoll = &self.core.context.process.on_epoll;

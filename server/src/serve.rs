@@ -132,7 +132,7 @@ fn run(launched: &mut Launched) -> Result<(), String> {
         Some(_) => Role::Replica,
         None => Role::Primary,
     });
-    process.budget.note_thread();
+    process.allocations.note_thread();
     process.memory.thread_started();
     if let Ok(file) = CString::new(unfinished_name())
         && !is_sentinel
@@ -149,7 +149,7 @@ fn run(launched: &mut Launched) -> Result<(), String> {
         announce(launched);
     }
     // This thread only waits from now on. It has freed the buffers of the load since it last published its memory use.
-    process.budget.note_thread();
+    process.allocations.note_thread();
     allocator::flush_cache();
     code::release();
     let ended = handles.join().map_err(|error| error.to_string());

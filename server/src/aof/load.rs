@@ -482,7 +482,7 @@ impl Run<'_> {
         (self.last_batches[0], self.bytes) = (steps.len() as u64, 0);
         let is_wanted = self.process.append_only.replay.send(steps, most_left);
         self.process.wake(ShardId(0));
-        self.process.budget.note_thread();
+        self.process.allocations.note_thread();
         match is_wanted {
             true => Ok(()),
             false => Err("The server is asked to end while it loads".to_owned()),

@@ -436,6 +436,6 @@ impl Writer {
 
     fn report(&self) {
         self.process.append_only.report().size = self.appender.size();
-        self.process.budget.note_thread();
+        self.process.allocations.note_thread();
     }
 }

@@ -34,7 +34,7 @@ impl CoreContext {
         let (sender, result) = mpsc::channel();
         let (process, me) = (self.process.clone(), self.me());
         let work = move || {
-            process.budget.note_thread();
+            process.allocations.note_thread();
             let _ = sender.send(work(&process));
             process.wake(me);
         };

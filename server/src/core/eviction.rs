@@ -3,6 +3,7 @@
 
 use std::time::{Duration, Instant};
 
+use engine::command::error::CommandError;
 use engine::order::ShardId;
 use engine::shard::eviction::Room;
 use engine::time::SteadyMillis;
@@ -11,6 +12,10 @@ use super::ServerCore;
 use super::context::CoreContext;
 use crate::monitoring::latency::{end_timing, start_timing};
 use crate::sessions::Hold;
+
+/// The command may need memory, and eviction could not free enough.
+pub(crate) const OUT_OF_MEMORY: CommandError =
+    CommandError::new("OOM command not allowed when used memory > 'maxmemory'.");
 
 /// Time for which a tick evicts, and the longest if it needs more to make up for its writes.
 const SLICE: Duration = Duration::from_micros(250);

@@ -10,16 +10,16 @@
 //!
 //! Invariant: step 3 is skipped while messages wait for room in the mesh.
 
+pub mod allocations;
 mod answers;
 pub mod ask;
 pub mod background;
 pub(crate) mod borrowing;
-pub mod budget;
 pub mod clock;
 pub mod context;
 pub mod cron;
 pub mod defrag;
-mod eviction;
+pub(crate) mod eviction;
 pub mod exclusive;
 pub mod graceful_shutdown;
 pub mod hanging;

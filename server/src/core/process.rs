@@ -11,7 +11,7 @@ use engine::order::ShardId;
 use engine::time::UnixMillis;
 use persistence::disk::{Disk, RealDisk};
 
-use super::budget::Budget;
+use super::allocations::Allocations;
 use super::clock::Rate;
 use super::defrag::Rounds;
 use super::workers::Workers;
@@ -80,7 +80,7 @@ pub struct Process {
     /// Shared state of client tracking (CLIENT TRACKING).
     pub tracking: SharedTracking,
     /// Memory use of all cores and threads.
-    pub budget: Budget,
+    pub allocations: Allocations,
     /// The memory that counts towards `maxmemory`.
     pub ledger: Arc<Ledger>,
     /// State of the values on a disk.
@@ -160,7 +160,7 @@ impl Process {
             http: OnceLock::new(),
             directory: Directory::default(),
             tracking: SharedTracking::new(cores),
-            budget: Budget::new(cores),
+            allocations: Allocations::new(cores),
             ledger: Arc::new(Ledger::new(cores, super::eviction::reserve(cores))),
             tier: Default::default(),
             defrag: Rounds::default(),
@@ -311,12 +311,12 @@ impl Process {
 
     /// `used_memory`: all allocated bytes, but at least those that count towards `maxmemory`, whose reserve may be partly unused.
     pub fn used_memory(&self) -> u64 {
-        self.budget.total().max(self.ledger.used())
+        self.allocations.total().max(self.ledger.used())
     }
 
     /// Bytes in use that don't count towards `maxmemory`.
     pub fn not_counted_for_eviction(&self) -> u64 {
-        self.budget.total().saturating_sub(self.ledger.used())
+        self.allocations.total().saturating_sub(self.ledger.used())
     }
 
     /// Assignment of slots to cores. A node of a cluster serves only some ranges of slots, which must not end up on few cores.

@@ -1,14 +1,14 @@
 //! Threads for work that would block a core, such as waiting for the disk or another server, or reading a whole file.
 //!
 //! A thread that has finished its job waits for the next one until the process ends. Deliberately no thread ends earlier:
-//! memory that it frees while it ends would not be counted, see [`super::budget`].
+//! memory that it frees while it ends would not be counted, see [`super::allocations`].
 
 use parking_lot::Mutex;
 use std::io;
 use std::sync::mpsc::{SendError, Sender, channel};
 use std::sync::{Arc, Weak};
 
-use super::budget;
+use super::allocations;
 use runtime::processors;
 
 type Job = Box<dyn FnOnce() + Send>;
@@ -62,7 +62,7 @@ fn pop(idle: &Idle) -> Option<Sender<Job>> {
 fn work(mut job: Job, idle: &Weak<Idle>) {
     loop {
         job();
-        budget::publish_again();
+        allocations::publish_again();
         let (sender, jobs) = channel();
         let Some(idle) = idle.upgrade() else { return };
         idle.lock().push(sender);

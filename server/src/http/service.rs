@@ -146,7 +146,7 @@ impl Service {
             self.end_overdue(net.ops(), now);
             self.request_figures(now);
             // This thread frees reports that the cores have allocated.
-            self.process.budget.note_thread();
+            self.process.allocations.note_thread();
             let wait = Wait::Until(Some(self.next_wake(now)));
             if let Err(error) = net.turn(wait, &mut |ops, event| self.take_event(ops, event)) {
                 return error;

@@ -95,6 +95,11 @@ pub(crate) const BUDGETS: &[Budget] = &[
         limit: |_| crate::scripting::cache::MAX_EVICTABLE_BYTES as u64,
     },
     Budget {
+        name: "loaded_scripts",
+        used: |it| it.process.scripts.loaded_bytes(),
+        limit: |it| crate::scripting::cache::loaded_budget(&it.settings),
+    },
+    Budget {
         name: "lua",
         used: |it| it.sum.gauges.lua_bytes,
         limit: |it| u64::from(it.process.cores) * crate::scripting::MAX_LUA_BYTES as u64,

@@ -40,7 +40,7 @@ pub(crate) fn info_report(core: &ServerCore, cores: Vec<Metrics>) -> Report {
 /// Collects the current figures of this core. Those of single commands are copied only if `with_commands` is true.
 pub(crate) fn core_metrics(core: &mut ServerCore, with_commands: bool) -> Metrics {
     core.context.engine.shard().publish_memory();
-    core.context.process.budget.note(core.context.me());
+    core.context.process.allocations.note(core.context.me());
     let databases = 0..core.context.settings.general.databases;
     let databases = databases.map(|db| database_metrics(&mut core.context, DbIndex(db)));
     let databases = databases.collect();

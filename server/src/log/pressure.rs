@@ -140,13 +140,6 @@ impl Pressure {
         self.most.fetch_min(ceiling, Ordering::Relaxed);
     }
 
-    /// Memory of the waiting bytes, with spare capacity of their buffers, in bytes.
-    #[inline]
-    pub fn memory(&self) -> u64 {
-        let waiting = self.waiting();
-        waiting + waiting / 8
-    }
-
     /// Number of log bytes that wait for the disk.
     pub fn waiting(&self) -> u64 {
         self.waiting.load(Ordering::Relaxed)

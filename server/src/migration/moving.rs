@@ -167,7 +167,7 @@ fn send_dumps(
             &parcels,
         );
         drop(parcels);
-        process.budget.note_thread();
+        process.allocations.note_thread();
         delivery
     };
     let then = move |core: &mut ServerCore, delivery| {

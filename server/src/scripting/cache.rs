@@ -10,6 +10,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use super::script::{Script, Sha};
+use crate::config::Settings;
 
 /// Budget of evictable scripts. A generation adds a quarter of it, and its uses are in no exact
 /// order. So the most recent half always stays: 500 scripts, as in Redis.
@@ -19,6 +20,14 @@ const BUDGET: Amount = Amount {
 };
 /// Largest size of the texts of all evictable scripts.
 pub(crate) const MAX_EVICTABLE_BYTES: usize = 16 << 20;
+
+/// Bytes of loaded scripts from which SCRIPT LOAD takes no new ones; 0 for no limit.
+pub(crate) fn loaded_budget(settings: &Settings) -> u64 {
+    match settings.memory.maxmemory.bytes() {
+        0 => 0,
+        memory => (memory / 16).max(MAX_EVICTABLE_BYTES as u64),
+    }
+}
 
 /// The time for which a script stays in the cache.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -57,6 +66,8 @@ impl Amount {
 #[derive(Default)]
 struct Scripts {
     permanent: HashMap<Sha, Arc<Script>>,
+    /// Size of `permanent`.
+    loaded: Amount,
     /// Scripts with the number of their last use.
     evictable: HashMap<Sha, (Arc<Script>, u64)>,
     /// Size of `evictable`.
@@ -79,7 +90,10 @@ impl Scripts {
     fn add(&mut self, sha: Sha, script: Arc<Script>, retention: Retention) {
         if retention == Retention::Permanent {
             self.remove_evictable(sha);
-            self.permanent.insert(sha, script);
+            self.permanent.entry(sha).or_insert_with(|| {
+                self.loaded.add(&script);
+                script
+            });
         } else if self.get(sha).is_none() {
             self.uses += 1;
             self.amount.add(&script);
@@ -143,6 +157,21 @@ impl ScriptCache {
     /// Current generation. No script is removed within one.
     pub fn generation(&self) -> u64 {
         self.generation.load(Ordering::Acquire)
+    }
+
+    /// Approximate memory of the scripts of SCRIPT LOAD in bytes.
+    pub(crate) fn loaded_bytes(&self) -> u64 {
+        const OVERHEAD: usize = 160;
+        let loaded = self.scripts.lock().loaded;
+        (loaded.bytes + loaded.scripts * OVERHEAD) as u64
+    }
+
+    /// True if SCRIPT LOAD may add this script, or has done so before.
+    pub(crate) fn may_load(&self, text: &[u8], settings: &Settings) -> bool {
+        let budget = loaded_budget(settings);
+        budget == 0
+            || self.loaded_bytes() < budget
+            || self.scripts.lock().permanent.contains_key(&Sha::of(text))
     }
 
     /// Size of the texts of all evictable scripts.

@@ -4,7 +4,7 @@ use super::call_context::CallContext;
 use super::script::ScriptFlags;
 use crate::acl::check::Refusal;
 use crate::commands::listing::is_script;
-use crate::core::budget::OUT_OF_MEMORY;
+use crate::core::eviction::OUT_OF_MEMORY;
 use crate::replication::refusals::NO_WRITES;
 use crate::sessions::gates::flags::WRITES;
 use crate::sessions::gates::{Gate, Stop, When};

@@ -255,7 +255,7 @@ impl<'p> Router<'p> {
         if !batch.is_empty() {
             self.process.loading.send(shard, batch)?;
             self.process.wake(shard);
-            self.process.budget.note_thread();
+            self.process.allocations.note_thread();
         }
         Ok(())
     }

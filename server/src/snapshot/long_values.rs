@@ -74,7 +74,7 @@ impl<'scope, 'env> LongValues<'scope, 'env> {
         let (process, limits) = (self.process, self.limits);
         let seed = process.seed.0 ^ key.offset;
         let thread = self.scope.spawn(move || {
-            process.budget.note_thread();
+            process.allocations.note_thread();
             batch.decode(&mut Maker {
                 limits: &limits,
                 seed: process.seed,

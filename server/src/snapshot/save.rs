@@ -176,7 +176,7 @@ fn start_writer(
     let (process, me, for_thread) = (context.process.clone(), context.me(), transfer.clone());
     let work = move || {
         // The thread frees buffers that cores have allocated, so it reports its memory use after each chunk.
-        let mut chunks = chunks.iter().inspect(|_| process.budget.note_thread());
+        let mut chunks = chunks.iter().inspect(|_| process.allocations.note_thread());
         let (disk, destination) = (&*process.disk, job.destination);
         let outcome = writer::write(disk, destination, &header, &mut chunks, &for_thread);
         for_thread.end(outcome);
@@ -206,7 +206,7 @@ fn snapshot_header(
         ("redis-ver", identity::redis_version().to_owned()),
         ("redis-bits", usize::BITS.to_string()),
         ("ctime", since.as_secs().to_string()),
-        ("used-mem", context.process.budget.total().to_string()),
+        ("used-mem", context.process.allocations.total().to_string()),
         (
             "aof-base",
             u8::from(job.purpose == Purpose::Rewrite).to_string(),

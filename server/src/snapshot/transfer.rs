@@ -15,7 +15,7 @@ use persistence::rdb::format::Version;
 use persistence::snapshot::chunk::{Chunk, ChunkMaker, Encoding, Outlet, Part, ROOM, Source};
 use persistence::snapshot::header::DatabaseSize;
 
-use crate::core::budget;
+use crate::core::allocations;
 use crate::snapshot::job::Outcome;
 use crate::snapshot::snapshot_memory::SnapshotMemory;
 
@@ -226,7 +226,7 @@ impl Transfer {
         drop(chunk);
         // Reports the freed memory before subtracting it here. Otherwise it would count as data for a moment, and could cause
         // evictions.
-        budget::publish_again();
+        allocations::publish_again();
         self.add_buffers(-(capacity as i64));
     }
 

@@ -86,7 +86,7 @@ impl Lane {
             };
             drop(queue);
             let done = job.run(&*owner.file);
-            owner.process.budget.note_thread();
+            owner.process.allocations.note_thread();
             if owner.results.send(done).is_ok() {
                 owner.process.wake(owner.core);
             }

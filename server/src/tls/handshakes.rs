@@ -190,7 +190,7 @@ impl Thread {
             }
             self.pass_on(net.ops());
             self.end_oldest(net.ops());
-            self.process.budget.note_thread();
+            self.process.allocations.note_thread();
             let deadline = self.deadlines.first().map(|(at, _)| *at);
             net.turn(Wait::Until(deadline), &mut |ops, event| {
                 self.on_event(ops, event)

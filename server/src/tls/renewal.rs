@@ -188,7 +188,7 @@ pub(super) fn check_if_due(context: &CoreContext) {
     };
     let (process, checked) = (context.process.clone(), contexts.clone());
     let started = context.process.workers.run(move || {
-        process.budget.note_thread();
+        process.allocations.note_thread();
         process
             .tls
             .certificates

@@ -211,3 +211,20 @@ fn a_failing_tier_keeps_its_cold_keys() {
     fill(&mut client, "new", 8000);
     assert!(cold > 1000 && count(&mut client, "tiering", "tier_keys") >= cold);
 }
+
+#[test]
+#[ignore = "starts the server"]
+fn loaded_scripts_are_refused_beyond_their_budget_and_evict_nothing() {
+    let (_server, mut client) = cache(2, "allkeys-lru", &[]);
+    fill(&mut client, "key", 2000);
+    let mut is_refused = |number: &usize| {
+        let reply = ask(
+            &mut client,
+            &format!("SCRIPT LOAD --{number}{}", "x".repeat(1 << 20)),
+        );
+        reply.to_string().starts_with("-OOM")
+    };
+    assert_eq!((0..20).find(&mut is_refused), Some(16));
+    assert!(!is_refused(&0));
+    assert_eq!(ask(&mut client, "DBSIZE"), Reply::Integer(2000));
+}

@@ -72,7 +72,7 @@ impl Writer {
         let (sender, result) = channel();
         let process = self.process.clone();
         let work = move || {
-            process.budget.note_thread();
+            process.allocations.note_thread();
             let result = sync.run();
             // Sending fails only if the writer thread has ended, which then needs no result.
             let _ = sender.send((sync, result));

@@ -54,8 +54,8 @@ impl Writer {
                 }
                 let shipped_bytes = pending.shipped_bytes;
                 drop(pending);
-                // Updates the memory budget first: clients that continue must find the memory of the written bytes released.
-                self.process.budget.note_thread();
+                // Updates `used_memory` first: clients that continue must find the memory of the written bytes released.
+                self.process.allocations.note_thread();
                 self.note_progress();
                 if self.process.append_only.pressure.remove(shipped_bytes) {
                     self.process.wake_all();

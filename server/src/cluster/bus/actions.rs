@@ -141,7 +141,7 @@ impl Bus<'_> {
     fn on_thread(&self, work: impl FnOnce() -> ToBus + Send + 'static) -> io::Result<()> {
         let process = self.process.clone();
         self.process.workers.run(move || {
-            process.budget.note_thread();
+            process.allocations.note_thread();
             if let Some(exchange) = &process.cluster {
                 exchange.tell_bus(work());
             }

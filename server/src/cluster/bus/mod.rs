@@ -183,7 +183,7 @@ impl Bus<'_> {
         self.sockets.release_unused();
         self.close_lagging_links();
         self.on(Event::Tick);
-        self.process.budget.note_thread();
+        self.process.allocations.note_thread();
     }
 
     fn close_lagging_links(&mut self) {

@@ -175,6 +175,16 @@ fn flush(call: &mut Call<'_>, args: &Args<'_>, _: &mut ReplyWriter<'_>) -> Done 
 }
 
 fn load(call: &mut Call<'_>, args: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
+    let context = &call.core.context;
+    if !context
+        .process
+        .scripts
+        .may_load(args.at(2), &context.settings)
+    {
+        return Err(CommandError::new(
+            "OOM the loaded scripts have used up their budget. Run SCRIPT FLUSH, or raise 'maxmemory'.",
+        ));
+    }
     let sha = call
         .core
         .scripting

@@ -92,7 +92,7 @@ impl Incoming {
     /// The sync ended before the snapshot was complete.
     fn next(&self, process: &Process) -> io::Result<Option<Vec<u8>>> {
         // This thread has freed the previous bytes, which core 0 had allocated.
-        process.budget.note_thread();
+        process.allocations.note_thread();
         let bytes = match self.parts.recv() {
             Ok(Part::Bytes(bytes)) => bytes,
             Ok(Part::End) => return Ok(None),

@@ -2,7 +2,7 @@
 
 use super::flags::may_write;
 use super::{Candidate, Gate, Stop, When};
-use crate::core::budget::OUT_OF_MEMORY;
+use crate::core::eviction::OUT_OF_MEMORY;
 use crate::sessions::Hold;
 use engine::command::flags::Flags;
 use engine::shard::eviction::Room;

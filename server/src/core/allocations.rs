@@ -1,4 +1,4 @@
-//! Memory use of all cores together. Each core can read it at the cost of a few loads.
+//! The allocated memory of all threads together, for `used_memory`. It decides nothing: `maxmemory` counts only data.
 //!
 //! Each core publishes the bytes that it has allocated minus those that it has freed, exactly, whenever it reads the sum. Other
 //! threads publish theirs while they work, and once more when they end. Deliberately not the allocator's own statistics: they
@@ -11,14 +11,9 @@ use std::cell::RefCell;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
 
-use engine::command::error::CommandError;
 use engine::order::ShardId;
 
 use runtime::allocator;
-
-/// The command may need memory, and eviction could not free enough.
-pub(crate) const OUT_OF_MEMORY: CommandError =
-    CommandError::new("OOM command not allowed when used memory > 'maxmemory'.");
 
 #[derive(Debug, Default)]
 #[repr(align(64))]
@@ -28,7 +23,7 @@ struct Share {
 
 /// Memory use by core.
 #[derive(Debug)]
-pub struct Budget {
+pub struct Allocations {
     shares: Box<[Share]>,
     /// Bytes held by threads that are not cores, including threads that have ended.
     rest: Arc<AtomicI64>,
@@ -54,7 +49,7 @@ impl Drop for Teller {
     }
 }
 
-/// Publishes the memory use of the calling thread again, if it has called [`Budget::note_thread`] before.
+/// Publishes the memory use of the calling thread again, if it has called [`Allocations::note_thread`] before.
 pub(crate) fn publish_again() {
     TELLER.with_borrow_mut(|teller| teller.iter_mut().for_each(Teller::tell));
 }
@@ -63,10 +58,10 @@ thread_local! {
     static TELLER: RefCell<Option<Teller>> = const { RefCell::new(None) };
 }
 
-impl Budget {
-    /// Creates a budget for `cores` cores that have allocated nothing.
+impl Allocations {
+    /// Creates the count for `cores` cores that have allocated nothing.
     pub fn new(cores: u16) -> Self {
-        Budget {
+        Allocations {
             shares: (0..cores).map(|_| Share::default()).collect(),
             rest: Arc::default(),
         }
@@ -110,20 +105,20 @@ mod tests {
 
     #[test]
     fn what_a_core_allocates_counts_at_once() {
-        let budget = Budget::new(2);
-        let before = budget.used(ShardId(0));
+        let allocations = Allocations::new(2);
+        let before = allocations.used(ShardId(0));
         let block = vec![1u8; 1 << 20];
-        assert!(budget.used(ShardId(0)) >= before + (1 << 20));
+        assert!(allocations.used(ShardId(0)) >= before + (1 << 20));
         drop(block);
-        assert!(budget.used(ShardId(0)) <= before + 4096);
+        assert!(allocations.used(ShardId(0)) <= before + 4096);
     }
 
     #[test]
     fn what_goes_between_threads_is_counted_once() {
-        let budget = Arc::new(Budget::new(1));
-        let before = budget.used(ShardId(0));
+        let allocations = Arc::new(Allocations::new(1));
+        let before = allocations.used(ShardId(0));
         for _ in 0..100 {
-            let (block, of_thread) = (vec![1u8; 1 << 20], budget.clone());
+            let (block, of_thread) = (vec![1u8; 1 << 20], allocations.clone());
             let thread = std::thread::spawn(move || {
                 of_thread.note_thread();
                 drop(block);
@@ -131,7 +126,7 @@ mod tests {
             });
             drop(thread.join());
         }
-        let after = budget.used(ShardId(0));
+        let after = allocations.used(ShardId(0));
         assert!(after.abs_diff(before) < 4096, "{before} became {after}");
     }
 }
