@@ -27,7 +27,7 @@ pub(super) use header::WheelMark;
 use super::cold::{self, Cold, Outline};
 use super::key::HashSeed;
 use super::slabs::{self, Slabs};
-use crate::table::cell::Cell;
+use crate::table::cell::{Cell, prefetch};
 use crate::table::hash::hash;
 use crate::table::item::Item;
 use crate::table::past::PastReads;
@@ -323,6 +323,18 @@ impl<'a> Entry<'a> {
         match self.long_string() {
             Some(string) => size_of::<LongString>() + string.allocated(),
             None => self.value().collection_bytes(),
+        }
+    }
+
+    /// Prefetches the memory that freeing the entry writes to, and the start of its block, which the next new entry will take.
+    #[inline]
+    pub fn prefetch_to_replace(&self) {
+        if self.header().is_in_slab() {
+            slabs::prefetch_to_free(self.0);
+        }
+        let last = self.len() - 1;
+        for at in [64, 128] {
+            prefetch(self.0.as_ptr().wrapping_add(last.min(at)));
         }
     }
 

@@ -257,15 +257,17 @@ impl<I: Item> BareTable<I> {
             .find_map(|segment| (0..segment.cells()).find_map(|cell| segment.at(cell)))
     }
 
-    /// Divides the cells into as many parts as there are items, and appends the items of some parts to `sample`. Each item
-    /// belongs to exactly one part.
+    /// Divides the cells into as many parts as there are items, and visits the cells of some parts. Each item belongs to exactly
+    /// one part.
     #[inline]
-    pub(crate) fn sample<'a>(&'a self, parts: Range<usize>, sample: &mut Vec<I::Ref<'a>>) {
+    pub(crate) fn cells_of<'a>(
+        &'a self,
+        parts: Range<usize>,
+        mut visit: impl FnMut(&'a Segment<I>, Range<usize>),
+    ) {
         let (segments, len) = (self.segments(), self.len());
-        if parts.len() == len {
-            return segments
-                .iter()
-                .for_each(|segment| segment.sample(0..segment.cells(), sample));
+        if parts.is_empty() {
+            return;
         }
         // On this scale each segment has the length `len`.
         let (from, to) = (parts.start * segments.len(), parts.end * segments.len());
@@ -276,7 +278,7 @@ impl<I: Item> BareTable<I> {
             .skip(from / len);
         for (number, segment) in touched {
             let cell = |at: usize| at.saturating_sub(number * len).min(len) * segment.cells() / len;
-            segment.sample(cell(from)..cell(to), sample);
+            visit(segment, cell(from)..cell(to));
         }
     }
 

@@ -662,6 +662,20 @@ impl<I: Item> Segment<I> {
         Some(unsafe { I::view(*cell) })
     }
 
+    /// Prefetches the buckets of some cells.
+    #[inline]
+    pub(crate) fn prefetch_cells(&self, cells: &Range<usize>) {
+        for bucket in cells.start / BUCKET_CELLS..cells.end.div_ceil(BUCKET_CELLS) {
+            prefetch(
+                self.memory
+                    .as_ptr()
+                    .cast::<Bucket>()
+                    .wrapping_add(bucket)
+                    .cast(),
+            );
+        }
+    }
+
     /// Appends the items of some cells to `sample`, and prefetches them.
     #[inline]
     pub(crate) fn sample<'a>(&'a self, cells: Range<usize>, sample: &mut Vec<I::Ref<'a>>) {

@@ -130,6 +130,9 @@ impl Shard {
         };
         eviction.rank(&scored, candidates, limits, now, random);
         scored.retain(|(score, ..)| Some(*score) <= eviction.cutoff);
+        scored
+            .iter()
+            .for_each(|(.., entry)| entry.prefetch_to_replace());
         scored.sort_unstable_by_key(|(score, ..)| *score);
         let mut victims = Names {
             dbs: Vec::with_capacity(scored.len()),

@@ -18,6 +18,7 @@ impl Database {
         // Keys are numbered through all slots, from a random number on. Runs begin at the multiples of the distance.
         let mut first = random.below(distance as u64) as usize;
         let mut run = if first < RUN { 0 } else { distance };
+        let mut parts = Vec::with_capacity(2 * (self.len / distance + 1));
         for chunk in &self.chunks {
             let chunk_end = first + chunk.keys();
             let mut tables = chunk.tables();
@@ -26,7 +27,13 @@ impl Database {
             {
                 let end = first + table.len();
                 while run < end {
-                    table.sample(run.max(first) - first..end.min(run + RUN) - first, sample);
+                    table.cells_of(
+                        run.max(first) - first..end.min(run + RUN) - first,
+                        |segment, cells| {
+                            segment.prefetch_cells(&cells);
+                            parts.push((segment, cells));
+                        },
+                    );
                     if run + RUN > end {
                         break;
                     }
@@ -35,6 +42,9 @@ impl Database {
                 first = end;
             }
             first = chunk_end;
+        }
+        for (segment, cells) in parts {
+            segment.sample(cells, sample);
         }
     }
 }
