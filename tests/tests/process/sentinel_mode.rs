@@ -246,6 +246,8 @@ fn a_server_follows_restarts_and_ends_its_sentinel() {
     until("a new Sentinel", || {
         process_at(address).is_some_and(|it| it != first)
     });
+    // The save of its start may outlast its listener, and would replace the line below.
+    assert!(ask(&mut connect(address), "SENTINEL FLUSHCONFIG").is_ok());
     server.kill();
     until("the Sentinel's end", || {
         TcpStream::connect(address).is_err()
