@@ -270,7 +270,6 @@ fn check_all(cases: &[Case], settings: &Settings, meter: Meter<'_>) {
     for case in cases.iter().filter(is_wanted) {
         for shards in [1, 16] {
             if let Err(why) = case.check(|| HandDriven::new(shards, settings.clone()), meter) {
-                eprintln!("{} {shards} {why}", case.measured); // TEMP
                 faults.push(format!("{} on {shards} shards: {why}", case.measured));
             }
         }
