@@ -129,7 +129,7 @@ impl Keeper {
 
     /// Highest position among the entries that [`Keeper::take`] could not write yet. Only valid right after that call.
     pub fn last_left(&self) -> Option<LogPosition> {
-        self.waiting.last().map(|item| item.place)
+        self.waiting.iter().map(|item| item.place).max()
     }
 
     /// True if there are entries that could not be written yet.
@@ -180,14 +180,15 @@ impl Keeper {
     /// Returns all entries that are complete.
     pub fn take(&mut self) -> Batch {
         let below = self.complete_below();
-        // The entries consist mostly of sorted runs, which this sort detects and merges quickly.
-        self.waiting.sort_by_key(Item::key);
-        let count = self.waiting.partition_point(|item| item.place < below);
         let mut batch = Batch {
             below,
             ..Batch::default()
         };
-        if count > 0 {
+        // A long transaction keeps its entries waiting through many calls.
+        if self.waiting.iter().any(|item| item.place < below) {
+            // The entries consist mostly of sorted runs, which this sort detects and merges quickly.
+            self.waiting.sort_by_key(Item::key);
+            let count = self.waiting.partition_point(|item| item.place < below);
             let ready = &self.waiting[..count];
             // Reserves room for the ready entries only, because a batch can stay in the queue of the disk for long.
             batch.shipped_bytes = ready.iter().map(|item| item.len).sum();
