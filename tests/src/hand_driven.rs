@@ -86,6 +86,8 @@ pub struct HandDriven {
     /// With `tier-dir`: the file of each core, and its jobs that have not run.
     tiers: Vec<(Arc<MemoryTier>, Vec<Job>)>,
     holds_reads: bool,
+    /// True while each turn walks through all keys to offload them, which no real server does.
+    pub offloads: bool,
 }
 
 impl HandDriven {
@@ -111,6 +113,7 @@ impl HandDriven {
                 .map(open_tier)
                 .collect(),
             holds_reads: false,
+            offloads: true,
             cores,
             inboxes: ShardId::first(shards).map(|_| Inbox::default()).collect(),
             clients: Vec::new(),
@@ -250,7 +253,7 @@ impl HandDriven {
         };
         let engine = &mut self.cores[index].context.engine;
         // A time slice ends by the real clock, on which no test may depend.
-        while matches!(engine.offload_some(self.now), Offloading::Moved(_)) {}
+        while self.offloads && matches!(engine.offload_some(self.now), Offloading::Moved(_)) {}
         jobs.extend(std::iter::from_fn(|| {
             engine.shard().tier.as_mut()?.next_job()
         }));

@@ -239,7 +239,8 @@ impl Case {
         server.send(client, &request(&self.setup, size));
         server.settle();
         self.check_replies(&mut server, client)?;
-        // With `tier-always`, each turn of this server would walk through all fetched values.
+        // Otherwise each turn would walk through all fetched values.
+        server.offloads = false;
         let operator = server.connect();
         let reply = server.ask(operator, "CONFIG SET tier-always no maxmemory 100gb");
         assert_eq!(reply, "+OK\r\n");
