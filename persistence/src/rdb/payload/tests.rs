@@ -557,7 +557,7 @@ proptest! {
         loop {
             let before = body.len();
             let mut writer = Writer::new(&mut body, version, true);
-            let has_more = pieces.write_next(entry.reborrow(), &mut writer);
+            let has_more = pieces.write_next(entry.reborrow(), &mut writer).expect("it is in memory");
             prop_assert!(!has_more || body.len() > before, "each piece makes progress");
             if !has_more {
                 break;
