@@ -319,14 +319,12 @@ impl Connection {
         size_of::<Self>() + self.buffers() + self.state()
     }
 
-    /// Size of the buffers in bytes. The first 16 KiB of `out` do not count, as the core lends that buffer and small replies
-    /// are sent soon.
+    /// Size of the buffers in bytes. An `out` of up to 16 KiB does not count, as the core lends that
+    /// buffer and small replies are sent soon. A larger one counts in full, as it will while unsent.
     fn buffers(&self) -> usize {
         const USUAL: usize = 16 << 10;
-        self.input.memory()
-            + self.out.len().saturating_sub(USUAL)
-            + self.output.unsent
-            + self.pipeline.held()
+        let out = Some(self.out.len()).filter(|len| *len > USUAL);
+        self.input.memory() + out.unwrap_or(0) + self.output.unsent + self.pipeline.held()
     }
 
     fn state(&self) -> usize {
