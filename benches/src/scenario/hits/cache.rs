@@ -76,10 +76,10 @@ impl Cache {
     }
 
     pub(super) fn resident_bytes(&self) -> Result<u64, Failure> {
-        Ok(machine::resident_bytes(match &self.server {
+        machine::resident_bytes(match &self.server {
             Server::Redis(server) => server.pid(),
             Server::Memcached(child) => child.id(),
-        })?)
+        })
     }
 
     /// Once the cache is full, corrects its limit so that it holds `keys` keys of about `key_bytes` each.

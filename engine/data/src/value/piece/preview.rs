@@ -25,9 +25,10 @@ impl Preview {
 
     /// Adds a node.
     pub fn push(&mut self, node: &ColdNode) {
-        let same = self
-            .pieces
-            .pop_back_if(|last| Arc::ptr_eq(&last.stored, &node.piece.stored));
+        let is_same = |last: &&Arc<Piece>| Arc::ptr_eq(&last.stored, &node.piece.stored);
+        let same = self.pieces.back().filter(is_same).cloned();
+        self.pieces
+            .truncate(self.pieces.len() - usize::from(same.is_some()));
         let piece = same.unwrap_or_else(|| node.piece.unloaded_twin());
         if self.nodes.is_empty() {
             self.pieces.clear();
