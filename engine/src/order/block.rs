@@ -331,6 +331,8 @@ pub struct Block {
     large: Vec<Vec<u8>>,
     /// End of the last operation, on the meter's clock.
     pub ended: u64,
+    /// Bytes by which an average operation has grown the data, if there is a memory limit.
+    pub growth: u32,
     /// True if the server counts this block among those that other writes may depend on. The receiver clears it.
     pub is_counted: bool,
     /// True if it has taken operations out of another block. It is not kept for reuse, as it has not come from the spares.

@@ -195,6 +195,10 @@ impl Participant {
     /// Runs the operations of `block` that need not wait; the block then returns to its sender `from`. `first` is the
     /// position of submission number 0.
     pub fn run(&mut self, from: ShardId, first: LogPosition, block: &mut Block, now: UnixMillis) {
+        let used = self
+            .shard
+            .has_memory_limit()
+            .then(|| self.shard.used_memory());
         self.shard.meter.start();
         let mut lookahead = self.lookahead.take().unwrap_or_default();
         lookahead.restart();
@@ -226,6 +230,13 @@ impl Participant {
             index += count;
         }
         self.lookahead = Some(lookahead);
+        block.growth = used.map_or(0, |used| {
+            let growth =
+                self.shard.used_memory().saturating_sub(used) / block.ops.len().max(1) as u64;
+            // The sender admits its next commands before this shard's tick or loan ends.
+            self.shard.publish_growth();
+            growth.try_into().unwrap_or(u32::MAX)
+        });
     }
 
     /// True if no command has to wait for a lock or a snapshot, and no write may have to be undone.

@@ -40,7 +40,7 @@ impl ServerCore {
                     statistics,
                     ..
                 } = &mut self.context;
-                let mut recorded = Vec::new();
+                let (mut recorded, growth) = (Vec::new(), block.growth as usize);
                 engine.take_answers(block, &mut |client, reply| {
                     if is_stream(client) || is_replay(client) {
                         let error = is_error(&reply).then(|| reply.to_vec());
@@ -52,6 +52,8 @@ impl ServerCore {
                         if is_error(&reply) {
                             statistics.answered(connection.pipeline.command(client.place), &reply);
                         }
+                        // A short command can add much data, so few like it may be under way.
+                        connection.output.expectation.raise(growth);
                         let goes_on = connection.take_reply(client.place, reply);
                         mark_dirty(dirty, connection);
                         if let Some(hold) = goes_on {

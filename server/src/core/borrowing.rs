@@ -77,6 +77,9 @@ pub(crate) fn deliver(core: &mut ServerCore, errand: Errand, borrowed: &mut dyn 
     if !context.engine.deliver(errand, borrowed, context.now) {
         return false;
     }
+    if context.engine.shard_ref().has_memory_limit() {
+        context.engine.shard().read_ledger();
+    }
     if errand == Errand::Locks {
         context.engine.set_intake(Intake::UntilLocks);
     }

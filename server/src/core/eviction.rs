@@ -26,7 +26,7 @@ const TURNS: usize = 4;
 
 /// Bytes of `maxmemory` that are set aside for the server itself, as even an empty Redis uses some. They are about the memory of
 /// an idle server, so that `used_memory` stays near the limit, but many cores must not use up a small one.
-pub(super) fn reserve(cores: u16) -> u64 {
+pub(crate) fn reserve(cores: u16) -> u64 {
     ((256 + 160 * u64::from(cores)) << 10).min(2 << 20)
 }
 
@@ -56,6 +56,10 @@ impl Evictor {
     /// Evicts until memory is below the limit, the time slice is over, or the rest is up to other cores.
     fn run_slice(&mut self, context: &mut CoreContext, visit: &dyn Fn(ShardId) -> bool) {
         let (began, is_tiered) = (Instant::now(), has_tier(context));
+        if self.has_waiting_writers {
+            // A shard that was locked when it was woken may have gone to sleep with its turns.
+            self.asked.extend(context.process.all_cores());
+        }
         loop {
             context.engine.shard().request_turns(&mut self.asked);
             let mut has_progressed = take_turns(context);

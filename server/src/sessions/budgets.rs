@@ -1,7 +1,7 @@
 //! Budgets that the buffers of all clients share, if `maxmemory` is set.
 //!
 //! A client may take a part of what the others have left, and always a minimum. So late readers
-//! slow down nobody but clients with long pipelines. Cores publish their use in steps, so ordinary
+//! slow down only clients with long pipelines. Cores publish their use in steps, so ordinary
 //! requests write to no shared cache line.
 
 use std::sync::atomic::{AtomicI64, Ordering::Relaxed};

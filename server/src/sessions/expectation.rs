@@ -21,7 +21,7 @@ const AT_FIRST: u32 = 512 << 10;
 pub(crate) struct Expectation {
     /// A bit for each command that the client has used. Several commands share one.
     used: u64,
-    /// Size in bytes of the largest recent request or reply. It decays by an eighth with each reply.
+    /// Size in bytes of the largest recent request, reply or growth of the data. It decays by an eighth with each reply.
     largest: u32,
     /// The client's part of the budget for replies, in bytes.
     pub(super) room: u32,
@@ -59,7 +59,7 @@ impl Expectation {
 
     /// Raises the estimate to `len` bytes.
     #[inline]
-    pub(super) fn raise(&mut self, len: usize) {
+    pub(crate) fn raise(&mut self, len: usize) {
         self.largest = self.largest.max(len.min(MAX_ROOM) as u32);
     }
 

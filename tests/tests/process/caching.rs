@@ -228,3 +228,35 @@ fn loaded_scripts_are_refused_beyond_their_budget_and_evict_nothing() {
     assert!(!is_refused(&0));
     assert_eq!(ask(&mut client, "DBSIZE"), Reply::Integer(2000));
 }
+
+#[test]
+#[ignore = "starts the server"]
+fn a_pipeline_meets_the_limit_as_its_earlier_commands_have_left_it() {
+    for shards in [2, 16] {
+        let (_server, mut client) = cache(shards, "noeviction", &[]);
+        for _ in 0..5 {
+            (0..1000).for_each(|key| _ = client.queue(&format!("SETBIT {key} 800000 1")));
+            let replies = client.flush().expect("the server answers");
+            assert!(replies[999].to_string().starts_with("-OOM"));
+            assert!(data_bytes(&mut client) < LIMIT / 2 * 3);
+            let replies = client
+                .queue("FLUSHALL")
+                .queue("SETBIT key 800000 1")
+                .flush();
+            assert_eq!(replies.expect("the server answers")[1], Reply::Integer(0));
+        }
+    }
+}
+
+#[test]
+#[ignore = "starts the server"]
+fn a_value_that_can_never_fit_is_refused_and_evicts_nothing() {
+    let (_server, mut client) = cache(2, "allkeys-lru", &[]);
+    fill(&mut client, "key", 100);
+    let reply = ask(
+        &mut client,
+        &format!("SET large {}", "x".repeat(LIMIT as usize)),
+    );
+    assert!(reply.to_string().starts_with("-OOM"));
+    assert_eq!(ask(&mut client, "DBSIZE"), Reply::Integer(100));
+}

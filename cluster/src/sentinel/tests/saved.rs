@@ -186,7 +186,7 @@ proptest! {
     }
 }
 
-/// After a restart without the primary, nobody could name them again.
+/// After a restart without the primary, no server would name them again.
 #[test]
 fn replicas_and_sentinels_are_saved_as_soon_as_they_are_found() {
     let mut world = World::new(&[]);

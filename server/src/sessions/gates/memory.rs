@@ -2,7 +2,7 @@
 
 use super::flags::may_write;
 use super::{Candidate, Gate, Stop, When};
-use crate::core::eviction::OUT_OF_MEMORY;
+use crate::core::eviction::{OUT_OF_MEMORY, reserve};
 use crate::sessions::Hold;
 use engine::command::flags::Flags;
 use engine::shard::eviction::Room;
@@ -17,7 +17,11 @@ fn check(candidate: &mut Candidate<'_>) -> Result<(), Stop> {
     let context = &candidate.core.context;
     match context.engine.shard_ref().room() {
         Room::Exhausted if needs_memory(candidate) && !context.process.loading.is_under_way() => {
-            Err(OUT_OF_MEMORY.into())
+            match candidate.connection.pipeline.is_idle() {
+                true => Err(OUT_OF_MEMORY.into()),
+                // An earlier command of this client may free memory.
+                false => Err(Stop::Hold(Hold::Earlier)),
+            }
         }
         Room::Awaited
             if !candidate.is_queued()
@@ -27,8 +31,25 @@ fn check(candidate: &mut Candidate<'_>) -> Result<(), Stop> {
             candidate.core.evictor.has_waiting_writers = true;
             Err(Stop::Hold(Hold::Memory))
         }
+        _ if can_never_fit(candidate) => Err(OUT_OF_MEMORY.into()),
         _ => Ok(()),
     }
+}
+
+/// True if the command would store an argument that stays over the limit after all other keys are evicted.
+fn can_never_fit(candidate: &Candidate<'_>) -> bool {
+    /// Below this size, a value is left to eviction however small the limit is.
+    const SMALL: u64 = 64 << 10;
+    let context = &candidate.core.context;
+    let limit = context.engine.shard_ref().limits.max_memory;
+    let largest = limit
+        .saturating_sub(reserve(context.process.cores))
+        .max(SMALL);
+    candidate.row().flags.contains(Flags::DENYOOM)
+        && candidate
+            .args
+            .iter()
+            .any(|word| word.len() as u64 > largest)
 }
 
 /// True if the command takes memory: by itself, by one of its transaction's commands, or because the queue of MULTI grows.
