@@ -22,6 +22,9 @@ const USES: usize = 8;
 const AGES: usize = 16;
 /// Ticks after its last use for which a key is evicted last. Otherwise new keys could leave before their hits are ever seen.
 const GRACE: u16 = 2;
+/// Size in bytes up to which keys count alike. They share pages by size, so preferring the smaller ones would leave the pages of the
+/// others half empty, which costs as much memory as it gains.
+const SMALL: usize = 4096;
 
 /// A period of learning ends after this many ticks or sampled keys.
 const PERIOD_TICKS: u16 = 8;
@@ -146,7 +149,7 @@ impl Worth {
             idle_ticks(entry.access(), clock),
         );
         // Positive floats have the order of their bits.
-        let density = (self.0[uses][age] / entry.allocated() as f32).to_bits()
+        let density = (self.0[uses][age] / entry.allocated().max(SMALL) as f32).to_bits()
             | u32::from(idle < GRACE) << 31;
         u64::from(density) << 16 | u64::from(!idle)
     }
