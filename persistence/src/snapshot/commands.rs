@@ -7,13 +7,12 @@ use std::collections::HashMap;
 
 use engine::packed::listpack::Listpack;
 use engine::resp::reply::{Protocol, ReplyWriter};
-use engine::value::stream::id::StreamId;
-use engine::value::stream::node::Node;
 
 use super::chunk::{Chunk, Part};
 use crate::rdb::format::{ValueType, Version, opcode};
 use crate::rdb::reader::Reader;
 use crate::rdb::skip::skip;
+use crate::rdb::values::stream::read_node;
 use crate::rdb::values::stream_tail::skip_appendices;
 use crate::rdb::{Fault, FaultKind, payload};
 
@@ -349,11 +348,8 @@ pub(crate) fn add_entries(
     reader: &mut Reader<'_>,
     out: &mut impl Commands,
 ) -> Result<(), Fault> {
-    let fault = reader.fault(FaultKind::Stream);
-    let first = u128::from_be_bytes((*reader.string()?).try_into().map_err(|_| fault)?);
-    let node = Node::from_listpack(listpack(reader)?).ok_or(fault)?;
-    let entries = node.walk(StreamId::new((first >> 64) as u64, first as u64));
-    for entry in entries.filter(|it| !it.is_deleted()) {
+    let (first, node) = read_node(reader)?;
+    for entry in node.walk(first).filter(|it| !it.is_deleted()) {
         let mut words = vec![format!("{}-{}", entry.id.ms, entry.id.seq).into_bytes()];
         entry.each(|element| words.push(element.to_vec()));
         put_with(&[b"XADD", key], &words, out);

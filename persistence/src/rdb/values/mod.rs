@@ -10,7 +10,7 @@ pub mod pieces;
 mod producers;
 mod set;
 mod sorted_set;
-mod stream;
+pub(crate) mod stream;
 pub(crate) mod stream_tail;
 mod string;
 

@@ -209,7 +209,7 @@ pub(super) fn read_after_nodes(
 }
 
 /// Reads a node with its first id.
-fn read_node(reader: &mut Reader<'_>) -> Result<(StreamId, Node), Fault> {
+pub(crate) fn read_node(reader: &mut Reader<'_>) -> Result<(StreamId, Node), Fault> {
     let fault = reader.fault(FaultKind::Stream);
     let first = reader.string()?;
     let first = <[u8; RAW_ID]>::try_from(&*first).map_err(|_| fault)?;
