@@ -102,11 +102,7 @@ pub(super) const WARNINGS: &[Warning] = &[
         problem: "Over 90 % of maxmemory is used, and no keys are evicted",
         remedy: "Writes fail at the limit. Raise maxmemory, delete keys, or choose a maxmemory-policy.",
         applies: |Facts { report, .. }| {
-            let (memory, exempt) = (
-                &report.settings.memory,
-                report.process.not_counted_for_eviction(),
-            );
-            let used = (report.usage.used as u64).saturating_sub(exempt);
+            let (memory, used) = (&report.settings.memory, report.process.ledger.used());
             memory.maxmemory_policy == EvictionPolicy::Noeviction
                 && report.settings.tier.dir.is_none()
                 && is_near(used, memory.maxmemory.bytes())
