@@ -26,24 +26,24 @@ use crate::listeners::{Accept, LISTENERS};
 use crate::log::shipping::waits_for_disk;
 use crate::peers::links::{link_closed, link_connected, open_links};
 use crate::sessions::input::Awaited;
-use crate::tier::file::DiskFile;
+use crate::tier::Storage;
 use crate::tier::io::TierIo;
 use crate::tls::failures::explain;
 use crate::tls::handshakes::{self, Arrival, Destination};
 use bursts::Bursts;
 use engine::order::ShardId;
 use engine::time::SteadyMillis;
+use runtime::clock::Instant;
 use runtime::event_loop::{CoreId, CoreTask, Demand, Next};
 use runtime::lending::{Peers, Visit};
 use runtime::mesh::{Mail as MeshMail, MonotonicClock, Port, Visible};
 use runtime::net::{CloseReason, ConnId, ListenerId, NetEvent, NetOps, PeerAddr};
 use std::os::fd::AsRawFd;
-use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 /// A core's port to the mesh.
-pub type ServerPort = Port<Request, Answer, MonotonicClock, WakeCore>;
+pub(crate) type ServerPort = Port<Request, Answer, MonotonicClock, WakeCore>;
 
 /// Number of receptions (from clients or cores) after which a busy core wakes the cores it has sent messages to. Waking a
 /// sleeping core costs both sides more than many commands do, so messages are batched. A core without other work wakes the
@@ -102,7 +102,7 @@ unsafe impl Send for Driver {}
 
 impl Driver {
     /// A driver for `core`, which will listen on the sockets `opened`.
-    pub fn new(mut core: ServerCore, port: ServerPort, opened: Vec<Opened>) -> Self {
+    pub(crate) fn new(mut core: ServerCore, port: ServerPort, opened: Vec<Opened>) -> Self {
         core.context.engine.shard().wall_clock = unix_now;
         Driver {
             core,
@@ -126,9 +126,14 @@ impl Driver {
     }
 
     /// The same driver, whose shard has a tier if there is a file.
-    pub(crate) fn with_tier(mut self, file: Option<Arc<DiskFile>>) -> Self {
+    pub(crate) fn with_tier(mut self, file: Option<Storage>) -> Self {
         self.tier = file.map(|file| TierIo::open(&mut self.core, file));
         self
+    }
+
+    /// The state of the core between two ticks.
+    pub fn core(&self) -> &ServerCore {
+        &self.core
     }
 
     /// Takes the logical time and runs the messages that precede it. Has an effect once a tick.

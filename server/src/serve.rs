@@ -1,45 +1,33 @@
 //! Starts the cores of a launched process, and cleans up after they have ended.
 
+mod cores;
+
 use crate::acl::start;
 use crate::aof;
 use crate::cluster::exchange::Exchange;
 use crate::cluster::start as node;
 use crate::cluster::start::Node;
 use crate::config::Settings;
-use crate::config::topic::threads::IoBackend;
-use crate::core::ServerCore;
-use crate::core::process::{Process, WakeCore};
+use crate::core::process::Process;
 use crate::core::random::random_bytes;
-use crate::driver::{Driver, ServerPort};
-use crate::http;
 use crate::launch::logging::{self, Role};
 use crate::launch::shutdown_signals::ShutdownSignals;
 use crate::launch::{Ended, Launched, banner, open_files, shard_count};
-use crate::listeners::sockets::{self, Opened};
+use crate::listeners::sockets;
 use crate::listeners::{self, LISTENERS};
-use crate::replication::members::identity::{FormerMember, record_stop};
 use crate::replication::named_primary;
-use crate::sentinel::core_state::begin_sentinel;
 use crate::sentinel::{self, ChildSentinel};
 use crate::snapshot::job::unfinished_name;
-use crate::snapshot::recovery::Recovery;
 use crate::tls::Certificates;
 use engine::id::Id;
 use engine::keyspace::key::HashSeed;
 use engine::order::ShardId;
-use parking_lot::Mutex;
-use runtime::event_loop::{Backend, CoreSpec, run_cores};
-use runtime::mesh::{MonotonicClock, mesh};
-use runtime::net::NetDriver;
-use runtime::park::Waker;
 use runtime::{allocator, code};
 use std::ffi::CString;
 use std::process::ExitCode;
 use std::sync::Arc;
-use std::time::Duration;
 
-/// Largest number of flushes in transit between two cores. The next flush waits for the receiver.
-const MESH_CAPACITY: usize = 64;
+pub use cores::{Parts, RunningCores, StoredData};
 
 /// Runs the server until shutdown. Returns the exit status.
 pub fn serve(mut launched: Launched) -> ExitCode {
@@ -84,49 +72,14 @@ fn run(launched: &mut Launched) -> Result<(), String> {
     let settings = Arc::new(settings);
     banner::show_logo(&settings, cores as usize, is_sentinel);
     banner::server_initialized();
-    let spec = core_spec(cores, &settings)?;
     let process = new_process(cores, exchange, certificates, launched)?;
     process.begin_with(users);
     if let Some(inquiry) = inquiry {
         process.replication.join_group(inquiry);
     }
-    process.replication.following.set_starting(true);
-    let notify = leaked(&spec, Waker::notify);
-    process.set_waker(notify);
-    http::start(&process, &settings)?;
-    let (recovery, member) = match is_sentinel {
-        true => (Recovery::Nothing, None),
-        false => (
-            Recovery::choose(&process, &settings)?,
-            FormerMember::take(&process, &settings)?,
-        ),
-    };
-    if recovery.has_data() {
-        process.loading.announce();
-    }
-    recovery.continue_history(&process, &settings);
-    let wake = leaked(&spec, Waker::wake);
-    let ports = mesh(cores, MESH_CAPACITY, MonotonicClock, wake);
-    let parts: Vec<Option<(ServerPort, Vec<Opened>)>> =
-        ports.into_iter().zip(lists).map(Some).collect();
-    let parts = Arc::new(Mutex::new(parts));
-    let sentinel = Arc::new(Mutex::new(sentinel));
-    let (for_cores, for_core_settings) = (process.clone(), settings.clone());
-    let handles = run_cores(spec, move |core| {
-        let part = parts.lock()[usize::from(core.0)].take();
-        let (port, opened) = part.expect("each core takes its listeners once");
-        let mut server = ServerCore::new(
-            ShardId(core.0),
-            for_cores.clone(),
-            for_core_settings.clone(),
-        );
-        // There is one core in Sentinel mode.
-        if let Some(sentinel) = sentinel.lock().take() {
-            begin_sentinel(&mut server, sentinel);
-        }
-        Driver::new(server, port, opened).with_tier(tier_files.get(usize::from(core.0)).cloned())
-    })
-    .map_err(|error| error.to_string())?;
+    let mut parts = Parts::new(lists, tier_files);
+    parts.sentinel = sentinel;
+    let (running, stored) = RunningCores::start(&process, &settings, parts)?;
     logging::set_role(match settings.replication.replicaof {
         _ if is_sentinel => Role::Sentinel,
         Some(_) => Role::Replica,
@@ -139,12 +92,9 @@ fn run(launched: &mut Launched) -> Result<(), String> {
     {
         launched.signals.remove_at_once(file);
     }
-    obey_signals(launched.signals, process.clone(), notify)?;
+    obey_signals(launched.signals, process.clone())?;
     node.map_or(Ok(()), |node| node.start(&process))?;
-    let is_from_log = matches!(recovery, Recovery::Log(_));
-    recovery.run(&process, &settings, member)?;
-    process.replication.following.set_starting(false);
-    node::check_loaded_keys(&process, is_from_log);
+    stored.load(&process, &settings)?;
     if !process.is_shutting_down() {
         announce(launched);
     }
@@ -152,9 +102,7 @@ fn run(launched: &mut Launched) -> Result<(), String> {
     process.allocations.note_thread();
     allocator::flush_cache();
     code::release();
-    let ended = handles.join().map_err(|error| error.to_string());
-    process.append_only.finish();
-    record_stop(&process);
+    let ended = running.join(&process);
     node::stop(&process);
     crate::config::rewrite::end_replacements();
     sockets::close_unix(&settings);
@@ -187,27 +135,6 @@ fn remove_unfinished(process: &Process, settings: &Settings) {
     }
 }
 
-fn core_spec(cores: u16, settings: &Settings) -> Result<CoreSpec, String> {
-    let mut spec =
-        CoreSpec::new(cores).map_err(|error| format!("Can't prepare the cores: {error}"))?;
-    let seconds = u64::from(settings.network.tcp_keepalive);
-    spec.net.keepalive = (seconds > 0).then(|| Duration::from_secs(seconds));
-    spec.net.warn = |line| tracing::warn!("{line}");
-    spec.backend = match settings.threads.io_backend {
-        IoBackend::Auto => Backend::Auto,
-        IoBackend::IoUring => Backend::Only(NetDriver::IoUring),
-        IoBackend::Epoll => Backend::Only(NetDriver::Epoll),
-    };
-    spec.processors = settings.threads.server_cpulist.processors().to_vec();
-    Ok(spec)
-}
-
-/// Function that calls `wake` for a core's waker; lives as long as the process.
-fn leaked(spec: &CoreSpec, wake: fn(&Waker)) -> WakeCore {
-    let wakers = spec.wakers().to_vec();
-    Box::leak(Box::new(move |core: ShardId| wake(&wakers[core.index()])))
-}
-
 fn announce(launched: &Launched) {
     let settings = &launched.loaded.settings;
     let listeners = LISTENERS.iter();
@@ -217,18 +144,14 @@ fn announce(launched: &Launched) {
 }
 
 /// Starts a thread that waits for SIGTERM and SIGINT and requests the shutdown from core 0.
-fn obey_signals(
-    signals: ShutdownSignals,
-    process: Arc<Process>,
-    wake: WakeCore,
-) -> Result<(), String> {
+fn obey_signals(signals: ShutdownSignals, process: Arc<Process>) -> Result<(), String> {
     let wait = move || {
         loop {
             if let Some(signal) = signals.wait() {
                 let is_loading = process.loading.is_under_way();
                 tracing::warn!("{}", signal.message(is_loading));
                 process.request_end();
-                wake(ShardId(0));
+                process.wake(ShardId(0));
             }
         }
     };

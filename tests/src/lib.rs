@@ -13,5 +13,6 @@ pub mod real;
 pub mod replication;
 pub mod seeds;
 pub mod sentinel;
+mod simulated_server;
 pub mod simulation;
 pub mod transcript;

@@ -3,8 +3,11 @@
 use std::collections::HashMap;
 use std::io;
 use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
 
+use engine::random::Random;
 use engine::tier::{SEGMENT, TierFile};
+use runtime::simulation;
 
 /// Behaviour of a disk.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -29,6 +32,9 @@ pub struct MemoryTier(Mutex<State>);
 #[derive(Default)]
 struct State {
     health: Health,
+    holds_reads: bool,
+    /// Longest time that a read or write takes, and the source of the actual times.
+    latency: Option<(Duration, Random)>,
     /// By their offset.
     segments: HashMap<u64, Vec<u8>>,
 }
@@ -41,6 +47,32 @@ impl MemoryTier {
     /// Sets the behaviour of later calls.
     pub fn set_health(&self, health: Health) {
         self.state().health = health;
+    }
+
+    /// Lets reads wait, or run again.
+    pub fn hold_reads(&self, holds: bool) {
+        self.state().holds_reads = holds;
+    }
+
+    /// Lets reads and writes take up to `longest`.
+    pub fn set_latency(&self, longest: Duration, seed: u64) {
+        self.state().latency = Some((longest, Random::new(seed)));
+    }
+
+    /// Delays the tier's own threads on a simulated machine. A core reads only where it can't wait.
+    fn delay(&self, is_read: bool) {
+        if simulation::thread_name().as_deref() != Some("darter-tier") {
+            return;
+        }
+        let latency = self
+            .state()
+            .latency
+            .as_mut()
+            .map(|(longest, dice)| longest.mul_f64(dice.unit()));
+        runtime::thread::sleep(latency.unwrap_or_default());
+        if is_read {
+            simulation::wait_for(|| (!self.state().holds_reads).then_some(()));
+        }
     }
 }
 
@@ -55,6 +87,7 @@ impl TierFile for MemoryTier {
             0,
             "direct I/O is aligned"
         );
+        self.delay(true);
         let (state, within) = (self.state(), offset as usize % SEGMENT);
         let segment = state
             .segments
@@ -75,6 +108,7 @@ impl TierFile for MemoryTier {
     }
 
     fn write(&self, offset: u64, bytes: &[u8]) -> io::Result<()> {
+        self.delay(false);
         let mut state = self.state();
         match state.health {
             Health::Full => return Err(io::ErrorKind::StorageFull.into()),

@@ -101,6 +101,8 @@ thread_local! {
         thread::allocatedp::read().ok().zip(thread::deallocatedp::read().ok());
     /// Bytes that count for this thread although another one has allocated them, or the reverse if negative.
     static ADOPTED: Cell<i64> = const { Cell::new(0) };
+    /// Result of [`thread_allocated`] at the last call of [`take_growth`].
+    static REPORTED: Cell<i64> = const { Cell::new(0) };
     /// This thread's part of [`UNUSED_IN_SLABS`].
     static PUBLISHED: Cell<i64> = const { Cell::new(0) };
 }
@@ -136,6 +138,29 @@ pub(super) fn replace_thread_allocated(bytes: i64) -> i64 {
     let former = thread_allocated();
     ADOPTED.set(ADOPTED.get() + bytes - former);
     former
+}
+
+/// The change of [`thread_allocated`] since this thread's last call, or since its start.
+pub fn take_growth() -> i64 {
+    let allocated = thread_allocated();
+    allocated - REPORTED.replace(allocated)
+}
+
+/// The counts of a simulated thread, which shares a real one with others.
+#[cfg(feature = "simulation")]
+#[derive(Clone, Copy, Default)]
+pub(crate) struct Account {
+    allocated: i64,
+    reported: i64,
+}
+
+/// Continues the counts of another simulated thread. Returns the former ones.
+#[cfg(feature = "simulation")]
+pub(crate) fn switch_account(account: Account) -> Account {
+    Account {
+        allocated: replace_thread_allocated(account.allocated),
+        reported: REPORTED.replace(account.reported),
+    }
 }
 
 /// Actual size of the block for a request of `size` bytes, which must be above 0.

@@ -11,12 +11,14 @@ use super::park::Waker;
 use super::polling::Polling;
 use super::probe::{self, SHORT_RING, StartError};
 use super::processors;
+use super::thread::{self, Point};
+use crate::clock::Instant;
 use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc;
 use std::thread::JoinHandle;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 /// Period in which the sockets free unused memory.
 const RELEASE_PERIOD: Duration = Duration::from_millis(500);
@@ -162,12 +164,13 @@ impl CoreSpec {
 
 /// Number of processors available to this process: those of its affinity mask, or fewer if a control group limits it.
 pub fn available_cores() -> usize {
+    simulated!(|machine| 1 + machine.conditions.further_processors);
     std::thread::available_parallelism().map_or(1, std::num::NonZero::get)
 }
 
 /// Handles of the running cores.
-#[derive(Debug)]
-pub struct CoreHandles {
+pub struct CoreHandles<T> {
+    peers: Arc<Peers<T>>,
     threads: Vec<JoinHandle<()>>,
     news: mpsc::Receiver<News>,
     stopper: Stopper,
@@ -229,7 +232,7 @@ enum Sockets {
 pub fn run_cores<T: CoreTask>(
     mut spec: CoreSpec,
     make: impl Fn(CoreId) -> T + Send + Clone + 'static,
-) -> Result<CoreHandles, StartError> {
+) -> Result<CoreHandles<T>, StartError> {
     let (entries, mut refused) = find_room(&spec)?;
     spec.net.driver = entries.map_or(NetDriver::Epoll, |_| NetDriver::IoUring);
     spec.net.entries = entries.unwrap_or(spec.net.entries);
@@ -242,6 +245,7 @@ pub fn run_cores<T: CoreTask>(
         wakers: spec.wakers.clone(),
     };
     let mut handles = CoreHandles {
+        peers: peers.clone(),
         threads: Vec::new(),
         news,
         stopper,
@@ -257,9 +261,9 @@ pub fn run_cores<T: CoreTask>(
             news: sender.clone(),
         };
         let (make, peers) = (make.clone(), peers.clone());
-        let thread = std::thread::Builder::new().name(format!("darter-{index}"));
-        match thread.spawn(move || core_thread.run_and_report(make, &peers)) {
-            Ok(thread) => handles.threads.push(thread),
+        let run = move || core_thread.run_and_report(make, &peers);
+        match thread::spawn_joinable(&format!("darter-{index}"), run) {
+            Ok((_, handle)) => handles.threads.extend(handle),
             Err(error) => {
                 handles.abandon();
                 return Err(StartError::Thread(error));
@@ -270,7 +274,7 @@ pub fn run_cores<T: CoreTask>(
     // Every core reports that it runs before it reports its end.
     let mut running = 0;
     while running < spec.cores() {
-        match handles.news.recv() {
+        match thread::receive(&handles.news) {
             Ok(News::Running(sockets)) => {
                 running += 1;
                 if let Sockets::OnEpoll(why) = sockets {
@@ -302,6 +306,7 @@ pub fn run_cores<T: CoreTask>(
 /// # Errors
 /// io_uring is required, but not available.
 fn find_room(spec: &CoreSpec) -> Result<(Option<u32>, Option<String>), StartError> {
+    simulated!(|_| Ok((Some(spec.net.entries), None)));
     match (spec.backend, || {
         probe::check(spec.cores(), spec.net.entries)
     }) {
@@ -316,7 +321,12 @@ fn find_room(spec: &CoreSpec) -> Result<(Option<u32>, Option<String>), StartErro
     }
 }
 
-impl CoreHandles {
+impl<T> CoreHandles<T> {
+    /// The tasks of the cores, which other threads can borrow.
+    pub fn peers(&self) -> Arc<Peers<T>> {
+        self.peers.clone()
+    }
+
     /// Handle to stop the cores from another thread.
     pub fn stopper(&self) -> Stopper {
         self.stopper.clone()
@@ -328,7 +338,7 @@ impl CoreHandles {
     /// The first error or panic of a core.
     pub fn join(self) -> Result<(), CoreError> {
         let mut outcome = Ok(());
-        while let Ok(news) = self.news.recv() {
+        while let Ok(news) = thread::receive(&self.news) {
             if let News::Ended(Err(error)) = news {
                 self.stopper.stop();
                 outcome = outcome.and(Err(error));
@@ -361,6 +371,8 @@ struct CoreThread {
 
 impl CoreThread {
     fn run_and_report<T: CoreTask>(self, make: impl Fn(CoreId) -> T, peers: &Peers<T>) {
+        // A test fails at the step with the panic.
+        simulated!(|_| self.run(make, peers).expect("simulated sockets don't fail"));
         let outcome = std::panic::catch_unwind(AssertUnwindSafe(|| self.run(make, peers)));
         let cause = match outcome {
             Ok(Ok(())) => None,
@@ -412,7 +424,7 @@ impl CoreThread {
             net,
             owner: Owner::new(peers, self.core, task),
             peers,
-            lends: self.spec.cores() > 1,
+            lends: self.spec.cores() > 1 || crate::clock::is_simulated(),
             waker,
             stop: &self.stop,
             spin,
@@ -431,6 +443,7 @@ impl CoreThread {
     }
 
     fn use_processor_and_arena(&self) {
+        simulated!(|machine| machine.running().core.set(Some(self.core)));
         if let Some(processor) = self.processor
             && let Err(error) = processors::stay_on(processor)
         {
@@ -449,7 +462,7 @@ struct EventLoop<'a, T> {
     net: Net,
     owner: Owner<'a, T>,
     peers: &'a Peers<T>,
-    /// True if there are other cores that could visit.
+    /// True if there are other cores that could visit, or a simulation that looks at the task.
     lends: bool,
     /// False on epoll, which returns with the first event. A window would only make each sleep program a timer.
     gathers: bool,
@@ -500,6 +513,7 @@ impl<T: CoreTask> EventLoop<'_, T> {
                 Next::Await(until) if self.gathering.is_shared() => Next::Park(Some(until)),
                 next => next,
             };
+            thread::may_interrupt(Point::AfterTick);
             self.rest = next.is_rest().then_some(next);
             wait = match next {
                 Next::Stop => break,

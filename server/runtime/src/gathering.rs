@@ -15,9 +15,10 @@
 //! If there are more cores than processors, each wake-up also interrupts another core, and each core sees only a part of its
 //! processor's clients. Then a core counts the clients of the others, too, and its window grows with the length of a lap.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use super::net::ConnId;
+use crate::clock::Instant;
 
 /// Longest time to wait for more events, on a core with a processor of its own.
 const WINDOW: Duration = Duration::from_micros(100);

@@ -16,13 +16,15 @@
 //! - Memory that a task allocates or frees on another thread counts for the owner, see [`allocator::thread_allocated`].
 
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use parking_lot::{Mutex, MutexGuard};
 
 use super::allocator;
 use super::event_loop::{CoreId, CoreTask};
 use super::park::Waker;
+use super::thread::{self, Point};
+use crate::clock::Instant;
 
 /// Duration of a visit from which the work is worth a wake-up, because both cores could have run in parallel.
 const LONG: Duration = Duration::from_micros(200);
@@ -113,6 +115,9 @@ impl<T: CoreTask> Peers<T> {
     /// Lets the task of `core` handle its messages on the calling thread, if that core has lent it. Returns false if the caller
     /// has to wake the core instead.
     pub fn visit(&self, core: CoreId) -> bool {
+        if is_found_busy(core) {
+            return false;
+        }
         let seat = &self.seats[usize::from(core.0)];
         let Some(mut place) = seat.place.try_lock() else {
             return false;
@@ -129,6 +134,7 @@ impl<T: CoreTask> Peers<T> {
     pub fn borrow(&self, core: CoreId, taking: Taking) -> Option<Lent<'_, T>> {
         let seat = &self.seats[usize::from(core.0)];
         let place = match taking {
+            _ if is_found_busy(core) => return None,
             Taking::Asleep if !seat.waker.is_asleep() => return None,
             Taking::Asleep | Taking::Resting => seat.place.try_lock().filter(|it| it.is_resting),
             Taking::Any => seat.place.try_lock().or_else(|| self.wait_for(seat)),
@@ -143,10 +149,18 @@ impl<T: CoreTask> Peers<T> {
             return None;
         }
         let _only = self.waiting.try_lock()?;
-        let place = seat.place.try_lock_for(TIMEOUT);
+        let place = thread::lock_within(&seat.place, TIMEOUT);
         seat.is_slow.store(place.is_none(), Ordering::Relaxed);
         place
     }
+}
+
+/// True if a simulation lets `_core` be busy with the work of clients that it does not have.
+#[inline(always)]
+fn is_found_busy(_core: CoreId) -> bool {
+    thread::may_interrupt(Point::BeforeLoan);
+    simulated!(|machine| machine.is_busy(_core));
+    false
 }
 
 impl<T: CoreTask> Lendable<T> {
@@ -240,7 +254,7 @@ impl<'a, T> Owner<'a, T> {
 impl<T> Seat<T> {
     #[inline(never)]
     fn take_back(&self) -> MutexGuard<'_, Lendable<T>> {
-        let mut place = self.place.lock();
+        let mut place = thread::lock(&self.place);
         let added = std::mem::take(&mut place.added);
         if added != 0 {
             allocator::replace_thread_allocated(allocator::thread_allocated() + added);

@@ -14,8 +14,22 @@
 //! - [`run_delay`]: measures how long a core waits for a processor.
 //! - [`allocator`]: the global allocator and its statistics.
 //! - [`code`]: releases the memory of code that is no longer needed.
+//! - [`clock`], [`thread`]: the server's only ways to read the time, to start a thread and to wait for one.
+//! - `simulation`: a machine for tests, whose threads, clocks and sockets follow from a seed.
+
+/// Returns the result of `$body` from the enclosing function if the calling thread is simulated.
+/// Compiles to nothing without the feature `simulation`.
+macro_rules! simulated {
+    (|$machine:pat_param| $body:expr) => {
+        #[cfg(feature = "simulation")]
+        if let Some($machine) = $crate::simulation::current() {
+            return $body;
+        }
+    };
+}
 
 pub mod allocator;
+pub mod clock;
 pub mod code;
 pub mod event_loop;
 mod gathering;
@@ -28,4 +42,7 @@ mod polling;
 pub mod probe;
 pub mod processors;
 pub mod run_delay;
+#[cfg(feature = "simulation")]
+pub mod simulation;
+pub mod thread;
 pub mod tls;

@@ -31,6 +31,10 @@ pub struct ThreadTimes {
 impl ThreadTimes {
     /// Reads the times of the calling thread.
     pub fn now() -> Self {
+        simulated!(|machine| ThreadTimes {
+            running: machine.processor_time(),
+            ..ThreadTimes::default()
+        });
         ThreadTimes {
             running: read_clock(ClockId::ThreadCPUTime),
             polling: POLLED.get(),
@@ -52,6 +56,7 @@ impl OwnProcessors {
     /// Total time that other programs have left on these processors: they were idle, or ran this process. It has a resolution of
     /// 10 ms for each processor. None without `/proc/stat`.
     pub fn time_left(&self) -> Option<Duration> {
+        simulated!(|_| None);
         let own = self.0.as_ref()?;
         let stat = std::fs::read_to_string("/proc/stat").ok()?;
         let ticks = idle_ticks(&stat, |it| it < CpuSet::MAX_CPU && own.is_set(it))?;

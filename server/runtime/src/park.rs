@@ -17,10 +17,10 @@
 //! a mark that the core finds even if it was awake, and about to sleep.
 
 use crate::net::EventFd;
+use crate::thread::{Thread, park_timeout};
 use std::sync::Arc;
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, AtomicU8, Ordering, fence};
-use std::thread::Thread;
 use std::time::Duration;
 
 /// Wakes one core. Cheap to clone, and usable from any thread.
@@ -130,9 +130,9 @@ impl Waker {
     /// Puts the calling core to sleep until another thread wakes it, for at most `span`, whatever its sockets receive. Returns
     /// at once if there are messages.
     pub(super) fn doze(&self, span: Duration, has_mail: impl FnOnce() -> bool) {
-        self.shared.thread.get_or_init(std::thread::current);
+        self.shared.thread.get_or_init(Thread::current);
         if let Some(_asleep) = self.announce_sleep(DOZING, has_mail) {
-            std::thread::park_timeout(span);
+            park_timeout(span);
         }
     }
 }
@@ -151,7 +151,7 @@ impl Drop for Asleep<'_> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use std::time::Instant;
+    use crate::clock::Instant;
 
     fn wakeups(waker: &Waker) -> u64 {
         let mut count = [0; 8];

@@ -4,9 +4,10 @@
 //! of a burst, the client would have to wake it again, or the last requests would wait for the end of a
 //! [gathering](super::gathering).
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use super::load;
+use crate::clock::Instant;
 
 /// Time without events after which a burst is over. A client needs a third of it for one request.
 const LONGEST: Duration = Duration::from_micros(20);

@@ -4,9 +4,10 @@
 //! Linux counts this time for each thread in nanoseconds, as the second number of `schedstat` (see its
 //! `Documentation/scheduler/sched-stats.rst`). Without that file the result is 0.
 
+use crate::clock::Instant;
 use std::fs::File;
 use std::os::unix::fs::FileExt;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 /// Minimum interval between two readings.
 const PERIOD: Duration = Duration::from_millis(5);
@@ -54,6 +55,7 @@ pub(super) fn total() -> Option<Duration> {
 }
 
 fn open() -> Option<File> {
+    simulated!(|_| None);
     File::open("/proc/thread-self/schedstat").ok()
 }
 

@@ -5,6 +5,7 @@
 #![allow(clippy::print_stdout)] // The server process reports to its test on standard output.
 
 use runtime::allocator;
+use runtime::clock::Instant;
 use runtime::event_loop::{Backend, CoreId, CoreSpec, CoreTask, Next, available_cores, run_cores};
 use runtime::lending::Peers;
 use runtime::net::{ConnId, ListenerKind, NetDriver, NetEvent, NetOps, socket};
@@ -16,7 +17,7 @@ use std::os::unix::net::UnixStream;
 use std::path::PathBuf;
 use std::process::{Child, Command, Stdio};
 use std::sync::{Arc, Mutex};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 /// Unsent bytes from which on a connection is not read.
 const HIGH: usize = 1 << 20;

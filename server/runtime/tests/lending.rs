@@ -1,13 +1,14 @@
 //! Visits between real threads: core 0 hands numbered jobs to core 1, and runs them itself whenever it may.
 
 use runtime::allocator::thread_allocated;
+use runtime::clock::Instant;
 use runtime::event_loop::{CoreId, CoreSpec, CoreTask, Next, run_cores};
 use runtime::lending::{Peers, Visit};
 use runtime::net::{NetEvent, NetOps};
 use runtime::park::Waker;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, AtomicU64, Ordering::SeqCst};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 /// Bytes that each job allocates and keeps: a size class of the allocator.
 const BLOCK: usize = 4096;

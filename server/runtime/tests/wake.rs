@@ -1,5 +1,6 @@
 //! Cores that wake each other: no message is slept through, whoever is how fast.
 
+use runtime::clock::Instant;
 use runtime::event_loop::{CoreId, CoreSpec, CoreTask, Next, run_cores};
 use runtime::lending::Peers;
 use runtime::net::{NetEvent, NetOps};
@@ -7,7 +8,7 @@ use runtime::park::Waker;
 use rustix::thread::{CpuSet, sched_getaffinity};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 /// A ring of cores that pass a growing number on: core i waits for its box to change.
 struct Relay {
@@ -135,7 +136,10 @@ fn a_core_that_cannot_be_made_is_a_start_error() {
         assert!(core.0 != 1, "no such shard");
         Hasty
     });
-    let text = refused.expect_err("core 1 cannot start").to_string();
+    let text = refused
+        .map(drop)
+        .expect_err("core 1 cannot start")
+        .to_string();
     assert!(
         text.contains("core 1") && text.contains("no such shard"),
         "{text}"

@@ -3,7 +3,6 @@
 use std::cell::Cell;
 use std::io::Read;
 use std::path::Path;
-use std::time::Instant;
 
 use engine::command::args::{Args, OwnedArgs};
 use engine::limits::Limits;
@@ -18,6 +17,7 @@ use persistence::aof::scanner::{LogFault, LogScanner, Unit};
 use persistence::snapshot::batch::Duplicates;
 use persistence::snapshot::reader;
 use replication::members::stored::Notes;
+use runtime::clock::Instant;
 
 use super::repair::apply_or_postpone;
 use crate::config::Settings;

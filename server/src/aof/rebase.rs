@@ -57,7 +57,9 @@ impl NextBase {
         state.wait_for_rewrite();
         let (temp, (done, is_done)) = (self.temp.clone(), channel());
         state.order(Order::Rebase { temp, done });
-        let result = is_done.recv().map_err(io::Error::other).flatten();
+        let result = runtime::thread::receive(&is_done)
+            .map_err(io::Error::other)
+            .flatten();
         if let Err(error) = &result {
             state.order(Order::Close);
             self.give_up(process, error);

@@ -61,7 +61,7 @@ fn reload_whole_log(context: &mut CoreContext, waiting: Waiting) {
         let (done, is_done) = channel();
         process.append_only.order(Order::Sync { done });
         // Returns at once if there is no writer thread.
-        let _ = is_done.recv();
+        let _ = runtime::thread::receive(&is_done);
         process.append_only.order(Order::CountAnew);
         let manifest = load::manifest(process, &settings)?.unwrap_or_default();
         load::load_files(process, &settings, &manifest, &mut load::LogEnd::default())

@@ -18,9 +18,9 @@ use engine::effect::readers::Reader;
 use engine::order::ShardId;
 use persistence::aof::translation::translate;
 use replication::primary::SnapshotForm;
+use runtime::clock::Instant;
 use std::path::PathBuf;
 use std::sync::mpsc::channel;
-use std::time::Instant;
 
 /// Result of a request for a rewrite.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -251,7 +251,7 @@ fn list_and_end(context: &mut CoreContext, mark: Option<u64>, written: Result<Wh
     };
     let end = Order::EndRewrite { mark, base, done };
     context.process.append_only.order(end);
-    let wait = move |_: &Process| match is_done.recv() {
+    let wait = move |_: &Process| match runtime::thread::receive(&is_done) {
         Ok(true) => End::Good,
         Ok(false) => otherwise,
         // The file was closed meanwhile.

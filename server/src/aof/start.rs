@@ -34,7 +34,7 @@ pub fn go_on(process: &Arc<Process>, manifest: Manifest, end: load::LogEnd) -> R
     let (done, is_open) = channel();
     let end = Box::new(end);
     process.append_only.order(Order::Open { end, done });
-    let _ = is_open.recv();
+    let _ = runtime::thread::receive(&is_open);
     process
         .append_only
         .begin_and_wait(|| process.wake(ShardId(0)));

@@ -1,11 +1,13 @@
 //! State of the append-only file that all threads share: its phase, its progress, and the figures that INFO reports.
 
-use parking_lot::{Condvar, Mutex, MutexGuard};
+use parking_lot::{Mutex, MutexGuard};
+use runtime::clock::Instant;
+use runtime::thread::Condvar;
+use runtime::thread::Thread;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::sync::mpsc::Sender;
-use std::thread::Thread;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use engine::effect::readers::Reader;
 use persistence::aof::folder::Folder;
@@ -201,7 +203,7 @@ impl AppendOnlyState {
     /// Polls, as only DEBUG LOADAOF needs this.
     fn wait_while(&self, is_awaited: impl Fn(&Report) -> bool) {
         while is_awaited(&self.report()) {
-            std::thread::sleep(LOOK_AGAIN);
+            runtime::thread::sleep(LOOK_AGAIN);
         }
     }
 
@@ -240,7 +242,7 @@ impl AppendOnlyState {
         let end = Instant::now() + TIMEOUT;
         loop {
             match folder.lock(disk) {
-                Ok(None) if Instant::now() < end => std::thread::sleep(LOOK_AGAIN),
+                Ok(None) if Instant::now() < end => runtime::thread::sleep(LOOK_AGAIN),
                 Ok(None) => {
                     return Err(format!(
                         "The append-only folder {} is used by another server that runs. Give each server a `dir` of its own, or another \
@@ -358,6 +360,6 @@ impl AppendOnlyState {
         let (done, is_done) = std::sync::mpsc::channel();
         self.order(Order::Finish { done });
         self.set_writer(None);
-        let _ = is_done.recv();
+        let _ = runtime::thread::receive(&is_done);
     }
 }

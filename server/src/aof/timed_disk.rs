@@ -9,9 +9,9 @@ use crate::monitoring::events::note_event;
 use std::io::{self, Read};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::time::Instant;
 
 use persistence::disk::{Disk, DiskFile, FilesLock, Mapping};
+use runtime::clock::Instant;
 
 use crate::core::process::Process;
 

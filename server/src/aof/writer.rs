@@ -9,13 +9,13 @@ mod trail;
 mod writing;
 
 use crate::monitoring::events::note_event;
+use runtime::thread::Thread;
 use std::collections::VecDeque;
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::sync::mpsc::{Receiver, RecvError, RecvTimeoutError, Sender, channel};
-use std::thread::Thread;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use engine::order::LogPosition;
 use engine::shard::DbIndex;
@@ -24,6 +24,7 @@ use persistence::aof::journal::Journal;
 use persistence::aof::repair::Repair;
 use persistence::log::Batch;
 use replication::members::stored::Notes;
+use runtime::clock::Instant;
 
 use crate::aof::orders::{Increment, Order};
 use crate::aof::writer::group_commit::GroupCommit;
@@ -137,9 +138,8 @@ pub(super) fn start(
     if writer.is_open {
         writer.open_journal();
     }
-    let thread = std::thread::Builder::new().name("darter-aof".into());
-    let handle = thread.spawn(move || writer.run(&inbox))?;
-    Ok((orders, handle.thread().clone()))
+    let thread = runtime::thread::spawn("darter-aof", move || writer.run(&inbox))?;
+    Ok((orders, thread))
 }
 
 impl Writer {
@@ -151,7 +151,7 @@ impl Writer {
             };
             if matches!(order, Some(Order::Append(_, _, None))) && !self.is_awaited() {
                 // A note ends the wait, as replies depend on it.
-                std::thread::park_timeout(GATHERING);
+                runtime::thread::park_timeout(GATHERING);
             }
             let done = self.obey_all(order, inbox);
             if let Some(done) = done.or_else(|| self.await_company(inbox)) {
@@ -190,7 +190,7 @@ impl Writer {
             self.group_commit.meet();
             return Ok(Some(order));
         }
-        match inbox.recv_timeout(self.timeout()) {
+        match runtime::thread::receive_within(inbox, self.timeout()) {
             Ok(order) => Ok(Some(order)),
             Err(RecvTimeoutError::Timeout) => Ok(None),
             Err(RecvTimeoutError::Disconnected) => Err(RecvError),
@@ -203,7 +203,7 @@ impl Writer {
         while self.syncs_always()
             && let Some(timeout) = self.delay_for_more()
         {
-            if let Ok(order) = inbox.recv_timeout(timeout) {
+            if let Ok(order) = runtime::thread::receive_within(inbox, timeout) {
                 let done = self.obey_all(Some(order), inbox);
                 if done.is_some() {
                     return done;

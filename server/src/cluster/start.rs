@@ -81,7 +81,7 @@ impl Node {
         let thread = std::thread::Builder::new().name("darter-bus".into());
         let started = thread
             .spawn(run)
-            .and_then(|_| started.recv().unwrap_or(Ok(())));
+            .and_then(|_| runtime::thread::receive(&started).unwrap_or(Ok(())));
         started.map_err(|error| format!("Can't start the cluster bus: {error}"))
     }
 }
@@ -146,6 +146,6 @@ pub(crate) fn stop(process: &Process) {
         let (sender, done) = mpsc::channel();
         exchange.tell_bus(ToBus::Stop(sender));
         // The wait ends when the sender is dropped.
-        let _ = done.recv_timeout(TIMEOUT);
+        let _ = runtime::thread::receive_within(&done, TIMEOUT);
     }
 }

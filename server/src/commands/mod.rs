@@ -36,7 +36,7 @@ use engine::command::table::{CommandTable, Mode, RenameError, install, install_c
 use crate::config::directive::{Directive, Fatal};
 
 /// All commands of the server. DUMP, RESTORE and others that run on shards are defined in the persistence crate.
-const FAMILIES: &[&[&Command]] = &[
+pub const FAMILIES: &[&[&Command]] = &[
     about::FAMILY,
     &[&acl::ACL],
     &[&client::CLIENT],

@@ -32,14 +32,12 @@ pub struct Allocations {
 /// Published memory use of a thread that is not a core. It is dropped when the thread ends, which publishes the last changes.
 struct Teller {
     rest: Arc<AtomicI64>,
-    published: i64,
 }
 
 impl Teller {
     fn tell(&mut self) {
-        let allocated = allocator::thread_allocated();
-        let news = allocated - std::mem::replace(&mut self.published, allocated);
-        self.rest.fetch_add(news, Ordering::Relaxed);
+        self.rest
+            .fetch_add(allocator::take_growth(), Ordering::Relaxed);
     }
 }
 
@@ -92,9 +90,13 @@ impl Allocations {
         TELLER.with_borrow_mut(|teller| {
             let new = || Teller {
                 rest: self.rest.clone(),
-                published: 0,
             };
-            teller.get_or_insert_with(new).tell();
+            let teller = teller.get_or_insert_with(new);
+            // Simulated threads of several servers share a real one.
+            if !Arc::ptr_eq(&teller.rest, &self.rest) {
+                teller.rest = self.rest.clone();
+            }
+            teller.tell();
         });
     }
 }

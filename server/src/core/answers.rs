@@ -27,7 +27,7 @@ impl ServerCore {
     }
 
     /// Handles the answer to an earlier request.
-    pub fn take_answer(&mut self, answer: Answer) {
+    pub(crate) fn take_answer(&mut self, answer: Answer) {
         match answer {
             Answer::Block(block) => {
                 let CoreContext {

@@ -87,13 +87,4 @@ impl ServerCore {
             work(self);
         }
     }
-
-    /// True if this core waits for a thread, a snapshot, a sync of the log, or the loading of a file.
-    pub fn awaits_files(&self) -> bool {
-        !self.context.tasks.background.is_empty()
-            || self.snapshot.is_saving()
-            || self.log.awaits_disk(&self.context)
-            || self.context.process.append_only.journal.has_gap()
-            || self.context.process.loading.is_under_way()
-    }
 }

@@ -3,10 +3,13 @@
 
 use engine::resp::reply::ReplyWriter;
 use std::sync::OnceLock;
-use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
+use std::time::Duration;
 
 use engine::shard::meter::Clock;
 use engine::time::{SteadyMillis, UnixMillis};
+use runtime::clock::{Instant, is_simulated, nanos, uptime};
+
+pub use runtime::clock::since_epoch;
 
 /// Writes a time since 1970 in the format of TIME.
 pub(crate) fn write_time(reply: &mut ReplyWriter<'_>, since: Duration) {
@@ -17,14 +20,7 @@ pub(crate) fn write_time(reply: &mut ReplyWriter<'_>, since: Duration) {
 
 /// Returns the cheapest reliable clock of this machine.
 pub fn clock() -> Clock {
-    static CHOICE: OnceLock<Clock> = OnceLock::new();
-    *CHOICE.get_or_init(|| {
-        if is_counter_even() {
-            counter
-        } else {
-            monotonic
-        }
-    })
+    if is_counter_even() { counter } else { nanos }
 }
 
 /// Name of the clock in INFO.
@@ -36,11 +32,6 @@ pub fn name(rate: &Rate) -> String {
     }
 }
 
-fn monotonic() -> u64 {
-    static START: OnceLock<Instant> = OnceLock::new();
-    START.get_or_init(Instant::now).elapsed().as_nanos() as u64
-}
-
 #[cfg(target_arch = "x86_64")]
 fn counter() -> u64 {
     // SAFETY: every x86-64 processor has this instruction, and no known kernel forbids it to programs.
@@ -49,17 +40,18 @@ fn counter() -> u64 {
 
 #[cfg(not(target_arch = "x86_64"))]
 fn counter() -> u64 {
-    monotonic()
+    nanos()
 }
 
 /// True if the kernel itself uses the counter as its clock source. It does so only if the counter runs evenly on all cores.
 fn is_counter_even() -> bool {
     static EVEN: OnceLock<bool> = OnceLock::new();
     const SOURCE: &str = "/sys/devices/system/clocksource/clocksource0/current_clocksource";
-    *EVEN.get_or_init(|| {
-        let kernel = std::fs::read_to_string(SOURCE).unwrap_or_default();
-        cfg!(target_arch = "x86_64") && kernel.trim() == "tsc"
-    })
+    !is_simulated()
+        && *EVEN.get_or_init(|| {
+            let kernel = std::fs::read_to_string(SOURCE).unwrap_or_default();
+            cfg!(target_arch = "x86_64") && kernel.trim() == "tsc"
+        })
 }
 
 /// Length of the clock's unit. Both clocks are read at the start, and again for each calculation.
@@ -85,13 +77,6 @@ impl Rate {
     }
 }
 
-/// Wall-clock time since 1970, in microseconds or better. The time of a tick only has milliseconds.
-#[inline]
-pub fn since_epoch() -> Duration {
-    let since = SystemTime::now().duration_since(UNIX_EPOCH);
-    since.unwrap_or_default()
-}
-
 /// Wall-clock time since 1970 in milliseconds.
 #[inline]
 pub fn unix_now() -> UnixMillis {
@@ -103,9 +88,7 @@ pub fn unix_now() -> UnixMillis {
 pub fn steady_now() -> SteadyMillis {
     /// Timestamps of 0 mean "never", so the clock starts at one day.
     const DAY: i64 = 24 * 3600 * 1000;
-    static START: OnceLock<Instant> = OnceLock::new();
-    let since = START.get_or_init(Instant::now).elapsed();
-    SteadyMillis(DAY + since.as_millis() as i64)
+    SteadyMillis(DAY + uptime().as_millis() as i64)
 }
 
 #[cfg(test)]

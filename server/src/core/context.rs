@@ -107,11 +107,6 @@ impl CoreContext {
         self.engine.profile.slots.fill(Default::default());
     }
 
-    /// True if there are pending messages for other cores.
-    pub fn has_mail_to_send(&self) -> bool {
-        !self.outgoing.mail.is_empty() || self.engine.has_outgoing()
-    }
-
     /// Takes back a buffer that was sent, for reuse.
     pub fn reuse(&mut self, buffer: Vec<u8>) {
         let has_limit = self.settings.memory.maxmemory.bytes() > 0;

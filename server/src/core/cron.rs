@@ -6,7 +6,8 @@ use crate::monitoring::latency::{end_timing, start_timing};
 use engine::order::ShardId;
 use engine::time::SteadyMillis;
 use runtime::allocator::{self, Retention};
-use std::time::{Duration, Instant};
+use runtime::clock::Instant;
+use std::time::Duration;
 
 /// Maximum time by which background work delays a tick.
 const SLICE: Duration = Duration::from_micros(250);

@@ -11,8 +11,9 @@ use engine::order::ShardId;
 use engine::shard::defrag::ShardPass;
 use engine::time::SteadyMillis;
 use runtime::allocator::{self, Compaction};
+use runtime::clock::Instant;
 use std::sync::atomic::{AtomicU8, AtomicU16, AtomicU64, Ordering};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 /// Shortest slice. A core that is awake anyway runs it after its replies, in less time than a client needs for its next request.
 const SHORTEST: Duration = Duration::from_micros(25);

@@ -1,12 +1,13 @@
 //! Keeps `maxmemory`: at the end of a tick, a core requests turns of all shards, takes its own, and has the others take theirs.
 //! [`engine::shard::eviction`] chooses the shards and the keys.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use engine::command::error::CommandError;
 use engine::order::ShardId;
 use engine::shard::eviction::Room;
 use engine::time::SteadyMillis;
+use runtime::clock::Instant;
 
 use super::ServerCore;
 use super::context::CoreContext;
@@ -115,7 +116,7 @@ impl ServerCore {
     /// Publishes the growth of the data, and evicts keys if it exceeds `maxmemory`. `visit` lets a sleeping core take its turns on
     /// this thread, and returns false if that core has to be woken instead.
     #[inline]
-    pub fn make_room(&mut self, visit: &dyn Fn(ShardId) -> bool) {
+    pub(crate) fn make_room(&mut self, visit: &dyn Fn(ShardId) -> bool) {
         let (shard, evictor) = (self.context.engine.shard(), &self.evictor);
         shard.publish_growth();
         let is_busy = evictor.has_more || evictor.was_over_limit || evictor.has_waiting_writers;

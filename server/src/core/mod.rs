@@ -1,14 +1,7 @@
 //! Server logic of one core, without its sockets. The input is bytes from clients and messages from other cores; the output is
-//! replies and messages. The runtime moves both, and tests drive a core by hand.
+//! replies and messages. Only the [driver](crate::driver) moves them, and calls the steps of a tick.
 //!
-//! Steps of a tick:
-//! 1. [`ServerCore::begin_tick`] with the logical time, taken after the completions were reaped,
-//! 2. messages of cores: [`ServerCore::take_request`] in timestamp order, [`ServerCore::take_answer`],
-//! 3. clients: [`ServerCore::receive`] and related methods,
-//! 4. [`ServerCore::end_tick`], after which the caller sends the messages of [`ServerCore::take_mail`] to other cores,
-//! 5. [`ServerCore::take_output`]: the output goes to the sockets only after those messages were sent.
-//!
-//! Invariant: step 3 is skipped while messages wait for room in the mesh.
+//! Invariant: no client is served while messages wait for room in the mesh.
 
 pub mod allocations;
 mod answers;
@@ -40,7 +33,7 @@ pub(crate) mod tasks;
 #[cfg(test)]
 pub(crate) mod testing;
 pub(crate) mod tick_time;
-pub mod visit;
+pub(crate) mod visit;
 pub mod waiting;
 pub mod workers;
 
@@ -107,7 +100,7 @@ pub struct ServerCore {
 
 impl ServerCore {
     /// Creates the core of shard `me`.
-    pub fn new(me: ShardId, process: Arc<Process>, settings: Arc<Settings>) -> Self {
+    pub(crate) fn new(me: ShardId, process: Arc<Process>, settings: Arc<Settings>) -> Self {
         process.append_only.set_settings(&settings);
         process.replication.set_settings(&settings.replication);
         let mut context = CoreContext::new(me, process, settings);
@@ -139,7 +132,7 @@ impl ServerCore {
     }
 
     /// Starts a tick at logical time `logical`. `now` and `steady` are the current wall-clock and monotonic time.
-    pub fn begin_tick(&mut self, logical: Stamp, now: UnixMillis, steady: SteadyMillis) {
+    pub(crate) fn begin_tick(&mut self, logical: Stamp, now: UnixMillis, steady: SteadyMillis) {
         let context = &mut self.context;
         context.clock.logical = logical;
         (context.now, context.steady) = (now, steady);
@@ -163,7 +156,7 @@ impl ServerCore {
 
     /// Continues a tick at a later logical time, after the messages that precede it. They may have changed what
     /// [`Self::begin_tick`] derives.
-    pub fn continue_tick(&mut self, logical: Stamp, had_messages: bool) {
+    pub(crate) fn continue_tick(&mut self, logical: Stamp, had_messages: bool) {
         if had_messages {
             self.begin_tick(logical, self.context.now, self.context.steady);
             self.log.journaling.learn(&self.context);
@@ -175,7 +168,7 @@ impl ServerCore {
 
     /// Handles the next request of a core in the global order. This core sends requests to itself, too. `adopt` takes over the
     /// socket of a client that arrives from another core.
-    pub fn take_request(
+    pub(crate) fn take_request(
         &mut self,
         tag: Tag,
         request: Request,
@@ -220,16 +213,9 @@ impl ServerCore {
         context.engine.run_block(tag, block, context.now);
     }
 
-    /// Ends a tick: runs background work in its time slice, resumes clients that may continue, and publishes side effects.
-    pub fn end_tick(&mut self) {
-        self.work_on();
-        self.make_room(&|_| false);
-        self.conclude_tick();
-    }
-
-    /// The first half of [`ServerCore::end_tick`], after which no client is served. Deliveries may follow.
+    /// Runs background work in its time slice, and resumes the clients that may continue. Deliveries may follow.
     #[inline]
-    pub fn work_on(&mut self) {
+    pub(crate) fn work_on(&mut self) {
         self.run_cron();
         modules::run(self, |module| module.before_clients);
         self.serve_ready();
@@ -239,9 +225,9 @@ impl ServerCore {
         modules::run(self, |module| module.after_clients);
     }
 
-    /// The second half of [`ServerCore::end_tick`].
+    /// Ends a tick before its flush: passes its writes to the log.
     #[inline]
-    pub fn conclude_tick(&mut self) {
+    pub(crate) fn conclude_tick(&mut self) {
         self.record_effects();
         modules::run(self, |module| module.before_flush);
         self.context.statistics.counts.ticks += 1;
@@ -268,7 +254,7 @@ impl ServerCore {
     }
 
     /// Passes the pending messages for other cores to `send`.
-    pub fn take_mail(&mut self, mut send: impl FnMut(ShardId, Mail)) {
+    pub(crate) fn take_mail(&mut self, mut send: impl FnMut(ShardId, Mail)) {
         let context = &mut self.context;
         borrowing::note_flush(context);
         let (log, state) = (
@@ -291,17 +277,17 @@ impl ServerCore {
 
     /// Wakes the cores whose output has waited for this tick. To be called after the flush.
     #[inline]
-    pub fn wake_waiting_cores(&mut self) {
+    pub(crate) fn wake_waiting_cores(&mut self) {
         self.log.journaling.wake_waiting(&self.context.process);
     }
 
     /// True if this core has more work at once, without further input.
-    pub fn has_work(&self) -> bool {
+    pub(crate) fn has_work(&self) -> bool {
         self.cron.has_more() || self.evictor.has_more() || modules::has_work(self)
     }
 
     /// True if output that has waited for other cores or for the disk can leave now.
-    pub fn has_output_to_release(&self) -> bool {
+    pub(crate) fn has_output_to_release(&self) -> bool {
         self.log.has_output_to_release(&self.context)
     }
 }

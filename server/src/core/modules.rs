@@ -10,7 +10,7 @@
 use super::ServerCore;
 use crate::sessions::Connection;
 use engine::time::SteadyMillis;
-use std::time::Instant;
+use runtime::clock::Instant;
 
 /// All modules, in the order in which each step calls them.
 const MODULES: [Module; 18] = [

@@ -21,7 +21,7 @@ use std::time::Duration;
 
 impl ServerCore {
     /// Passes all actions on sockets that may happen now to `act`. The messages of this tick must have been sent before.
-    pub fn take_output(&mut self, mut act: impl FnMut(Output)) {
+    pub(crate) fn take_output(&mut self, mut act: impl FnMut(Output)) {
         self.replication.note_applied(&mut self.context);
         let disk_wait = self.log.disk_wait(&self.context);
         let awaits_replicas = self.replication.holds_output(&self.context);

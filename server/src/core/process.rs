@@ -1,9 +1,9 @@
 //! State shared by all cores: constants of the process, shared counters, and the shared state of the server's features.
 
 use parking_lot::{Mutex, MutexGuard};
+use runtime::clock::Instant;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock};
-use std::time::Instant;
 
 use engine::key::placement::Placement;
 use engine::keyspace::key::HashSeed;

@@ -1,9 +1,8 @@
 //! Times of a tick that only few modules read.
 
-use std::time::Instant;
-
 use engine::order::Stamp;
 use engine::time::UnixMillis;
+use runtime::clock::Instant;
 
 /// Times of a tick beside the wall-clock and monotonic time of [`super::ServerCore`].
 pub(crate) struct TickTime {

@@ -2,7 +2,7 @@
 //! [`runtime::lending`]).
 //!
 //! It is the beginning of the tick that the core would run if it were woken: the same logical time is taken, and the same
-//! messages run in the same order. It ends with those steps of [`ServerCore::end_tick`] that have to precede the answers.
+//! messages run in the same order. It ends with those steps of a tick that have to precede the answers.
 //! Clients, sockets, scripts and periodic work are left to the core's own thread.
 
 use super::ServerCore;
@@ -16,7 +16,7 @@ use engine::time::SteadyMillis;
 
 impl ServerCore {
     /// Runs a request that a visitor or borrower may run. Answers for the core's own clients stay in its mail.
-    pub fn take_brief(&mut self, tag: Tag, request: Request) {
+    pub(crate) fn take_brief(&mut self, tag: Tag, request: Request) {
         match request {
             Request::Block(block) => self.run_block(tag, block),
             Request::TellLog => self.log.request_shipment(),
@@ -25,8 +25,8 @@ impl ServerCore {
         notify_readers(&mut self.context, None);
     }
 
-    /// Ends a visit, in place of [`ServerCore::end_tick`].
-    pub fn end_visit(&mut self) {
+    /// Ends a visit.
+    pub(crate) fn end_visit(&mut self) {
         self.make_room_in_visit();
         publish_script_traces(self, None);
         self.publish_effects();
@@ -36,7 +36,7 @@ impl ServerCore {
     }
 
     /// True if a visit has left work that can't wait until `planned`, when the core wakes up by itself.
-    pub fn needs_owner_before(&self, planned: SteadyMillis) -> bool {
+    pub(crate) fn needs_owner_before(&self, planned: SteadyMillis) -> bool {
         let has_output =
             !self.context.outgoing.dirty.is_empty() || !self.context.outgoing.output.is_empty();
         has_output
@@ -49,7 +49,7 @@ impl ServerCore {
 }
 
 /// True if a visitor may run `request`. `words` counts the words of all requests of the visit.
-pub fn is_brief(context: &CoreContext, request: &Request, words: &mut usize) -> bool {
+pub(crate) fn is_brief(context: &CoreContext, request: &Request, words: &mut usize) -> bool {
     let Request::Block(block) = request else {
         return matches!(request, Request::TellLog) && !context.process.is_shutting_down();
     };

@@ -46,12 +46,11 @@ impl Workers {
             }
         }
         let (idle, niceness) = (Arc::downgrade(&self.idle), self.niceness);
-        let thread = std::thread::Builder::new().name("darter-files".into());
         let begin = move || {
             processors::yield_to_others(niceness);
             work(job, &idle)
         };
-        thread.spawn(begin).map(drop)
+        runtime::thread::spawn("darter-files", begin).map(drop)
     }
 }
 
@@ -68,7 +67,9 @@ fn work(mut job: Job, idle: &Weak<Idle>) {
         idle.lock().push(sender);
         drop(idle);
         // The channel closes when the process ends and drops the list of idle threads.
-        let Ok(next) = jobs.recv() else { return };
+        let Ok(next) = runtime::thread::receive(&jobs) else {
+            return;
+        };
         job = next;
     }
 }

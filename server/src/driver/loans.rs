@@ -7,11 +7,12 @@
 //!
 //! Invariant: all lenders have ended their visit, and have flushed, before the borrower flushes or replies.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use engine::order::ShardId;
 use engine::order::borrowing::{Borrowed, Errand, LoanRole};
 use engine::order::core::Core;
+use runtime::clock::Instant;
 use runtime::event_loop::CoreId;
 use runtime::lending::{Lent, Peers, Taking};
 use runtime::net::NetOps;

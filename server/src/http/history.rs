@@ -1,10 +1,11 @@
 //! The last minutes for the charts. The server keeps them, so that a page shows an incident that began before it was opened.
 
 use std::collections::{BTreeMap, VecDeque};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use engine::shard::meter::Spread;
 use runtime::allocator;
+use runtime::clock::Instant;
 use runtime::load::ThreadTimes;
 
 use crate::core::context::CoreContext;

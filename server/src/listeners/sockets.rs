@@ -5,9 +5,10 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::os::fd::{AsRawFd, OwnedFd};
 use std::path::Path;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use crate::config::Settings;
+use runtime::clock::Instant;
 use runtime::net::ListenerKind;
 use runtime::net::socket::{open_own_tcp, open_tcp, open_unix};
 
@@ -200,7 +201,7 @@ fn open_awaited_tcp(at: SocketAddr, count: usize, backlog: u32) -> io::Result<Ve
     loop {
         match open_tcp(at, count, backlog) {
             Err(error) if error.kind() == io::ErrorKind::AddrInUse && Instant::now() < end => {
-                std::thread::sleep(Duration::from_millis(2));
+                runtime::thread::sleep(Duration::from_millis(2));
             }
             outcome => return outcome,
         }

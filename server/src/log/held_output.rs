@@ -14,9 +14,9 @@ use crate::aof::orders::Order;
 use crate::core::context::CoreContext;
 use crate::core::output::Output;
 use engine::order::{LogPosition, Stamp};
+use runtime::clock::Instant;
 use runtime::net::ConnId;
 use std::collections::VecDeque;
-use std::time::Instant;
 
 /// Output that waits.
 #[derive(Default)]

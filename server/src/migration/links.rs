@@ -1,7 +1,8 @@
 //! Pool of idle connections to other servers. Reuse makes it faster to move many keys with one MIGRATE each.
 
 use parking_lot::Mutex;
-use std::time::{Duration, Instant};
+use runtime::clock::Instant;
+use std::time::Duration;
 
 use super::target::Link;
 use crate::migration::options::{Address, MigrateOptions};

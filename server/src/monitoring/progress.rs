@@ -1,9 +1,10 @@
 //! Progress of long work: loads, snapshots, rewrites and full syncs. INFO and the log show the same estimate.
 
 use std::fmt;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use engine::order::ShardId;
+use runtime::clock::Instant;
 
 use crate::core::context::CoreContext;
 use crate::core::process::Process;

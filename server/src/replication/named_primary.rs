@@ -20,11 +20,12 @@ pub(super) mod watch;
 use std::io::{self, ErrorKind, Write};
 use std::net::{IpAddr, Ipv4Addr, SocketAddr, UdpSocket};
 use std::sync::mpsc::{RecvTimeoutError, channel};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use data::resp::value::Value;
 use data::resp::value_reader::ValueLimits;
 use engine::resp::reply::{Protocol, ReplyWriter};
+use runtime::clock::Instant;
 
 use crate::config::Settings;
 use crate::config::topic::replication::{Primary, SentinelGroup};
@@ -165,7 +166,7 @@ fn settled_primary(sentinels: &Sentinels, settings: &Settings) -> Result<Named, 
     let mut named = ask_all(sentinels)?;
     let end = Instant::now() + TIMEOUT;
     while named.is_failing && is_named(&named, settings) && Instant::now() < end {
-        std::thread::sleep(PAUSE);
+        runtime::thread::sleep(PAUSE);
         named = ask_all(sentinels).unwrap_or(named);
     }
     Ok(named)
@@ -200,7 +201,10 @@ fn ask_all(Sentinels { group, login }: &Sentinels) -> Result<Named, String> {
     drop(sender);
     let (mut named, mut why) = (Vec::new(), "no answer in time".to_owned());
     while named.len() * 2 <= group.sentinels.len() {
-        match answers.recv_timeout(end.saturating_duration_since(Instant::now())) {
+        match runtime::thread::receive_within(
+            &answers,
+            end.saturating_duration_since(Instant::now()),
+        ) {
             Ok(Ok(answer)) => named.push(answer),
             Ok(Err(reason)) => why = reason,
             Err(RecvTimeoutError::Timeout | RecvTimeoutError::Disconnected) => break,
@@ -226,7 +230,7 @@ fn ask_until(
         if answer.is_ok() || Instant::now() + PAUSE >= end {
             return answer;
         }
-        std::thread::sleep(PAUSE);
+        runtime::thread::sleep(PAUSE);
     }
 }
 

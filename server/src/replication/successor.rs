@@ -3,9 +3,9 @@
 //! The server sends what an operator would: `SENTINEL FAILOVER` to a Sentinel, or `CLUSTER FAILOVER` to a replica. Both pause writes
 //! until the replica has all of them, so there is no further protocol, and a cluster's replica may be a redis-server.
 
+use runtime::thread::sleep;
 use std::cmp::Reverse;
-use std::thread::sleep;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use data::resp::value::Value;
 
@@ -13,6 +13,7 @@ use super::named_primary::{Login, Peer, Sentinels, field, has_flag, shown};
 use crate::config::Settings;
 use crate::config::topic::replication::Primary as Address;
 use crate::core::process::Process;
+use runtime::clock::Instant;
 
 /// Pause between two checks of the progress.
 const POLL: Duration = Duration::from_millis(20);

@@ -10,8 +10,9 @@
 use std::io;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
+use runtime::clock::Instant;
 use rustix::process::{Pid, Signal, getppid, set_parent_process_death_signal};
 
 use super::orphans;
@@ -111,7 +112,7 @@ impl ChildSentinel {
                 pause = FIRST_PAUSE;
             }
             tracing::warn!("The Sentinel has failed ({why}); it is started again in {pause:?}");
-            std::thread::sleep(pause);
+            runtime::thread::sleep(pause);
             pause = (pause * 2).min(LONGEST_PAUSE);
         }
         tracing::warn!("The Sentinel was shut down; it starts again with this server");

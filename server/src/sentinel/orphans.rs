@@ -54,7 +54,7 @@ pub(crate) fn reap_orphans() -> Result<(), String> {
     let reap = || {
         loop {
             while reap_one() {}
-            std::thread::sleep(PAUSE);
+            runtime::thread::sleep(PAUSE);
         }
     };
     let thread = std::thread::Builder::new().name("darter-orphans".into());

@@ -224,7 +224,7 @@ impl ServerCore {
         }
     }
 
-    /// Sends the clients that are ready to leave to their new cores. To be called between [`ServerCore::end_tick`] and the flush.
+    /// Sends the clients that are ready to leave to their new cores. To be called just before the flush.
     /// `detach` is [`runtime::net::NetOps::detach`].
     #[inline]
     pub fn send_off_clients(&mut self, mut detach: impl FnMut(ConnId) -> Detachment) {

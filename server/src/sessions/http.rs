@@ -5,7 +5,8 @@ use super::Connection;
 use crate::core::context::CoreContext;
 use engine::command::args::Args;
 use parking_lot::Mutex;
-use std::time::{Duration, Instant};
+use runtime::clock::Instant;
+use std::time::Duration;
 
 /// Minimum time between two log messages about such connections, as a web page may open thousands of them.
 const REPORT_PERIOD: Duration = Duration::from_secs(60);

@@ -36,9 +36,4 @@ impl CoreSnapshots {
         self.has_more = self.decode_some(context) || walks;
         self.save_after_flush(context);
     }
-
-    /// True while a snapshot that this core started is being written.
-    pub(crate) fn is_saving(&self) -> bool {
-        !self.saving.is_empty()
-    }
 }

@@ -5,7 +5,8 @@ use crate::core::context::CoreContext;
 use engine::shard::Shard;
 use persistence::snapshot::batch::{Batch, Loaded};
 use runtime::allocator::thread_allocated;
-use std::time::{Duration, Instant};
+use runtime::clock::Instant;
+use std::time::Duration;
 
 /// Maximum duration of decoding in a tick. Clients may wait that long for a reply, but most of their commands are refused
 /// during a load anyway.

@@ -272,7 +272,7 @@ impl<'p> Router<'p> {
                 self.send_own(shard)?;
             }
         }
-        std::thread::sleep(Duration::from_micros(pause));
+        runtime::thread::sleep(Duration::from_micros(pause));
         Ok(())
     }
 

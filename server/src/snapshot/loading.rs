@@ -3,10 +3,12 @@
 //! One thread reads the file. Every core decodes the batches of its own shard in between the work for its clients. Most
 //! commands are refused meanwhile, unless clients are served from the old data.
 
-use parking_lot::{Condvar, Mutex, MutexGuard};
+use parking_lot::{Mutex, MutexGuard};
+use runtime::clock::Instant;
+use runtime::thread::Condvar;
 use std::collections::VecDeque;
 use std::sync::atomic::{AtomicBool, AtomicU8, AtomicU64, AtomicUsize, Ordering};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use engine::order::ShardId;
 use persistence::snapshot::LoadFault;
@@ -118,7 +120,7 @@ impl Loading {
             queues: (0..cores).map(|_| Mutex::default()).collect(),
             waiting: AtomicUsize::new(0),
             fault: Mutex::default(),
-            decoded: Condvar::new(),
+            decoded: Condvar::default(),
             counts: Counts::default(),
             before: AtomicU64::new(0),
             progress: AtomicU64::new(0),

@@ -15,13 +15,13 @@
 use std::io::ErrorKind;
 use std::path::Path;
 use std::sync::Arc;
-use std::time::Instant;
 
 use engine::shard::DbIndex;
 use persistence::aof::manifest::Manifest;
 use persistence::snapshot::LoadFault;
 use persistence::snapshot::batch::Duplicates;
 use replication::members::stored::{Note, Notes};
+use runtime::clock::Instant;
 
 use crate::aof::{self, load::LogEnd};
 use crate::config::Settings;

@@ -176,7 +176,8 @@ fn start_writer(
     let (process, me, for_thread) = (context.process.clone(), context.me(), transfer.clone());
     let work = move || {
         // The thread frees buffers that cores have allocated, so it reports its memory use after each chunk.
-        let mut chunks = chunks.iter().inspect(|_| process.allocations.note_thread());
+        let chunks = std::iter::from_fn(|| runtime::thread::receive(&chunks).ok());
+        let mut chunks = chunks.inspect(|_| process.allocations.note_thread());
         let (disk, destination) = (&*process.disk, job.destination);
         let outcome = writer::write(disk, destination, &header, &mut chunks, &for_thread);
         for_thread.end(outcome);

@@ -1,9 +1,10 @@
 //! The process's record of its snapshots: the running one, and results of earlier ones.
 
 use parking_lot::Mutex;
+use runtime::clock::Instant;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use engine::order::ShardId;
 use engine::time::{SteadyMillis, UnixMillis};

@@ -8,9 +8,10 @@ use crate::core::context::CoreContext;
 use crate::log::shipping::waits_for_disk;
 use crate::tier;
 use engine::time::SteadyMillis;
+use runtime::clock::Instant;
 use runtime::run_delay::RunDelay;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 /// Slice while clients are served. Deliberately one chunk, although a core could make several chunks of a long string in that
 /// time. The writer thread would otherwise be busy without pauses. On a machine with two processors the system would then leave

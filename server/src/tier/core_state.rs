@@ -1,9 +1,10 @@
 //! A core's work for its tier in each tick.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use engine::shard::tiering::{Fill, Offloading, Policy};
 use engine::time::SteadyMillis;
+use runtime::clock::Instant;
 
 use super::deferred_reads::DeferredReads;
 use super::holds_data;

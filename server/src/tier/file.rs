@@ -13,8 +13,25 @@ use rustix::fs::{FallocateFlags, Mode, OFlags};
 
 use crate::config::settings::Settings;
 
+/// The place of a shard's cold values.
+#[derive(Clone)]
+pub struct Storage {
+    pub(super) contents: Arc<dyn TierFile>,
+    /// The same contents, if the kernel can read them without a thread of ours.
+    pub(super) on_disk: Option<Arc<DiskFile>>,
+}
+
+impl From<Arc<dyn TierFile>> for Storage {
+    fn from(contents: Arc<dyn TierFile>) -> Self {
+        Storage {
+            contents,
+            on_disk: None,
+        }
+    }
+}
+
 /// The file of one shard.
-pub(crate) struct DiskFile {
+pub(super) struct DiskFile {
     pub(super) file: Arc<File>,
     /// False if the file system refuses direct I/O.
     pub(super) is_direct: bool,
@@ -22,7 +39,7 @@ pub(crate) struct DiskFile {
 }
 
 /// Creates a file for each core; none without `tier-dir`. Errors: a line for the operator.
-pub(crate) fn create_all(settings: &Settings, cores: u16) -> Result<Vec<Arc<DiskFile>>, String> {
+pub(crate) fn create_all(settings: &Settings, cores: u16) -> Result<Vec<Storage>, String> {
     if let Some((_, why)) = settings.conflict_with_tier() {
         return Err(format!("Can't start: {why}"));
     }
@@ -53,7 +70,11 @@ pub(crate) fn create_all(settings: &Settings, cores: u16) -> Result<Vec<Arc<Disk
             "The file system of tier-dir refuses direct I/O, so the system caches cold values outside maxmemory"
         );
     }
-    Ok(files)
+    let storage = |file: Arc<DiskFile>| Storage {
+        contents: file.clone(),
+        on_disk: Some(file),
+    };
+    Ok(files.into_iter().map(storage).collect())
 }
 
 fn open_nameless(folder: &Path) -> io::Result<OwnedFd> {

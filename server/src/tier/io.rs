@@ -1,6 +1,7 @@
 //! Runs the jobs of a core's tier: reads are passed to the kernel, and all else to threads. A write that allocates blocks would
 //! need a thread of the kernel anyway.
 
+use std::fs::File;
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::{Arc, mpsc};
 
@@ -8,7 +9,7 @@ use engine::shard::Shard;
 use engine::tier::{Done, Job};
 use runtime::net::{NetOps, ReadEnd};
 
-use super::file::DiskFile;
+use super::file::Storage;
 use super::pool::Owner;
 use crate::core::ServerCore;
 use crate::core::context::CoreContext;
@@ -24,18 +25,19 @@ pub(crate) struct TierIo {
     results: mpsc::Receiver<Done>,
     on_threads: usize,
     in_kernel: usize,
-    /// False if all reads need threads.
-    has_kernel_reads: bool,
+    /// The file from which the kernel reads. None if all reads need threads.
+    kernel_file: Option<Arc<File>>,
 }
 
 impl TierIo {
-    /// Gives `core` a tier in `file`.
-    pub(crate) fn open(core: &mut ServerCore, file: Arc<DiskFile>) -> Box<TierIo> {
-        super::open(core, file.clone());
+    /// Gives `core` a tier in `storage`.
+    pub(crate) fn open(core: &mut ServerCore, storage: Storage) -> Box<TierIo> {
+        super::open(core, storage.contents.clone());
         let ((sender, results), process) = (mpsc::channel(), core.context.process.clone());
-        process.tier.is_direct.store(file.is_direct, Relaxed);
+        let is_direct = storage.on_disk.as_ref().is_some_and(|it| it.is_direct);
+        process.tier.is_direct.store(is_direct, Relaxed);
         let owner = Owner {
-            file,
+            file: storage.contents,
             results: sender,
             process,
             core: core.context.me(),
@@ -45,20 +47,23 @@ impl TierIo {
             results,
             on_threads: 0,
             in_kernel: 0,
-            has_kernel_reads: false,
+            kernel_file: storage.on_disk.map(|it| it.file.clone()),
         })
     }
 
     /// Chooses the way of reading, once the core has its sockets.
     pub(crate) fn start(&mut self, context: &mut CoreContext, ops: &mut NetOps) {
-        if let Err(error) = ops.prepare_reads(&self.owner.file.file) {
+        let Some(file) = &self.kernel_file else {
+            return;
+        };
+        if let Err(error) = ops.prepare_reads(file) {
+            self.kernel_file = None;
             if !context.process.tier.reads_on_threads.swap(true, Relaxed) {
                 tracing::info!(
                     "Cold values are read by threads, which is slower. Linux AIO is not available for tier-dir: {error}"
                 );
             }
         } else if let Some(tier) = &mut context.engine.shard().tier {
-            self.has_kernel_reads = true;
             tier.set_depth(if ops.is_on_epoll() {
                 AIO_DEPTH
             } else {
@@ -98,12 +103,12 @@ impl TierIo {
         while let Some(tier) = &mut shard.tier
             && let Some(job) = tier.next_job()
         {
-            match job {
-                Job::Read(read) if self.has_kernel_reads => {
+            match (job, &self.kernel_file) {
+                (Job::Read(read), Some(file)) => {
                     self.in_kernel += 1;
-                    ops.read_file(self.owner.file.file.clone(), read);
+                    ops.read_file(file.clone(), read);
                 }
-                job => self.run_on_thread(shard, job),
+                (job, _) => self.run_on_thread(shard, job),
             }
         }
     }

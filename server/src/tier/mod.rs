@@ -23,6 +23,7 @@ use engine::tier::TierFile;
 use persistence::tier::CODEC;
 
 pub(crate) use core_state::CoreTier;
+pub use file::Storage;
 
 use crate::core::ServerCore;
 use crate::core::context::CoreContext;
@@ -56,7 +57,7 @@ pub(crate) const MODULE: Module = Module {
 };
 
 /// Gives a new core its tier. The caller runs the jobs of the shard from now on.
-pub fn open(core: &mut ServerCore, file: Arc<dyn TierFile>) {
+fn open(core: &mut ServerCore, file: Arc<dyn TierFile>) {
     core.context
         .engine
         .shard()

@@ -5,10 +5,10 @@ use std::collections::VecDeque;
 use std::sync::{Arc, OnceLock, mpsc};
 
 use engine::order::ShardId;
-use engine::tier::{Done, Job};
-use parking_lot::{Condvar, Mutex};
+use engine::tier::{Done, Job, TierFile};
+use parking_lot::Mutex;
+use runtime::thread::Condvar;
 
-use super::file::DiskFile;
 use crate::core::process::Process;
 use crate::launch::shard_count::available_threads;
 
@@ -17,7 +17,7 @@ const USUAL_THREADS: u64 = 12;
 
 /// The file of a core, and the way back for the results of its jobs.
 pub(super) struct Owner {
-    pub(super) file: Arc<DiskFile>,
+    pub(super) file: Arc<dyn TierFile>,
     pub(super) results: mpsc::Sender<Done>,
     pub(super) process: Arc<Process>,
     pub(super) core: ShardId,
@@ -60,9 +60,9 @@ impl Pool {
         };
         let mut queue = lane.queue.lock();
         if queue.jobs.len() >= queue.idle && queue.threads < max_threads.max(1) {
-            let thread = std::thread::Builder::new().name("darter-tier".into());
             let lane = lane.clone();
-            queue.threads += u64::from(thread.spawn(move || lane.work()).is_ok());
+            let thread = runtime::thread::spawn("darter-tier", move || lane.work());
+            queue.threads += u64::from(thread.is_ok());
         }
         if queue.threads == 0 {
             return Some(job);

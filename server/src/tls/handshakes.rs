@@ -15,10 +15,11 @@ use std::os::fd::OwnedFd;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering::Relaxed};
 use std::sync::mpsc::{Receiver, Sender, channel};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use engine::order::ShardId;
 use parking_lot::Mutex;
+use runtime::clock::Instant;
 use runtime::net::{
     ConnId, Detachment, EventFd, Net, NetConfig, NetDriver, NetEvent, NetOps, Stream, Wait,
 };

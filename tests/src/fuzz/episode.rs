@@ -133,7 +133,7 @@ impl Episode {
         Episode {
             seed,
             shards,
-            server: HandDriven::new(shards, settings),
+            server: HandDriven::under_load(shards, settings, seed),
             lines: Lines::new(),
             figures: Figures::default(),
             sent: Vec::new(),

@@ -9,7 +9,7 @@ use super::eviction::Eviction;
 pub(super) type Moment = u64;
 
 /// An operation as seen by its client.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(super) struct Event {
     pub operation: Operation,
     /// Time at which the client sent it.
@@ -23,7 +23,7 @@ pub(super) struct Event {
 }
 
 /// Results of a run.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct History {
     /// Operations of each client, in the order in which they were sent.
     pub clients: Vec<Vec<Event>>,

@@ -96,9 +96,11 @@ impl<'h> Search<'h> {
         });
         let evicted = (0..MOST_CORES).filter_map(|core| self.next_eviction(core, &done));
         let known = known.chain(evicted.map(|eviction| eviction.happened));
-        let Some(first_answer): Option<Moment> = known.min() else {
-            return model.values() == self.history.values;
-        };
+        let first_answer = known.min().unwrap_or(Moment::MAX);
+        // Operations without a reply need not have run.
+        if first_answer == Moment::MAX && model.values() == self.history.values {
+            return true;
+        }
         if self.dead.contains(&(done, *model)) {
             return false;
         }

@@ -24,6 +24,7 @@ mod program;
 mod snapshot;
 mod stand_in;
 mod tier_faults;
+pub mod whole;
 mod world;
 
 use std::fmt;
@@ -109,7 +110,8 @@ impl Figures {
 
 /// Runs a seed.
 pub fn run(seed: u64, fault: Fault) -> Result<Figures, Failure> {
-    catch_unwind(AssertUnwindSafe(|| {
+    install_commands();
+    catch_panic(|| {
         let mut world = world::World::new(seed, fault);
         let steps = world.run_to_the_end()?;
         let (served, left) = world.waits();
@@ -130,8 +132,19 @@ pub fn run(seed: u64, fault: Fault) -> Result<Figures, Failure> {
             fetched,
             states_searched,
         })
-    }))
-    .unwrap_or_else(|panic| {
+    })
+}
+
+/// Registers the server's commands, and those that only simulated clients use.
+fn install_commands() {
+    use blocking::{LOOK, SHIFT, TAKE};
+    let mut rows = server::commands::FAMILIES.concat();
+    rows.extend([&TAKE, &LOOK, &SHIFT, &following::FOLLOW, &program::PROGRAM]);
+    engine::command::table::install(&rows);
+}
+
+fn catch_panic<T>(run: impl FnOnce() -> Result<T, Failure>) -> Result<T, Failure> {
+    catch_unwind(AssertUnwindSafe(run)).unwrap_or_else(|panic| {
         let text = panic.downcast_ref::<String>().map(String::as_str);
         let text = text.or_else(|| panic.downcast_ref::<&str>().copied());
         Err(Failure::Panic(text.unwrap_or("of unknown kind").to_owned()))

@@ -1,6 +1,5 @@
 //! A simulated run: cores and clients run steps in random order until all operations are answered.
 
-use engine::command::table::install;
 use engine::key::placement::Placement;
 use engine::keyspace::key::{HashSeed, Key};
 use engine::limits::Limits;
@@ -11,19 +10,16 @@ use engine::resp::elements::bulk;
 use engine::shard::{DbIndex, Shard};
 
 use super::Failure;
-use super::blocking::{LOOK, SHIFT, TAKE};
 use super::client::Client;
 use super::command::{Command, KEYS, Mix, Operation};
 use super::cores::{SimCore, Surroundings};
 use super::eviction;
 use super::fault::Fault;
-use super::following::FOLLOW;
 use super::history::{History, Moment};
 use super::loans::Others;
 use super::log::Log;
 use super::mesh::Mesh;
 use super::model::CLIENTS;
-use super::program::PROGRAM;
 use super::stand_in::StandIn;
 
 /// Largest number of cores in a run.
@@ -61,7 +57,6 @@ pub(super) struct World {
 
 impl World {
     pub(super) fn new(seed: u64, fault: Fault) -> Self {
-        install(&[&TAKE, &LOOK, &SHIFT, &FOLLOW, &PROGRAM]);
         let mut dice = Random::new(seed ^ 0x5eed_0000_0000);
         let mix = Mix::draw(&mut dice);
         let cores = 2 + dice.below(mix.most_cores as u64 - 1) as usize;
@@ -245,23 +240,9 @@ impl World {
 
     fn check_nothing_left(&self) -> Result<(), Failure> {
         for (number, core) in self.cores.iter().enumerate() {
-            let left = [
-                ("transactions", core.engine.open_transactions() > 0),
-                ("locks", !core.engine.is_unlocked()),
-                ("watches", !core.engine.shard_ref().watch.is_empty()),
-                ("waiters", !core.engine.shard_ref().waiting.is_empty()),
-                ("waits", core.engine.open_waits() > 0),
-                (
-                    "blocking reads",
-                    matches!(self.fault, Fault::None | Fault::BlockedOffloaded)
-                        && core.engine.shard_ref().tier_figures().blocking_reads > 0,
-                ),
-                (
-                    "records",
-                    !super::disk::counts_agree(core.engine.shard_ref()),
-                ),
-            ];
-            if let Some((what, _)) = left.iter().find(|(_, is_left)| *is_left) {
+            let has_blocked = matches!(self.fault, Fault::None | Fault::BlockedOffloaded)
+                && core.engine.shard_ref().tier_figures().blocking_reads > 0;
+            if let Some(what) = left_in(&core.engine).or(has_blocked.then_some("blocking reads")) {
                 return Err(Failure::Leak(format!("{what} on core {number}")));
             }
         }
@@ -334,7 +315,22 @@ fn client(
     Client::new(number, dice.below(cores as u64) as usize, program, window)
 }
 
-fn names(placement: &Placement, cores: usize) -> Vec<String> {
+/// Names a kind of state that an idle core should not have, if it has any.
+pub(super) fn left_in(engine: &Core) -> Option<&'static str> {
+    let left = [
+        ("transactions", engine.open_transactions() > 0),
+        ("locks", !engine.is_unlocked()),
+        ("watches", !engine.shard_ref().watch.is_empty()),
+        ("waiters", !engine.shard_ref().waiting.is_empty()),
+        ("waits", engine.open_waits() > 0),
+        ("records", !super::disk::counts_agree(engine.shard_ref())),
+    ];
+    left.into_iter()
+        .find_map(|(what, is_left)| is_left.then_some(what))
+}
+
+/// Names of the keys. Consecutive ones belong to different shards.
+pub(super) fn names(placement: &Placement, cores: usize) -> Vec<String> {
     let on = |shard: usize, name: &String| placement.of_key(name.as_bytes()).index() == shard;
     let name = |key: usize| {
         let mut names = (0..).map(|number| format!("k{key}.{number}"));

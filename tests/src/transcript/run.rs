@@ -40,7 +40,8 @@ impl fmt::Display for Mismatch {
     }
 }
 
-/// Runs `transcript` on a new server with `shards` cores. `adjust` may change its settings.
+/// Runs `transcript` on a new server with `shards` cores, which are under load if they are more than two.
+/// `adjust` may change its settings.
 ///
 /// # Errors
 /// The first mismatch.
@@ -59,7 +60,10 @@ pub fn run(
     let settings =
         settings(transcript).map_err(|why| fail(1, vec!["parameters".into()], vec![why]))?;
     let mut session = Session {
-        server: HandDriven::new(shards, adjust(settings)),
+        server: match shards {
+            ..=2 => HandDriven::new(shards, adjust(settings)),
+            _ => HandDriven::under_load(shards, adjust(settings), transcript.steps.len() as u64),
+        },
         clients: BTreeMap::new(),
         speaks: 1,
     };

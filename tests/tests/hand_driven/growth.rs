@@ -240,7 +240,6 @@ impl Case {
         server.settle();
         self.check_replies(&mut server, client)?;
         // Otherwise each turn would walk through all fetched values.
-        server.offloads = false;
         let operator = server.connect();
         let reply = server.ask(operator, "CONFIG SET tier-always no maxmemory 100gb");
         assert_eq!(reply, "+OK\r\n");

@@ -17,11 +17,9 @@ struct Scene {
 impl Scene {
     /// The mover has sent `lines`, and is active: it leaves with its next request, if it can.
     fn after(lines: &[&str]) -> Self {
-        let mut settings = Settings::default();
-        settings.threads.local_client_shards = 1;
-        let mut server = HandDriven::new(3, settings);
+        let mut server = HandDriven::new(3, Settings::default());
         server.connect();
-        let (mover, observer) = (server.connect_movable(), server.connect());
+        let (mover, observer) = (server.connect(), server.connect());
         for line in lines.iter().chain(std::iter::repeat(&"PING")).take(ACTIVE) {
             let reply = server.ask(mover, line);
             assert!(!reply.starts_with('-'), "{line}: {reply}");
@@ -37,10 +35,12 @@ impl Scene {
     /// Returns the reply to a question of the observer, which is sent after the mover has left its core but has an earlier
     /// position than the handover.
     fn ask_during_move(&mut self, line: &str) -> String {
-        self.server.send(self.mover, b"PING\r\n");
+        self.server.hang_before_flush(1);
+        assert_eq!(self.server.ask(self.mover, "PING"), "");
         self.server
             .send(self.observer, format!("{line}\r\n").as_bytes());
-        self.server.overlap(1, 2);
+        self.server.settle();
+        self.server.hang(None);
         self.server.settle();
         assert_eq!(self.server.core_of(self.mover), 0);
         self.server.take_text(self.observer)
@@ -214,7 +214,7 @@ fn a_large_argument_takes_only_its_own_size_however_it_arrives() {
             ..
         } = Scene::after(&[]);
         server.connect();
-        let sender = server.connect_movable();
+        let sender = server.connect();
         let memory = |server: &mut HandDriven| -> usize {
             let line = server.ask(observer, "CLIENT LIST ID 5");
             let field = line.split(' ').find_map(|it| it.strip_prefix("tot-mem="));

@@ -37,6 +37,7 @@ fn commands_on_keys_leave_the_core_asleep() {
         ("SET {a} 1", "+OK\r\n"),
         ("MGET {a} {b}", "*2\r\n$1\r\n1\r\n$-1\r\n"),
         ("RENAME {a} {b}", "+OK\r\n"),
+        ("EVAL return(1) 1 {a}", ":1\r\n"),
         ("WATCH {a}", "+OK\r\n"),
         ("MULTI", "+OK\r\n"),
         ("INCR {a}", "+QUEUED\r\n"),
@@ -49,9 +50,9 @@ fn commands_on_keys_leave_the_core_asleep() {
 }
 
 #[test]
-fn scripts_whole_shards_and_long_batches_wake_the_core() {
+fn whole_shards_and_long_batches_wake_the_core() {
     let many = format!("MGET{}", " {a}".repeat(600));
-    for line in ["EVAL return(1) 1 {a}", "KEYS *", "FLUSHALL", "INFO", &many] {
+    for line in ["KEYS *", "FLUSHALL", "INFO", &many] {
         let mut pair = Pair::after(&[]);
         assert!(!pair.ask(line).starts_with('-'));
         assert!(!pair.server.sleeps(), "{line}");

@@ -6,3 +6,4 @@ mod moves;
 mod order;
 mod replication;
 mod sentinel;
+mod whole_server;

@@ -69,7 +69,7 @@ impl Timeout {
             self.rounds += 1;
             std::hint::spin_loop();
         } else {
-            std::thread::yield_now();
+            crate::thread::yield_now();
         }
     }
 

@@ -22,6 +22,7 @@ pub struct MonotonicClock;
 impl Clock for MonotonicClock {
     #[inline]
     fn now(&self) -> Stamp {
+        simulated!(|machine| Stamp(machine.read_stamp_clock().as_nanos() as u64));
         let in_place = InPlace::before();
         let time = rustix::time::clock_gettime(rustix::time::ClockId::Monotonic);
         in_place.after();

@@ -9,6 +9,8 @@ use super::clock::Clock;
 use super::flags::Flags;
 use super::outbox::{Block, Outbox};
 use super::ring::{Receiver, Sender};
+#[cfg(not(loom))]
+use crate::thread::{Point, may_interrupt};
 
 /// A delivered message or reply.
 #[derive(Debug, PartialEq, Eq)]
@@ -123,9 +125,13 @@ impl<T: Send, R: Send, C: Clock, W: Fn(ShardId)> Port<T, R, C, W> {
             return None;
         }
         self.note_unwoken();
+        #[cfg(not(loom))]
+        may_interrupt(Point::BeforeFlush);
         self.flags.raise(self.me);
         let stamp = self.time.stamp(self.clock.now());
         for receiver in &self.receivers {
+            #[cfg(not(loom))]
+            may_interrupt(Point::WithinFlush);
             let block = self.outbox.take(*receiver, stamp);
             let refused = self.ends.outgoing[receiver.index()].push(block);
             debug_assert!(
@@ -213,7 +219,11 @@ impl<T: Send, R: Send, C: Clock, W: Fn(ShardId)> Port<T, R, C, W> {
     /// The first half of [`Port::receive`]: reads the clock, and takes visible mail out of the rings.
     #[inline]
     pub fn collect(&mut self) -> Visible {
+        #[cfg(not(loom))]
+        may_interrupt(Point::BeforeTime);
         let visible = self.wait_for_flushes();
+        #[cfg(not(loom))]
+        may_interrupt(Point::AfterTime);
         self.drain_rings();
         visible
     }

@@ -58,7 +58,7 @@ impl Buffers {
         let most = most.clamp(1, 1 << 14).next_power_of_two();
         let entries = match kernel {
             Kernel::Ring(ring) => Some(register(ring, most)?),
-            Kernel::Poll(_) => None,
+            _ => None,
         };
         let memory = Mapping::new(usize::from(most) * size)?;
         let mut buffers = Buffers {

@@ -114,6 +114,7 @@ impl NetOps {
 
 /// Appends at most `most` bytes without waiting. The end of the stream is left to the next receive operation.
 pub(super) fn read(socket: impl AsFd, into: &mut Vec<u8>, most: usize) -> Result<usize, Errno> {
+    simulated!(|machine| super::simulated::read(&machine, socket, into, most));
     let room = into.spare_capacity_mut();
     let most = most.min(room.len());
     let ((filled, _), _) = rustix::net::recv(socket, &mut room[..most], RecvFlags::DONTWAIT)?;

@@ -27,9 +27,9 @@ const EVENTS: usize = 512;
 const ACCEPTED_AT_ONCE: usize = 64;
 
 /// Flags of completions, with the values that io_uring uses.
-const HAS_BUFFER: u32 = 1;
-const MORE: u32 = 1 << 1;
-const BUFFER_SHIFT: u32 = 16;
+pub(super) const HAS_BUFFER: u32 = 1;
+pub(super) const MORE: u32 = 1 << 1;
+pub(super) const BUFFER_SHIFT: u32 = 16;
 
 /// An epoll instance and its sockets.
 pub(super) struct Poll {
@@ -549,7 +549,7 @@ fn send_message(fd: RawFd, header: *const libc::msghdr) -> Result<usize, Errno> 
     usize::try_from(sent).map_err(error)
 }
 
-fn result_of(outcome: Result<usize, Errno>) -> i32 {
+pub(super) fn result_of(outcome: Result<usize, Errno>) -> i32 {
     match outcome {
         Ok(count) => count as i32,
         Err(error) => -error.raw_os_error(),

@@ -95,6 +95,8 @@ pub(super) enum Timeout {
 pub(super) enum Kernel {
     Ring(Ring),
     Poll(Poll),
+    #[cfg(feature = "simulation")]
+    Simulated(super::simulated::Simulated),
 }
 
 impl Kernel {
@@ -108,6 +110,8 @@ impl Kernel {
             // SAFETY: guaranteed by the caller.
             Kernel::Ring(ring) => unsafe { ring.push(operation, token) },
             Kernel::Poll(poll) => poll.push(operation, token),
+            #[cfg(feature = "simulation")]
+            Kernel::Simulated(kernel) => kernel.push(operation, token),
         }
     }
 
@@ -117,6 +121,8 @@ impl Kernel {
         match self {
             Kernel::Ring(ring) => ring.pushed(),
             Kernel::Poll(poll) => poll.pushed(),
+            #[cfg(feature = "simulation")]
+            Kernel::Simulated(kernel) => kernel.pushed(),
         }
     }
 
@@ -126,6 +132,8 @@ impl Kernel {
         match self {
             Kernel::Ring(ring) => ring.submitted(),
             Kernel::Poll(poll) => poll.submitted(),
+            #[cfg(feature = "simulation")]
+            Kernel::Simulated(kernel) => kernel.submitted(),
         }
     }
 
@@ -136,6 +144,11 @@ impl Kernel {
     pub(super) fn submit(&mut self) -> std::io::Result<()> {
         match self {
             Kernel::Ring(ring) => ring.enter(Timeout::Zero),
+            #[cfg(feature = "simulation")]
+            Kernel::Simulated(kernel) => {
+                kernel.submit();
+                Ok(())
+            }
             Kernel::Poll(poll) => {
                 poll.submit();
                 Ok(())
@@ -152,6 +165,11 @@ impl Kernel {
         match self {
             Kernel::Ring(ring) => ring.enter(timeout),
             Kernel::Poll(poll) => poll.enter(timeout, buffers),
+            #[cfg(feature = "simulation")]
+            Kernel::Simulated(kernel) => {
+                kernel.enter(timeout, buffers);
+                Ok(())
+            }
         }
     }
 
@@ -160,7 +178,7 @@ impl Kernel {
     pub(super) fn has_overflowed(&mut self) -> bool {
         match self {
             Kernel::Ring(ring) => ring.has_overflowed(),
-            Kernel::Poll(_) => false,
+            _ => false,
         }
     }
 
@@ -170,6 +188,8 @@ impl Kernel {
         match self {
             Kernel::Ring(ring) => ring.reap(into),
             Kernel::Poll(poll) => poll.reap(into),
+            #[cfg(feature = "simulation")]
+            Kernel::Simulated(kernel) => kernel.reap(into),
         }
     }
 

@@ -1,9 +1,10 @@
 //! A listening socket, and its pause when the process has run out of file descriptors.
 
+use crate::clock::Instant;
 use std::os::fd::OwnedFd;
 use std::path::Path;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 /// Pause after an accept that failed because a resource was exhausted.
 const REST: Duration = Duration::from_millis(100);

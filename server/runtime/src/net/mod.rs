@@ -24,6 +24,8 @@ mod listener;
 mod operations;
 mod outbox;
 mod receive;
+#[cfg(feature = "simulation")]
+mod simulated;
 mod slots;
 pub mod socket;
 #[cfg(test)]

@@ -1,6 +1,7 @@
 //! Operations on a core's sockets. They are submitted with the next turn.
 
 use super::connection::{Connection, Stage};
+use super::eventfd::Counter;
 use super::kernel::{Kernel, Operation, Span};
 use super::listener::{self, Listener};
 use super::outbox::Parcel;
@@ -8,11 +9,12 @@ use super::receive::{Order, Receive};
 use super::slots::Slots;
 use super::token::Token;
 use super::{CloseReason, ConnId, EventFd, ListenerId, ListenerKind, socket};
+use crate::clock::Instant;
 use crate::tls::Session;
 use engine::resp::spliced::Spliced;
 use std::collections::VecDeque;
 use std::os::fd::{AsFd, AsRawFd, BorrowedFd, OwnedFd, RawFd};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 /// Sockets of a core, and the operations on them. Stale IDs are ignored.
 pub struct NetOps {
@@ -285,8 +287,15 @@ impl NetOps {
 
     pub(super) fn arm_watch(&mut self) {
         let Some(eventfd) = &self.eventfd else { return };
-        let watch = Operation::Watch(eventfd.as_fd().as_raw_fd());
-        self.push(watch, Token::Wake);
+        match &eventfd.0 {
+            Counter::Kernel(fd) => self.push(Operation::Watch(fd.as_raw_fd()), Token::Wake),
+            #[cfg(feature = "simulation")]
+            Counter::Simulated(signal) => {
+                if let Kernel::Simulated(kernel) = &mut self.kernel {
+                    kernel.wake_up = signal.clone();
+                }
+            }
+        }
     }
 
     pub(super) fn admit(&mut self, stream: Stream) -> ConnId {

@@ -74,6 +74,11 @@ pub fn connect_tcp(to: SocketAddr, source: Option<IpAddr>) -> std::io::Result<Ow
     };
     let flags = SocketFlags::CLOEXEC | SocketFlags::NONBLOCK;
     let socket = rustix::net::socket_with(family, SocketType::STREAM, flags, None)?;
+    simulated!(|machine| {
+        // A closed connection may have had this descriptor.
+        machine.wires.borrow_mut().remove(&socket.as_raw_fd());
+        Ok(socket)
+    });
     if let Some(source) = source {
         rustix::net::bind(&socket, &SocketAddr::new(source, 0))?;
     }

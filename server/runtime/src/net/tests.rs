@@ -2,11 +2,12 @@
 //! other.
 
 use super::*;
+use crate::clock::Instant;
 use engine::resp::spliced::Spliced;
 use std::io::{Read, Write};
 use std::os::fd::OwnedFd;
 use std::os::unix::net::UnixStream;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 /// An event without borrowed bytes.
 #[derive(Debug, PartialEq, Eq)]

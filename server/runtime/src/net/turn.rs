@@ -11,8 +11,9 @@ use super::socket;
 use super::token::Token;
 use super::uring::Ring;
 use super::{CloseReason, ConnId, ListenerId, ListenerKind, NetEvent, NetOps, PeerAddr};
+use crate::clock::Instant;
 use std::os::fd::{FromRawFd, OwnedFd};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 /// Settings of a core's sockets. The defaults suit a server of small requests.
 #[derive(Clone, Debug)]
@@ -86,10 +87,7 @@ impl Net {
     /// # Errors
     /// io_uring is not available or there is no memory for it; `probe` explains the reason.
     pub fn new(config: &NetConfig) -> std::io::Result<Self> {
-        let kernel = match config.driver {
-            NetDriver::IoUring => Kernel::Ring(Ring::new(config.entries)?),
-            NetDriver::Epoll => Kernel::Poll(Poll::new()?),
-        };
+        let kernel = open_kernel(config)?;
         let buffers = Buffers::new(
             &kernel,
             config.buffer_bytes,
@@ -433,7 +431,16 @@ impl Drop for Net {
     }
 }
 
+fn open_kernel(config: &NetConfig) -> std::io::Result<Kernel> {
+    simulated!(|machine| Ok(Kernel::Simulated(super::simulated::Simulated::new(machine))));
+    match config.driver {
+        NetDriver::IoUring => Ring::new(config.entries).map(Kernel::Ring),
+        NetDriver::Epoll => Poll::new().map(Kernel::Poll),
+    }
+}
+
 fn addresses(fd: &OwnedFd, kind: &ListenerKind) -> std::io::Result<(PeerAddr, PeerAddr)> {
+    simulated!(|machine| super::simulated::addresses(&machine, fd));
     match kind {
         ListenerKind::Tcp | ListenerKind::Offering => {
             Ok((PeerAddr::of_peer(fd)?, PeerAddr::of_local(fd)?))

@@ -19,7 +19,8 @@
 //!   client that writes after a pause never waits for others.
 //! - A sync that no client waits for is delayed by at most the same time.
 
-use std::time::{Duration, Instant};
+use runtime::clock::Instant;
+use std::time::Duration;
 
 /// Number of syncs in a round. The way of syncing changes only between rounds.
 const ROUND: u32 = 16;

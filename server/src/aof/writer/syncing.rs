@@ -7,10 +7,11 @@
 
 use std::io;
 use std::sync::mpsc::{Receiver, TryRecvError, channel};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use engine::order::LogPosition;
 use persistence::aof::appender::SeparateSync;
+use runtime::clock::Instant;
 
 use crate::aof::orders::Order;
 use crate::aof::writer::refusal::Step;
@@ -100,10 +101,9 @@ impl Writer {
             return;
         };
         let result = match waits {
-            true => under_way
-                .result
-                .recv()
-                .map_err(|_| TryRecvError::Disconnected),
+            true => {
+                runtime::thread::receive(&under_way.result).map_err(|_| TryRecvError::Disconnected)
+            }
             false => under_way.result.try_recv(),
         };
         let below = under_way.below;

@@ -3,13 +3,14 @@
 //! Invariant: bytes that the disk refused are written again, completely, before any later ones.
 
 use std::sync::atomic::Ordering;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use crate::aof::repair;
 use crate::aof::writer::refusal::Step;
 use crate::aof::writer::{SECOND, Writer};
 use crate::core::clock::since_epoch;
 use crate::monitoring::latency;
+use runtime::clock::Instant;
 
 impl Writer {
     /// Writes all pending bytes, until the disk refuses some.
@@ -24,7 +25,7 @@ impl Writer {
             let sleep = self.process.append_only.flush_sleep.load(Ordering::Relaxed);
             if sleep > 0 {
                 let sleep = Duration::from_micros(sleep);
-                std::thread::sleep(sleep);
+                runtime::thread::sleep(sleep);
                 self.speed.note(0, sleep);
             }
         }

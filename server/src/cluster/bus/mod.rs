@@ -142,7 +142,7 @@ impl Bus<'_> {
         }
         let news = self.sockets.turn(timeout);
         while self.is_silent() {
-            std::thread::sleep(NAP);
+            runtime::thread::sleep(NAP);
         }
         self.report_replication();
         // The tick comes first: after a freeze the node has to notice that its time is over before old messages renew it.

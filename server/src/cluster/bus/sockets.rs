@@ -5,10 +5,11 @@ use std::io;
 use std::net::{IpAddr, SocketAddr};
 use std::os::fd::OwnedFd;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use cluster::bus::LinkId;
 use cluster::describe::Traffic;
+use runtime::clock::Instant;
 use runtime::net::socket::connect_tcp;
 use runtime::net::{
     ConnId, EventFd, ListenerKind, Net, NetConfig, NetDriver, NetEvent, NetOps, PeerAddr, Stream,

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use cluster::machine::Progress;
 use cluster::nodes::Endpoint;
@@ -14,6 +14,7 @@ use parking_lot::Mutex;
 use persistence::log::Batch;
 use persistence::snapshot::chunk::Chunk;
 use persistence::snapshot::commands::{CommandMaker, encode};
+use runtime::clock::Instant;
 
 use super::link::Link;
 use super::tail::Tail;

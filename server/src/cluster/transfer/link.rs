@@ -5,13 +5,14 @@
 use std::io::{self, ErrorKind, Write};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use cluster::nodes::Endpoint;
 use cluster::slots::{JobName, Slot, SlotSet};
 use data::resp::value::Value;
 use data::resp::value_reader::ValueLimits;
 use persistence::snapshot::commands::{Commands, encode};
+use runtime::clock::Instant;
 
 use crate::cluster::settings::sends_data_with_tls;
 use crate::config::Settings;
@@ -94,7 +95,7 @@ impl Link {
     fn offer_processor(&mut self) {
         let now = Instant::now();
         if now >= self.next_offer {
-            std::thread::yield_now();
+            runtime::thread::yield_now();
             let delay = now.elapsed();
             if delay > LATE_RETURN {
                 self.next_offer = now + delay * OFFER_PAUSE;

@@ -17,7 +17,7 @@ pub(super) fn sleep(call: &mut Call<'_>, args: &Args<'_>, _: &mut ReplyWriter<'_
     Ok(call.on_all_cores(move |core| {
         let cluster = &core.context.process.cluster;
         let _silence = cluster.as_ref().map(|bus| bus.silence());
-        std::thread::sleep(time);
+        runtime::thread::sleep(time);
     }))
 }
 
@@ -26,7 +26,7 @@ pub(super) const ON_SHARDS: Command = Command {
     run: Run::EveryShard {
         validate: anything,
         part: |_, args, reply| {
-            std::thread::sleep(time(args.at(2)));
+            runtime::thread::sleep(time(args.at(2)));
             reply.ok();
             Ok(())
         },

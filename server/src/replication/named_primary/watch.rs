@@ -11,7 +11,8 @@ use crate::core::process::Process;
 use crate::core::waiting::Waiting;
 use crate::replication::replica::role::change_role;
 use replication::restart::Standing;
-use std::time::{Duration, Instant};
+use runtime::clock::Instant;
+use std::time::Duration;
 
 /// Pause between two questions to the Sentinels.
 const PERIOD: Duration = Duration::from_millis(500);
@@ -40,7 +41,7 @@ pub(in crate::replication) fn begin(context: &mut CoreContext, mut inquiry: Inqu
 fn ask_again(context: &mut CoreContext, inquiry: Inquiry) {
     let settings = context.settings.clone();
     let work = move |_: &Process| {
-        std::thread::sleep(PERIOD);
+        runtime::thread::sleep(PERIOD);
         let answer = ask_all(&inquiry.sentinels).ok();
         let is_own = answer
             .as_ref()
@@ -144,7 +145,7 @@ fn run_id_of(primary: &Primary, login: &Login) -> Option<String> {
         if let Some(id) = text.lines().find_map(|line| line.strip_prefix("run_id:")) {
             return Some(id.to_owned());
         }
-        std::thread::sleep(PAUSE);
+        runtime::thread::sleep(PAUSE);
     }
     None
 }

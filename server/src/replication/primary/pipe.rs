@@ -9,7 +9,8 @@
 //! Invariant: a reader learns of the end together with the last byte. A replica acknowledges its
 //! snapshot at once, and an acknowledgement before the known end would be ignored.
 
-use parking_lot::{Condvar, Mutex, MutexGuard};
+use parking_lot::{Mutex, MutexGuard};
+use runtime::thread::Condvar;
 use std::collections::VecDeque;
 use std::io::{self, Write};
 use std::sync::Arc;
@@ -103,7 +104,7 @@ impl Pipe {
             process,
             ending,
             state: Mutex::default(),
-            room: Condvar::new(),
+            room: Condvar::default(),
         }
     }
 

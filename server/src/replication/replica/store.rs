@@ -93,7 +93,7 @@ impl Incoming {
     fn next(&self, process: &Process) -> io::Result<Option<Vec<u8>>> {
         // This thread has freed the previous bytes, which core 0 had allocated.
         process.allocations.note_thread();
-        let bytes = match self.parts.recv() {
+        let bytes = match runtime::thread::receive(&self.parts) {
             Ok(Part::Bytes(bytes)) => bytes,
             Ok(Part::End) => return Ok(None),
             Err(_) => return Err(io::ErrorKind::UnexpectedEof.into()),

@@ -1,0 +1,107 @@
+//! The clocks of the server. All its code reads them here, so that a simulation can replace them.
+
+#![allow(
+    clippy::disallowed_methods,
+    reason = "the one place that reads the system's clocks"
+)]
+
+use std::ops::{Add, AddAssign, Sub};
+use std::sync::OnceLock;
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
+
+/// A reading of the monotonic clock, like [`std::time::Instant`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Instant(std::time::Instant);
+
+impl Instant {
+    /// Reads the clock.
+    #[inline]
+    pub fn now() -> Self {
+        simulated!(|machine| Instant(start() + machine.read_clock()));
+        Instant(std::time::Instant::now())
+    }
+
+    /// Time since this reading.
+    #[inline]
+    pub fn elapsed(self) -> Duration {
+        Instant::now() - self
+    }
+
+    /// Time from `earlier` to this reading, or zero if that is later.
+    #[inline]
+    pub fn saturating_duration_since(self, earlier: Instant) -> Duration {
+        self.0.saturating_duration_since(earlier.0)
+    }
+
+    /// The time `span` before this reading, unless the clock can't represent it.
+    pub fn checked_sub(self, span: Duration) -> Option<Instant> {
+        self.0.checked_sub(span).map(Instant)
+    }
+}
+
+impl Add<Duration> for Instant {
+    type Output = Instant;
+
+    #[inline]
+    fn add(self, span: Duration) -> Instant {
+        Instant(self.0 + span)
+    }
+}
+
+impl AddAssign<Duration> for Instant {
+    #[inline]
+    fn add_assign(&mut self, span: Duration) {
+        self.0 += span;
+    }
+}
+
+impl Sub<Duration> for Instant {
+    type Output = Instant;
+
+    #[inline]
+    fn sub(self, span: Duration) -> Instant {
+        Instant(self.0 - span)
+    }
+}
+
+impl Sub for Instant {
+    type Output = Duration;
+
+    #[inline]
+    fn sub(self, earlier: Instant) -> Duration {
+        self.saturating_duration_since(earlier)
+    }
+}
+
+#[inline]
+fn start() -> std::time::Instant {
+    static START: OnceLock<std::time::Instant> = OnceLock::new();
+    *START.get_or_init(std::time::Instant::now)
+}
+
+/// Monotonic nanoseconds since an early moment of the process, for measuring short work.
+pub fn nanos() -> u64 {
+    let start = Instant(start());
+    start.elapsed().as_nanos() as u64
+}
+
+/// Monotonic time since an early moment of the process, for timeouts and periodic work.
+#[inline]
+pub fn uptime() -> Duration {
+    simulated!(|machine| machine.uptime());
+    start().elapsed()
+}
+
+/// Wall-clock time since 1970, in microseconds or better.
+#[inline]
+pub fn since_epoch() -> Duration {
+    simulated!(|machine| machine.since_epoch());
+    let since = SystemTime::now().duration_since(UNIX_EPOCH);
+    since.unwrap_or_default()
+}
+
+/// True if the calling thread's clocks are simulated. The processor's own counter is of no use then.
+pub fn is_simulated() -> bool {
+    simulated!(|_| true);
+    false
+}

@@ -1,0 +1,385 @@
+//! The scheduler and the clocks of a simulated machine.
+
+use std::cell::{Cell, RefCell};
+use std::collections::BTreeMap;
+use std::os::fd::RawFd;
+use std::ptr::NonNull;
+use std::rc::Rc;
+use std::sync::mpsc::{Receiver, RecvTimeoutError, TryRecvError};
+use std::time::Duration;
+
+use corosensei::stack::DefaultStack;
+use corosensei::{Coroutine, CoroutineResult, Yielder};
+use engine::random::Random;
+
+use super::{Backlog, Conditions, Defect, Point, Signal, Wire};
+use crate::allocator::{self, Account};
+use crate::event_loop::CoreId;
+
+/// The stack of a real thread has this size, too.
+const STACK_BYTES: usize = 2 << 20;
+
+thread_local! {
+    /// The machine of the simulated thread that runs.
+    static CURRENT: RefCell<Option<Rc<Machine>>> = const { RefCell::new(None) };
+    /// Stacks of threads that have ended. Tests start thousands of machines.
+    static STACKS: RefCell<Vec<DefaultStack>> = const { RefCell::new(Vec::new()) };
+}
+
+/// The machine of the calling thread, if that is simulated.
+pub(crate) fn current() -> Option<Rc<Machine>> {
+    CURRENT.try_with(|it| it.borrow().clone()).ok()?
+}
+
+/// The reason why a thread does not run.
+#[derive(Clone, Copy)]
+enum Wait {
+    /// It sleeps until this time.
+    Sleep(Duration),
+    /// It waits until a function on its stack returns true.
+    Event {
+        has_happened: NonNull<dyn FnMut() -> bool>,
+        timeout: Option<Timeout>,
+    },
+}
+
+#[derive(Clone, Copy)]
+struct Timeout {
+    length: Duration,
+    end: Duration,
+}
+
+/// A simulated thread.
+pub(crate) struct SimulatedThread {
+    pub(super) name: String,
+    /// Empty while it runs, and after its end.
+    coroutine: Cell<Option<Coroutine<(), Wait, ()>>>,
+    yielder: Cell<Option<NonNull<Yielder<(), Wait>>>>,
+    wait: Cell<Wait>,
+    unparker: Signal,
+    account: Cell<Account>,
+    processor_time: Cell<Duration>,
+    pub(crate) core: Cell<Option<CoreId>>,
+    pub(crate) backlog: Rc<Backlog>,
+    pub(super) held_at: Cell<Option<Point>>,
+    pub(super) steps: Cell<u64>,
+}
+
+impl SimulatedThread {
+    /// True if the thread can go on. It has to do so next, as the check may take a lock or an item.
+    fn poll(&self, now: Duration) -> bool {
+        match self.wait.get() {
+            Wait::Sleep(end) => end <= now,
+            Wait::Event {
+                mut has_happened,
+                timeout,
+            } => {
+                // SAFETY: the thread is suspended in `wait_for`, whose frame owns the function and
+                // does not use it meanwhile.
+                let has_happened = unsafe { has_happened.as_mut() };
+                has_happened() || timeout.is_some_and(|it| it.end <= now)
+            }
+        }
+    }
+}
+
+/// State of a simulated machine.
+pub(crate) struct Machine {
+    pub(crate) conditions: Conditions,
+    dice: RefCell<Random>,
+    threads: RefCell<Vec<Rc<SimulatedThread>>>,
+    running: RefCell<Option<Rc<SimulatedThread>>>,
+    steps: Cell<u64>,
+    now: Cell<Duration>,
+    /// The part of `now` that has passed in jumps.
+    jumped: Cell<Duration>,
+    /// Wall-clock time at an uptime of zero.
+    boot_time: Cell<Duration>,
+    /// Connections by the descriptor that stands for the server's end.
+    pub(crate) wires: RefCell<BTreeMap<RawFd, Rc<Wire>>>,
+}
+
+impl Machine {
+    pub(super) fn new(seed: u64, conditions: Conditions, since_epoch: Duration) -> Self {
+        Machine {
+            conditions,
+            dice: RefCell::new(Random::new(seed)),
+            threads: RefCell::default(),
+            running: RefCell::default(),
+            steps: Cell::default(),
+            now: Cell::default(),
+            jumped: Cell::default(),
+            boot_time: Cell::new(since_epoch),
+            wires: RefCell::default(),
+        }
+    }
+
+    /// A random number below `bound`.
+    pub(crate) fn draw(&self, bound: u64) -> u64 {
+        self.dice.borrow_mut().below(bound)
+    }
+
+    fn draw_span(&self, longest: Duration) -> Duration {
+        Duration::from_nanos(self.draw(longest.as_nanos() as u64 + 1))
+    }
+
+    pub(crate) fn running(&self) -> Rc<SimulatedThread> {
+        self.running.borrow().clone().expect("a thread runs")
+    }
+
+    pub(super) fn thread_of(&self, core: CoreId) -> Rc<SimulatedThread> {
+        let threads = self.threads.borrow();
+        let thread = threads.iter().find(|it| it.core.get() == Some(core));
+        thread.expect("the core runs").clone()
+    }
+
+    pub(super) fn steps(&self) -> u64 {
+        self.steps.get()
+    }
+
+    /// Adds a thread, and returns the signal that unparks it.
+    pub(crate) fn spawn(&self, name: &str, work: impl FnOnce() + 'static) -> Signal {
+        let stack = STACKS.with_borrow_mut(Vec::pop);
+        let stack =
+            stack.unwrap_or_else(|| DefaultStack::new(STACK_BYTES).expect("there is memory"));
+        // A coroutine takes only small closures.
+        let work = Box::new(work);
+        let coroutine = Coroutine::with_stack(stack, |yielder, ()| {
+            let machine = super::own_machine();
+            machine.running().yielder.set(Some(yielder.into()));
+            work();
+        });
+        let unparker = Signal::default();
+        self.threads.borrow_mut().push(Rc::new(SimulatedThread {
+            name: name.to_owned(),
+            coroutine: Cell::new(Some(coroutine)),
+            yielder: Cell::default(),
+            wait: Cell::new(Wait::Sleep(Duration::ZERO)),
+            unparker: unparker.clone(),
+            account: Cell::default(),
+            processor_time: Cell::default(),
+            core: Cell::default(),
+            backlog: Rc::default(),
+            held_at: Cell::default(),
+            steps: Cell::default(),
+        }));
+        unparker
+    }
+
+    pub(super) fn step(self: &Rc<Self>) -> bool {
+        let Some(thread) = self.choose() else {
+            return false;
+        };
+        self.steps.update(|steps| steps + 1);
+        thread.steps.update(|steps| steps + 1);
+        let mut coroutine = thread.coroutine.take().expect("the thread is suspended");
+        let began = self.now.get();
+        match self.as_thread(&thread, || coroutine.resume(())) {
+            CoroutineResult::Yield(wait) => {
+                thread.wait.set(wait);
+                thread.coroutine.set(Some(coroutine));
+            }
+            CoroutineResult::Return(()) => {
+                thread.wait.set(Wait::Sleep(Duration::MAX));
+                STACKS.with_borrow_mut(|stacks| stacks.push(coroutine.into_stack()));
+            }
+        }
+        let ran = self.now.get() - began;
+        thread.processor_time.update(|time| time + ran);
+        true
+    }
+
+    /// Tries the threads in a random order, and returns the first that can go on.
+    fn choose(&self) -> Option<Rc<SimulatedThread>> {
+        let threads = &mut self.threads.borrow_mut()[..];
+        let (now, dice) = (self.now.get(), &mut *self.dice.borrow_mut());
+        for tried in 0..threads.len() {
+            let left = threads.len() - tried;
+            threads.swap(tried, tried + dice.below(left as u64) as usize);
+            if threads[tried].poll(now) {
+                return Some(threads[tried].clone());
+            }
+        }
+        None
+    }
+
+    /// Runs `work` with the thread-local state of `thread`.
+    fn as_thread<T>(self: &Rc<Self>, thread: &Rc<SimulatedThread>, work: impl FnOnce() -> T) -> T {
+        /// Restores the caller's state, also after a panic.
+        struct Entered<'a>(&'a SimulatedThread, Account, Option<Rc<Machine>>);
+
+        impl Drop for Entered<'_> {
+            fn drop(&mut self) {
+                self.0.account.set(allocator::switch_account(self.1));
+                CURRENT.set(self.2.take());
+            }
+        }
+
+        self.running.replace(Some(thread.clone()));
+        let account = allocator::switch_account(thread.account.get());
+        let _entered = Entered(thread, account, CURRENT.replace(Some(self.clone())));
+        work()
+    }
+
+    /// Unwinds the threads that still wait. After a failure they are leaked instead, as one may
+    /// hold a lock that another needs for its end.
+    pub(super) fn end_threads(self: &Rc<Self>) {
+        let threads = self.threads.take();
+        let is_running_core = |thread: &Rc<SimulatedThread>| {
+            thread.core.get().is_some() && !matches!(thread.wait.get(), Wait::Sleep(Duration::MAX))
+        };
+        if std::thread::panicking() || threads.iter().any(is_running_core) {
+            self.wires.take();
+            return std::mem::forget(threads);
+        }
+        for thread in threads {
+            if let Some(mut coroutine) = thread.coroutine.take() {
+                self.as_thread(&thread, || coroutine.force_unwind());
+                STACKS.with_borrow_mut(|stacks| stacks.push(coroutine.into_stack()));
+            }
+        }
+    }
+
+    fn suspend(&self, wait: Wait) {
+        // Other threads would take the panic for their own.
+        if std::thread::panicking() {
+            return;
+        }
+        let yielder = self.running().yielder.get().expect("the thread has begun");
+        // SAFETY: the yielder is on the stack of the running thread, which has called this.
+        unsafe { yielder.as_ref() }.suspend(wait);
+    }
+
+    /// Lets other threads run until `poll` returns something, or the time is over.
+    pub(crate) fn wait_for<T>(
+        &self,
+        timeout: Option<Duration>,
+        mut poll: impl FnMut() -> Option<T>,
+    ) -> Option<T> {
+        let mut result = None;
+        let has_happened: &mut dyn FnMut() -> bool = &mut || {
+            result = poll();
+            result.is_some()
+        };
+        // SAFETY: only the lifetime changes. The scheduler calls the function until it resumes this
+        // thread, and replaces the pointer before it looks at the thread again.
+        let has_happened = unsafe {
+            std::mem::transmute::<&mut dyn FnMut() -> bool, NonNull<dyn FnMut() -> bool>>(
+                has_happened,
+            )
+        };
+        let timeout = timeout.map(|length| Timeout {
+            length,
+            end: self.now.get() + length,
+        });
+        self.suspend(Wait::Event {
+            has_happened,
+            timeout,
+        });
+        result
+    }
+
+    pub(crate) fn sleep(&self, span: Duration) {
+        self.suspend(Wait::Sleep(self.now.get() + span));
+    }
+
+    pub(crate) fn receive<T>(
+        &self,
+        channel: &Receiver<T>,
+        timeout: Option<Duration>,
+    ) -> Result<T, RecvTimeoutError> {
+        let result = self.wait_for(timeout, || match channel.try_recv() {
+            Ok(item) => Some(Ok(item)),
+            Err(TryRecvError::Disconnected) => Some(Err(RecvTimeoutError::Disconnected)),
+            Err(TryRecvError::Empty) => None,
+        });
+        result.unwrap_or(Err(RecvTimeoutError::Timeout))
+    }
+
+    pub(crate) fn unparker(&self) -> Signal {
+        self.running().unparker.clone()
+    }
+
+    pub(crate) fn interrupt(&self, point: Point) {
+        let thread = self.running();
+        let is_free = || thread.held_at.get() != Some(point);
+        if !is_free() {
+            self.wait_for(None, || is_free().then_some(()));
+        } else if self.draw(100) < self.conditions.stall_percent {
+            // Most stalls are short, so that ticks overlap in many ways.
+            let longest = self.conditions.max_stall / (1 << self.draw(8));
+            self.sleep(self.draw_span(longest));
+        }
+    }
+
+    /// True if a visitor or borrower finds `core` busy.
+    pub(crate) fn is_busy(&self, core: CoreId) -> bool {
+        let percent = self.conditions.busy_percent.get(usize::from(core.0));
+        percent.is_some_and(|percent| self.draw(100) < *percent)
+    }
+
+    pub(crate) fn loses_wake_up(&self) -> bool {
+        self.conditions.defect == Some(Defect::LostWakeUps) && self.draw(16) == 0
+    }
+
+    pub(super) fn skip_wait(&self, max_wait: Duration) -> bool {
+        let end = |thread: &Rc<SimulatedThread>| match thread.wait.get() {
+            Wait::Sleep(end) => Some(end).filter(|end| *end < Duration::MAX),
+            Wait::Event { timeout, .. } => Some(timeout.filter(|it| it.length <= max_wait)?.end),
+        };
+        let Some(first) = self.threads.borrow().iter().filter_map(end).min() else {
+            return false;
+        };
+        self.now.update(|now| now.max(first));
+        true
+    }
+
+    pub(super) fn jump(&self, span: Duration) {
+        self.now.update(|now| now + span);
+        self.jumped.update(|jumped| jumped + span);
+    }
+
+    pub(super) fn set_wall_clock(&self, change_millis: i64) {
+        let change = Duration::from_millis(change_millis.unsigned_abs());
+        self.boot_time.update(|time| match change_millis < 0 {
+            true => time - change,
+            false => time + change,
+        });
+    }
+
+    /// Reads the monotonic clock. That stands for all work since the last reading, so it takes time.
+    pub(crate) fn read_clock(&self) -> Duration {
+        let took = match self.conditions.max_reading {
+            None => Duration::from_micros(1),
+            Some(_) if self.draw(4) == 0 => Duration::ZERO,
+            Some(longest) => self.draw_span(longest),
+        };
+        self.now.update(|now| now + took);
+        self.now.get()
+    }
+
+    /// Reads the clock from which the mesh takes its stamps.
+    pub(crate) fn read_stamp_clock(&self) -> Duration {
+        let skew = match (self.conditions.defect, self.running().core.get()) {
+            (Some(Defect::SkewedClocks), Some(core)) => 300 * u64::from(core.0 % 3),
+            _ => 0,
+        };
+        self.read_clock() + Duration::from_micros(1 + skew)
+    }
+
+    pub(crate) fn uptime(&self) -> Duration {
+        match self.conditions.time_flows {
+            true => self.now.get(),
+            false => self.jumped.get(),
+        }
+    }
+
+    pub(crate) fn since_epoch(&self) -> Duration {
+        self.boot_time.get() + self.uptime()
+    }
+
+    /// Time that has passed while the calling thread ran.
+    pub(crate) fn processor_time(&self) -> Duration {
+        self.running().processor_time.get()
+    }
+}

@@ -1,0 +1,150 @@
+//! A simulated machine for tests: threads, clocks and sockets that follow from a seed.
+//!
+//! The code above it is what users run: the event loop, sleep and wake-ups, loans, the mesh, and
+//! the threads that write files. Each thread is a coroutine on the test's own thread. It runs until
+//! it waits, or is interrupted at a [`Point`]; then the seed chooses the next one.
+//!
+//! Only the feature `simulation` compiles this module and the places that call it.
+//!
+//! Invariants:
+//! - One thread runs at a time, so this finds wrong orders of steps, but no data races.
+//! - Time passes only when a thread reads the clock, or when the test lets it pass.
+
+mod machine;
+mod signal;
+mod socket;
+
+use std::net::SocketAddr;
+use std::rc::Rc;
+use std::time::Duration;
+
+pub(crate) use machine::{Machine, current};
+pub(crate) use signal::{Signal, Waiters};
+pub use socket::ClientSocket;
+pub(crate) use socket::{Backlog, Wire};
+
+use crate::event_loop::CoreId;
+pub use crate::thread::Point;
+
+/// The ways in which a machine is irregular. The default has none.
+#[derive(Clone, Debug, Default)]
+pub struct Conditions {
+    /// Number of processors beyond the first.
+    pub further_processors: usize,
+    /// True if timeouts and the wall clock advance by themselves. Otherwise only
+    /// [`Simulation::jump`] moves them, so that a test knows each TTL. Time slices end either way.
+    pub time_flows: bool,
+    /// A reading of the clock takes up to this long, and may equal the one before. With `None` each
+    /// takes a microsecond.
+    pub max_reading: Option<Duration>,
+    /// Chance in percent that a core stalls at a [`Point`].
+    pub stall_percent: u64,
+    /// Length of the longest stall.
+    pub max_stall: Duration,
+    /// By core, the chance in percent that a visitor or borrower finds it busy with other work.
+    pub busy_percent: Vec<u64>,
+    /// True if input arrives in pieces of any size.
+    pub cuts_input: bool,
+    /// A promise that the machine breaks, to show that a test notices it.
+    pub defect: Option<Defect>,
+}
+
+/// A broken promise of a machine.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Defect {
+    /// The clocks of the cores differ.
+    SkewedClocks,
+    /// Some wake-ups do not end a core's sleep.
+    LostWakeUps,
+}
+
+/// A simulated machine, as its test controls it.
+pub struct Simulation(Rc<Machine>);
+
+impl Simulation {
+    /// A machine without threads, whose wall clock shows this time since 1970.
+    pub fn new(seed: u64, conditions: Conditions, since_epoch: Duration) -> Self {
+        Simulation(Rc::new(Machine::new(seed, conditions, since_epoch)))
+    }
+
+    /// Adds a thread. Threads that it starts through [`crate::thread`] are simulated, too.
+    pub fn spawn(&self, name: &str, work: impl FnOnce() + 'static) {
+        self.0.spawn(name, work);
+    }
+
+    /// Runs one of the threads that can go on. Returns false if all wait.
+    ///
+    /// # Panics
+    /// If that thread does.
+    pub fn step(&self) -> bool {
+        self.0.step()
+    }
+
+    /// Advances the time to the next end of a sleep, or of a wait for at most `max_wait`. Returns
+    /// false if there is none: only input or periodic work would make a thread go on.
+    pub fn skip_wait(&self, max_wait: Duration) -> bool {
+        self.0.skip_wait(max_wait)
+    }
+
+    /// Advances all clocks at once, as after a pause of the machine.
+    pub fn jump(&self, span: Duration) {
+        self.0.jump(span);
+    }
+
+    /// Changes only the wall clock.
+    pub fn set_wall_clock(&self, change_millis: i64) {
+        self.0.set_wall_clock(change_millis);
+    }
+
+    /// Stops a core when it next reaches `point`. With `None` it goes on.
+    pub fn hold(&self, core: CoreId, point: Option<Point>) {
+        self.0.thread_of(core).held_at.set(point);
+    }
+
+    /// Number of steps that all threads have run.
+    pub fn steps(&self) -> u64 {
+        self.0.steps()
+    }
+
+    /// Number of steps that the thread of a core has run.
+    pub fn steps_of(&self, core: CoreId) -> u64 {
+        self.0.thread_of(core).steps.get()
+    }
+
+    /// Connects a client to the first listener of a core.
+    pub fn connect(&self, core: CoreId, from: SocketAddr, to: SocketAddr) -> ClientSocket {
+        ClientSocket::connect(&self.0, core, from, to)
+    }
+}
+
+impl Drop for Simulation {
+    fn drop(&mut self) {
+        self.0.end_threads();
+    }
+}
+
+fn own_machine() -> Rc<Machine> {
+    current().expect("the caller is a simulated thread")
+}
+
+/// Lets the calling thread wait until `poll` returns something.
+///
+/// # Panics
+/// If the thread is not simulated.
+pub fn wait_for<T>(poll: impl FnMut() -> Option<T>) -> T {
+    let result = own_machine().wait_for(None, poll);
+    result.expect("a wait without a timeout has a result")
+}
+
+/// Number of steps that all threads of the caller's machine have run.
+///
+/// # Panics
+/// If the thread is not simulated.
+pub fn steps() -> u64 {
+    own_machine().steps()
+}
+
+/// Name of the calling thread, if it is simulated.
+pub fn thread_name() -> Option<String> {
+    Some(current()?.running().name.clone())
+}

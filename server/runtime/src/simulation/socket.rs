@@ -1,0 +1,154 @@
+//! Simulated TCP connections. Their bytes stay in memory. The server holds one end of an unused
+//! pipe for each, so it can move and close a connection as it would a socket.
+
+use std::cell::{Cell, RefCell};
+use std::collections::VecDeque;
+use std::io::{PipeReader, Read};
+use std::net::SocketAddr;
+use std::os::fd::{AsRawFd, OwnedFd};
+use std::rc::Rc;
+
+use rustix::event::{PollFd, PollFlags, Timespec, poll};
+use rustix::io::Errno;
+
+use super::Machine;
+use crate::event_loop::CoreId;
+
+/// Connections that a core has yet to accept.
+pub(crate) type Backlog = RefCell<VecDeque<OwnedFd>>;
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum ClientState {
+    Open,
+    HasEndedInput,
+    HasReset,
+}
+
+/// A connection, as the server's kernel sees it.
+pub(crate) struct Wire {
+    pub(crate) client_address: SocketAddr,
+    pub(crate) server_address: SocketAddr,
+    /// The core that has last received from it.
+    pub(crate) core: Cell<Option<CoreId>>,
+    client: Cell<ClientState>,
+    input: RefCell<VecDeque<u8>>,
+    output: RefCell<Vec<u8>>,
+    /// Number of bytes that the server can send before the client reads.
+    window: Cell<usize>,
+}
+
+impl Wire {
+    pub(crate) fn waiting_input(&self) -> usize {
+        self.input.borrow().len()
+    }
+
+    pub(crate) fn is_readable(&self) -> bool {
+        self.waiting_input() > 0 || self.client.get() != ClientState::Open
+    }
+
+    pub(crate) fn is_writable(&self) -> bool {
+        self.output.borrow().len() < self.window.get() || self.client.get() == ClientState::HasReset
+    }
+
+    /// As recv(2) on a socket that does not block.
+    pub(crate) fn receive(&self, into: &mut [u8]) -> Result<usize, Errno> {
+        match (self.input.borrow_mut().read(into), self.client.get()) {
+            (Ok(count @ 1..), _) => Ok(count),
+            (_, ClientState::Open) => Err(Errno::AGAIN),
+            (_, ClientState::HasEndedInput) => Ok(0),
+            (_, ClientState::HasReset) => Err(Errno::CONNRESET),
+        }
+    }
+
+    /// As sendmsg(2) on a socket that does not block.
+    pub(crate) fn send(&self, parts: &[&[u8]]) -> Result<usize, Errno> {
+        if self.client.get() == ClientState::HasReset {
+            return Err(Errno::CONNRESET);
+        }
+        if !self.is_writable() {
+            return Err(Errno::AGAIN);
+        }
+        let mut output = self.output.borrow_mut();
+        let before = output.len();
+        for part in parts {
+            let room = self.window.get() - output.len();
+            output.extend_from_slice(&part[..part.len().min(room)]);
+        }
+        Ok(output.len() - before)
+    }
+}
+
+/// The client's end of a simulated connection. No method waits.
+pub struct ClientSocket {
+    wire: Rc<Wire>,
+    pipe: PipeReader,
+}
+
+impl ClientSocket {
+    pub(super) fn connect(
+        machine: &Machine,
+        core: CoreId,
+        from: SocketAddr,
+        to: SocketAddr,
+    ) -> Self {
+        let (pipe, server_end) = std::io::pipe().expect("descriptors are left");
+        let wire = Rc::new(Wire {
+            client_address: from,
+            server_address: to,
+            core: Cell::default(),
+            client: Cell::new(ClientState::Open),
+            input: RefCell::default(),
+            output: RefCell::default(),
+            window: Cell::new(usize::MAX),
+        });
+        let mut wires = machine.wires.borrow_mut();
+        wires.insert(server_end.as_raw_fd(), wire.clone());
+        let thread = machine.thread_of(core);
+        thread.backlog.borrow_mut().push_back(server_end.into());
+        ClientSocket { wire, pipe }
+    }
+
+    /// Sends bytes, however many the server has not read yet.
+    pub fn send(&self, bytes: &[u8]) {
+        if self.wire.client.get() == ClientState::Open {
+            self.wire.input.borrow_mut().extend(bytes);
+        }
+    }
+
+    /// True if [`ClientSocket::take_received`] has something.
+    pub fn has_received(&self) -> bool {
+        !self.wire.output.borrow().is_empty()
+    }
+
+    /// Takes the bytes that have arrived.
+    pub fn take_received(&self) -> Vec<u8> {
+        self.wire.output.take()
+    }
+
+    /// Limits the bytes that the server can send before the client takes them.
+    pub fn set_window(&self, bytes: usize) {
+        self.wire.window.set(bytes);
+    }
+
+    /// Closes the sending side.
+    pub fn end_input(&self) {
+        self.wire.client.set(ClientState::HasEndedInput);
+    }
+
+    /// Resets the connection. The server loses the bytes that it has not read.
+    pub fn reset(&self) {
+        self.wire.input.take();
+        self.wire.client.set(ClientState::HasReset);
+    }
+
+    /// True until the server has closed its end.
+    pub fn is_open(&self) -> bool {
+        let mut pipe = [PollFd::new(&self.pipe, PollFlags::IN)];
+        poll(&mut pipe, Some(&Timespec::default())) != Ok(1)
+    }
+
+    /// The core that serves the connection, or that it has last left.
+    pub fn core(&self) -> Option<CoreId> {
+        self.wire.core.get()
+    }
+}

@@ -1,0 +1,175 @@
+//! Starting threads, and all ways in which they wait for each other. These are the functions of the
+//! standard library, except that a simulation can schedule the threads.
+
+use std::io;
+use std::sync::mpsc::{Receiver, RecvError, RecvTimeoutError};
+use std::thread::JoinHandle;
+use std::time::Duration;
+
+use parking_lot::{Mutex, MutexGuard};
+
+#[cfg(feature = "simulation")]
+use crate::simulation::Signal;
+
+/// A place at which a simulation may interrupt a core. The core holds no lock there, except those
+/// of its own task and of borrowed ones.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Point {
+    /// Before it reads its next logical time.
+    BeforeTime,
+    /// Between that reading and the collection of its messages.
+    AfterTime,
+    /// Before it publishes messages.
+    BeforeFlush,
+    /// After the messages have their stamp, and before a receiver gets its own.
+    WithinFlush,
+    /// Before it tries to visit or borrow another core.
+    BeforeLoan,
+    /// After a tick, before it may announce its sleep.
+    AfterTick,
+}
+
+/// Marks a place at which other threads can notice that this one is delayed.
+#[inline(always)]
+pub(crate) fn may_interrupt(_point: Point) {
+    simulated!(|machine| machine.interrupt(_point));
+}
+
+/// A thread that others can unpark.
+#[derive(Clone, Debug)]
+pub struct Thread(Unparker);
+
+#[derive(Clone, Debug)]
+enum Unparker {
+    System(std::thread::Thread),
+    #[cfg(feature = "simulation")]
+    Simulated(Signal),
+}
+
+impl Thread {
+    /// The calling thread.
+    pub(crate) fn current() -> Thread {
+        simulated!(|machine| Thread(Unparker::Simulated(machine.unparker())));
+        Thread(Unparker::System(std::thread::current()))
+    }
+
+    /// Ends the current or the next [`park_timeout`] of the thread.
+    pub fn unpark(&self) {
+        match &self.0 {
+            Unparker::System(thread) => thread.unpark(),
+            #[cfg(feature = "simulation")]
+            Unparker::Simulated(signal) => signal.raise(),
+        }
+    }
+}
+
+/// Starts a thread that nobody joins.
+///
+/// # Errors
+/// The system can't create another thread.
+pub fn spawn(name: &str, work: impl FnOnce() + Send + 'static) -> io::Result<Thread> {
+    spawn_joinable(name, work).map(|(thread, _)| thread)
+}
+
+/// As [`spawn`]. A simulated thread leaves nothing to be joined.
+pub(crate) fn spawn_joinable(
+    name: &str,
+    work: impl FnOnce() + Send + 'static,
+) -> io::Result<(Thread, Option<JoinHandle<()>>)> {
+    simulated!(|machine| Ok((Thread(Unparker::Simulated(machine.spawn(name, work))), None)));
+    let handle = std::thread::Builder::new().name(name.into()).spawn(work)?;
+    let thread = Thread(Unparker::System(handle.thread().clone()));
+    Ok((thread, Some(handle)))
+}
+
+/// Sleeps for at least `span`.
+pub fn sleep(span: Duration) {
+    simulated!(|machine| machine.sleep(span));
+    std::thread::sleep(span);
+}
+
+/// Offers the processor to other threads.
+pub fn yield_now() {
+    simulated!(|machine| machine.sleep(Duration::from_micros(50)));
+    std::thread::yield_now();
+}
+
+/// Sleeps until [`Thread::unpark`], for at most `span`.
+pub fn park_timeout(span: Duration) {
+    simulated!(|machine| {
+        let signal = machine.unparker();
+        machine.wait_for(Some(span), || signal.take().then_some(()));
+    });
+    std::thread::park_timeout(span);
+}
+
+/// Waits for the next item of a channel.
+///
+/// # Errors
+/// All senders are gone.
+pub fn receive<T>(channel: &Receiver<T>) -> Result<T, RecvError> {
+    simulated!(|machine| machine.receive(channel, None).map_err(|_| RecvError));
+    channel.recv()
+}
+
+/// As [`receive`], for at most `span`.
+///
+/// # Errors
+/// The time is over, or all senders are gone.
+pub fn receive_within<T>(channel: &Receiver<T>, span: Duration) -> Result<T, RecvTimeoutError> {
+    simulated!(|machine| machine.receive(channel, Some(span)));
+    channel.recv_timeout(span)
+}
+
+/// Locks a mutex whose holder may be interrupted at a [`Point`].
+#[inline]
+pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    simulated!(|machine| {
+        let guard = mutex.try_lock();
+        let guard = guard.or_else(|| machine.wait_for(None, || mutex.try_lock()));
+        guard.expect("no thread unwinds while another has its lock")
+    });
+    mutex.lock()
+}
+
+/// As [`lock`], but gives up after `span`.
+pub(crate) fn lock_within<T>(mutex: &Mutex<T>, span: Duration) -> Option<MutexGuard<'_, T>> {
+    simulated!(|machine| machine.wait_for(Some(span), || mutex.try_lock()));
+    mutex.try_lock_for(span)
+}
+
+/// A condition variable. As usual, a wait may end although its condition does not hold.
+#[derive(Debug, Default)]
+pub struct Condvar {
+    system: parking_lot::Condvar,
+    #[cfg(feature = "simulation")]
+    waiters: crate::simulation::Waiters,
+}
+
+impl Condvar {
+    /// Wakes one waiting thread.
+    pub fn notify_one(&self) {
+        simulated!(|_| self.waiters.wake(1));
+        self.system.notify_one();
+    }
+
+    /// Wakes all waiting threads.
+    pub fn notify_all(&self) {
+        simulated!(|_| self.waiters.wake(usize::MAX));
+        self.system.notify_all();
+    }
+
+    /// Releases the lock until this thread is woken.
+    pub fn wait<T>(&self, guard: &mut MutexGuard<'_, T>) {
+        simulated!(|machine| MutexGuard::unlocked(guard, || self.waiters.wait(&machine, None)));
+        self.system.wait(guard);
+    }
+
+    /// As [`Condvar::wait`], for at most `span`.
+    pub fn wait_for<T>(&self, guard: &mut MutexGuard<'_, T>, span: Duration) {
+        simulated!(|machine| MutexGuard::unlocked(guard, || self
+            .waiters
+            .wait(&machine, Some(span))));
+        self.system.wait_for(guard, span);
+    }
+}

@@ -1,0 +1,152 @@
+//! Starts the cores and loads their data. Real and simulated servers both begin here.
+
+use crate::cluster::start::check_loaded_keys;
+use crate::config::Settings;
+use crate::config::topic::threads::IoBackend;
+use crate::core::ServerCore;
+use crate::core::process::{Process, WakeCore};
+use crate::driver::{Driver, ServerPort};
+use crate::http;
+use crate::listeners::sockets::Opened;
+use crate::replication::members::identity::{FormerMember, record_stop};
+use crate::sentinel::core_state::begin_sentinel;
+use crate::snapshot::recovery::Recovery;
+use crate::tier::Storage;
+use engine::order::ShardId;
+use parking_lot::Mutex;
+use runtime::event_loop::{Backend, CoreHandles, CoreSpec, run_cores};
+use runtime::lending::Peers;
+use runtime::mesh::{MonotonicClock, mesh};
+use runtime::net::NetDriver;
+use runtime::park::Waker;
+use std::sync::Arc;
+use std::time::Duration;
+
+/// The parts of a server that its cores take over.
+pub struct Parts {
+    listeners: Vec<Vec<Opened>>,
+    tier: Vec<Storage>,
+    pub(super) sentinel: Option<crate::sentinel::Prepared>,
+    /// Largest number of flushes in transit between two cores. The next flush waits for the receiver.
+    pub mesh_capacity: usize,
+}
+
+impl Parts {
+    /// Takes the listening sockets of each core, and the place of its cold values if it has a tier.
+    pub fn new(listeners: Vec<Vec<Opened>>, tier: Vec<Storage>) -> Self {
+        Parts {
+            listeners,
+            tier,
+            sentinel: None,
+            mesh_capacity: 64,
+        }
+    }
+}
+
+/// The threads of the cores.
+pub struct RunningCores(CoreHandles<Driver>);
+
+/// The data that a server has found at its start. Clients get LOADING until it is loaded.
+pub struct StoredData {
+    recovery: Recovery,
+    member: Option<FormerMember>,
+}
+
+impl RunningCores {
+    /// Starts the cores, and returns once all of them run.
+    ///
+    /// # Errors
+    /// The system refuses something, or the files are broken. The text is the server's last log line.
+    pub fn start(
+        process: &Arc<Process>,
+        settings: &Arc<Settings>,
+        parts: Parts,
+    ) -> Result<(Self, StoredData), String> {
+        let spec = core_spec(process.cores, settings)?;
+        process.replication.following.set_starting(true);
+        process.set_waker(leaked(&spec, Waker::notify));
+        http::start(process, settings)?;
+        let (recovery, member) = match parts.sentinel {
+            Some(_) => (Recovery::Nothing, None),
+            None => (
+                Recovery::choose(process, settings)?,
+                FormerMember::take(process, settings)?,
+            ),
+        };
+        if recovery.has_data() {
+            process.loading.announce();
+        }
+        recovery.continue_history(process, settings);
+        let wake = leaked(&spec, Waker::wake);
+        let ports = mesh(process.cores, parts.mesh_capacity, MonotonicClock, wake);
+        let by_core: Vec<Option<(ServerPort, Vec<Opened>)>> =
+            ports.into_iter().zip(parts.listeners).map(Some).collect();
+        let by_core = Arc::new(Mutex::new(by_core));
+        let sentinel = Arc::new(Mutex::new(parts.sentinel));
+        let (process, settings, tier) = (process.clone(), settings.clone(), parts.tier);
+        let handles = run_cores(spec, move |core| {
+            let me = ShardId(core.0);
+            let own = by_core.lock()[me.index()].take();
+            let (port, opened) = own.expect("each core takes its listeners once");
+            let mut server = ServerCore::new(me, process.clone(), settings.clone());
+            // There is one core in Sentinel mode.
+            if let Some(sentinel) = sentinel.lock().take() {
+                begin_sentinel(&mut server, sentinel);
+            }
+            Driver::new(server, port, opened).with_tier(tier.get(me.index()).cloned())
+        });
+        let handles = handles.map_err(|error| error.to_string())?;
+        Ok((RunningCores(handles), StoredData { recovery, member }))
+    }
+
+    /// The cores, which can be borrowed between their ticks.
+    pub fn peers(&self) -> Arc<Peers<Driver>> {
+        self.0.peers()
+    }
+
+    /// Waits for the shutdown, and completes the AOF.
+    ///
+    /// # Errors
+    /// A core has failed.
+    pub fn join(self, process: &Process) -> Result<(), String> {
+        let ended = self.0.join().map_err(|error| error.to_string());
+        process.append_only.finish();
+        record_stop(process);
+        ended
+    }
+}
+
+impl StoredData {
+    /// Loads the data into the running cores.
+    ///
+    /// # Errors
+    /// As [`Recovery::run`].
+    pub fn load(self, process: &Arc<Process>, settings: &Settings) -> Result<(), String> {
+        let is_from_log = matches!(self.recovery, Recovery::Log(_));
+        self.recovery.run(process, settings, self.member)?;
+        process.replication.following.set_starting(false);
+        check_loaded_keys(process, is_from_log);
+        Ok(())
+    }
+}
+
+fn core_spec(cores: u16, settings: &Settings) -> Result<CoreSpec, String> {
+    let mut spec =
+        CoreSpec::new(cores).map_err(|error| format!("Can't prepare the cores: {error}"))?;
+    let seconds = u64::from(settings.network.tcp_keepalive);
+    spec.net.keepalive = (seconds > 0).then(|| Duration::from_secs(seconds));
+    spec.net.warn = |line| tracing::warn!("{line}");
+    spec.backend = match settings.threads.io_backend {
+        IoBackend::Auto => Backend::Auto,
+        IoBackend::IoUring => Backend::Only(NetDriver::IoUring),
+        IoBackend::Epoll => Backend::Only(NetDriver::Epoll),
+    };
+    spec.processors = settings.threads.server_cpulist.processors().to_vec();
+    Ok(spec)
+}
+
+/// Function that calls `wake` for a core's waker; lives as long as the process.
+fn leaked(spec: &CoreSpec, wake: fn(&Waker)) -> WakeCore {
+    let wakers = spec.wakers().to_vec();
+    Box::leak(Box::new(move |core: ShardId| wake(&wakers[core.index()])))
+}

@@ -1,0 +1,193 @@
+//! A whole server on a [simulated machine](runtime::simulation), with its files in memory.
+
+use std::cell::{Cell, OnceCell};
+use std::fs::File;
+use std::net::Ipv4Addr;
+use std::rc::Rc;
+use std::sync::Arc;
+use std::time::Duration;
+
+use engine::keyspace::key::HashSeed;
+use engine::shard::tiering::TierFigures;
+use engine::tier::TierFile;
+use engine::time::UnixMillis;
+use persistence::disk::MemoryDisk;
+use runtime::event_loop::CoreId;
+use runtime::lending::{Peers, Taking};
+use runtime::net::ListenerKind;
+use runtime::simulation::{ClientSocket, Conditions, Simulation};
+use server::config::load::Source;
+use server::config::settings::Settings;
+use server::core::ServerCore;
+use server::core::process::Process;
+use server::driver::Driver;
+use server::listeners::sockets::Opened;
+use server::serve::{Parts, RunningCores};
+
+use crate::memory_tier::MemoryTier;
+
+/// Wall-clock time at the start of a server, in November 2023.
+pub const START: UnixMillis = UnixMillis(1_700_000_000_000);
+/// Longest wait of a thread that counts as a part of its work. Longer ones are for periodic work.
+pub(crate) const SHORT_WAIT: Duration = Duration::from_millis(10);
+/// Number of steps after which a server counts as stuck.
+pub(crate) const MAX_STEPS: usize = 1_000_000;
+
+/// A server and its machine, before their start.
+pub(crate) struct Setup {
+    pub shards: u16,
+    pub settings: Settings,
+    pub seed: u64,
+    pub conditions: Conditions,
+    pub disk: MemoryDisk,
+    /// Replaces [`Parts::mesh_capacity`].
+    pub mesh_capacity: Option<usize>,
+}
+
+impl Setup {
+    /// A server without files, on a regular machine.
+    pub(crate) fn new(shards: u16, settings: Settings) -> Self {
+        Setup {
+            shards,
+            settings,
+            seed: 0,
+            conditions: Conditions::default(),
+            disk: MemoryDisk::default(),
+            mesh_capacity: None,
+        }
+    }
+}
+
+/// A server that has loaded its data. It runs only while its machine is stepped.
+pub(crate) struct SimulatedServer {
+    pub machine: Simulation,
+    pub process: Arc<Process>,
+    /// With `tier-dir`: the file of each core.
+    pub tiers: Vec<Arc<MemoryTier>>,
+    cores: Arc<Peers<Driver>>,
+    next_port: Cell<u16>,
+}
+
+impl SimulatedServer {
+    /// # Panics
+    /// If the server refuses to start.
+    pub(crate) fn start(setup: Setup) -> Self {
+        server::commands::register();
+        let (shards, settings) = (setup.shards, Arc::new(setup.settings));
+        let tiers: Vec<Arc<MemoryTier>> = (0..shards)
+            .filter(|_| settings.tier.dir.is_some())
+            .map(|_| Arc::default())
+            .collect();
+        let files = tiers
+            .iter()
+            .map(|it| (it.clone() as Arc<dyn TierFile>).into());
+        let mut parts = Parts::new((0..shards).map(|_| listeners()).collect(), files.collect());
+        parts.mesh_capacity = setup.mesh_capacity.unwrap_or(parts.mesh_capacity);
+
+        let since_epoch = Duration::from_millis(START.0 as u64);
+        let machine = Simulation::new(setup.seed, setup.conditions, since_epoch);
+        let started = Rc::new(OnceCell::new());
+        let report = started.clone();
+        machine.spawn("main", move || {
+            let mut process = Process::new(shards, HashSeed(17), "0".repeat(40), Source::Nowhere);
+            process.disk = Arc::new(setup.disk);
+            let process = Arc::new(process);
+            let (cores, stored) =
+                RunningCores::start(&process, &settings, parts).expect("the server starts");
+            stored.load(&process, &settings).expect("its files load");
+            report.get_or_init(|| (process.clone(), cores.peers()));
+            cores.join(&process).expect("no core fails");
+        });
+        let (process, cores) = run_until(&machine, || started.get().cloned());
+        SimulatedServer {
+            machine,
+            process,
+            tiers,
+            cores,
+            next_port: Cell::new(40_000),
+        }
+    }
+
+    pub(crate) fn core_ids(&self) -> impl Iterator<Item = CoreId> + use<> {
+        (0..self.process.cores).map(CoreId)
+    }
+
+    pub(crate) fn connect(&self, core: CoreId) -> ClientSocket {
+        let port = self.next_port.replace(self.next_port.get() + 1);
+        let address = |port| (Ipv4Addr::LOCALHOST, port).into();
+        self.machine.connect(core, address(port), address(6379))
+    }
+
+    /// Runs until `poll` returns something.
+    pub(crate) fn run_until<T>(&self, poll: impl FnMut() -> Option<T>) -> T {
+        run_until(&self.machine, poll)
+    }
+
+    /// Runs until all threads wait for input, for a timeout or for periodic work.
+    pub(crate) fn settle(&self) {
+        /// While the time stands still, a core with a near timeout begins the same wait again and again.
+        const MAX_SHORT_WAITS: usize = 40;
+        let (machine, mut short_waits) = (&self.machine, 0);
+        for _ in 0..MAX_STEPS {
+            if machine.step() || machine.skip_wait(Duration::ZERO) {
+                continue;
+            }
+            let has_file_work =
+                self.process.saves.is_running() || self.process.loading.is_under_way();
+            short_waits += usize::from(!has_file_work);
+            if short_waits > MAX_SHORT_WAITS || !machine.skip_wait(SHORT_WAIT) {
+                return;
+            }
+        }
+        panic!("the server still has work after {MAX_STEPS} steps");
+    }
+
+    /// Looks at a core of a settled server.
+    pub(crate) fn inspect<T>(&self, core: CoreId, look: impl FnOnce(&ServerCore) -> T) -> T {
+        let lent = self.cores.borrow(core, Taking::Any);
+        let mut lent = lent.expect("the core is between two ticks");
+        lent.with(|driver| look(driver.core()))
+    }
+
+    /// The figures of all tiers.
+    pub(crate) fn tier_figures(&self) -> TierFigures {
+        let mut sum = TierFigures::default();
+        for core in self.core_ids() {
+            sum.add(self.inspect(core, |it| it.context.engine.shard_ref().tier_figures()));
+        }
+        sum
+    }
+}
+
+impl Drop for SimulatedServer {
+    /// Ends the cores, whose databases then check their counts.
+    fn drop(&mut self) {
+        if !std::thread::panicking() {
+            self.core_ids()
+                .for_each(|core| self.machine.hold(core, None));
+            self.process.shut_down();
+            self.process.wake_all();
+            self.settle();
+        }
+    }
+}
+
+fn run_until<T>(machine: &Simulation, mut poll: impl FnMut() -> Option<T>) -> T {
+    for _ in 0..MAX_STEPS {
+        if let Some(result) = poll() {
+            return result;
+        }
+        let goes_on = machine.step() || machine.skip_wait(Duration::MAX);
+        assert!(goes_on, "all threads wait for ever");
+    }
+    panic!("the awaited event has not happened in {MAX_STEPS} steps");
+}
+
+/// The listener of `port`. A simulated machine takes any descriptor for its socket.
+fn listeners() -> Vec<Opened> {
+    let socket = File::open("/dev/null").expect("descriptors are left");
+    vec![Opened {
+        listener: 0,
+        sockets: vec![(socket.into(), ListenerKind::Tcp)],
+    }]
+}

@@ -1,0 +1,185 @@
+//! Clients of other features, which work beside the contenders and check their own promises.
+//! Their keys are in database 1.
+
+use std::cell::{Cell, RefCell};
+use std::collections::BTreeMap;
+use std::rc::Rc;
+
+use engine::random::Random;
+
+use super::link::{Link, last_line, think};
+use super::plan::one_of;
+use super::scene::Scene;
+
+/// One client publishes numbers, directly and by scripts on any shard. All subscribers get them in order.
+pub(super) fn add_messages(scene: &mut Scene) {
+    const COUNT: usize = 12;
+    for _ in 0..2 {
+        let mut subscriber = scene.connect(&["SUBSCRIBE news"]);
+        scene.at_the_end(move |_| {
+            let heard: Vec<String> = subscriber
+                .replies()
+                .map(|it| last_line(&it).into())
+                .collect();
+            let published: Vec<String> = (0..COUNT).map(|it| it.to_string()).collect();
+            assert_eq!(heard, published, "messages are lost or out of order");
+        });
+    }
+    scene.add_client("publisher", &["SELECT 1"], |link, dice| {
+        for number in 0..COUNT {
+            let script = "\"return redis.call('publish', 'news', ARGV[1])\"";
+            link.send(&match dice.below(2) {
+                0 => format!("PUBLISH news {number}"),
+                _ => format!("EVAL {script} 1 any{} {number}", dice.below(100)),
+            });
+            if dice.below(3) == 0 {
+                think(dice);
+            }
+        }
+        (0..COUNT).for_each(|_| assert_eq!(link.reply(), ":2\r\n"));
+    });
+}
+
+/// MONITOR shows a script before its commands, and those before the client's next command.
+pub(super) fn add_monitor(scene: &mut Scene) {
+    const COUNT: usize = 5;
+    let mut monitor = scene.connect(&["MONITOR"]);
+    scene.at_the_end(move |_| {
+        let lines = monitor.replies().filter(|it| it.contains("\"monitored"));
+        let from_script: Vec<bool> = lines.map(|it| it.contains(" lua] ")).collect();
+        assert_eq!(
+            from_script,
+            [false, true].repeat(COUNT),
+            "MONITOR is out of order"
+        );
+    });
+    scene.add_client("monitored client", &["SELECT 1"], |link, dice| {
+        for _ in 0..COUNT {
+            let key = dice.below(100);
+            link.ask(&format!(
+                "EVAL \"redis.call('get', KEYS[1])\" 1 monitored{key}"
+            ));
+        }
+    });
+}
+
+/// A client caches the contenders' keys. In the end it has no outdated value.
+pub(super) fn add_tracking(scene: &mut Scene) {
+    type Cache = BTreeMap<String, String>;
+
+    /// Reads a key, and applies the invalidations that precede the reply.
+    fn get(
+        link: &mut Link,
+        cache: &mut Cache,
+        name: &str,
+        mut next: impl FnMut(&mut Link) -> String,
+    ) -> String {
+        link.send(&format!("GET {name}"));
+        loop {
+            match next(link) {
+                reply if !reply.starts_with('>') => return reply,
+                push if last_line(&push) == "_" => cache.clear(),
+                push => push.lines().for_each(|name| drop(cache.remove(name))),
+            }
+        }
+    }
+
+    let mode = one_of(
+        &mut scene.dice,
+        &["CLIENT TRACKING ON", "CLIENT TRACKING ON BCAST PREFIX k"],
+    );
+    let (names, cache) = (scene.names.clone(), Rc::new(RefCell::new(Cache::new())));
+    let of_client = cache.clone();
+    let link = scene.add_client("tracking client", &["HELLO 3", mode], move |link, dice| {
+        let cache = &mut of_client.borrow_mut();
+        for _ in 0..dice.below(30) {
+            think(dice);
+            let name = &names[dice.below(names.len() as u64) as usize];
+            let value = get(link, cache, name, Link::reply);
+            cache.insert(name.clone(), value);
+        }
+    });
+    scene.at_the_end(move |scene| {
+        let cache = &mut cache.borrow_mut();
+        for name in scene.names.iter() {
+            let next = |link: &mut Link| scene.server.run_until(|| link.try_reply());
+            let value = get(&mut link.borrow_mut(), cache, name, next);
+            assert_eq!(
+                cache.get(name).unwrap_or(&value),
+                &value,
+                "{name} was not invalidated"
+            );
+        }
+    });
+}
+
+/// Workers wait for jobs with short timeouts, and move them between queues. Each job is done once.
+pub(super) fn add_jobs(scene: &mut Scene) {
+    const COUNT: usize = 10;
+    let done = Rc::new(RefCell::new(Vec::<usize>::new()));
+    let has_pushed_all = Rc::new(Cell::new(false));
+    for _ in 0..2 {
+        let (done, has_pushed_all) = (done.clone(), has_pushed_all.clone());
+        scene.add_client("worker", &["SELECT 1"], move |link, dice| {
+            loop {
+                let is_last = has_pushed_all.get();
+                if dice.below(3) == 0 {
+                    link.ask("BLMOVE jobs urgent LEFT RIGHT 0.001");
+                }
+                match last_line(&link.ask("BLPOP urgent jobs 0.002")).parse() {
+                    Ok(job) => done.borrow_mut().push(job),
+                    Err(_) if is_last => return,
+                    Err(_) => {}
+                }
+            }
+        });
+    }
+    scene.add_client("producer", &["SELECT 1"], move |link, dice| {
+        for job in 0..COUNT {
+            (0..dice.below(8)).for_each(|_| think(dice));
+            link.ask(&format!(
+                "RPUSH {} {job}",
+                one_of(dice, &["jobs", "urgent"])
+            ));
+        }
+        has_pushed_all.set(true);
+    });
+    scene.at_the_end(move |scene| {
+        let mut done = done.take();
+        done.sort_unstable();
+        assert!(
+            done.is_sorted_by(|a, b| a < b),
+            "a job was repeated: {done:?}"
+        );
+        let has_evicted_jobs = scene
+            .evicted
+            .iter()
+            .any(|key| key == "jobs" || key == "urgent");
+        assert!(
+            has_evicted_jobs || done.len() == COUNT,
+            "a job was lost: {done:?}"
+        );
+    });
+}
+
+/// An operator's commands, none of which may change what other clients see.
+pub(super) fn operate(link: &mut Link, dice: &mut Random, clients: &[String], has_aof: bool) {
+    for _ in 0..6 {
+        think(dice);
+        let client = &clients[dice.below(clients.len() as u64) as usize];
+        link.send(&match dice.below(10) {
+            0..3 => format!("CONFIG SET local-client-shards {}", dice.below(5)),
+            3 => format!("CLIENT UNBLOCK {client}"),
+            4 => format!("CLIENT PAUSE 2 {}", one_of(dice, &["WRITE", "ALL"])),
+            5 => "CLIENT LIST".into(),
+            6 => "SCRIPT FLUSH".into(),
+            7 | 8 if has_aof => "BGREWRITEAOF".into(),
+            _ => "INFO keyspace".into(),
+        });
+        let reply = link.reply();
+        assert!(
+            !reply.starts_with('-') || reply.contains("already in progress"),
+            "{reply}"
+        );
+    }
+}

@@ -1,0 +1,156 @@
+//! Clients that contend for the few keys of database 0, and record what they see.
+
+use std::cell::RefCell;
+use std::collections::VecDeque;
+use std::rc::Rc;
+
+use engine::command::args::OwnedArgs;
+use engine::random::Random;
+use runtime::simulation::steps;
+
+use super::link::{Link, think};
+use super::plan::one_of;
+use crate::simulation::command::{Command, KeyNumber, Mix, Operation};
+use crate::simulation::history::{Event, Moment};
+use crate::simulation::program::{Known, Program};
+
+const SCRIPT: &str = include_str!("program.lua");
+
+/// The operations that a contender has sent so far.
+#[derive(Default)]
+pub(super) struct Record {
+    pub events: Vec<Event>,
+    pub has_left: bool,
+}
+
+impl Record {
+    /// The first operation without a reply, unless the client has left.
+    pub(super) fn awaited(&self) -> Option<&Operation> {
+        let event = self.events.iter().find(|it| it.reply.is_none());
+        event.filter(|_| !self.has_left).map(|it| &it.operation)
+    }
+}
+
+/// The keys for which an operation waits, if it is a blocking one.
+pub(super) fn awaited_keys(operation: &Operation) -> Option<&[KeyNumber]> {
+    match operation {
+        Operation::Run(Command::Take(keys) | Command::Look(keys)) => Some(keys),
+        Operation::Run(Command::Shift(from, _)) => Some(std::slice::from_ref(from)),
+        _ => None,
+    }
+}
+
+/// Random operations of one client. `value` is the last value of all clients' writes.
+pub(super) fn operations(mix: Mix, value: &mut i64, dice: &mut Random) -> VecDeque<Operation> {
+    (0..3 + dice.below(mix.longest + 8))
+        .map(|_| match mix.operation(dice, value) {
+            Operation::StandStill(commands) => Operation::Exec(commands),
+            other => other,
+        })
+        .collect()
+}
+
+/// A contender, as its thread has it.
+pub(super) struct Contender {
+    pub names: Rc<[String]>,
+    pub operations: VecDeque<Operation>,
+    pub record: Rc<RefCell<Record>>,
+}
+
+impl Contender {
+    /// Sends the operations in pipelines. Some clients reset their connection on the way.
+    pub(super) fn run(mut self, link: &mut Link, dice: &mut Random) {
+        let depth = one_of(dice, &[1, 1, 2, 4, 100]);
+        link.socket
+            .set_window(one_of(dice, &[7, usize::MAX, usize::MAX]));
+        // A client moves to a serving core after 16 requests.
+        let pings = one_of(dice, &[0, 0, 10, 16]);
+        (0..pings).for_each(|_| link.send("PING"));
+        (0..pings).for_each(|_| assert_eq!(link.reply(), "+PONG\r\n"));
+        let (total, mut sent) = (self.operations.len(), 0);
+        let leaves_at = dice.below(6 * total as u64) as usize;
+        for answered in 0..total {
+            while sent == answered || sent < total.min(answered + depth) && dice.below(5) > 0 {
+                if dice.below(3) == 0 {
+                    think(dice);
+                }
+                self.send_next(link, dice);
+                sent += 1;
+            }
+            if answered == leaves_at {
+                think(dice);
+                link.socket.reset();
+                return self.record.borrow_mut().has_left = true;
+            }
+            self.take_reply(link, answered);
+        }
+    }
+
+    fn send_next(&mut self, link: &Link, dice: &mut Random) {
+        let operation = self.operations.pop_front().expect("one is left");
+        let mut send = |command: &Command| {
+            let words = command.words(&self.names);
+            match command {
+                Command::Program(program) => link.send_words(&as_script(program, &words, dice)),
+                _ => link.send_words(&words),
+            }
+        };
+        match &operation {
+            Operation::Run(command) => send(command),
+            Operation::Watch(keys) => {
+                let names: Vec<&str> = keys.iter().map(|key| &*self.names[*key]).collect();
+                link.send(&format!("WATCH {}", names.join(" ")));
+            }
+            Operation::Unwatch => link.send("UNWATCH"),
+            Operation::Exec(commands) | Operation::StandStill(commands) => {
+                link.send("MULTI");
+                commands.iter().for_each(send);
+                link.send("EXEC");
+            }
+        }
+        self.record.borrow_mut().events.push(Event {
+            operation,
+            asked: steps(),
+            arrived: None,
+            answered: Moment::MAX,
+            reply: None,
+        });
+    }
+
+    fn take_reply(&self, link: &mut Link, index: usize) {
+        let operation = self.record.borrow().events[index].operation.clone();
+        if let Operation::Exec(commands) = operation {
+            assert_eq!(link.reply(), "+OK\r\n");
+            commands
+                .iter()
+                .for_each(|_| assert_eq!(link.reply(), "+QUEUED\r\n"));
+        }
+        let reply = link.reply().replace("+null array", "*-1");
+        let event = &mut self.record.borrow_mut().events[index];
+        (event.answered, event.reply) = (steps(), Some(reply.into_bytes()));
+    }
+}
+
+/// The EVAL that does the same as PROGRAM with these `words`.
+fn as_script(program: &Program, words: &OwnedArgs, dice: &mut Random) -> OwnedArgs {
+    let (words, first_step) = (words.as_args(), 3 + program.declared.len());
+    // The server learns which keys a script needs, so some scripts are new to it, and some are not.
+    let variant = match program.known {
+        Known::Declared => dice.next_u64(),
+        known => known as u64,
+    };
+    let mut eval = OwnedArgs::new();
+    eval.push(b"EVAL");
+    eval.push(format!("{SCRIPT}-- {variant}").as_bytes());
+    (2..first_step)
+        .chain([1])
+        .for_each(|at| eval.push(words.at(at)));
+    for word in words.iter().skip(first_step) {
+        let mut word = word.to_vec();
+        if program.known == Known::Everything {
+            word.reverse();
+        }
+        eval.push(&word);
+    }
+    eval
+}

@@ -1,0 +1,41 @@
+//! Simulation of the whole server, as users run it, on a [simulated machine](runtime::simulation).
+//!
+//! A seed chooses the [plan](plan): 1 to 64 shards, which cores are busy, and which features are on
+//! together. A run then checks that
+//! - the replies of the [contenders](contender) fit one sequential order,
+//! - a snapshot, and the AOF after a kill, hold a state of that order with all acknowledged writes,
+//! - no reply waits for periodic work, as it would after a lost wake-up,
+//! - [other clients](bystanders) get their messages, jobs and invalidations, and a [cache](cache)
+//!   loses the right keys,
+//! - every count and budget is back at its start in the end.
+
+mod bystanders;
+mod cache;
+mod contender;
+mod link;
+mod plan;
+mod recovery;
+mod scene;
+
+use std::collections::BTreeMap;
+
+pub use runtime::simulation::Defect;
+
+use super::{Failure, catch_panic, install_commands};
+
+/// Counts of events in runs without a failure, mostly by their names in INFO.
+pub type Figures = BTreeMap<&'static str, u64>;
+
+/// Runs a seed.
+///
+/// # Errors
+/// A check has failed.
+pub fn run(seed: u64, defect: Option<Defect>) -> Result<Figures, Failure> {
+    install_commands();
+    catch_panic(|| scene::Scene::new(plan::Plan::draw(seed, defect)).play())
+}
+
+/// Describes what a seed chooses.
+pub fn describe(seed: u64) -> String {
+    format!("{:?}", plan::Plan::draw(seed, None))
+}

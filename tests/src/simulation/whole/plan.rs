@@ -1,0 +1,121 @@
+//! The choices of a seed.
+
+use std::time::Duration;
+
+use engine::random::Random;
+use runtime::simulation::{Conditions, Defect};
+use server::config::catalogue;
+use server::config::settings::Settings;
+
+use crate::simulation::command::Mix;
+
+/// The values that move to a tier.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Tier {
+    All,
+    /// Those for which `maxmemory` has no room.
+    Excess,
+}
+
+/// The server, its machine and its clients in one run.
+#[derive(Debug)]
+pub(super) struct Plan {
+    pub seed: u64,
+    pub shards: u16,
+    pub conditions: Conditions,
+    pub mesh_capacity: Option<usize>,
+    /// The contenders' share of scripts, transactions and blocking commands.
+    pub mix: Mix,
+    /// `maxmemory-policy`, if memory becomes full.
+    pub eviction: Option<&'static str>,
+    /// `appendfsync`, if there is an AOF.
+    pub aof: Option<&'static str>,
+    pub tier: Option<Tier>,
+    pub has_snapshot: bool,
+    pub has_tracking: bool,
+    pub has_messages: bool,
+    pub has_monitor: bool,
+    pub has_jobs: bool,
+    /// True if an operator moves, pauses, lists and unblocks clients, and rewrites the AOF.
+    pub has_operator: bool,
+}
+
+/// One of `choices`, each with the same chance.
+pub(super) fn one_of<T: Copy>(dice: &mut Random, choices: &[T]) -> T {
+    choices[dice.below(choices.len() as u64) as usize]
+}
+
+fn at_times<T: Copy>(dice: &mut Random, choices: &[T]) -> Option<T> {
+    (dice.below(3) == 0).then(|| one_of(dice, choices))
+}
+
+impl Plan {
+    pub(super) fn draw(seed: u64, defect: Option<Defect>) -> Plan {
+        let dice = &mut Random::new(seed ^ 0x5e17_0000_0000);
+        // Runs with few shards are quick, and their cores meet more often.
+        let shards = match dice.below(20) {
+            0 => 64,
+            1 => 17 + dice.below(47) as u16,
+            2..6 => 6 + dice.below(11) as u16,
+            6 => 1,
+            _ => 2 + dice.below(4) as u16,
+        };
+        let busy: &[u64] = one_of(dice, &[&[0][..], &[0], &[0, 0, 30, 100], &[30], &[100]]);
+        let conditions = Conditions {
+            further_processors: one_of(dice, &[0, 1, 63]),
+            time_flows: true,
+            // A slow machine ends more time slices.
+            max_reading: Some(Duration::from_nanos(one_of(
+                dice,
+                &[3, 1_000, 200_000 / u64::from(shards)],
+            ))),
+            stall_percent: one_of(dice, &[0, 3, 20, 50]),
+            max_stall: Duration::from_micros(one_of(dice, &[50, 500, 3000])),
+            busy_percent: (0..shards).map(|_| one_of(dice, busy)).collect(),
+            cuts_input: dice.below(2) == 0,
+            defect,
+        };
+        let eviction = at_times(dice, &["allkeys-lru", "allkeys-lru", "allkeys-random"]);
+        let tiers = [Tier::All, Tier::Excess];
+        Plan {
+            seed,
+            shards,
+            conditions,
+            mesh_capacity: at_times(dice, &[1, 2, 4]),
+            mix: Mix::draw(dice),
+            eviction,
+            aof: at_times(dice, &["everysec", "everysec", "always"]),
+            tier: at_times(dice, &tiers[..1 + usize::from(eviction.is_some())]),
+            has_snapshot: dice.below(4) == 0,
+            has_tracking: dice.below(3) == 0,
+            has_messages: dice.below(3) == 0,
+            has_monitor: dice.below(6) == 0,
+            has_jobs: dice.below(3) == 0,
+            has_operator: dice.below(2) == 0,
+        }
+    }
+
+    /// The defaults, and the features of the plan.
+    pub(super) fn settings(&self) -> Settings {
+        let mut settings = Settings::default();
+        let mut set = |name: &str, value: &str| {
+            let parameter = catalogue::find(name.as_bytes()).expect("the parameter exists");
+            assert!(parameter.assign(&mut settings, &[value.as_bytes()]).is_ok());
+        };
+        if let Some(policy) = self.eviction {
+            set("maxmemory-policy", policy);
+            set("notify-keyspace-events", "Ee");
+        }
+        if let Some(policy) = self.aof {
+            set("appendonly", "yes");
+            set("appendfsync", policy);
+        }
+        if let Some(tier) = self.tier {
+            set("tier-dir", ".");
+            set("tier-always", if tier == Tier::All { "yes" } else { "no" });
+            set("maxmemory", "1gb");
+            set("tier-max-size", "1gb");
+        }
+        settings
+    }
+}

@@ -1,0 +1,76 @@
+//! Starts a second server from the files of a run, and checks its data against the history.
+
+use engine::resp::elements::{array_elements, bulk};
+use persistence::disk::MemoryDisk;
+use runtime::event_loop::CoreId;
+use server::config::settings::Settings;
+
+use super::link::Link;
+use crate::simulated_server::{Setup, SimulatedServer};
+use crate::simulation::command::KEYS;
+use crate::simulation::history::{History, Moment};
+use crate::simulation::{Failure, linear};
+
+/// Files that have to hold the data of one moment.
+pub(super) struct Files {
+    pub disk: MemoryDisk,
+    pub is_aof: bool,
+    /// The earliest and the latest time that this moment can have.
+    pub between: (Moment, Moment),
+}
+
+impl Files {
+    /// The files that a kill at the time `now` would leave.
+    pub(super) fn after_kill(disk: &MemoryDisk, now: Moment) -> Files {
+        let copy = MemoryDisk::default();
+        for name in disk.names() {
+            copy.put(&name, &disk.read(&name).expect("it is listed"));
+        }
+        Files {
+            disk: copy,
+            is_aof: true,
+            between: (now, now),
+        }
+    }
+
+    /// Checks that the files have the effects of all operations that were answered before their
+    /// moment, and of each later one all or none.
+    pub(super) fn check(self, mut history: History, names: &[String]) -> Result<(), Failure> {
+        let mut settings = Settings::default();
+        settings.append_only.appendonly = self.is_aof;
+        let server = SimulatedServer::start(Setup {
+            disk: self.disk,
+            ..Setup::new(2, settings)
+        });
+        history.values = read_values(&server, &mut Link::new(server.connect(CoreId(0))), names);
+        let (earliest, latest) = self.between;
+        for events in &mut history.clients {
+            events.retain(|event| event.asked <= latest);
+            for event in events.iter_mut().filter(|it| it.answered > earliest) {
+                (event.answered, event.reply) = (Moment::MAX, None);
+            }
+        }
+        for eviction in history.evictions.iter_mut().flatten() {
+            eviction.happened = Moment::MAX;
+        }
+        let kind = if self.is_aof { "AOF" } else { "snapshot" };
+        let explain = |why| Failure::WrongLog(format!("the {kind} of step {earliest}: {why}"));
+        linear::search(&history).map(drop).map_err(explain)
+    }
+}
+
+/// The values of the contenders' keys.
+pub(super) fn read_values(
+    server: &SimulatedServer,
+    link: &mut Link,
+    names: &[String],
+) -> [Option<i64>; KEYS] {
+    let reply = link.ask_on(server, &format!("MGET {}", names.join(" ")));
+    let values = array_elements(reply.as_bytes());
+    let number = |digits| {
+        String::from_utf8_lossy(digits)
+            .parse()
+            .expect("values are numbers")
+    };
+    std::array::from_fn(|key| bulk(values[key]).map(number))
+}

@@ -1,0 +1,383 @@
+//! One run: sets up server and clients, steps the machine until all are done, and checks the end.
+
+use std::cell::RefCell;
+use std::collections::BTreeMap;
+use std::rc::Rc;
+use std::time::Duration;
+
+use engine::key::placement::Placement;
+use engine::keyspace::key::Key;
+use engine::random::Random;
+use engine::shard::DbIndex;
+use persistence::disk::MemoryDisk;
+use runtime::event_loop::CoreId;
+use runtime::simulation::steps;
+
+use super::contender::{self, Contender, Record, awaited_keys};
+use super::link::{Link, last_line, think};
+use super::plan::{Plan, one_of};
+use super::recovery::{Files, read_values};
+use super::{Figures, bystanders, cache};
+use crate::simulated_server::{MAX_STEPS, SHORT_WAIT, Setup, SimulatedServer};
+use crate::simulation::eviction::Eviction;
+use crate::simulation::history::{History, Moment};
+use crate::simulation::model::CLIENTS;
+use crate::simulation::world::{left_in, names};
+use crate::simulation::{Failure, linear};
+
+/// Fields of INFO that show what the runs have covered.
+const COUNTERS: [&str; 7] = [
+    "total_commands_processed",
+    "total_core_messages",
+    "total_core_visits",
+    "total_client_handovers",
+    "evicted_keys",
+    "tier_reads",
+    "aof_rewrites",
+];
+
+/// Beginnings of the fields of INFO that must be back at their start once clients and keys are gone.
+const GAUGES: [&str; 15] = [
+    "connected_clients",
+    "blocked_clients",
+    "clients_in_timeout_table",
+    "total_blocking_keys",
+    "watching_clients",
+    "total_watched_keys",
+    "pubsub",
+    "tracking_",
+    "used_memory_data:",
+    "mem_budget_",
+    "mem_aof_buffer",
+    "lazyfree_pending_objects",
+    "tier_keys",
+    "tier_live_bytes",
+    "tier_blocking_reads",
+];
+
+type Work = Box<dyn FnOnce()>;
+type Check = Box<dyn FnOnce(&Scene)>;
+
+/// A server with its clients.
+pub(super) struct Scene {
+    pub plan: Plan,
+    pub dice: Random,
+    pub server: SimulatedServer,
+    /// Names of the contenders' keys.
+    pub names: Rc<[String]>,
+    /// The evicted keys of all databases, once the clients are done.
+    pub evicted: Vec<String>,
+    disk: MemoryDisk,
+    /// The test's own connection.
+    control: Link,
+    /// The ID and the operations of each contender.
+    contenders: Vec<(String, Rc<RefCell<Record>>)>,
+    /// The clients' threads before their start.
+    threads: Vec<(&'static str, Work)>,
+    /// Names of the clients whose threads have not ended.
+    working: Rc<RefCell<Vec<&'static str>>>,
+    checks: Vec<Check>,
+    files: Rc<RefCell<Vec<Files>>>,
+}
+
+impl Scene {
+    pub(super) fn new(plan: Plan) -> Self {
+        let (mut dice, disk) = (Random::new(plan.seed), MemoryDisk::default());
+        let server = SimulatedServer::start(Setup {
+            shards: plan.shards,
+            settings: plan.settings(),
+            seed: plan.seed,
+            conditions: plan.conditions.clone(),
+            disk: disk.clone(),
+            mesh_capacity: plan.mesh_capacity,
+        });
+        for tier in &server.tiers {
+            let longest = Duration::from_micros(one_of(&mut dice, &[20, 2000]));
+            tier.set_latency(longest, dice.next_u64());
+        }
+        Scene {
+            names: names(&Placement::even(plan.shards), plan.shards.into()).into(),
+            control: Link::new(server.connect(CoreId(0))),
+            evicted: Vec::new(),
+            contenders: Vec::new(),
+            threads: Vec::new(),
+            working: Rc::default(),
+            checks: Vec::new(),
+            files: Rc::default(),
+            plan,
+            dice,
+            server,
+            disk,
+        }
+    }
+
+    pub(super) fn play(mut self) -> Result<Figures, Failure> {
+        let at_start = self.gauges();
+        let mut evictions = self.connect(&["PSUBSCRIBE __keyevent@*__:evicted"]);
+        self.add_clients();
+        self.run_clients()?;
+        self.rest(Duration::from_millis(100));
+        self.evicted = evictions
+            .replies()
+            .map(|it| last_line(&it).into())
+            .collect();
+        let history = self.history();
+        linear::search(&history)?;
+        for check in std::mem::take(&mut self.checks) {
+            check(&self);
+        }
+        let figures = self.figures(&history);
+        for files in self.files.take() {
+            files.check(history.clone(), &self.names)?;
+        }
+        self.check_nothing_left(&at_start).map(|()| figures)
+    }
+
+    /// Runs a command of the test itself.
+    pub(super) fn ask(&mut self, line: &str) -> String {
+        self.control.ask_on(&self.server, line)
+    }
+
+    /// Lets the server finish its work, and then do the periodic work of `span`.
+    pub(super) fn rest(&self, span: Duration) {
+        self.server.settle();
+        self.server.machine.jump(span);
+        self.server.settle();
+    }
+
+    /// Connects to a random core, mostly one with the contenders' keys, and runs these commands.
+    pub(super) fn connect(&mut self, lines: &[&str]) -> Link {
+        let cores = self
+            .plan
+            .shards
+            .min(one_of(&mut self.dice, &[5, 5, u16::MAX]));
+        let mut link = Link::new(
+            self.server
+                .connect(CoreId(self.dice.below(cores.into()) as u16)),
+        );
+        lines
+            .iter()
+            .for_each(|line| drop(link.ask_on(&self.server, line)));
+        link
+    }
+
+    /// Adds a client with a thread, which begins after all are connected. Returns its connection.
+    pub(super) fn add_client(
+        &mut self,
+        name: &'static str,
+        lines: &[&str],
+        work: impl FnOnce(&mut Link, &mut Random) + 'static,
+    ) -> Rc<RefCell<Link>> {
+        let link = Rc::new(RefCell::new(self.connect(lines)));
+        let (own, working) = (link.clone(), self.working.clone());
+        let mut dice = Random::new(self.dice.next_u64());
+        self.threads.push((
+            name,
+            Box::new(move || {
+                work(&mut own.borrow_mut(), &mut dice);
+                let mut working = working.borrow_mut();
+                let index = working.iter().position(|it| *it == name);
+                working.remove(index.expect("the client is listed"));
+            }),
+        ));
+        link
+    }
+
+    /// Adds a check that runs when all clients are done.
+    pub(super) fn at_the_end(&mut self, check: impl FnOnce(&Scene) + 'static) {
+        self.checks.push(Box::new(check));
+    }
+
+    fn add_clients(&mut self) {
+        let features = [
+            (self.plan.eviction.is_some(), cache::fill as fn(&mut Scene)),
+            (self.plan.eviction.is_some(), cache::add_writer),
+            (true, Scene::add_contenders),
+            (self.plan.has_messages, bystanders::add_messages),
+            (self.plan.has_tracking, bystanders::add_tracking),
+            (self.plan.has_jobs, bystanders::add_jobs),
+            (self.plan.has_operator, Scene::add_operator),
+            (self.plan.has_snapshot, Scene::add_snapshot),
+            (self.plan.has_monitor, bystanders::add_monitor),
+        ];
+        for (_, add) in features.into_iter().filter(|(is_on, _)| *is_on) {
+            add(self);
+        }
+    }
+
+    fn add_contenders(&mut self) {
+        let mut value = 0;
+        for _ in 0..2 + self.dice.below(CLIENTS as u64 - 1) {
+            let record = Rc::<RefCell<Record>>::default();
+            let contender = Contender {
+                names: self.names.clone(),
+                operations: contender::operations(self.plan.mix, &mut value, &mut self.dice),
+                record: record.clone(),
+            };
+            let link = self.add_client("contender", &[], |link, dice| contender.run(link, dice));
+            let id = link.borrow_mut().ask_on(&self.server, "CLIENT ID");
+            self.contenders
+                .push((id[1..].trim_end().to_owned(), record));
+        }
+    }
+
+    fn add_operator(&mut self) {
+        let ids: Vec<String> = self.contenders.iter().map(|(id, _)| id.clone()).collect();
+        let has_aof = self.plan.aof.is_some();
+        self.add_client("operator", &[], move |link, dice| {
+            bystanders::operate(link, dice, &ids, has_aof)
+        });
+    }
+
+    fn add_snapshot(&mut self) {
+        let (disk, files) = (self.disk.clone(), self.files.clone());
+        self.add_client("backup", &[], move |link, dice| {
+            (0..dice.below(20)).for_each(|_| think(dice));
+            let asked = steps();
+            link.send("BGSAVE");
+            // A rewrite of the AOF may be in its way.
+            if link.reply().starts_with('+') {
+                let (is_aof, between) = (false, (asked, steps()));
+                files.borrow_mut().push(Files {
+                    disk,
+                    is_aof,
+                    between,
+                });
+            }
+        });
+    }
+
+    /// Steps the machine until all clients are done. With an AOF, its files are copied at a moment
+    /// when a contender has just got a reply, as a kill would leave them.
+    fn run_clients(&mut self) -> Result<(), Failure> {
+        for (name, work) in self.threads.drain(..) {
+            self.working.borrow_mut().push(name);
+            self.server.machine.spawn(name, work);
+        }
+        let mut kill_after = self.plan.aof.map(|_| self.dice.below(25) as usize);
+        for _ in 0..MAX_STEPS {
+            let (machine, is_over) = (&self.server.machine, self.working.borrow().is_empty());
+            if kill_after
+                .take_if(|replies| is_over || self.replies() > *replies)
+                .is_some()
+            {
+                self.files
+                    .borrow_mut()
+                    .push(Files::after_kill(&self.disk, machine.steps()));
+            }
+            if is_over {
+                return Ok(());
+            }
+            if !machine.step() && !machine.skip_wait(SHORT_WAIT) {
+                self.unblock_one()?;
+            }
+        }
+        Err(Failure::Stuck(format!(
+            "{:?} after {MAX_STEPS} steps",
+            self.working.borrow()
+        )))
+    }
+
+    fn replies(&self) -> usize {
+        let of = |record: &Record| record.events.partition_point(|it| it.reply.is_some());
+        self.contenders
+            .iter()
+            .map(|(_, record)| of(&record.borrow()))
+            .sum()
+    }
+
+    /// Checks that the clients of an idle server wait only for missing keys, and unblocks one.
+    fn unblock_one(&mut self) -> Result<(), Failure> {
+        let stuck = |who| Failure::Stuck(format!("all cores sleep, but {who} has no reply"));
+        if let Some(name) = self.working.borrow().iter().find(|it| **it != "contender") {
+            return Err(stuck(format!("the {name}")));
+        }
+        let mut blocked = Vec::new();
+        for (id, record) in &self.contenders {
+            if let Some(operation) = record.borrow().awaited() {
+                let keys = awaited_keys(operation).ok_or_else(|| stuck(operation.to_string()))?;
+                if keys.iter().any(|key| self.exists(*key)) {
+                    return Err(Failure::Asleep(operation.to_string()));
+                }
+                blocked.push(id.as_str());
+            }
+        }
+        let id = one_of(&mut self.dice, &blocked);
+        let line = format!(
+            "CLIENT UNBLOCK {id} {}",
+            one_of(&mut self.dice, &["TIMEOUT", "ERROR"])
+        );
+        match &*self.ask(&line) {
+            ":1\r\n" => Ok(()),
+            _ => Err(stuck("a command that is not blocked".into())),
+        }
+    }
+
+    fn exists(&self, key: usize) -> bool {
+        self.server
+            .inspect(CoreId(key as u16 % self.plan.shards), |core| {
+                let shard = core.context.engine.shard_ref();
+                let name = Key::new(self.names[key].as_bytes(), shard.seed());
+                shard.database(DbIndex(0)).get(name).is_some()
+            })
+    }
+
+    fn history(&mut self) -> History {
+        let happened: Moment = self.server.machine.steps();
+        let evictions_of = |(key, name)| {
+            let times = self.evicted.iter().filter(|it| *it == name).count();
+            vec![Eviction { key, happened }; times]
+        };
+        History {
+            clients: self
+                .contenders
+                .iter()
+                .map(|(_, it)| it.take().events)
+                .collect(),
+            evictions: self.names.iter().enumerate().map(evictions_of).collect(),
+            values: read_values(&self.server, &mut self.control, &self.names),
+            cores: self.plan.shards.into(),
+        }
+    }
+
+    fn figures(&mut self, history: &History) -> Figures {
+        let info = self.ask("INFO stats persistence tiering");
+        let fields: BTreeMap<_, _> = info.lines().filter_map(|it| it.split_once(':')).collect();
+        let count = |name| fields.get(name).and_then(|it| it.parse().ok()).unwrap_or(0);
+        let mut figures = Figures::from(COUNTERS.map(|name| (name, count(name))));
+        figures.extend([
+            ("steps", self.server.machine.steps()),
+            ("scripts", history.programs() as u64),
+            ("aborted transactions", history.aborted() as u64),
+            ("restarts", self.files.borrow().len() as u64),
+        ]);
+        figures
+    }
+
+    fn gauges(&mut self) -> Vec<String> {
+        let info = self.ask("INFO clients memory stats tiering");
+        let is_gauge =
+            |line: &&str| GAUGES.iter().any(|it| line.starts_with(it)) && !line.contains("_limit:");
+        info.lines().filter(is_gauge).map(str::to_owned).collect()
+    }
+
+    fn check_nothing_left(&mut self, at_start: &[String]) -> Result<(), Failure> {
+        for line in ["CLIENT KILL SKIPME yes", "FLUSHALL", "SCRIPT FLUSH"] {
+            self.ask(line);
+        }
+        self.rest(Duration::from_secs(2));
+        let mut changed = self.gauges();
+        changed.retain(|line| !at_start.contains(line));
+        self.server.settle();
+        for core in self.server.core_ids() {
+            let left = self
+                .server
+                .inspect(core, |core| left_in(&core.context.engine));
+            changed.extend(left.map(|what| format!("{what} on core {}", core.0)));
+        }
+        match changed.is_empty() {
+            true => Ok(()),
+            false => Err(Failure::Leak(changed.join(", "))),
+        }
+    }
+}

@@ -1,0 +1,75 @@
+//! Runs the whole server on a simulated machine for many seeds. `SIM_SEED=7` runs one seed, and
+//! `SIM_SEEDS=100000` this number of seeds from `SIM_FIRST`.
+
+#![allow(
+    clippy::print_stdout,
+    reason = "figures are for whoever runs it by hand"
+)]
+
+use std::ops::Range;
+
+use darter_tests::seeds;
+use darter_tests::simulation::Failure;
+use darter_tests::simulation::whole::{Defect, Figures, describe, run};
+
+/// Default number of seeds.
+const SEEDS: u64 = 200;
+
+fn search(seeds: Range<u64>, defect: Option<Defect>) -> (Option<(u64, Failure)>, Figures) {
+    let add = |sum: &mut Figures, one: Figures| {
+        one.into_iter()
+            .for_each(|(name, count)| *sum.entry(name).or_default() += count);
+    };
+    seeds::search(seeds, |seed| run(seed, defect), add)
+}
+
+#[test]
+fn features_keep_their_promises_together() {
+    let seeds = seeds::seeds(SEEDS);
+    let (failed, figures) = search(seeds.clone(), None);
+    println!("seeds {seeds:?}: {figures:?}");
+    if let Some((seed, failure)) = failed {
+        panic!("SIM_SEED={seed}: {failure}\n{}", describe(seed));
+    }
+    for (name, count) in figures {
+        assert!(
+            seeds.end - seeds.start < SEEDS || count >= 10,
+            "only {count} {name}"
+        );
+    }
+}
+
+#[test]
+fn a_seed_repeats_its_run() {
+    for seed in seeds::seeds(15).take(500) {
+        let [first, second] = [(); 2].map(|()| run(seed, None).map_err(|it| it.to_string()));
+        assert_eq!(first, second, "SIM_SEED={seed}");
+    }
+}
+
+#[test]
+fn a_machine_that_breaks_its_promises_is_detected() {
+    let defects = [Defect::SkewedClocks, Defect::LostWakeUps];
+    seeds::detect_all(&defects, &[], SEEDS, |seeds, defect| {
+        search(seeds, Some(defect)).0
+    });
+}
+
+#[test]
+#[ignore]
+fn survey() {
+    // TEMP
+    for seed in seeds::seeds(SEEDS) {
+        let t = std::time::Instant::now();
+        match run(seed, None) {
+            Ok(f) if t.elapsed().as_millis() > 1500 => println!(
+                "{seed}: SLOW {:?} {} {:.40}",
+                t.elapsed(),
+                f["steps"],
+                describe(seed)
+            ),
+            Ok(_) => {}
+            Err(e) => println!("{seed}: {:.200}", e.to_string().replace('\n', " ")),
+        }
+    }
+}
