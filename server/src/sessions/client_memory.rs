@@ -117,13 +117,18 @@ fn class(connection: &Connection, bytes: usize) -> Class {
 }
 
 impl CoreSessions {
-    /// Removes the memory use of a closed connection from the total.
+    /// Removes the memory use of a connection that closes or moves from the total.
     pub(super) fn forget_memory(&mut self, context: &CoreContext, connection: &mut Connection) {
         let client_size = std::mem::take(&mut connection.client_size);
         self.buffers
             .change(context, client_size.buffers, BufferSizes::default());
         self.by_size
             .change(connection.conn, client_size, ClientSize::default());
+        // A client that moves must not count on both cores, or another one would be evicted for it.
+        context
+            .process
+            .client_sizes
+            .publish(context.me(), &self.by_size);
     }
 
     /// Measures the memory use of `connection` after activity on it.

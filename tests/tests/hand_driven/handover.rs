@@ -112,6 +112,35 @@ fn a_moving_client_is_listed_and_counted_once() {
 }
 
 #[test]
+fn the_memory_of_a_moving_client_counts_once() {
+    let Scene {
+        mut server,
+        mover,
+        observer,
+    } = Scene::after(&[]);
+    let list = server.ask(observer, "CLIENT LIST");
+    let sizes = list.split(' ').filter_map(|it| it.strip_prefix("tot-mem="));
+    let total: usize = sizes.map(|it| it.parse::<usize>().unwrap()).sum();
+    server.ask(
+        observer,
+        &format!("CONFIG SET maxmemory-clients {}", total + 100),
+    );
+    server.hang_before_flush(1);
+    assert_eq!(server.ask(mover, "PING"), "");
+    server.hang(Some(1));
+    server.hang(None);
+    assert!(
+        server
+            .ask(observer, "INFO stats")
+            .contains("evicted_clients:0")
+    );
+    assert_eq!(
+        (server.core_of(mover), &*server.take_text(mover)),
+        (0, "+PONG\r\n")
+    );
+}
+
+#[test]
 fn a_moving_client_is_killed() {
     for line in [
         "CLIENT KILL ID 2",
