@@ -1,6 +1,6 @@
 //! The allocated memory of all threads together, for `used_memory`. It decides nothing: `maxmemory` counts only data.
 //!
-//! Each core publishes the bytes that it has allocated minus those that it has freed, exactly, whenever it reads the sum. Other
+//! Each core publishes the bytes that it has allocated minus those that it has freed, exactly, at the end of each tick. Other
 //! threads publish theirs while they work, and once more when they end. Deliberately not the allocator's own statistics: they
 //! include memory that its threads cache for reuse, and reading them takes its locks.
 //!

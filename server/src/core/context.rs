@@ -82,8 +82,11 @@ impl CoreContext {
         self.engine.me()
     }
 
+    /// Counts the time and publishes the memory of a tick or visit. This core may have freed much
+    /// that another thread has allocated, which would otherwise show as a peak of `used_memory`.
     #[inline]
-    pub(super) fn count_tick_time(&mut self) {
+    pub(super) fn count_tick(&mut self) {
+        self.process.allocations.note(self.me());
         if let Some(began) = self.clock.tick_began.take() {
             self.statistics.counts.tick_time +=
                 self.engine.shard_ref().meter.now().wrapping_sub(began);

@@ -231,7 +231,7 @@ impl ServerCore {
         self.record_effects();
         modules::run(self, |module| module.before_flush);
         self.context.statistics.counts.ticks += 1;
-        self.context.count_tick_time();
+        self.context.count_tick();
     }
 
     /// Tells subscribers and tracking clients about the changes of this tick.

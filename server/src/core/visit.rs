@@ -32,7 +32,7 @@ impl ServerCore {
         self.publish_effects();
         self.record_effects();
         self.context.statistics.counts.core_visits += 1;
-        self.context.count_tick_time();
+        self.context.count_tick();
     }
 
     /// True if a visit has left work that can't wait until `planned`, when the core wakes up by itself.
