@@ -14,6 +14,7 @@ mod api;
 pub mod busy;
 pub mod cache;
 pub mod call_context;
+pub(crate) mod client_state;
 mod context_ptr;
 pub(crate) mod core_state;
 pub(crate) mod cross_shard;

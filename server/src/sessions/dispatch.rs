@@ -17,6 +17,7 @@ use crate::core::ServerCore;
 use crate::core::context::CoreContext;
 use crate::core::waiting::Waiting;
 use crate::monitoring::note_time;
+use crate::scripting::client_state::note_script_under_way;
 use crate::scripting::trace_report::publish_script_traces;
 use crate::tracking::invalidation::notify_readers;
 use data::resp::spliced::bulk_len;
@@ -241,6 +242,7 @@ impl ServerCore {
                     .run_declared(&mut self.context, request, id, args);
             }
             Submitted::NeedsAllLocks => {
+                note_script_under_way(connection);
                 let unit = Queued {
                     command: Some(id),
                     db: request.db,

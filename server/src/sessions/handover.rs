@@ -119,6 +119,7 @@ impl Connection {
             pending: _,
             client_size: _,
             options: _,
+            scripts: _,
             memcached: _,
             cluster: _,
         } = self;

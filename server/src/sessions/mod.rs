@@ -198,6 +198,8 @@ pub struct Connection {
     pub(crate) tracked: Option<Box<Tracked>>,
     /// Acknowledgement of the client's writes, and its link if it is a replica.
     pub(crate) replication: ClientReplication,
+    /// Order of the client's scripts and its later commands.
+    pub(crate) scripts: crate::scripting::client_state::ClientScripts,
     /// Mode set by MONITOR.
     pub(crate) monitoring: ClientMonitoring,
     /// Modes set by READONLY and ASKING.
@@ -240,6 +242,7 @@ impl Connection {
             login: Login::new(default_user, authenticated),
             pubsub: ClientPubsub::default(),
             tracked: None,
+            scripts: Default::default(),
             replication: ClientReplication::default(),
             monitoring: ClientMonitoring::default(),
             cluster: ClientCluster::default(),

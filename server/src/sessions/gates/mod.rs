@@ -43,6 +43,7 @@ use crate::replication::members::gates::REPLICAS_BEFORE_REPLY;
 use crate::replication::primary::gates::{FROM_REPLICA, TOO_FEW_REPLICAS};
 use crate::replication::replica::gates::{READ_ONLY, REDIRECT, STALE_DATA};
 use crate::replication::restart::gates::RESTARTED_PRIMARY;
+use crate::scripting::client_state::EARLIER_SCRIPT;
 use crate::scripting::gates as scripts;
 use crate::scripting::gates::{SLOW_SCRIPT, ScriptCall};
 use crate::snapshot::gates::{LOADING, SNAPSHOT_FAILED};
@@ -57,7 +58,7 @@ pub(crate) use candidate::Candidate;
 
 /// All gates, in the order in which a command passes them. Clients see this order: the first gate that refuses a command
 /// decides the error.
-static GATES: [&Gate; 27] = [
+static GATES: [&Gate; 28] = [
     &FROM_REPLICA,
     &LINK,
     &MIGRATE_ALONE,
@@ -76,6 +77,7 @@ static GATES: [&Gate; 27] = [
     &TOO_FEW_REPLICAS,
     &DURING_SLOW_SCRIPT,
     &SLOW_SCRIPT,
+    &EARLIER_SCRIPT,
     &HANGING_CORE,
     &MONITOR,
     &memory::MEMORY,

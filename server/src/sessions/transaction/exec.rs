@@ -50,6 +50,9 @@ impl ServerCore {
         let users = scripts_run_as(&queue.commands);
         let databases = context.settings.general.databases;
         let (units, is_mixed) = plan(&queue.commands, connection.db, databases);
+        if queue.commands.iter().any(|it| is_script(it.command)) {
+            crate::scripting::client_state::note_script_under_way(connection);
+        }
         let waits = watching.is_none() && begins_with_administration(&queue.commands);
         let place = request.client.place;
         let mut part = Some(ShardsPart {

@@ -28,15 +28,22 @@ pub(super) fn add_messages(scene: &mut Scene) {
     scene.add_client("publisher", &["SELECT 1"], |link, dice| {
         for number in 0..COUNT {
             let script = "\"return redis.call('publish', 'news', ARGV[1])\"";
-            link.send(&match dice.below(2) {
+            let command = match dice.below(2) {
                 0 => format!("PUBLISH news {number}"),
                 _ => format!("EVAL {script} 1 any{} {number}", dice.below(100)),
+            };
+            link.send(&match dice.below(5) {
+                0 => format!("MULTI\r\n{command}\r\nEXEC"),
+                _ => command,
             });
             if dice.below(3) == 0 {
                 think(dice);
             }
         }
-        (0..COUNT).for_each(|_| assert_eq!(link.reply(), ":2\r\n"));
+        let replies = std::iter::repeat_with(|| link.reply()).filter(|it| !it.starts_with('+'));
+        replies
+            .take(COUNT)
+            .for_each(|it| assert_eq!(last_line(&it), ":2"));
     });
 }
 
