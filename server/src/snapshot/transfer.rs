@@ -189,7 +189,9 @@ impl Transfer {
 
     /// Cancels the snapshot if it holds back more memory than `snapshot-memory-limit` allows.
     fn check_memory(&self) {
-        let total = self.memory.total();
+        // The walks need buffers with any disk. Many shards would exceed a small limit by those alone.
+        let of_walks = self.spare.len() * MOST_SPARE * ROOM;
+        let total = self.memory.total().saturating_sub(of_walks as u64);
         let is_too_large = self.most_memory > 0 && total > self.most_memory;
         if is_too_large && !self.is_too_large.swap(true, Ordering::Relaxed) {
             tracing::warn!(

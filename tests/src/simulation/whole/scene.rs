@@ -342,6 +342,10 @@ impl Scene {
 
     fn figures(&mut self, history: &History) -> Figures {
         let info = self.ask("INFO stats persistence tiering");
+        assert!(
+            !info.contains("_status:err"),
+            "a file was not written: {info}"
+        );
         let fields: BTreeMap<_, _> = info.lines().filter_map(|it| it.split_once(':')).collect();
         let count = |name| fields.get(name).and_then(|it| it.parse().ok()).unwrap_or(0);
         let mut figures = Figures::from(COUNTERS.map(|name| (name, count(name))));
@@ -365,7 +369,9 @@ impl Scene {
         for line in ["CLIENT KILL SKIPME yes", "FLUSHALL", "SCRIPT FLUSH"] {
             self.ask(line);
         }
-        self.rest(Duration::from_secs(2));
+        // A tier frees one idle buffer in each period.
+        let periods = if self.plan.tier.is_some() { 5 } else { 1 };
+        (0..periods).for_each(|_| self.rest(Duration::from_secs(2)));
         let mut changed = self.gauges();
         changed.retain(|line| !at_start.contains(line));
         self.server.settle();
