@@ -15,14 +15,12 @@ use super::scene::Scene;
 pub(super) fn add_messages(scene: &mut Scene) {
     const COUNT: usize = 12;
     for _ in 0..2 {
-        let mut subscriber = scene.connect(&["SUBSCRIBE news"]);
-        scene.at_the_end(move |_| {
-            let heard: Vec<String> = subscriber
-                .replies()
-                .map(|it| last_line(&it).into())
+        scene.add_client("subscriber", &["SUBSCRIBE news"], |link, _| {
+            let heard: Vec<String> = (0..COUNT)
+                .map(|_| last_line(&link.reply()).into())
                 .collect();
             let published: Vec<String> = (0..COUNT).map(|it| it.to_string()).collect();
-            assert_eq!(heard, published, "messages are lost or out of order");
+            assert_eq!(heard, published, "messages are out of order");
         });
     }
     scene.add_client("publisher", &["SELECT 1"], |link, dice| {
@@ -166,6 +164,32 @@ pub(super) fn add_jobs(scene: &mut Scene) {
             has_evicted_jobs || done.len() == COUNT,
             "a job was lost: {done:?}"
         );
+    });
+}
+
+/// A slow reader pipelines commands on a string that is passed by reference instead of being copied.
+/// Each reply shows the value of its moment.
+pub(super) fn add_large_value(scene: &mut Scene) {
+    let may_lose_it = scene.plan.eviction.is_some();
+    scene.add_client("slow reader", &["SELECT 1"], move |link, dice| {
+        link.socket.set_window(one_of(dice, &[3000, usize::MAX]));
+        for fill in ["a", "b", "c"] {
+            let value = fill.repeat(8000 + dice.below(30_000) as usize);
+            let [from, to] = ["large", "moved"].map(|it| format!("{it}{}", dice.below(100)));
+            link.send_set(&from, &value);
+            link.send(&format!(
+                "GET {from}\r\nSETRANGE {from} 0 z\r\nRENAME {from} {to}\r\nGETDEL {to}"
+            ));
+            think(dice);
+            let [_, before, _, _, after] = [(); 5].map(|()| link.reply());
+            for (reply, expected) in [
+                (before, value.clone()),
+                (after, value.replacen(fill, "z", 1)),
+            ] {
+                let is_lost = may_lose_it && reply.len() < 10;
+                assert!(is_lost || last_line(&reply) == expected, "{reply:.80}");
+            }
+        }
     });
 }
 

@@ -15,12 +15,7 @@ fn value(key: &str) -> String {
 }
 
 fn send_set(link: &Link, key: &str) {
-    link.send_words(
-        &["SET", key, &value(key)]
-            .map(str::as_bytes)
-            .into_iter()
-            .collect(),
-    );
+    link.send_set(key, &value(key));
 }
 
 /// Fills memory with keys that are not used again. To be called before any client runs.

@@ -35,6 +35,10 @@ impl Link {
         self.socket.send(&bytes);
     }
 
+    pub(super) fn send_set(&self, key: &str, value: &str) {
+        self.send_words(&["SET", key, value].map(str::as_bytes).into_iter().collect());
+    }
+
     /// Takes the next reply or message, if it is complete.
     pub(super) fn try_reply(&mut self) -> Option<String> {
         if self.socket.has_received() {

@@ -36,6 +36,7 @@ pub(super) struct Plan {
     pub has_messages: bool,
     pub has_monitor: bool,
     pub has_jobs: bool,
+    pub has_large_value: bool,
     /// True if an operator moves, pauses, lists and unblocks clients, and rewrites the AOF.
     pub has_operator: bool,
 }
@@ -92,6 +93,7 @@ impl Plan {
             has_monitor: dice.below(6) == 0,
             has_jobs: dice.below(3) == 0,
             has_operator: dice.below(2) == 0,
+            has_large_value: dice.below(4) == 0,
         }
     }
 

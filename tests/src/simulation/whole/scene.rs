@@ -196,6 +196,7 @@ impl Scene {
             (self.plan.has_messages, bystanders::add_messages),
             (self.plan.has_tracking, bystanders::add_tracking),
             (self.plan.has_jobs, bystanders::add_jobs),
+            (self.plan.has_large_value, bystanders::add_large_value),
             (self.plan.has_operator, Scene::add_operator),
             (self.plan.has_snapshot, Scene::add_snapshot),
             (self.plan.has_monitor, bystanders::add_monitor),
@@ -247,20 +248,18 @@ impl Scene {
         });
     }
 
-    /// Steps the machine until all clients are done. With an AOF, its files are copied at a moment
+    /// Steps the machine until all clients are done. With an AOF, its files are copied at some moments
     /// when a contender has just got a reply, as a kill would leave them.
     fn run_clients(&mut self) -> Result<(), Failure> {
         for (name, work) in self.threads.drain(..) {
             self.working.borrow_mut().push(name);
             self.server.machine.spawn(name, work);
         }
-        let mut kill_after = self.plan.aof.map(|_| self.dice.below(25) as usize);
+        let mut kill_after = self.plan.aof.map(|_| self.dice.below(8) as usize);
         for _ in 0..MAX_STEPS {
             let (machine, is_over) = (&self.server.machine, self.working.borrow().is_empty());
-            if kill_after
-                .take_if(|replies| is_over || self.replies() > *replies)
-                .is_some()
-            {
+            if kill_after.is_some_and(|replies| self.replies() > replies) {
+                kill_after = Some(self.replies() + self.dice.below(20) as usize);
                 self.files
                     .borrow_mut()
                     .push(Files::after_kill(&self.disk, machine.steps()));
