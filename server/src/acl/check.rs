@@ -14,8 +14,8 @@ use super::command_rules::as_clients_know_it;
 use super::denial::Denial;
 use super::log::{Context, Denied};
 use super::user::User;
-use crate::commands::keys::{Found, found_at_all};
-use crate::commands::listing::is_script;
+use engine::command::key_arguments::{Found, found_at_all};
+use engine::command::listing::is_script;
 
 /// Situation in which a command is checked.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -13,7 +13,7 @@ use engine::command::missing::missing_feature;
 use engine::command::table::{CommandId, table};
 
 use super::rule::{RuleError, has_blanks};
-use crate::commands::listing::{is_listed, subcommands};
+use engine::command::listing::{is_listed, subcommands};
 
 /// Command rules, and the set of commands that they allow.
 #[derive(Clone, Debug, PartialEq, Eq)]

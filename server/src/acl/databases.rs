@@ -9,7 +9,7 @@ use engine::command::table::table;
 use super::check::Use;
 use super::denial::Denial;
 use super::rule::RuleError;
-use crate::commands::listing::is_script;
+use engine::command::listing::is_script;
 
 /// Allowed databases.
 #[derive(Clone, Debug, PartialEq, Eq)]

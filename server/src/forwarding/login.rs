@@ -18,7 +18,7 @@ use crate::acl::check::{Occasion, admit};
 use crate::acl::password::PasswordHash;
 use crate::acl::published::Version;
 use crate::acl::user::User;
-use crate::commands::listing::listed;
+use engine::command::listing::listed;
 
 /// The password with which a client of `plain-port` has logged in.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]

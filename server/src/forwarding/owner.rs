@@ -21,7 +21,6 @@ use super::wire::{RESUMED, Redirection, Refusal};
 use crate::cluster::routing::each_key;
 use crate::commands::call::{Answered, Call, Handler};
 use crate::commands::cluster::scan::{scan_by_slots, slot_of_cursor};
-use crate::commands::listing::{is_script, listed};
 use crate::core::ServerCore;
 use crate::core::context::CoreContext;
 use crate::core::process::Process;
@@ -33,6 +32,7 @@ use crate::sessions::database_number::database_number;
 use crate::sessions::gates::{Candidate, Gate, Stop, When};
 use crate::sessions::transaction::watch::end_watch;
 use crate::sessions::users::{admit_command, note_wrong_password};
+use engine::command::listing::{is_script, listed};
 
 /// FORWARD request [argument ..]; see [`super::wire`].
 pub(crate) const FORWARD: Command = Command {

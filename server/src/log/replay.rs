@@ -5,7 +5,6 @@
 
 use super::core_state::CoreLog;
 use super::recorded::Refusal;
-use crate::commands::listing::is_script;
 use crate::config::topic::replication::{JsonSource, PropagationError};
 use crate::core::ServerCore;
 use crate::core::context::CoreContext;
@@ -13,6 +12,7 @@ use crate::scripting::cache::Retention;
 use crate::scripting::library_change::{LibraryChange, Made};
 use engine::command::args::{Args, OwnedArgs};
 use engine::command::flags::Flags;
+use engine::command::listing::is_script;
 use engine::command::spec::Run;
 use engine::command::table::{CommandId, table};
 use engine::order::block::Client;

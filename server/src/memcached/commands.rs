@@ -15,9 +15,9 @@ use super::operations::Execution;
 use super::request::{BAD_LINE, BAD_TIME, Operation, Request, number};
 use crate::acl::check::may_run;
 use crate::commands::call::{Answered, Call, Handler};
-use crate::commands::listing::listed;
 use crate::core::ServerCore;
 use crate::core::own_units::own_command;
+use engine::command::listing::listed;
 
 pub(crate) const FAMILY: &[&Command] = &[&READ, &CHANGE, &STORE, &FLUSH];
 

@@ -3,13 +3,13 @@
 use engine::command::args::Args;
 use engine::command::table::{CommandId, table};
 
-use crate::commands::keys::found_at_all;
-use crate::commands::listing::is_script;
 use crate::commands::migrate::ALONE;
 use crate::core::ServerCore;
 use crate::sessions::Hold;
 use crate::sessions::gates::flags::may_write;
 use crate::sessions::gates::{Gate, Stop, When};
+use engine::command::key_arguments::found_at_all;
+use engine::command::listing::is_script;
 
 /// Refuses MIGRATE in a transaction.
 pub(crate) const MIGRATE_ALONE: Gate = Gate {

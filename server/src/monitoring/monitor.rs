@@ -10,13 +10,13 @@
 
 use super::core_state::CoreMonitoring;
 use super::secrets::shown;
-use crate::commands::listing::is_script;
 use crate::core::ServerCore;
 use crate::core::clock::since_epoch;
 use crate::core::context::CoreContext;
 use crate::sessions::Connection;
 use engine::command::args::Args;
 use engine::command::flags::Flags;
+use engine::command::listing::is_script;
 use engine::command::table::{CommandId, table};
 use engine::order::ShardId;
 use engine::shard::DbIndex;

@@ -3,7 +3,6 @@
 use super::call_context::CallContext;
 use super::script::ScriptFlags;
 use crate::acl::check::Refusal;
-use crate::commands::listing::is_script;
 use crate::core::eviction::OUT_OF_MEMORY;
 use crate::replication::refusals::NO_WRITES;
 use crate::sessions::gates::flags::WRITES;
@@ -12,6 +11,7 @@ use crate::sessions::{Connection, Hold};
 use engine::command::args::Args;
 use engine::command::error::CommandError;
 use engine::command::flags::Flags;
+use engine::command::listing::is_script;
 use engine::command::spec::Command;
 use engine::command::table::CommandId;
 

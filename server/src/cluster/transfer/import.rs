@@ -21,11 +21,11 @@ use super::{after_running_commands, fail, report};
 use crate::aof::state::Phase;
 use crate::cluster::core_state::node;
 use crate::cluster::exchange::Asker;
-use crate::commands::keys::found_at_all;
 use crate::config::topic::append_only::AppendFsync;
 use crate::core::ServerCore;
 use crate::log::recorded::{Admitted, admit};
 use crate::log::replay::queued;
+use engine::command::key_arguments::found_at_all;
 
 pub(in crate::cluster) struct Import {
     pub(super) name: JobName,

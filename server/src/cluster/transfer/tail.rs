@@ -13,8 +13,8 @@ use engine::command::table::table;
 use persistence::aof::commands::{CommandReader, Next};
 use persistence::snapshot::commands::encode;
 
-use crate::commands::keys::found_at_all;
 use crate::log::recorded::by_original_name;
+use engine::command::key_arguments::found_at_all;
 
 /// Approximate memory for a stale key besides its name, in bytes.
 const STALE_KEY: usize = 48;

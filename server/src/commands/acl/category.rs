@@ -10,7 +10,7 @@ use engine::resp::reply::ReplyWriter;
 use super::{ANYTIME, Done, row};
 use crate::acl::command_rules::category_named;
 use crate::commands::call::{Answered, Call, Handler};
-use crate::commands::listing::is_listed;
+use engine::command::listing::is_listed;
 
 /// `ACL CAT [category]`
 pub(super) const CAT: Command = row(

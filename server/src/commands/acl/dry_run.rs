@@ -10,7 +10,7 @@ use super::{ADMIN, Done, row};
 use crate::acl::check::may_run;
 use crate::acl::command_rules::as_clients_know_it;
 use crate::commands::call::{Answered, Call, Handler};
-use crate::commands::listing::reads_subcommands;
+use engine::command::listing::reads_subcommands;
 
 /// ACL DRYRUN name command [arg ..]
 pub(super) const DRYRUN: Command = row(

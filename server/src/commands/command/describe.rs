@@ -6,7 +6,7 @@ use engine::command::spec::Command;
 use engine::command::table::{CommandId, table};
 use engine::resp::reply::ReplyWriter;
 
-use crate::commands::listing::subcommands;
+use engine::command::listing::subcommands;
 
 /// Writes the description of a command.
 pub(super) fn describe(id: CommandId, reply: &mut ReplyWriter<'_>) {

@@ -8,7 +8,7 @@ use engine::resp::reply::ReplyWriter;
 use super::Done;
 use super::describe::statuses;
 use crate::commands::call::{Answered, Call};
-use crate::commands::listing::{listed, subcommands};
+use engine::command::listing::{listed, subcommands};
 
 /// COMMAND DOCS [command-name ..]. Unknown names are omitted.
 pub(super) fn docs(_: &mut Call<'_>, args: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {

@@ -3,8 +3,8 @@
 //! Usually the key specifications determine the keys. Where a specification does not cover all keys (`incomplete`) or their use
 //! (`variable_flags`), the arguments are parsed instead.
 
-use crate::commands::keys::keys_of;
 use engine::command::args::Args;
+use engine::command::key_arguments::keys_of;
 use engine::resp::reply::ReplyWriter;
 
 use super::Done;
@@ -36,4 +36,61 @@ pub(super) fn get_keys_and_flags(
         statuses(&flags.names().collect::<Vec<_>>(), reply);
     }
     Ok(Answered::Now)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use engine::command::args::OwnedArgs;
+    use engine::command::error::CommandError;
+    use engine::command::key_arguments::Found;
+
+    fn keys(line: &str) -> Result<String, CommandError> {
+        crate::commands::register();
+        let words: OwnedArgs = line.split(' ').map(str::as_bytes).collect();
+        let words = words.as_args();
+        let text = |(at, flags): Found| {
+            let names: Vec<&str> = flags.names().collect();
+            format!(
+                "{}:{}",
+                String::from_utf8_lossy(words.at(at)),
+                names.join(",")
+            )
+        };
+        Ok(keys_of(&words)?
+            .into_iter()
+            .map(text)
+            .collect::<Vec<_>>()
+            .join(" "))
+    }
+
+    #[test]
+    fn keys_are_returned_with_their_use() {
+        for (line, expected) in [
+            ("get key", "key:RO,access"),
+            ("set k 1", "k:OW,update"),
+            ("set k get", "k:OW,update"),
+            ("set k 1 ex 5 GET", "k:RW,access,update"),
+            ("mset a 1 b 2", "a:OW,update b:OW,update"),
+            ("memory usage key", "key:RO"),
+        ] {
+            assert_eq!(keys(line).unwrap(), expected, "{line}");
+        }
+    }
+
+    #[test]
+    fn errors_are_those_of_redis() {
+        for (line, error) in [
+            ("nope a", "ERR Invalid command specified"),
+            ("memory nope", "ERR Invalid command specified"),
+            ("ping", "ERR The command has no key arguments"),
+            ("memory", "ERR The command has no key arguments"),
+            (
+                "get",
+                "ERR Invalid number of arguments specified for command",
+            ),
+        ] {
+            assert_eq!(keys(line).unwrap_err().line(), error, "{line}");
+        }
+    }
 }

@@ -8,8 +8,8 @@ use engine::resp::reply::ReplyWriter;
 
 use super::Done;
 use crate::commands::call::{Answered, Call};
-use crate::commands::listing::is_listed;
 use crate::config::built_in;
+use engine::command::listing::is_listed;
 
 enum Filter<'a> {
     Everything,

@@ -5,11 +5,11 @@ mod docs;
 pub(crate) mod get_keys;
 mod list;
 
-use crate::commands::listing::listed;
 use engine::command::args::Args;
 use engine::command::error::CommandError;
 use engine::command::flags::{Acl, Flags};
 use engine::command::help::help;
+use engine::command::listing::listed;
 use engine::command::spec::{Argument, ArgumentKind, Arity, Command, Docs};
 use engine::command::table::table;
 use engine::resp::reply::ReplyWriter;
@@ -212,7 +212,7 @@ fn show_help(_: &mut Call<'_>, _: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Don
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::commands::listing::subcommands;
+    use engine::command::listing::subcommands;
 
     #[test]
     fn full_names_are_found_ignoring_case() {

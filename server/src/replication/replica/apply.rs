@@ -14,7 +14,6 @@
 use super::durable::Durable;
 use super::link::replace_history;
 use super::under_way::{Tag, UnderWay};
-use crate::commands::listing::is_script;
 use crate::config::topic::replication::PropagationError;
 use crate::core::ServerCore;
 use crate::core::context::CoreContext;
@@ -26,6 +25,7 @@ use crate::replication::members::on_replica::learn_members;
 use crate::sessions::Connection;
 use engine::command::args::{Args, OwnedArgs};
 use engine::command::flags::Flags;
+use engine::command::listing::is_script;
 use engine::command::spec::Run;
 use engine::command::table::{CommandId, table};
 use engine::order::ExecReply;

@@ -1,26 +1,26 @@
 //! Rows of commands as clients see them.
 
-use engine::command::flags::Flags;
-use engine::command::spec::Run;
-use engine::command::table::{CommandId, table};
+use crate::command::flags::Flags;
+use crate::command::spec::Run;
+use crate::command::table::{CommandId, table};
 
 /// Finds a command by its full name. Returns None for commands hidden from lists.
-pub(crate) fn listed(name: &[u8]) -> Option<CommandId> {
+pub fn listed(name: &[u8]) -> Option<CommandId> {
     table().by_full_name(name).filter(|id| is_listed(*id))
 }
 
 /// True unless the command is hidden from lists.
-pub(crate) fn is_listed(id: CommandId) -> bool {
+pub fn is_listed(id: CommandId) -> bool {
     !table().row(id).flags.contains(Flags::UNLISTED)
 }
 
 /// True for a container whose subcommands are all hidden, such as DEBUG. To clients it is a single command.
-pub(crate) fn reads_subcommands(id: CommandId) -> bool {
+pub fn reads_subcommands(id: CommandId) -> bool {
     table().row(id).is_container() && subcommands(id).is_empty()
 }
 
 /// Subcommands of a container, except hidden ones.
-pub(crate) fn subcommands(id: CommandId) -> Vec<CommandId> {
+pub fn subcommands(id: CommandId) -> Vec<CommandId> {
     let subcommands = table().row(id).subcommands.iter();
     subcommands
         .filter_map(|row| table().sub(id, row.name.as_bytes()))
@@ -29,6 +29,6 @@ pub(crate) fn subcommands(id: CommandId) -> Vec<CommandId> {
 }
 
 /// True if the command runs a script or function.
-pub(crate) fn is_script(command: CommandId) -> bool {
+pub fn is_script(command: CommandId) -> bool {
     matches!(table().row(command).run, Run::Script)
 }

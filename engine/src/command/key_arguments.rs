@@ -1,16 +1,20 @@
 //! The keys of a command among its words, as COMMAND GETKEYS reports them and ACL checks them.
 
-use engine::command::args::Args;
-use engine::command::error::CommandError;
-use engine::command::flags::Flags;
-use engine::command::keys::{KeyFlags, KeySpec};
-use engine::command::spec::Command;
-use engine::command::table::table;
+use crate::command::args::Args;
+use crate::command::error::CommandError;
+use crate::command::flags::Flags;
+use crate::command::keys::{KeyFlags, KeySpec};
+use crate::command::spec::Command;
+use crate::command::table::table;
 
 /// Index of a key among the arguments, and how the command uses it.
-pub(crate) type Found = (usize, KeyFlags);
+pub type Found = (usize, KeyFlags);
 
-pub(crate) fn keys_of(words: &Args<'_>) -> Result<Vec<Found>, CommandError> {
+/// Finds the command that `words` name, and returns its keys.
+///
+/// # Errors
+/// The error reply of COMMAND GETKEYS.
+pub fn keys_of(words: &Args<'_>) -> Result<Vec<Found>, CommandError> {
     let id = table()
         .find_command(words)
         .ok_or(CommandError::new("ERR Invalid command specified"))?;
@@ -48,7 +52,7 @@ fn found(row: &Command, words: &Args<'_>) -> Option<Vec<Found>> {
 }
 
 /// Returns as many keys of a command as its arguments contain, even if some are missing.
-pub(crate) fn found_at_all(row: &Command, words: &Args<'_>) -> Vec<Found> {
+pub fn found_at_all(row: &Command, words: &Args<'_>) -> Vec<Found> {
     unsure(row, words).unwrap_or_else(|| {
         let mut keys = Vec::new();
         for spec in key_specs(row) {
@@ -165,56 +169,7 @@ fn migrate(words: &Args<'_>) -> Option<Vec<Found>> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use engine::command::args::OwnedArgs;
-
-    fn keys(line: &str) -> Result<String, CommandError> {
-        crate::commands::register();
-        let words: OwnedArgs = line.split(' ').map(str::as_bytes).collect();
-        let words = words.as_args();
-        let text = |(at, flags): Found| {
-            let names: Vec<&str> = flags.names().collect();
-            format!(
-                "{}:{}",
-                String::from_utf8_lossy(words.at(at)),
-                names.join(",")
-            )
-        };
-        Ok(keys_of(&words)?
-            .into_iter()
-            .map(text)
-            .collect::<Vec<_>>()
-            .join(" "))
-    }
-
-    #[test]
-    fn keys_are_returned_with_their_use() {
-        for (line, expected) in [
-            ("get key", "key:RO,access"),
-            ("set k 1", "k:OW,update"),
-            ("set k get", "k:OW,update"),
-            ("set k 1 ex 5 GET", "k:RW,access,update"),
-            ("mset a 1 b 2", "a:OW,update b:OW,update"),
-            ("memory usage key", "key:RO"),
-        ] {
-            assert_eq!(keys(line).unwrap(), expected, "{line}");
-        }
-    }
-
-    #[test]
-    fn errors_are_those_of_redis() {
-        for (line, error) in [
-            ("nope a", "ERR Invalid command specified"),
-            ("memory nope", "ERR Invalid command specified"),
-            ("ping", "ERR The command has no key arguments"),
-            ("memory", "ERR The command has no key arguments"),
-            (
-                "get",
-                "ERR Invalid number of arguments specified for command",
-            ),
-        ] {
-            assert_eq!(keys(line).unwrap_err().line(), error, "{line}");
-        }
-    }
+    use crate::command::args::OwnedArgs;
 
     #[test]
     fn arguments_are_parsed_where_specifications_are_incomplete() {
