@@ -1,6 +1,7 @@
 //! Names and versions that the server reports.
 
 use crate::config::topic::general::RedisVersion;
+use runtime::allocator;
 use std::sync::OnceLock;
 
 /// Darter's version.
@@ -21,4 +22,26 @@ pub(crate) fn reports_redis_8() -> bool {
 /// Version of Redis that the server reports. Clients choose features by it.
 pub fn redis_version() -> &'static str {
     RedisVersion::WORDS[*REPORTED.get().unwrap_or(&RedisVersion::V8) as usize]
+}
+
+/// Version as one line. It starts like that of the compatible Redis version, because programs parse it to choose features.
+pub(crate) fn version_line() -> String {
+    format!(
+        "Redis server v={} sha=00000000:0 malloc={} bits={} build=0 (Darter {VERSION})",
+        redis_version(),
+        allocator::name(),
+        usize::BITS
+    )
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_version_is_one_line() {
+        assert!(version_line().starts_with("Redis server v=8.6."));
+        assert!(version_line().contains("Darter 0."));
+        assert_eq!(version_line().lines().count(), 1);
+    }
 }

@@ -4,7 +4,7 @@ pub mod acl;
 pub mod aof;
 pub mod cluster;
 pub mod commands;
-pub mod config;
+pub use config;
 pub mod core;
 pub mod driver;
 mod forwarding;

@@ -8,11 +8,12 @@ use crate::cluster::exchange::Exchange;
 use crate::cluster::start as node;
 use crate::cluster::start::Node;
 use crate::config::Settings;
+use crate::config::resources::automatic_shards;
 use crate::core::process::Process;
 use crate::core::random::random_bytes;
 use crate::launch::logging::{self, Role};
 use crate::launch::shutdown_signals::ShutdownSignals;
-use crate::launch::{Ended, Launched, banner, open_files, shard_count};
+use crate::launch::{Ended, Launched, banner, open_files};
 use crate::listeners::sockets;
 use crate::listeners::{self, LISTENERS};
 use crate::replication::named_primary;
@@ -22,6 +23,7 @@ use crate::tls::Certificates;
 use engine::id::Id;
 use engine::keyspace::key::HashSeed;
 use engine::order::ShardId;
+use runtime::event_loop::available_cores;
 use runtime::{allocator, code};
 use std::ffi::CString;
 use std::process::ExitCode;
@@ -53,7 +55,7 @@ fn run(launched: &mut Launched) -> Result<(), String> {
     };
     let users = start::users(&settings, &launched.loaded.deferred.users)?;
     let cores = match settings.threads.shards {
-        0 => shard_count::automatic(),
+        0 => automatic_shards(available_cores()),
         shards => shards,
     };
     crate::info::budgets::warn_of_low_limit(&settings, cores);

@@ -57,7 +57,7 @@ pub fn check(lines: &[Directive]) -> Result<(), Fatal> {
 /// The reason why the server can't start.
 pub fn users(settings: &Settings, lines: &[Directive]) -> Result<Users, String> {
     let security = &settings.security;
-    let channels = settings.new_channels();
+    let channels = new_channels(settings);
     let aclfile = security.aclfile.as_path();
     if !security.aclfile.is_empty() {
         if !lines.is_empty() {
@@ -70,7 +70,7 @@ pub fn users(settings: &Settings, lines: &[Directive]) -> Result<Users, String> 
         return file::load(aclfile, channels)
             .map_err(|why| format!("Aborting Darter startup because of ACL errors: {why}"));
     }
-    let mut users = Users::new(settings.password());
+    let mut users = Users::new(password(settings));
     for line in lines {
         let (name, words) = line.words.split_first().ok_or("A user has no name")?;
         let mut rules: Vec<&[u8]> = words.iter().map(Vec::as_slice).collect();
@@ -101,21 +101,19 @@ fn message(name: &[u8], why: &SetError) -> String {
     format!("{what}. Critical error while loading ACLs. Exiting.")
 }
 
-impl Settings {
-    /// Value of `requirepass`; None if it is empty.
-    pub fn password(&self) -> Option<&[u8]> {
-        let password = self.security.requirepass.as_ref();
-        password
-            .map(|password| password.as_bytes())
-            .filter(|password| !password.is_empty())
-    }
+/// Value of `requirepass`; None if it is empty.
+pub fn password(settings: &Settings) -> Option<&[u8]> {
+    let password = settings.security.requirepass.as_ref();
+    password
+        .map(|password| password.as_bytes())
+        .filter(|password| !password.is_empty())
+}
 
-    /// Value of `acl-pubsub-default`.
-    pub fn new_channels(&self) -> NewChannels {
-        match self.security.acl_pubsub_default {
-            ChannelsOfNewUsers::All => NewChannels::All,
-            ChannelsOfNewUsers::Reset => NewChannels::None,
-        }
+/// Value of `acl-pubsub-default`.
+pub fn new_channels(settings: &Settings) -> NewChannels {
+    match settings.security.acl_pubsub_default {
+        ChannelsOfNewUsers::All => NewChannels::All,
+        ChannelsOfNewUsers::Reset => NewChannels::None,
     }
 }
 

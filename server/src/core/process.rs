@@ -5,6 +5,7 @@ use runtime::clock::Instant;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock};
 
+use crate::acl::start::password;
 use engine::key::placement::Placement;
 use engine::keyspace::key::HashSeed;
 use engine::order::ShardId;
@@ -218,7 +219,7 @@ impl Process {
 
     /// The published ACL users, through which they are changed.
     pub fn users(&self, settings: &Settings) -> &Published {
-        let first = || Published::new(Users::new(settings.password()));
+        let first = || Published::new(Users::new(password(settings)));
         self.users.get_or_init(first)
     }
 

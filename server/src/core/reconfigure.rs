@@ -7,6 +7,7 @@
 use super::ServerCore;
 use super::context::CoreContext;
 use crate::acl::published::Version;
+use crate::acl::start::password;
 use crate::acl::users::Users;
 use crate::aof::rewrite::switch_log;
 use crate::cluster::core_state::configure_bus;
@@ -152,7 +153,7 @@ impl ServerCore {
             .filter_map(|name| query::ignored_line(name))
             .for_each(|line| tracing::info!("{line}"));
         let users = names.contains(&"requirepass").then(|| {
-            let set = |users: &mut Users| users.set_default_password(settings.password());
+            let set = |users: &mut Users| users.set_default_password(password(&settings));
             published_users(context).change(set)
         });
         let change = Change {

@@ -6,10 +6,10 @@ use cluster::sentinel::GroupSummary;
 
 use super::access::has_open_port;
 use super::routes::Facts;
+use crate::config::resources::available_memory;
 use crate::config::topic::memory::EvictionPolicy;
 use crate::config::topic::threads::IoBackend;
 use crate::info::budgets::container_minimum;
-use crate::launch::shard_count::available_memory;
 use crate::replication::refusals::lacks_replicas;
 use crate::replication::replica::following::ReplicationRole;
 use crate::tier::shared::Trouble;

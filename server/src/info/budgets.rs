@@ -3,7 +3,7 @@
 
 use super::Report;
 use crate::config::Settings;
-use crate::launch::shard_count::available_memory;
+use crate::config::resources::available_memory;
 use crate::sessions::budgets::Buffer;
 
 /// Approximate bytes for a tracked key with one reader.

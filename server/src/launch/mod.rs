@@ -14,7 +14,6 @@ pub mod logging;
 pub mod oom_score;
 pub mod open_files;
 pub mod pidfile;
-pub mod shard_count;
 pub mod shutdown_signals;
 pub mod supervised;
 mod syslog;
@@ -26,6 +25,7 @@ use crate::config::command_line::{self, Request};
 use crate::config::directive::Fatal;
 use crate::config::load::{self, Loaded};
 use crate::config::{Settings, help};
+use crate::identity::version_line;
 use crate::sentinel;
 use engine::command::table::Mode;
 use pidfile::PidFile;
@@ -98,7 +98,7 @@ pub fn launch(
     arguments: impl IntoIterator<Item = OsString>,
 ) -> Result<Launched, Ended> {
     let mut sources = match command_line::parse(arguments) {
-        Request::Version => return Err(Ended::Answered(help::version())),
+        Request::Version => return Err(Ended::Answered(version_line())),
         Request::Help => return Err(Ended::Answered(help::help())),
         Request::Run(sources) => sources,
     };

@@ -1,5 +1,6 @@
 //! The commands that the codec sends. There is one for each set of flags that gates must see.
 
+use crate::config::topic::network::LARGEST_ITEM;
 use engine::command::args::Args;
 use engine::command::error::CommandError;
 use engine::command::flags::{Acl, Flags};
@@ -116,7 +117,7 @@ fn run(
         .map_or(Ok(0), |word| number(word, BAD_LINE))
         .map_err(CommandError::new)?;
     let data = args.get(3).unwrap_or_default();
-    if data.len().max(largest) > super::LARGEST_ITEM {
+    if data.len().max(largest) > LARGEST_ITEM {
         return Err(CommandError::STRING_TOO_LONG);
     }
     Execution {

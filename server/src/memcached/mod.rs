@@ -26,9 +26,6 @@ use codec::Codec;
 /// The version of memcached whose protocol this is. Clients choose features by it.
 const VERSION: &str = "1.6.18";
 
-/// Largest value of `memcached-item-max`.
-pub(crate) const LARGEST_ITEM: usize = 512 << 20;
-
 /// Runs a delayed `flush_all`.
 pub(crate) const MODULE: Module = Module {
     periodic: commands::flush_if_due,

@@ -17,6 +17,7 @@ use rustix::process::{Pid, Signal, getppid, set_parent_process_death_signal};
 
 use super::orphans;
 use super::start::prepare;
+use crate::acl::start::password;
 use crate::config::Settings;
 use crate::config::command_line::Sources;
 use crate::config::directive::Directive;
@@ -168,7 +169,7 @@ fn known_sentinels(settings: &Settings, all: &[Directive]) -> Option<Sentinels> 
         },
         login: Login {
             user: last("sentinel-user"),
-            password: last("sentinel-pass").or_else(|| settings.password().map(<[u8]>::to_vec)),
+            password: last("sentinel-pass").or_else(|| password(settings).map(<[u8]>::to_vec)),
             ..Login::default()
         },
     })

@@ -7,6 +7,7 @@ use rustix::fs::{Access, access};
 
 use super::overlay;
 use super::state_file::StateFile;
+use crate::acl::start::password;
 use crate::config::Settings;
 use crate::config::directive::Directive;
 use crate::config::load::{Loaded, Source};
@@ -59,7 +60,7 @@ pub(crate) fn prepare(loaded: &Loaded) -> Result<Prepared, String> {
     let setup = Setup {
         lines: numbered(&lines),
         port: settings.replication_port(),
-        requirepass: settings.password().map(<[u8]>::to_vec),
+        requirepass: password(settings).map(<[u8]>::to_vec),
         bind_source: source.and_then(|source| source.to_string().parse().ok()),
         seed: random_bytes().map(u64::from_ne_bytes)?,
         log_level: String::from_utf8_lossy(&settings.general.loglevel.show()).into_owned(),

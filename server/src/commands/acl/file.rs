@@ -2,6 +2,7 @@
 
 use super::{ADMIN, Done, publish, row};
 use crate::acl::file;
+use crate::acl::start::new_channels;
 use crate::commands::call::{Answered, Call, Handler};
 use crate::commands::row::ON_ALL_NODES;
 use crate::config::Settings;
@@ -47,7 +48,7 @@ pub(super) const SAVE: Command = Command {
 pub(super) fn load(call: &mut Call<'_>, _: &Args<'_>, _: &mut ReplyWriter<'_>) -> Done {
     let settings = &call.core.context.settings;
     let path = path_of(settings)?.as_path();
-    let users = file::load(path, settings.new_channels())
+    let users = file::load(path, new_channels(settings))
         .map_err(|why| CommandError::with(format!("ERR {why}")))?;
     let version = published_users(&call.core.context).change(|old| old.replace(&users));
     Ok(publish(call, version, |reply| reply.ok()))

@@ -1,6 +1,7 @@
 //! ACL SETUSER.
 
 use super::{ADMIN, Done, publish, row};
+use crate::acl::start::new_channels;
 use crate::commands::call::{Call, Handler};
 use crate::commands::row::ON_ALL_NODES;
 use crate::sessions::users::published_users;
@@ -41,7 +42,7 @@ pub(super) const SETUSER: Command = Command {
 
 fn set(call: &mut Call<'_>, args: &Args<'_>, _: &mut ReplyWriter<'_>) -> Done {
     let rules: Vec<&[u8]> = args.skip(3).iter().collect();
-    let channels = call.core.context.settings.new_channels();
+    let channels = new_channels(&call.core.context.settings);
     let changed = published_users(&call.core.context)
         .try_change(|users| users.set(args.at(2), &rules, channels));
     match changed {

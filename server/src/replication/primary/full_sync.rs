@@ -15,6 +15,7 @@ use crate::core::ServerCore;
 use crate::core::context::CoreContext;
 use crate::replication::core_state::CoreReplication;
 use crate::replication::members::on_primary::{expect_member, request_member_tasks};
+use crate::replication::replica::load::deletes_sync_files;
 use crate::snapshot::job::{Destination, Ended, Job, Outcome, Purpose, record_from};
 use crate::snapshot::save::begin_save;
 use engine::effect::readers::Reader as LogReader;
@@ -277,7 +278,7 @@ impl CoreReplication {
                     .and_then(|size| Ok((size, disk.open(path)?)));
                 match opened {
                     Ok((size, file)) if is_saved => {
-                        if context.settings.deletes_sync_files() {
+                        if deletes_sync_files(&context.settings) {
                             // Replicas get the deleted file through its open handle.
                             let _ = disk.remove(path);
                         }

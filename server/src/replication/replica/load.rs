@@ -30,13 +30,11 @@ use replication::replica::Known;
 use std::path::PathBuf;
 use std::sync::Arc;
 
-impl Settings {
-    /// True if snapshots made for replication are deleted after use: `rdb-del-sync-files` is on, and nothing else is stored on
-    /// disk.
-    pub(crate) fn deletes_sync_files(&self) -> bool {
-        let is_kept = !self.snapshot.save.0.is_empty() || self.append_only.appendonly;
-        self.snapshot.rdb_del_sync_files && !is_kept
-    }
+/// True if snapshots made for replication are deleted after use: `rdb-del-sync-files` is on, and nothing else is stored on
+/// disk.
+pub(crate) fn deletes_sync_files(settings: &Settings) -> bool {
+    let is_kept = !settings.snapshot.save.0.is_empty() || settings.append_only.appendonly;
+    settings.snapshot.rdb_del_sync_files && !is_kept
 }
 
 /// Starts to receive a snapshot. `repl-diskless-load` decides whether it goes to a file or directly to memory.
@@ -151,7 +149,7 @@ fn load_of_primary(core: &mut ServerCore, attempt: u64, path: PathBuf) {
         process.loading.begin(Began::now(size), Destination::Data);
         let base = NextBase::of(process, &settings, &path);
         let loaded = load_front(process, &settings, &path, Duplicates::Replace);
-        if loaded.is_ok() && settings.deletes_sync_files() {
+        if loaded.is_ok() && deletes_sync_files(&settings) {
             // If the deletion fails, the remaining file does no harm.
             let _ = process.disk.remove(&path);
         }

@@ -18,7 +18,7 @@ mod durable;
 pub mod following;
 pub(crate) mod gates;
 pub(crate) mod link;
-mod load;
+pub(super) mod load;
 pub(crate) mod role;
 mod store;
 mod under_way;

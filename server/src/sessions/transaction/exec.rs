@@ -5,6 +5,7 @@ use super::queue::QueuedCommand;
 use super::replies::begin_to_fill_in;
 use super::watch::end_watch;
 use crate::acl::check::may_run;
+use crate::acl::start::new_channels;
 use crate::commands::call::Answered;
 use crate::commands::connection::auth::login;
 use crate::core::ServerCore;
@@ -140,7 +141,7 @@ fn check_again(
         let args = queued.args.as_args();
         if changes_users(queued.command) {
             if may_run(&user, db, queued.command, &args).is_ok() {
-                let channels = context.settings.new_channels();
+                let channels = new_channels(&context.settings);
                 let users = Arc::make_mut(&mut users);
                 // An invalid ACL SETUSER changes nothing, neither here nor when it runs.
                 let _ = users.set(

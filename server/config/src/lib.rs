@@ -1,0 +1,38 @@
+//! Configuration parameters. One table ([`topic`]) defines them for files, flags, CONFIG GET, SET and REWRITE, and `--help`.
+//!
+//! ```text
+//! file, stdin, flags --> directives --> [load] --> Settings --(Arc)--> cores
+//!                                                   |    ^
+//!                              CONFIG GET [query] <-+    +-- CONFIG SET [change]
+//!                              CONFIG REWRITE [rewrite]
+//! ```
+//! Invariant: [`Settings`] only holds values that the table accepts; all changes go through it.
+//! Only [`load`], [`rewrite`] and [`resources`] read or write files.
+//!
+//! This crate knows no cores, clients or sockets. The server sends the replies, distributes new
+//! settings and applies them.
+
+pub mod built_in;
+pub mod catalogue;
+pub mod change;
+pub mod command_line;
+pub mod directive;
+#[cfg(test)]
+mod effects;
+#[cfg(test)]
+mod example;
+pub mod help;
+pub mod load;
+pub mod memory_size;
+pub mod parameter;
+pub mod query;
+pub mod redis_file;
+pub mod resources;
+pub mod rewrite;
+pub mod settings;
+mod toml_file;
+mod toml_rewrite;
+pub mod topic;
+pub mod value;
+
+pub use settings::Settings;

@@ -1,0 +1,882 @@
+//! Loads the configuration from the file of `DARTER_DEFAULTS`, a file, standard input and flags into [`Settings`].
+//! Later values override earlier ones.
+
+use super::command_line::Sources;
+use super::directive::{Directive, Fatal, Origin};
+
+use super::parameter::{Marks, Parameter};
+use super::settings::Settings;
+use super::topic::general::os_text;
+use super::value::Reason;
+use super::{catalogue, redis_file, toml_file};
+use data::resp::words;
+use std::io::Read;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+/// Largest depth of nested includes; deeper ones are reported as a cycle.
+const DEEPEST_INCLUDE: usize = 16;
+
+/// Obsolete names from older versions, ignored with a single argument.
+const FORGOTTEN: [&[u8]; 3] = [
+    b"list-max-ziplist-entries",
+    b"list-max-ziplist-value",
+    b"lua-replicate-commands",
+];
+
+/// Reason to refuse modules. Without them, their commands would be missing and keys of their types unreadable.
+const NO_MODULES: &str =
+    "this server can't load modules: remove the line to start without the commands of this one";
+
+/// Reason to refuse `sentinel` lines. An ordinary server would neither monitor nor fail over anything.
+const NO_SENTINEL: &str = "this line is for a Sentinel: start it with --sentinel";
+
+/// Reason to refuse `user` lines among the defaults. After CONFIG REWRITE the next start would find each user twice.
+const NO_DEFAULT_USERS: &str =
+    "DARTER_DEFAULTS can't declare users: move the line to the configuration file or an aclfile";
+
+/// Port of a Sentinel.
+const SENTINEL_PORT: u16 = 26379;
+
+/// Configuration file that CONFIG REWRITE writes to, with its absolute path.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Source {
+    /// The server was started without a file.
+    Nowhere,
+    /// A file in the format of `redis.conf`.
+    Redis(PathBuf),
+    /// A TOML file.
+    Toml(PathBuf),
+}
+
+impl Source {
+    /// The path for process titles, or `-`.
+    pub fn title(&self) -> &str {
+        self.path().and_then(Path::to_str).unwrap_or("-")
+    }
+
+    /// Path of the file.
+    pub fn path(&self) -> Option<&Path> {
+        match self {
+            Self::Nowhere => None,
+            Self::Redis(path) | Self::Toml(path) => Some(path),
+        }
+    }
+}
+
+/// Directives that are no parameters, in their order. The code that applies them reports errors with [`Directive::refused`].
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Deferred {
+    /// `rename-command old new`; an empty new name disables the command.
+    pub renamed_commands: Vec<Directive>,
+    /// `user name rule ..`.
+    pub users: Vec<Directive>,
+    /// `sentinel option ..`, in Sentinel mode.
+    pub sentinel: Vec<Directive>,
+}
+
+/// Result of loading the configuration.
+#[derive(Debug, Clone)]
+pub struct Loaded {
+    /// All values.
+    pub settings: Settings,
+    /// The configuration file.
+    pub source: Source,
+    /// Directives to be applied by other modules.
+    pub deferred: Deferred,
+    /// Warnings for the log.
+    pub notes: Vec<String>,
+}
+
+/// The file that `DARTER_DEFAULTS` names. An empty value names none, as a container can't unset a variable of its image.
+pub fn defaults_file() -> Option<PathBuf> {
+    let path = std::env::var_os("DARTER_DEFAULTS")?;
+    (!path.is_empty()).then(|| path.into())
+}
+
+/// Reads all sources. Reads `stdin` only if `sources` asks for it.
+///
+/// # Errors
+/// [`Fatal`] for the first wrong directive.
+pub fn load(sources: &Sources, stdin: &mut dyn Read) -> Result<Loaded, Fatal> {
+    let mut loader = Loader::new(sources.is_sentinel);
+    // A Sentinel inherits the environment of the server beside it, but must not take its port or files.
+    if let Some(path) = &sources.defaults
+        && !sources.is_sentinel
+    {
+        loader.defaults(path)?;
+    }
+    let mut source = Source::Nowhere;
+    if let Some(path) = &sources.file {
+        let unreadable =
+            |error: std::io::Error| Fatal::Unreadable(path.clone(), os_text(&error).into());
+        let text = std::fs::read(path).map_err(unreadable)?;
+        let absolute = std::path::absolute(path).map_err(unreadable)?;
+        source = if toml_file::is_toml(&text) {
+            Source::Toml(absolute)
+        } else {
+            Source::Redis(absolute)
+        };
+        loader.text(&text, &Origin::File(Arc::from(path.as_path())))?;
+    }
+    if sources.stdin {
+        let mut text = Vec::new();
+        stdin
+            .read_to_end(&mut text)
+            .map_err(|error| Fatal::Unreadable("-".into(), os_text(&error).into()))?;
+        loader.text(&text, &Origin::Stdin)?;
+    }
+    loader.redis_text(&sources.flags, &Origin::Flags)?;
+    loader.finish(source)
+}
+
+#[derive(Default)]
+struct Loader {
+    settings: Settings,
+    is_sentinel: bool,
+    deferred: Deferred,
+    /// Arguments of all `save` lines since the last empty one; None before the first line.
+    save: Option<Vec<Vec<u8>>>,
+    depth: usize,
+    notes: Vec<String>,
+}
+
+impl Loader {
+    fn new(is_sentinel: bool) -> Self {
+        let mut loader = Loader {
+            is_sentinel,
+            ..Loader::default()
+        };
+        if is_sentinel {
+            loader.settings.network.port = SENTINEL_PORT;
+            loader.settings.network.protected_mode = false;
+        }
+        loader
+    }
+
+    /// Reads a file whose values take the place of the built-in defaults.
+    fn defaults(&mut self, path: &Path) -> Result<(), Fatal> {
+        let text = std::fs::read(path)
+            .map_err(|error| Fatal::Unreadable(path.into(), os_text(&error).into()))?;
+        self.text(&text, &Origin::File(Arc::from(path)))?;
+        if let Some(user) = self.deferred.users.first() {
+            return Err(user.refused(NO_DEFAULT_USERS));
+        }
+        // The next `save` line replaces these save points instead of adding to them.
+        self.save = None;
+        self.settings.defaults = Some(Arc::new(self.settings.clone()));
+        Ok(())
+    }
+
+    fn text(&mut self, text: &[u8], origin: &Origin) -> Result<(), Fatal> {
+        if toml_file::is_toml(text) {
+            return toml_file::directives(text, origin)?
+                .into_iter()
+                .try_for_each(|line| self.take(line));
+        }
+        self.redis_text(text, origin)
+    }
+
+    fn redis_text(&mut self, text: &[u8], origin: &Origin) -> Result<(), Fatal> {
+        redis_file::directives(text, origin.clone()).try_for_each(|line| self.take(line?))
+    }
+
+    fn take(&mut self, directive: Directive) -> Result<(), Fatal> {
+        if let Some(row) = catalogue::find(&directive.name) {
+            return self
+                .assign(row, &directive)
+                .map_err(|why| directive.refused(why));
+        }
+        let deferred = &mut self.deferred;
+        match (directive.name.as_slice(), directive.words.len()) {
+            (name, 1) if FORGOTTEN.contains(&name) => {}
+            (b"include", 1) => self.include(&directive)?,
+            (b"rename-command", 2) => deferred.renamed_commands.push(directive),
+            (b"user", 1..) => deferred.users.push(directive),
+            (b"loadmodule", words @ 1..) if super::built_in::has_file(&directive.words[0]) => {
+                if words > 1 {
+                    return Err(
+                        directive.refused("this module is built in, and takes no arguments")
+                    );
+                }
+            }
+            (b"loadmodule", 1..) => return Err(directive.refused(NO_MODULES)),
+            (b"sentinel", 1..) if self.is_sentinel => deferred.sentinel.push(directive),
+            (b"sentinel", _) => return Err(directive.refused(NO_SENTINEL)),
+            (name, _) if name.contains(&b'.') => return Err(directive.refused(NO_MODULES)),
+            (name, _) => return Err(directive.refused(unknown(name))),
+        }
+        Ok(())
+    }
+
+    fn assign(&mut self, row: &Parameter, directive: &Directive) -> Result<(), Reason> {
+        let split;
+        let mut words = directive.words.as_slice();
+        if let ([word], true) = (words, row.marks.has(Marks::MULTI))
+            && !word.is_empty()
+        {
+            split = words::split(word).map_err(|_| "Unbalanced quotes in configuration line")?;
+            words = &split;
+        }
+        let slices: Vec<&[u8]> = words.iter().map(Vec::as_slice).collect();
+        row.assign(&mut self.settings, &slices)?;
+        if row.name == "save" {
+            self.join_save(row, words)?;
+        }
+        Ok(())
+    }
+
+    /// Combines `save` lines: the first one replaces the defaults, and an empty one discards the earlier lines.
+    fn join_save(&mut self, row: &Parameter, words: &[Vec<u8>]) -> Result<(), Reason> {
+        let all = self.save.get_or_insert_default();
+        if matches!(words, [word] if word.is_empty()) {
+            all.clear();
+        } else {
+            all.extend_from_slice(words);
+        }
+        let slices: Vec<&[u8]> = all.iter().map(Vec::as_slice).collect();
+        row.assign(&mut self.settings, &slices)
+    }
+
+    /// Reads an included file. A path with `*`, `?` or `[` is a pattern that may match no file; any other path must exist.
+    /// Relative paths refer to `dir`, if that was set before.
+    fn include(&mut self, directive: &Directive) -> Result<(), Fatal> {
+        if self.depth == DEEPEST_INCLUDE {
+            return Err(directive.refused("files include each other too deeply"));
+        }
+        use std::os::unix::ffi::OsStrExt;
+        let word = directive.words[0].as_slice();
+        let path = self
+            .settings
+            .general
+            .dir
+            .as_path()
+            .join(std::ffi::OsStr::from_bytes(word));
+        let paths = if word.iter().any(|byte| b"*?[".contains(byte)) {
+            let pattern = path
+                .to_str()
+                .ok_or_else(|| directive.refused("the pattern is not UTF-8"))?;
+            let found = glob::glob(pattern).map_err(|error| directive.refused(error.msg))?;
+            found.filter_map(Result::ok).collect()
+        } else {
+            vec![path]
+        };
+        self.depth += 1;
+        for path in paths {
+            let text = std::fs::read(&path)
+                .map_err(|error| Fatal::Unreadable(path.clone(), os_text(&error).into()))?;
+            self.text(&text, &Origin::File(Arc::from(path)))?;
+        }
+        self.depth -= 1;
+        Ok(())
+    }
+
+    /// Performs the checks that need the whole configuration.
+    fn finish(mut self, source: Source) -> Result<Loaded, Fatal> {
+        let settings = &mut self.settings;
+        let mut notes = self.notes;
+        let logfile = &settings.general.logfile;
+        if !logfile.is_empty() {
+            let path = settings.general.dir.as_path().join(logfile.as_path());
+            let opened = std::fs::OpenOptions::new()
+                .append(true)
+                .create(true)
+                .open(path);
+            opened.map_err(|error| {
+                Fatal::Whole(format!("Can't open the log file: {}", os_text(&error)).into())
+            })?;
+        }
+        if settings.cluster.enabled && settings.replication.replicaof.is_some() {
+            return Err(Fatal::Whole(
+                "replicaof directive not allowed in cluster mode".into(),
+            ));
+        }
+        if let Some((name, why)) = settings.conflict_with_cluster() {
+            return Err(Fatal::Whole(format!("{name}: {why}").into()));
+        }
+        if settings.cluster.enabled && settings.general.databases > 1 {
+            notes.push(format!(
+                "WARNING: Changing databases number from {} to 1 since we are in cluster mode",
+                settings.general.databases
+            ));
+            settings.general.databases = 1;
+        }
+        settings.settle();
+
+        notes.extend(super::query::ignored(settings));
+        Ok(Loaded {
+            settings: self.settings,
+            source,
+            deferred: self.deferred,
+            notes,
+        })
+    }
+}
+
+fn unknown(name: &[u8]) -> Reason {
+    let bad = "Bad directive or wrong number of arguments";
+    let known = [
+        &b"include"[..],
+        b"rename-command",
+        b"user",
+        b"loadmodule",
+        b"sentinel",
+    ]
+    .contains(&name);
+    let name = name.split(|byte| *byte == b'=').next().unwrap_or_default();
+    match catalogue::nearest(name) {
+        Some(near) if !known => format!(
+            "{bad}: '{}', did you mean '{near}'?",
+            String::from_utf8_lossy(name)
+        )
+        .into(),
+        None if !known => format!("{bad}: '{}'", String::from_utf8_lossy(name)).into(),
+        _ => bad.into(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::command_line::{self, Request};
+    use crate::{example, query, rewrite};
+    use std::ffi::OsString;
+    use std::io::Write;
+
+    fn run(arguments: &[&str], stdin: &str) -> Result<Loaded, String> {
+        let Request::Run(sources) = command_line::parse(arguments.iter().map(OsString::from))
+        else {
+            panic!("the arguments do not start a server")
+        };
+        load(&sources, &mut stdin.as_bytes()).map_err(|fault| fault.to_string())
+    }
+
+    fn value(loaded: &Loaded, name: &str) -> String {
+        let found = query::get(&loaded.settings, &[name.as_bytes()]);
+        String::from_utf8(found[0].1.clone()).expect("UTF-8")
+    }
+
+    fn read(text: &str, name: &str) -> String {
+        value(
+            &run(&["-"], text).expect("the configuration is valid"),
+            name,
+        )
+    }
+
+    struct TestDir(PathBuf);
+
+    impl TestDir {
+        fn new(name: &str) -> Self {
+            let path =
+                std::env::temp_dir().join(format!("darter-load-{name}-{}", std::process::id()));
+            std::fs::create_dir_all(&path).expect("the file can be written");
+            Self(path.canonicalize().expect("the directory exists"))
+        }
+
+        fn file(&self, name: &str, text: &str) -> String {
+            let path = self.0.join(name);
+            std::fs::File::create(&path)
+                .and_then(|mut file| file.write_all(text.as_bytes()))
+                .expect("the file can be written");
+            path.to_str().expect("UTF-8").to_owned()
+        }
+    }
+
+    impl Drop for TestDir {
+        fn drop(&mut self) {
+            let _ = std::fs::remove_dir_all(&self.0);
+        }
+    }
+
+    #[test]
+    fn without_sources_the_defaults_apply() {
+        let loaded = run(&[], "").expect("the defaults are valid");
+        assert_eq!(loaded.settings, Settings::default());
+        assert_eq!((loaded.source, loaded.notes.len()), (Source::Nowhere, 0));
+    }
+
+    #[test]
+    fn later_sources_win() {
+        let dir = TestDir::new("order");
+        let file = dir.file("a.conf", "port 1\ntimeout 1\nDATABASES 3\n");
+        let fault =
+            run(&[&file, "-", "--port", "3"], "").expect_err("a dash in the middle is refused");
+        assert!(fault.contains(">>> '\"-\"'\nBad directive"), "{fault}");
+        let loaded = run(&[&file, "--port", "3", "-"], "port 2\ntimeout 2")
+            .expect("the configuration is valid");
+        assert_eq!(
+            (
+                loaded.settings.network.port,
+                loaded.settings.network.timeout
+            ),
+            (3, 2)
+        );
+        assert_eq!(loaded.settings.general.databases, 3);
+        assert_eq!(loaded.source, Source::Redis(file.into()));
+    }
+
+    fn with_defaults(dir: &TestDir, defaults: &str, file: &str) -> Sources {
+        Sources {
+            defaults: Some(dir.file("defaults", defaults).into()),
+            file: Some(dir.file("file", file).into()),
+            ..Sources::default()
+        }
+    }
+
+    #[test]
+    fn a_file_of_defaults_is_read_first_and_only_by_servers() {
+        let dir = TestDir::new("defaults");
+        let mut sources = with_defaults(&dir, "port 1\nhz 1\nsave 1 1", "hz 2\nsave 2 2");
+        let loaded = load(&sources, &mut std::io::empty()).expect("the files are valid");
+        let values = ["port", "hz", "save"].map(|name| value(&loaded, name));
+        assert_eq!(values, ["1", "2", "2 2"]);
+        sources.is_sentinel = true;
+        let loaded = load(&sources, &mut std::io::empty()).expect("the file is valid");
+        assert_eq!(value(&loaded, "port"), "26379");
+    }
+
+    #[test]
+    fn wrong_or_missing_defaults_end_the_start() {
+        let dir = TestDir::new("wrong-defaults");
+        let missing = Sources {
+            defaults: Some(dir.0.join("missing")),
+            ..Sources::default()
+        };
+        let fault = |sources| {
+            load(&sources, &mut std::io::empty())
+                .expect_err("the defaults are refused")
+                .to_string()
+        };
+        assert!(fault(missing).contains("/missing"));
+        assert!(fault(with_defaults(&dir, "prot 1", "")).contains("Bad directive"));
+        assert!(fault(with_defaults(&dir, "user a on", "")).contains(NO_DEFAULT_USERS));
+    }
+
+    #[test]
+    fn a_return_to_built_in_values_survives_a_rewrite() {
+        let dir = TestDir::new("rewritten-defaults");
+        let defaults = "protected-mode no\nbind 127.0.0.1\nmasterauth a\nreplicaof a 1\nsentinels a b:1\nmaxmemory 5%\nhz 3";
+        for file in ["timeout 1\n", "timeout = 1\n"] {
+            let sources = with_defaults(&dir, defaults, file);
+            let loaded = load(&sources, &mut std::io::empty()).expect("the files are valid");
+            let changes = ["protected-mode", "yes", "bind", "* -::*", "maxmemory", "0"];
+            let mut settings = example::changed(&loaded.settings, &changes);
+            settings.replication = Default::default();
+            rewrite::rewrite(&settings, &loaded.source, &Default::default())
+                .expect("the file can be written");
+            let again = load(&sources, &mut std::io::empty()).expect("a rewritten file is valid");
+            assert_eq!(again.settings, settings);
+            let text = std::fs::read_to_string(dir.0.join("file")).expect("the file exists");
+            assert!(!text.contains("hz"), "{text}");
+        }
+    }
+
+    #[test]
+    fn wrong_flags_are_reported_as_in_redis() {
+        for (arguments, line, why) in [
+            (&["--port"][..], "'port'", "wrong number of arguments"),
+            (
+                &["--port", "6380", "--loglevel"],
+                "'loglevel'",
+                "wrong number of arguments",
+            ),
+            (
+                &["--port", "6379", "6380"],
+                "'port \"6379\" \"6380\"'",
+                "wrong number of arguments",
+            ),
+            (
+                &["--port", "--loglevel", "verbose"],
+                "'port \"--loglevel\" \"verbose\"'",
+                "wrong number of arguments",
+            ),
+            (
+                &["--port", "--bla", "--loglevel", "verbose"],
+                "'port \"--bla\"'",
+                "argument couldn't be parsed into an integer",
+            ),
+            (
+                &["--logfile", "--my--log", "--loglevel", "--bla"],
+                "'loglevel \"--bla\"'",
+                "argument(s) must be one of the following",
+            ),
+            (
+                &["--shutdown-on-sigint"],
+                "'shutdown-on-sigint'",
+                "argument(s) must be one of the following",
+            ),
+            (
+                &["--shutdown-on-sigint", "now force", "--shutdown-on-sigterm"],
+                "'shutdown-on-sigterm'",
+                "must be one of",
+            ),
+            (
+                &["--replicaof", "127.0.0.1", "abc"],
+                "'replicaof \"127.0.0.1\" \"abc\"'",
+                "Invalid master port",
+            ),
+            (
+                &["--replicaof", "--127.0.0.1", "--abc"],
+                "'replicaof \"--127.0.0.1\"'",
+                "wrong number of arguments",
+            ),
+            (
+                &["--prot", "1"],
+                "'prot \"1\"'",
+                "Bad directive or wrong number of arguments: 'prot', did you mean 'port'?",
+            ),
+            (&["--port=1"], "'port=1'", "did you mean 'port'?"),
+            (
+                &["--rename-command", "a"],
+                "'rename-command \"a\"'",
+                "Bad directive or wrong number of arguments",
+            ),
+            (&["--user", "it's \"open"], "it's", ""),
+        ] {
+            let Err(block) = run(arguments, "") else {
+                assert!(why.is_empty(), "{arguments:?} were accepted");
+                continue;
+            };
+            assert!(
+                block.starts_with("\n*** FATAL CONFIG FILE ERROR (Darter "),
+                "{block}"
+            );
+            let (before, after) = (block.find(line), block.rfind(why));
+            assert!(before.is_some() && before < after, "{arguments:?}: {block}");
+        }
+    }
+
+    #[test]
+    fn unusual_but_valid_flags_are_accepted() {
+        let loaded = run(
+            &[
+                "--shutdown-on-sigint",
+                "nosave",
+                "force",
+                "now",
+                "--shutdown-on-sigterm",
+                "nosave force",
+            ],
+            "",
+        )
+        .expect("the configuration is valid");
+        assert_eq!(value(&loaded, "shutdown-on-sigint"), "nosave now force");
+        assert_eq!(value(&loaded, "shutdown-on-sigterm"), "nosave force");
+        let loaded = run(
+            &[
+                "--proc-title-template",
+                "--my--title",
+                "--loglevel",
+                "verbose",
+            ],
+            "",
+        )
+        .expect("the configuration is valid");
+        assert_eq!(
+            (
+                value(&loaded, "proc-title-template"),
+                value(&loaded, "loglevel")
+            ),
+            ("--my--title".into(), "verbose".into())
+        );
+        let dir = TestDir::new("odd");
+        let file = dir.file("a.conf", "");
+        let loaded = run(&[&file, "loglevel", "verbose", "--maxmemory '700mb'"], "")
+            .expect("the configuration is valid");
+        assert_eq!(
+            (value(&loaded, "loglevel"), value(&loaded, "maxmemory")),
+            ("verbose".into(), "734003200".into())
+        );
+        let loaded = run(
+            &[
+                "--bind",
+                "127.0.0.1",
+                "::1",
+                "--client-output-buffer-limit",
+                "normal",
+                "1",
+                "0",
+                "0",
+            ],
+            "",
+        )
+        .expect("the configuration is valid");
+        assert_eq!(value(&loaded, "bind"), "127.0.0.1 ::1");
+        assert!(value(&loaded, "client-output-buffer-limit").starts_with("normal 1 0 0 slave"));
+    }
+
+    #[test]
+    fn save_lines_are_combined() {
+        assert_eq!(read("", "save"), "3600 1 300 100 60 10000");
+        assert_eq!(read("save 900 1", "save"), "900 1");
+        assert_eq!(read("save 900 1\nsave 300 10", "save"), "900 1 300 10");
+        assert_eq!(read("save 900 1\nsave \"\"", "save"), "");
+        assert_eq!(read("save \"\"\nsave 100 100", "save"), "100 100");
+        assert_eq!(
+            value(
+                &run(&["-", "--save", "900", "1", "300", "10"], "")
+                    .expect("the configuration is valid"),
+                "save"
+            ),
+            "900 1 300 10"
+        );
+        assert_eq!(
+            value(
+                &run(&["-", "--save", "900 1 300 10"], "").expect("the configuration is valid"),
+                "save"
+            ),
+            "900 1 300 10"
+        );
+        assert_eq!(
+            value(
+                &run(&["--save", "5 6", "-"], "save 900 1").expect("the configuration is valid"),
+                "save"
+            ),
+            "900 1 5 6"
+        );
+        assert!(
+            run(&["-"], "save 900\nsave 1")
+                .expect_err("a save point lacks its changes")
+                .contains("Invalid save parameters")
+        );
+    }
+
+    #[test]
+    fn files_of_both_kinds_include_others() {
+        let dir = TestDir::new("include");
+        dir.file("one.conf", "timeout 1\nhz 20");
+        dir.file("two.conf", "timeout 2");
+        let toml = dir.file(
+            "all.toml",
+            &format!(
+                "include = [\"{}/*.conf\"]\n[network]\nport = 7\n",
+                dir.0.display()
+            ),
+        );
+        let loaded = run(&[&toml], "").expect("the configuration is valid");
+        assert_eq!(
+            (
+                loaded.settings.network.timeout,
+                loaded.settings.advanced.hz,
+                loaded.settings.network.port
+            ),
+            (2, 20, 7)
+        );
+        assert_eq!(loaded.source, Source::Toml(toml.into()));
+        let main = dir.file(
+            "main.conf",
+            &format!(
+                "dir {}\ninclude one.conf\ninclude none*.conf\n",
+                dir.0.display()
+            ),
+        );
+        assert_eq!(
+            run(&[&main], "")
+                .expect("the configuration is valid")
+                .settings
+                .advanced
+                .hz,
+            20
+        );
+        let lost = dir.file("lost.conf", "include /no/such.conf");
+        assert!(
+            run(&[&lost], "")
+                .expect_err("the included file does not exist")
+                .contains("can't open config file '/no/such.conf': No such file")
+        );
+        let circle = dir.file(
+            "circle.conf",
+            &format!("include {}/circle.conf", dir.0.display()),
+        );
+        assert!(
+            run(&[&circle], "")
+                .expect_err("a file includes itself")
+                .contains("too deeply")
+        );
+    }
+
+    #[test]
+    fn errors_name_the_file_and_the_line() {
+        let dir = TestDir::new("line");
+        let redis = dir.file("a.conf", "# x\nport 1\nappendonly maybe\n");
+        let block = run(&[&redis], "").expect_err("a value is wrong");
+        assert!(
+            block.contains("Reading the configuration file, at line 3\n"),
+            "{block}"
+        );
+        assert!(
+            block.contains("a.conf'")
+                && block.ends_with(">>> 'appendonly maybe'\nargument must be 'yes' or 'no'"),
+            "{block}"
+        );
+        let toml = dir.file("a.toml", "[network]\n\nport = \"x\"\n");
+        let block = run(&[&toml], "").expect_err("a value is wrong");
+        assert!(
+            block.contains("at line 3\n")
+                && block.contains(">>> 'port = \"x\"'\nargument couldn't"),
+            "{block}"
+        );
+        let block = run(&[dir.0.join("none").to_str().expect("UTF-8")], "")
+            .expect_err("the file does not exist");
+        assert!(
+            block.starts_with("Fatal error, can't open config file '"),
+            "{block}"
+        );
+    }
+
+    #[test]
+    fn directives_that_are_no_parameters_are_returned() {
+        let text = "rename-command FLUSHALL \"\"\nuser alice on >x\nlua-replicate-commands yes";
+        let deferred = run(&["-"], text)
+            .expect("the configuration is valid")
+            .deferred;
+        assert_eq!(
+            deferred.renamed_commands[0].word_slices(),
+            [&b"FLUSHALL"[..], b""]
+        );
+        assert_eq!(deferred.users[0].words.len(), 3);
+        assert!(
+            deferred.users[0]
+                .refused("no")
+                .to_string()
+                .contains("at line 2\n>>> 'user alice on >x'\nno")
+        );
+    }
+
+    #[test]
+    fn unsupported_features_prevent_the_start() {
+        for (line, why) in [
+            (
+                "sentinel monitor a 127.0.0.1 6379 2",
+                "start it with --sentinel",
+            ),
+            ("loadmodule /m.so a b", "can't load modules"),
+            ("loadmodule /rejson/redisearch.so", "can't load modules"),
+            ("loadmodule redisbloom.so ERROR_RATE 0.1", "no arguments"),
+            ("m.level 3", "can't load modules"),
+            ("rdma-port 6380", "only '0' is accepted"),
+        ] {
+            let fault = run(&["-"], line).expect_err(line);
+            assert!(fault.contains(&format!(">>> '{line}'")), "{fault}");
+            assert!(fault.contains(why), "{fault}");
+        }
+        let off = "tls-port 0\ntls-replication no\ncluster-enabled no\nrdma-port 0";
+        assert_eq!(
+            run(&["-"], off)
+                .expect("the values equal the defaults")
+                .settings,
+            Settings::default()
+        );
+    }
+
+    #[test]
+    fn a_sentinel_has_its_own_lines_and_defaults() {
+        let text = "sentinel monitor a 127.0.0.1 6379 2\nsentinel myid x\ntimeout 3";
+        let loaded = run(&["-", "--sentinel"], text).expect("the configuration is valid");
+        let network = &loaded.settings.network;
+        assert_eq!((network.port, network.protected_mode), (26379, false));
+        assert_eq!(network.timeout, 3);
+        let lines = loaded.deferred.sentinel;
+        assert_eq!(lines[0].words[..2], [b"monitor".to_vec(), b"a".to_vec()]);
+        assert_eq!(lines.len(), 2);
+    }
+
+    #[test]
+    fn files_of_newer_servers_are_read_with_one_note() {
+        let text = "array-slice-size 4096\nlog-format json\narray-slice-size 1\nprimaryauth secret\n\
+            commandlog-execution-slower-than 5\nimport-mode no";
+        let loaded = run(&["-"], text).expect("the configuration is valid");
+        assert_eq!(value(&loaded, "masterauth"), "secret");
+        assert_eq!(loaded.settings.slow_log.log_slower_than, 5);
+        let [note] = &loaded.notes[..] else {
+            panic!("{:?}", loaded.notes)
+        };
+        assert!(
+            note.contains(": array-slice-size (") && note.contains("; log-format ("),
+            "{note}"
+        );
+    }
+
+    #[test]
+    fn the_whole_is_checked_at_the_end() {
+        let in_cluster = |text: &str| {
+            let mut loader = Loader::default();
+            loader
+                .text(text.as_bytes(), &Origin::Stdin)
+                .expect("the configuration is valid");
+            loader.settings.cluster.enabled = true;
+            loader.finish(Source::Nowhere)
+        };
+        let fault = in_cluster("replicaof a 1").expect_err("a replica cannot be in a cluster");
+        assert!(fault.to_string().contains("not allowed in cluster mode"));
+        let loaded = in_cluster("hz 9999\nio-threads 4").expect("the configuration is valid");
+        assert_eq!(
+            (
+                loaded.settings.general.databases,
+                loaded.settings.advanced.hz
+            ),
+            (1, 500)
+        );
+        assert_eq!(loaded.notes.len(), 2, "{:?}", loaded.notes);
+        assert!(
+            run(&["-"], "logfile /no/such/dir/log")
+                .expect_err("the log file cannot be created")
+                .contains("Can't open the log file: No such")
+        );
+    }
+
+    #[test]
+    fn files_of_the_redis_test_suite_are_accepted() {
+        let text = "always-show-logo yes\nnotify-keyspace-events KEA\ndaemonize no\npidfile /x.pid\nport 6379\ntimeout 0\n\
+            bind 127.0.0.1\nloglevel verbose\nlogfile ''\ndatabases 16\nlatency-monitor-threshold 1\n\
+            repl-diskless-sync-delay 0\nsave ''\nrdbcompression yes\ndbfilename dump.rdb\nslave-serve-stale-data yes\n\
+            appendonly no\nappendfsync everysec\nno-appendfsync-on-rewrite no\nactiverehashing yes\n\
+            enable-protected-configs yes\nenable-debug-command yes\nenable-module-command yes\n\
+            propagation-error-behavior panic\nshutdown-on-sigterm force\ncluster-ping-interval 100\n";
+        let loaded = run(&["-"], text).expect("the configuration is valid");
+        assert_eq!(value(&loaded, "save"), "");
+        assert_eq!(value(&loaded, "notify-keyspace-events"), "AKE");
+        assert_eq!(loaded.settings.cluster.ping_interval, 100);
+    }
+
+    #[test]
+    fn defaults_are_those_of_redis() {
+        let facts = include_str!("testdata/redis-7.0.15.tsv");
+        let mut checked = 0;
+        for (name, default) in facts.lines().filter_map(|line| line.split_once('\t')) {
+            let found = query::get(&Settings::default(), &[name.as_bytes()]);
+            let [(_, value)] = found.as_slice() else {
+                panic!("unknown parameter {name}")
+            };
+            if name != "dir" {
+                assert_eq!(String::from_utf8_lossy(value), default, "{name}");
+            }
+            checked += 1;
+        }
+        assert_eq!(checked, 192);
+    }
+
+    #[test]
+    fn every_name_of_7_2_is_known() {
+        for name in include_str!("testdata/redis-7.2-names.txt")
+            .lines()
+            .filter(|line| !line.starts_with('#'))
+        {
+            let (hidden, name) = match name.strip_prefix("hidden ") {
+                Some(name) => (true, name),
+                None => (false, name),
+            };
+            let row = catalogue::find(name.as_bytes())
+                .unwrap_or_else(|| panic!("unknown parameter {name}"));
+            assert_eq!(row.marks.has(Marks::HIDDEN), hidden, "{name}");
+        }
+    }
+
+    proptest::proptest! {
+        #[test]
+        fn arbitrary_text_never_panics(text: Vec<u8>) {
+            let sources = Sources { stdin: true, ..Sources::default() };
+            let _ = load(&sources, &mut text.as_slice());
+        }
+    }
+}

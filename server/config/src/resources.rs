@@ -1,0 +1,129 @@
+//! The memory and threads that the process may use. `shards 0` and a percentage for `maxmemory`
+//! depend on them.
+//!
+//! A container without a CPU limit sees all processors of its machine, however little memory it has.
+
+use std::fs;
+use std::path::Path;
+
+/// Largest number of shards.
+const MOST: u64 = 1024;
+
+/// Bytes of the memory limit for each shard. An idle shard takes about 1 MiB, and a busy one some more for its buffers.
+const MEMORY_PER_SHARD: u64 = 32 << 20;
+
+/// Threads of the limit for each shard. A shard has up to two, the tier takes one, and one is left for files and probes.
+const THREADS_PER_SHARD: u64 = 4;
+
+/// The number of shards if `shards` is 0: one for each processor, unless the control group can't
+/// afford that many. Logs the limit that lowers the number.
+pub fn automatic_shards(processors: usize) -> u16 {
+    let limits = Limits::of_process();
+    let processors = (processors as u64).min(MOST);
+    let (shards, reason) = limits.shards(processors);
+    if let Some(reason) = reason {
+        tracing::info!(
+            "Using {shards} shards on {processors} processors, because of the control group's {reason} limit. `shards` sets another number"
+        );
+    }
+    shards as u16
+}
+
+/// Bytes that the process may use: the limit of its control group, or the machine's memory if that is less.
+pub fn available_memory() -> u64 {
+    let system = rustix::system::sysinfo();
+    let machine = system.totalram as u64 * u64::from(system.mem_unit.max(1));
+    machine.min(Limits::of_process().memory.unwrap_or(u64::MAX))
+}
+
+/// Number of threads that the control group and the user's limit of processes allow.
+pub fn available_threads() -> u64 {
+    let of_user = rustix::process::getrlimit(rustix::process::Resource::Nproc).current;
+    let limits = Limits::of_process().threads.into_iter().chain(of_user);
+    limits.min().unwrap_or(u64::MAX)
+}
+
+/// The lowest limits among the control groups of the process and their parents.
+#[derive(Debug, PartialEq, Eq)]
+struct Limits {
+    memory: Option<u64>,
+    threads: Option<u64>,
+}
+
+impl Limits {
+    fn of_process() -> Limits {
+        let groups = fs::read_to_string("/proc/self/cgroup").unwrap_or_default();
+        Limits::read(Path::new("/sys/fs/cgroup"), &groups)
+    }
+
+    /// Reads the limits below the mount point `root`. `groups` is the text of `/proc/self/cgroup`.
+    fn read(root: &Path, groups: &str) -> Limits {
+        let lowest = |controller: &str, file: &str| {
+            let in_group = |line: &str| {
+                let (controllers, group) = line.split_once(':')?.1.split_once(':')?;
+                controllers.split(',').find(|it| *it == controller)?;
+                // In a container the mount point may be the group itself. Then only the last ancestor exists.
+                let ancestors = Path::new(group.trim_start_matches('/')).ancestors();
+                let paths = ancestors.map(|group| root.join(controller).join(group).join(file));
+                let limit = |path| fs::read_to_string(path).ok()?.trim().parse::<u64>().ok();
+                paths.filter_map(limit).min()
+            };
+            groups.lines().find_map(in_group)
+        };
+        // Version 2 has one hierarchy, without a name. Version 1 has one for each controller.
+        Limits {
+            memory: lowest("", "memory.max").or_else(|| lowest("memory", "memory.limit_in_bytes")),
+            threads: lowest("", "pids.max").or_else(|| lowest("pids", "pids.max")),
+        }
+    }
+
+    /// The number of shards on this many processors, and the limit that lowers it.
+    fn shards(&self, processors: u64) -> (u64, Option<&'static str>) {
+        let memory = self.memory.map(|it| (it / MEMORY_PER_SHARD, "memory"));
+        let threads = self.threads.map(|it| (it / THREADS_PER_SHARD, "process"));
+        let lowest = memory.into_iter().chain(threads).min();
+        match lowest.map(|(shards, reason)| (shards.max(1), reason)) {
+            Some((shards, reason)) if shards < processors => (shards, Some(reason)),
+            _ => (processors, None),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn shards(name: &str, groups: &str, files: &[(&str, &str)]) -> (u64, Option<&'static str>) {
+        let root = std::env::temp_dir().join(format!("darter-{name}-{}", std::process::id()));
+        for (path, text) in files {
+            let path = root.join(path);
+            fs::create_dir_all(path.parent().unwrap()).unwrap();
+            fs::write(path, format!("{text}\n")).unwrap();
+        }
+        let limits = Limits::read(&root, groups);
+        fs::remove_dir_all(root).unwrap();
+        limits.shards(64)
+    }
+
+    #[test]
+    fn the_lowest_limit_of_a_group_and_its_parents_counts() {
+        let files = [
+            ("pod/memory.max", "134217728"),
+            ("pod/darter/memory.max", "max"),
+            ("pod/darter/pids.max", "100"),
+        ];
+        let found = shards("parents", "0::/pod/darter\n", &files);
+        assert_eq!(found, (4, Some("memory")));
+        let found = shards("threads", "0::/pod/darter\n", &files[1..]);
+        assert_eq!(found, (25, Some("process")));
+        let found = shards("unlimited", "0::/pod/darter\n", &files[1..2]);
+        assert_eq!(found, (64, None));
+    }
+
+    #[test]
+    fn a_container_of_version_1_sees_its_group_as_the_root() {
+        let groups = "8:pids:/docker/1\n4:memory:/docker/1\n0::/\n";
+        let files = [("memory/memory.limit_in_bytes", "16777216")];
+        assert_eq!(shards("version-1", groups, &files), (1, Some("memory")));
+    }
+}

@@ -1,0 +1,53 @@
+//! Encodings of small values, and background tasks.
+
+use super::{NATURAL, SIZE, WIDE_NATURAL};
+use crate::value::Kind;
+
+topic! {
+    /// Encodings of small values, and background tasks.
+    pub struct Advanced in advanced {
+        /// Largest number of fields in a hash with compact encoding.
+        hash_max_listpack_entries: u64 = 512, "hash-max-listpack-entries" / "hash-max-ziplist-entries", WIDE_NATURAL;
+        /// Largest size in bytes of a field or value in a hash with compact encoding.
+        hash_max_listpack_value: u64 = 64, "hash-max-listpack-value" / "hash-max-ziplist-value", SIZE;
+        /// Largest node of a list: number of elements, or its size if negative, from -1 (4 KiB) to -5 (64 KiB).
+        list_max_listpack_size: i32 = -2, "list-max-listpack-size" / "list-max-ziplist-size",
+            Kind::Integer(i32::MIN as i128, i32::MAX as i128);
+        /// Number of nodes at each end of a list that stay uncompressed; 0 disables compression.
+        list_compress_depth: u32 = 0, "list-compress-depth", NATURAL;
+        /// Largest number of members in a set of integers with compact encoding.
+        set_max_intset_entries: u64 = 512, "set-max-intset-entries", WIDE_NATURAL;
+        /// Largest number of members in any other set with compact encoding.
+        set_max_listpack_entries: u64 = 128, "set-max-listpack-entries", WIDE_NATURAL;
+        /// Largest size in bytes of a member in such a set.
+        set_max_listpack_value: u64 = 64, "set-max-listpack-value", WIDE_NATURAL;
+        /// Largest number of members in a sorted set with compact encoding.
+        zset_max_listpack_entries: u64 = 128, "zset-max-listpack-entries" / "zset-max-ziplist-entries", WIDE_NATURAL;
+        /// Largest size in bytes of a member in such a sorted set.
+        zset_max_listpack_value: u64 = 64, "zset-max-listpack-value" / "zset-max-ziplist-value", SIZE;
+        /// Largest size in bytes of a HyperLogLog in sparse encoding.
+        hll_sparse_max_bytes: u64 = 3000, "hll-sparse-max-bytes", SIZE;
+        /// Largest size in bytes of a stream node.
+        stream_node_max_bytes: u64 = 4096, "stream-node-max-bytes", SIZE;
+        /// Largest number of entries in a stream node.
+        stream_node_max_entries: i64 = 100, "stream-node-max-entries", WIDE_NATURAL;
+        /// Time in seconds for which XADD recognizes a repeated `IDMP` id, unless XCFGSET sets another for the stream.
+        stream_idmp_duration: u32 = 100, "stream-idmp-duration", Kind::Integer(1, 86_400), [OWN];
+        /// Number of such ids that a stream keeps for each producer, unless XCFGSET sets another.
+        stream_idmp_maxsize: u32 = 100, "stream-idmp-maxsize", Kind::Integer(1, 10_000), [OWN];
+        /// Uses idle time to resize hash tables.
+        activerehashing: bool = true, "activerehashing", Kind::Switch, ignored "hash tables are resized in small steps while they are used";
+        /// Frequency of background tasks per second, from 1 to 500.
+        hz: u32 = 10, "hz", NATURAL,
+            ignored "background tasks run when they are needed";
+        /// Increases the frequency of background tasks with the number of clients.
+        dynamic_hz: bool = true, "dynamic-hz", Kind::Switch,
+            ignored "background tasks run when they are needed";
+        /// Effort for deleting expired keys in the background, from 1 to 10.
+        active_expire_effort: u8 = 1, "active-expire-effort", Kind::Integer(1, 10),
+            ignored "all expired keys are deleted in time, in short steps between commands";
+        /// Lets the memory allocator return memory in a background thread.
+        jemalloc_bg_thread: bool = true, "jemalloc-bg-thread", Kind::Switch,
+            ignored "each shard returns its unused memory itself";
+    }
+}

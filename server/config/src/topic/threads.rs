@@ -1,0 +1,139 @@
+//! Shards and threads.
+
+use rustix::thread::CpuSet;
+
+use crate::value::{Kind, Reason, Text, Value, ValueLine, choice, single};
+use data::resp::words::quote;
+
+choice! {
+    /// Kernel interface for sockets.
+    pub enum IoBackend {
+        /// io_uring where the kernel allows it, otherwise epoll.
+        Auto = "auto",
+        /// io_uring; the server does not start without it.
+        IoUring = "io_uring",
+        /// epoll.
+        Epoll = "epoll",
+    }
+}
+
+topic! {
+    /// Shards and threads.
+    pub struct Threads in threads {
+        /// Number of shards, each with a thread of its own; 0 uses one for each available core, or fewer in a container with
+        /// little memory. Specific to Darter.
+        shards: u16 = 0, "shards", Kind::Integer(0, 1024), [IMMUTABLE | OWN];
+        /// Number of shards whose threads serve the active clients, local and remote ones; 0 uses as few as the load allows. With that
+        /// of all shards, new clients stay where they were accepted. Specific to Darter.
+        local_client_shards: u16 = 0, "local-client-shards", Kind::Integer(0, 1024), [OWN];
+        /// Kernel interface for sockets: io_uring, epoll, or auto for io_uring with epoll on shards for which the kernel
+        /// refuses it. Specific to Darter.
+        io_backend: IoBackend = IoBackend::Auto, "io-backend", Kind::Choice(IoBackend::WORDS), [IMMUTABLE | OWN];
+        /// Number of threads for reading and writing sockets.
+        io_threads: u8 = 1, "io-threads", Kind::Integer(1, 128), [IMMUTABLE],
+            ignored "every shard serves its own sockets; see shards";
+        /// Uses these threads for reading, too.
+        io_threads_do_reads: bool = false, "io-threads-do-reads", Kind::Switch, [IMMUTABLE],
+            ignored "every shard serves its own sockets; see shards";
+        /// Processors of the shards, as in 0,2,8-14:3. Each shard is pinned to one of them; by default the system places the
+        /// shards.
+        server_cpulist: ProcessorList = ProcessorList::default(), "server_cpulist",
+            Kind::Special("processor,from-to:step,.."), [IMMUTABLE];
+        /// Processors for background work.
+        bio_cpulist: Option<Text> = None, "bio_cpulist", Kind::Text, [IMMUTABLE],
+            ignored "background work runs on any processor";
+        /// Processors for rewriting the append-only file.
+        aof_rewrite_cpulist: Option<Text> = None, "aof_rewrite_cpulist", Kind::Text, [IMMUTABLE],
+            ignored "rewrites run on the shards";
+        /// Processors for snapshots.
+        bgsave_cpulist: Option<Text> = None, "bgsave_cpulist", Kind::Text, [IMMUTABLE],
+            ignored "snapshots run on the shards";
+    }
+}
+
+/// List of processor numbers, empty by default.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct ProcessorList {
+    /// Original text.
+    text: Text,
+    processors: Vec<usize>,
+}
+
+impl ProcessorList {
+    /// Processor numbers in the order given.
+    pub fn processors(&self) -> &[usize] {
+        &self.processors
+    }
+}
+
+impl Value for ProcessorList {
+    fn assign(&mut self, words: &[&[u8]], _kind: &Kind) -> Result<(), Reason> {
+        let text = Text::from(single(words)?);
+        let processors = match text.is_empty() {
+            true => Some(Vec::new()),
+            false => parse(&text.to_string()),
+        };
+        let processors =
+            processors.ok_or("processors are written by number, as in 0,2,4-7 or 0-7:2")?;
+        *self = Self { text, processors };
+        Ok(())
+    }
+
+    fn show(&self) -> Vec<u8> {
+        self.text.show()
+    }
+
+    fn lines(&self, _default: &Self, _kind: &Kind) -> Vec<ValueLine> {
+        let lines = (!self.text.is_empty()).then(|| ValueLine {
+            text: quote(self.text.as_bytes()),
+            needed: true,
+        });
+        lines.into_iter().collect()
+    }
+}
+
+/// Parses a list: `0,2,8-14:3` means 0, 2, 8, 11 and 14. None if it is malformed or contains a number that no system has.
+fn parse(list: &str) -> Option<Vec<usize>> {
+    let ranges: Option<Vec<_>> = list
+        .split(',')
+        .map(|range| parse_range(range.trim()))
+        .collect();
+    Some(ranges?.into_iter().flatten().collect())
+}
+
+fn parse_range(range: &str) -> Option<impl Iterator<Item = usize> + use<>> {
+    let (range, step) = range.split_once(':').unwrap_or((range, "1"));
+    let (first, last) = range.split_once('-').unwrap_or((range, range));
+    let (first, last, step): (usize, usize, usize) =
+        (first.parse().ok()?, last.parse().ok()?, step.parse().ok()?);
+    let is_possible = first <= last && last < CpuSet::MAX_CPU && step > 0;
+    is_possible.then(|| (first..=last).step_by(step))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn processor_lists_have_the_format_of_redis() {
+        assert_eq!(parse("3"), Some(vec![3]));
+        assert_eq!(parse("0,2, 8-14:3"), Some(vec![0, 2, 8, 11, 14]));
+        assert_eq!(parse("1-3"), Some(vec![1, 2, 3]));
+        for wrong in ["", "a", "3-1", "1,", "1-", "0-4:0", "-1", "0-100000"] {
+            assert_eq!(parse(wrong), None, "{wrong}");
+        }
+    }
+
+    #[test]
+    fn a_wrong_list_changes_nothing() {
+        let (mut list, kind) = (ProcessorList::default(), Kind::Special(""));
+        assert!(list.assign(&[b"1-3"], &kind).is_ok());
+        assert!(list.assign(&[b"three"], &kind).is_err());
+        assert_eq!(
+            (list.processors(), list.show()),
+            (&[1, 2, 3][..], b"1-3".to_vec())
+        );
+        assert!(list.assign(&[b""], &kind).is_ok());
+        assert_eq!(list, ProcessorList::default());
+    }
+}
