@@ -1,6 +1,6 @@
 //! The binary `darter`: cores, sockets, sessions, configuration. See README.md.
 
-pub mod acl;
+pub use acl;
 pub mod aof;
 pub mod cluster;
 pub mod commands;

@@ -10,6 +10,8 @@ mod help;
 mod list;
 mod log;
 mod set;
+#[cfg(test)]
+mod tests;
 
 use engine::command::error::CommandError;
 use engine::command::flags::Flags;

@@ -6,9 +6,11 @@
 //!   |                     +--- Selector (..)
 //!   +------ User ..
 //! ```
-//! Everything here is data without sockets: [`check::may_run`] checks if a user may run a command, [`log`] records denials,
-//! [`mod@file`] and [`start`] load users. [`published`] distributes changes to all cores, and [`crate::sessions::users`] applies them
-//! there.
+//! [`check::may_run`] checks if a user may run a command, [`log`] records denials, [`mod@file`] and
+//! [`start`] load users, and [`published`] holds the version that all cores share.
+//!
+//! This crate knows commands only by their rows, and no cores, clients or sockets. The server logs
+//! clients in, and moves them to new versions of their users.
 //!
 //! Invariant: a user object never changes. A change creates a new version, to which clients are moved.
 
@@ -18,7 +20,7 @@ pub mod command_rules;
 mod databases;
 pub mod denial;
 pub mod file;
-pub mod key_pattern;
+mod key_pattern;
 pub mod log;
 pub mod password;
 pub mod published;
@@ -28,5 +30,7 @@ pub mod start;
 pub mod user;
 pub mod users;
 
+#[cfg(test)]
+mod testing;
 #[cfg(test)]
 mod tests;

@@ -121,11 +121,11 @@ fn shown_name(command: CommandId) -> &'static str {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::acl::users::NewChannels;
+    use crate::users::NewChannels;
 
     #[test]
     fn each_occasion_has_its_text() {
-        crate::commands::register();
+        crate::testing::register();
         let user = User::new(b"u", 0, NewChannels::None);
         let command = table().top(b"publish").expect("PUBLISH is a command");
         for (denial, occasion, text) in [

@@ -30,7 +30,7 @@ impl Channels {
     pub const NONE: Self = Channels::Of(Vec::new(), BTreeSet::new());
 
     /// True if the channel or the pattern is allowed.
-    pub fn permit(&self, named: Named<'_>) -> bool {
+    pub(crate) fn permit(&self, named: Named<'_>) -> bool {
         let Channels::Of(globs, known) = self else {
             return true;
         };
@@ -58,7 +58,7 @@ impl Channels {
     }
 
     /// The glob patterns; empty if all channels are allowed.
-    pub fn globs(&self) -> &[Box<[u8]>] {
+    pub(crate) fn globs(&self) -> &[Box<[u8]>] {
         match self {
             Channels::All => &[],
             Channels::Of(globs, _) => globs,

@@ -6,7 +6,7 @@ use super::rule::RuleError;
 use super::users::{NewChannels, SetError, Users};
 
 fn users() -> Users {
-    crate::commands::register();
+    crate::testing::register();
     Users::new(None)
 }
 

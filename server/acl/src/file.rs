@@ -8,8 +8,8 @@ use engine::command::error::printed;
 use super::rule::{RuleError, has_blanks, rules};
 use super::user::User;
 use super::users::{NewChannels, Users};
-use crate::config::rewrite;
-use crate::config::topic::general::os_text;
+use config::rewrite;
+use config::topic::general::os_text;
 
 /// End of the message that lists all errors of a file.
 const UNCHANGED: &str =
@@ -136,7 +136,7 @@ mod tests {
     use super::*;
 
     fn read(text: &str) -> Result<Vec<String>, String> {
-        crate::commands::register();
+        crate::testing::register();
         let users = parse(text.as_bytes(), "users.acl", NewChannels::None)?;
         let lines = users.iter().map(|user| user.line());
         Ok(lines
@@ -192,7 +192,7 @@ mod tests {
 
     #[test]
     fn saved_users_can_be_loaded() {
-        crate::commands::register();
+        crate::testing::register();
         let name = format!("darter-acl-{}.acl", std::process::id());
         let path = std::env::temp_dir().join(name);
         let mut users = Users::new(Some(b"secret"));

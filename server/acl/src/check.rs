@@ -193,14 +193,14 @@ fn external_key_option(args: &Args<'_>) -> Option<&'static str> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::acl::users::NewChannels;
+    use crate::users::NewChannels;
     use engine::command::args::OwnedArgs;
 
     fn user(rules: &str) -> User {
-        crate::commands::register();
+        crate::testing::register();
         let words: Vec<&[u8]> = rules.split_ascii_whitespace().map(str::as_bytes).collect();
         let mut user = User::new(b"u", 0, NewChannels::None);
-        for rule in crate::acl::rule::rules(&words).expect(rules) {
+        for rule in crate::rule::rules(&words).expect(rules) {
             user.apply(&rule, NewChannels::None).expect(rules);
         }
         user
@@ -216,58 +216,6 @@ mod tests {
             table().resolve(&args).expect(line),
             &args,
         )
-    }
-
-    #[test]
-    fn commands_keys_and_channels_are_checked() {
-        for (rules, line, expected) in [
-            ("", "get a", Err(Denial::Command)),
-            ("", "auth a", Ok(())),
-            ("+get", "get a", Err(Denial::Key(1))),
-            ("+get ~a", "get a", Ok(())),
-            ("+@all ~a", "mget a b", Err(Denial::Key(2))),
-            ("+@all %R~r %W~w", "copy r w", Ok(())),
-            ("+@all %R~r %W~w", "copy w r", Err(Denial::Key(1))),
-            ("+@all %W~w", "set w 1", Ok(())),
-            ("+@all %W~w", "set w 1 get", Err(Denial::Key(1))),
-            ("+@all %R~r %W~w", "sort r store w", Ok(())),
-            ("+@all %R~r %W~w", "sort r store r", Err(Denial::Key(3))),
-            ("+@all %R~r %W~w", "georadius r 1 1 1 m store w", Ok(())),
-            (
-                "+@all %R~r %W~w",
-                "georadius r 1 1 1 m storedist r",
-                Err(Denial::Key(7)),
-            ),
-            ("+@all %R~r", "exists r", Ok(())),
-            ("+@all %W~w", "strlen w", Ok(())),
-            ("+@all ~a", "strlen b", Err(Denial::Key(1))),
-            ("+debug", "debug object a", Ok(())),
-            ("+@all ~a", "zunion x b", Ok(())),
-            ("+@all ~a", "georadius b 1 1 1 m store", Err(Denial::Key(1))),
-            ("+@all", "publish c x", Err(Denial::Channel(1))),
-            ("+@all &c", "publish c x", Ok(())),
-            ("+@all &c*", "subscribe c1 d", Err(Denial::Channel(2))),
-            ("+@all &c*", "psubscribe c1", Err(Denial::Channel(1))),
-            ("+@all &c*", "psubscribe c*", Ok(())),
-            ("+@all", "unsubscribe c", Ok(())),
-            ("+@all ~* db=1", "ping", Ok(())),
-            ("+@all ~* db=1", "select 1", Ok(())),
-            ("+@all ~* db=1", "select 2", Err(Denial::Database(1))),
-            ("+@all ~* db=1", "get a", Err(Denial::Database(0))),
-            ("+@all ~* db=1", "move a 1", Err(Denial::Database(0))),
-            ("+@all ~* db=0", "move a 1", Err(Denial::Database(2))),
-            (
-                "+@all ~* db=0",
-                "copy a db db 0 db 1",
-                Err(Denial::Database(6)),
-            ),
-            ("+@all ~* db=0", "flushall", Err(Denial::Database(0))),
-            ("+@all ~* db=1,2", "swapdb 1 2", Ok(())),
-            ("+@all ~* db=0", "swapdb 0 2", Err(Denial::Database(2))),
-            ("+@all ~* resetdbs (+get ~a db=0)", "get a", Ok(())),
-        ] {
-            assert_eq!(check(rules, line), expected, "{rules}: {line}");
-        }
     }
 
     #[test]

@@ -13,7 +13,7 @@ use super::rule::RuleError;
 
 /// Allowed keys.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Keys {
+pub(crate) enum Keys {
     /// All keys.
     All,
     /// Keys that match one of these patterns. The map has the index of each glob.
@@ -123,11 +123,6 @@ impl Selector {
             _ => return Err(RuleError::Syntax),
         }
         Ok(())
-    }
-
-    /// Allowed keys.
-    pub fn keys(&self) -> &Keys {
-        &self.keys
     }
 
     /// Allowed channels.

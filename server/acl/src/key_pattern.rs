@@ -7,7 +7,7 @@ use super::rule::{RuleError, has_blanks};
 
 /// Kinds of access to a key, allowed or needed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Permission {
+pub(crate) struct Permission {
     /// Access to the existing data.
     pub read: bool,
     /// Changing, adding or removing data.
@@ -22,7 +22,7 @@ impl Permission {
 
     /// Access that a command with these key flags needs. Commands that only return the existence or the size of a key need
     /// neither kind.
-    pub fn needed_for(flags: KeyFlags) -> Self {
+    pub(crate) fn needed_for(flags: KeyFlags) -> Self {
         let changes = KeyFlags::INSERT
             .union(KeyFlags::DELETE)
             .union(KeyFlags::UPDATE);
@@ -39,7 +39,7 @@ impl Permission {
 
 /// A glob pattern for keys, and the permission for matching keys.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct KeyPattern {
+pub(crate) struct KeyPattern {
     glob: Box<[u8]>,
     permission: Permission,
 }

@@ -216,7 +216,7 @@ mod tests {
     use engine::command::args::OwnedArgs;
 
     fn rules(words: &str) -> CommandRules {
-        crate::commands::register();
+        crate::testing::register();
         let mut rules = CommandRules::nothing();
         for word in words.split_ascii_whitespace() {
             rules.apply(word.as_bytes()).expect(word);
@@ -308,7 +308,7 @@ mod tests {
 
     #[test]
     fn wrong_rules_change_nothing() {
-        crate::commands::register();
+        crate::testing::register();
         for (rule, why) in [
             ("+nope", RuleError::Unknown),
             ("-nope", RuleError::Unknown),

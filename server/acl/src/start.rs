@@ -6,9 +6,9 @@ use super::file;
 use super::rule::{RuleError, rules};
 use super::user::User;
 use super::users::{NewChannels, SetError, Users};
-use crate::config::Settings;
-use crate::config::directive::{Directive, Fatal};
-use crate::config::topic::security::ChannelsOfNewUsers;
+use config::Settings;
+use config::directive::{Directive, Fatal};
+use config::topic::security::ChannelsOfNewUsers;
 
 /// Checks `user` lines, except for names of commands, which are not known yet.
 ///
@@ -120,11 +120,11 @@ pub fn new_channels(settings: &Settings) -> NewChannels {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::config::command_line::Sources;
-    use crate::config::load;
+    use config::command_line::Sources;
+    use config::load;
 
     fn start(conf: &str) -> Result<Users, String> {
-        crate::commands::register();
+        crate::testing::register();
         let sources = Sources {
             stdin: true,
             ..Sources::default()

@@ -1,0 +1,52 @@
+//! The table of commands for tests: the engine's rows, and stand-ins for some of the server's.
+
+use engine::command::flags::{Acl, Flags};
+use engine::command::spec::{Arity, Command, Docs, Run, SessionHandler};
+use engine::command::table::install;
+
+struct NoHandler;
+
+impl SessionHandler for NoHandler {}
+
+const fn row(name: &'static str) -> Command {
+    Command {
+        name,
+        arity: Arity::AtLeast(1),
+        flags: Flags::empty(),
+        acl: Acl::empty(),
+        keys: &[],
+        tips: &[],
+        docs: Docs::new("server", "1.0.0", "O(1)", "Never runs"),
+        run: Run::Session(&NoHandler),
+        subcommands: &[],
+    }
+}
+
+const fn container(name: &'static str, subcommands: &'static [&'static Command]) -> Command {
+    Command {
+        arity: Arity::AtLeast(2),
+        run: Run::Container,
+        subcommands,
+        ..row(name)
+    }
+}
+
+const HIDDEN: Command = Command {
+    flags: Flags::UNLISTED,
+    ..row("object")
+};
+
+const STAND_INS: &[&Command] = &[
+    &container("acl", &[&row("list")]),
+    &container("client", &[&row("id"), &row("kill"), &row("list")]),
+    &container("commandlog", &[&row("get")]),
+    &container("config", &[&row("get"), &row("set")]),
+    &container("debug", &[&HIDDEN]),
+    &row("publish"),
+    &row("select"),
+];
+
+/// Installs the table. Further calls have no effect.
+pub(crate) fn register() {
+    install(STAND_INS);
+}
