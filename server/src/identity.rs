@@ -1,6 +1,6 @@
 //! Names and versions that the server reports.
 
-use crate::config::topic::general::RedisVersion;
+use config::topic::general::RedisVersion;
 use runtime::allocator;
 use std::sync::OnceLock;
 

@@ -1,10 +1,8 @@
 //! The binary `darter`: cores, sockets, sessions, configuration. See README.md.
 
-pub use acl;
 pub mod aof;
 pub mod cluster;
 pub mod commands;
-pub use config;
 pub mod core;
 pub mod driver;
 mod forwarding;

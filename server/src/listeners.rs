@@ -7,8 +7,8 @@ use std::sync::Arc;
 
 use runtime::net::{ConnId, ListenerKind, PeerAddr};
 
-use crate::config::Settings;
 use crate::core::ServerCore;
+use config::Settings;
 use sockets::{Address, CannotListen, Opened, Port};
 
 /// Takes over a new connection: its ID, the addresses of the client and of this side, and the file descriptor.

@@ -2,13 +2,10 @@
 
 mod cores;
 
-use crate::acl::start;
 use crate::aof;
 use crate::cluster::exchange::Exchange;
 use crate::cluster::start as node;
 use crate::cluster::start::Node;
-use crate::config::Settings;
-use crate::config::resources::automatic_shards;
 use crate::core::process::Process;
 use crate::core::random::random_bytes;
 use crate::launch::logging::{self, Role};
@@ -20,6 +17,9 @@ use crate::replication::named_primary;
 use crate::sentinel::{self, ChildSentinel};
 use crate::snapshot::job::unfinished_name;
 use crate::tls::Certificates;
+use acl::start;
+use config::Settings;
+use config::resources::automatic_shards;
 use engine::id::Id;
 use engine::keyspace::key::HashSeed;
 use engine::order::ShardId;
@@ -106,7 +106,7 @@ fn run(launched: &mut Launched) -> Result<(), String> {
     code::release();
     let ended = running.join(&process);
     node::stop(&process);
-    crate::config::rewrite::end_replacements();
+    config::rewrite::end_replacements();
     sockets::close_unix(&settings);
     if !is_sentinel {
         remove_unfinished(&process, &settings);

@@ -2,7 +2,7 @@
 
 use std::io::BufRead;
 
-use server::config::Settings;
+use config::Settings;
 
 use crate::hand_driven::HandDriven;
 

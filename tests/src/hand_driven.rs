@@ -3,13 +3,13 @@
 
 use std::time::Duration;
 
+use config::Settings;
 use engine::order::ShardId;
 use engine::random::Random;
 use engine::shard::tiering::TierFigures;
 use engine::time::SteadyMillis;
 use runtime::event_loop::CoreId;
 use runtime::simulation::{ClientSocket, Conditions, Point};
-use server::config::settings::Settings;
 
 use crate::memory_tier::Health;
 pub use crate::simulated_server::START;

@@ -7,6 +7,8 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
+use config::Settings;
+use config::load::Source;
 use engine::keyspace::key::HashSeed;
 use engine::shard::tiering::TierFigures;
 use engine::tier::TierFile;
@@ -16,8 +18,6 @@ use runtime::event_loop::CoreId;
 use runtime::lending::{Peers, Taking};
 use runtime::net::ListenerKind;
 use runtime::simulation::{ClientSocket, Conditions, Simulation};
-use server::config::load::Source;
-use server::config::settings::Settings;
 use server::core::ServerCore;
 use server::core::process::Process;
 use server::driver::Driver;

@@ -29,7 +29,7 @@ pub mod query;
 pub mod redis_file;
 pub mod resources;
 pub mod rewrite;
-pub mod settings;
+mod settings;
 mod toml_file;
 mod toml_rewrite;
 pub mod topic;

@@ -20,14 +20,14 @@ use replication::members::stored::Notes;
 use runtime::clock::Instant;
 
 use super::repair::apply_or_postpone;
-use crate::config::Settings;
-use crate::config::topic::general::os_text;
 use crate::core::process::Process;
 use crate::log::json_source;
 use crate::log::recorded::{Admitted, Refusal, admit};
 use crate::log::replay::{Step, is_session, queued, step};
 use crate::snapshot::load::load_front;
 use crate::snapshot::loading::{Began, Destination};
+use config::Settings;
+use config::topic::general::os_text;
 
 /// Number of steps that are passed to core 0 at once.
 const RUN: usize = 512;

@@ -16,13 +16,13 @@ use persistence::log::Batch;
 
 use crate::aof::journal::SharedJournal;
 use crate::aof::orders::Order;
-use crate::config::Settings;
 use crate::log::excerpt::Excerpt;
 use crate::log::horizon::Horizon;
 use crate::log::pressure::Pressure;
 use crate::log::progress::Progress;
 use crate::log::replay::Replay;
 use crate::replication::members::notes::PendingNote;
+use config::Settings;
 
 /// Interval at which a waiting thread checks again for the end of a rewrite, or for the lock of the folder.
 const LOOK_AGAIN: Duration = Duration::from_millis(1);

@@ -28,14 +28,14 @@ use runtime::clock::Instant;
 
 use crate::aof::orders::{Increment, Order};
 use crate::aof::writer::group_commit::GroupCommit;
-use crate::config::Settings;
-use crate::config::topic::append_only::AppendFsync;
 use crate::core::clock::steady_now;
 use crate::core::process::Process;
 use crate::log::excerpt::Excerpt;
 use crate::log::pressure;
 use crate::log::pressure::Speed;
 use crate::replication::members::notes::PendingNote;
+use config::Settings;
+use config::topic::append_only::AppendFsync;
 use rewriting::Ending;
 use syncing::SyncUnderWay;
 

@@ -8,8 +8,8 @@ use engine::command::error::CommandError;
 use super::core_state::CoreCluster;
 use super::routing::Spread;
 use super::settings::endpoint_kind;
-use crate::config::Settings;
 use crate::sessions::Connection;
+use config::Settings;
 
 impl CoreCluster {
     /// The redirection that replaces the reply to a blocked command, if its keys may be on another node now. If they were deleted

@@ -3,7 +3,6 @@
 use super::core_state::{CoreCluster, node, tell_bus};
 use super::exchange::{Asker, Duty, ToBus};
 use super::slot_keys::find_used_slots;
-use crate::config::topic::replication::Primary;
 use crate::core::ServerCore;
 use crate::core::context::CoreContext;
 use crate::core::own_units::own_command;
@@ -12,6 +11,7 @@ use crate::replication::pause_writes::{pause_writes, resume_writes};
 use crate::replication::replica::role::change_role_then;
 use crate::sessions::pause::Reason;
 use cluster::machine::Stored;
+use config::topic::replication::Primary;
 use engine::command::error::CommandError;
 use engine::shard::DbIndex;
 

@@ -10,8 +10,8 @@ use runtime::net::PeerAddr;
 
 use super::question::Description;
 use super::settings::BusSettings;
-use crate::config::Settings;
 use crate::core::process::Process;
+use config::Settings;
 
 /// Describes this server to a client that is connected to its address `local`. That address is known to work for the client, so
 /// it is used unless another one is announced.

@@ -17,9 +17,9 @@ use runtime::net::EventFd;
 
 use super::question::{Description, Question};
 use super::settings::BusSettings;
-use crate::config::topic::replication::Primary;
 use crate::core::waiting::Waiting;
 use crate::tls::handshakes::Arrival;
+use config::topic::replication::Primary;
 
 /// Bytes of published messages in a queue from which on their source has to wait.
 const MOST_PUBLISHED: usize = 8 << 20;

@@ -10,8 +10,8 @@ use engine::command::error::CommandError;
 use engine::resp::reply::ReplyWriter;
 
 use super::settings::endpoint_kind;
-use crate::config::Settings;
 use crate::sessions::socket::ClientSocket;
+use config::Settings;
 
 /// State of the cluster and of the bus at one moment.
 #[derive(Debug)]

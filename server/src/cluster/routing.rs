@@ -12,7 +12,7 @@ use engine::command::number::integer;
 use engine::command::spec::Command;
 use engine::command::table::{CommandId, table};
 
-use crate::config::Settings;
+use config::Settings;
 use engine::command::key_arguments::found_at_all;
 
 /// A view within one core. Each script takes a reference, which must not touch a counter that all cores share.

@@ -14,7 +14,7 @@ use engine::shard::DbIndex;
 use engine::shard::context::Caller;
 
 use super::routing::{Kind, LocalView, Spread, each_key, service};
-use crate::config::Settings;
+use config::Settings;
 
 const NOT_LOCAL: CommandError =
     CommandError::new("ERR Script attempted to access a non local key in a cluster node");

@@ -6,9 +6,9 @@ use cluster::describe::EndpointKind;
 use cluster::machine;
 use cluster::nodes::{Address, ClientEndpoint, Endpoint, HostName, NodeName};
 
-use crate::config::Settings;
-use crate::config::topic::cluster::EndpointType;
-use crate::config::value::Text;
+use config::Settings;
+use config::topic::cluster::EndpointType;
+use config::value::Text;
 
 /// Longest time in milliseconds that is passed on, some decades. Multiples of it don't overflow.
 const LONGEST: i64 = 1 << 40;

@@ -11,9 +11,9 @@ use super::bus::{self, Parts};
 use super::exchange::{Duty, Exchange, ToBus, ToCore};
 use super::nodes_file::NodesFile;
 use super::settings::BusSettings;
-use crate::config::Settings;
 use crate::core::process::Process;
 use crate::listeners::sockets::open_for_thread;
+use config::Settings;
 
 /// Longest wait for the last save of nodes.conf. Everything that other nodes rely on is durable without it.
 const TIMEOUT: Duration = Duration::from_secs(2);

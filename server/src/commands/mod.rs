@@ -31,7 +31,7 @@ pub mod transaction;
 use engine::command::spec::Command;
 use engine::command::table::{CommandTable, Mode, RenameError, install, install_changed};
 
-use crate::config::directive::{Directive, Fatal};
+use ::config::directive::{Directive, Fatal};
 
 /// All commands of the server. DUMP, RESTORE and others that run on shards are defined in the persistence crate.
 pub const FAMILIES: &[&[&Command]] = &[

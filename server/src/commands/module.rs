@@ -9,7 +9,7 @@ use engine::resp::reply::ReplyWriter;
 
 use super::row::{container, row};
 use crate::commands::call::{Answered, Call, Handler};
-use crate::config::built_in::{self, BUILT_IN};
+use config::built_in::{self, BUILT_IN};
 
 pub(super) const MODULE: Command = container(
     "module",

@@ -2,9 +2,9 @@
 
 use super::call::{Answered, Call, Handler};
 use super::row::row;
-use crate::config::topic::replication::Primary;
-use crate::config::value::Text;
 use crate::replication::replica::role::change_role;
+use config::topic::replication::Primary;
+use config::value::Text;
 use engine::command::args::Args;
 use engine::command::error::CommandError;
 use engine::command::flags::Flags;

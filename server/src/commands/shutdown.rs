@@ -1,8 +1,8 @@
 //! SHUTDOWN.
 
 use super::call::{Answered, Call, Handler};
-use crate::config::topic::general::SaveOnSignal;
 use crate::core::shutdown::{ShutdownOptions, abort_shutdown};
+use config::topic::general::SaveOnSignal;
 use engine::command::args::Args;
 use engine::command::error::CommandError;
 use engine::command::flags::{Acl, Flags};

@@ -4,8 +4,8 @@
 //! Invariant: a round begins only after all cores have ended the last one.
 
 use super::context::CoreContext;
-use crate::config::Settings;
 use crate::monitoring::latency::{end_timing, start_timing};
+use config::Settings;
 use engine::defrag::Mover;
 use engine::order::ShardId;
 use engine::shard::defrag::ShardPass;

@@ -1,7 +1,7 @@
 //! The part of the configuration that the engine's commands use.
 
-use crate::config::Settings;
-use crate::config::topic::memory::EvictionPolicy;
+use config::Settings;
+use config::topic::memory::EvictionPolicy;
 use engine::limits::{AccessPolicy, Limits};
 use engine::shard::eviction::{Among, Policy};
 use engine::value::stream::producers::Retention;

@@ -38,7 +38,6 @@ pub mod waiting;
 pub mod workers;
 
 use crate::cluster::core_state::CoreCluster;
-use crate::config::Settings;
 use crate::forwarding::core_state::CoreForwarding;
 use crate::log::core_state::CoreLog;
 use crate::log::shipping::{holds_replies, ship_writes};
@@ -54,6 +53,7 @@ use crate::sessions::core_state::CoreSessions;
 use crate::snapshot::core_state::CoreSnapshots;
 use crate::tracking::core_state::CoreTracking;
 use crate::tracking::invalidation::notify_readers;
+use config::Settings;
 use context::CoreContext;
 use engine::order::block::Block;
 use engine::order::{ShardId, Stamp, Tag};

@@ -6,14 +6,8 @@
 
 use super::ServerCore;
 use super::context::CoreContext;
-use crate::acl::published::Version;
-use crate::acl::start::password;
-use crate::acl::users::Users;
 use crate::aof::rewrite::switch_log;
 use crate::cluster::core_state::configure_bus;
-use crate::config::change::{self, Access, Changed, Fault};
-use crate::config::topic::general::os_text;
-use crate::config::{Settings, query};
 use crate::launch::{crash, logging, oom_score, open_files, title};
 use crate::listeners;
 use crate::listeners::LISTENERS;
@@ -24,6 +18,12 @@ use crate::replication::members::on_primary::update_membership;
 use crate::replication::primary::admission::count_good_replicas;
 use crate::sessions::users::published_users;
 use crate::tls::contexts::Contexts;
+use acl::published::Version;
+use acl::start::password;
+use acl::users::Users;
+use config::change::{self, Access, Changed, Fault};
+use config::topic::general::os_text;
+use config::{Settings, query};
 use engine::limits::Limits;
 use engine::order::ShardId;
 use parking_lot::Mutex;

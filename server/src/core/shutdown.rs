@@ -9,13 +9,13 @@ use super::graceful_shutdown::{
     await_replicas, has_to_wait_for_replicas, log_lagging, shutdown_deadline,
 };
 use crate::aof::state::Phase;
-use crate::config::topic::general::{SaveOnSignal, SignalShutdown};
 use crate::launch::shutdown_signals::{self, Signal};
 use crate::log::shipping::complete_log;
 use crate::replication::replica::link::{pause_stream, resume_stream};
 use crate::sessions::pause::Reason;
 use crate::snapshot::job::{Ended, Job, Outcome, Purpose};
 use crate::snapshot::save::begin_save;
+use config::topic::general::{SaveOnSignal, SignalShutdown};
 use engine::command::error::CommandError;
 use engine::order::{Exclusive, ShardId};
 use engine::shard::context::Caller;

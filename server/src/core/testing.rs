@@ -2,9 +2,9 @@
 
 use super::context::CoreContext;
 use super::process::Process;
-use crate::config::Settings;
-use crate::config::load::Source;
 use crate::sessions::Connection;
+use config::Settings;
+use config::load::Source;
 use engine::keyspace::key::HashSeed;
 use engine::order::ShardId;
 use runtime::net::{ConnId, PeerAddr};

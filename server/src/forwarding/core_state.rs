@@ -11,9 +11,9 @@ use runtime::net::ConnId;
 use super::links::Links;
 use super::local_reads::Freshness;
 use super::topology::{Node, Topology};
-use crate::config::Settings;
 use crate::core::ServerCore;
 use crate::core::context::CoreContext;
+use config::Settings;
 
 /// State of forwarding on one core.
 #[derive(Default)]

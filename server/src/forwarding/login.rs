@@ -14,10 +14,10 @@ use std::sync::Arc;
 use engine::command::args::{Args, OwnedArgs};
 use engine::shard::DbIndex;
 
-use crate::acl::check::{Occasion, admit};
-use crate::acl::password::PasswordHash;
-use crate::acl::published::Version;
-use crate::acl::user::User;
+use acl::check::{Occasion, admit};
+use acl::password::PasswordHash;
+use acl::published::Version;
+use acl::user::User;
 use engine::command::listing::listed;
 
 /// The password with which a client of `plain-port` has logged in.

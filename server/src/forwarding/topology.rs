@@ -8,7 +8,7 @@ use cluster::slots::{Slot, SlotSet};
 use cluster::view::{Target, View};
 
 use crate::cluster::settings::sends_data_with_tls;
-use crate::config::Settings;
+use config::Settings;
 
 /// The main port of another server.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]

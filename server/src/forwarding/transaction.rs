@@ -11,12 +11,12 @@ use super::gates::{SEVERAL_NODES, after_all_jobs, forward, only_on_main_port, ro
 use super::owner;
 use super::topology::{Goal, NoOwner, Node};
 use super::wire::{null_array, write_control};
-use crate::acl::check::{Occasion, admit};
 use crate::core::context::CoreContext;
 use crate::peers::links::PeerId;
 use crate::sessions::Connection;
 use crate::sessions::gates::{Candidate, Stop};
 use crate::sessions::transaction::watch::end_watch;
+use acl::check::{Occasion, admit};
 
 const STATE_CHANGED: CommandError = CommandError::new(
     "ERR On plain-port, user, database and protocol must not change between WATCH and EXEC",

@@ -10,13 +10,13 @@ use runtime::net::PeerAddr;
 use super::Exchange;
 use super::request::Request;
 use super::response::{Response, Status};
-use crate::acl::check::may_run;
-use crate::acl::log::{Context, Denied, Reason};
-use crate::acl::user::User;
-use crate::config::Settings;
-use crate::config::topic::tls::AuthClients;
 use crate::core::clock::unix_now;
 use crate::core::process::Process;
+use acl::check::may_run;
+use acl::log::{Context, Denied, Reason};
+use acl::user::User;
+use config::Settings;
+use config::topic::tls::AuthClients;
 
 const PROTECTED: &str =
     "Protected mode allows only this machine, as the default user has no password. Set requirepass";

@@ -11,13 +11,13 @@ use parking_lot::Mutex;
 use runtime::net::EventFd;
 
 use super::history::CoreReading;
-use crate::acl::log::Reason;
-use crate::config::Settings;
 use crate::core::ServerCore;
 use crate::core::context::CoreContext;
 use crate::core::process::Process;
 use crate::info::Report;
 use crate::info::collect::{core_metrics, info_report};
+use acl::log::Reason;
+use config::Settings;
 
 /// Figures that core 0 collects from all cores. The values are bits of a set.
 #[derive(Clone, Copy)]

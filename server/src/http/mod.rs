@@ -26,10 +26,10 @@ mod warnings;
 use std::os::fd::OwnedFd;
 use std::sync::Arc;
 
-use crate::config::Settings;
 use crate::core::modules::Module;
 use crate::core::process::Process;
 use crate::listeners::sockets::open_for_thread;
+use config::Settings;
 
 pub(crate) use exchange::{Answers, Exchange, configure};
 

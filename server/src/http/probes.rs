@@ -2,12 +2,12 @@
 
 use engine::time::SteadyMillis;
 
-use crate::config::Settings;
 use crate::core::hanging::{SILENCE, Turns};
 use crate::core::process::Process;
 use crate::replication::refusals::{MASTERDOWN, is_stale};
 use crate::snapshot::job::Purpose;
 use crate::snapshot::refusal::{CANNOT_SAVE, cannot_save};
+use config::Settings;
 
 /// Time in milliseconds without a turn of a core after which the server is not healthy. A restart may lose data, so this leaves
 /// time for slow commands.

@@ -28,11 +28,11 @@ use super::response::{Response, Status};
 use super::routes::{Document, Facts, Route, route};
 use crate::cluster::emulated;
 use crate::cluster::exchange::ToBus;
-use crate::config::Settings;
 use crate::core::clock::steady_now;
 use crate::core::process::Process;
 use crate::info::Report;
 use crate::tls::failures::explain;
+use config::Settings;
 
 /// Largest number of connections. A further one replaces the oldest, so that silent connections can't lock out a probe.
 pub(super) const MOST_CONNECTIONS: usize = 128;

@@ -6,14 +6,14 @@ use cluster::sentinel::GroupSummary;
 
 use super::access::has_open_port;
 use super::routes::Facts;
-use crate::config::resources::available_memory;
-use crate::config::topic::memory::EvictionPolicy;
-use crate::config::topic::threads::IoBackend;
 use crate::info::budgets::container_minimum;
 use crate::replication::refusals::lacks_replicas;
 use crate::replication::replica::following::ReplicationRole;
 use crate::tier::shared::Trouble;
 use crate::tls::renewal::WARNING_DAYS;
+use config::resources::available_memory;
+use config::topic::memory::EvictionPolicy;
+use config::topic::threads::IoBackend;
 
 /// Time in seconds without an acknowledgement from which a replica lags. Replicas send one every second.
 const LAG: i64 = 5;

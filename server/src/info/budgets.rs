@@ -2,9 +2,9 @@
 //! and metrics follow from this table. `docs/latency-and-limits.md` says what happens at each limit.
 
 use super::Report;
-use crate::config::Settings;
-use crate::config::resources::available_memory;
 use crate::sessions::budgets::Buffer;
+use config::Settings;
+use config::resources::available_memory;
 
 /// Approximate bytes for a tracked key with one reader.
 const TRACKED_KEY: u64 = 128;

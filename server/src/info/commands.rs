@@ -9,7 +9,7 @@ use engine::command::table::{CommandId, table};
 use super::families::{Family, Kind, Labels, counter};
 use super::metrics::CommandMetrics;
 use super::{Report, Text};
-use crate::config::topic::slow_log::short;
+use config::topic::slow_log::short;
 
 const CALLS: Family = counter("redis_commands_total", "Calls that ran.");
 const TIME: Family = counter(

@@ -4,7 +4,7 @@ use super::budgets::{BUDGETS, container_minimum};
 use super::families::{Family, Kind};
 use super::ratio::{human, part};
 use super::{Report, Text};
-use crate::config::value::Value;
+use config::value::Value;
 
 pub(super) fn write(report: &Report, text: &mut Text) {
     let usage = &report.usage;

@@ -30,9 +30,9 @@ mod tiering;
 
 use std::sync::Arc;
 
-use crate::config::Settings;
 use crate::core::process::Process;
 use cluster::describe::Overview;
+use config::Settings;
 use engine::command::table::CommandId;
 use engine::time::{SteadyMillis, UnixMillis};
 use families::Families;

@@ -1,7 +1,7 @@
 //! The section Modules.
 
 use super::{Report, Text};
-use crate::config::built_in::{BUILT_IN, BuiltIn, VERSION};
+use config::built_in::{BUILT_IN, BuiltIn, VERSION};
 
 pub(super) fn write(_: &Report, text: &mut Text) {
     for BuiltIn { name, .. } in BUILT_IN {

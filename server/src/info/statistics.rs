@@ -9,8 +9,8 @@ use engine::resp::elements::is_error;
 use engine::time::SteadyMillis;
 
 use super::stats::Counts;
-use crate::acl::log::Reason;
 use crate::scripting::traces::{Calls, CountedBy, Outcome};
+use acl::log::Reason;
 
 counters! {
     /// Number of calls of a command, by result.

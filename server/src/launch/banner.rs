@@ -1,8 +1,8 @@
 //! Log messages during the start. Scripts and test suites for Redis wait for these texts.
 
 use super::logging;
-use crate::config::Settings;
-use crate::config::load::Loaded;
+use config::Settings;
+use config::load::Loaded;
 use std::io::IsTerminal;
 
 const VERSION: &str = env!("CARGO_PKG_VERSION");

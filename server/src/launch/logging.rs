@@ -8,7 +8,7 @@
 //! than the message are appended as ` name=value`. There are no spans, because each line must be complete by itself.
 
 use super::syslog;
-use crate::config::topic::general::{General, LogLevel};
+use config::topic::general::{General, LogLevel};
 use jiff::Timestamp;
 use jiff::tz::TimeZone;
 use std::fmt::{self, Write as _};

@@ -4,8 +4,8 @@ use parking_lot::Mutex;
 use std::fs;
 use std::io;
 
-use crate::config::Settings;
-use crate::config::topic::memory::OomScoreAdj;
+use config::Settings;
+use config::topic::memory::OomScoreAdj;
 
 const FILE: &str = "/proc/self/oom_score_adj";
 

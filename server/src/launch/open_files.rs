@@ -4,7 +4,7 @@ use std::io;
 
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
-use crate::config::Settings;
+use config::Settings;
 
 /// Descriptors reserved for files, replicas, pipes and libraries.
 const RESERVED: u64 = 32;

@@ -1,6 +1,6 @@
 //! The PID file, which contains the process ID while the server runs.
 
-use crate::config::topic::general::General;
+use config::topic::general::General;
 use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};

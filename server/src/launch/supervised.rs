@@ -1,7 +1,7 @@
 //! Reports the state of the process to its supervisor: to systemd through its notification socket (the protocol of
 //! sd_notify(3): datagrams with lines `NAME=value`), to upstart by stopping until it is continued.
 
-use crate::config::topic::general::Supervised;
+use config::topic::general::Supervised;
 use std::ffi::OsStr;
 use std::io;
 use std::os::linux::net::SocketAddrExt;

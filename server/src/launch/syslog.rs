@@ -2,7 +2,7 @@
 
 use std::ffi::CString;
 
-use crate::config::topic::general::{General, SyslogFacility};
+use config::topic::general::{General, SyslogFacility};
 use tracing::Level;
 
 /// Opens the connection to syslog with the configured name and facility. To be called once.

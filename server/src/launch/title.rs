@@ -10,7 +10,7 @@
 use std::ops::Range;
 use std::sync::OnceLock;
 
-use crate::config::Settings;
+use config::Settings;
 
 /// Memory for the process title: that of the command line and the environment.
 #[derive(Debug)]

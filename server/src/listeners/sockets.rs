@@ -7,7 +7,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::config::Settings;
+use config::Settings;
 use runtime::clock::Instant;
 use runtime::net::ListenerKind;
 use runtime::net::socket::{open_own_tcp, open_tcp, open_unix};

@@ -5,11 +5,11 @@
 
 use super::core_state::CoreLog;
 use super::recorded::Refusal;
-use crate::config::topic::replication::{JsonSource, PropagationError};
 use crate::core::ServerCore;
 use crate::core::context::CoreContext;
 use crate::scripting::cache::Retention;
 use crate::scripting::library_change::{LibraryChange, Made};
+use config::topic::replication::{JsonSource, PropagationError};
 use engine::command::args::{Args, OwnedArgs};
 use engine::command::flags::Flags;
 use engine::command::listing::is_script;

@@ -8,13 +8,13 @@
 use super::core_state::CoreLog;
 use crate::aof::state::Phase;
 use crate::cluster::transfer::tap_log;
-use crate::config::topic::append_only::AppendFsync;
 use crate::core::ServerCore;
 use crate::core::context::CoreContext;
 use crate::core::mail::{Answer, Mail, Request};
 use crate::core::waiting::Waiting;
 use crate::replication::members::held::waits_for_replicas;
 use crate::replication::members::on_primary::record_fed;
+use config::topic::append_only::AppendFsync;
 use engine::command::error::CommandError;
 use engine::effect::readers::Reader;
 use engine::order::{LogPosition, ShardId};

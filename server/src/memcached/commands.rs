@@ -1,6 +1,6 @@
 //! The commands that the codec sends. There is one for each set of flags that gates must see.
 
-use crate::config::topic::network::LARGEST_ITEM;
+use config::topic::network::LARGEST_ITEM;
 use engine::command::args::Args;
 use engine::command::error::CommandError;
 use engine::command::flags::{Acl, Flags};
@@ -14,10 +14,10 @@ use engine::shard::context::ShardContext;
 use super::item::expiry;
 use super::operations::Execution;
 use super::request::{BAD_LINE, BAD_TIME, Operation, Request, number};
-use crate::acl::check::may_run;
 use crate::commands::call::{Answered, Call, Handler};
 use crate::core::ServerCore;
 use crate::core::own_units::own_command;
+use acl::check::may_run;
 use engine::command::listing::listed;
 
 pub(crate) const FAMILY: &[&Command] = &[&READ, &CHANGE, &STORE, &FLUSH];

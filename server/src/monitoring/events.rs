@@ -3,9 +3,9 @@
 use std::time::Duration;
 
 use super::latency::{Sample, is_long};
-use crate::config::Settings;
 use crate::core::clock::unix_now;
 use crate::core::process::Process;
+use config::Settings;
 
 /// Records an event from a thread that is not a core, if it reached `latency-monitor-threshold`.
 pub(crate) fn note_event(

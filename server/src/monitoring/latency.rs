@@ -15,8 +15,8 @@
 //! | `aof-rename`, `aof-fstat` | see [`crate::aof`] |
 
 use super::to_micros;
-use crate::config::Settings;
 use crate::core::context::CoreContext;
+use config::Settings;
 use engine::command::flags::Flags;
 use engine::command::table::{CommandId, table};
 use std::collections::{BTreeMap, VecDeque};

@@ -6,8 +6,8 @@
 use engine::command::args::Args;
 use engine::command::table::table;
 
-use crate::config::catalogue;
-use crate::config::change::is_secret;
+use config::catalogue;
+use config::change::is_secret;
 
 /// Replacement for a secret argument.
 pub const REDACTED: &[u8] = b"(redacted)";

@@ -6,9 +6,9 @@
 //! even if cores log them in another order.
 
 use super::secrets::shown;
-use crate::config::Settings;
 use crate::core::context::CoreContext;
 use crate::sessions::Connection;
+use config::Settings;
 use engine::command::args::Args;
 use engine::command::flags::Flags;
 use engine::command::table::{CommandId, table};

@@ -6,8 +6,8 @@
 use super::Scope;
 use super::core_state::CorePubsub;
 use super::delivery::Message;
-use crate::config::topic::events::EventClasses;
 use crate::core::context::CoreContext;
+use config::topic::events::EventClasses;
 use engine::effect::notice::Notice;
 
 impl CorePubsub {

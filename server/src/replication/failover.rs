@@ -11,12 +11,12 @@
 use super::core_state::CoreReplication;
 use super::pause_writes::{pause_writes, resume_writes};
 use super::replica::role::{begin_role_change, spread_role};
-use crate::config::topic::replication::Primary;
-use crate::config::value::Text;
 use crate::core::ServerCore;
 use crate::core::context::CoreContext;
 use crate::core::waiting::Waiting;
 use crate::sessions::pause::Reason;
+use config::topic::replication::Primary;
+use config::value::Text;
 use engine::command::error::CommandError;
 use engine::order::ShardId;
 use replication::Failover;

@@ -27,12 +27,12 @@ use data::resp::value_reader::ValueLimits;
 use engine::resp::reply::{Protocol, ReplyWriter};
 use runtime::clock::Instant;
 
-use crate::config::Settings;
-use crate::config::topic::replication::{Primary, SentinelGroup};
-use crate::config::value::Text;
 use crate::peers::blocking::{BlockingPeer, PeerOptions};
 use crate::peers::resolve::resolve;
 use crate::tls::Certificates;
+use config::Settings;
+use config::topic::replication::{Primary, SentinelGroup};
+use config::value::Text;
 
 /// Longest wait for an answer. Sentinels may start at the same time as this server, so they are asked again until then.
 const TIMEOUT: Duration = Duration::from_secs(3);

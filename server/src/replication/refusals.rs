@@ -3,8 +3,8 @@
 use engine::command::error::CommandError;
 
 use super::replica::following::ReplicationRole;
-use crate::config::Settings;
 use crate::core::process::Process;
+use config::Settings;
 
 /// Error for writes on a read-only replica.
 pub(crate) const NO_WRITES: &str = "READONLY You can't write against a read only replica.";

@@ -11,10 +11,10 @@ pub(crate) mod gates;
 
 use super::named_primary::{Inquiry, watch};
 use super::replica::link::dismiss_replicas;
-use crate::config::value::Text;
 use crate::core::ServerCore;
 use crate::core::context::CoreContext;
 use crate::sessions::Hold;
+use config::value::Text;
 use engine::command::error::CommandError;
 use engine::order::ShardId;
 use parking_lot::{Mutex, MutexGuard};

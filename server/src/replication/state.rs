@@ -238,7 +238,7 @@ impl ReplicationState {
     }
 
     /// Applies changed parameters: the size of the backlog, and `min-replicas-to-write`.
-    pub fn set_settings(&self, settings: &crate::config::topic::replication::Replication) {
+    pub fn set_settings(&self, settings: &config::topic::replication::Replication) {
         self.primary().limit_backlog(settings.backlog_size);
         let is_on = settings.min_replicas_max_lag > 0;
         let least = settings.min_replicas_to_write as usize * usize::from(is_on);

@@ -10,9 +10,9 @@ use std::time::Duration;
 use data::resp::value::Value;
 
 use super::named_primary::{Login, Peer, Sentinels, field, has_flag, shown};
-use crate::config::Settings;
-use crate::config::topic::replication::Primary as Address;
 use crate::core::process::Process;
+use config::Settings;
+use config::topic::replication::Primary as Address;
 use runtime::clock::Instant;
 
 /// Pause between two checks of the progress.

@@ -10,7 +10,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use super::script::{Script, Sha};
-use crate::config::Settings;
+use config::Settings;
 
 /// Budget of evictable scripts. A generation adds a quarter of it, and its uses are in no exact
 /// order. So the most recent half always stays: 500 scripts, as in Redis.

@@ -2,12 +2,12 @@
 
 use super::call_context::CallContext;
 use super::script::ScriptFlags;
-use crate::acl::check::Refusal;
 use crate::core::eviction::OUT_OF_MEMORY;
 use crate::replication::refusals::NO_WRITES;
 use crate::sessions::gates::flags::WRITES;
 use crate::sessions::gates::{Gate, Stop, When};
 use crate::sessions::{Connection, Hold};
+use acl::check::Refusal;
 use engine::command::args::Args;
 use engine::command::error::CommandError;
 use engine::command::flags::Flags;

@@ -1,6 +1,6 @@
 //! The user with whose permissions a script runs: its commands are checked as if that user called them.
 //!
-//! A script keeps the permissions its user had when it began; `User` values are immutable, see `crate::acl`.
+//! A script keeps the permissions its user had when it began; `User` values are immutable, see `acl`.
 
 use std::sync::Arc;
 
@@ -10,9 +10,9 @@ use engine::command::table::CommandId;
 use engine::shard::DbIndex;
 use engine::shard::context::UserTicket;
 
-use crate::acl::check::{Occasion, Refusal, admit, may_run};
-use crate::acl::user::User;
-use crate::acl::users::Users;
+use acl::check::{Occasion, Refusal, admit, may_run};
+use acl::user::User;
+use acl::users::Users;
 
 /// Permissions of a script.
 #[derive(Default)]

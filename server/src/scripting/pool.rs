@@ -33,13 +33,13 @@ use super::restrictions::Restrictions;
 use super::running::{Running, Turn, new_stack};
 use super::script::{Script, ScriptFlags, Sha};
 use super::traces::Traces;
-use crate::acl::users::Users;
 use crate::cluster::routing::LocalView;
 use crate::cluster::script_slots::ScriptSlots;
-use crate::config::Settings;
 use crate::core::process::Process;
 use crate::scripting::busy::Origin;
 use crate::scripting::lua_ref::LuaRef;
+use acl::users::Users;
+use config::Settings;
 
 /// Idle machines that are always kept.
 const KEPT: usize = 4;

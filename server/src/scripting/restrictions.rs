@@ -4,13 +4,13 @@ use engine::command::error::CommandError;
 
 use super::script::ScriptFlags;
 use crate::cluster::script_slots::ScriptSlots;
-use crate::config::Settings;
 use crate::core::eviction::OUT_OF_MEMORY;
 use crate::core::process::Process;
 use crate::replication::refusals::{
     MASTERDOWN, NO_REPLICAS, is_read_only, is_stale, lacks_replicas,
 };
 use crate::snapshot::refusal::{CANNOT_SAVE, cannot_save};
+use config::Settings;
 
 /// The restrictions of one script; none by default.
 #[derive(Clone, Debug, Default)]

@@ -12,8 +12,8 @@ use engine::resp::reply::ReplyWriter;
 use engine::shard::DbIndex;
 use engine::shard::tracking::Origin;
 
-use crate::acl::log::Denied;
 use crate::monitoring::monitor::line_of_script;
+use acl::log::Denied;
 
 /// Maximum number of distinct ACL denials recorded per script.
 const MOST_DENIED: usize = 128;

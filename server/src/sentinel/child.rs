@@ -17,16 +17,16 @@ use rustix::process::{Pid, Signal, getppid, set_parent_process_death_signal};
 
 use super::orphans;
 use super::start::prepare;
-use crate::acl::start::password;
-use crate::config::Settings;
-use crate::config::command_line::Sources;
-use crate::config::directive::Directive;
-use crate::config::load::load;
-use crate::config::topic::replication::SentinelGroup;
-use crate::config::value::Text;
 use crate::listeners;
 use crate::replication::named_primary::{Login, Sentinels};
 use crate::tls::Certificates;
+use acl::start::password;
+use config::Settings;
+use config::command_line::Sources;
+use config::directive::Directive;
+use config::load::load;
+use config::topic::replication::SentinelGroup;
+use config::value::Text;
 
 /// Environment variable by which a Sentinel learns the process ID of its server.
 const PARENT: &str = "DARTER_PARENT";

@@ -9,8 +9,6 @@ use super::scripts::{self, Running};
 use super::start::Prepared;
 use super::state_file::StateFile;
 use crate::commands::config::rewrite::declared_users;
-use crate::config::Settings;
-use crate::config::change::{self, Access};
 use crate::core::ServerCore;
 use crate::core::context::CoreContext;
 use crate::core::output::Output;
@@ -22,6 +20,8 @@ use crate::pubsub::delivery::Message;
 use cluster::sentinel::{
     Action, ClientId, Event, Level, LinkId, SaveId, ScriptEnd, ScriptId, Sentinel,
 };
+use config::Settings;
+use config::change::{self, Access};
 use data::resp::value_reader::{ReadFault, ValueLimits, ValueReader};
 use engine::command::args::Args;
 use engine::order::ShardId;

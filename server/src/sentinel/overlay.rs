@@ -14,8 +14,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use sha2::{Digest, Sha256};
 
-use crate::config::directive::{Directive, Origin};
-use crate::config::rewrite::{OF_SENTINEL, sentinel_option};
+use config::directive::{Directive, Origin};
+use config::rewrite::{OF_SENTINEL, sentinel_option};
 use data::resp::words;
 
 type Words = Vec<Vec<u8>>;
@@ -220,7 +220,7 @@ pub(super) fn join_flags(lines: &[Directive]) -> Vec<Directive> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::config::redis_file;
+    use config::redis_file;
 
     fn read(text: &[u8], origin: Origin) -> Vec<Directive> {
         let lines = redis_file::directives(text, origin).collect::<Result<_, _>>();

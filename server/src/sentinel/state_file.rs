@@ -11,9 +11,9 @@ use rustix::fs::{Access, access};
 
 use super::overlay;
 use super::state_place::ClaimedFile;
-use crate::config::Settings;
-use crate::config::directive::Directive;
-use crate::config::rewrite::{replace, replace_private, sentinel_text};
+use config::Settings;
+use config::directive::Directive;
+use config::rewrite::{replace, replace_private, sentinel_text};
 
 /// The files in which a Sentinel saves its state.
 #[derive(Debug)]
@@ -178,7 +178,7 @@ mod tests {
 
     fn open(file: &Path, folder: &Path, port: u16) -> Result<(StateFile, Vec<Directive>), String> {
         let mut settings = Settings::default();
-        let dir = crate::config::catalogue::find(b"dir").expect("the parameter exists");
+        let dir = config::catalogue::find(b"dir").expect("the parameter exists");
         let folder = folder.as_os_str().as_encoded_bytes();
         dir.assign(&mut settings, &[folder]).expect("it exists");
         settings.network.port = port;
@@ -237,7 +237,7 @@ mod tests {
     fn without_a_place_for_the_state_the_start_fails() {
         let folder = Folder::new("lost");
         let mut settings = Settings::default();
-        let dir = crate::config::catalogue::find(b"dir").expect("the parameter exists");
+        let dir = config::catalogue::find(b"dir").expect("the parameter exists");
         let data = folder.0.join("data");
         let assigned = dir.assign(&mut settings, &[data.as_os_str().as_encoded_bytes()]);
         assigned.expect("it exists");

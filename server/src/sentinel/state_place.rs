@@ -9,8 +9,8 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use super::overlay;
-use crate::config::directive::{Directive, Origin};
-use crate::config::redis_file;
+use config::directive::{Directive, Origin};
+use config::redis_file;
 
 /// Most Sentinels that share a folder.
 const MOST: usize = 64;

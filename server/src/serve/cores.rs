@@ -1,8 +1,6 @@
 //! Starts the cores and loads their data. Real and simulated servers both begin here.
 
 use crate::cluster::start::check_loaded_keys;
-use crate::config::Settings;
-use crate::config::topic::threads::IoBackend;
 use crate::core::ServerCore;
 use crate::core::process::{Process, WakeCore};
 use crate::driver::{Driver, ServerPort};
@@ -12,6 +10,8 @@ use crate::replication::members::identity::{FormerMember, record_stop};
 use crate::sentinel::core_state::begin_sentinel;
 use crate::snapshot::recovery::Recovery;
 use crate::tier::Storage;
+use config::Settings;
+use config::topic::threads::IoBackend;
 use engine::order::ShardId;
 use parking_lot::Mutex;
 use runtime::event_loop::{Backend, CoreHandles, CoreSpec, run_cores};

@@ -9,9 +9,9 @@
 mod policy;
 
 use super::core_state::CoreSessions;
-use crate::config::Settings;
 use crate::core::clock::steady_now;
 use crate::core::context::CoreContext;
+use config::Settings;
 use engine::order::ShardId;
 use engine::time::SteadyMillis;
 use parking_lot::Mutex;

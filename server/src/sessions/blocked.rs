@@ -6,13 +6,13 @@
 use super::core_state::CoreSessions;
 use super::gates::Stop;
 use super::{Connection, Hold};
-use crate::acl;
-use crate::acl::check::Occasion;
 use crate::core::ServerCore;
 use crate::core::context::CoreContext;
 use crate::forwarding::sending;
 use crate::log::copy_waits::cancel_copy_wait;
 use crate::replication::primary::wait::cancel_replica_wait;
+use acl;
+use acl::check::Occasion;
 use engine::command::args::{Args, OwnedArgs};
 use engine::command::error::CommandError;
 use engine::command::spec::{Command, Run};

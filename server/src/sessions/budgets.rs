@@ -12,9 +12,9 @@ use engine::resp::outgoing::LARGE;
 use engine::time::SteadyMillis;
 
 use super::Connection;
-use crate::config::Settings;
 use crate::core::context::CoreContext;
 use crate::core::process::Process;
+use config::Settings;
 
 /// Change in KiB from which a core publishes its use of a budget.
 const STEP_KIB: i64 = 128;

@@ -3,8 +3,8 @@
 use super::budgets::Buffer;
 use super::expectation::{Expectation, MAX_ROOM};
 use super::{Connection, Hold};
-use crate::config::topic::memory::{OutputBufferLimit, OutputBufferLimits};
 use crate::core::context::CoreContext;
+use config::topic::memory::{OutputBufferLimit, OutputBufferLimits};
 use engine::order::block::Client;
 use engine::resp::reply_bound::ReplyBound;
 use engine::time::SteadyMillis;

@@ -2,16 +2,16 @@
 
 use super::Connection;
 use super::database_number::database_number;
-use crate::acl::channel_pattern::Named;
-use crate::acl::check::{Occasion, Refusal, admit};
-use crate::acl::log::{Context, Denied, Reason};
-use crate::acl::published::{Published, Version};
-use crate::acl::user::User;
-use crate::acl::users::Users;
 use crate::commands::client::describe::describe;
 use crate::core::ServerCore;
 use crate::core::context::CoreContext;
 use crate::pubsub::Kind;
+use acl::channel_pattern::Named;
+use acl::check::{Occasion, Refusal, admit};
+use acl::log::{Context, Denied, Reason};
+use acl::published::{Published, Version};
+use acl::user::User;
+use acl::users::Users;
 use engine::command::args::Args;
 use engine::command::error::CommandError;
 use engine::command::flags::Flags;

@@ -12,8 +12,8 @@ use persistence::snapshot::chunk::Chunk;
 use persistence::snapshot::file::Target;
 use replication::primary::SnapshotForm;
 
-use crate::config::Settings;
 use crate::replication::primary::pipe::PipeWriter;
+use config::Settings;
 
 /// Purpose of a snapshot.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

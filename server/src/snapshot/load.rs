@@ -14,7 +14,6 @@ use persistence::snapshot::LoadFault;
 use persistence::snapshot::batch::{Batch, Duplicates};
 use persistence::snapshot::reader::{Portion, Record, SnapshotReader};
 
-use crate::config::Settings;
 use crate::core::clock::unix_now;
 use crate::core::process::Process;
 use crate::log::json_source::Author;
@@ -23,6 +22,7 @@ use crate::scripting::library::Library;
 use crate::scripting::pool::read_library;
 use crate::snapshot::loading::{Began, Destination, Summary};
 use crate::snapshot::long_values::LongValues;
+use config::Settings;
 
 /// Contents of a snapshot besides its keys.
 #[derive(Debug, Default)]

@@ -15,10 +15,10 @@ use persistence::rdb::values::Maker;
 use persistence::snapshot::batch::Batch;
 use persistence::snapshot::reader::RawKey;
 
-use crate::config::Settings;
 use crate::core::clock::unix_now;
 use crate::core::limits::limits;
 use crate::core::process::Process;
+use config::Settings;
 
 /// Encoded size from which on a value gets a thread, in bytes.
 const LONG: usize = 1 << 20;

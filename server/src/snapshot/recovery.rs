@@ -24,7 +24,6 @@ use replication::members::stored::{Note, Notes};
 use runtime::clock::Instant;
 
 use crate::aof::{self, load::LogEnd};
-use crate::config::Settings;
 use crate::core::clock::steady_now;
 use crate::core::process::Process;
 use crate::replication::members::identity::FormerMember;
@@ -32,6 +31,7 @@ use crate::replication::position::Position;
 use crate::snapshot::leftovers;
 use crate::snapshot::load;
 use crate::snapshot::load::load_front;
+use config::Settings;
 
 /// Stored data that a start loads.
 #[derive(Debug)]

@@ -2,8 +2,8 @@
 
 use engine::command::error::CommandError;
 
-use crate::config::Settings;
 use crate::core::process::Process;
+use config::Settings;
 
 /// The last snapshot failed, so writes are refused.
 pub(crate) const CANNOT_SAVE: CommandError = CommandError::new(

@@ -3,7 +3,6 @@
 use super::job::{Destination, Ended, Job, Outcome, Purpose};
 use super::transfer::Transfer;
 use super::writer;
-use crate::config::topic::memory::EvictionPolicy;
 use crate::core::ServerCore;
 use crate::core::clock::since_epoch;
 use crate::core::context::CoreContext;
@@ -12,6 +11,7 @@ use crate::identity;
 use crate::log::shipping::complete_log;
 use crate::replication::position::{Position, own_position};
 use crate::replication::replica::link::{pause_stream, resume_stream};
+use config::topic::memory::EvictionPolicy;
 use engine::order::{Exclusive, ShardId, ShardTask};
 use engine::shard::Shard;
 use engine::shard::context::Caller;

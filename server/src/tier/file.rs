@@ -11,7 +11,7 @@ use std::sync::Arc;
 use engine::tier::{Buffer, TierFile};
 use rustix::fs::{FallocateFlags, Mode, OFlags};
 
-use crate::config::settings::Settings;
+use config::Settings;
 
 /// The place of a shard's cold values.
 #[derive(Clone)]

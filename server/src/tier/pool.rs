@@ -9,8 +9,8 @@ use engine::tier::{Done, Job, TierFile};
 use parking_lot::Mutex;
 use runtime::thread::Condvar;
 
-use crate::config::resources::available_threads;
 use crate::core::process::Process;
+use config::resources::available_threads;
 
 /// Number of threads that the pool may have however few the cores are.
 const USUAL_THREADS: u64 = 12;

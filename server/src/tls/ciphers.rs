@@ -7,8 +7,8 @@ use rustls::crypto::{CipherSuiteCommon, CryptoProvider};
 use rustls::version::{TLS12, TLS13};
 use rustls::{SupportedCipherSuite, SupportedProtocolVersion, Tls12CipherSuite};
 
-use crate::config::topic::tls::Tls;
-use crate::config::value::Text;
+use config::topic::tls::Tls;
+use config::value::Text;
 
 /// The suites of TLS 1.3, in OpenSSL's order.
 static SUITES_13: [(&str, &SupportedCipherSuite); 3] = [

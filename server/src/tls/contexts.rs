@@ -18,8 +18,8 @@ use super::trust::Trust;
 use super::verifiers::{ClientVerifier, ServerVerifier};
 use super::x509::Role;
 use super::{ciphers, resumption};
-use crate::config::topic::tls::{AuthClients, Tls};
-use crate::config::value::Text;
+use config::topic::tls::{AuthClients, Tls};
+use config::value::Text;
 
 const NO_CA: &str = "Either tls-ca-cert-file or tls-ca-cert-dir must be specified when tls-cluster, tls-replication or \
                      tls-auth-clients are enabled!";

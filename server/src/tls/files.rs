@@ -4,8 +4,8 @@ use std::path::{Path, PathBuf};
 use std::{fmt, fs, io};
 
 use super::x509::Certificate;
-use crate::config::topic::tls::Tls;
-use crate::config::value::Text;
+use config::topic::tls::Tls;
+use config::value::Text;
 
 /// Largest size of a file in bytes. A bundle of all public CAs has about 200 KiB.
 const LARGEST: u64 = 16 << 20;

@@ -11,8 +11,8 @@ use rustls::sign::{CertifiedKey, SingleCertAndKey};
 use super::files::{File, Pair};
 use super::trust::Trust;
 use super::x509::{self, Certificate, Role};
-use crate::config::value::Text;
 use crate::core::clock::unix_now;
+use config::value::Text;
 
 const UNSUPPORTED_KEY: &str = "supported keys are RSA with 2048 to 8192 bits, P-256, P-384, P-521 and Ed25519. Have a certificate \
                                issued for a new key: openssl genpkey -algorithm EC -pkeyopt ec_paramgen_curve:P-256 -out new.key";

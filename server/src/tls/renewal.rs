@@ -12,9 +12,9 @@ use runtime::tls::Session;
 
 use super::contexts::Contexts;
 use super::files::Files;
-use crate::config::topic::tls::Tls;
 use crate::core::clock::unix_now;
 use crate::core::context::CoreContext;
+use config::topic::tls::Tls;
 
 const DAY: Duration = Duration::from_secs(24 * 60 * 60);
 /// Number of days before the end of a certificate from which the log warns, once a day.

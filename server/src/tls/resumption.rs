@@ -13,8 +13,8 @@ use rustls::ServerConfig;
 use rustls::crypto::aws_lc_rs::Ticketer;
 use rustls::server::{NoServerSessionStorage, ProducesTickets, StoresServerSessions};
 
-use crate::config::topic::tls::Tls;
 use crate::core::clock::steady_now;
+use config::topic::tls::Tls;
 
 /// Lets a connection resume and store a session. Without one, it is always a full handshake.
 pub(super) fn configure(config: &mut ServerConfig, session: Option<Arc<Resumable>>) {

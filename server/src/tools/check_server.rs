@@ -13,9 +13,9 @@ use super::key_list::KeyList;
 use super::login::LoginArguments;
 use super::progress::ProgressLine;
 use super::{check_json, complain, say};
-use crate::acl::users::{NewChannels, Users};
-use crate::config::parameter::Effect;
-use crate::config::{Settings, catalogue, change};
+use acl::users::{NewChannels, Users};
+use config::parameter::Effect;
+use config::{Settings, catalogue, change};
 use engine::value::json::Source;
 
 /// Types that Darter has, as TYPE names them. `none` is a key that was deleted meanwhile.

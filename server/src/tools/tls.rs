@@ -3,9 +3,9 @@
 use std::ffi::OsString;
 use std::os::unix::ffi::OsStrExt;
 
-use crate::config::topic::tls::Tls;
-use crate::config::value::Text;
 use crate::tls::contexts::Connector;
+use config::topic::tls::Tls;
+use config::value::Text;
 
 #[derive(Debug, clap::Args)]
 pub(super) struct TlsArguments {

@@ -3,8 +3,8 @@
 //! Checks that the replies are well-formed, and that the division into pieces affects neither the replies nor whether the
 //! connection stays open.
 
+use config::Settings;
 use engine::random::Random;
-use server::config::settings::Settings;
 
 use super::whole_elements;
 use crate::hand_driven::HandDriven;

@@ -5,11 +5,11 @@
 //! - At the end DBSIZE equals the number of keys that KEYS lists, and all of them exist.
 //! - The number of shards does not affect the data.
 
+use config::Settings;
+use config::topic::security::Allowed;
 use engine::random::Random;
 use engine::resp::elements::{array_elements, bulk, integer};
 use engine::resp::reply::{Protocol, ReplyWriter};
-use server::config::settings::Settings;
-use server::config::topic::security::Allowed;
 
 use super::scripts::{Scripts, user_command};
 use super::{Lines, whole_elements};

@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::path::PathBuf;
 
+use config::Settings;
+use config::catalogue;
 use engine::resp::reply::{Protocol, ReplyWriter};
-use server::config::catalogue;
-use server::config::settings::Settings;
 
 use super::expected::{Expected, compare, lines_of};
 use super::file::{Action, Step, Transcript};

@@ -6,10 +6,10 @@
 
 use std::collections::BTreeMap;
 
+use config::Settings;
 use darter_tests::hand_driven::{ClientId, HandDriven};
 use darter_tests::real::crowd::number;
 use engine::random::Random;
-use server::config::settings::Settings;
 
 const CORES: u16 = 3;
 const CLIENTS: usize = 6;

@@ -1,7 +1,7 @@
 //! CLIENT and CONFIG on several cores: changes by one client affect the clients of every core.
 
+use config::Settings;
 use darter_tests::hand_driven::{ClientId, HandDriven};
-use server::config::settings::Settings;
 
 const CORES: u16 = 3;
 

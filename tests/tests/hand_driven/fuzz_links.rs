@@ -1,10 +1,10 @@
 //! Generated requests to the owner's end of a forwarding link, with the variables of `fuzz.rs`.
 
+use acl::password::PasswordHash;
+use config::Settings;
 use darter_tests::hand_driven::HandDriven;
 use darter_tests::real::crowd::number;
 use engine::random::Random;
-use server::acl::password::PasswordHash;
-use server::config::settings::Settings;
 
 const REQUESTS: &str = "AUTH member between;FORWARD OPEN app 2 0 0 PASSWORD word;FORWARD OPEN app 3 1 1 HASH PASSWORD word;\
     FORWARD OPEN default 2 0 0 HASH;FORWARD OPEN default 2 0 0 PASSWORD HASH;FORWARD RESUME;FORWARD RESUME;FORWARD MULTI;\

@@ -5,13 +5,13 @@
 
 use std::collections::BTreeSet;
 
+use config::Settings;
 use darter_tests::hand_driven::{ClientId, HandDriven, with_cold_values};
 use darter_tests::instructions::with_counter;
 use engine::command::args::OwnedArgs;
 use engine::command::spec::{Argument, ArgumentKind, Run};
 use engine::command::table::{CommandId, table};
 use engine::effect::stream::encode;
-use server::config::settings::Settings;
 
 const CASES: &str = include_str!("../../data/growth.txt");
 

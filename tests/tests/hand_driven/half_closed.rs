@@ -1,7 +1,7 @@
 //! Clients that close their sending side while their commands wait.
 
+use config::Settings;
 use darter_tests::hand_driven::HandDriven;
-use server::config::settings::Settings;
 
 #[test]
 fn a_worker_that_leaves_during_a_pause_takes_no_job() {

@@ -1,7 +1,7 @@
 //! Clients that move between cores: they keep their state and their order, and others find them at any moment.
 
+use config::Settings;
 use darter_tests::hand_driven::{ClientId, HandDriven};
-use server::config::settings::Settings;
 
 /// Number of requests that make a client active.
 const ACTIVE: usize = 16;

@@ -1,8 +1,8 @@
 //! PING while a core hangs: monitors such as Sentinel must count the server as down, although the other cores run. With an
 //! append-only file, replies wait for it only if a kill could otherwise lose what they report.
 
+use config::Settings;
 use darter_tests::hand_driven::{ClientId, HandDriven};
-use server::config::settings::Settings;
 
 /// Lets two seconds pass in steps, as idle cores run ten times a second.
 fn pass_two_seconds(server: &mut HandDriven) {

@@ -1,7 +1,7 @@
 //! INFO on a server with several cores: the counters of all cores are added up, and CONFIG RESETSTAT resets them on all cores.
 
+use config::Settings;
 use darter_tests::hand_driven::{ClientId, HandDriven};
-use server::config::Settings;
 
 const CORES: u16 = 3;
 

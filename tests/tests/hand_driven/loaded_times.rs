@@ -1,8 +1,8 @@
 //! A load keeps expired keys until the log deletes them, but all other times are those of the clock.
 
+use config::Settings;
+use config::topic::security::Allowed;
 use darter_tests::hand_driven::HandDriven;
-use server::config::settings::Settings;
-use server::config::topic::security::Allowed;
 
 /// Runs `before`, lets five seconds pass, loads the append-only file, and returns the replies to `after` on one line.
 fn around_a_load(before: &str, after: &str) -> String {

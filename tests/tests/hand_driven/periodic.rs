@@ -1,7 +1,7 @@
 //! Periodic tasks of the server continue whatever happens to the wall clock and to the clients they wait for.
 
+use config::Settings;
 use darter_tests::hand_driven::{ClientId, HandDriven};
-use server::config::Settings;
 
 const HOUR: i64 = 3_600_000;
 

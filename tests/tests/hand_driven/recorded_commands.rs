@@ -1,5 +1,6 @@
 //! Compares the check of commands from a primary or an append-only file with the replies of their handlers.
 
+use config::Settings;
 use darter_tests::fuzz::Lines;
 use darter_tests::fuzz::recorded::{MAX_BULK, encoded, limits, random_command, stream};
 use darter_tests::hand_driven::HandDriven;
@@ -8,7 +9,6 @@ use engine::command::flags::Flags;
 use engine::command::table::table;
 use engine::random::Random;
 use engine::shard::DbIndex;
-use server::config::settings::Settings;
 use server::log::recorded::admit;
 
 #[test]

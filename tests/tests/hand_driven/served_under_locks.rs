@@ -3,10 +3,10 @@
 //! A client on shard 0 waits for an element that is to be moved to shard 1. So a command that writes to `{here}a` must lock the
 //! target list, too, and serves the client in several steps. Meanwhile other clients access the same keys.
 
+use config::Settings;
+use config::catalogue;
 use darter_tests::hand_driven::{ClientId, HandDriven};
 use engine::key::placement::Placement;
-use server::config::catalogue;
-use server::config::settings::Settings;
 
 const CORES: u16 = 2;
 

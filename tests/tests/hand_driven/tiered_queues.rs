@@ -1,12 +1,12 @@
 //! Lists and streams that are cold in tiny pieces. In a debug build, a command that touches a piece
 //! without having named it panics.
 
+use config::Settings;
+use config::topic::security::Allowed;
 use darter_tests::hand_driven::{ClientId, HandDriven, with_cold_values};
 use darter_tests::memory_tier::Health;
 use darter_tests::seeds::number;
 use engine::random::Random;
-use server::config::settings::Settings;
-use server::config::topic::security::Allowed;
 
 struct Scene {
     server: HandDriven,

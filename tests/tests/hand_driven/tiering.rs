@@ -2,10 +2,10 @@
 
 use std::collections::BTreeSet;
 
+use config::Settings;
+use config::topic::security::Allowed;
 use darter_tests::hand_driven::{ClientId, HandDriven, with_cold_values};
 use darter_tests::memory_tier::Health;
-use server::config::settings::Settings;
-use server::config::topic::security::Allowed;
 
 struct Scene {
     server: HandDriven,

@@ -1,7 +1,7 @@
 //! Requests for a sleeping core: the sender runs brief ones itself, and wakes the core for everything that needs its thread.
 
+use config::Settings;
 use darter_tests::hand_driven::{ClientId, HandDriven, with_cold_values};
-use server::config::settings::Settings;
 
 /// A server with two cores, and a client on each. Keys with the tag `{a}` are on the second core, those with `{b}` on the first.
 struct Pair {

@@ -4,7 +4,7 @@
 use std::io;
 
 use crate::aof::writer::Writer;
-use crate::config::topic::append_only::AppendFsync;
+use config::topic::append_only::AppendFsync;
 
 /// Operation that the disk refused.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

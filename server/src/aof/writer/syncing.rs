@@ -16,7 +16,7 @@ use runtime::clock::Instant;
 use crate::aof::orders::Order;
 use crate::aof::writer::refusal::Step;
 use crate::aof::writer::{SECOND, Writer};
-use crate::config::topic::append_only::AppendFsync;
+use config::topic::append_only::AppendFsync;
 
 /// A sync on another thread counts as delayed if data is written this long after the first write during it. Redis postpones
 /// such writes for the same time.

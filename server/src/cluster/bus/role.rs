@@ -77,8 +77,8 @@ fn sync_of(report: &Report, is_replacing: bool) -> Sync {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::config::topic::replication::Primary;
     use crate::log::recorded::Refusal;
+    use config::topic::replication::Primary;
     use engine::time::SteadyMillis;
 
     #[test]

@@ -21,10 +21,10 @@ use super::{after_running_commands, fail, report};
 use crate::aof::state::Phase;
 use crate::cluster::core_state::node;
 use crate::cluster::exchange::Asker;
-use crate::config::topic::append_only::AppendFsync;
 use crate::core::ServerCore;
 use crate::log::recorded::{Admitted, admit};
 use crate::log::replay::queued;
+use config::topic::append_only::AppendFsync;
 use engine::command::key_arguments::found_at_all;
 
 pub(in crate::cluster) struct Import {

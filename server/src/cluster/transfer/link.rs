@@ -15,11 +15,11 @@ use persistence::snapshot::commands::{Commands, encode};
 use runtime::clock::Instant;
 
 use crate::cluster::settings::sends_data_with_tls;
-use crate::config::Settings;
 use crate::core::context::CoreContext;
 use crate::core::process::Process;
 use crate::peers::blocking::{BlockingPeer, PeerOptions};
 use crate::peers::resolve::resolve;
+use config::Settings;
 
 /// Bytes in one request. The target's other clients wait while it runs.
 const REQUEST: usize = 32 << 10;

@@ -8,8 +8,8 @@ use engine::command::table::{CommandId, table};
 use engine::resp::reply::ReplyWriter;
 
 use super::{ANYTIME, Done, row};
-use crate::acl::command_rules::category_named;
 use crate::commands::call::{Answered, Call, Handler};
+use acl::command_rules::category_named;
 use engine::command::listing::is_listed;
 
 /// `ACL CAT [category]`

@@ -7,9 +7,9 @@ use engine::command::table::{CommandId, table};
 use engine::resp::reply::ReplyWriter;
 
 use super::{ADMIN, Done, row};
-use crate::acl::check::may_run;
-use crate::acl::command_rules::as_clients_know_it;
 use crate::commands::call::{Answered, Call, Handler};
+use acl::check::may_run;
+use acl::command_rules::as_clients_know_it;
 use engine::command::listing::reads_subcommands;
 
 /// ACL DRYRUN name command [arg ..]

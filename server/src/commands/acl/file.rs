@@ -1,13 +1,13 @@
 //! ACL LOAD and ACL SAVE: read and write the users in the ACL file.
 
 use super::{ADMIN, Done, publish, row};
-use crate::acl::file;
-use crate::acl::start::new_channels;
 use crate::commands::call::{Answered, Call, Handler};
 use crate::commands::row::ON_ALL_NODES;
-use crate::config::Settings;
-use crate::config::value::Text;
 use crate::sessions::users::published_users;
+use acl::file;
+use acl::start::new_channels;
+use config::Settings;
+use config::value::Text;
 use engine::command::args::Args;
 use engine::command::error::CommandError;
 use engine::command::spec::{Arity, Command, Docs};

@@ -5,9 +5,9 @@ use engine::command::spec::{Argument, ArgumentKind, Arity, Command, Docs};
 use engine::resp::reply::ReplyWriter;
 
 use super::{ADMIN, Done, row};
-use crate::acl::selector::Selector;
-use crate::acl::user::User;
 use crate::commands::call::{Answered, Call, Handler};
+use acl::selector::Selector;
+use acl::user::User;
 
 /// ACL GETUSER name
 pub(super) const GETUSER: Command = row(

@@ -8,8 +8,8 @@ use engine::resp::reply::ReplyWriter;
 use engine::time::UnixMillis;
 
 use super::{ADMIN, Done, row};
-use crate::acl::log::Entry;
 use crate::commands::call::{Answered, Call, Handler};
+use acl::log::Entry;
 
 /// ACL LOG [count | RESET]
 pub(super) const LOG: Command = row(

@@ -19,8 +19,8 @@ use engine::command::spec::{Command, Docs};
 use engine::resp::reply::ReplyWriter;
 
 use super::row::{container, row};
-use crate::acl::published::Version;
 use crate::commands::call::{Answered, Call};
+use acl::published::Version;
 
 pub(super) const ACL: Command = container(
     "acl",

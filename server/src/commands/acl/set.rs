@@ -1,10 +1,10 @@
 //! ACL SETUSER.
 
 use super::{ADMIN, Done, publish, row};
-use crate::acl::start::new_channels;
 use crate::commands::call::{Call, Handler};
 use crate::commands::row::ON_ALL_NODES;
 use crate::sessions::users::published_users;
+use acl::start::new_channels;
 use engine::command::args::Args;
 use engine::command::error::CommandError;
 use engine::command::spec::{Argument, ArgumentKind, Arity, Command, Docs};

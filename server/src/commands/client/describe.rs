@@ -148,7 +148,7 @@ pub(super) fn flags(client: &Connection) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::acl::users::Users;
+    use acl::users::Users;
     use runtime::net::ConnId;
 
     fn client() -> Connection {

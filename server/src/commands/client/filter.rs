@@ -8,8 +8,8 @@ use runtime::net::PeerAddr;
 use std::collections::BTreeMap;
 
 use super::describe::flags;
-use crate::acl::users::Users;
 use crate::sessions::Connection;
+use acl::users::Users;
 
 /// Type of a client.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -11,10 +11,10 @@ use engine::resp::reply::ReplyWriter;
 use super::describe::describe;
 use super::filter::Filter;
 use super::{ADMIN, Done, OWN, row};
-use crate::acl::users::Users;
 use crate::commands::call::{Answered, Call, Handler};
 use crate::core::ServerCore;
 use crate::sessions::Connection;
+use acl::users::Users;
 
 /// CLIENT INFO
 pub(super) const INFO: Command = Command {

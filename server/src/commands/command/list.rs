@@ -8,7 +8,7 @@ use engine::resp::reply::ReplyWriter;
 
 use super::Done;
 use crate::commands::call::{Answered, Call};
-use crate::config::built_in;
+use config::built_in;
 use engine::command::listing::is_listed;
 
 enum Filter<'a> {

@@ -6,7 +6,7 @@ use engine::resp::reply::ReplyWriter;
 
 use super::{ADMIN, Done, row};
 use crate::commands::call::{Answered, Call, Handler};
-use crate::config::query;
+use config::query;
 
 /// CONFIG GET parameter ..
 pub(super) const GET: Command = row(

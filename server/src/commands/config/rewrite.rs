@@ -1,13 +1,13 @@
 //! CONFIG REWRITE: core 0 writes the file, so that concurrent calls run one after the other.
 
 use super::{ADMIN, Done, row};
-use crate::acl::user::User;
 use crate::commands::call::{Answered, Call, Handler};
 use crate::commands::connection::hello::is_plain;
 use crate::commands::row::ON_ALL_NODES;
-use crate::config::rewrite::{self, Extras, Fault};
 use crate::core::ServerCore;
 use crate::core::context::CoreContext;
+use acl::user::User;
+use config::rewrite::{self, Extras, Fault};
 use data::resp::words::quote;
 use engine::command::args::Args;
 use engine::command::error::CommandError;

@@ -8,8 +8,8 @@ use engine::resp::reply::ReplyWriter;
 
 use super::{ADMIN, Done, row};
 use crate::commands::call::{Answered, Call, Handler};
-use crate::config::change::Access;
 use crate::core::ServerCore;
+use config::change::Access;
 
 /// CONFIG SET parameter value ..
 pub(super) const SET: Command = Command {

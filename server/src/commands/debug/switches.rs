@@ -10,7 +10,7 @@ use engine::resp::reply::ReplyWriter;
 use super::Done;
 use crate::commands::call::{Answered, Call};
 use crate::commands::config::rewrite::rewrite_file;
-use crate::config::memory_size;
+use config::memory_size;
 
 /// DEBUG PAUSE-CRON flag
 pub(super) fn pause_cron(call: &mut Call<'_>, args: &Args<'_>, _: &mut ReplyWriter<'_>) -> Done {

@@ -7,8 +7,8 @@ use engine::resp::reply::ReplyWriter;
 
 use super::Done;
 use crate::commands::call::{Answered, Call};
-use crate::config::Settings;
 use crate::monitoring::latency::Latency;
+use config::Settings;
 
 pub(super) fn doctor(call: &mut Call<'_>, _: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
     let core = &call.core;

@@ -20,10 +20,10 @@ use replication::members::stored::Note;
 use replication::members::{MemberId, Membership, Origin, Term};
 use replication::{ReplicationId, ReplicationOffset};
 
-use crate::config::Settings;
 use crate::core::clock::steady_now;
 use crate::core::context::CoreContext;
 use crate::core::process::Process;
+use config::Settings;
 
 /// State of the file with the member's number. Its lock is held while the file is written.
 #[derive(Debug, Default)]

@@ -1,8 +1,8 @@
 //! A member as a replica, on core 0: it follows only servers of its group, and never exchanges its data for older data.
 
-use crate::config::topic::replication::Primary;
 use crate::core::context::CoreContext;
 use crate::replication::replica::link::dismiss_replicas;
+use config::topic::replication::Primary;
 use replication::ReplicationOffset;
 use replication::members::{Hello, MemberId, Membership, Notice, Refusal, Welcome};
 

@@ -4,7 +4,7 @@ use std::io::{BufRead, BufReader};
 use std::net::{TcpListener, TcpStream};
 
 use super::*;
-use crate::config::catalogue;
+use config::catalogue;
 
 /// A Sentinel that names a primary to clients with the password `p`. Returns its address.
 fn sentinel(epoch: u64, port: u16) -> Primary {

@@ -4,12 +4,12 @@
 //! group until it hears of later ones. So the server keeps asking for a while, until a client or a Sentinel sets its role.
 
 use super::{Inquiry, Login, Named, PAUSE, Peer, ask_all, is_named, names_another, shown};
-use crate::config::topic::replication::Primary;
 use crate::core::ServerCore;
 use crate::core::context::CoreContext;
 use crate::core::process::Process;
 use crate::core::waiting::Waiting;
 use crate::replication::replica::role::change_role;
+use config::topic::replication::Primary;
 use replication::restart::Standing;
 use runtime::clock::Instant;
 use std::time::Duration;

@@ -14,7 +14,6 @@
 use super::durable::Durable;
 use super::link::replace_history;
 use super::under_way::{Tag, UnderWay};
-use crate::config::topic::replication::PropagationError;
 use crate::core::ServerCore;
 use crate::core::context::CoreContext;
 use crate::core::waiting::Waiting;
@@ -23,6 +22,7 @@ use crate::log::recorded::{Admitted, Refusal, admit};
 use crate::replication::core_state::CoreReplication;
 use crate::replication::members::on_replica::learn_members;
 use crate::sessions::Connection;
+use config::topic::replication::PropagationError;
 use engine::command::args::{Args, OwnedArgs};
 use engine::command::flags::Flags;
 use engine::command::listing::is_script;

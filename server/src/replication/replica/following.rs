@@ -7,10 +7,10 @@ use engine::time::SteadyMillis;
 use engine::value::json::Source;
 use replication::replica::LinkState;
 
-use crate::config::Settings;
-use crate::config::topic::replication::Primary;
 use crate::log::recorded::Refusal;
 use crate::replication::position::Position;
+use config::Settings;
+use config::topic::replication::Primary;
 
 /// Role of this server, for the check of commands.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

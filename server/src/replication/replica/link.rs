@@ -8,7 +8,6 @@ use super::load::{begin_store, part_from_primary};
 use super::store::Store;
 use crate::aof::state::Phase;
 use crate::cluster::source::check_source;
-use crate::config::topic::replication::Primary;
 use crate::core::ServerCore;
 use crate::core::context::CoreContext;
 use crate::core::output::Output;
@@ -22,6 +21,7 @@ use crate::replication::members::on_replica::{
 use crate::replication::position::Position;
 use crate::replication::primary::full_sync::at_replica;
 use crate::sessions::Connection;
+use config::topic::replication::Primary;
 use engine::command::args::OwnedArgs;
 use engine::effect::stream::encode;
 use engine::order::ShardId;
@@ -633,7 +633,7 @@ fn link_lost(
 
 fn own_introduction(context: &CoreContext, member: Option<Hello>) -> Introduction {
     let wanted = &context.settings.replication;
-    let bytes = |text: &crate::config::value::Text| text.as_bytes().to_vec();
+    let bytes = |text: &config::value::Text| text.as_bytes().to_vec();
     Introduction {
         user: wanted.masteruser.as_ref().map(bytes),
         password: wanted.masterauth.as_ref().map(bytes),

@@ -11,7 +11,6 @@
 use super::apply::{Applying, apply_rest};
 use super::following::{ReplicationRole, Report};
 use super::link::{Followed, disconnect, dismiss_replicas};
-use crate::config::topic::replication::Primary;
 use crate::core::ServerCore;
 use crate::core::context::CoreContext;
 use crate::core::exclusive::NO_CLIENT;
@@ -22,6 +21,7 @@ use crate::log::shipping::complete_log;
 use crate::replication::core_state::CoreReplication;
 use crate::replication::members::on_primary::{begin_membership, lead_members, resign_as_member};
 use crate::snapshot::job::{AtCut, record_from};
+use config::topic::replication::Primary;
 use engine::command::error::CommandError;
 use engine::effect::readers::Reader;
 use engine::order::{Exclusive, ShardId, ShardTask};
@@ -328,7 +328,7 @@ fn take_role(core: &mut ServerCore) {
 }
 
 /// On core 0: replaces parameters that CONFIG SET does not change. The caller passes the result to the other cores.
-fn replace_settings(core: &mut ServerCore, settings: crate::config::Settings) -> Change {
+fn replace_settings(core: &mut ServerCore, settings: config::Settings) -> Change {
     let change = core.reconfigured.next_change(Arc::new(settings));
     core.adopt(&change);
     change

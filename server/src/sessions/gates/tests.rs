@@ -2,12 +2,12 @@
 
 use super::flags::gate_flags;
 use super::{Candidate, GATES, GateSet, Stop};
-use crate::config::Settings;
 use crate::core::ServerCore;
 use crate::core::testing::{client, process};
 use crate::pubsub::Kind;
 use crate::sessions::pause::{Paused, Reason};
 use crate::sessions::{Connection, Hold};
+use config::Settings;
 use engine::command::args::{Args, OwnedArgs};
 use engine::command::flags::Flags;
 use engine::command::table::table;

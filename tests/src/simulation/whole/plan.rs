@@ -2,10 +2,10 @@
 
 use std::time::Duration;
 
+use config::Settings;
+use config::catalogue;
 use engine::random::Random;
 use runtime::simulation::{Conditions, Defect};
-use server::config::catalogue;
-use server::config::settings::Settings;
 
 use crate::simulation::command::Mix;
 

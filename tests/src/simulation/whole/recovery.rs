@@ -1,9 +1,9 @@
 //! Starts a second server from the files of a run, and checks its data against the history.
 
+use config::Settings;
 use engine::resp::elements::{array_elements, bulk};
 use persistence::disk::MemoryDisk;
 use runtime::event_loop::CoreId;
-use server::config::settings::Settings;
 
 use super::link::Link;
 use crate::simulated_server::{Setup, SimulatedServer};
