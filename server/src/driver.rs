@@ -28,7 +28,6 @@ use crate::peers::links::{link_closed, link_connected, open_links};
 use crate::sessions::input::Awaited;
 use crate::tier::Storage;
 use crate::tier::io::TierIo;
-use crate::tls::failures::explain;
 use crate::tls::handshakes::{self, Arrival, Destination};
 use bursts::Bursts;
 use engine::order::ShardId;
@@ -41,6 +40,7 @@ use runtime::net::{CloseReason, ConnId, ListenerId, NetEvent, NetOps, PeerAddr};
 use std::os::fd::AsRawFd;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
+use tls::explain;
 
 /// A core's port to the mesh.
 pub(crate) type ServerPort = Port<Request, Answer, MonotonicClock, WakeCore>;

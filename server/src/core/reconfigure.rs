@@ -17,7 +17,6 @@ use crate::replication::members::held::waits_for_replicas;
 use crate::replication::members::on_primary::update_membership;
 use crate::replication::primary::admission::count_good_replicas;
 use crate::sessions::users::published_users;
-use crate::tls::contexts::Contexts;
 use acl::published::Version;
 use acl::start::password;
 use acl::users::Users;
@@ -29,6 +28,7 @@ use engine::order::ShardId;
 use parking_lot::Mutex;
 use std::sync::Arc;
 use std::time::Duration;
+use tls::Contexts;
 
 /// New listening sockets, by core.
 pub type NewListeners = Arc<Mutex<Vec<Vec<Opened>>>>;

@@ -31,8 +31,8 @@ use crate::cluster::exchange::ToBus;
 use crate::core::clock::steady_now;
 use crate::core::process::Process;
 use crate::info::Report;
-use crate::tls::failures::explain;
 use config::Settings;
+use tls::explain;
 
 /// Largest number of connections. A further one replaces the oldest, so that silent connections can't lock out a probe.
 pub(super) const MOST_CONNECTIONS: usize = 128;

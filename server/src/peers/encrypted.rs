@@ -5,7 +5,7 @@ use std::net::TcpStream;
 
 use runtime::tls::Session;
 
-use crate::tls::failures::explain;
+use tls::io_error;
 
 /// Largest number of bytes in one read or write of the socket.
 const PIECE: usize = 64 << 10;
@@ -42,7 +42,7 @@ impl Encrypted {
 
     fn send(&mut self, plain: &[u8]) -> io::Result<()> {
         let mut wire = Vec::with_capacity(Session::sealed_len(plain.len()));
-        self.session.seal(plain, &mut wire).map_err(failure)?;
+        self.session.seal(plain, &mut wire).map_err(io_error)?;
         self.socket.write_all(&wire)
     }
 
@@ -57,13 +57,9 @@ impl Encrypted {
         self.unread.get_mut().clear();
         self.session
             .open(&mut wire[..len], self.unread.get_mut())
-            .map_err(failure)?;
+            .map_err(io_error)?;
         Ok(len > 0)
     }
-}
-
-fn failure(error: rustls::Error) -> io::Error {
-    io::Error::other(explain(&error))
 }
 
 impl Read for Encrypted {

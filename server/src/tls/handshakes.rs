@@ -26,10 +26,10 @@ use runtime::net::{
 use runtime::processors;
 use runtime::tls::Session;
 
-use super::failures::explain;
 use crate::cluster::exchange::ToBus;
 use crate::core::process::Process;
 use crate::launch::open_files::room_for_handshakes;
+use tls::explain;
 
 /// Longest duration of a handshake.
 const TIMEOUT: Duration = Duration::from_secs(10);

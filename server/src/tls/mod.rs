@@ -1,4 +1,5 @@
-//! TLS: certificates, handshakes and renewal. The records are the business of [`runtime::net`], so other modules see plain bytes.
+//! Handshakes of TLS, and the renewal of certificates. The crate `tls` reads the certificates, and
+//! [`runtime::net`] encrypts the records, so other modules see plain bytes.
 //!
 //! ```text
 //!   parameters, files ──> Contexts ──> Certificates ─┬─> a session for each outgoing connection
@@ -8,18 +9,9 @@
 //! Invariant: a connection that should be encrypted fails if it gets no session.
 
 pub(crate) mod arrivals;
-mod ciphers;
-pub(crate) mod contexts;
 pub(crate) mod failures;
-mod files;
 pub(crate) mod handshakes;
-mod identity;
-mod openssl_rules;
 pub(crate) mod renewal;
-mod resumption;
-mod trust;
-mod verifiers;
-mod x509;
 
 use crate::core::modules::Module;
 use std::sync::atomic::Ordering;

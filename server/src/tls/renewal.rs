@@ -9,13 +9,16 @@ use std::{fmt, io};
 use engine::order::ShardId;
 use parking_lot::Mutex;
 use runtime::tls::Session;
+use tls::{Clocks, Contexts};
 
-use super::contexts::Contexts;
-use super::files::Files;
-use crate::core::clock::unix_now;
+use crate::core::clock::{steady_now, unix_now};
 use crate::core::context::CoreContext;
 use config::topic::tls::Tls;
 
+const CLOCKS: Clocks = Clocks {
+    unix: unix_now,
+    steady: steady_now,
+};
 const DAY: Duration = Duration::from_secs(24 * 60 * 60);
 /// Number of days before the end of a certificate from which the log warns, once a day.
 pub(crate) const WARNING_DAYS: i64 = 14;
@@ -51,8 +54,8 @@ impl Certificates {
     /// # Errors
     /// The final message for the operator.
     pub(crate) fn load(settings: &Tls) -> Result<Self, String> {
-        let contexts =
-            Contexts::load(settings).map_err(|why| format!("Failed to configure TLS. {why}"))?;
+        let contexts = Contexts::load(settings, CLOCKS)
+            .map_err(|why| format!("Failed to configure TLS. {why}"))?;
         Ok(Certificates(Arc::new(Mutex::new(
             contexts.map(Current::new),
         ))))
@@ -63,7 +66,7 @@ impl Certificates {
     /// # Errors
     /// The message for the operator.
     pub(crate) fn prepare(&self, settings: &Tls) -> Result<Option<Contexts>, String> {
-        let next = Contexts::load(settings)?;
+        let next = Contexts::load(settings, CLOCKS)?;
         if let (Ok(current), Some(next)) = (self.contexts(), &next) {
             current.check_successor(next)?;
         }
@@ -192,19 +195,9 @@ pub(super) fn check_if_due(context: &CoreContext) {
         process
             .tls
             .certificates
-            .end_check(&checked, renewed(&checked));
+            .end_check(&checked, checked.renewed());
     });
     if let Err(error) = started {
         certificates.end_check(&contexts, Err(format!("Can't start a thread: {error}")));
     }
-}
-
-/// New contexts if the contents of the files differ. Their times say nothing: Kubernetes replaces a link above them.
-fn renewed(former: &Contexts) -> Result<Option<Contexts>, String> {
-    let files = Files::read(&former.settings)?;
-    if files == former.files {
-        return Ok(None);
-    }
-    let next = Contexts::new(&former.settings, files)?;
-    former.check_successor(&next).map(|()| Some(next))
 }

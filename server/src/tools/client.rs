@@ -12,7 +12,7 @@ use engine::resp::reply::{Protocol, ReplyWriter};
 
 use crate::peers::blocking::{BlockingPeer, PeerOptions};
 use crate::peers::resolve::resolve;
-use crate::tls::contexts::Connector;
+use tls::Connector;
 
 /// Time without data after which a server is given up.
 const TIMEOUT: Duration = Duration::from_secs(60);

@@ -1,11 +1,12 @@
 //! The flags for TLS of tools that connect to a server. They have the names of redis-cli's.
 
+use crate::core::clock::unix_now;
 use std::ffi::OsString;
 use std::os::unix::ffi::OsStrExt;
 
-use crate::tls::contexts::Connector;
 use config::topic::tls::Tls;
 use config::value::Text;
+use tls::Connector;
 
 #[derive(Debug, clap::Args)]
 pub(super) struct TlsArguments {
@@ -42,6 +43,8 @@ impl TlsArguments {
             check_hostname: self.check_hostname,
             ..Tls::default()
         };
-        self.tls.then(|| Connector::load(&settings)).transpose()
+        self.tls
+            .then(|| Connector::load(&settings, unix_now()))
+            .transpose()
     }
 }

@@ -18,7 +18,7 @@ use runtime::net::{
 use runtime::tls::Session;
 
 use super::send_queue::SendQueue;
-use crate::tls::failures::explain;
+use tls::explain;
 
 /// Bytes that are read from a link at once.
 const READ: usize = 64 << 10;

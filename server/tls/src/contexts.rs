@@ -4,6 +4,7 @@ use std::io;
 use std::net::Ipv4Addr;
 use std::sync::Arc;
 
+use engine::time::UnixMillis;
 use runtime::tls::Session;
 use rustls::client::Resumption;
 use rustls::crypto::CryptoProvider;
@@ -17,7 +18,7 @@ use super::resumption::{Resumable, Sessions};
 use super::trust::Trust;
 use super::verifiers::{ClientVerifier, ServerVerifier};
 use super::x509::Role;
-use super::{ciphers, resumption};
+use super::{Clocks, ciphers, resumption};
 use config::topic::tls::{AuthClients, Tls};
 use config::value::Text;
 
@@ -30,19 +31,24 @@ const NO_SERVER: &str = "The certificate of tls-cert-file is for clients only. R
                          extendedKeyUsage=serverAuth,clientAuth";
 
 /// All that a server needs for new connections.
-pub(crate) struct Contexts {
+pub struct Contexts {
     acceptor: Acceptor,
     /// None without `tls-session-caching`.
     sessions: Option<Arc<Sessions>>,
-    pub(super) for_bus: Arc<ServerConfig>,
-    pub(crate) for_http: Arc<ServerConfig>,
-    pub(super) connector: Connector,
+    /// The configuration of the cluster bus.
+    pub for_bus: Arc<ServerConfig>,
+    /// The configuration of `http-port`.
+    pub for_http: Arc<ServerConfig>,
+    /// Begins the sessions of outgoing connections.
+    pub connector: Connector,
     /// Each certificate by its name in INFO, with the time at which it expires, in seconds since 1970.
-    pub(super) expiries: Vec<(&'static str, i64)>,
-    pub(super) settings: Tls,
-    pub(super) files: Files,
+    pub expiries: Vec<(&'static str, i64)>,
+    /// The parameters from which all this follows.
+    pub settings: Tls,
+    files: Files,
     /// False if a certificate of this server is expired or too new.
     is_valid: bool,
+    clocks: Clocks,
 }
 
 impl Contexts {
@@ -50,22 +56,36 @@ impl Contexts {
     ///
     /// # Errors
     /// The message for the operator.
-    pub(crate) fn load(settings: &Tls) -> Result<Option<Contexts>, String> {
+    pub fn load(settings: &Tls, clocks: Clocks) -> Result<Option<Contexts>, String> {
         settings
             .is_used()
-            .then(|| Contexts::new(settings, Files::read(settings)?))
+            .then(|| Contexts::new(settings, Files::read(settings)?, clocks))
             .transpose()
+    }
+
+    /// Reads the files again, and returns new contexts if their contents differ. Their times say
+    /// nothing: Kubernetes replaces a link above them.
+    ///
+    /// # Errors
+    /// The message for the operator.
+    pub fn renewed(&self) -> Result<Option<Contexts>, String> {
+        let files = Files::read(&self.settings)?;
+        if files == self.files {
+            return Ok(None);
+        }
+        let next = Contexts::new(&self.settings, files, self.clocks)?;
+        self.check_successor(&next).map(|()| Some(next))
     }
 
     /// The configuration for one client. Each has its own, because rustls offers no other way to
     /// give a new ticket the end of the resumed one.
-    pub(super) fn for_client(&self) -> Arc<ServerConfig> {
+    pub fn for_client(&self) -> Arc<ServerConfig> {
         let session = self.sessions.as_ref().map(Sessions::begin);
         self.acceptor.config(self.settings.auth_clients, session)
     }
 
     /// Refuses new certificates that would lock out all peers. A start accepts them, as it has no others.
-    pub(super) fn check_successor(&self, next: &Contexts) -> Result<(), String> {
+    pub fn check_successor(&self, next: &Contexts) -> Result<(), String> {
         let is_same =
             self.files.server == next.files.server && self.files.client == next.files.client;
         match next.is_valid || is_same {
@@ -74,14 +94,14 @@ impl Contexts {
         }
     }
 
-    pub(super) fn new(settings: &Tls, files: Files) -> Result<Contexts, String> {
+    fn new(settings: &Tls, files: Files, clocks: Clocks) -> Result<Contexts, String> {
         let own = files
             .server
             .as_ref()
             .ok_or("No tls-cert-file configured!")?;
         let needs_trust =
             settings.auth_clients != AuthClients::No || settings.replication || settings.cluster;
-        let common = Common::new(settings, &files.authorities, needs_trust)?;
+        let common = Common::new(settings, &files.authorities, needs_trust, (clocks.unix)())?;
         let server = common.identity(own, &settings.key_file_pass, Role::Server)?;
         let client = common.client_identity(&files)?.unwrap_or(server.clone());
         if (settings.port != 0 || settings.http) && !server.may_be_server {
@@ -96,7 +116,7 @@ impl Contexts {
         let acceptor = common.acceptor(&server)?;
         let sessions = settings
             .session_caching
-            .then(|| Sessions::new(settings).map(Arc::new));
+            .then(|| Sessions::new(settings, clocks.steady).map(Arc::new));
         let mut expiries = vec![("server", server.expiry)];
         expiries.extend(files.client.as_ref().map(|_| ("client", client.expiry)));
         let ca_expiry = server.ca_expiry.or_else(|| common.trust.last_expiry());
@@ -113,6 +133,7 @@ impl Contexts {
             expiries,
             settings: settings.clone(),
             files,
+            clocks,
         })
     }
 }
@@ -149,7 +170,7 @@ impl Acceptor {
 
 /// Begins the sessions of outgoing connections.
 #[derive(Clone, Debug)]
-pub(crate) struct Connector {
+pub struct Connector {
     config: Arc<ClientConfig>,
     /// The name that replaces the host.
     name: Option<ServerName<'static>>,
@@ -160,9 +181,9 @@ impl Connector {
     ///
     /// # Errors
     /// The message for the user.
-    pub(crate) fn load(settings: &Tls) -> Result<Connector, String> {
+    pub fn load(settings: &Tls, now: UnixMillis) -> Result<Connector, String> {
         let files = Files::read(settings)?;
-        let common = Common::new(settings, &files.authorities, true)?;
+        let common = Common::new(settings, &files.authorities, true, now)?;
         common.connector(common.client_identity(&files)?)
     }
 
@@ -170,7 +191,7 @@ impl Connector {
     ///
     /// # Errors
     /// The system has no random numbers.
-    pub(crate) fn session(&self, host: &str) -> io::Result<Box<Session>> {
+    pub fn session(&self, host: &str) -> io::Result<Box<Session>> {
         let name = self
             .name
             .clone()
@@ -187,10 +208,16 @@ struct Common<'s> {
     provider: Arc<CryptoProvider>,
     versions: Vec<&'static SupportedProtocolVersion>,
     trust: Arc<Trust>,
+    now: UnixMillis,
 }
 
 impl<'s> Common<'s> {
-    fn new(settings: &'s Tls, authorities: &[File], needs_trust: bool) -> Result<Self, String> {
+    fn new(
+        settings: &'s Tls,
+        authorities: &[File],
+        needs_trust: bool,
+        now: UnixMillis,
+    ) -> Result<Self, String> {
         if needs_trust && authorities.is_empty() {
             return Err(settings.ca_cert_dir.as_ref().map_or(NO_CA.to_owned(), |folder| {
                 format!("Failed to load CA certificates: {folder}: no file is named by its hash. Run: openssl rehash {folder}")
@@ -208,6 +235,7 @@ impl<'s> Common<'s> {
             provider,
             versions,
             trust: Arc::new(trust),
+            now,
         })
     }
 
@@ -217,7 +245,14 @@ impl<'s> Common<'s> {
         password: &Option<Text>,
         role: Role,
     ) -> Result<Identity, String> {
-        Identity::load(files, password.as_ref(), &self.provider, &self.trust, role)
+        Identity::load(
+            files,
+            password.as_ref(),
+            &self.provider,
+            &self.trust,
+            role,
+            self.now,
+        )
     }
 
     fn client_identity(&self, files: &Files) -> Result<Option<Identity>, String> {

@@ -11,8 +11,8 @@ use rustls::sign::{CertifiedKey, SingleCertAndKey};
 use super::files::{File, Pair};
 use super::trust::Trust;
 use super::x509::{self, Certificate, Role};
-use crate::core::clock::unix_now;
 use config::value::Text;
+use engine::time::UnixMillis;
 
 const UNSUPPORTED_KEY: &str = "supported keys are RSA with 2048 to 8192 bits, P-256, P-384, P-521 and Ed25519. Have a certificate \
                                issued for a new key: openssl genpkey -algorithm EC -pkeyopt ec_paramgen_curve:P-256 -out new.key";
@@ -42,9 +42,10 @@ impl Identity {
         provider: &CryptoProvider,
         trust: &Trust,
         role: Role,
+        now: UnixMillis,
     ) -> Result<Identity, String> {
         let chain = files.chain.certificates()?;
-        let (leaf, others, now) = (&chain[0], &chain[1..], unix_now().seconds());
+        let (leaf, others, now) = (&chain[0], &chain[1..], now.seconds());
         let public_key = leaf
             .key()
             .ok_or_else(|| files.chain.failure(UNSUPPORTED_KEY))?;

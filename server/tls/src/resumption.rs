@@ -13,8 +13,8 @@ use rustls::ServerConfig;
 use rustls::crypto::aws_lc_rs::Ticketer;
 use rustls::server::{NoServerSessionStorage, ProducesTickets, StoresServerSessions};
 
-use crate::core::clock::steady_now;
 use config::topic::tls::Tls;
+use engine::time::SteadyMillis;
 
 /// Lets a connection resume and store a session. Without one, it is always a full handshake.
 pub(super) fn configure(config: &mut ServerConfig, session: Option<Arc<Resumable>>) {
@@ -36,6 +36,7 @@ pub(super) struct Sessions {
     /// Largest number of sessions in the cache; 0 for no limit.
     size: u32,
     cache: Mutex<Cache>,
+    now: fn() -> SteadyMillis,
 }
 
 #[derive(Debug, Default)]
@@ -46,14 +47,21 @@ struct Cache {
 }
 
 impl Sessions {
-    pub(super) fn new(settings: &Tls) -> Result<Self, rustls::Error> {
+    pub(super) fn new(settings: &Tls, now: fn() -> SteadyMillis) -> Result<Self, rustls::Error> {
         let keys = Ticketer::new()?;
         Ok(Sessions {
             lifetime: settings.session_cache_timeout.min(keys.lifetime()),
             size: settings.session_cache_size,
             cache: Mutex::default(),
             keys,
+            now,
         })
+    }
+
+    fn unless_expired<'d>(&self, dated: &'d [u8]) -> Option<(i64, &'d [u8])> {
+        let (end, session) = dated.split_first_chunk()?;
+        let end = i64::from_be_bytes(*end);
+        ((self.now)().0 < end).then_some((end, session))
     }
 
     /// Begins the session of a new connection.
@@ -77,7 +85,8 @@ pub(super) struct Resumable {
 
 impl Resumable {
     pub(super) fn end_within(&self, seconds: i64) {
-        self.end.fetch_min(steady_now().0 + seconds * 1000, Relaxed);
+        self.end
+            .fetch_min((self.all.now)().0 + seconds * 1000, Relaxed);
     }
 
     fn dated(&self, session: &[u8]) -> Vec<u8> {
@@ -86,16 +95,10 @@ impl Resumable {
 
     /// Continues a stored session. New tickets inherit its end.
     fn resume(&self, dated: &[u8]) -> Option<Vec<u8>> {
-        let (end, session) = unless_expired(dated)?;
+        let (end, session) = self.all.unless_expired(dated)?;
         self.end.fetch_min(end, Relaxed);
         Some(session.to_vec())
     }
-}
-
-fn unless_expired(dated: &[u8]) -> Option<(i64, &[u8])> {
-    let (end, session) = dated.split_first_chunk()?;
-    let end = i64::from_be_bytes(*end);
-    (steady_now().0 < end).then_some((end, session))
 }
 
 impl ProducesTickets for Resumable {
@@ -104,7 +107,7 @@ impl ProducesTickets for Resumable {
     }
 
     fn lifetime(&self) -> u32 {
-        let millis = self.end.load(Relaxed) - steady_now().0;
+        let millis = self.end.load(Relaxed) - (self.all.now)().0;
         u32::try_from(millis).unwrap_or(0).div_ceil(1000)
     }
 
@@ -124,7 +127,7 @@ impl StoresServerSessions for Resumable {
             && (order.len() == self.all.size as usize
                 || by_id
                     .get(oldest)
-                    .and_then(|it| unless_expired(it))
+                    .and_then(|it| self.all.unless_expired(it))
                     .is_none())
         {
             by_id.remove(oldest);
@@ -154,12 +157,12 @@ mod tests {
 
     /// Sessions with the IDs 0 to 2 in their cache.
     fn sessions(session_cache_size: u32, session_cache_timeout: u32) -> Arc<Resumable> {
-        let sessions = Sessions::new(&Tls {
+        let settings = Tls {
             session_cache_size,
             session_cache_timeout,
             ..Tls::default()
-        })
-        .unwrap();
+        };
+        let sessions = Sessions::new(&settings, || SteadyMillis(1000)).unwrap();
         let sessions = Arc::new(sessions).begin();
         (0..3).for_each(|id| assert!(sessions.put(vec![id], vec![id])));
         sessions
