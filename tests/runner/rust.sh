@@ -134,7 +134,7 @@ many_seeds_steps() {
 # Each step takes a few minutes. The build is not optimized, so that overflows and debug assertions fail.
 fuzz_steps() {
     local run=(timeout 3600 cargo test --workspace)
-    step "fuzzing of memcached" env PROPTEST_CASES=1000000 "${run[@]}" --lib memcached::fuzz
+    step "fuzzing of memcached" env PROPTEST_CASES=1000000 timeout 3600 cargo test -p darter-memcached --lib fuzz::
     step "fuzzing of JSON" env PROPTEST_CASES=500000 "${run[@]}" --lib json::fuzz
     step "fuzzing of the journal" env FUZZ_ITERATIONS=1000000 "${run[@]}" --lib no_damage_makes
     step "fuzzing of the tier's records" env PROPTEST_CASES=3000000 "${run[@]}" --lib tier::record

@@ -7,28 +7,18 @@
 //! Between the two ends of its codec, a connection is an ordinary client. So limits, permissions, pauses, the order among cores and
 //! held replies need no code here, and other clients pay one test for each read and each send.
 
-pub(crate) mod codec;
-pub(crate) mod commands;
-#[cfg(test)]
-mod fuzz;
-mod item;
-mod operations;
-mod request;
-mod stats;
+pub(crate) mod flush;
 
 use engine::resp::outgoing::Outgoing;
+use memcached::Codec;
 use runtime::net::{ConnId, PeerAddr};
 
 use crate::core::ServerCore;
 use crate::core::modules::Module;
-use codec::Codec;
-
-/// The version of memcached whose protocol this is. Clients choose features by it.
-const VERSION: &str = "1.6.18";
 
 /// Runs a delayed `flush_all`.
 pub(crate) const MODULE: Module = Module {
-    periodic: commands::flush_if_due,
+    periodic: flush::flush_if_due,
     ..Module::IDLE
 };
 

@@ -207,7 +207,7 @@ pub struct Connection {
     /// Set for a client of `plain-port`, and for a link that carries commands of such clients.
     pub(crate) forwarding: ClientForwarding,
     /// Set for a client of `memcached-port`.
-    pub(crate) memcached: Option<Box<crate::memcached::codec::Codec>>,
+    pub(crate) memcached: Option<Box<memcached::Codec>>,
 }
 
 impl Connection {

@@ -65,7 +65,7 @@ enum Awaited {
 
 /// The state of one connection.
 #[derive(Debug, Default)]
-pub(crate) struct Codec {
+pub struct Codec {
     /// The beginning of a request.
     partial: Vec<u8>,
     awaited: Awaited,
@@ -84,7 +84,8 @@ struct Translation<'a> {
 }
 
 impl Codec {
-    pub(super) fn new(needs_login: bool) -> Self {
+    /// Creates the codec of a new connection. With `needs_login`, the client must log in first.
+    pub fn new(needs_login: bool) -> Self {
         Codec {
             needs_login,
             ..Codec::default()
@@ -92,12 +93,12 @@ impl Codec {
     }
 
     /// Memory of the buffers in bytes.
-    pub(crate) fn memory(&self) -> usize {
+    pub fn memory(&self) -> usize {
         self.partial.capacity() + self.expected.capacity() * size_of::<Expected>()
     }
 
     /// Returns whole commands for the requests that these bytes complete.
-    pub(crate) fn translate_requests(&mut self, bytes: &[u8], largest_item: usize) -> Vec<u8> {
+    pub fn translate_requests(&mut self, bytes: &[u8], largest_item: usize) -> Vec<u8> {
         let mut partial = std::mem::take(&mut self.partial);
         if !partial.is_empty() {
             partial.extend_from_slice(bytes);
@@ -128,7 +129,7 @@ impl Codec {
     }
 
     /// Appends memcached's form of whole replies to `out`.
-    pub(crate) fn translate_replies(&mut self, mut replies: &[u8], out: &mut Vec<u8>) {
+    pub fn translate_replies(&mut self, mut replies: &[u8], out: &mut Vec<u8>) {
         while let Some((reply, rest)) =
             element_len(replies).and_then(|length| replies.split_at_checked(length))
         {

@@ -6,21 +6,17 @@ use engine::command::error::CommandError;
 use engine::command::flags::{Acl, Flags};
 use engine::command::keys::{KeyFlags, KeySpec};
 use engine::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Run};
-use engine::order::ShardId;
 use engine::resp::reply::ReplyWriter;
 use engine::shard::DbIndex;
 use engine::shard::context::ShardContext;
+use engine::time::UnixMillis;
 
 use super::item::expiry;
 use super::operations::Execution;
 use super::request::{BAD_LINE, BAD_TIME, Operation, Request, number};
-use crate::commands::call::{Answered, Call, Handler};
-use crate::core::ServerCore;
-use crate::core::own_units::own_command;
-use acl::check::may_run;
-use engine::command::listing::listed;
 
-pub(crate) const FAMILY: &[&Command] = &[&READ, &CHANGE, &STORE, &FLUSH];
+/// The rows of the commands that run on shards.
+pub const FAMILY: &[&Command] = &[&READ, &CHANGE, &STORE];
 
 const LINE: Argument = Argument::new("line", ArgumentKind::String);
 
@@ -76,20 +72,6 @@ const STORE: Command = Command {
     run: Run::OneShard(|context, args, reply| run("mc.store", context, args, reply)),
     ..CHANGE
 };
-const FLUSH: Command = Command {
-    name: "mc.flush",
-    arity: Arity::Exactly(2),
-    flags: CHANGE.flags.union(Flags::NO_MULTI),
-    acl: Acl::KEYSPACE.union(Acl::DANGEROUS),
-    keys: &[],
-    docs: docs(
-        "Empties database 0, at once or after a delay",
-        &[Argument::new("delay", ArgumentKind::Integer)],
-    ),
-    run: Run::Session(&Handler(flush)),
-    ..READ
-};
-
 /// Name of the command that runs a request.
 pub(super) fn command_for(request: &Request<'_>) -> &'static str {
     match request.operation {
@@ -129,58 +111,11 @@ fn run(
     .run(data, largest)
 }
 
-/// A later `flush_all` replaces a delayed one.
-fn flush(
-    call: &mut Call<'_>,
-    args: &Args<'_>,
-    reply: &mut ReplyWriter<'_>,
-) -> Result<Answered, CommandError> {
-    let (context, waiting) = (&mut call.core.context, call.waiting);
-    let at = expiry(
-        number(args.at(1), BAD_TIME).map_err(CommandError::new)?,
-        context.now,
-    )
-    .filter(|at| *at > context.now);
-    let unit = own_command("flushdb", DbIndex(0), &[b"ASYNC"]);
-    if listed(b"flushdb").is_none_or(|id| {
-        may_run(
-            call.connection.login.user(),
-            unit.db,
-            id,
-            &unit.args.as_args(),
-        )
-        .is_err()
-    }) {
-        return Err(CommandError::new("CLIENT_ERROR flush_all not allowed"));
-    }
-    *context.process.delayed_flush.lock() = at;
-    if at.is_some() {
-        reply.ok();
-        return Ok(Answered::Now);
-    }
-    context.run_as_one(vec![unit], None, move |core, _| core.reply_ok(waiting));
-    Ok(Answered::Later)
-}
-
-pub(super) fn flush_if_due(core: &mut ServerCore) {
-    let context = &mut core.context;
-    if context.me() != ShardId(0) || core.sessions.pause.what(context.steady).is_some() {
-        return;
-    }
-    let due = context
-        .process
-        .delayed_flush
-        .lock()
-        .take_if(|at| *at <= context.now);
-    match (due, context.process.replication.following.is_replica()) {
-        (None, _) => {}
-        (Some(_), true) => {
-            tracing::warn!("A delayed flush_all is dropped, as this server is a replica now")
-        }
-        (Some(_), false) => context.run_as_one(
-            vec![own_command("flushdb", DbIndex(0), &[b"ASYNC"])],
-            None,
-            |_, _| (),
-        ),
-    }
+/// Reads the argument of MC.FLUSH, and returns the time at which it is due; None means at once.
+///
+/// # Errors
+/// The delay is no number.
+pub fn flush_time(delay: &[u8], now: UnixMillis) -> Result<Option<UnixMillis>, CommandError> {
+    let delay = number(delay, BAD_TIME).map_err(CommandError::new)?;
+    Ok(expiry(delay, now).filter(|at| *at > now))
 }
