@@ -37,13 +37,13 @@ use crate::pubsub::directory::Directory;
 use crate::replication::state::ReplicationState;
 use crate::scripting::busy::Busy;
 use crate::scripting::cache::ScriptCache;
-use crate::scripting::library::Libraries;
-use crate::scripting::random::ScriptRandom;
 use crate::sessions::balance::Balance;
 use crate::sessions::client_memory::SharedClientSizes;
 use crate::snapshot::loading::Loading;
 use crate::snapshot::saves::Saves;
 use crate::tracking::shared::SharedTracking;
+use lua::Libraries;
+use lua::ScriptRandom;
 
 /// Wakes a core that sleeps.
 pub type WakeCore = &'static (dyn Fn(ShardId) + Send + Sync);

@@ -26,13 +26,13 @@ use crate::core::context::CoreContext;
 use crate::core::process::Process;
 use crate::log::shipping::ask_all_and_merge_log;
 use crate::scripting::cache::Retention;
-use crate::scripting::script::Sha;
 use crate::sessions::Connection;
 use crate::sessions::database_number::database_number;
 use crate::sessions::gates::{Candidate, Gate, Stop, When};
 use crate::sessions::transaction::watch::end_watch;
 use crate::sessions::users::{admit_command, note_wrong_password};
 use engine::command::listing::{is_script, listed};
+use lua::Sha;
 
 /// FORWARD request [argument ..]; see [`super::wire`].
 pub(crate) const FORWARD: Command = Command {

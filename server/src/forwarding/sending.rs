@@ -21,8 +21,8 @@ use crate::core::ServerCore;
 use crate::core::context::CoreContext;
 use crate::core::output::Output;
 use crate::peers::links::{Owner, PeerId, Route};
-use crate::scripting::script::Sha;
 use crate::sessions::{Connection, Hold};
+use lua::Sha;
 
 /// Time in which a new link has to be greeted.
 pub(super) const OPENING: Duration = Duration::from_secs(3);

@@ -102,7 +102,7 @@ pub(crate) const BUDGETS: &[Budget] = &[
     Budget {
         name: "lua",
         used: |it| it.sum.gauges.lua_bytes,
-        limit: |it| u64::from(it.process.cores) * crate::scripting::MAX_LUA_BYTES as u64,
+        limit: |it| u64::from(it.process.cores) * lua::MAX_MACHINE_BYTES as u64,
     },
     Budget {
         name: "tracking",

@@ -9,8 +9,8 @@ use std::collections::HashMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use super::script::{Script, Sha};
 use config::Settings;
+use lua::{Script, Sha};
 
 /// Budget of evictable scripts. A generation adds a quarter of it, and its uses are in no exact
 /// order. So the most recent half always stays: 500 scripts, as in Redis.

@@ -11,7 +11,6 @@
 //! If it accesses other keys, all its changes are rolled back and it runs again under all locks. That run records which
 //! arguments are keys, see [`super::learned_keys`].
 
-use super::call_context::Pause;
 use super::core_state::CoreScripts;
 use super::pool::{Called, Step, SuspendedScript};
 use super::trace_report::publish_script_traces;
@@ -33,6 +32,7 @@ use engine::resp::reply::ReplyWriter;
 use engine::resp::reply_bound::ReplyBound;
 use engine::shard::context::{Caller, UserTicket};
 use engine::time::UnixMillis;
+use lua::Pause;
 use runtime::net::ConnId;
 use std::collections::{HashMap, VecDeque};
 use std::time::{Duration, Instant};

@@ -3,8 +3,8 @@
 use engine::command::args::Args;
 use engine::command::table::{CommandId, table};
 
-use super::script::{Script, ScriptFlags, Sha};
 use crate::core::process::Process;
+use lua::{Script, ScriptFlags, Sha};
 
 /// True for EVALSHA and EVALSHA_RO, which name a cached script.
 pub(super) fn names_script(command: CommandId) -> bool {

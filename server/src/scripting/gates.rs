@@ -1,7 +1,6 @@
 //! Gate that refuses commands while a slow script runs, and the gates for commands that scripts call.
 
-use super::call_context::CallContext;
-use super::script::ScriptFlags;
+use super::host::RunContext;
 use crate::core::eviction::OUT_OF_MEMORY;
 use crate::replication::refusals::NO_WRITES;
 use crate::sessions::gates::flags::WRITES;
@@ -14,6 +13,8 @@ use engine::command::flags::Flags;
 use engine::command::listing::is_script;
 use engine::command::spec::Command;
 use engine::command::table::CommandId;
+use engine::order::script::ScriptShard;
+use lua::ScriptFlags;
 
 /// Refuses most commands while a script runs that has exceeded `busy-reply-threshold`.
 pub(crate) const SLOW_SCRIPT: Gate = Gate {
@@ -35,8 +36,9 @@ fn awaits_script(client: &Connection) -> bool {
 }
 
 /// A command that a script is about to call.
-pub(crate) struct ScriptCall<'a> {
-    pub(super) context: &'a CallContext,
+pub(crate) struct ScriptCall<'a, 's> {
+    pub(super) context: &'a RunContext,
+    pub(super) shard: Option<&'a ScriptShard<'s>>,
     pub(super) command: CommandId,
     pub(super) row: &'static Command,
     pub(super) args: Args<'a>,
@@ -52,7 +54,7 @@ fn refuse(error: CommandError) -> Result<(), Box<Refusal>> {
 
 /// Refuses commands that scripts can't call.
 #[inline]
-pub(crate) fn callable(call: &ScriptCall<'_>) -> Result<(), Box<Refusal>> {
+pub(crate) fn callable(call: &ScriptCall<'_, '_>) -> Result<(), Box<Refusal>> {
     match call.row.flags.contains(Flags::NOSCRIPT) && !call.context.calls_all {
         true => refuse(CommandError::new(
             "ERR This Redis command is not allowed from script",
@@ -63,7 +65,7 @@ pub(crate) fn callable(call: &ScriptCall<'_>) -> Result<(), Box<Refusal>> {
 
 /// Refuses XREAD and XREADGROUP with the option BLOCK.
 #[inline]
-pub(crate) fn without_block(call: &ScriptCall<'_>) -> Result<(), Box<Refusal>> {
+pub(crate) fn without_block(call: &ScriptCall<'_, '_>) -> Result<(), Box<Refusal>> {
     if !matches!(call.row.name, "xread" | "xreadgroup") || !has_block(&call.args) {
         return Ok(());
     }
@@ -91,7 +93,7 @@ fn has_block(args: &Args<'_>) -> bool {
 
 /// Refuses reads of stale data.
 #[inline]
-pub(crate) fn fresh_data(call: &ScriptCall<'_>) -> Result<(), Box<Refusal>> {
+pub(crate) fn fresh_data(call: &ScriptCall<'_, '_>) -> Result<(), Box<Refusal>> {
     let is_stale = call.context.restrictions.is_stale;
     match is_stale && !call.row.flags.contains(Flags::STALE) {
         true => refuse(CommandError::new(
@@ -103,14 +105,14 @@ pub(crate) fn fresh_data(call: &ScriptCall<'_>) -> Result<(), Box<Refusal>> {
 
 /// Refuses commands that the user of the script may not run.
 #[inline]
-pub(crate) fn permission(call: &ScriptCall<'_>) -> Result<(), Box<Refusal>> {
+pub(crate) fn permission(call: &ScriptCall<'_, '_>) -> Result<(), Box<Refusal>> {
     let permissions = &call.context.permissions;
     permissions.admit(call.context.db, call.command, &call.args)
 }
 
 /// Refuses writes of read-only scripts.
 #[inline]
-pub(crate) fn write_permission(call: &ScriptCall<'_>) -> Result<(), Box<Refusal>> {
+pub(crate) fn write_permission(call: &ScriptCall<'_, '_>) -> Result<(), Box<Refusal>> {
     match call.context.is_read_only && call.row.flags.intersects(WRITES) {
         true => refuse(CommandError::new(
             "ERR Write commands are not allowed from read-only scripts.",
@@ -121,7 +123,7 @@ pub(crate) fn write_permission(call: &ScriptCall<'_>) -> Result<(), Box<Refusal>
 
 /// Refuses writes on a read-only replica.
 #[inline]
-pub(crate) fn primary(call: &ScriptCall<'_>) -> Result<(), Box<Refusal>> {
+pub(crate) fn primary(call: &ScriptCall<'_, '_>) -> Result<(), Box<Refusal>> {
     match call.writes() && call.context.restrictions.is_on_replica {
         true => refuse(CommandError::new(NO_WRITES)),
         false => Ok(()),
@@ -131,7 +133,7 @@ pub(crate) fn primary(call: &ScriptCall<'_>) -> Result<(), Box<Refusal>> {
 /// Refuses the first write if it would not be durable, or if too few replicas would receive it. Later writes are allowed, so
 /// that a script never stops halfway.
 #[inline]
-pub(crate) fn durable(call: &ScriptCall<'_>) -> Result<(), Box<Refusal>> {
+pub(crate) fn durable(call: &ScriptCall<'_, '_>) -> Result<(), Box<Refusal>> {
     match &call.context.restrictions.no_writes {
         Some(refusal) if call.is_first_write() => refuse(refusal.clone()),
         _ => Ok(()),
@@ -140,7 +142,7 @@ pub(crate) fn durable(call: &ScriptCall<'_>) -> Result<(), Box<Refusal>> {
 
 /// Refuses the first write if it needs memory and there is none.
 #[inline]
-pub(crate) fn memory(call: &ScriptCall<'_>) -> Result<(), Box<Refusal>> {
+pub(crate) fn memory(call: &ScriptCall<'_, '_>) -> Result<(), Box<Refusal>> {
     let is_refused = call.context.restrictions.is_out_of_memory
         && call.is_first_write()
         && call.row.flags.contains(Flags::DENYOOM)
@@ -153,18 +155,15 @@ pub(crate) fn memory(call: &ScriptCall<'_>) -> Result<(), Box<Refusal>> {
 
 /// Refuses commands on keys that this node of a cluster does not serve.
 #[inline]
-pub(crate) fn local_keys(call: &ScriptCall<'_>) -> Result<(), Box<Refusal>> {
+pub(crate) fn local_keys(call: &ScriptCall<'_, '_>) -> Result<(), Box<Refusal>> {
     let Some(slots) = &call.context.restrictions.slots else {
         return Ok(());
     };
-    // SAFETY: a script is running, so the pointer is null or that of its current time slice. The core lends the shard until
-    // the script yields.
-    let script_shard = unsafe { call.context.script_shard.as_ref() };
-    let admitted = slots.admit(call.command, &call.args, script_shard);
+    let admitted = slots.admit(call.command, &call.args, call.shard);
     admitted.or_else(refuse)
 }
 
-impl ScriptCall<'_> {
+impl ScriptCall<'_, '_> {
     pub(super) fn writes(&self) -> bool {
         self.row.flags.contains(Flags::WRITE)
     }

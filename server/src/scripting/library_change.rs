@@ -11,8 +11,8 @@ use engine::command::error::{CommandError, printed};
 use engine::command::table::{CommandId, table};
 use persistence::rdb::functions_payload;
 
-use super::library::{Libraries, Library, Restore};
 use super::pool::read_library;
+use lua::{Libraries, Library, Restore};
 
 /// A parsed change that can be applied.
 pub enum LibraryChange {

@@ -1,4 +1,4 @@
-//! Lua scripts and functions.
+//! Scripts and functions on the cores. Lua itself is in the crate `lua`.
 //!
 //! ```text
 //!   EVAL, FCALL ──> finds the script or library ──> Lua machine of this core ──> reply
@@ -10,41 +10,22 @@
 //! engine decides which keys it may access (`engine::order::program`). Each core has a pool of Lua machines, which grows when a
 //! script starts while others are suspended. The cache of scripts and the libraries are shared by all cores.
 
-mod api;
 pub mod busy;
 pub mod cache;
-pub mod call_context;
 pub(crate) mod client_state;
-mod context_ptr;
 pub(crate) mod core_state;
 pub(crate) mod cross_shard;
 pub mod declared;
 pub(crate) mod gates;
-mod heap;
-mod interpreter;
+mod host;
 pub mod learned_keys;
-mod libraries;
-pub mod library;
 pub mod library_change;
 pub(crate) mod library_changes;
-mod loading;
-mod lua_ref;
-mod machine;
-mod names;
 mod permissions;
 pub mod pool;
-pub mod random;
 pub mod restrictions;
-pub mod running;
-pub mod script;
-mod stack;
-mod standard;
-mod to_lua;
-mod to_reply;
 pub(crate) mod trace_report;
 pub mod traces;
-
-pub(crate) use heap::LIMIT as MAX_LUA_BYTES;
 
 use crate::core::modules::Module;
 

@@ -16,7 +16,7 @@ use acl::users::Users;
 
 /// Permissions of a script.
 #[derive(Default)]
-pub enum Permissions {
+pub(super) enum Permissions {
     /// Unrestricted, for example for scripts replayed from the log.
     #[default]
     Unrestricted,

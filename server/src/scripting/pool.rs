@@ -11,7 +11,6 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
-use corosensei::stack::DefaultStack;
 use engine::command::args::{Args, OwnedArgs};
 use engine::command::error::CommandError;
 use engine::command::table::{CommandId, table};
@@ -20,24 +19,22 @@ use engine::order::script::{Needs, ScriptResult, ScriptRunner, ScriptShard, Star
 use engine::resp::reply::{Protocol, ReplyWriter};
 use engine::shard::DbIndex;
 use engine::shard::eviction::Room;
+use lua::{
+    Entry, Invocation, Library, LuaRef, Machine, Pause, Running, Script, ScriptFlags, Sha, Turn,
+};
 
 use super::busy::RunningFunction;
 use super::cache::Retention;
-use super::call_context::{CallContext, Pause};
 use super::declared::{names_function, names_script};
+use super::host::{RunContext, environment, uptime};
 use super::learned_keys::{KeyRecorder, LearnedKeys};
-use super::library::{Library, Named};
-use super::machine::Machine;
 use super::permissions::Permissions;
 use super::restrictions::Restrictions;
-use super::running::{Running, Turn, new_stack};
-use super::script::{Script, ScriptFlags, Sha};
 use super::traces::Traces;
 use crate::cluster::routing::LocalView;
 use crate::cluster::script_slots::ScriptSlots;
 use crate::core::process::Process;
 use crate::scripting::busy::Origin;
-use crate::scripting::lua_ref::LuaRef;
 use acl::users::Users;
 use config::Settings;
 
@@ -58,11 +55,12 @@ const KILLED: &str = "ERR Script killed by user with SCRIPT KILL...";
 pub struct Pool {
     process: Arc<Process>,
     core: u16,
-    idle: Vec<(Machine, DefaultStack)>,
+    /// Each machine has an empty record, whose buffers its next run reuses.
+    idle: Vec<(Machine, Traces)>,
     /// Minimum number of idle machines since the last call of `release_unused`.
     least_idle: usize,
     /// The script that the engine runs on this core's shard, while it is suspended.
-    paused: Option<(Running, Sha)>,
+    paused: Option<SuspendedScript>,
     /// Locks that scripts need beyond their declared keys, learned from earlier runs. Cleared with the script cache.
     learned: HashMap<Sha, LearnedKeys, foldhash::fast::RandomState>,
     generation: u64,
@@ -97,6 +95,7 @@ pub enum Step {
 /// A suspended script.
 pub struct SuspendedScript {
     running: Running,
+    context: Box<RunContext>,
     sha: Sha,
     /// Reason for which the script yielded.
     pub pause: Pause,
@@ -207,61 +206,55 @@ impl Pool {
 
     /// Starts a script with access to this shard.
     pub fn begin(&mut self, start: Start<'_>, script_shard: &mut ScriptShard<'_>) -> Step {
-        match self.try_begin(start, script_shard) {
-            Ok((turn, sha)) => self.step(turn, sha),
-            Err(error) => Step::Ended(error_reply(&error)),
-        }
+        self.try_begin(start, script_shard)
+            .unwrap_or_else(|error| Step::Ended(error_reply(&error)))
     }
 
     /// Resumes a suspended script, with the reply of its command if it waited for one.
     pub fn go_on(
         &mut self,
-        mut waits: SuspendedScript,
+        waits: SuspendedScript,
         reply: Option<&[u8]>,
         script_shard: &mut ScriptShard<'_>,
     ) -> Step {
-        // A script whose time slice has ended may be in the middle of writing to this buffer.
-        if let (Some(reply), Pause::Command(_)) = (reply, waits.pause) {
-            let mut context = waits.running.context();
-            context.reply.clear();
-            context.reply.extend_from_slice(reply);
+        let (mut context, reply) = (waits.context, reply.unwrap_or_default());
+        if self.process.busy.is_to_end(self.core) && !context.has_written {
+            let machine = waits.running.end(KILLED, &mut context.host(None));
+            return self.end(machine, context.traces);
         }
-        if self.process.busy.is_to_end(self.core) && !waits.running.context().has_written {
-            let (machine, stack) = waits.running.end(KILLED);
-            return self.end(machine, stack);
+        if let Pause::Command(command) = waits.pause {
+            context.traces.called(command, reply);
         }
-        let turn = waits.running.go_on(script_shard);
-        self.step(turn, waits.sha)
+        let turn = waits
+            .running
+            .go_on(reply, &mut context.host(Some(script_shard)));
+        self.step(turn, context, waits.sha)
     }
 
-    fn step(&mut self, turn: Turn, sha: Sha) -> Step {
+    fn step(&mut self, turn: Turn, mut context: Box<RunContext>, sha: Sha) -> Step {
         match turn {
-            Turn::Ended(mut machine, stack) => {
-                if let Some(seen) = machine.context().key_recorder.take() {
+            Turn::Ended(machine) => {
+                if let Some(seen) = context.key_recorder {
                     self.learned.entry(sha).or_default().learn(seen);
                 }
-                self.end(machine, stack)
+                self.end(machine, context.traces)
             }
-            Turn::Paused(mut running, pause) => {
+            Turn::Paused(running, pause) => {
                 // A script yields for several reasons. It counts as slow when its total time exceeds the threshold.
-                let busy_threshold = self.busy_threshold();
-                let is_long = |context: &CallContext| {
-                    busy_threshold
-                        .is_some_and(|busy_threshold| context.began.elapsed() >= busy_threshold)
-                };
-                if is_long(&running.context()) {
-                    running.context().time = None;
-                    let (origin, has_written) =
-                        (running.context().origin, running.context().has_written);
-                    if self.process.busy.show(self.core, origin, has_written) {
-                        log_slow_script(&running.context(), sha);
+                let threshold = self.busy_threshold();
+                if threshold.is_some_and(|threshold| context.elapsed() >= threshold) {
+                    context.time = None;
+                    let busy = &self.process.busy;
+                    if busy.show(self.core, context.origin, context.has_written) {
+                        log_slow_script(&context, sha);
                     }
-                    if let Some(running) = running.context().command.take() {
-                        self.process.busy.set_running(Some(running));
+                    if let Some(running) = context.command.take() {
+                        busy.set_running(Some(running));
                     }
                 }
                 Step::Suspended(SuspendedScript {
                     running,
+                    context,
                     sha,
                     pause,
                 })
@@ -269,52 +262,53 @@ impl Pool {
         }
     }
 
-    fn end(&mut self, mut machine: Machine, stack: DefaultStack) -> Step {
+    fn end(&mut self, mut machine: Machine, mut traces: Traces) -> Step {
         self.process.busy.clear(self.core);
         let reply = machine.take_reply();
-        self.traces.append(&mut machine.context().traces);
-        self.keep(machine, stack);
+        self.traces.append(&mut traces);
+        self.keep(machine, traces);
         Step::Ended(reply)
     }
 
-    fn keep(&mut self, machine: Machine, stack: DefaultStack) {
+    fn keep(&mut self, machine: Machine, traces: Traces) {
         let is_fit = machine.generation() == self.process.scripts.generation()
             && machine.used_memory() <= KEPT_BYTES;
         if is_fit {
-            self.idle.push((machine, stack));
+            self.idle.push((machine, traces));
         }
     }
 
     /// Terminates a script that has lost its access to the shard.
     pub fn abandon(&mut self, waits: SuspendedScript) -> Step {
-        let (machine, stack) = waits.running.end(UNDONE);
-        self.end(machine, stack)
+        let mut context = waits.context;
+        let machine = waits.running.end(UNDONE, &mut context.host(None));
+        self.end(machine, context.traces)
     }
 
     /// Rolls back a script that needs more than its declared keys. It runs again under all locks.
     pub fn undo(&mut self, waits: SuspendedScript) {
         self.process.busy.clear(self.core);
-        let (mut machine, stack) = waits.running.end(UNDONE);
-        let mut context = machine.context();
+        let mut context = waits.context;
+        let machine = waits.running.end(UNDONE, &mut context.host(None));
         context.traces.clear();
         // The second run gets the same sequence of random numbers.
-        context.random.restore(context.random_before);
-        self.keep(machine, stack);
+        self.process.script_random.restore(context.random_before);
+        self.keep(machine, context.traces);
     }
 
     fn try_begin(
         &mut self,
         start: Start<'_>,
         script_shard: &mut ScriptShard<'_>,
-    ) -> Result<(Turn, Sha), CommandError> {
+    ) -> Result<Step, CommandError> {
         let wanted = Wanted::of(start)?;
         let permissions = Permissions::of(start.caller.user, &self.users)?;
-        let (mut machine, stack) = self.machine()?;
+        let (mut machine, traces) = self.machine()?;
         let found = self.find(&mut machine, &wanted, start);
         let (kept, flags) = match found {
             Ok(found) => found,
             Err(error) => {
-                self.keep(machine, stack);
+                self.keep(machine, traces);
                 return Err(error);
             }
         };
@@ -322,56 +316,48 @@ impl Pool {
         restrictions.is_out_of_memory =
             script_shard.shard().room() == Room::Exhausted && !self.process.loading.is_under_way();
         if let Err(error) = restrictions.admit(flags, wanted.is_read_only) {
-            self.keep(machine, stack);
+            self.keep(machine, traces);
             return Err(error);
         }
         let learns = script_shard.is_everything() && self.is_watched(wanted.sha);
-        let mut context = machine.context();
-        context.db = start.db;
-        context.protocol = Protocol::Resp2;
-        context.client_protocol = start.caller.protocol;
-        context.caller = start.caller;
-        context.permissions = permissions;
-        context.is_monitored = self.is_monitored;
-        context.flags = flags;
-        context.json = Default::default();
-        context.origin = wanted.origin();
-        context.command = wanted.shown(start.args);
-        context.calls_all = self.process.scripts_call_all.load(Ordering::Relaxed);
-        context.is_read_only = wanted.is_read_only || flags.contains(ScriptFlags::NO_WRITES);
-        context.restrictions = restrictions;
-        context.readers = Readers::ALL;
-        context.time = None;
-        context.random_before = context.random.state();
-        context.has_written = false;
-        context.ends = None;
-        context.words.assign(&start.args.skip(3));
-        context.key_recorder = learns.then(|| KeyRecorder::of(&context.words));
-        context.began = Instant::now();
-        context.turn_began = context.began;
-        context.busy_threshold = match script_shard.delays_other_cores() {
-            true => Some(LOAN),
-            false => self.busy_threshold(),
-        };
-        let Wanted {
-            sha,
-            function,
-            keys,
-            ..
-        } = wanted;
-        let turn = Running::begin(
-            machine,
-            stack,
-            script_shard,
-            move |machine| match function {
-                Some(name) => machine.run_function(kept, &name, keys),
-                None => machine.run_script(kept, sha, keys),
+        let words = start.args.skip(3);
+        let mut context = Box::new(RunContext {
+            db: start.db,
+            caller: start.caller,
+            permissions,
+            flags,
+            origin: wanted.origin(),
+            command: wanted.shown(start.args),
+            calls_all: self.process.scripts_call_all.load(Ordering::Relaxed),
+            is_read_only: wanted.is_read_only || flags.contains(ScriptFlags::NO_WRITES),
+            restrictions,
+            has_written: false,
+            time: None,
+            random_before: self.process.script_random.state(),
+            key_recorder: learns.then(|| KeyRecorder::of(&OwnedArgs::copy(&words))),
+            began: uptime(),
+            traces,
+            is_monitored: self.is_monitored,
+        });
+        let invocation = Invocation {
+            code: kept,
+            entry: wanted
+                .function
+                .map_or(Entry::Script(wanted.sha), Entry::Function),
+            words,
+            keys: wanted.keys,
+            protocol: start.caller.protocol,
+            now: context.began,
+            time_slice: match script_shard.delays_other_cores() {
+                true => Some(LOAN),
+                false => self.busy_threshold(),
             },
-        );
-        Ok((turn, sha))
+        };
+        let turn = Running::begin(machine, invocation, &mut context.host(Some(script_shard)));
+        Ok(self.step(turn, context, wanted.sha))
     }
 
-    fn machine(&mut self) -> Result<(Machine, DefaultStack), CommandError> {
+    fn machine(&mut self) -> Result<(Machine, Traces), CommandError> {
         const NO_MEMORY: CommandError = CommandError::new("ERR not enough memory");
         let generation = self.process.scripts.generation();
         if self
@@ -386,9 +372,8 @@ impl Pool {
         if let Some(idle) = idle {
             return Ok(idle);
         }
-        let (mut machine, stack) = Machine::new(generation).zip(new_stack()).ok_or(NO_MEMORY)?;
-        machine.context().random = self.process.script_random.clone();
-        Ok((machine, stack))
+        let machine = Machine::new(generation, environment(self.process.script_random.clone()));
+        Ok((machine.ok_or(NO_MEMORY)?, Traces::default()))
     }
 
     /// Returns the compiled function or script of a command, and its flags.
@@ -439,12 +424,12 @@ impl Pool {
     pub fn load(&mut self, text: &[u8], retention: Retention) -> Result<Sha, CommandError> {
         let sha = Sha::of(text);
         let script = Script::new(text)?;
-        let (mut machine, stack) = self.machine()?;
+        let (mut machine, traces) = self.machine()?;
         let compiled = match machine.compiled(sha) {
             Some(_) => Ok(()),
             None => compile(&mut machine, sha, &script).map(drop),
         };
-        self.keep(machine, stack);
+        self.keep(machine, traces);
         compiled?;
         self.process.scripts.add(sha, script, retention);
         Ok(sha)
@@ -476,12 +461,12 @@ impl Pool {
 }
 
 /// Logs a warning about a slow script.
-fn log_slow_script(context: &CallContext, sha: Sha) {
+fn log_slow_script(context: &RunContext, sha: Sha) {
     let (name, command) = match &context.command {
         Some(function) => (String::from_utf8_lossy(&function.name), "FUNCTION KILL"),
         None => (String::from_utf8_lossy(sha.as_bytes()), "SCRIPT KILL"),
     };
-    let millis = context.began.elapsed().as_millis();
+    let millis = context.elapsed().as_millis();
     tracing::warn!(
         "Slow script detected: {name} runs for {millis} milliseconds; {command} ends it"
     );
@@ -493,21 +478,9 @@ fn compile(machine: &mut Machine, sha: Sha, script: &Script) -> Result<LuaRef, C
     })
 }
 
-/// Compiles `source` and returns it as a library, without adding it. Uses a new Lua machine, so the code can't change those
-/// that run scripts.
+/// Compiles `source` and returns it as a library, without adding it.
 pub fn read_library(source: &[u8]) -> Result<Arc<Library>, CommandError> {
-    let mut machine = Machine::new(0).ok_or(CommandError::new("ERR not enough memory"))?;
-    library_on(&mut machine, source)
-}
-
-fn library_on(machine: &mut Machine, source: &[u8]) -> Result<Arc<Library>, CommandError> {
-    let named = Named::of(source)?;
-    let functions = machine.try_library(named.code(source));
-    let functions = functions.map_err(|why| CommandError::with(format!("ERR {why}")))?;
-    if functions.is_empty() {
-        return Err(CommandError::new("ERR No functions registered"));
-    }
-    Ok(Library::new(&named, source, functions))
+    Library::read(source, environment(Arc::default()))
 }
 
 const NO_FUNCTION: CommandError = CommandError::new("ERR Function not found");
@@ -604,13 +577,8 @@ impl ScriptRunner for Shared {
 
     fn go_on(&mut self, script_shard: &mut ScriptShard<'_>, out: &mut Vec<u8>) -> ScriptResult {
         let mut pool = self.0.borrow_mut();
-        let Some((running, sha)) = pool.paused.take() else {
+        let Some(waits) = pool.paused.take() else {
             return ScriptResult::Ended;
-        };
-        let waits = SuspendedScript {
-            running,
-            sha,
-            pause: Pause::Long,
         };
         if pool.process.busy.is_abandoned() {
             // The second run never begins: the end of the process has requested all locks before it.
@@ -623,13 +591,8 @@ impl ScriptRunner for Shared {
 
     fn cancel(&mut self) {
         let mut pool = self.0.borrow_mut();
-        if let Some((running, sha)) = pool.paused.take() {
-            let pause = Pause::Long;
-            pool.undo(SuspendedScript {
-                running,
-                sha,
-                pause,
-            });
+        if let Some(waits) = pool.paused.take() {
+            pool.undo(waits);
         }
     }
 }
@@ -644,7 +607,7 @@ impl Pool {
             }
             Step::Suspended(waits) if waits.pause == Pause::Long => {
                 debug_assert!(self.paused.is_none(), "a shard runs one script at a time");
-                self.paused = Some((waits.running, waits.sha));
+                self.paused = Some(waits);
                 ScriptResult::Pauses
             }
             Step::Suspended(waits) => {
@@ -672,13 +635,13 @@ pub struct Called {
 impl SuspendedScript {
     /// Takes the command that the script waits for.
     pub fn call(&mut self, command: CommandId) -> Called {
-        let mut context = self.running.context();
+        let call = self.running.take_call();
         Called {
             command,
-            args: std::mem::take(&mut context.words),
-            db: context.db,
-            protocol: context.protocol,
-            readers: context.readers,
+            args: call.words,
+            db: self.context.db,
+            protocol: call.protocol,
+            readers: call.readers,
         }
     }
 }

@@ -2,7 +2,6 @@
 
 use engine::command::error::CommandError;
 
-use super::script::ScriptFlags;
 use crate::cluster::script_slots::ScriptSlots;
 use crate::core::eviction::OUT_OF_MEMORY;
 use crate::core::process::Process;
@@ -11,6 +10,7 @@ use crate::replication::refusals::{
 };
 use crate::snapshot::refusal::{CANNOT_SAVE, cannot_save};
 use config::Settings;
+use lua::ScriptFlags;
 
 /// The restrictions of one script; none by default.
 #[derive(Clone, Debug, Default)]

@@ -18,11 +18,11 @@ use crate::core::clock::unix_now;
 use crate::core::process::Process;
 use crate::log::json_source::Author;
 use crate::replication::position::{self, Position};
-use crate::scripting::library::Library;
 use crate::scripting::pool::read_library;
 use crate::snapshot::loading::{Began, Destination, Summary};
 use crate::snapshot::long_values::LongValues;
 use config::Settings;
+use lua::Library;
 
 /// Contents of a snapshot besides its keys.
 #[derive(Debug, Default)]

@@ -14,7 +14,7 @@ use crate::commands::row::container;
 use crate::scripting::busy::Killed;
 use crate::scripting::busy::Origin;
 use crate::scripting::cache::Retention;
-use crate::scripting::script::Sha;
+use lua::Sha;
 
 pub(super) const SCRIPT: Command = container(
     "script",

@@ -7,7 +7,7 @@ use engine::command::table::{CommandId, table};
 
 use crate::core::process::Process;
 use crate::scripting::declared::declared;
-use crate::scripting::script::ScriptFlags;
+use lua::ScriptFlags;
 
 /// Flags of commands that may write.
 pub(crate) const WRITES: Flags = Flags::WRITE.union(Flags::MAY_REPLICATE);

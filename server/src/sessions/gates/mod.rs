@@ -153,7 +153,7 @@ const ALWAYS_CHECKED: Flags = {
 
 /// Checks a command that a script is about to call. These are the gates in scripts, in their order. They are called directly,
 /// not from a table, so that the compiler can inline them: scripts call many commands.
-pub(crate) fn pass_script_gates(call: &ScriptCall<'_>) -> Result<(), Box<Refusal>> {
+pub(crate) fn pass_script_gates(call: &ScriptCall<'_, '_>) -> Result<(), Box<Refusal>> {
     scripts::callable(call)?;
     scripts::without_block(call)?;
     scripts::fresh_data(call)?;

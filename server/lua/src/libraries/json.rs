@@ -1,0 +1,149 @@
+//! `cjson`: JSON for scripts, like the Lua library of that name.
+
+use super::json_settings::Settings;
+use std::ffi::c_int;
+
+use super::json_decoder::decode_text;
+use super::json_encoder::encode_top;
+use super::{Library, push_library};
+use crate::context_ptr::ContextPtr;
+use crate::stack::{Kind, Raised, Stack};
+
+type Done = Result<c_int, Raised>;
+
+pub(super) const LIBRARY: Library = Library {
+    name: "cjson",
+    functions: &[
+        ("encode", encode),
+        ("decode", decode),
+        ("encode_sparse_array", sparse_array),
+        ("encode_max_depth", |stack, context| {
+            depth(stack, context, |settings| &mut settings.encode_depth)
+        }),
+        ("decode_max_depth", |stack, context| {
+            depth(stack, context, |settings| &mut settings.decode_depth)
+        }),
+        ("encode_number_precision", precision),
+        ("encode_keep_buffer", keep_buffer),
+        ("encode_invalid_numbers", |stack, context| {
+            switch(stack, context, |settings| &mut settings.encode_invalid)
+        }),
+        ("decode_invalid_numbers", |stack, context| {
+            switch(stack, context, |settings| &mut settings.decode_invalid)
+        }),
+        ("decode_array_with_array_mt", |stack, context| {
+            switch(stack, context, |settings| &mut settings.marks_arrays)
+        }),
+        ("new", another),
+    ],
+    texts: &[("_NAME", "cjson"), ("_VERSION", "2.1.0")],
+};
+
+/// Adds `cjson.null`, a null pointer, to the table at the top.
+pub(super) fn push_null(stack: &Stack) {
+    stack.push_pointer(std::ptr::null_mut());
+    stack.set_field("null");
+}
+
+fn another(stack: &Stack, context: &mut ContextPtr) -> Done {
+    push_library(stack, context.as_pointer(), &LIBRARY);
+    Ok(1)
+}
+
+fn encode(stack: &Stack, context: &mut ContextPtr) -> Done {
+    if stack.len() != 1 {
+        return Err(context.bad_argument(1, "encode", "expected 1 argument"));
+    }
+    context.text.clear();
+    let settings = context.json;
+    encode_top(stack, context, settings, 0)?;
+    stack.push_bytes(&context.text);
+    Ok(1)
+}
+
+fn decode(stack: &Stack, context: &mut ContextPtr) -> Done {
+    if stack.len() != 1 {
+        return Err(context.bad_argument(1, "decode", "expected 1 argument"));
+    }
+    let Some(text) = stack.bytes(1) else {
+        let why = format!("string expected, got {}", stack.kind(1).name());
+        return Err(context.bad_argument(1, "decode", &why));
+    };
+    // One of the first two bytes is 0 in UTF-16 and UTF-32, as JSON starts with ASCII characters.
+    if text.len() >= 2 && (text[0] == 0 || text[1] == 0) {
+        return Err(Raised::Message(
+            "JSON parser does not support UTF-16 or UTF-32",
+        ));
+    }
+    context.spend(stack, text.len() / 4);
+    decode_text(stack, context, text)?;
+    Ok(1)
+}
+
+/// Integer argument `index`, checked against `bounds`. None if it is missing or nil.
+fn chosen(
+    stack: &Stack,
+    context: &mut ContextPtr,
+    index: c_int,
+    bounds: std::ops::RangeInclusive<u32>,
+) -> Result<Option<u32>, Raised> {
+    if matches!(stack.kind(index), Kind::None | Kind::Nil) {
+        return Ok(None);
+    }
+    let number = stack.check_int(index);
+    let (least, most) = (*bounds.start(), *bounds.end());
+    if number < i64::from(least) || number > i64::from(most) {
+        let why = format!("expected integer between {least} and {most}");
+        return Err(context.bad_argument(index, "?", &why));
+    }
+    Ok(Some(number as u32))
+}
+
+fn sparse_array(stack: &Stack, context: &mut ContextPtr) -> Done {
+    if stack.kind(1) == Kind::Boolean {
+        context.json.sparse_convert = stack.boolean(1);
+    }
+    if let Some(ratio) = chosen(stack, context, 2, 0..=i32::MAX as u32)? {
+        context.json.sparse_ratio = ratio;
+    }
+    if let Some(safe) = chosen(stack, context, 3, 0..=i32::MAX as u32)? {
+        context.json.sparse_safe = safe;
+    }
+    let settings = context.json;
+    stack.push_boolean(settings.sparse_convert);
+    stack.push_number(settings.sparse_ratio.into());
+    stack.push_number(settings.sparse_safe.into());
+    Ok(3)
+}
+
+type Setting<T> = fn(&mut Settings) -> &mut T;
+
+fn depth(stack: &Stack, context: &mut ContextPtr, place: Setting<u32>) -> Done {
+    if let Some(depth) = chosen(stack, context, 1, 1..=i32::MAX as u32)? {
+        *place(&mut context.json) = depth;
+    }
+    stack.push_number((*place(&mut context.json)).into());
+    Ok(1)
+}
+
+fn precision(stack: &Stack, context: &mut ContextPtr) -> Done {
+    if let Some(digits) = chosen(stack, context, 1, 1..=14)? {
+        context.json.precision = digits as usize;
+    }
+    stack.push_number(context.json.precision as f64);
+    Ok(1)
+}
+
+/// `cjson.encode_keep_buffer`: has no effect, as the buffer is always kept.
+fn keep_buffer(stack: &Stack, _: &mut ContextPtr) -> Done {
+    stack.push_boolean(true);
+    Ok(1)
+}
+
+fn switch(stack: &Stack, context: &mut ContextPtr, place: Setting<bool>) -> Done {
+    if stack.kind(1) == Kind::Boolean {
+        *place(&mut context.json) = stack.boolean(1);
+    }
+    stack.push_boolean(*place(&mut context.json));
+    Ok(1)
+}

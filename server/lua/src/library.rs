@@ -1,0 +1,266 @@
+//! Libraries of functions with their sources, shared by all cores.
+//!
+//! Invariant: function names are unique across all libraries, ignoring case.
+
+use parking_lot::Mutex;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+
+use engine::command::error::{CommandError, printed};
+
+use super::script::{Declaration, ScriptFlags};
+
+/// A registered function.
+#[derive(Clone, Debug)]
+pub struct Function {
+    /// Its name.
+    pub name: Vec<u8>,
+    /// The `description` given when it was registered.
+    pub description: Option<Vec<u8>>,
+    /// Declared flags.
+    pub flags: ScriptFlags,
+}
+
+/// A library.
+#[derive(Debug)]
+pub struct Library {
+    /// Its name.
+    pub name: Vec<u8>,
+    /// The whole source, including the first line.
+    pub source: Box<[u8]>,
+    /// Offset of the code in `source`.
+    code: usize,
+    /// Functions that the library registered.
+    pub functions: Vec<Function>,
+}
+
+/// First line of a library, `#!lua name=..`.
+pub(crate) struct Named<'a> {
+    /// The library's name.
+    pub name: &'a [u8],
+    /// Offset of the code in the source.
+    code: usize,
+}
+
+impl<'a> Named<'a> {
+    /// Parses the first line of a library. Errors have Redis's texts.
+    pub(crate) fn of(source: &'a [u8]) -> Result<Self, CommandError> {
+        let missing = CommandError::new("ERR Missing library metadata");
+        let declaration = Declaration::of(source)
+            .map_err(|_| CommandError::new("ERR Invalid library metadata"))?
+            .ok_or(missing)?;
+        let mut name = None;
+        for (option, value) in declaration.options() {
+            let (b"name", Some(value)) = (option, value) else {
+                let mut given = printed(option).into_owned();
+                if let Some(value) = value {
+                    given = format!("{given}={}", printed(value));
+                }
+                let line = format!("ERR Invalid metadata value given: {given}");
+                return Err(CommandError::with(line));
+            };
+            if name.replace(unquoted(value)).is_some() {
+                return Err(CommandError::new(
+                    "ERR Invalid metadata value, name argument was given multiple times",
+                ));
+            }
+        }
+        let name = name.ok_or(CommandError::new("ERR Library name was not given"))?;
+        if !is_name(name) {
+            return Err(CommandError::new(BAD_NAME));
+        }
+        if !declaration.engine.eq_ignore_ascii_case(b"lua") {
+            let engine = printed(declaration.engine);
+            return Err(CommandError::with(format!(
+                "ERR Engine '{engine}' not found"
+            )));
+        }
+        Ok(Named {
+            name,
+            code: declaration.len,
+        })
+    }
+
+    /// The part of `source` that Lua compiles.
+    pub(crate) fn code<'s>(&self, source: &'s [u8]) -> &'s [u8] {
+        &source[self.code..]
+    }
+}
+
+/// Error reply for invalid library and function names.
+pub(crate) const BAD_NAME: &str = "ERR Library names can only contain letters, numbers, or underscores(_) and must be at least one character long";
+
+/// True if this is a valid name for a library or function.
+pub(crate) fn is_name(name: &[u8]) -> bool {
+    let is_letter = |byte: &u8| byte.is_ascii_alphanumeric() || *byte == b'_';
+    !name.is_empty() && name.iter().all(is_letter)
+}
+
+fn unquoted(value: &[u8]) -> &[u8] {
+    match value {
+        [b'"', inner @ .., b'"'] | [b'\'', inner @ .., b'\''] => inner,
+        other => other,
+    }
+}
+
+impl Library {
+    /// Creates a library from its source and the functions it registered.
+    pub(crate) fn new(named: &Named<'_>, source: &[u8], functions: Vec<Function>) -> Arc<Library> {
+        Arc::new(Library {
+            name: named.name.to_vec(),
+            source: source.into(),
+            code: named.code,
+            functions,
+        })
+    }
+
+    /// The part of the text that Lua compiles.
+    pub(crate) fn code(&self) -> &[u8] {
+        &self.source[self.code..]
+    }
+}
+
+/// Policy of FUNCTION RESTORE for existing libraries.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Restore {
+    /// Deletes all existing libraries.
+    Flush,
+    /// Keeps them; a library of the same name is an error.
+    Append,
+    /// Replaces those of the same name.
+    Replace,
+}
+
+/// All libraries of the server.
+#[derive(Default)]
+pub struct Libraries {
+    all: Mutex<Vec<Arc<Library>>>,
+    generation: AtomicU64,
+}
+
+impl Libraries {
+    /// Current generation; it increases whenever a library is added or deleted.
+    pub fn generation(&self) -> u64 {
+        self.generation.load(Ordering::Acquire)
+    }
+
+    /// All libraries, in the order in which they were added.
+    pub fn list(&self) -> Vec<Arc<Library>> {
+        self.all.lock().clone()
+    }
+
+    /// Sources of all libraries.
+    pub fn sources(&self) -> Vec<Vec<u8>> {
+        self.all
+            .lock()
+            .iter()
+            .map(|library| library.source.to_vec())
+            .collect()
+    }
+
+    /// Finds a function, ignoring case, and its library.
+    pub fn find(&self, name: &[u8]) -> Option<(Arc<Library>, Function)> {
+        let all = self.all.lock();
+        all.iter().find_map(|library| {
+            let mut functions = library.functions.iter();
+            let function = functions.find(|function| function.name.eq_ignore_ascii_case(name))?;
+            Some((library.clone(), function.clone()))
+        })
+    }
+
+    /// Adds a library. If `replaces` is true, it replaces an existing one of the same name.
+    pub fn add(&self, library: Arc<Library>, replaces: bool) -> Result<(), CommandError> {
+        let policy = if replaces {
+            Restore::Replace
+        } else {
+            Restore::Append
+        };
+        self.add_all(vec![library], policy, |name| {
+            CommandError::with(format!("ERR Library '{name}' already exists"))
+        })
+    }
+
+    /// Adds all of these libraries, or none if one of them is refused.
+    pub fn restore(
+        &self,
+        libraries: Vec<Arc<Library>>,
+        policy: Restore,
+    ) -> Result<(), CommandError> {
+        self.add_all(libraries, policy, |name| {
+            CommandError::with(format!("ERR Library {name} already exists"))
+        })
+    }
+
+    fn add_all(
+        &self,
+        libraries: Vec<Arc<Library>>,
+        policy: Restore,
+        exists: fn(&str) -> CommandError,
+    ) -> Result<(), CommandError> {
+        let mut all = self.all.lock();
+        let mut next = match policy {
+            Restore::Flush => Vec::new(),
+            Restore::Append | Restore::Replace => all.clone(),
+        };
+        for library in libraries {
+            let same = |other: &Arc<Library>| other.name == library.name;
+            match policy {
+                Restore::Replace => next.retain(|other| !same(other)),
+                _ if next.iter().any(same) => return Err(exists(&printed(&library.name))),
+                _ => {}
+            }
+            if let Some(name) = collision(&next, &library) {
+                let name = printed(name);
+                return Err(CommandError::with(format!(
+                    "ERR Function {name} already exists"
+                )));
+            }
+            next.push(library);
+        }
+        *all = next;
+        self.generation.fetch_add(1, Ordering::Release);
+        Ok(())
+    }
+
+    /// Deletes a library. Returns true if it existed.
+    pub fn delete(&self, name: &[u8]) -> bool {
+        let mut all = self.all.lock();
+        let before = all.len();
+        all.retain(|library| library.name != name);
+        self.generation.fetch_add(1, Ordering::Release);
+        all.len() < before
+    }
+
+    /// Deletes all libraries.
+    pub fn flush(&self) {
+        self.all.lock().clear();
+        self.generation.fetch_add(1, Ordering::Release);
+    }
+
+    /// Total bytes of all sources.
+    pub fn bytes(&self) -> usize {
+        self.all
+            .lock()
+            .iter()
+            .map(|library| library.source.len())
+            .sum()
+    }
+
+    /// Number of libraries, and number of functions.
+    pub fn size(&self) -> (usize, usize) {
+        let all = self.all.lock();
+        (
+            all.len(),
+            all.iter().map(|library| library.functions.len()).sum(),
+        )
+    }
+}
+
+fn collision<'l>(all: &[Arc<Library>], library: &'l Library) -> Option<&'l [u8]> {
+    let taken = |name: &[u8]| {
+        let mut functions = all.iter().flat_map(|other| &other.functions);
+        functions.any(|other| other.name.eq_ignore_ascii_case(name))
+    };
+    let mut names = library.functions.iter().map(|function| &function.name[..]);
+    names.find(|name| taken(name))
+}

@@ -1,0 +1,169 @@
+//! Libraries in one Lua machine. A machine loads a library at the first call of one of its functions, and again after any
+//! library has changed.
+
+use std::collections::HashMap;
+use std::ffi::CStr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use engine::command::error::CommandError;
+
+use super::call_context::Registered;
+use super::host::Environment;
+use super::library::{Function, Library, Named};
+use super::machine::{Machine, finish, push_words, text_of};
+use super::names::Name;
+use super::running::new_stack;
+use super::stack::{Kind, Stack};
+use crate::lua_ref::LuaRef;
+
+/// Chunk name of libraries in error messages.
+const FUNCTION: &CStr = c"@user_function";
+/// Maximum time in which a library has to load.
+const TIMEOUT: Duration = Duration::from_millis(500);
+
+/// Functions that a machine has loaded, by their lower-case names.
+#[derive(Default)]
+pub(super) struct Loaded {
+    functions: HashMap<Vec<u8>, LuaRef>,
+    generation: u64,
+}
+
+impl Machine {
+    /// Runs the code of a library and returns the functions it registered; the caller releases their references. The error is
+    /// Lua's message.
+    pub(super) fn load_library(&mut self, code: &[u8]) -> Result<Vec<Registered>, String> {
+        // The stack of the current thread may be too small for the calls that Lua can nest.
+        let stack = new_stack().ok_or("not enough memory")?;
+        corosensei::on_stack(stack, || self.run_library(code))
+    }
+
+    fn run_library(&mut self, code: &[u8]) -> Result<Vec<Registered>, String> {
+        let mut context = self.context();
+        context.registered = Some(Vec::new());
+        context.ends = None;
+        context.busy_threshold = Some(TIMEOUT);
+        context.turn_began = (context.environment.now)();
+        let mut fault = Some(String::from("not enough memory"));
+        let (handler, begin) = (self.handler(), self.loading());
+        self.protected(&mut |stack| {
+            if !stack.load(code, FUNCTION) {
+                fault = Some(format!("Error compiling function: {}", text_of(stack)));
+                return;
+            }
+            stack.push_ref(handler.0);
+            stack.push_ref(begin.0);
+            stack.push_boolean(true);
+            stack.call(1, 0, 0);
+            stack.push_copy(1);
+            let fine = stack.call(0, 0, 2);
+            fault = (!fine).then(|| format!("Error registering functions: {}", fault_of(stack)));
+        });
+        self.end_loading(begin);
+        let mut context = self.context();
+        let registered = context.registered.take().unwrap_or_default();
+        match fault {
+            None => Ok(registered),
+            Some(fault) => {
+                self.drop_refs(registered.iter().map(|registered| registered.callback));
+                Err(fault)
+            }
+        }
+    }
+
+    fn end_loading(&mut self, begin: LuaRef) {
+        // After a timeout the hook would end the next call, too.
+        self.reset();
+        self.protected(&mut |stack| {
+            stack.push_ref(begin.0);
+            stack.push_boolean(false);
+            stack.call(1, 0, 0);
+        });
+        self.reset();
+    }
+
+    /// Loads a library only to learn which functions it registers.
+    pub(super) fn try_library(&mut self, code: &[u8]) -> Result<Vec<Function>, String> {
+        let registered = self.load_library(code)?;
+        self.drop_refs(registered.iter().map(|registered| registered.callback));
+        Ok(registered
+            .into_iter()
+            .map(|registered| registered.function)
+            .collect())
+    }
+
+    /// Returns a function of `library`, and loads the library if needed. `generation` is that of all libraries: functions
+    /// loaded in an older one are released first.
+    pub fn function(
+        &mut self,
+        library: &Arc<Library>,
+        generation: u64,
+        name: &[u8],
+    ) -> Result<LuaRef, String> {
+        if self.loaded.generation != generation {
+            let former = std::mem::take(&mut self.loaded);
+            self.drop_refs(former.functions.into_values());
+            self.loaded.generation = generation;
+        }
+        let name = name.to_ascii_lowercase();
+        if !self.loaded.functions.contains_key(&name) {
+            for Registered { function, callback } in self.load_library(library.code())? {
+                let name = function.name.to_ascii_lowercase();
+                self.loaded.functions.insert(name, callback);
+            }
+        }
+        let found = self.loaded.functions.get(&name).copied();
+        found.ok_or_else(|| String::from("Function not found"))
+    }
+
+    /// Runs a loaded function with the context's `words` as its arguments, and leaves its reply in the context.
+    pub(super) fn run_function(&mut self, function: LuaRef, name: &[u8], keys: usize) {
+        let (globals, handler, mut context) = (self.globals, self.handler(), self.context());
+        let has_script_arguments = std::mem::take(&mut self.has_script_arguments);
+        let fine = self.protected(&mut |stack| {
+            if has_script_arguments {
+                // They may be those of another user.
+                stack.push_ref(globals.0);
+                for name in [Name::Keys, Name::Argv] {
+                    stack.push_name(name);
+                    stack.push_nil();
+                    stack.set_pair(1);
+                }
+                stack.truncate(0);
+            }
+            stack.push_ref(handler.0);
+            stack.push_ref(function.0);
+            let words = context.call.words.as_args();
+            push_words(stack, words, 0, keys);
+            push_words(stack, words, keys, words.len());
+            finish(stack, &mut context, stack.call(2, 1, 1), name);
+        });
+        self.end_run(fine);
+    }
+}
+
+impl Library {
+    /// Compiles `source` on a new machine, so that its code can't change those that run scripts.
+    ///
+    /// # Errors
+    /// The error reply of FUNCTION LOAD.
+    pub fn read(source: &[u8], environment: Environment) -> Result<Arc<Library>, CommandError> {
+        let mut machine =
+            Machine::new(0, environment).ok_or(CommandError::new("ERR not enough memory"))?;
+        let named = Named::of(source)?;
+        let functions = machine.try_library(named.code(source));
+        let functions = functions.map_err(|why| CommandError::with(format!("ERR {why}")))?;
+        if functions.is_empty() {
+            return Err(CommandError::new("ERR No functions registered"));
+        }
+        Ok(Library::new(&named, source, functions))
+    }
+}
+
+/// Message of the error at the top.
+fn fault_of(stack: &Stack) -> String {
+    if stack.kind(-1) == Kind::Table {
+        stack.push_field(-1, "err");
+    }
+    text_of(stack)
+}

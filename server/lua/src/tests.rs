@@ -1,0 +1,128 @@
+//! Whole scripts with a host that has no data, and a clock that jumps.
+
+use std::cell::Cell;
+use std::time::Duration;
+
+use engine::command::args::OwnedArgs;
+use engine::command::table::install;
+use engine::resp::reply::Protocol;
+
+use super::*;
+
+/// Leaves GET to the test, and refuses all other commands.
+#[derive(Default)]
+struct TestHost {
+    calls: usize,
+    repeats_error: bool,
+}
+
+impl Host for TestHost {
+    fn call(&mut self, call: &Call, reply: &mut Vec<u8>) -> Answer {
+        self.calls += 1;
+        if call.words.as_args().is(0, "get") {
+            return Answer::Later(install(&[]).top(b"get").unwrap());
+        }
+        reply.extend_from_slice(b"-NO never\r\n");
+        Answer::Now
+    }
+
+    fn may_run(&self, call: &Call) -> Option<bool> {
+        Some(call.words.as_args().is(0, "get"))
+    }
+
+    fn end_with_last_error(&mut self) {
+        self.repeats_error = true;
+    }
+}
+
+const HOUR: Duration = Duration::from_secs(3600);
+
+/// Advances by an hour at each reading.
+fn now() -> Duration {
+    thread_local!(static NOW: Cell<Duration> = const { Cell::new(Duration::ZERO) });
+    NOW.replace(NOW.get() + HOUR)
+}
+
+fn environment() -> Environment {
+    Environment {
+        redis_version: "1.2.3",
+        now,
+        cpu_time: || HOUR,
+        random: Default::default(),
+    }
+}
+
+fn begin(text: &str, host: &mut TestHost) -> Turn {
+    let mut machine = Machine::new(0, environment()).unwrap();
+    let (sha, script) = (Sha::of(text.as_bytes()), Script::new(text.as_bytes()));
+    let words: OwnedArgs = [&b"key"[..]].into_iter().collect();
+    let invocation = Invocation {
+        code: machine.compile(sha, &script.unwrap()).unwrap(),
+        entry: Entry::Script(sha),
+        words: words.as_args(),
+        keys: 1,
+        protocol: Protocol::Resp2,
+        now: now(),
+        time_slice: Some(HOUR),
+    };
+    Running::begin(machine, invocation, host)
+}
+
+fn reply(turn: Turn) -> String {
+    let Turn::Ended(mut machine) = turn else {
+        panic!("the script has paused")
+    };
+    String::from_utf8(machine.take_reply()).unwrap()
+}
+
+#[test]
+fn facts_come_from_the_environment_and_the_host() {
+    let text = "return {redis.REDIS_VERSION, os.clock(), redis.acl_check_cmd('get')}";
+    let turn = begin(text, &mut TestHost::default());
+    assert_eq!(reply(turn), "*3\r\n$5\r\n1.2.3\r\n:3600\r\n:1\r\n");
+}
+
+#[test]
+fn a_refusal_of_the_host_ends_the_script() {
+    let mut host = TestHost::default();
+    let turn = begin("redis.call('set') redis.call('set')", &mut host);
+    assert!(reply(turn).starts_with("-NO never"));
+    assert_eq!((host.calls, host.repeats_error), (1, true));
+}
+
+#[test]
+fn a_script_waits_for_a_reply_and_continues_with_the_next_host() {
+    let (mut first, mut second) = (TestHost::default(), TestHost::default());
+    let text = "redis.setresp(3) return redis.call('get', KEYS[1]), redis.pcall('set')";
+    let Turn::Paused(mut running, Pause::Command(_)) = begin(text, &mut first) else {
+        panic!("the script does not wait")
+    };
+    let call = running.take_call();
+    assert_eq!(call.words.as_args().at(1), b"key");
+    assert_eq!(call.protocol, Protocol::Resp3);
+    assert_eq!(reply(running.go_on(b":7\r\n", &mut second)), ":7\r\n");
+    assert_eq!((first.calls, second.calls), (1, 1));
+}
+
+#[test]
+fn a_long_script_pauses_and_calls_nothing_once_it_is_terminated() {
+    let mut host = TestHost::default();
+    let text = "pcall(function() for i = 1, 1e6 do end end) redis.call('set')";
+    let Turn::Paused(running, Pause::Long) = begin(text, &mut host) else {
+        panic!("the script does not pause")
+    };
+    let reply = running.end("ERR enough", &mut host).take_reply();
+    assert!(reply.starts_with(b"-ERR enough"));
+    assert_eq!(host.calls, 0);
+}
+
+#[test]
+fn a_library_times_out_by_the_given_clock() {
+    let library = Library::read(b"#!lua name=a\nfor i = 1, 1e6 do end", environment());
+    assert!(
+        library
+            .unwrap_err()
+            .line()
+            .contains("FUNCTION LOAD timeout")
+    );
+}

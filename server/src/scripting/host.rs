@@ -1,0 +1,219 @@
+//! The server as a script's host: checks, runs and records the commands that the script calls.
+//!
+//! Invariant: commands that scripts may not run are refused before they have any effect.
+
+use std::sync::{Arc, OnceLock};
+use std::time::{Duration, Instant};
+
+use engine::command::args::Args;
+use engine::command::error::CommandError;
+use engine::command::table::{CommandId, table};
+use engine::order::script::{Called, ScriptShard};
+use engine::resp::reply::{Protocol, ReplyWriter};
+use engine::shard::DbIndex;
+use engine::shard::context::Caller;
+use lua::{Answer, Call, Environment, Host, ScriptFlags, ScriptRandom};
+
+use super::busy::{Origin, RunningFunction};
+use super::gates::ScriptCall;
+use super::learned_keys::KeyRecorder;
+use super::permissions::Permissions;
+use super::restrictions::Restrictions;
+use super::traces::Traces;
+use crate::core::clock::{since_epoch, write_time};
+use crate::identity::redis_version;
+use crate::info::cpu::CpuTime;
+use crate::sessions::database_number::database_number;
+use crate::sessions::gates::pass_script_gates;
+
+/// Monotonic time since the first call.
+pub(super) fn uptime() -> Duration {
+    static START: OnceLock<Instant> = OnceLock::new();
+    START.get_or_init(Instant::now).elapsed()
+}
+
+/// The environment of the server's Lua machines.
+pub(super) fn environment(random: Arc<ScriptRandom>) -> Environment {
+    Environment {
+        redis_version: redis_version(),
+        now: uptime,
+        cpu_time: || CpuTime::of_thread().total(),
+        random,
+    }
+}
+
+/// The server's state of one run of a script.
+pub(super) struct RunContext {
+    /// Selected database.
+    pub db: DbIndex,
+    /// The client as shards identify it.
+    pub caller: Caller,
+    /// User whose ACL rules apply to the commands of the script.
+    pub permissions: Permissions,
+    /// Flags that the script declares in its `#!lua` line.
+    pub flags: ScriptFlags,
+    /// Script or function.
+    pub origin: Origin,
+    /// The running function, as FUNCTION STATS reports it.
+    pub command: Option<RunningFunction>,
+    /// True if the script may also call commands marked `noscript`.
+    pub calls_all: bool,
+    /// True if the script may only call commands that read.
+    pub is_read_only: bool,
+    /// Commands that the state of the server does not allow.
+    pub restrictions: Restrictions,
+    /// True once the script has called a command that writes.
+    pub has_written: bool,
+    /// Time since 1970 that the script read first. TIME returns the same value until the script ends or is slow.
+    pub time: Option<Duration>,
+    /// State of `math.random` when the script began, restored if the run is rolled back.
+    pub random_before: u64,
+    /// Records which arguments the script uses as keys; None if that is not needed.
+    pub key_recorder: Option<KeyRecorder>,
+    /// Start of the run, by [`uptime`].
+    pub began: Duration,
+    /// Statistics, ACL denials and MONITOR lines of the script, published when it has ended.
+    pub traces: Traces,
+    /// True if at least one client runs MONITOR.
+    pub is_monitored: bool,
+}
+
+impl RunContext {
+    /// Time since the start of the run.
+    pub(super) fn elapsed(&self) -> Duration {
+        uptime().saturating_sub(self.began)
+    }
+
+    /// The host for one turn. A script that is being terminated has no shard.
+    pub(super) fn host<'a, 's>(
+        &'a mut self,
+        shard: Option<&'a mut ScriptShard<'s>>,
+    ) -> ScriptHost<'a, 's> {
+        ScriptHost {
+            context: self,
+            shard,
+        }
+    }
+}
+
+/// A run with its access to a shard, for one turn.
+pub(super) struct ScriptHost<'a, 's> {
+    context: &'a mut RunContext,
+    shard: Option<&'a mut ScriptShard<'s>>,
+}
+
+impl Host for ScriptHost<'_, '_> {
+    fn call(&mut self, call: &Call, reply: &mut Vec<u8>) -> Answer {
+        let args = call.words.as_args();
+        let command = table().find_command(&args);
+        match self.admit(command, args) {
+            Ok(command) => self.run(command, call, reply),
+            Err(error) => {
+                self.context.traces.rejected(command, &error);
+                ReplyWriter::new(reply, Protocol::Resp2).error(error.line());
+                Answer::Now
+            }
+        }
+    }
+
+    fn may_run(&self, call: &Call) -> Option<bool> {
+        let (context, args) = (&self.context, call.words.as_args());
+        let command = table().find_command(&args)?;
+        Some(context.permissions.may_run(context.db, command, &args))
+    }
+
+    fn end_with_last_error(&mut self) {
+        self.context.traces.end_with_last_error();
+    }
+}
+
+impl ScriptHost<'_, '_> {
+    /// Checks whether the script may run a command. Records writes and ACL denials.
+    fn admit(
+        &mut self,
+        command: Option<CommandId>,
+        args: Args<'_>,
+    ) -> Result<CommandId, CommandError> {
+        let command = command.ok_or(CommandError::new(
+            "ERR Unknown Redis command called from script",
+        ))?;
+        let (context, row) = (&mut *self.context, table().row(command));
+        if !row.arity.admits(args.len()) {
+            return Err(CommandError::new(
+                "ERR Wrong number of args calling Redis command from script",
+            ));
+        }
+        let call = ScriptCall {
+            context,
+            shard: self.shard.as_deref(),
+            command,
+            row,
+            args,
+        };
+        let (checked, writes) = (pass_script_gates(&call), call.writes());
+        if let Err(refusal) = checked {
+            if let Some(denied) = refusal.denied {
+                context.traces.denied(context.caller.origin(), denied);
+            }
+            return Err(refusal.error);
+        }
+        context.has_written |= writes;
+        Ok(command)
+    }
+
+    /// Runs a permitted command on this shard, if it can run here.
+    fn run(&mut self, command: CommandId, call: &Call, reply: &mut Vec<u8>) -> Answer {
+        let (db, args) = (self.context.db, call.words.as_args());
+        if self.context.is_monitored {
+            self.context.traces.show(command, db, &args);
+        }
+        if !self.answer_here(command, &args, &mut ReplyWriter::new(reply, call.protocol)) {
+            if let Some(key_recorder) = &mut self.context.key_recorder {
+                key_recorder.note(table().row(command), &args);
+            }
+            let mut caller = self.context.caller.from_script(call.readers);
+            caller.protocol = call.protocol;
+            caller.bound = Default::default();
+            let called = match &mut self.shard {
+                Some(shard) => shard.call(command, db, caller, &args, reply),
+                None => Called::Elsewhere,
+            };
+            if called == Called::Elsewhere {
+                return Answer::Later(command);
+            }
+        }
+        self.context.traces.called(command, reply);
+        Answer::Now
+    }
+
+    /// Answers commands that concern only the script itself, such as SELECT and TIME. Returns false
+    /// for all others.
+    fn answer_here(
+        &mut self,
+        command: CommandId,
+        args: &Args<'_>,
+        writer: &mut ReplyWriter<'_>,
+    ) -> bool {
+        match table().row(command).name {
+            "select" => {
+                let shard = self.shard.as_ref();
+                let databases = shard.map_or(1, |it| it.shard().limits.databases);
+                match database_number(args.at(1), databases) {
+                    Ok(db) => {
+                        self.context.db = db;
+                        writer.ok();
+                    }
+                    Err(error) => writer.error(error.line()),
+                }
+            }
+            "ping" => match args.get(1) {
+                Some(word) => writer.bulk(word),
+                None => writer.simple("PONG"),
+            },
+            "echo" => writer.bulk(args.at(1)),
+            "time" => write_time(writer, *self.context.time.get_or_insert_with(since_epoch)),
+            _ => return false,
+        }
+        true
+    }
+}
