@@ -298,11 +298,7 @@ mod tests {
             ("+@all -debug", "debug object a", false),
             ("+@stream", "xinfo stream a", true),
         ] {
-            let allowed = match command {
-                "debug jmap" => false,
-                command => allow(words, command),
-            };
-            assert_eq!(allowed, expected, "{words}: {command}");
+            assert_eq!(allow(words, command), expected, "{words}: {command}");
         }
     }
 
