@@ -4,7 +4,9 @@ use std::fs;
 use std::io::{self, BufRead, BufReader};
 use std::path::PathBuf;
 use std::process::{Child, Command, Stdio};
-use std::time::{Duration, Instant};
+use std::time::Duration;
+
+use runtime::clock::Instant;
 
 const SHARDS: usize = 8;
 

@@ -160,7 +160,7 @@ impl Subscriber for RedisLines {
         let line = line(
             std::process::id(),
             role,
-            SystemTime::now(),
+            SystemTime::UNIX_EPOCH + runtime::clock::since_epoch(),
             *event.metadata().level(),
             &text,
         );

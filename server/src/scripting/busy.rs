@@ -4,8 +4,8 @@
 //! termination.
 
 use parking_lot::Mutex;
+use runtime::clock::Instant;
 use std::sync::atomic::{AtomicBool, AtomicU8, AtomicUsize, Ordering};
-use std::time::Instant;
 
 use engine::command::args::OwnedArgs;
 

@@ -33,9 +33,10 @@ use engine::resp::reply_bound::ReplyBound;
 use engine::shard::context::{Caller, UserTicket};
 use engine::time::UnixMillis;
 use lua::Pause;
+use runtime::clock::Instant;
 use runtime::net::ConnId;
 use std::collections::{HashMap, VecDeque};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 /// Time that a tick spends on resuming scripts; the others follow in the next tick. A core that resumed all of them at once
 /// would keep locks for which other cores wait, and then wait for those cores itself. With 50 clients that halved the

@@ -2,8 +2,8 @@
 //!
 //! Invariant: commands that scripts may not run are refused before they have any effect.
 
-use std::sync::{Arc, OnceLock};
-use std::time::{Duration, Instant};
+use std::sync::Arc;
+use std::time::Duration;
 
 use engine::command::args::Args;
 use engine::command::error::CommandError;
@@ -26,10 +26,9 @@ use crate::info::cpu::CpuTime;
 use crate::sessions::database_number::database_number;
 use crate::sessions::gates::pass_script_gates;
 
-/// Monotonic time since the first call.
+/// The clock of time slices.
 pub(super) fn uptime() -> Duration {
-    static START: OnceLock<Instant> = OnceLock::new();
-    START.get_or_init(Instant::now).elapsed()
+    Duration::from_nanos(runtime::clock::nanos())
 }
 
 /// The environment of the server's Lua machines.

@@ -9,7 +9,7 @@ use std::collections::HashMap;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use engine::command::args::{Args, OwnedArgs};
 use engine::command::error::CommandError;
@@ -22,6 +22,7 @@ use engine::shard::eviction::Room;
 use lua::{
     Entry, Invocation, Library, LuaRef, Machine, Pause, Running, Script, ScriptFlags, Sha, Turn,
 };
+use runtime::clock::Instant;
 
 use super::busy::RunningFunction;
 use super::cache::Retention;

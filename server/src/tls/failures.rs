@@ -1,9 +1,10 @@
 //! Logs failures of TLS, without filling the log with repetitions.
 
 use std::fmt::Display;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use parking_lot::Mutex;
+use runtime::clock::Instant;
 
 /// Time in which the same failure of the same host is a warning only once. Peers try again many times a second.
 const PERIOD: Duration = Duration::from_secs(60);

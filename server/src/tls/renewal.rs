@@ -3,11 +3,12 @@
 //! Invariant: a renewal replaces only the contexts from which it has begun, so it never undoes a later CONFIG SET.
 
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 use std::{fmt, io};
 
 use engine::order::ShardId;
 use parking_lot::Mutex;
+use runtime::clock::Instant;
 use runtime::tls::Session;
 use tls::{Clocks, Contexts};
 

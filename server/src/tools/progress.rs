@@ -2,11 +2,12 @@
 
 use std::fmt;
 use std::io::{self, IsTerminal};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use indicatif::{ProgressBar, ProgressFinish, ProgressStyle};
 
 use super::client::{Client, text_of};
+use runtime::clock::Instant;
 
 /// Interval between two updates. Work that takes less shows nothing.
 const OFTEN: Duration = Duration::from_millis(200);

@@ -3,7 +3,8 @@
 //! run programs like scripts, and lose keys to eviction. A search for a linear order checks their observations.
 //!
 //! A run is determined by its seed and its [`Fault`]. The server's work around the engine (ticks, flags, stamps, flushes,
-//! pipelines) is imitated in the smallest steps that other cores can notice.
+//! pipelines) is imitated in the smallest steps that other cores can notice, so that each rule can be broken on purpose.
+//! [`whole`] runs the real server instead, with the same commands and the same search.
 
 mod blocking;
 mod client;

@@ -335,9 +335,10 @@ impl<T, R, C, W> fmt::Debug for Port<T, R, C, W> {
 mod tests {
     use super::super::{MonotonicClock, mesh};
     use super::*;
+    use crate::clock::Instant;
     use std::sync::Mutex;
     use std::sync::atomic::{AtomicBool, AtomicUsize};
-    use std::time::{Duration, Instant};
+    use std::time::Duration;
 
     type Ports<T> = Vec<Port<T, T, MonotonicClock, fn(ShardId)>>;
 

@@ -8,7 +8,7 @@ use std::fs::File;
 use std::io::{Read, Seek};
 use std::net::{IpAddr, ToSocketAddrs};
 use std::path::{Path, PathBuf};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use data::resp::value::Value;
 use persistence::aof::folder::{Folder, FolderFault};
@@ -16,6 +16,7 @@ use persistence::aof::manifest::{Listed, Manifest};
 use persistence::aof::scanner::{LogFault, LogScanner, Unit};
 use persistence::backup::draft::Draft;
 use persistence::disk::RealDisk;
+use runtime::clock::Instant;
 
 use super::super::client::{Address, Client, text_of};
 use super::super::now;

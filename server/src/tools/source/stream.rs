@@ -8,7 +8,7 @@
 
 use std::io::{self, BufRead, ErrorKind};
 use std::path::Path;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use engine::command::args::{Args, OwnedArgs};
 use engine::effect::stream::encode;
@@ -20,6 +20,7 @@ use persistence::backup::draft::{Draft, DraftFile};
 use persistence::disk::{Disk, RealDisk};
 use persistence::moment::Moment;
 use persistence::snapshot::reader::{Record, SnapshotReader};
+use runtime::clock::Instant;
 
 use super::super::client::{Client, lost};
 use super::super::progress::ProgressLine;

@@ -1,11 +1,11 @@
 //! Simulation of the whole server, as users run it, on a [simulated machine](runtime::simulation).
 //!
-//! A seed chooses the [plan](plan): 1 to 64 shards, which cores are busy, and which features are on
+//! A seed chooses the plan: 1 to 64 shards, which cores are busy, and which features are on
 //! together. A run then checks that
-//! - the replies of the [contenders](contender) fit one sequential order,
+//! - the replies of clients that contend for a few keys fit one sequential order,
 //! - a snapshot, and the AOF after a kill, hold a state of that order with all acknowledged writes,
 //! - no reply waits for periodic work, as it would after a lost wake-up,
-//! - [other clients](bystanders) get their messages, jobs and invalidations, and a [cache](cache)
+//! - other clients get their messages, jobs and invalidations, and a cache
 //!   loses the right keys,
 //! - every count and budget is back at its start in the end.
 
