@@ -105,3 +105,8 @@ pub fn is_simulated() -> bool {
     simulated!(|_| true);
     false
 }
+
+/// Lets simulated time pass for long work between two readings. Real time has passed by itself.
+pub fn count_work(_span: Duration) {
+    simulated!(|machine| machine.spend(_span));
+}

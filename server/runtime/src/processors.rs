@@ -27,8 +27,7 @@ pub(super) fn stay_on(processor: usize) -> io::Result<()> {
 /// Lowers the priority of the calling thread by `niceness`, from 0 to 19. Failure is ignored, as priority is only an
 /// optimisation.
 pub fn yield_to_others(niceness: i32) {
-    simulated!(|_| ());
-    if !IS_FORBIDDEN.load(Ordering::Relaxed) {
+    if !IS_FORBIDDEN.load(Ordering::Relaxed) && !crate::clock::is_simulated() {
         let _ = rustix::process::nice(niceness);
     }
 }

@@ -1,7 +1,7 @@
 //! The owner's end of a link: the command FORWARD, and the refusal of commands that have to run elsewhere or later.
 
 use std::sync::atomic::Ordering;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use cluster::redirect;
 use cluster::slots::Slot;
@@ -12,6 +12,7 @@ use engine::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Run};
 use engine::command::table::{CommandId, table};
 use engine::resp::reply::{Protocol, ReplyWriter};
 use replication::restart::Standing;
+use runtime::clock::Instant;
 use runtime::net::{ConnId, PeerAddr};
 
 use super::class::Class;
@@ -117,7 +118,7 @@ pub(super) fn forget_link(context: &CoreContext, client: &Connection) {
 pub(crate) fn await_end_of_links(process: &Process) {
     let end = Instant::now() + Duration::from_secs(3);
     while process.incoming_links.load(Ordering::Relaxed) > 0 && Instant::now() < end {
-        std::thread::sleep(Duration::from_millis(10));
+        runtime::thread::sleep(Duration::from_millis(10));
     }
 }
 

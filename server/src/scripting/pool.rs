@@ -481,7 +481,14 @@ fn compile(machine: &mut Machine, sha: Sha, script: &Script) -> Result<LuaRef, C
 
 /// Compiles `source` and returns it as a library, without adding it.
 pub fn read_library(source: &[u8]) -> Result<Arc<Library>, CommandError> {
-    Library::read(source, environment(Arc::default()))
+    let mut environment = environment(Arc::default());
+    // Lua reads the clock after 100,000 instructions, so an endless library would hardly ever
+    // reach its timeout on a simulated machine.
+    environment.now = || {
+        runtime::clock::count_work(Duration::from_millis(1));
+        uptime()
+    };
+    Library::read(source, environment)
 }
 
 const NO_FUNCTION: CommandError = CommandError::new("ERR Function not found");

@@ -54,22 +54,3 @@ fn a_machine_that_breaks_its_promises_is_detected() {
         search(seeds, Some(defect)).0
     });
 }
-
-#[test]
-#[ignore]
-fn survey() {
-    // TEMP
-    for seed in seeds::seeds(SEEDS) {
-        let t = std::time::Instant::now();
-        match run(seed, None) {
-            Ok(f) if t.elapsed().as_millis() > 1500 => println!(
-                "{seed}: SLOW {:?} {} {:.40}",
-                t.elapsed(),
-                f["steps"],
-                describe(seed)
-            ),
-            Ok(_) => {}
-            Err(e) => println!("{seed}: {:.200}", e.to_string().replace('\n', " ")),
-        }
-    }
-}

@@ -334,6 +334,10 @@ impl Machine {
         true
     }
 
+    pub(crate) fn spend(&self, span: Duration) {
+        self.now.update(|now| now + span);
+    }
+
     pub(super) fn jump(&self, span: Duration) {
         self.now.update(|now| now + span);
         self.jumped.update(|jumped| jumped + span);
