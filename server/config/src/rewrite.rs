@@ -2,7 +2,7 @@
 //!
 //! In a `redis.conf`, comments, order and directives that are no parameters are kept. Existing lines of a parameter are reused
 //! from the top, with its current name. Surplus lines become blank, and additional ones are appended under a header. Unknown
-//! lines are kept as `# ??? ` comments. [`toml_rewrite`] handles TOML files.
+//! lines are kept as `# ??? ` comments. `toml_rewrite` handles TOML files.
 
 use super::load::Source;
 
