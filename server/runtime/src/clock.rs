@@ -106,7 +106,7 @@ pub fn is_simulated() -> bool {
     false
 }
 
-/// Lets simulated time pass for long work between two readings. Real time has passed by itself.
+/// Advances a simulated clock by the duration of long work. Does nothing on a real machine.
 pub fn count_work(_span: Duration) {
     simulated!(|machine| machine.spend(_span));
 }

@@ -371,7 +371,7 @@ struct CoreThread {
 
 impl CoreThread {
     fn run_and_report<T: CoreTask>(self, make: impl Fn(CoreId) -> T, peers: &Peers<T>) {
-        // A test fails at the step with the panic.
+        // A simulated core's panic is not caught, so that the test fails at once.
         simulated!(|_| self.run(make, peers).expect("simulated sockets don't fail"));
         let outcome = std::panic::catch_unwind(AssertUnwindSafe(|| self.run(make, peers)));
         let cause = match outcome {

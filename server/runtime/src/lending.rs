@@ -155,7 +155,7 @@ impl<T: CoreTask> Peers<T> {
     }
 }
 
-/// True if a simulation lets `_core` be busy with the work of clients that it does not have.
+/// True if the simulation refuses this visit or loan, as if `_core` were busy. Otherwise false.
 #[inline(always)]
 fn is_found_busy(_core: CoreId) -> bool {
     thread::may_interrupt(Point::BeforeLoan);

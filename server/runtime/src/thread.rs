@@ -63,7 +63,7 @@ impl Thread {
     }
 }
 
-/// Starts a thread that nobody joins.
+/// Starts a detached thread, and returns a handle that can unpark it.
 ///
 /// # Errors
 /// The system can't create another thread.
@@ -71,7 +71,7 @@ pub fn spawn(name: &str, work: impl FnOnce() + Send + 'static) -> io::Result<Thr
     spawn_joinable(name, work).map(|(thread, _)| thread)
 }
 
-/// As [`spawn`]. A simulated thread leaves nothing to be joined.
+/// As [`spawn`], but also returns the join handle. A simulated thread has none.
 pub(crate) fn spawn_joinable(
     name: &str,
     work: impl FnOnce() + Send + 'static,

@@ -189,7 +189,8 @@ impl Transfer {
 
     /// Cancels the snapshot if it holds back more memory than `snapshot-memory-limit` allows.
     fn check_memory(&self) {
-        // The walks need buffers with any disk. Many shards would exceed a small limit by those alone.
+        // Each shard needs buffers even on a fast disk. They are not counted, as the buffers of
+        // many shards alone would exceed a small limit.
         let of_walks = self.spare.len() * MOST_SPARE * ROOM;
         let total = self.memory.total().saturating_sub(of_walks as u64);
         let is_too_large = self.most_memory > 0 && total > self.most_memory;
