@@ -39,7 +39,7 @@ impl CommandError {
     }
 
     /// `ERR wrong number of arguments for 'x' command`. `name` is in lower case, and `parent|child` for a subcommand.
-    pub fn arity(name: &str) -> Self {
+    pub fn arity(name: impl std::fmt::Display) -> Self {
         Self::with(format!(
             "ERR wrong number of arguments for '{name}' command"
         ))

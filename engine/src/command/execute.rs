@@ -87,7 +87,7 @@ pub(crate) fn execute_in(
         Run::Script | Run::Session(_) => {
             Err(CommandError::new("ERR this command needs a connection"))
         }
-        Run::Container => Err(CommandError::arity(command.name)),
+        Run::Container => Err(CommandError::arity(command.name())),
     };
     remember_reads(context, command, args);
     if let Err(error) = result {

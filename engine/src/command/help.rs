@@ -1,6 +1,7 @@
 //! HELP subcommands: a heading, then each subcommand with its arguments, and below it an indented description.
 
 use super::flags::{Acl, Flags};
+use super::head::{Head, Route};
 use super::spec::{Arity, Command, Docs, Handler, Run};
 use crate::resp::reply::ReplyWriter;
 
@@ -13,7 +14,7 @@ pub const fn help_row(
     handler: Handler,
 ) -> Command {
     Command {
-        name: "help",
+        head: Head::server("help", Route::Local),
         arity: Arity::Exactly(2),
         flags: Flags::LOADING.union(Flags::STALE),
         acl,

@@ -15,3 +15,75 @@ impl CommandId {
         self.0 as usize
     }
 }
+
+/// A command that code outside its handler refers to, as in `command.is(Known::Exec)`. Exactly one
+/// row claims each. A property of several commands is no list of these: it belongs in their rows.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Known {
+    /// ACL SETUSER.
+    AclSetUser,
+    /// AUTH.
+    Auth,
+    /// CLIENT.
+    Client,
+    /// CLUSTER FLUSHSLOT.
+    ClusterFlushSlot,
+    /// CLUSTER REPLICATE.
+    ClusterReplicate,
+    /// CLUSTERSCAN.
+    ClusterScan,
+    /// DEBUG.
+    Debug,
+    /// DEBUG SLEEP.
+    DebugSleep,
+    /// DEBUG SLEEP-ON-SHARDS.
+    DebugSleepOnShards,
+    /// DEBUG TRIM-SLOTS.
+    DebugTrimSlots,
+    /// ECHO.
+    Echo,
+    /// EXEC.
+    Exec,
+    /// FORWARD.
+    Forward,
+    /// FUNCTION DELETE.
+    FunctionDelete,
+    /// FUNCTION FLUSH.
+    FunctionFlush,
+    /// FUNCTION LOAD.
+    FunctionLoad,
+    /// FUNCTION RESTORE.
+    FunctionRestore,
+    /// HELLO.
+    Hello,
+    /// JSON.MERGE.
+    JsonMerge,
+    /// MIGRATE.
+    Migrate,
+    /// MOVE.
+    Move,
+    /// MULTI.
+    Multi,
+    /// PING.
+    Ping,
+    /// REPLCONF.
+    Replconf,
+    /// SCRIPT FLUSH.
+    ScriptFlush,
+    /// SCRIPT LOAD.
+    ScriptLoad,
+    /// SELECT.
+    Select,
+    /// SLOWLOG.
+    Slowlog,
+    /// SWAPDB.
+    SwapDb,
+    /// TIME.
+    Time,
+    /// TRIMSLOTS.
+    TrimSlots,
+    /// WAIT.
+    Wait,
+    /// WATCH.
+    Watch,
+}

@@ -5,6 +5,7 @@ use std::any::Any;
 use super::args::{Args, OwnedArgs};
 use super::error::CommandError;
 use super::flags::{Acl, Flags};
+use super::head::Head;
 use super::keys::KeySpec;
 use super::payload::Payload;
 pub use super::steps::Steps;
@@ -379,8 +380,8 @@ impl Run {
 
 /// The row of a command.
 pub struct Command {
-    /// Name in lower case; for a subcommand, without that of its container.
-    pub name: &'static str,
+    /// Name, effect, needs and route.
+    pub head: Head,
     /// Number of arguments.
     pub arity: Arity,
     /// Properties, as shown by COMMAND INFO.

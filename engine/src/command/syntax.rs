@@ -12,9 +12,6 @@ use crate::limits::Limits;
 /// Checks arguments whose number the row admits. Errors: those with which the handler refuses them, whatever the keys hold.
 pub type Check = fn(&Args<'_>, &Limits) -> Result<(), CommandError>;
 
-/// A check, and the full names of the commands that it is for.
-pub type Syntax = (&'static [&'static str], Check);
-
 /// Checks a command that takes a key and perhaps a count.
 pub(crate) fn key_and_count(args: &Args<'_>, _: &Limits) -> Result<(), CommandError> {
     match args.len() {

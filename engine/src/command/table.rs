@@ -12,6 +12,8 @@ use super::args::Args;
 use super::error::{CommandError, printed};
 use super::flags::Flags;
 pub use super::id::CommandId;
+use super::id::Known;
+use super::name::Name;
 use super::spec::{Command, Run};
 
 struct Registered {
@@ -37,6 +39,8 @@ pub struct CommandTable {
     rows: Vec<Registered>,
     /// Rows by the name that clients use, hashed by [`hash_name`].
     by_name: HashTable<CommandId>,
+    /// Rows by the number of their [`Known`].
+    known: Vec<Option<CommandId>>,
 }
 
 static TABLE: OnceLock<CommandTable> = OnceLock::new();
@@ -96,6 +100,7 @@ impl CommandTable {
         let mut table = CommandTable {
             rows: Vec::new(),
             by_name: HashTable::new(),
+            known: Vec::new(),
         };
         for command in commands {
             let subcommands = command.subcommands.iter().filter(|row| mode.has(row));
@@ -107,11 +112,11 @@ impl CommandTable {
             if !is_there {
                 continue;
             }
-            let parent = table.add(command, command.name.into(), None);
+            let parent = table.add(command, command.name().0.into(), None);
             for subcommand in subcommands {
                 table.add(
                     subcommand,
-                    format!("{}|{}", command.name, subcommand.name).into(),
+                    format!("{}|{}", command.name(), subcommand.name()).into(),
                     Some(parent),
                 );
             }
@@ -136,6 +141,12 @@ impl CommandTable {
             self.find(hash, |row| row.full_name == full_name).is_none(),
             "two commands are named {full_name}"
         );
+        if let Some(known) = command.known() {
+            self.known
+                .resize(self.known.len().max(known as usize + 1), None);
+            let other = self.known[known as usize].replace(id);
+            assert!(other.is_none(), "two commands are known as {known:?}");
+        }
         self.rows.push(Registered {
             command,
             called: full_name.as_bytes().into(),
@@ -196,6 +207,26 @@ impl CommandTable {
         self.find(hash, |row| row.called.eq_ignore_ascii_case(name))
     }
 
+    /// As [`CommandTable::by_full_name`], but by the name from before any `rename-command`.
+    pub fn by_original_name(&self, name: &[u8]) -> Option<CommandId> {
+        self.ids()
+            .find(|id| self.full_name(*id).0.as_bytes().eq_ignore_ascii_case(name))
+    }
+
+    /// As [`CommandTable::find_command`], but by the name from before any `rename-command`. Finds no
+    /// container.
+    pub fn find_original(&self, words: &Args<'_>) -> Option<CommandId> {
+        self.ids().find(|id| {
+            let mut parts = self.full_name(*id).0.split('|').enumerate();
+            !self.row(*id).is_container() && parts.all(|(at, part)| words.is(at, part))
+        })
+    }
+
+    /// Number of a command, also if it is renamed or disabled. None if the mode lacks it.
+    pub fn id_of(&self, known: Known) -> Option<CommandId> {
+        *self.known.get(known as usize)?
+    }
+
     /// Finds the command or subcommand that `words` begin with, without a check of their number.
     pub fn find_command(&self, words: &Args<'_>) -> Option<CommandId> {
         let top = self.top(words.get(0)?)?;
@@ -207,7 +238,7 @@ impl CommandTable {
 
     /// Finds the subcommand `word` of `parent`.
     pub fn sub(&self, parent: CommandId, word: &[u8]) -> Option<CommandId> {
-        let parent_name = self.full_name(parent);
+        let parent_name = self.full_name(parent).0;
         let hash = hash_name(
             parent_name
                 .bytes()
@@ -234,7 +265,7 @@ impl CommandTable {
         };
         // Valkey's CLUSTER REPLICATE NO ONE has a word more than the arity that Redis and this server report.
         if self.row(id).arity.admits(args.len())
-            || args.len() == 4 && self.full_name(id) == "cluster|replicate"
+            || args.len() == 4 && self.row(id).is(Known::ClusterReplicate)
         {
             Ok(id)
         } else {
@@ -280,13 +311,19 @@ impl CommandTable {
     }
 
     /// Full name: `name`, or `parent|name` for a subcommand.
-    pub fn full_name(&self, id: CommandId) -> &str {
-        &self.rows[id.index()].full_name
+    pub fn full_name(&self, id: CommandId) -> Name<'_> {
+        Name(&self.rows[id.index()].full_name)
     }
 
     /// Container of a subcommand.
     pub fn parent(&self, id: CommandId) -> Option<CommandId> {
         self.rows[id.index()].parent
+    }
+
+    /// Subcommands of a container, in the order of its row.
+    pub fn subcommands(&self, id: CommandId) -> impl Iterator<Item = CommandId> + '_ {
+        let later = (id.0 + 1..self.rows.len() as u16).map(CommandId);
+        later.take_while(move |sub| self.parent(*sub) == Some(id))
     }
 
     /// Number of rows, subcommands included.
@@ -310,6 +347,28 @@ impl CommandTable {
         self.ids()
             .filter(move |id| is_callable(&self.rows[id.index()]))
     }
+}
+
+impl CommandId {
+    /// True if this is the command `known`.
+    #[inline]
+    pub fn is(self, known: Known) -> bool {
+        table().row(self).is(known)
+    }
+
+    /// True if this is a subcommand of `container`.
+    pub fn is_within(self, container: Known) -> bool {
+        table()
+            .parent(self)
+            .is_some_and(|parent| parent.is(container))
+    }
+}
+
+/// Finds a client's `word` among rows that need not be in the table, ignoring case.
+pub fn find_row(rows: &[&'static Command], word: &[u8]) -> Option<&'static Command> {
+    rows.iter()
+        .copied()
+        .find(|row| row.name().0.as_bytes().eq_ignore_ascii_case(word))
 }
 
 /// FNV-1a hash of the name in lower case. Names are short and the table is small, so a stronger hash is not needed.
@@ -351,7 +410,7 @@ fn is_unlisted(row: &Command) -> bool {
 }
 
 fn unknown_subcommand(parent: &Command, word: &[u8]) -> CommandError {
-    let name = parent.name.to_ascii_uppercase();
+    let name = parent.name().0.to_ascii_uppercase();
     let word = clipped(word, 128);
     let what = match parent.subcommands.first() {
         Some(first) if is_unlisted(first) => "unknown subcommand or wrong number of arguments for",
@@ -375,7 +434,7 @@ mod tests {
         let all = table.top_level().count();
         assert_eq!(table.rename(b"GET", b"Fetch"), Ok(()));
         assert_eq!((table.top(b"get"), table.top(b"fetch")), (None, Some(get)));
-        assert_eq!(table.full_name(get), "get");
+        assert_eq!(table.full_name(get).to_string(), "get");
         assert_eq!(table.rename(b"get", b"x"), Err(RenameError::Unknown));
         assert_eq!(table.rename(b"del", b"SET"), Err(RenameError::Taken));
         assert_eq!(table.rename(b"fetch", b""), Ok(()));

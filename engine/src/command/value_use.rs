@@ -1,41 +1,59 @@
-//! The use that commands make of cold values. By default a command needs the value, and may do anything with its key.
+//! The use that commands make of cold values.
 //!
 //! Redis's flags of keys can't tell: HEXISTS and HLEN have the same.
 
-use super::flags::Flags;
-use super::keys::{KeyFlags, KeySpec};
-use super::spec::{Command, Run};
-use crate::resp::args::Args;
+use data::limits::Limits;
 
-/// False if the command uses nothing but the [outline](crate::keyspace::cold::Outline) of these keys, or replaces them.
-#[rustfmt::skip]
-pub fn needs_value(row: &Command, spec: &KeySpec, args: &Args<'_>) -> bool {
-    match row.name {
-        "exists" | "type" | "touch" | "del" | "unlink"
-        | "ttl" | "pttl" | "expiretime" | "pexpiretime" | "expire" | "pexpire" | "expireat" | "pexpireat" | "persist"
-        | "strlen" | "llen" | "hlen" | "scard" | "zcard" | "xlen"
-        // Subcommands of OBJECT, and DEBUG OBJECT, which reads by itself.
-        | "encoding" | "idletime" | "freq" | "object" => false,
-        "set" => (3..args.len()).any(|at| ["get", "ifeq", "ifne", "ifdeq", "ifdne"].iter().any(|word| args.is(at, word))),
-        // The commands of a script are checked one by one.
-        _ => !spec.flags.contains(KeyFlags::OW) && !matches!(row.run, Run::Script),
-    }
+use super::args::Args;
+use super::error::CommandError;
+use super::keys::{KeyFlags, KeySpec};
+use super::spec::Command;
+use crate::value::list::List;
+use crate::value::piece::Wants;
+use crate::value::stream::Stream;
+
+/// The data that must be in memory when a handler runs. The value of a key that the command
+/// overwrites ([`KeyFlags::OW`]) is never fetched.
+#[derive(Clone, Copy)]
+pub enum Needs {
+    /// Nothing, as no handler gets a key.
+    Nothing,
+    /// The names and types of all keys, but no value.
+    KeyNames,
+    /// The [outline](crate::keyspace::cold::Outline) of its keys: type, length and expiry.
+    Outline,
+    /// The values of its keys. It may move, copy or delete a list or stream, but not look into one.
+    Value,
+    /// As `Value` if the function returns true, and otherwise as `Outline`.
+    ValueIf(fn(&Args<'_>) -> bool),
+    /// As `Value`, and the pieces of a list that the function names.
+    List(WantPieces<List>),
+    /// As `Value`, and the pieces of a stream that the function names.
+    Stream(WantPieces<Stream>),
+    /// The values with all their pieces. This is right for any command with keys.
+    Everything,
 }
 
-/// Largest number of elements that the command removes from an existing key. `None` if that is unknown, or if the command may
-/// delete the key in another way, or change its type or expiry.
-#[rustfmt::skip]
-pub(crate) fn most_removed(row: &Command, args: &Args<'_>) -> Option<usize> {
-    match row.name {
-        "append" | "setrange" | "setbit" | "bitfield" | "incr" | "incrby" | "incrbyfloat" | "decr" | "decrby" | "pfadd" | "pfmerge"
-        | "hset" | "hmset" | "hsetnx" | "hincrby" | "hincrbyfloat"
-        | "lpush" | "rpush" | "lpushx" | "rpushx" | "linsert" | "lset"
-        | "sadd" | "zadd" | "zincrby" | "geoadd"
-        | "bf.add" | "bf.madd" | "bf.insert" | "json.set" | "json.numincrby" | "json.arrappend" | "json.strappend"
-        // An empty stream stays.
-        | "xadd" | "xack" | "xdel" | "xtrim" | "xclaim" | "xautoclaim" | "xreadgroup" => Some(0),
-        "hdel" | "srem" | "zrem" => Some(args.len() - 2),
-        "lpop" | "rpop" | "spop" | "zpopmin" | "zpopmax" if args.len() == 2 => Some(1),
-        _ => row.flags.contains(Flags::READONLY).then_some(0),
-    }
+/// Names the [pieces](crate::value::piece) of a value that a call touches. Errors: the arguments
+/// are wrong, so the call touches nothing.
+pub type WantPieces<T> = fn(&T, &KeyUse<'_>, &mut Wants) -> Result<(), CommandError>;
+
+/// One key in the call of a command.
+pub struct KeyUse<'a> {
+    /// All words of the call.
+    pub args: &'a Args<'a>,
+    /// Index of the key among them.
+    pub at: usize,
+    /// Limits of the key's shard.
+    pub limits: &'a Limits,
+}
+
+/// False if the command uses nothing but the outline of these keys, or replaces them.
+pub fn needs_value(row: &Command, spec: &KeySpec, args: &Args<'_>) -> bool {
+    !spec.flags.contains(KeyFlags::OW)
+        && match row.needs() {
+            Needs::Nothing | Needs::KeyNames | Needs::Outline => false,
+            Needs::ValueIf(is_needed) => is_needed(args),
+            Needs::Value | Needs::List(_) | Needs::Stream(_) | Needs::Everything => true,
+        }
 }

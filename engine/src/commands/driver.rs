@@ -6,6 +6,7 @@ use super::keyspace_admin::{DEBUG_ROWS, MEMORY_ROWS};
 use crate::command::args::OwnedArgs;
 use crate::command::execute::execute;
 use crate::command::flags::{Acl, Flags};
+use crate::command::head::{Head, Route};
 use crate::command::spec::{Arity, Command, Docs, Join, Run};
 use crate::command::table::{CommandTable, Mode};
 use crate::effect::log_form::LogForm;
@@ -145,12 +146,12 @@ pub(crate) fn table() -> &'static CommandTable {
     })
 }
 
-static MEMORY: Command = container("memory", MEMORY_ROWS);
-static DEBUG: Command = container("debug", DEBUG_ROWS);
+static MEMORY: Command = container(Head::server("memory", Route::Local), MEMORY_ROWS);
+static DEBUG: Command = container(Head::server("debug", Route::Local), DEBUG_ROWS);
 
-const fn container(name: &'static str, subcommands: &'static [&'static Command]) -> Command {
+const fn container(head: Head, subcommands: &'static [&'static Command]) -> Command {
     Command {
-        name,
+        head,
         arity: Arity::AtLeast(2),
         flags: Flags::empty(),
         acl: Acl::empty(),

@@ -24,12 +24,12 @@ mod string;
 
 pub(crate) use pieces::{may_touch_pieces, wanted_pieces};
 
+use crate::command::head::checked;
 use crate::command::spec::Command;
-use crate::command::syntax::Syntax;
 
 /// All commands that run on shards.
 pub fn families() -> impl Iterator<Item = &'static Command> {
-    let families = [
+    const FAMILIES: &[&[&Command]] = checked(&[
         string::FAMILY,
         bitmap::FAMILY,
         hyperloglog::FAMILY,
@@ -43,25 +43,6 @@ pub fn families() -> impl Iterator<Item = &'static Command> {
         json::FAMILY,
         bloom::FAMILY,
         keyspace_admin::FAMILY,
-    ];
-    families.into_iter().flatten().copied()
-}
-
-/// The checks of all writes that take options, or whose arguments have limits.
-pub fn syntax() -> impl Iterator<Item = Syntax> {
-    let families = [
-        string::SYNTAX,
-        bitmap::SYNTAX,
-        set::SYNTAX,
-        hash::SYNTAX,
-        geo::SYNTAX,
-        sorted_set::SYNTAX,
-        stream::SYNTAX,
-        generic::SYNTAX,
-        list::SYNTAX,
-        json::SYNTAX,
-        bloom::SYNTAX,
-        keyspace_admin::SYNTAX,
-    ];
-    families.into_iter().flatten().copied()
+    ]);
+    FAMILIES.iter().copied().flatten().copied()
 }

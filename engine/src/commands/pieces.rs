@@ -4,18 +4,17 @@ use data::limits::Limits;
 
 use super::{list, stream};
 use crate::command::args::Args;
-use crate::command::flags::Acl;
 use crate::command::spec::Command;
+use crate::command::value_use::{KeyUse, Needs};
 use crate::value::ValueRef;
 use crate::value::piece::Wants;
 
 /// False for a command that never looks into a list or stream. It may move, copy or delete one.
 pub(crate) fn may_touch_pieces(row: &Command) -> bool {
-    is_for(row, Acl::LIST.union(Acl::STREAM))
-}
-
-fn is_for(row: &Command, types: Acl) -> bool {
-    row.acl.intersects(types) || row.name == "dump"
+    matches!(
+        row.needs(),
+        Needs::List(_) | Needs::Stream(_) | Needs::Everything
+    )
 }
 
 /// The pieces that a command lacks of `value`, whose key is its word `at`.
@@ -27,13 +26,14 @@ pub(crate) fn wanted_pieces(
     limits: &Limits,
 ) -> Wants {
     let mut wants = Wants::default();
+    let key = KeyUse { args, at, limits };
     // A command with wrong arguments touches nothing, and reports them by itself.
-    let _ = match value {
-        ValueRef::List(list) if is_for(row, Acl::LIST) => {
-            list::pieces::want(row.name, args, at, list, &mut wants)
-        }
-        ValueRef::Stream(stream) if is_for(row, Acl::STREAM) => {
-            stream::pieces::want(row.name, args, at, stream, limits, &mut wants)
+    let _ = match (row.needs(), value) {
+        (Needs::List(want), ValueRef::List(list)) => want(list, &key, &mut wants),
+        (Needs::Stream(want), ValueRef::Stream(stream)) => want(stream, &key, &mut wants),
+        (Needs::Everything, ValueRef::List(list)) => list::pieces::all(list, &key, &mut wants),
+        (Needs::Everything, ValueRef::Stream(stream)) => {
+            stream::pieces::all(stream, &key, &mut wants)
         }
         _ => Ok(()),
     };

@@ -170,7 +170,8 @@ impl KeyCopies {
 
 /// True if a command always has the same effect on the same keys.
 fn is_repeatable(row: &Command) -> bool {
-    matches!(row.run, Run::OneShard(_) | Run::PerKey { .. }) && row.name != "spop"
+    matches!(row.run, Run::OneShard(_) | Run::PerKey { .. })
+        && row.effect().is_none_or(|effect| !effect.is_random)
 }
 
 /// True if a script may read copies: its reads cause no notifications and no client-side caching.

@@ -85,7 +85,7 @@ pub fn plan(
         Run::Walk(walk) => Ok(Plan::One(cursor_owner(args.get(walk.cursor), placement))),
         Run::Script => Ok(steps(command, args, placement, here)),
         Run::Session(_) => Err(CommandError::new("ERR this command needs a connection")),
-        Run::Container => Err(CommandError::arity(command.name)),
+        Run::Container => Err(CommandError::arity(command.name())),
     }
 }
 

@@ -18,6 +18,7 @@ use crate::command::args::Args;
 use crate::command::flags::Flags;
 use crate::command::spec::Command;
 use crate::command::table::table;
+use crate::command::traits::Databases;
 use crate::effect::notice::Notice;
 use crate::effect::stream::LogStream;
 use crate::shard::stats::ShardStats;
@@ -242,5 +243,10 @@ pub(super) fn holder_of(op: &Op) -> Option<Holder> {
 
 /// True if a command may write to a database that is not the selected one. The record does not cover those writes.
 pub(super) fn meets_other_databases(row: &Command, args: &Args<'_>) -> bool {
-    row.name == "move" || (row.name == "copy" && args.len() > 3)
+    match row.databases() {
+        Some(Databases::Target(_)) => true,
+        Some(Databases::TargetOption(first)) => args.len() > first.into(),
+        // These have no keys, so no record admits them.
+        Some(Databases::Arguments | Databases::All) | None => false,
+    }
 }

@@ -5,13 +5,14 @@ use crate::rdb::payload;
 use engine::command::args::Args;
 use engine::command::error::CommandError;
 use engine::command::flags::{Acl, Flags};
+use engine::command::head::{Head, Needs, Route};
 use engine::command::keys::{KeyFlags, KeySpec};
 use engine::command::spec::{Argument, Arity, Command, Docs, Run};
 use engine::resp::reply::ReplyWriter;
 use engine::shard::context::ShardContext;
 
 pub(super) const DUMP: Command = Command {
-    name: "dump",
+    head: Head::read("dump", Needs::Everything, Route::ByKey),
     arity: Arity::Exactly(2),
     flags: Flags::READONLY,
     acl: Acl::KEYSPACE,

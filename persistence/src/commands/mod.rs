@@ -5,13 +5,9 @@ mod dump;
 mod restore;
 
 use engine::command::spec::Command;
-use engine::command::syntax::Syntax;
 
 /// Rows of these commands.
 pub const ROWS: &[&Command] = &[&dump::DUMP, &restore::RESTORE, &restore::RESTORE_ASKING];
-
-/// Checks of their arguments.
-pub const SYNTAX: &[Syntax] = &[restore::SYNTAX];
 
 #[cfg(test)]
 mod tests;

@@ -10,10 +10,11 @@ use crate::rdb::values::module;
 use engine::command::args::Args;
 use engine::command::error::CommandError;
 use engine::command::flags::{Acl, Flags};
+use engine::command::head::{Head, Needs, Removes, Route, Undo, WriteEffect};
 use engine::command::keys::{KeyFlags, KeySpec};
 use engine::command::number::integer;
 use engine::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Run};
-use engine::command::syntax::Syntax;
+use engine::command::traits::Requires;
 use engine::effect::event::Event;
 use engine::effect::log_form::deletion;
 use engine::limits::{AccessPolicy, Limits};
@@ -25,6 +26,13 @@ use engine::shard::parcel::Parcel;
 use engine::table::HashSeed;
 use engine::time::UnixMillis;
 use engine::value::Value;
+
+const EFFECT: WriteEffect = WriteEffect {
+    undo: Undo::Copy,
+    removes: Removes::Anything,
+    check: Some(check),
+    is_random: false,
+};
 
 const BUSY_KEY: CommandError = CommandError::new("BUSYKEY Target key name already exists.");
 const BAD_PAYLOAD: CommandError =
@@ -61,7 +69,9 @@ const HISTORY: &[(&str, &str)] = &[
 const COMPLEXITY: &str = "O(N) with N bytes of the value; O(N*log(N)) for a sorted set";
 
 pub(super) const RESTORE: Command = Command {
-    name: "restore",
+    head: Head::write("restore", Needs::Outline, Route::ByKey)
+        .effect(EFFECT)
+        .requires(Requires::ForPayload(3)),
     arity: Arity::AtLeast(4),
     flags: Flags::WRITE.union(Flags::DENYOOM),
     acl: Acl::KEYSPACE.union(Acl::DANGEROUS),
@@ -80,7 +90,9 @@ pub(super) const RESTORE: Command = Command {
 };
 
 pub(super) const RESTORE_ASKING: Command = Command {
-    name: "restore-asking",
+    head: Head::write("restore-asking", Needs::Outline, Route::Refused)
+        .effect(EFFECT)
+        .requires(Requires::ForPayload(3)),
     flags: Flags::WRITE.union(Flags::DENYOOM).union(Flags::ASKING),
     docs: Docs::new(
         "server",
@@ -269,8 +281,6 @@ fn log_portably(
         });
     }
 }
-
-pub(super) const SYNTAX: Syntax = (&["restore", "restore-asking"], check);
 
 /// Checks the options, and that the payload has a known version and type. Only the newest type of stream is decoded, as it
 /// can contain parts that are not supported.

@@ -53,7 +53,7 @@ fn restore(shard: &mut Shard, key: &str, ttl: &str, payload: &[u8], options: &st
 fn run(shard: &mut Shard, name: &str, words: &OwnedArgs) -> Vec<u8> {
     let row: &Command = ROWS
         .iter()
-        .find(|row| row.name == name)
+        .find(|row| row.name().to_string() == name)
         .expect("there is such a row");
     let caller = Caller::speaking(Protocol::Resp2);
     let mut reply = Vec::new();

@@ -7,6 +7,7 @@ use engine::command::error::CommandError;
 use engine::command::flags::Flags;
 use engine::command::keys::KeyFlags;
 use engine::command::table::{CommandId, table};
+use engine::command::traits::{Channels, Traits};
 use engine::shard::DbIndex;
 
 use super::channel_pattern::Named;
@@ -81,16 +82,16 @@ impl<'a> Use<'a> {
 
     /// Indexes and values of the channels that the command publishes to or subscribes to.
     pub(super) fn channels(&self) -> impl Iterator<Item = (usize, Named<'_>)> {
-        let name = table().row(self.command).name;
-        let end = match name {
-            "publish" | "spublish" => 2,
-            "subscribe" | "ssubscribe" | "psubscribe" => self.args.len(),
-            _ => 1,
+        let channels = table().row(self.command).channels();
+        let end = match channels {
+            Some(Channels::Published) => 2,
+            Some(Channels::Subscribed | Channels::Patterns) => self.args.len(),
+            None => 1,
         };
         (1..end).map(move |at| {
             let word = self.args.at(at);
-            match name {
-                "psubscribe" => (at, Named::Pattern(word)),
+            match channels {
+                Some(Channels::Patterns) => (at, Named::Pattern(word)),
                 _ => (at, Named::Channel(word)),
             }
         })
@@ -162,7 +163,7 @@ fn denied_sort_option(
     command: CommandId,
     args: &Args<'_>,
 ) -> Option<&'static str> {
-    if !matches!(table().row(command).name, "sort" | "sort_ro") {
+    if !table().row(command).has(Traits::SORT_OPTIONS) {
         return None;
     }
     let option = external_key_option(args)?;

@@ -189,8 +189,7 @@ impl CommandRules {
 
 /// Command or subcommand with this full name, in any case. Rules refer to original names, not to those of `rename-command`.
 fn command_named(name: &[u8]) -> Option<CommandId> {
-    let has_name = |id: &CommandId| table().full_name(*id).as_bytes().eq_ignore_ascii_case(name);
-    table().ids().find(has_name).filter(|id| is_listed(*id))
+    table().by_original_name(name).filter(|id| is_listed(*id))
 }
 
 /// Category with this name, in any case.

@@ -3,8 +3,10 @@
 use std::collections::BTreeSet;
 
 use engine::command::flags::{Acl, Flags};
+use engine::command::id::Known;
 use engine::command::number::integer;
 use engine::command::table::table;
+use engine::command::traits::Databases as Used;
 
 use super::check::Use;
 use super::denial::Denial;
@@ -55,20 +57,19 @@ impl Databases {
             Some(Ok(number)) if !allowed.contains(&number) => Err(Denial::Database(at)),
             _ => Ok(()),
         };
-        match table().full_name(request.command) {
-            "select" => return named(1),
-            "swapdb" => return named(1).and(named(2)),
-            "flushall" | "trimslots" | "cluster|flushslot" => return Err(Denial::Database(0)),
-            "move" => named(2)?,
-            "copy" => (3..args.len())
+        match row.databases() {
+            Some(Used::Arguments) => return (1..args.len()).try_for_each(named),
+            Some(Used::All) => return Err(Denial::Database(0)),
+            Some(Used::Target(at)) => named(at.into())?,
+            Some(Used::TargetOption(first)) => (first.into()..args.len())
                 .filter(|at| args.is(*at, "db"))
                 .try_for_each(|at| named(at + 1))?,
-            _ => {}
+            None => {}
         }
         let uses_selected = row.flags.intersects(Flags::READONLY | Flags::WRITE)
             || row.acl().contains(Acl::KEYSPACE)
             || is_script(request.command)
-            || row.name == "watch";
+            || row.is(Known::Watch);
         match uses_selected && !allowed.contains(&request.db.0.into()) {
             true => Err(Denial::Database(0)),
             false => Ok(()),

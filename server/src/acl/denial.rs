@@ -114,8 +114,8 @@ fn no_command(user: &str, command: CommandId) -> String {
 }
 
 /// Name of a command in messages about permissions.
-fn shown_name(command: CommandId) -> &'static str {
-    table().full_name(as_clients_know_it(command))
+fn shown_name(command: CommandId) -> String {
+    table().full_name(as_clients_know_it(command)).to_string()
 }
 
 #[cfg(test)]

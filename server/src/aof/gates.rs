@@ -3,6 +3,7 @@
 use std::sync::atomic::Ordering;
 
 use engine::command::error::CommandError;
+use engine::command::id::Known;
 
 use crate::aof::state::AppendOnlyState;
 use crate::sessions::gates::{Gate, When};
@@ -15,7 +16,7 @@ pub(crate) const LOG_FAILED: Gate = Gate {
         let Some(refusal) = state.refusal().filter(|_| candidate.reports_disk_faults()) else {
             return Ok(());
         };
-        if candidate.row().name == "ping" && !state.has_failed_write() {
+        if candidate.command.is(Known::Ping) && !state.has_failed_write() {
             return Ok(());
         }
         state.is_failure_harmless.store(false, Ordering::Relaxed);

@@ -8,9 +8,13 @@ use cluster::slots::Slot;
 use cluster::view::View;
 use engine::command::args::Args;
 use engine::command::error::CommandError;
+use engine::command::flags::Flags;
+use engine::command::id::Known;
 use engine::command::number::integer;
+use engine::command::route::Route;
 use engine::command::spec::Command;
 use engine::command::table::{CommandId, table};
+use engine::command::traits::{Channels, Traits};
 
 use crate::commands::keys::found_at_all;
 use crate::config::Settings;
@@ -25,7 +29,7 @@ pub(crate) enum Kind {
     /// An ordinary command with one key, which is the argument with this index.
     OneKey(u8),
     Multi,
-    /// EXEC and DISCARD.
+    /// A command that ends a transaction.
     EndOfMulti,
     Migrate,
     Publish,
@@ -44,25 +48,27 @@ pub(crate) enum Kind {
     Sync,
 }
 
-static KINDS: LazyLock<Vec<Kind>> = LazyLock::new(|| {
-    let kind = |id| match table().full_name(id) {
-        "multi" => Kind::Multi,
-        "exec" | "discard" => Kind::EndOfMulti,
-        "migrate" => Kind::Migrate,
-        "publish" => Kind::Publish,
-        "spublish" => Kind::ShardPublish,
-        "ssubscribe" | "sunsubscribe" => Kind::ShardSubscription,
-        "select" => Kind::Select,
-        "clusterscan" => Kind::Scan,
-        "move" => Kind::Move,
-        "swapdb" => Kind::SwapDb,
-        "sort" | "sort_ro" => Kind::Sort,
-        "sync" | "psync" => Kind::Sync,
-        name if name.starts_with("debug|") => Kind::Debug,
-        _ => only_key(table().row(id)).map_or(Kind::Ordinary, Kind::OneKey),
-    };
-    table().ids().map(kind).collect()
-});
+static KINDS: LazyLock<Vec<Kind>> = LazyLock::new(|| table().ids().map(kind).collect());
+
+fn kind(command: CommandId) -> Kind {
+    let row = table().row(command);
+    match row.known() {
+        Some(Known::Multi) => Kind::Multi,
+        Some(Known::Migrate) => Kind::Migrate,
+        Some(Known::Select) => Kind::Select,
+        Some(Known::ClusterScan) => Kind::Scan,
+        Some(Known::Move) => Kind::Move,
+        Some(Known::SwapDb) => Kind::SwapDb,
+        _ if row.has(Traits::ENDS_MULTI) => Kind::EndOfMulti,
+        _ if row.has(Traits::SORT_OPTIONS) => Kind::Sort,
+        _ if row.has(Traits::STARTS_SYNC) => Kind::Sync,
+        _ if row.route() == Route::Publish => Kind::Publish,
+        _ if row.channels() == Some(Channels::Published) => Kind::ShardPublish,
+        _ if row.flags.contains(Flags::PUBSUB) && !row.keys.is_empty() => Kind::ShardSubscription,
+        _ if command.is_within(Known::Debug) => Kind::Debug,
+        _ => only_key(row).map_or(Kind::Ordinary, Kind::OneKey),
+    }
+}
 
 /// Index of the key of a command that always has exactly one.
 fn only_key(row: &Command) -> Option<u8> {

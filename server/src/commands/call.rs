@@ -73,7 +73,7 @@ impl Handler {
     pub fn of(command: CommandId) -> &'static Handler {
         let row = table().row(command);
         let Run::Session(handler) = row.run else {
-            unreachable!("{} is no session command", row.name)
+            unreachable!("{} is no session command", row.name())
         };
         let handler: &dyn Any = handler;
         let handler = handler.downcast_ref();

@@ -4,6 +4,7 @@ use cluster::slots::{Slot, SlotSet};
 use engine::command::args::Args;
 use engine::command::error::CommandError;
 use engine::command::flags::{Acl, Flags};
+use engine::command::head::{Head, Route};
 use engine::command::help::{help, help_row};
 use engine::command::number::integer;
 use engine::command::spec::{Argument, ArgumentKind, Arity, Command, Docs};
@@ -19,7 +20,7 @@ use crate::monitoring::hot_keys::{Clocks, Search, SearchOptions};
 use crate::monitoring::to_micros;
 
 pub(super) const HOTKEYS: Command = container(
-    "hotkeys",
+    Head::server("hotkeys", Route::Local),
     Docs::new(
         "server",
         "8.6.0",
@@ -34,7 +35,7 @@ pub(super) const HOTKEYS: Command = container(
                 "response_policy:special",
             ],
             ..subcommand(
-                "get",
+                Head::server("get", Route::Local),
                 &Handler(get),
                 "Returns the results of the search",
                 &[],
@@ -45,7 +46,7 @@ pub(super) const HOTKEYS: Command = container(
             Ok(())
         }),
         &subcommand(
-            "reset",
+            Head::server("reset", Route::Local),
             &Handler(reset),
             "Deletes the results of the search",
             &[],
@@ -53,14 +54,14 @@ pub(super) const HOTKEYS: Command = container(
         &Command {
             arity: Arity::AtLeast(2),
             ..subcommand(
-                "start",
+                Head::server("start", Route::Local),
                 &Handler(start),
                 "Starts a search for hot keys",
                 OPTIONS,
             )
         },
         &subcommand(
-            "stop",
+            Head::server("stop", Route::Local),
             &Handler(stop),
             "Stops the search and keeps its results",
             &[],
@@ -110,7 +111,7 @@ const HELP: [&str; 8] = [
 ];
 
 const fn subcommand(
-    name: &'static str,
+    head: Head,
     handler: &'static Handler,
     summary: &'static str,
     arguments: &'static [Argument],
@@ -119,7 +120,7 @@ const fn subcommand(
     Command {
         tips: &["request_policy:special"],
         ..row(
-            name,
+            head,
             handler,
             Arity::Exactly(2),
             Flags::ADMIN.union(Flags::NOSCRIPT),

@@ -21,9 +21,8 @@ pub(crate) fn reads_subcommands(id: CommandId) -> bool {
 
 /// Subcommands of a container, except hidden ones.
 pub(crate) fn subcommands(id: CommandId) -> Vec<CommandId> {
-    let subcommands = table().row(id).subcommands.iter();
-    subcommands
-        .filter_map(|row| table().sub(id, row.name.as_bytes()))
+    table()
+        .subcommands(id)
         .filter(|sub| is_listed(*sub))
         .collect()
 }

@@ -3,13 +3,16 @@
 use engine::command::args::Args;
 use engine::command::error::CommandError;
 use engine::command::flags::{Acl, Flags};
+use engine::command::head::{Head, Known, Needs, Removes, Route, Undo, WriteEffect};
 use engine::command::keys::{Begin, Find, KeyFlags, KeySpec};
 use engine::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Run};
+use engine::command::traits::Secrets;
 use engine::resp::reply::ReplyWriter;
 
 use crate::commands::call::{Answered, Call, Handler};
 use crate::core::waiting::Waiting;
 use crate::migration::MigrateOptions;
+use crate::monitoring::secrets;
 
 const MOVED: KeyFlags = KeyFlags::RW.union(KeyFlags::ACCESS).union(KeyFlags::DELETE);
 
@@ -17,7 +20,16 @@ const PASSWORD: Argument = Argument::new("password", ArgumentKind::String);
 
 /// `MIGRATE host port key|"" destination-db timeout [COPY] [REPLACE] [AUTH password | AUTH2 username password] [KEYS key ..]`
 pub(super) const MIGRATE: Command = Command {
-    name: "migrate",
+    head: Head::write("migrate", Needs::Value, Route::Refused)
+        .effect(WriteEffect {
+            undo: Undo::Copy,
+            removes: Removes::Anything,
+            check: None,
+            is_random: false,
+        })
+        .known_as(Known::Migrate)
+        .find_keys(find_keys)
+        .secrets(Secrets::InOptions(6, secrets::migrate_option)),
     arity: Arity::AtLeast(6),
     flags: Flags::WRITE,
     acl: Acl::KEYSPACE.union(Acl::DANGEROUS),
@@ -110,4 +122,24 @@ fn migrate(
         .migration
         .migrate(&mut call.core.context, options, db, call.waiting);
     Ok(Answered::Later)
+}
+
+/// Finds the keys of MIGRATE: a single key as third argument, or those after KEYS if it is empty.
+fn find_keys(args: &Args<'_>) -> Option<Vec<(usize, KeyFlags)>> {
+    let single = args.get(3)?;
+    if !single.is_empty() {
+        return Some(vec![(3, MOVED)]);
+    }
+    let mut at = 6;
+    while at < args.len() {
+        if args.is(at, "keys") {
+            return Some((at + 1..args.len()).map(|key| (key, MOVED)).collect());
+        }
+        at += match () {
+            () if args.is(at, "auth") => 2,
+            () if args.is(at, "auth2") => 3,
+            () => 1,
+        };
+    }
+    Some(Vec::new())
 }

@@ -30,13 +30,14 @@ pub mod shutdown;
 pub mod slow_log;
 pub mod transaction;
 
+use engine::command::head::checked;
 use engine::command::spec::Command;
-use engine::command::table::{CommandTable, Mode, RenameError, install, install_changed};
+use engine::command::table::{CommandTable, Mode, RenameError, find_row, install, install_changed};
 
 use crate::config::directive::{Directive, Fatal};
 
 /// All commands of the server. DUMP, RESTORE and others that run on shards are defined in the persistence crate.
-const FAMILIES: &[&[&Command]] = &[
+const FAMILIES: &[&[&Command]] = checked(&[
     about::FAMILY,
     &[&acl::ACL],
     &[&client::CLIENT],
@@ -64,7 +65,12 @@ const FAMILIES: &[&[&Command]] = &[
     &[&shutdown::SHUTDOWN],
     &[&slow_log::SLOWLOG, &slow_log::COMMANDLOG],
     transaction::FAMILY,
-];
+]);
+
+/// Finds one of these commands by its original name, also if the mode of the process lacks it.
+pub(crate) fn find_in_any_mode(word: &[u8]) -> Option<&'static Command> {
+    FAMILIES.iter().find_map(|family| find_row(family, word))
+}
 
 /// Registers all commands of the engine and the server. Further calls have no effect.
 pub fn register() {

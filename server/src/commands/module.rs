@@ -3,6 +3,7 @@
 use engine::command::args::Args;
 use engine::command::error::CommandError;
 use engine::command::flags::Flags;
+use engine::command::head::{Head, Route};
 use engine::command::help::help;
 use engine::command::spec::{Argument, ArgumentKind, Arity, Command, Docs};
 use engine::resp::reply::ReplyWriter;
@@ -12,7 +13,7 @@ use crate::commands::call::{Answered, Call, Handler};
 use crate::config::built_in::{self, BUILT_IN};
 
 pub(super) const MODULE: Command = container(
-    "module",
+    Head::server("module", Route::Local),
     Docs::new(
         "server",
         "4.0.0",
@@ -22,7 +23,7 @@ pub(super) const MODULE: Command = container(
     &[&HELP, &LIST, &LOAD, &LOADEX, &UNLOAD],
 );
 const HELP: Command = row(
-    "help",
+    Head::server("help", Route::Local),
     &Handler(show_help),
     Arity::Exactly(2),
     Flags::LOADING.union(Flags::STALE),
@@ -31,7 +32,7 @@ const HELP: Command = row(
 const LIST: Command = Command {
     tips: &["nondeterministic_output_order"],
     ..row(
-        "list",
+        Head::server("list", Route::Local),
         &Handler(list),
         Arity::Exactly(2),
         Flags::ADMIN.union(Flags::NOSCRIPT),
@@ -43,7 +44,7 @@ const CHANGES: Flags = Flags::ADMIN
     .union(Flags::NO_ASYNC_LOADING);
 const PATH: Argument = Argument::new("path", ArgumentKind::String);
 const LOAD: Command = row(
-    "load",
+    Head::server("load", Route::Local),
     &Handler(refuse_load),
     Arity::AtLeast(3),
     CHANGES,
@@ -55,7 +56,7 @@ const LOAD: Command = row(
     ]),
 );
 const LOADEX: Command = row(
-    "loadex",
+    Head::server("loadex", Route::Local),
     &Handler(refuse_load),
     Arity::AtLeast(3),
     CHANGES,
@@ -85,7 +86,7 @@ const LOADEX: Command = row(
     ]),
 );
 const UNLOAD: Command = row(
-    "unload",
+    Head::server("unload", Route::Local),
     &Handler(refuse_unload),
     Arity::Exactly(3),
     CHANGES,

@@ -6,11 +6,12 @@ use crate::monitoring::monitor::begin_monitoring;
 use engine::command::args::Args;
 use engine::command::error::CommandError;
 use engine::command::flags::{Acl, Flags};
+use engine::command::head::{Head, Route};
 use engine::command::spec::{Arity, Command, Docs, Run};
 use engine::resp::reply::ReplyWriter;
 
 pub(super) const MONITOR: Command = Command {
-    name: "monitor",
+    head: Head::server("monitor", Route::Refused),
     arity: Arity::Exactly(1),
     flags: Flags::ADMIN
         .union(Flags::NOSCRIPT)

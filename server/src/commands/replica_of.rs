@@ -8,6 +8,7 @@ use crate::replication::replica::role::change_role;
 use engine::command::args::Args;
 use engine::command::error::CommandError;
 use engine::command::flags::Flags;
+use engine::command::head::{Head, Route};
 use engine::command::spec::{Argument, ArgumentKind, Arity, Command, Docs};
 use engine::resp::reply::ReplyWriter;
 
@@ -35,7 +36,7 @@ const ARGUMENTS: &[Argument] = &[Argument::new(
 
 /// REPLICAOF host port | NO ONE
 pub(super) const REPLICAOF: Command = row(
-    "replicaof",
+    Head::server("replicaof", Route::Refused),
     &Handler(replica_of),
     Arity::Exactly(3),
     FLAGS,
@@ -50,7 +51,7 @@ pub(super) const REPLICAOF: Command = row(
 
 /// SLAVEOF host port | NO ONE
 pub(super) const SLAVEOF: Command = row(
-    "slaveof",
+    Head::server("slaveof", Route::Refused),
     &Handler(replica_of),
     Arity::Exactly(3),
     FLAGS,

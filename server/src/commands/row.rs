@@ -1,6 +1,7 @@
 //! Table rows of commands that the connection's core runs.
 
 use engine::command::flags::{Acl, Flags};
+use engine::command::head::Head;
 use engine::command::spec::{Arity, Command, Docs, Run};
 
 use super::call::Handler;
@@ -11,7 +12,7 @@ pub(super) const ON_ALL_NODES: &[&str] =
 
 /// Creates a row without keys, tips, subcommands and ACL categories other than those derived from its flags.
 pub(super) const fn row(
-    name: &'static str,
+    head: Head,
     handler: &'static Handler,
     arity: Arity,
     flags: Flags,
@@ -21,18 +22,18 @@ pub(super) const fn row(
         run: Run::Session(handler),
         arity,
         flags,
-        ..container(name, docs, &[])
+        ..container(head, docs, &[])
     }
 }
 
 /// Creates the row of a command that only contains subcommands.
 pub(super) const fn container(
-    name: &'static str,
+    head: Head,
     docs: Docs,
     subcommands: &'static [&'static Command],
 ) -> Command {
     Command {
-        name,
+        head,
         arity: Arity::AtLeast(2),
         flags: Flags::empty(),
         acl: Acl::empty(),

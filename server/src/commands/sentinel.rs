@@ -3,7 +3,9 @@
 use engine::command::args::Args;
 use engine::command::error::CommandError;
 use engine::command::flags::Flags;
+use engine::command::head::{Head, Route};
 use engine::command::spec::{Argument, ArgumentKind, Arity, Command, Docs};
+use engine::command::traits::Secrets;
 use engine::resp::reply::ReplyWriter;
 
 use super::row::{container, row};
@@ -16,7 +18,7 @@ const ADMIN: Flags = Flags::ADMIN
 pub(super) const SENTINEL: Command = Command {
     flags: ADMIN,
     ..container(
-        "sentinel",
+        Head::server("sentinel", Route::Local),
         Docs::new(
             "sentinel",
             "2.8.4",
@@ -55,7 +57,7 @@ pub(super) const SENTINEL: Command = Command {
 
 /// Row of a subcommand. `arity` counts the words `sentinel` and the name.
 const fn sub(
-    name: &'static str,
+    head: Head,
     arity: Arity,
     since: &'static str,
     complexity: &'static str,
@@ -63,13 +65,13 @@ const fn sub(
     arguments: &'static [Argument],
 ) -> Command {
     let docs = Docs::new("sentinel", since, complexity, summary).arguments(arguments);
-    row(name, &Handler(ask), arity, ADMIN, docs)
+    row(head, &Handler(ask), arity, ADMIN, docs)
 }
 
 /// The same subcommand under the name that Valkey gave it, which lists omit.
-const fn alias(name: &'static str, of: Command) -> Command {
+const fn alias(head: Head, of: Command) -> Command {
     Command {
-        name,
+        head,
         flags: ADMIN.union(Flags::UNLISTED),
         ..of
     }
@@ -87,7 +89,7 @@ const GROUP: &[Argument] = &[text("master-name")];
 const OPTION_AND_VALUE: ArgumentKind = ArgumentKind::Block(&[text("option"), text("value")]);
 
 const CKQUORUM: Command = sub(
-    "ckquorum",
+    Head::server("ckquorum", Route::Local),
     Arity::Exactly(3),
     "2.8.4",
     "O(N) with N Sentinels of the group",
@@ -111,10 +113,17 @@ const CONFIG: Command = Command {
         ]),
     )])
     .history(&[("7.2.0", "Takes several parameters.")]),
-    ..sub("config", Arity::AtLeast(4), "", "", "", &[])
+    ..sub(
+        Head::server("config", Route::Local).secrets(Secrets::From(3)),
+        Arity::AtLeast(4),
+        "",
+        "",
+        "",
+        &[],
+    )
 };
 const DEBUG: Command = sub(
-    "debug",
+    Head::server("debug", Route::Local),
     Arity::AtLeast(2),
     "7.0.0",
     "O(N) with N parameters",
@@ -124,7 +133,7 @@ const DEBUG: Command = sub(
         .multiple()],
 );
 const FAILOVER: Command = sub(
-    "failover",
+    Head::server("failover", Route::Local),
     Arity::Exactly(3),
     "2.8.4",
     "O(N) with N replicas",
@@ -132,7 +141,7 @@ const FAILOVER: Command = sub(
     GROUP,
 );
 const FLUSHCONFIG: Command = sub(
-    "flushconfig",
+    Head::server("flushconfig", Route::Local),
     Arity::Exactly(2),
     "2.8.4",
     "O(N) with N monitored servers",
@@ -140,7 +149,7 @@ const FLUSHCONFIG: Command = sub(
     &[],
 );
 const GET_MASTER_ADDR_BY_NAME: Command = sub(
-    "get-master-addr-by-name",
+    Head::server("get-master-addr-by-name", Route::Local),
     Arity::Exactly(3),
     "2.8.4",
     "O(1)",
@@ -153,7 +162,7 @@ const HELP: Command = Command {
         .union(Flags::SENTINEL)
         .union(Flags::ONLY_SENTINEL),
     ..sub(
-        "help",
+        Head::server("help", Route::Local),
         Arity::Exactly(2),
         "6.2.0",
         "O(1)",
@@ -162,7 +171,7 @@ const HELP: Command = Command {
     )
 };
 const INFO_CACHE: Command = sub(
-    "info-cache",
+    Head::server("info-cache", Route::Local),
     Arity::AtLeast(3),
     "3.2.0",
     "O(N) with N servers",
@@ -170,7 +179,7 @@ const INFO_CACHE: Command = sub(
     &[text("nodename").multiple()],
 );
 const IS_MASTER_DOWN_BY_ADDR: Command = sub(
-    "is-master-down-by-addr",
+    Head::server("is-master-down-by-addr", Route::Local),
     Arity::Exactly(6),
     "2.8.4",
     "O(1)",
@@ -183,7 +192,7 @@ const IS_MASTER_DOWN_BY_ADDR: Command = sub(
     ],
 );
 const MASTER: Command = sub(
-    "master",
+    Head::server("master", Route::Local),
     Arity::Exactly(3),
     "2.8.4",
     "O(1)",
@@ -191,7 +200,7 @@ const MASTER: Command = sub(
     GROUP,
 );
 const MASTERS: Command = sub(
-    "masters",
+    Head::server("masters", Route::Local),
     Arity::Exactly(2),
     "2.8.4",
     "O(N) with N groups",
@@ -199,7 +208,7 @@ const MASTERS: Command = sub(
     &[],
 );
 const MONITOR: Command = sub(
-    "monitor",
+    Head::server("monitor", Route::Local),
     Arity::Exactly(6),
     "2.8.4",
     "O(1)",
@@ -207,7 +216,7 @@ const MONITOR: Command = sub(
     &[text("name"), text("ip"), number("port"), number("quorum")],
 );
 const MYID: Command = sub(
-    "myid",
+    Head::server("myid", Route::Local),
     Arity::Exactly(2),
     "6.2.0",
     "O(1)",
@@ -215,7 +224,7 @@ const MYID: Command = sub(
     &[],
 );
 const PENDING_SCRIPTS: Command = sub(
-    "pending-scripts",
+    Head::server("pending-scripts", Route::Local),
     Arity::Exactly(2),
     "2.8.4",
     "O(N) with N scripts",
@@ -223,7 +232,7 @@ const PENDING_SCRIPTS: Command = sub(
     &[],
 );
 const REMOVE: Command = sub(
-    "remove",
+    Head::server("remove", Route::Local),
     Arity::Exactly(3),
     "2.8.4",
     "O(1)",
@@ -231,7 +240,7 @@ const REMOVE: Command = sub(
     GROUP,
 );
 const REPLICAS: Command = sub(
-    "replicas",
+    Head::server("replicas", Route::Local),
     Arity::Exactly(3),
     "5.0.0",
     "O(N) with N replicas",
@@ -239,7 +248,7 @@ const REPLICAS: Command = sub(
     GROUP,
 );
 const RESET: Command = sub(
-    "reset",
+    Head::server("reset", Route::Local),
     Arity::Exactly(3),
     "2.8.4",
     "O(N) with N groups",
@@ -247,7 +256,7 @@ const RESET: Command = sub(
     &[Argument::new("pattern", ArgumentKind::Pattern)],
 );
 const SENTINELS: Command = sub(
-    "sentinels",
+    Head::server("sentinels", Route::Local),
     Arity::Exactly(3),
     "2.8.4",
     "O(N) with N Sentinels",
@@ -255,7 +264,7 @@ const SENTINELS: Command = sub(
     GROUP,
 );
 const SET: Command = sub(
-    "set",
+    Head::server("set", Route::Local).secrets(Secrets::From(3)),
     Arity::AtLeast(5),
     "2.8.4",
     "O(1)",
@@ -266,7 +275,7 @@ const SET: Command = sub(
     ],
 );
 const SIMULATE_FAILURE: Command = sub(
-    "simulate-failure",
+    Head::server("simulate-failure", Route::Local),
     Arity::AtLeast(3),
     "3.2.0",
     "O(1)",
@@ -283,18 +292,23 @@ const SIMULATE_FAILURE: Command = sub(
     .multiple()],
 );
 const SLAVES: Command = sub(
-    "slaves",
+    Head::server("slaves", Route::Local),
     Arity::Exactly(3),
     "2.8.0",
     "O(N) with N replicas",
     "Returns the states of a group's replicas",
     GROUP,
 );
-const GET_PRIMARY_ADDR_BY_NAME: Command =
-    alias("get-primary-addr-by-name", GET_MASTER_ADDR_BY_NAME);
-const IS_PRIMARY_DOWN_BY_ADDR: Command = alias("is-primary-down-by-addr", IS_MASTER_DOWN_BY_ADDR);
-const PRIMARY: Command = alias("primary", MASTER);
-const PRIMARIES: Command = alias("primaries", MASTERS);
+const GET_PRIMARY_ADDR_BY_NAME: Command = alias(
+    Head::server("get-primary-addr-by-name", Route::Local),
+    GET_MASTER_ADDR_BY_NAME,
+);
+const IS_PRIMARY_DOWN_BY_ADDR: Command = alias(
+    Head::server("is-primary-down-by-addr", Route::Local),
+    IS_MASTER_DOWN_BY_ADDR,
+);
+const PRIMARY: Command = alias(Head::server("primary", Route::Local), MASTER);
+const PRIMARIES: Command = alias(Head::server("primaries", Route::Local), MASTERS);
 
 /// Passes the command to the state machine, which replies now or after it has saved its state.
 pub(super) fn ask(

@@ -3,6 +3,7 @@
 use engine::command::args::Args;
 use engine::command::error::CommandError;
 use engine::command::flags::Flags;
+use engine::command::head::{Head, Known, Route};
 use engine::command::help;
 use engine::command::number::integer;
 use engine::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Run};
@@ -15,7 +16,7 @@ use crate::monitoring::slow_log::{Entry, LogKind};
 const FLAGS: Flags = Flags::ADMIN.union(Flags::LOADING).union(Flags::STALE);
 
 const fn row(
-    name: &'static str,
+    head: Head,
     handler: &'static Handler,
     arity: Arity,
     tips: &'static [&'static str],
@@ -23,12 +24,12 @@ const fn row(
 ) -> Command {
     Command {
         tips,
-        ..super::row::row(name, handler, arity, FLAGS, docs)
+        ..super::row::row(head, handler, arity, FLAGS, docs)
     }
 }
 
 pub(super) const SLOWLOG: Command = container(
-    "slowlog",
+    Head::server("slowlog", Route::Local).known_as(Known::Slowlog),
     Docs::new(
         "server",
         "2.2.12",
@@ -38,7 +39,7 @@ pub(super) const SLOWLOG: Command = container(
     &[&GET, &HELP, &LEN, &RESET],
 );
 const GET: Command = row(
-    "get",
+    Head::server("get", Route::Local),
     &Handler(get),
     Arity::AtLeast(2),
     &["request_policy:all_nodes", "nondeterministic_output"],
@@ -52,7 +53,7 @@ const GET: Command = row(
     .history(&[("4.0.0", "Entries include the client's address and name.")]),
 );
 const LEN: Command = row(
-    "len",
+    Head::server("len", Route::Local),
     &Handler(len),
     Arity::Exactly(2),
     &[
@@ -68,7 +69,7 @@ const LEN: Command = row(
     ),
 );
 const RESET: Command = row(
-    "reset",
+    Head::server("reset", Route::Local),
     &Handler(reset),
     Arity::Exactly(2),
     &["request_policy:all_nodes", "response_policy:all_succeeded"],
@@ -82,7 +83,7 @@ const RESET: Command = row(
 const HELP: Command = Command {
     flags: Flags::LOADING.union(Flags::STALE),
     ..row(
-        "help",
+        Head::server("help", Route::Local),
         &Handler(show_help),
         Arity::Exactly(2),
         &[],
@@ -91,7 +92,7 @@ const HELP: Command = Command {
 };
 
 pub(super) const COMMANDLOG: Command = container(
-    "commandlog",
+    Head::server("commandlog", Route::Local),
     Docs::new(
         "server",
         "8.1.0",
@@ -100,7 +101,7 @@ pub(super) const COMMANDLOG: Command = container(
     ),
     &[
         &row(
-            "get",
+            Head::server("get", Route::Local),
             &Handler(|call, args, reply| list(call, count(args.at(2))?, kind(args.at(3))?, reply)),
             Arity::Exactly(4),
             GET.tips,

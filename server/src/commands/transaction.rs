@@ -5,8 +5,10 @@ use crate::sessions::transaction::watch::{end_watch, watch_keys};
 use engine::command::args::Args;
 use engine::command::error::CommandError;
 use engine::command::flags::{Acl, Flags};
+use engine::command::head::{Head, Known, Route};
 use engine::command::keys::{KeyFlags, KeySpec};
 use engine::command::spec::{Argument, Arity, Command, Docs};
+use engine::command::traits::Traits;
 use engine::resp::reply::ReplyWriter;
 
 /// Commands of this module.
@@ -19,7 +21,7 @@ const ANYTIME: Flags = Flags::NOSCRIPT
     .union(Flags::ALLOW_BUSY);
 
 const fn row(
-    name: &'static str,
+    head: Head,
     handler: &'static Handler,
     arity: Arity,
     flags: Flags,
@@ -27,12 +29,14 @@ const fn row(
 ) -> Command {
     Command {
         acl: Acl::TRANSACTION,
-        ..crate::commands::row::row(name, handler, arity, flags, docs)
+        ..crate::commands::row::row(head, handler, arity, flags, docs)
     }
 }
 
 const MULTI: Command = row(
-    "multi",
+    Head::server("multi", Route::Independent)
+        .known_as(Known::Multi)
+        .with(Traits::NOT_QUEUED),
     &Handler(multi),
     Arity::Exactly(1),
     ANYTIME,
@@ -44,7 +48,7 @@ const MULTI: Command = row(
     ),
 );
 const DISCARD: Command = row(
-    "discard",
+    Head::server("discard", Route::Local).with(Traits::ENDS_MULTI),
     &Handler(discard),
     Arity::Exactly(1),
     ANYTIME,
@@ -56,14 +60,17 @@ const DISCARD: Command = row(
     ),
 );
 const UNWATCH: Command = row(
-    "unwatch",
+    Head::server("unwatch", Route::Local).with(Traits::ANY_SERVER),
     &Handler(unwatch),
     Arity::Exactly(1),
     ANYTIME,
     Docs::new("transactions", "2.2.0", "O(1)", "Stops watching all keys"),
 );
 const EXEC: Command = row(
-    "exec",
+    Head::server("exec", Route::Exec)
+        .known_as(Known::Exec)
+        .with(Traits::ENDS_MULTI)
+        .with(Traits::SKIPPED_IN_REPLAY),
     &Handler(exec),
     Arity::Exactly(1),
     Flags::NOSCRIPT
@@ -80,7 +87,9 @@ const EXEC: Command = row(
 const WATCH: Command = Command {
     keys: &[KeySpec::range(1, -1, 1, KeyFlags::RO)],
     ..row(
-        "watch",
+        Head::server("watch", Route::Watch)
+            .known_as(Known::Watch)
+            .with(Traits::NOT_QUEUED),
         &Handler(watch),
         Arity::AtLeast(2),
         ANYTIME,

@@ -32,7 +32,7 @@ pub(crate) fn is_own(client: Client) -> bool {
 
 /// A command for such a transaction. `name` is its original name, as the configuration may have renamed it for clients.
 pub(crate) fn own_command(name: &str, db: DbIndex, arguments: &[&[u8]]) -> Queued {
-    let command = table().ids().find(|id| table().full_name(*id) == name);
+    let command = table().by_original_name(name.as_bytes());
     let called = name.to_ascii_uppercase();
     let words = std::iter::once(called.as_bytes()).chain(arguments.iter().copied());
     Queued {

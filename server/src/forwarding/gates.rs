@@ -3,6 +3,7 @@
 use cluster::slots::Slot;
 use engine::command::args::Args;
 use engine::command::error::CommandError;
+use engine::command::head::{Known, ScriptBy};
 use engine::command::spec::Run;
 use engine::command::table::{CommandId, table};
 use engine::command::timeout::Timeout;
@@ -56,7 +57,7 @@ fn check(candidate: &mut Candidate<'_>) -> Result<(), Stop> {
         _ if candidate.is_queued() => transaction::queue(candidate, class),
         Class::Independent => Ok(()),
         Class::Role => Err(Stop::Answered(ROLE_OF_PRIMARY)),
-        Class::Data | Class::Cursor => route(candidate),
+        Class::ByKey | Class::Cursor => route(candidate),
         Class::Publish if !is_cluster => route(candidate),
         Class::Exec => transaction::exec(candidate),
         _ => {
@@ -187,10 +188,11 @@ pub(super) fn forward(candidate: &mut Candidate<'_>, goal: Goal) -> Stop {
 
 /// Applies a command to this server's cache of scripts, too, from which any later owner gets them.
 pub(super) fn keep_script(core: &ServerCore, command: CommandId, args: &Args<'_>) {
-    let (text, retention) = match table().full_name(command) {
-        "eval" | "eval_ro" => (args.at(1), Retention::Evictable),
-        "script|load" => (args.at(2), Retention::Permanent),
-        "script|flush" => return core.context.process.scripts.flush(),
+    let row = table().row(command);
+    let (text, retention) = match row.known() {
+        _ if row.script_by() == Some(ScriptBy::Text) => (args.at(1), Retention::Evictable),
+        Some(Known::ScriptLoad) => (args.at(2), Retention::Permanent),
+        Some(Known::ScriptFlush) => return core.context.process.scripts.flush(),
         _ => return,
     };
     // The owner reports a script that does not compile.

@@ -8,6 +8,7 @@ use cluster::slots::Slot;
 use engine::command::args::Args;
 use engine::command::error::{CommandError, printed};
 use engine::command::flags::{Acl, Flags};
+use engine::command::head::{Head, Known, Route, ScriptBy};
 use engine::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Run};
 use engine::command::table::{CommandId, table};
 use engine::resp::reply::{Protocol, ReplyWriter};
@@ -36,7 +37,7 @@ use crate::sessions::users::{admit_command, note_wrong_password};
 
 /// FORWARD request [argument ..]; see [`super::wire`].
 pub(crate) const FORWARD: Command = Command {
-    name: "forward",
+    head: Head::server("forward", Route::Refused).known_as(Known::Forward),
     arity: Arity::AtLeast(2),
     flags: Flags::ADMIN
         .union(Flags::NOSCRIPT)
@@ -204,7 +205,7 @@ fn open(
 }
 
 fn check(candidate: &mut Candidate<'_>) -> Result<(), Stop> {
-    let (is_control, is_queued) = (candidate.row().name == FORWARD.name, candidate.is_queued());
+    let (is_control, is_queued) = (candidate.command.is(Known::Forward), candidate.is_queued());
     let changes_login = candidate.row().flags.contains(Flags::NO_AUTH);
     let (context, client) = (&candidate.core.context, &mut *candidate.connection);
     let grant = client.forwarding.grant();
@@ -291,8 +292,7 @@ fn without_data(core: &ServerCore, slot: Option<Slot>) -> Option<Refusal> {
 }
 
 fn lacks_script(core: &ServerCore, command: CommandId, args: &Args<'_>) -> bool {
-    is_script(command)
-        && table().row(command).name.starts_with("evalsha")
+    table().row(command).script_by() == Some(ScriptBy::Digest)
         && Sha::parse(args.at(1)).is_some_and(|sha| core.context.process.scripts.get(sha).is_none())
 }
 

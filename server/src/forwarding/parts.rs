@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use cluster::slots::Slot;
 use engine::command::error::CommandError;
+use engine::command::id::Known;
 use engine::command::number;
 use engine::command::spec::{Join, Run};
 use engine::command::table::{CommandId, table};
@@ -130,7 +131,9 @@ pub(super) fn everywhere(candidate: &mut Candidate<'_>, merge: Merge) -> Result<
         return route(candidate);
     }
     let (goals, may_split) = (state.topology.all_primaries(), context.settings.plain.split);
-    if goals.len() > 1 && !may_split && matches!(candidate.row().name, "flushall" | "flushdb") {
+    let row = candidate.row();
+    let changes_keys = row.effect().is_some() && matches!(row.run, Run::EveryShard { .. });
+    if goals.len() > 1 && !may_split && changes_keys {
         return Err(NOT_SPLIT.into());
     }
     keep_script(candidate.core, candidate.command, candidate.args);
@@ -145,8 +148,8 @@ pub(super) fn everywhere(candidate: &mut Candidate<'_>, merge: Merge) -> Result<
 
 /// The reply of WAIT or WAITAOF for writes whose server is no primary any more.
 pub(super) fn unconfirmed(command: CommandId) -> &'static [u8] {
-    match table().row(command).name {
-        "wait" => b":0\r\n",
+    match table().row(command).known() {
+        Some(Known::Wait) => b":0\r\n",
         _ => b"*2\r\n:0\r\n:0\r\n",
     }
 }

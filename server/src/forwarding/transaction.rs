@@ -3,7 +3,7 @@
 //! Invariant: a transaction with watched keys runs where all of them have been watched without a break, or not at all.
 
 use engine::command::error::CommandError;
-use engine::command::table::table;
+use engine::command::id::Known;
 
 use super::class::{Class, can_travel};
 use super::core_state::current;
@@ -35,7 +35,7 @@ pub(super) struct Watch {
 pub(super) fn queue(candidate: &mut Candidate<'_>, class: Class) -> Result<(), Stop> {
     let needs_all_nodes = matches!(class, Class::Everywhere(_))
         && candidate.core.cluster.is_some()
-        && table().full_name(candidate.command) != "script|load";
+        && !candidate.command.is(Known::ScriptLoad);
     Err(match needs_all_nodes || class == Class::Scan {
         true => only_on_main_port(candidate.command, " within MULTI").into(),
         false => Stop::Admitted,

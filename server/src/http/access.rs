@@ -120,8 +120,8 @@ fn first_denied<'c>(user: &User, commands: &[&'c str]) -> Option<&'c str> {
     commands.iter().copied().find(|line| {
         let words: OwnedArgs = line.split(' ').map(str::as_bytes).collect();
         // The search is by the original name, which `rename-command` does not change.
-        let name = line.replace(' ', "|").to_ascii_lowercase();
-        let command = table().ids().find(|id| table().full_name(*id) == name);
+        let name = line.replace(' ', "|");
+        let command = table().by_original_name(name.as_bytes());
         command.is_some_and(|command| may_run(user, DbIndex(0), command, &words.as_args()).is_err())
     })
 }

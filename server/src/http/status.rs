@@ -3,6 +3,7 @@
 use cluster::describe::Overview;
 use cluster::nodes::{NodeFlags, NodeInfo};
 use cluster::sentinel::GroupSummary;
+use engine::command::id::Known;
 use engine::command::table::table;
 use replication::primary::Replica;
 use replication::replica::LinkState;
@@ -115,7 +116,7 @@ fn costly_commands(report: &Report) -> Value {
     Value::from_iter(commands.iter().map(|(id, command)| {
         let (time, calls) = (command.time.total as f64, command.count.calls);
         json!({
-            "name": table().full_name(*id),
+            "name": table().full_name(*id).to_string(),
             "calls": calls,
             "mean": rounded(time * report.nanos_per_unit() / 1000.0 / calls as f64),
             "share": rounded(time / all),
@@ -125,10 +126,7 @@ fn costly_commands(report: &Report) -> Value {
 
 fn slow_commands(report: &Report) -> Value {
     // A Sentinel has no SLOWLOG, and `rename-command` can remove it.
-    if !table()
-        .top_level()
-        .any(|id| table().full_name(id) == "slowlog")
-    {
+    if !table().top_level().any(|id| id.is(Known::Slowlog)) {
         return Value::Null;
     }
     // Cores wait for this lock, so the entries are formatted without it.

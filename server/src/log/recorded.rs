@@ -5,16 +5,16 @@
 //! reported, and `propagation-error-behavior` decides.
 
 use std::fmt;
-use std::sync::LazyLock;
 
 use cluster::machine::Order;
 use engine::command::args::{Args, OwnedArgs};
 use engine::command::error::CommandError;
 use engine::command::flags::Flags;
+use engine::command::id::Known;
 use engine::command::number::integer;
 use engine::command::spec::Run;
-use engine::command::syntax::Check;
 use engine::command::table::{CommandId, table};
+use engine::command::traits::Traits;
 use engine::limits::Limits;
 use engine::shard::DbIndex;
 use persistence::rdb::FaultKind;
@@ -23,34 +23,11 @@ use persistence::snapshot::LoadFault;
 use crate::commands::cluster::deletion::{deletion_of, flushed_slot, trimmed_slots};
 use crate::scripting::library_change::LibraryChange;
 
-/// Commands outside shards that primaries and files contain. Any other needs a client.
-const WITHOUT_CLIENT: &[&str] = &[
-    "function|delete",
-    "function|flush",
-    "function|load",
-    "function|restore",
-    "publish",
-    "script|flush",
-    "script|load",
-    "spublish",
-];
-
 /// Stands for the command in the refusal of a snapshot.
 const SNAPSHOT: &str = "(snapshot)";
 
 /// Longest name or error in a refusal, in bytes.
 const LONGEST: usize = 128;
-
-/// The check of each command's arguments, by the number of the command.
-static CHECKS: LazyLock<Vec<Option<Check>>> = LazyLock::new(|| {
-    let check = |id| {
-        let mut all =
-            engine::commands::syntax().chain(persistence::commands::SYNTAX.iter().copied());
-        let found = all.find(|(names, _)| names.contains(&table().full_name(id)));
-        found.map(|(_, check)| check)
-    };
-    table().ids().map(check).collect()
-});
 
 /// The way in which a recorded command runs.
 #[derive(Debug)]
@@ -193,7 +170,7 @@ fn admit_as(
             "ERR it is for database {db}, but `databases` is {databases}"
         )));
     }
-    match CHECKS[id.index()] {
+    match row.effect().and_then(|effect| effect.check) {
         Some(check) => check(args, limits)?,
         None => {
             if let Run::Blocking(waits) = row.run {
@@ -209,16 +186,17 @@ fn admit_session(id: CommandId, args: &Args<'_>) -> Result<Admitted, CommandErro
         let (id, words) = deletion_of(&slots);
         Admitted::Translated(id, words)
     };
-    match table().full_name(id) {
-        "ping" | "replconf" | "exec" => Ok(Admitted::Nothing),
-        "trimslots" => trimmed_slots(args).map(deletion),
-        "cluster|flushslot" => flushed_slot(args).map(deletion),
-        "cluster|setslot" | "cluster|failover"
-            if Order::parse_replicated(&args.skip(1).iter().collect::<Vec<_>>()).is_some() =>
+    let row = table().row(id);
+    match row.known() {
+        _ if row.has(Traits::SKIPPED_IN_REPLAY) => Ok(Admitted::Nothing),
+        Some(Known::TrimSlots) => trimmed_slots(args).map(deletion),
+        Some(Known::ClusterFlushSlot) => flushed_slot(args).map(deletion),
+        _ if row.has(Traits::CLUSTER_ORDER)
+            && Order::parse_replicated(&args.skip(1).iter().collect::<Vec<_>>()).is_some() =>
         {
             Ok(Admitted::Verbatim(id))
         }
-        name if WITHOUT_CLIENT.contains(&name) => {
+        _ if row.has(Traits::REPLAYED) => {
             LibraryChange::of(id, args).map(|_| Admitted::Verbatim(id))
         }
         _ => Err(CommandError::new("ERR only clients can send this command")),
@@ -238,22 +216,13 @@ fn admit_unlisted(
         // The state of an atomic slot move. Its keys arrive and leave by other commands.
         Ok(Admitted::Nothing)
     } else {
-        match by_original_name(args) {
+        match table().find_original(args) {
             Some(id) if table().row(id).arity.admits(args.len()) => admit_as(id, args, db, limits),
             Some(_) => Err(error.clone()),
             None => return Err(Refusal::new(args, None)),
         }
     };
     admitted.map_err(|error| Refusal::new(args, Some(&error)))
-}
-
-/// The command with this name, also if `rename-command` has changed it.
-pub(crate) fn by_original_name(args: &Args<'_>) -> Option<CommandId> {
-    let is_named = |id: &CommandId| {
-        let mut words = table().full_name(*id).split('|').enumerate();
-        !table().row(*id).is_container() && words.all(|(at, word)| args.is(at, word))
-    };
-    table().ids().find(is_named)
 }
 
 /// Decides whether any server of this version can run a recorded command, whatever its limits.

@@ -13,6 +13,7 @@ use crate::scripting::cache::Retention;
 use crate::scripting::library_change::{LibraryChange, Made};
 use engine::command::args::{Args, OwnedArgs};
 use engine::command::flags::Flags;
+use engine::command::id::Known;
 use engine::command::spec::Run;
 use engine::command::table::{CommandId, table};
 use engine::order::block::Client;
@@ -202,7 +203,7 @@ impl CoreLog {
             if let ExecReply::Reply(command, reply) = piece
                 && let Some(error) = reply.strip_prefix(b"-")
             {
-                replay_failed(context, table().full_name(*command), error);
+                replay_failed(context, &table().full_name(*command).to_string(), error);
             }
         }
         self.replayed(context, 0, b"");
@@ -212,7 +213,8 @@ impl CoreLog {
     pub(crate) fn replayed(&mut self, context: &mut CoreContext, command: u32, reply: &[u8]) {
         if let Some(error) = reply.strip_prefix(b"-") {
             let id = table().ids().nth(command as usize);
-            replay_failed(context, id.map_or("", |id| table().full_name(id)), error);
+            let name = id.map(|id| table().full_name(id).to_string());
+            replay_failed(context, &name.unwrap_or_default(), error);
         }
         self.replaying.under_way -= 1;
         let replay = &context.process.append_only.replay;
@@ -309,8 +311,8 @@ fn replay_step(core: &mut ServerCore, step: Step) {
 /// Runs a command that belongs to no shard. Those in files change function libraries or load scripts; others leave no
 /// lasting effect.
 fn replay_session(core: &mut ServerCore, id: CommandId, args: &Args<'_>) {
-    let change = match table().full_name(id) {
-        "script|load" => core
+    let change = match table().row(id).known() {
+        Some(Known::ScriptLoad) => core
             .scripting
             .pool
             .borrow_mut()
@@ -324,7 +326,7 @@ fn replay_session(core: &mut ServerCore, id: CommandId, args: &Args<'_>) {
     if let Err(error) = made {
         replay_failed(
             &mut core.context,
-            table().full_name(id),
+            &table().full_name(id).to_string(),
             error.line().as_bytes(),
         );
     }

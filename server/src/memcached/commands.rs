@@ -3,6 +3,7 @@
 use engine::command::args::Args;
 use engine::command::error::CommandError;
 use engine::command::flags::{Acl, Flags};
+use engine::command::head::{Head, Needs, Removes, Route, Undo, WriteEffect};
 use engine::command::keys::{KeyFlags, KeySpec};
 use engine::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Run};
 use engine::order::ShardId;
@@ -21,6 +22,10 @@ use crate::core::own_units::own_command;
 
 pub(crate) const FAMILY: &[&Command] = &[&READ, &CHANGE, &STORE, &FLUSH];
 
+const READ_NAME: &str = "mc.read";
+const CHANGE_NAME: &str = "mc.change";
+const STORE_NAME: &str = "mc.store";
+
 const LINE: Argument = Argument::new("line", ArgumentKind::String);
 
 const fn docs(summary: &'static str, arguments: &'static [Argument]) -> Docs {
@@ -30,7 +35,7 @@ const fn docs(summary: &'static str, arguments: &'static [Argument]) -> Docs {
 }
 
 const READ: Command = Command {
-    name: "mc.read",
+    head: Head::read(READ_NAME, Needs::Value, Route::ByKey),
     arity: Arity::Exactly(3),
     flags: Flags::READONLY
         .union(Flags::NOSCRIPT)
@@ -42,11 +47,16 @@ const READ: Command = Command {
         "Runs a command of memcached that reads an item",
         &[Argument::key(), LINE],
     ),
-    run: Run::OneShard(|context, args, reply| run("mc.read", context, args, reply)),
+    run: Run::OneShard(|context, args, reply| run(READ_NAME, context, args, reply)),
     subcommands: &[],
 };
 const CHANGE: Command = Command {
-    name: "mc.change",
+    head: Head::write(CHANGE_NAME, Needs::Value, Route::ByKey).effect(WriteEffect {
+        undo: Undo::Copy,
+        removes: Removes::Anything,
+        check: None,
+        is_random: false,
+    }),
     flags: Flags::WRITE.union(Flags::NOSCRIPT).union(Flags::PROTECTED),
     keys: &[KeySpec::at(
         1,
@@ -56,11 +66,16 @@ const CHANGE: Command = Command {
         "Runs a command of memcached that touches or deletes an item",
         &[Argument::key(), LINE],
     ),
-    run: Run::OneShard(|context, args, reply| run("mc.change", context, args, reply)),
+    run: Run::OneShard(|context, args, reply| run(CHANGE_NAME, context, args, reply)),
     ..READ
 };
 const STORE: Command = Command {
-    name: "mc.store",
+    head: Head::write(STORE_NAME, Needs::Value, Route::ByKey).effect(WriteEffect {
+        undo: Undo::Copy,
+        removes: Removes::Anything,
+        check: None,
+        is_random: false,
+    }),
     arity: Arity::AtLeast(3),
     flags: CHANGE.flags.union(Flags::DENYOOM),
     docs: docs(
@@ -72,11 +87,16 @@ const STORE: Command = Command {
             Argument::new("largest", ArgumentKind::Integer).optional(),
         ],
     ),
-    run: Run::OneShard(|context, args, reply| run("mc.store", context, args, reply)),
+    run: Run::OneShard(|context, args, reply| run(STORE_NAME, context, args, reply)),
     ..CHANGE
 };
 const FLUSH: Command = Command {
-    name: "mc.flush",
+    head: Head::write("mc.flush", Needs::Nothing, Route::Refused).effect(WriteEffect {
+        undo: Undo::Impossible,
+        removes: Removes::Anything,
+        check: None,
+        is_random: false,
+    }),
     arity: Arity::Exactly(2),
     flags: CHANGE.flags.union(Flags::NO_MULTI),
     acl: Acl::KEYSPACE.union(Acl::DANGEROUS),
@@ -92,11 +112,11 @@ const FLUSH: Command = Command {
 /// Name of the command that runs a request.
 pub(super) fn command_for(request: &Request<'_>) -> &'static str {
     match request.operation {
-        Operation::Store(_) | Operation::Increment | Operation::Decrement => STORE.name,
-        Operation::Get if request.vivify.is_some() => STORE.name,
-        Operation::Get if request.lifetime.is_some() => CHANGE.name,
-        Operation::Touch | Operation::Delete => CHANGE.name,
-        Operation::Get | Operation::Inspect => READ.name,
+        Operation::Store(_) | Operation::Increment | Operation::Decrement => STORE_NAME,
+        Operation::Get if request.vivify.is_some() => STORE_NAME,
+        Operation::Get if request.lifetime.is_some() => CHANGE_NAME,
+        Operation::Touch | Operation::Delete => CHANGE_NAME,
+        Operation::Get | Operation::Inspect => READ_NAME,
     }
 }
 

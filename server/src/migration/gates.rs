@@ -1,6 +1,7 @@
 //! Gates of MIGRATE: the command itself, and writes to the keys that it moves.
 
 use engine::command::args::Args;
+use engine::command::id::Known;
 use engine::command::table::{CommandId, table};
 
 use crate::commands::keys::found_at_all;
@@ -14,8 +15,8 @@ use crate::sessions::gates::{Gate, Stop, When};
 /// Refuses MIGRATE in a transaction.
 pub(crate) const MIGRATE_ALONE: Gate = Gate {
     when: When::Client(|client| client.transaction.is_open()),
-    check: |candidate| match candidate.row().name {
-        "migrate" => Err(ALONE.into()),
+    check: |candidate| match candidate.row().known() {
+        Some(Known::Migrate) => Err(ALONE.into()),
         _ => Ok(()),
     },
 };

@@ -4,25 +4,15 @@
 //! mistyped command is logged, too, and its password could be anywhere.
 
 use engine::command::args::Args;
-use engine::command::table::table;
+use engine::command::table::{find_row, table};
+use engine::command::traits::{OptionValues as Values, SecretOptions, Secrets};
 
+use crate::commands::find_in_any_mode;
 use crate::config::catalogue;
 use crate::config::change::is_secret;
 
 /// Replacement for a secret argument.
 pub const REDACTED: &[u8] = b"(redacted)";
-
-/// The values that follow the name of an option.
-#[derive(Clone, Copy)]
-enum Values {
-    Public(usize),
-    Secret(usize),
-    /// All further words are keys.
-    Keys,
-}
-
-/// Finds an option by its name in lower case.
-type Options = fn(&[u8]) -> Option<Values>;
 
 /// Arguments of a command with secrets redacted.
 pub fn shown<'a>(args: Args<'a>) -> impl Iterator<Item = &'a [u8]> {
@@ -46,31 +36,33 @@ pub fn shown<'a>(args: Args<'a>) -> impl Iterator<Item = &'a [u8]> {
 }
 
 /// The number of words before the options of a command, and these options.
-fn grammar(all: Args<'_>) -> (usize, Options) {
+fn grammar(all: Args<'_>) -> (usize, SecretOptions) {
     let mut start = 0;
-    while let Some(called) = all.get(start) {
-        let (args, called) = (all.skip(start), called.to_ascii_lowercase());
-        // `rename-command` may have given the command another name.
-        let command = table().top(&called);
-        match command.map_or(&called[..], |command| table().row(command).name.as_bytes()) {
-            b"auth" => return (start + 1, |_| None),
-            b"hello" => return (start + 2, hello_option),
-            b"migrate" => return (start + 6, migrate_option),
-            b"config" if args.is(1, "set") => return (start + 2, parameter),
-            b"acl" if args.is(1, "setuser") => return (start + 2, |_| None),
-            b"sentinel" if args.is(1, "set") || args.is(1, "config") => {
-                return (start + 3, |_| None);
-            }
-            // These take another command. Clients of a cluster ask for the keys of MIGRATE.
-            b"acl" if args.is(1, "dryrun") => start += 3,
-            b"command" if args.is(1, "getkeys") || args.is(1, "getkeysandflags") => start += 2,
-            _ => break,
+    loop {
+        match secrets_at(all, start) {
+            Some(Secrets::From(at)) => return (start + usize::from(at), |_| None),
+            Some(Secrets::InOptions(at, options)) => return (start + usize::from(at), options),
+            // For example, clients of a cluster ask for the keys of MIGRATE.
+            Some(Secrets::InCommand(at)) => start += usize::from(at),
+            None => return (all.len(), |_| None),
         }
     }
-    (all.len(), |_| None)
 }
 
-fn hello_option(name: &[u8]) -> Option<Values> {
+/// The secrets of the command that begins at the word `start`, even if this server can't run it.
+fn secrets_at(all: Args<'_>, start: usize) -> Option<Secrets> {
+    let called = all.get(start)?;
+    let row = match table().top(called) {
+        Some(command) => table().row(command),
+        None => find_in_any_mode(called)?,
+    };
+    match row.is_container() {
+        true => find_row(row.subcommands, all.get(start + 1)?)?.secrets(),
+        false => row.secrets(),
+    }
+}
+
+pub(crate) fn hello_option(name: &[u8]) -> Option<Values> {
     match name {
         b"auth" => Some(Values::Secret(2)),
         b"setname" => Some(Values::Public(1)),
@@ -78,7 +70,7 @@ fn hello_option(name: &[u8]) -> Option<Values> {
     }
 }
 
-fn migrate_option(name: &[u8]) -> Option<Values> {
+pub(crate) fn migrate_option(name: &[u8]) -> Option<Values> {
     match name {
         b"copy" | b"replace" => Some(Values::Public(0)),
         b"auth" => Some(Values::Secret(1)),
@@ -96,7 +88,7 @@ fn migrate_key(key: &[u8]) -> Option<Values> {
     })
 }
 
-fn parameter(name: &[u8]) -> Option<Values> {
+pub(crate) fn parameter(name: &[u8]) -> Option<Values> {
     match is_secret(name) {
         true => Some(Values::Secret(1)),
         false => catalogue::find(name).map(|_| Values::Public(1)),

@@ -2,6 +2,7 @@
 
 use engine::command::error::CommandError;
 use engine::command::table::table;
+use engine::command::traits::Traits;
 
 use crate::sessions::Connection;
 use crate::sessions::gates::{Candidate, Gate, Stop, When};
@@ -13,19 +14,7 @@ pub(crate) const SUBSCRIBER: Gate = Gate {
 };
 
 fn check(candidate: &mut Candidate<'_>) -> Result<(), Stop> {
-    let is_allowed = matches!(
-        candidate.row().name,
-        "subscribe"
-            | "unsubscribe"
-            | "psubscribe"
-            | "punsubscribe"
-            | "ssubscribe"
-            | "sunsubscribe"
-            | "ping"
-            | "quit"
-            | "reset"
-    );
-    if is_allowed {
+    if candidate.row().has(Traits::WHILE_SUBSCRIBED) {
         return Ok(());
     }
     Err(Stop::Error(CommandError::with(format!(

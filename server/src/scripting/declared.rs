@@ -1,6 +1,7 @@
 //! Flags that a command's script or function declares, read before it runs.
 
 use engine::command::args::Args;
+use engine::command::head::ScriptBy;
 use engine::command::table::{CommandId, table};
 
 use super::script::{Script, ScriptFlags, Sha};
@@ -8,12 +9,12 @@ use crate::core::process::Process;
 
 /// True for EVALSHA and EVALSHA_RO, which name a cached script.
 pub(super) fn names_script(command: CommandId) -> bool {
-    table().row(command).name.starts_with("evalsha")
+    table().row(command).script_by() == Some(ScriptBy::Digest)
 }
 
 /// True for FCALL and FCALL_RO.
 pub(super) fn names_function(command: CommandId) -> bool {
-    table().row(command).name.starts_with("fcall")
+    table().row(command).script_by() == Some(ScriptBy::Function)
 }
 
 /// Flags of the command's script or function. None if it does not exist or its declaration is invalid.

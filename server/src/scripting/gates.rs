@@ -14,6 +14,7 @@ use engine::command::error::CommandError;
 use engine::command::flags::Flags;
 use engine::command::spec::Command;
 use engine::command::table::CommandId;
+use engine::command::traits::Traits;
 
 /// Refuses most commands while a script runs that has exceeded `busy-reply-threshold`.
 pub(crate) const SLOW_SCRIPT: Gate = Gate {
@@ -64,7 +65,7 @@ pub(crate) fn callable(call: &ScriptCall<'_>) -> Result<(), Box<Refusal>> {
 /// Refuses XREAD and XREADGROUP with the option BLOCK.
 #[inline]
 pub(crate) fn without_block(call: &ScriptCall<'_>) -> Result<(), Box<Refusal>> {
-    if !matches!(call.row.name, "xread" | "xreadgroup") || !has_block(&call.args) {
+    if !call.row.has(Traits::BLOCK_OPTION) || !has_block(&call.args) {
         return Ok(());
     }
     let name = String::from_utf8_lossy(call.args.at(0));

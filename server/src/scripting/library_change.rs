@@ -8,6 +8,7 @@ use std::sync::Arc;
 
 use engine::command::args::Args;
 use engine::command::error::{CommandError, printed};
+use engine::command::id::Known;
 use engine::command::table::{CommandId, table};
 use persistence::rdb::functions_payload;
 
@@ -41,11 +42,11 @@ impl LibraryChange {
     /// # Errors
     /// The error reply of the command.
     pub fn of(command: CommandId, args: &Args<'_>) -> Result<Option<LibraryChange>, CommandError> {
-        let change = match table().full_name(command) {
-            "function|load" => load(args)?,
-            "function|delete" => LibraryChange::Delete(args.at(2).to_vec()),
-            "function|flush" => flush(args)?,
-            "function|restore" => restore(args)?,
+        let change = match table().row(command).known() {
+            Some(Known::FunctionLoad) => load(args)?,
+            Some(Known::FunctionDelete) => LibraryChange::Delete(args.at(2).to_vec()),
+            Some(Known::FunctionFlush) => flush(args)?,
+            Some(Known::FunctionRestore) => restore(args)?,
             _ => return Ok(None),
         };
         Ok(Some(change))

@@ -14,6 +14,7 @@ use std::time::{Duration, Instant};
 use corosensei::stack::DefaultStack;
 use engine::command::args::{Args, OwnedArgs};
 use engine::command::error::CommandError;
+use engine::command::flags::Flags;
 use engine::command::table::{CommandId, table};
 use engine::effect::readers::Readers;
 use engine::order::script::{Needs, ScriptResult, ScriptRunner, ScriptShard, Start};
@@ -546,7 +547,7 @@ impl Wanted {
             sha,
             function,
             keys,
-            is_read_only: table().row(start.command).name.ends_with("_ro"),
+            is_read_only: table().row(start.command).flags.contains(Flags::READONLY),
         })
     }
 }

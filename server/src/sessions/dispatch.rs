@@ -1,7 +1,7 @@
 //! Dispatch of a request: finds its command, checks whether it may run, and passes it to the shards, to the queue of MULTI or
 //! to a session handler.
 
-use super::batch::Known;
+use super::batch;
 use super::budgets::{Buffer, QUEUES_FULL};
 use super::core_state::CoreSessions;
 use super::gates::Stop;
@@ -23,6 +23,7 @@ use data::resp::spliced::bulk_len;
 use engine::command::args::{Args, OwnedArgs};
 use engine::command::error::CommandError;
 use engine::command::flags::Flags;
+use engine::command::id::Known;
 use engine::command::spec::Run;
 use engine::command::table::{CommandId, table};
 use engine::key::slot::Slot;
@@ -50,7 +51,12 @@ impl CoreSessions {
 
 impl ServerCore {
     /// Runs a request of `connection`. An empty request is ignored.
-    pub(super) fn dispatch(&mut self, connection: &mut Connection, args: &Args<'_>, known: Known) {
+    pub(super) fn dispatch(
+        &mut self,
+        connection: &mut Connection,
+        args: &Args<'_>,
+        known: batch::Known,
+    ) {
         if args.is_empty() {
             return;
         }
@@ -59,7 +65,7 @@ impl ServerCore {
         let resolve = || table().resolve_after(connection.last_command, args);
         match known.command.map_or_else(resolve, Ok) {
             Ok(id) => self.dispatch_command(connection, id, args, known.slot, muted),
-            Err(error) if args.is(0, "exec") => {
+            Err(error) if table().top(args.at(0)).is_some_and(|id| id.is(Known::Exec)) => {
                 refuse_exec(&mut self.context, connection, &error, muted)
             }
             Err(_) if is_http(args) => refuse_http(&mut self.context, connection),
@@ -126,7 +132,7 @@ impl ServerCore {
             publish_script_traces(self, Some(connection));
         }
         notify_readers(&mut self.context, Some(connection));
-        if connection.tracked.is_some() && !args.is(0, "client") {
+        if connection.tracked.is_some() && !id.is_within(Known::Client) {
             end_caching(connection);
         }
     }
@@ -339,7 +345,7 @@ fn stop_command(
     muted: bool,
     stop: Stop,
 ) {
-    let is_exec = table().row(id).name == "exec";
+    let is_exec = id.is(Known::Exec);
     match stop {
         Stop::Error(error) if is_exec => refuse_exec(context, connection, &error, muted),
         Stop::Error(error) | Stop::Redirect(error) => {
@@ -398,7 +404,13 @@ fn refuse_exec(
     end_watch(context, connection);
     let why = error.line().strip_prefix("ERR ").unwrap_or(error.line());
     let error = CommandError::with(format!("EXECABORT Transaction discarded because of: {why}"));
-    refuse_command(context, connection, table().top(b"exec"), &error, muted);
+    refuse_command(
+        context,
+        connection,
+        table().id_of(Known::Exec),
+        &error,
+        muted,
+    );
 }
 
 /// Holds the connection for `reason`. This request runs afterwards, with all modes that applied to it alone.

@@ -15,6 +15,7 @@ use crate::pubsub::Kind;
 use engine::command::args::Args;
 use engine::command::error::CommandError;
 use engine::command::flags::Flags;
+use engine::command::id::Known;
 use engine::command::table::{CommandId, table};
 use engine::shard::DbIndex;
 use runtime::net::ConnId;
@@ -139,7 +140,7 @@ pub(crate) fn admit_command(
     admit(connection.login.user(), db, command, args, occasion)
         .map_err(|refusal| note_refusal(context, connection, command, occasion, *refusal))?;
     if occasion == Occasion::Queued
-        && table().row(command).name == "select"
+        && command.is(Known::Select)
         && let Ok(db) = database_number(args.at(1), context.settings.general.databases)
     {
         connection.transaction.note_select(db);

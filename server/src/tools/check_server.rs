@@ -109,9 +109,7 @@ fn counts(client: &mut Client, section: &str, prefix: &str) -> Result<Vec<(Strin
 /// Commands that were called since the start, or since CONFIG RESETSTAT.
 fn commands(client: &mut Client, findings: &mut Findings) -> Result<(), String> {
     for (name, calls) in counts(client, "commandstats", "cmdstat_")? {
-        let is_known = table()
-            .ids()
-            .any(|id| table().full_name(id).eq_ignore_ascii_case(&name));
+        let is_known = table().by_original_name(name.as_bytes()).is_some();
         // An earlier check has called the latter.
         if calls > 0 && !is_known && !name.eq_ignore_ascii_case("ft._list") {
             let feature = missing_feature(name.as_bytes()).map(|feature| format!(" ({feature})"));

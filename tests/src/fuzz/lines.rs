@@ -185,14 +185,14 @@ fn is_wanted(id: CommandId) -> bool {
     let row = table().row(id);
     // Excludes DEBUG POPULATE, which creates any number of keys, and switches for tests: without active expiry the numbers of
     // keys differ between servers.
-    let name = table().full_name(id);
+    let name = table().full_name(id).to_string();
     // A sleep may last for any time.
     let unwanted = [
         "debug|populate",
         "debug|set-active-expire",
         "debug|sleep-on-shards",
     ]
-    .contains(&name);
+    .contains(&name.as_str());
     // Also excludes blocking commands, as their clients may get no reply. The simulation and the differential test cover these.
     let has_reply = !matches!(row.run, Run::Session(_) | Run::Blocking(_));
     !row.is_container() && has_reply && !unwanted
@@ -205,6 +205,7 @@ fn choice(id: CommandId) -> Choice {
     Choice {
         name: table()
             .full_name(id)
+            .to_string()
             .split('|')
             .map(|word| word.as_bytes().to_vec())
             .collect(),

@@ -2,6 +2,7 @@
 
 use engine::command::args::Args;
 use engine::command::flags::{Acl, Flags};
+use engine::command::head::{Head, Needs, Removes, Route, Undo, WriteEffect};
 use engine::command::keys::{KeyFlags, KeySpec};
 use engine::command::payload::Payload;
 use engine::command::spec::{Arity, Command, Docs, Run, Steps};
@@ -14,7 +15,7 @@ use engine::value::{NewValue, ValueRef};
 
 /// `TAKE key ..`: deletes the first existing key, and returns its name up to a dot and its value.
 pub(super) static TAKE: Command = Command {
-    name: "take",
+    head: Head::write("take", Needs::Value, Route::ByKey).effect(EFFECT),
     arity: Arity::AtLeast(2),
     keys: &[KeySpec::range(1, -1, 1, KeyFlags::RW)],
     run: Run::Blocking(&Waits {
@@ -45,7 +46,7 @@ pub(super) static TAKE: Command = Command {
 
 /// `LOOK key ..`: as TAKE, but keeps the key.
 pub(super) static LOOK: Command = Command {
-    name: "look",
+    head: Head::read("look", Needs::Value, Route::ByKey),
     arity: Arity::AtLeast(2),
     flags: Flags::READONLY.union(Flags::BLOCKING),
     keys: &[KeySpec::range(1, -1, 1, KeyFlags::RO)],
@@ -70,7 +71,7 @@ pub(super) static LOOK: Command = Command {
 
 /// `SHIFT from to`: moves the value of one key to another, and returns it.
 pub(super) static SHIFT: Command = Command {
-    name: "shift",
+    head: Head::write("shift", Needs::Value, Route::ByKey).effect(EFFECT),
     arity: Arity::Exactly(3),
     keys: &[KeySpec::range(1, 1, 1, KeyFlags::RW)],
     run: Run::Blocking(&Waits {
@@ -101,7 +102,7 @@ pub(super) static SHIFT: Command = Command {
 };
 
 const ROW: Command = Command {
-    name: "",
+    head: Head::write("", Needs::Value, Route::ByKey).effect(EFFECT),
     arity: Arity::AtLeast(1),
     flags: Flags::WRITE.union(Flags::BLOCKING),
     acl: Acl::empty(),
@@ -110,6 +111,13 @@ const ROW: Command = Command {
     docs: Docs::new("generic", "7.2.0", "O(1)", "Takes what a key holds"),
     run: Run::Container,
     subcommands: &[],
+};
+
+const EFFECT: WriteEffect = WriteEffect {
+    undo: Undo::Copy,
+    removes: Removes::Anything,
+    check: None,
+    is_random: false,
 };
 
 /// Returns name and value of the first existing key to the client, and its number to the caller. Clears all `payloads`.

@@ -2,6 +2,7 @@
 
 use engine::command::args::{Args, OwnedArgs};
 use engine::command::flags::{Acl, Flags};
+use engine::command::head::{Head, Needs, Removes, Route, Undo, WriteEffect};
 use engine::command::keys::{KeyFlags, KeySpec};
 use engine::command::payload::Payload;
 use engine::command::spec::{Arity, Command, Docs, Following, Reach, Run, Steps};
@@ -15,7 +16,12 @@ pub(super) const HOPS: usize = 2;
 /// `FOLLOW key name ..`: returns the value of the key, and of the keys that it leads to: each value selects one of the names.
 /// The last value is then stored in the first key.
 pub(super) static FOLLOW: Command = Command {
-    name: "follow",
+    head: Head::write("follow", Needs::Value, Route::ByKey).effect(WriteEffect {
+        undo: Undo::Copy,
+        removes: Removes::Anything,
+        check: None,
+        is_random: false,
+    }),
     arity: Arity::AtLeast(3),
     flags: Flags::WRITE,
     acl: Acl::empty(),

@@ -16,6 +16,7 @@ use std::collections::VecDeque;
 
 use engine::command::args::{Args, OwnedArgs};
 use engine::command::flags::{Acl, Flags};
+use engine::command::head::{Head, Route, ScriptBy};
 use engine::command::keys::{KeyFlags, KeySpec};
 use engine::command::spec::{Arity, Command as Row, Docs, Run};
 use engine::order::script::Needs;
@@ -29,7 +30,7 @@ pub(super) const FAILED: &[u8] = b"-ERR failed on the way\r\n";
 
 /// Command that runs a program, like EVAL.
 pub(super) static PROGRAM: Row = Row {
-    name: "program",
+    head: Head::script("program", ScriptBy::Text, Route::ByKey),
     arity: Arity::AtLeast(3),
     flags: Flags::MOVABLE_KEYS,
     acl: Acl::empty(),

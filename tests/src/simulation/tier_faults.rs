@@ -69,7 +69,7 @@ pub(super) fn run_block(
 }
 
 fn is_command(op: &Op, name: &str) -> bool {
-    matches!(op.kind, OpKind::Run(command) if table().row(command).name == name)
+    matches!(op.kind, OpKind::Run(command) if table().top(name.as_bytes()) == Some(command))
 }
 
 /// Takes a step of offloading.

@@ -117,7 +117,8 @@ fn sample(arguments: &[Argument], keys: &mut Vec<String>) -> String {
 /// A pipeline of the command, on keys of its type.
 fn pipeline_of(id: CommandId) -> Case {
     let (docs, mut keys) = (&table().row(id).docs, Vec::new());
-    let command = table().full_name(id).replace('|', " ") + &sample(docs.arguments, &mut keys);
+    let command =
+        table().full_name(id).to_string().replace('|', " ") + &sample(docs.arguments, &mut keys);
     let create = match docs.group {
         "string" | "bitmap" | "generic" => "<SET @ 1;>",
         "list" => "<RPUSH @ 1;>",
@@ -141,7 +142,7 @@ fn pipelines() -> Vec<Case> {
     server::commands::register();
     let has_pipeline = |id: &CommandId| {
         !matches!(table().row(*id).run, Run::Container)
-            && !WITHOUT_PIPELINE.contains(&table().full_name(*id))
+            && !WITHOUT_PIPELINE.contains(&table().full_name(*id).to_string().as_str())
     };
     table()
         .ids()
@@ -299,17 +300,26 @@ fn every_variadic_command_has_a_case() {
     let variadic = table()
         .ids()
         .filter(|id| is_variadic(table().row(*id).docs.arguments));
-    let mut lacking: BTreeSet<&str> = variadic.map(|id| table().full_name(id)).collect();
+    let mut lacking: BTreeSet<String> = variadic
+        .map(|id| table().full_name(id).to_string())
+        .collect();
     for case in written_cases() {
         for words in commands(&case.measured, 50)
             .iter()
             .map(OwnedArgs::as_args)
             .filter(|it| it.len() > 50)
         {
-            lacking.remove(table().full_name(table().resolve(&words).unwrap()));
+            lacking.remove(
+                &table()
+                    .full_name(table().resolve(&words).unwrap())
+                    .to_string(),
+            );
         }
     }
-    assert_eq!(lacking, WITHOUT_CASE.iter().copied().collect());
+    assert_eq!(
+        lacking,
+        WITHOUT_CASE.iter().map(ToString::to_string).collect()
+    );
 }
 
 #[test]

@@ -96,7 +96,7 @@ fn every_transcript_succeeds_with_cold_values() {
 }
 
 /// Full names of the commands that a transcript uses and that its file name covers.
-fn own_commands(transcript: &Transcript) -> BTreeSet<&'static str> {
+fn own_commands(transcript: &Transcript) -> BTreeSet<String> {
     let stem = transcript.path.file_stem().unwrap_or_default();
     let stem = stem.to_string_lossy();
     let commands = transcript.steps.iter().flat_map(|step| match &step.action {
@@ -108,12 +108,12 @@ fn own_commands(transcript: &Transcript) -> BTreeSet<&'static str> {
         let Some(top) = words.first().and_then(|word| table().top(word)) else {
             continue;
         };
-        let name = table().full_name(top);
-        let rest = stem.strip_prefix(name);
+        let name = table().full_name(top).to_string();
+        let rest = stem.strip_prefix(&name);
         if rest.is_some_and(|rest| rest.is_empty() || rest.starts_with('-')) {
             own.insert(name);
             let sub = words.get(1).and_then(|word| table().sub(top, word));
-            own.extend(sub.map(|id| table().full_name(id)));
+            own.extend(sub.map(|id| table().full_name(id).to_string()));
         }
     }
     own
@@ -124,10 +124,10 @@ fn every_command_has_a_transcript() {
     server::commands::register();
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("transcripts");
     let transcripts = read_all(&folder).unwrap_or_else(|errors| panic!("{}", errors.join("\n")));
-    let said: BTreeSet<&str> = transcripts.iter().flat_map(own_commands).collect();
-    let missing: Vec<&str> = table()
+    let said: BTreeSet<String> = transcripts.iter().flat_map(own_commands).collect();
+    let missing: Vec<String> = table()
         .ids()
-        .map(|id| table().full_name(id))
+        .map(|id| table().full_name(id).to_string())
         .filter(|name| !said.contains(name))
         .collect();
     assert!(

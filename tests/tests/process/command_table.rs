@@ -136,11 +136,14 @@ fn reviewed() -> BTreeMap<[String; 4], bool> {
 #[ignore = "starts redis-server"]
 fn the_table_matches_the_reference() {
     server::commands::register();
-    let names: Vec<&str> = table()
+    let names: Vec<String> = table()
         .top_level()
-        .map(|id| table().full_name(id))
+        .map(|id| table().full_name(id).to_string())
         .collect();
-    let request: Vec<&str> = ["COMMAND", "INFO"].into_iter().chain(names).collect();
+    let request: Vec<&str> = ["COMMAND", "INFO"]
+        .into_iter()
+        .chain(names.iter().map(String::as_str))
+        .collect();
     let ours = by_name(ask_ours(&request));
     let theirs = by_name(Reference::start().ask(&request));
     let (found, reviewed) = (differences(&ours, &theirs), reviewed());

@@ -292,3 +292,18 @@ fn the_offset_in_info_counts_all_acknowledged_writes() {
         last = offset;
     }
 }
+
+#[test]
+#[ignore = "starts servers"]
+fn a_replica_applies_transactions_if_exec_is_renamed() {
+    let primary = start(false, &[]);
+    let replica = start(false, &["--rename-command", "EXEC", "COMMIT"]);
+    let (mut at_primary, mut at_replica) = (connect(primary.address()), connect(replica.address()));
+    follow(&mut at_replica, primary.address());
+    for line in ["MULTI", "SET a 1", "SET b 2", "EXEC"] {
+        ask(&mut at_primary, line);
+    }
+    until("the transaction has arrived", || {
+        ask(&mut at_replica, "DBSIZE").number() == Some(2)
+    });
+}

@@ -229,3 +229,15 @@ fn redirected_invalidations_arrive_in_order() {
     }
     assert!(server.is_alive(), "the server ended");
 }
+
+#[test]
+#[ignore = "starts the server"]
+fn client_caching_works_if_client_is_renamed() {
+    let server = Server::with_options(4, &["--rename-command", "CLIENT", "PEER"]);
+    let mut client = Client::connect(server.address()).expect("the server accepts connections");
+    let mut ask = |line| client.ask(line).expect("the server answers");
+    assert!(ask("PEER TRACKING ON OPTIN").is_ok());
+    assert!(ask("PEER CACHING YES").is_ok());
+    let (info, flag) = (ask("PEER TRACKINGINFO"), b"caching-yes".to_vec());
+    assert!(info.leaves().contains(&&Reply::Bulk(Some(flag))), "{info}");
+}

@@ -4,16 +4,21 @@ use super::bit_offset::BitOffset;
 use crate::command::args::Args;
 use crate::command::error::CommandError;
 use crate::command::flags::{Acl, Flags};
+use crate::command::head::{Head, Needs, Removes, Route, Undo, WriteEffect};
 use crate::command::keys::{KeyFlags, KeySpec};
 use crate::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Run};
-use crate::command::syntax::Syntax;
 use crate::commands::string::stored::raw;
 use crate::effect::event::Event;
 use crate::resp::reply::ReplyWriter;
 use crate::shard::context::{ShardContext, Ttl};
 
 pub(super) const SETBIT: Command = Command {
-    name: "setbit",
+    head: Head::write("setbit", Needs::Value, Route::ByKey).effect(WriteEffect {
+        undo: Undo::InPlace,
+        removes: Removes::Nothing,
+        check: Some(|args, limits| BitOffset::parse(args.at(2), limits).map(drop)),
+        is_random: false,
+    }),
     arity: Arity::Exactly(4),
     flags: Flags::WRITE.union(Flags::DENYOOM),
     acl: Acl::BITMAP,
@@ -89,7 +94,7 @@ fn write(bytes: &mut Vec<u8>, offset: BitOffset, on: bool) {
 }
 
 pub(super) const GETBIT: Command = Command {
-    name: "getbit",
+    head: Head::read("getbit", Needs::Value, Route::ByKey),
     arity: Arity::Exactly(3),
     flags: Flags::READONLY.union(Flags::FAST),
     acl: Acl::BITMAP,
@@ -122,7 +127,3 @@ fn getbit(
     reply.integer((byte & offset.mask() != 0).into());
     Ok(())
 }
-
-pub(super) const SYNTAX: Syntax = (&["setbit"], |args, limits| {
-    BitOffset::parse(args.at(2), limits).map(drop)
-});

@@ -4,6 +4,7 @@ use super::bit_range::{Edges, RangeUnit, clip};
 use crate::command::args::Args;
 use crate::command::error::CommandError;
 use crate::command::flags::{Acl, Flags};
+use crate::command::head::{Head, Needs, Route};
 use crate::command::keys::{KeyFlags, KeySpec};
 use crate::command::number::integer;
 use crate::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Run};
@@ -12,7 +13,7 @@ use crate::shard::context::ShardContext;
 use std::ops::Range;
 
 pub(super) const BITCOUNT: Command = Command {
-    name: "bitcount",
+    head: Head::read("bitcount", Needs::Value, Route::ByKey),
     arity: Arity::AtLeast(2),
     flags: Flags::READONLY,
     acl: Acl::BITMAP,

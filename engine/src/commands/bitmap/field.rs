@@ -6,9 +6,9 @@ use super::field_operation::{Action, FieldOperation};
 use crate::command::args::Args;
 use crate::command::error::CommandError;
 use crate::command::flags::{Acl, Flags};
+use crate::command::head::{Head, Needs, Removes, Route, Undo, WriteEffect};
 use crate::command::keys::{KeyFlags, KeySpec};
 use crate::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Run};
-use crate::command::syntax::Syntax;
 use crate::commands::string::stored::raw;
 use crate::resp::reply::ReplyWriter;
 use crate::shard::context::{ShardContext, Ttl};
@@ -62,7 +62,14 @@ const WRITE: Argument = Argument::new(
 );
 
 pub(super) const BITFIELD: Command = Command {
-    name: "bitfield",
+    head: Head::write("bitfield", Needs::Value, Route::ByKey)
+        .effect(WriteEffect {
+            undo: Undo::InPlace,
+            removes: Removes::Nothing,
+            check: Some(|args, limits| FieldOperation::parse_all(args, limits).map(drop)),
+            is_random: false,
+        })
+        .find_keys(find_keys),
     arity: Arity::AtLeast(2),
     flags: Flags::WRITE.union(Flags::DENYOOM),
     acl: Acl::BITMAP,
@@ -165,7 +172,7 @@ fn read(
 }
 
 pub(super) const BITFIELD_RO: Command = Command {
-    name: "bitfield_ro",
+    head: Head::read("bitfield_ro", Needs::Value, Route::ByKey),
     arity: Arity::AtLeast(2),
     flags: Flags::READONLY.union(Flags::FAST),
     acl: Acl::BITMAP,
@@ -208,6 +215,23 @@ fn bitfield_ro(
     read(context, args.at(1), &operations, reply)
 }
 
-pub(super) const SYNTAX: Syntax = (&["bitfield"], |args, limits| {
-    FieldOperation::parse_all(args, limits).map(drop)
-});
+fn find_keys(args: &Args<'_>) -> Option<Vec<(usize, KeyFlags)>> {
+    let flags = match only_reads(args) {
+        true => KeyFlags::RO,
+        false => KeyFlags::RW | KeyFlags::UPDATE,
+    };
+    Some(vec![(1, flags | KeyFlags::ACCESS)])
+}
+
+/// True if BITFIELD has no subcommand that writes.
+fn only_reads(args: &Args<'_>) -> bool {
+    let mut at = 2;
+    while at < args.len() {
+        at += match args.len() - at {
+            3.. if args.is(at, "get") => 3,
+            2.. if args.is(at, "overflow") => 2,
+            _ => return false,
+        };
+    }
+    true
+}

@@ -11,7 +11,6 @@ mod operation;
 mod position;
 
 use crate::command::spec::Command;
-use crate::command::syntax::Syntax;
 
 pub(super) const FAMILY: &[&Command] = &[
     &bit::SETBIT,
@@ -22,8 +21,6 @@ pub(super) const FAMILY: &[&Command] = &[
     &field::BITFIELD,
     &field::BITFIELD_RO,
 ];
-
-pub(super) const SYNTAX: &[Syntax] = &[bit::SYNTAX, field::SYNTAX, operation::SYNTAX];
 
 #[cfg(test)]
 mod tests;

@@ -3,10 +3,11 @@
 use crate::command::args::Args;
 use crate::command::error::CommandError;
 use crate::command::flags::{Acl, Flags};
+use crate::command::head::{Head, Needs, Removes, Route, Undo, WriteEffect};
 use crate::command::keys::{KeyFlags, KeySpec};
 use crate::command::payload::Payload;
 use crate::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Run, Steps};
-use crate::command::syntax::Syntax;
+use crate::command::traits::{Release, Requires};
 use crate::commands::stored_result::log_result;
 use crate::effect::event::Event;
 use crate::resp::reply::ReplyWriter;
@@ -16,7 +17,14 @@ use crate::value::Value;
 use crate::value::string::StringValue;
 
 pub(super) const BITOP: Command = Command {
-    name: "bitop",
+    head: Head::write("bitop", Needs::Value, Route::ByKey)
+        .effect(WriteEffect {
+            undo: Undo::Copy,
+            removes: Removes::Anything,
+            check: Some(|args, _| Operation::parse(args).map(drop)),
+            is_random: false,
+        })
+        .requires(Requires::ForOptions(release_of_options)),
     arity: Arity::AtLeast(4),
     flags: Flags::WRITE.union(Flags::DENYOOM),
     acl: Acl::BITMAP,
@@ -202,4 +210,9 @@ fn apply(context: &mut ShardContext<'_>, args: &Args<'_>, key: usize, payload: P
     }
 }
 
-pub(super) const SYNTAX: Syntax = (&["bitop"], |args, _| Operation::parse(args).map(drop));
+fn release_of_options(args: &Args<'_>) -> Option<Release> {
+    let is_old = ["and", "or", "xor", "not"]
+        .iter()
+        .any(|word| args.is(1, word));
+    (!is_old).then_some(Release::Redis8_2)
+}

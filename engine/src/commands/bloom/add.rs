@@ -5,6 +5,7 @@ use super::row::{Done, ITEM, KEY, WRITES, docs, row};
 use crate::command::args::Args;
 use crate::command::error::CommandError;
 use crate::command::flags::Flags;
+use crate::command::head::{Head, Needs, Removes, Route, Undo, WriteEffect};
 use crate::command::spec::{Argument, ArgumentKind, Arity, Command};
 use crate::effect::event::Event;
 use crate::resp::reply::ReplyWriter;
@@ -20,7 +21,12 @@ const EXPANSION: Argument = Argument::new("expansion", ArgumentKind::Integer)
 const NONSCALING: Argument = Argument::word("nonscaling", "NONSCALING").optional();
 
 pub(super) const RESERVE: Command = row(
-    "bf.reserve",
+    Head::write("bf.reserve", Needs::Value, Route::ByKey).effect(WriteEffect {
+        undo: Undo::InPlace,
+        removes: Removes::Anything,
+        check: Some(|args, _| Options::of_reserve(args).map(drop)),
+        is_random: false,
+    }),
     Arity::AtLeast(4),
     ADDS,
     reserve,
@@ -32,7 +38,12 @@ pub(super) const RESERVE: Command = row(
 );
 
 pub(super) const ADD: Command = row(
-    "bf.add",
+    Head::write("bf.add", Needs::Value, Route::ByKey).effect(WriteEffect {
+        undo: Undo::InPlace,
+        removes: Removes::Nothing,
+        check: None,
+        is_random: false,
+    }),
     Arity::Exactly(3),
     ADDS,
     |context, args, reply| add(&Options::DEFAULT, context, args, reply).map(drop),
@@ -44,7 +55,12 @@ pub(super) const ADD: Command = row(
 );
 
 pub(super) const MADD: Command = row(
-    "bf.madd",
+    Head::write("bf.madd", Needs::Value, Route::ByKey).effect(WriteEffect {
+        undo: Undo::InPlace,
+        removes: Removes::Nothing,
+        check: None,
+        is_random: false,
+    }),
     Arity::AtLeast(3),
     ADDS,
     |context, args, reply| add_many(&Options::DEFAULT, context, args, reply),
@@ -56,7 +72,12 @@ pub(super) const MADD: Command = row(
 );
 
 pub(super) const INSERT: Command = row(
-    "bf.insert",
+    Head::write("bf.insert", Needs::Value, Route::ByKey).effect(WriteEffect {
+        undo: Undo::InPlace,
+        removes: Removes::Nothing,
+        check: Some(|args, _| Options::of_insert(args).map(drop)),
+        is_random: false,
+    }),
     Arity::AtLeast(4),
     ADDS,
     |context, args, reply| add_many(&Options::of_insert(args)?, context, args, reply),

@@ -4,6 +4,7 @@ use super::row::{Done, KEY, NOT_FOUND, WRITES, docs, row};
 use crate::command::args::Args;
 use crate::command::error::CommandError;
 use crate::command::flags::Flags;
+use crate::command::head::{Head, Needs, Removes, Route, Undo, WriteEffect};
 use crate::command::spec::{Argument, ArgumentKind, Arity, Command};
 use crate::effect::event::Event;
 use crate::resp::reply::ReplyWriter;
@@ -15,7 +16,7 @@ const CURSOR: Argument = Argument::new("iterator", ArgumentKind::Integer);
 const BAD_DATA: CommandError = CommandError::new("ERR received bad data");
 
 pub(super) const SCANDUMP: Command = row(
-    "bf.scandump",
+    Head::read("bf.scandump", Needs::Value, Route::ByKey),
     Arity::Exactly(3),
     Flags::READONLY,
     dump,
@@ -27,7 +28,12 @@ pub(super) const SCANDUMP: Command = row(
 );
 
 pub(super) const LOADCHUNK: Command = row(
-    "bf.loadchunk",
+    Head::write("bf.loadchunk", Needs::Value, Route::ByKey).effect(WriteEffect {
+        undo: Undo::Copy,
+        removes: Removes::Anything,
+        check: None,
+        is_random: false,
+    }),
     Arity::Exactly(4),
     WRITES,
     load,

@@ -3,6 +3,7 @@
 use super::row::{Done, ITEM, KEY, NOT_FOUND, READS, docs, row};
 use crate::command::args::Args;
 use crate::command::error::CommandError;
+use crate::command::head::{Head, Needs, Route};
 use crate::command::spec::{Argument, ArgumentKind, Arity, Command};
 use crate::resp::double::general_text;
 use crate::resp::reply::{Protocol, ReplyWriter};
@@ -10,7 +11,7 @@ use crate::shard::context::ShardContext;
 use crate::value::bloom::{Bloom, Filter};
 
 pub(super) const EXISTS: Command = row(
-    "bf.exists",
+    Head::read("bf.exists", Needs::Value, Route::ByKey),
     Arity::Exactly(3),
     READS,
     exists,
@@ -22,7 +23,7 @@ pub(super) const EXISTS: Command = row(
 );
 
 pub(super) const MEXISTS: Command = row(
-    "bf.mexists",
+    Head::read("bf.mexists", Needs::Value, Route::ByKey),
     Arity::AtLeast(3),
     READS,
     exist_many,
@@ -34,7 +35,7 @@ pub(super) const MEXISTS: Command = row(
 );
 
 pub(super) const CARD: Command = row(
-    "bf.card",
+    Head::read("bf.card", Needs::Value, Route::ByKey),
     Arity::Exactly(2),
     READS,
     count,
@@ -46,7 +47,7 @@ pub(super) const CARD: Command = row(
 );
 
 pub(super) const INFO: Command = row(
-    "bf.info",
+    Head::read("bf.info", Needs::Value, Route::ByKey),
     Arity::AtLeast(2),
     READS,
     info,
@@ -58,7 +59,7 @@ pub(super) const INFO: Command = row(
 );
 
 pub(super) const DEBUG: Command = row(
-    "bf.debug",
+    Head::read("bf.debug", Needs::Value, Route::ByKey),
     Arity::Exactly(2),
     READS,
     debug,

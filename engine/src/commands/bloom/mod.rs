@@ -7,8 +7,6 @@ mod options;
 mod row;
 
 use crate::command::spec::Command;
-use crate::command::syntax::Syntax;
-use options::Options;
 
 pub(super) const FAMILY: &[&Command] = &[
     &add::RESERVE,
@@ -22,11 +20,4 @@ pub(super) const FAMILY: &[&Command] = &[
     &inspect::DEBUG,
     &chunks::SCANDUMP,
     &chunks::LOADCHUNK,
-];
-
-pub(super) const SYNTAX: &[Syntax] = &[
-    (&["bf.reserve"], |args, _| {
-        Options::of_reserve(args).map(drop)
-    }),
-    (&["bf.insert"], |args, _| Options::of_insert(args).map(drop)),
 ];

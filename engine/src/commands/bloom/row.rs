@@ -2,6 +2,7 @@
 
 use crate::command::error::CommandError;
 use crate::command::flags::{Acl, Flags};
+use crate::command::head::Head;
 use crate::command::keys::{KeyFlags, KeySpec};
 use crate::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Handler, Run};
 
@@ -24,7 +25,7 @@ pub(super) const fn docs(
 }
 
 pub(super) const fn row(
-    name: &'static str,
+    head: Head,
     arity: Arity,
     flags: Flags,
     handler: Handler,
@@ -38,7 +39,7 @@ pub(super) const fn row(
         READ
     };
     Command {
-        name,
+        head,
         arity,
         flags,
         acl: Acl::BLOOM,

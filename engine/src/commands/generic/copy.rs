@@ -4,10 +4,11 @@ use super::target_db::target_db;
 use crate::command::args::Args;
 use crate::command::error::CommandError;
 use crate::command::flags::{Acl, Flags};
+use crate::command::head::{Head, Needs, Removes, Route, Undo, WriteEffect};
 use crate::command::keys::{KeyFlags, KeySpec};
 use crate::command::payload::Payload;
 use crate::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Run, Steps};
-use crate::command::syntax::Syntax;
+use crate::command::traits::Databases;
 use crate::effect::event::Event;
 use crate::limits::Limits;
 use crate::resp::reply::ReplyWriter;
@@ -19,7 +20,14 @@ const SOURCE: usize = 1;
 const TARGET: usize = 2;
 
 pub(super) const COPY: Command = Command {
-    name: "copy",
+    head: Head::write("copy", Needs::Value, Route::ByKey)
+        .effect(WriteEffect {
+            undo: Undo::Copy,
+            removes: Removes::Anything,
+            check: Some(check),
+            is_random: false,
+        })
+        .databases(Databases::TargetOption(3)),
     arity: Arity::AtLeast(3),
     flags: Flags::WRITE.union(Flags::DENYOOM),
     acl: Acl::KEYSPACE,
@@ -145,8 +153,6 @@ fn check(args: &Args<'_>, limits: &Limits) -> Result<(), CommandError> {
         _ => Ok(()),
     }
 }
-
-pub(super) const SYNTAX: Syntax = (&["copy"], check);
 
 #[cfg(test)]
 mod tests {

@@ -3,8 +3,10 @@
 use crate::command::args::Args;
 use crate::command::error::CommandError;
 use crate::command::flags::{Acl, Flags};
+use crate::command::head::{Head, Needs, Removes, Route, Undo, WriteEffect};
 use crate::command::keys::{KeyFlags, KeySpec};
 use crate::command::spec::{Argument, Arity, Command, Docs, Join, Run, anything};
+use crate::command::traits::Traits;
 use crate::effect::event::Event;
 use crate::resp::reply::ReplyWriter;
 use crate::shard::context::ShardContext;
@@ -24,8 +26,17 @@ const KEYS: &[KeySpec] = &[KeySpec::range(
 const TIPS: &[&str] = &["request_policy:multi_shard", "response_policy:agg_sum"];
 const ARGUMENTS: &[Argument] = &[Argument::key().multiple()];
 
+const EFFECT: WriteEffect = WriteEffect {
+    undo: Undo::Deletion,
+    removes: Removes::Anything,
+    check: None,
+    is_random: false,
+};
+
 pub(super) const DEL: Command = Command {
-    name: "del",
+    head: Head::write("del", Needs::Outline, Route::ByKey)
+        .effect(EFFECT)
+        .with(Traits::LOGS_EXPIRY),
     arity: Arity::AtLeast(2),
     flags: Flags::WRITE,
     acl: Acl::KEYSPACE,
@@ -43,7 +54,9 @@ pub(super) const DEL: Command = Command {
 };
 
 pub(super) const UNLINK: Command = Command {
-    name: "unlink",
+    head: Head::write("unlink", Needs::Outline, Route::ByKey)
+        .effect(EFFECT)
+        .with(Traits::LOGS_EXPIRY),
     arity: Arity::AtLeast(2),
     flags: Flags::WRITE.union(Flags::FAST),
     acl: Acl::KEYSPACE,

@@ -8,10 +8,12 @@ use super::expire_condition::ExpireCondition;
 use crate::command::args::Args;
 use crate::command::error::CommandError;
 use crate::command::flags::{Acl, Flags};
+use crate::command::head::{Head, Needs, Removes, Route, Undo, WriteEffect};
 use crate::command::keys::{KeyFlags, KeySpec};
 use crate::command::number::integer;
 use crate::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Handler, Run};
-use crate::command::syntax::Syntax;
+use crate::command::syntax::Check;
+use crate::command::traits::{Release, Requires};
 use crate::effect::event::Event;
 use crate::effect::log_form::deletion;
 use crate::resp::reply::ReplyWriter;
@@ -21,8 +23,15 @@ use crate::time::UnixMillis;
 const KEYS: &[KeySpec] = &[KeySpec::at(1, KeyFlags::RW.union(KeyFlags::UPDATE))];
 const HISTORY: &[(&str, &str)] = &[("7.0.0", "Takes the options `NX`, `XX`, `GT` and `LT`.")];
 
+const EFFECT: WriteEffect = WriteEffect {
+    undo: Undo::InPlace,
+    removes: Removes::Anything,
+    check: Some(CHECK),
+    is_random: false,
+};
+
 pub(super) const EXPIRE: Command = row(
-    "expire",
+    Head::write("expire", Needs::Outline, Route::ByKey).effect(EFFECT),
     "1.0.0",
     "Sets the time until a key expires, in seconds",
     &[
@@ -34,7 +43,7 @@ pub(super) const EXPIRE: Command = row(
 );
 
 pub(super) const PEXPIRE: Command = row(
-    "pexpire",
+    Head::write("pexpire", Needs::Outline, Route::ByKey).effect(EFFECT),
     "2.6.0",
     "Sets the time until a key expires, in milliseconds",
     &[
@@ -46,7 +55,7 @@ pub(super) const PEXPIRE: Command = row(
 );
 
 pub(super) const EXPIREAT: Command = row(
-    "expireat",
+    Head::write("expireat", Needs::Outline, Route::ByKey).effect(EFFECT),
     "1.2.0",
     "Sets the Unix time at which a key expires, in seconds",
     &[
@@ -58,7 +67,9 @@ pub(super) const EXPIREAT: Command = row(
 );
 
 pub(super) const PEXPIREAT: Command = row(
-    "pexpireat",
+    Head::write("pexpireat", Needs::Outline, Route::ByKey)
+        .effect(EFFECT)
+        .requires(Requires::ForOptions(release_of_options)),
     "2.6.0",
     "Sets the Unix time at which a key expires, in milliseconds",
     &[
@@ -70,14 +81,14 @@ pub(super) const PEXPIREAT: Command = row(
 );
 
 const fn row(
-    name: &'static str,
+    head: Head,
     since: &'static str,
     summary: &'static str,
     arguments: &'static [Argument],
     handler: Handler,
 ) -> Command {
     Command {
-        name,
+        head,
         arity: Arity::AtLeast(3),
         flags: Flags::WRITE.union(Flags::FAST),
         acl: Acl::KEYSPACE,
@@ -161,10 +172,11 @@ fn expire(
     Ok(())
 }
 
-pub(super) const SYNTAX: Syntax = (
-    &["expire", "pexpire", "expireat", "pexpireat"],
-    |args, _| ExpireCondition::parse(args, 3).map(drop),
-);
+const CHECK: Check = |args, _| ExpireCondition::parse(args, 3).map(drop);
+
+fn release_of_options(args: &Args<'_>) -> Option<Release> {
+    (args.len() > 3).then_some(Release::Redis7_0)
+}
 
 #[cfg(test)]
 mod tests {

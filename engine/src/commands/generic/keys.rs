@@ -3,6 +3,7 @@
 use crate::command::args::Args;
 use crate::command::error::CommandError;
 use crate::command::flags::{Acl, Flags};
+use crate::command::head::{Head, Merge, Needs, Route};
 use crate::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Join, Run, anything};
 use crate::key::glob::{Case, matches};
 use crate::keyspace::entry::Entry;
@@ -10,7 +11,7 @@ use crate::resp::reply::ReplyWriter;
 use crate::shard::context::ShardContext;
 
 pub(super) const KEYS: Command = Command {
-    name: "keys",
+    head: Head::read("keys", Needs::KeyNames, Route::Everywhere(Merge::Concat)),
     arity: Arity::Exactly(2),
     flags: Flags::READONLY,
     acl: Acl::KEYSPACE.union(Acl::DANGEROUS),

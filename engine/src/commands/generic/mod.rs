@@ -18,7 +18,6 @@ mod target_db;
 mod ttl;
 
 use crate::command::spec::Command;
-use crate::command::syntax::Syntax;
 pub(crate) use object::refcount;
 
 pub(super) const FAMILY: &[&Command] = &[
@@ -47,6 +46,3 @@ pub(super) const FAMILY: &[&Command] = &[
     &sort::SORT,
     &sort::SORT_RO,
 ];
-
-pub(super) const SYNTAX: &[Syntax] =
-    &[expire::SYNTAX, move_key::SYNTAX, copy::SYNTAX, sort::SYNTAX];

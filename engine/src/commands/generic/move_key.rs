@@ -4,15 +4,24 @@ use super::target_db::target_db;
 use crate::command::args::Args;
 use crate::command::error::CommandError;
 use crate::command::flags::{Acl, Flags};
+use crate::command::head::{Head, Known, Needs, Removes, Route, Undo, WriteEffect};
 use crate::command::keys::{KeyFlags, KeySpec};
 use crate::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Run};
-use crate::command::syntax::Syntax;
+use crate::command::traits::Databases;
 use crate::effect::event::Event;
 use crate::resp::reply::ReplyWriter;
 use crate::shard::context::ShardContext;
 
 pub(super) const MOVE: Command = Command {
-    name: "move",
+    head: Head::write("move", Needs::Value, Route::ByKey)
+        .effect(WriteEffect {
+            undo: Undo::Copy,
+            removes: Removes::Anything,
+            check: Some(|args, limits| target_db(args.at(2), limits).map(drop)),
+            is_random: false,
+        })
+        .known_as(Known::Move)
+        .databases(Databases::Target(2)),
     arity: Arity::Exactly(3),
     flags: Flags::WRITE.union(Flags::FAST),
     acl: Acl::KEYSPACE,
@@ -53,10 +62,6 @@ fn move_key(
     reply.integer(moved.into());
     Ok(())
 }
-
-pub(super) const SYNTAX: Syntax = (&["move"], |args, limits| {
-    target_db(args.at(2), limits).map(drop)
-});
 
 #[cfg(test)]
 mod tests {

@@ -3,6 +3,7 @@
 use crate::command::args::Args;
 use crate::command::error::CommandError;
 use crate::command::flags::{Acl, Flags};
+use crate::command::head::{Head, Needs, Route};
 use crate::command::help::{help, help_row};
 use crate::command::keys::{KeyFlags, KeySpec};
 use crate::command::spec::{Argument, Arity, Command, Docs, Handler, Run};
@@ -28,7 +29,7 @@ const ARGUMENTS: &[Argument] = &[Argument::key()];
 const SHARED_INTEGERS: std::ops::Range<i64> = 0..10_000;
 
 pub(super) const OBJECT: Command = Command {
-    name: "object",
+    head: Head::server("object", Route::Local),
     arity: Arity::AtLeast(2),
     flags: Flags::empty(),
     acl: Acl::empty(),
@@ -61,7 +62,7 @@ const LINES: &[&str] = &[
 ];
 
 const ENCODING: Command = row(
-    "encoding",
+    Head::read("encoding", Needs::Outline, Route::ByKey),
     "2.2.3",
     "Returns the internal encoding of a value",
     |context, args, reply| {
@@ -73,7 +74,7 @@ const ENCODING: Command = row(
 );
 
 const FREQ: Command = row(
-    "freq",
+    Head::read("freq", Needs::Outline, Route::ByKey),
     "4.0.0",
     "Returns the logarithmic access frequency of a key",
     |context, args, reply| {
@@ -88,7 +89,7 @@ const FREQ: Command = row(
 );
 
 const IDLETIME: Command = row(
-    "idletime",
+    Head::read("idletime", Needs::Outline, Route::ByKey),
     "2.2.3",
     "Returns the time since the last use of a key, in seconds",
     |context, args, reply| {
@@ -102,7 +103,7 @@ const IDLETIME: Command = row(
 );
 
 const REFCOUNT: Command = row(
-    "refcount",
+    Head::read("refcount", Needs::Value, Route::ByKey),
     "2.2.3",
     "Returns the number of references to a value",
     |context, args, reply| {
@@ -114,14 +115,9 @@ const REFCOUNT: Command = row(
     },
 );
 
-const fn row(
-    name: &'static str,
-    since: &'static str,
-    summary: &'static str,
-    handler: Handler,
-) -> Command {
+const fn row(head: Head, since: &'static str, summary: &'static str, handler: Handler) -> Command {
     Command {
-        name,
+        head,
         arity: Arity::Exactly(3),
         flags: Flags::READONLY,
         acl: Acl::KEYSPACE,

@@ -3,6 +3,7 @@
 use crate::command::args::Args;
 use crate::command::error::CommandError;
 use crate::command::flags::{Acl, Flags};
+use crate::command::head::{Head, Needs, Route};
 use crate::command::keys::{KeyFlags, KeySpec};
 use crate::command::spec::{Argument, Arity, Command, Docs, Join, Run, anything};
 use crate::resp::reply::ReplyWriter;
@@ -14,7 +15,7 @@ const TIPS: &[&str] = &["request_policy:multi_shard", "response_policy:agg_sum"]
 const ARGUMENTS: &[Argument] = &[Argument::key().multiple()];
 
 pub(super) const EXISTS: Command = Command {
-    name: "exists",
+    head: Head::read("exists", Needs::Outline, Route::ByKey),
     arity: Arity::AtLeast(2),
     flags: FLAGS,
     acl: Acl::KEYSPACE,
@@ -38,7 +39,7 @@ pub(super) const EXISTS: Command = Command {
 };
 
 pub(super) const TOUCH: Command = Command {
-    name: "touch",
+    head: Head::read("touch", Needs::Outline, Route::ByKey),
     arity: Arity::AtLeast(2),
     flags: FLAGS,
     acl: Acl::KEYSPACE,
@@ -61,7 +62,7 @@ pub(super) const TOUCH: Command = Command {
 };
 
 pub(super) const TYPE: Command = Command {
-    name: "type",
+    head: Head::read("type", Needs::Outline, Route::ByKey),
     arity: Arity::Exactly(2),
     flags: FLAGS,
     acl: Acl::KEYSPACE,

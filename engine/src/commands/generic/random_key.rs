@@ -6,6 +6,7 @@
 use crate::command::args::Args;
 use crate::command::error::CommandError;
 use crate::command::flags::{Acl, Flags};
+use crate::command::head::{Head, Merge, Needs, Route};
 use crate::command::spec::{Arity, Command, Docs, Join, Run, anything};
 use crate::random::Random;
 use crate::resp::elements::{array_elements, integer};
@@ -13,7 +14,7 @@ use crate::resp::reply::ReplyWriter;
 use crate::shard::context::ShardContext;
 
 pub(super) const RANDOMKEY: Command = Command {
-    name: "randomkey",
+    head: Head::read("randomkey", Needs::KeyNames, Route::Everywhere(Merge::Any)),
     arity: Arity::Exactly(1),
     flags: Flags::READONLY,
     acl: Acl::KEYSPACE,

@@ -5,6 +5,7 @@
 use crate::command::args::Args;
 use crate::command::error::CommandError;
 use crate::command::flags::{Acl, Flags};
+use crate::command::head::{Head, Needs, Removes, Route, Undo, WriteEffect};
 use crate::command::keys::{KeyFlags, KeySpec};
 use crate::command::payload::Payload;
 use crate::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Run, Steps};
@@ -23,8 +24,15 @@ const ARGUMENTS: &[Argument] = &[
     Argument::new("newkey", ArgumentKind::Key(1)),
 ];
 
+const EFFECT: WriteEffect = WriteEffect {
+    undo: Undo::Copy,
+    removes: Removes::Anything,
+    check: None,
+    is_random: false,
+};
+
 pub(super) const RENAME: Command = Command {
-    name: "rename",
+    head: Head::write("rename", Needs::Value, Route::ByKey).effect(EFFECT),
     arity: Arity::Exactly(3),
     flags: Flags::WRITE,
     acl: Acl::KEYSPACE,
@@ -49,7 +57,7 @@ pub(super) const RENAME: Command = Command {
 };
 
 pub(super) const RENAMENX: Command = Command {
-    name: "renamenx",
+    head: Head::write("renamenx", Needs::Value, Route::ByKey).effect(EFFECT),
     arity: Arity::Exactly(3),
     flags: Flags::WRITE.union(Flags::FAST),
     acl: Acl::KEYSPACE,

@@ -8,6 +8,7 @@ use super::scan_options::{COUNT, CURSOR, MATCH, ScanOptions, cursor, open_step};
 use crate::command::args::Args;
 use crate::command::error::CommandError;
 use crate::command::flags::{Acl, Flags};
+use crate::command::head::{Head, Needs, Route};
 use crate::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Run, Walk};
 use crate::key::slot::Slot;
 use crate::keyspace::entry::Entry;
@@ -25,7 +26,7 @@ const WALK: Walk = Walk {
 };
 
 pub(super) const SCAN: Command = Command {
-    name: "scan",
+    head: Head::read("scan", Needs::KeyNames, Route::Scan),
     arity: Arity::AtLeast(2),
     flags: Flags::READONLY,
     acl: Acl::KEYSPACE,

@@ -3,6 +3,7 @@
 use crate::command::args::Args;
 use crate::command::error::CommandError;
 use crate::command::flags::{Acl, Flags};
+use crate::command::head::Head;
 use crate::command::keys::{KeyFlags, KeySpec};
 use crate::command::number::integer;
 use crate::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Handler, Run};
@@ -26,9 +27,9 @@ pub const COUNT: Argument = Argument::new("count", ArgumentKind::Integer)
 const WALKED: &[KeySpec] = &[KeySpec::at(1, KeyFlags::RO.union(KeyFlags::ACCESS))];
 
 /// Command row for a scan of the collection at a key.
-pub const fn walk(name: &'static str, acl: Acl, docs: Docs, handler: Handler) -> Command {
+pub const fn walk(head: Head, acl: Acl, docs: Docs, handler: Handler) -> Command {
     Command {
-        name,
+        head,
         arity: Arity::AtLeast(3),
         flags: Flags::READONLY,
         acl,

@@ -3,6 +3,7 @@
 use crate::command::args::Args;
 use crate::command::error::CommandError;
 use crate::command::flags::{Acl, Flags};
+use crate::command::head::{Head, Needs, Removes, Route, Undo, WriteEffect};
 use crate::command::keys::{KeyFlags, KeySpec};
 use crate::command::spec::{Argument, Arity, Command, Docs, Handler, Run};
 use crate::effect::event::Event;
@@ -20,7 +21,7 @@ const SINCE_MINUS_TWO: &[(&str, &str)] = &[("2.8.0", "Returns -2 for a missing k
 pub(super) const TTL: Command = Command {
     tips: CHANGING,
     ..row(
-        "ttl",
+        Head::read("ttl", Needs::Outline, Route::ByKey),
         docs("1.0.0", "Returns the time until a key expires, in seconds").history(SINCE_MINUS_TWO),
         |context, args, reply| answer(context, args, reply, |at, now| seconds(left(at, now))),
     )
@@ -29,7 +30,7 @@ pub(super) const TTL: Command = Command {
 pub(super) const PTTL: Command = Command {
     tips: CHANGING,
     ..row(
-        "pttl",
+        Head::read("pttl", Needs::Outline, Route::ByKey),
         docs(
             "2.6.0",
             "Returns the time until a key expires, in milliseconds",
@@ -40,7 +41,7 @@ pub(super) const PTTL: Command = Command {
 };
 
 pub(super) const EXPIRETIME: Command = row(
-    "expiretime",
+    Head::read("expiretime", Needs::Outline, Route::ByKey),
     docs(
         "7.0.0",
         "Returns the Unix time at which a key expires, in seconds",
@@ -49,7 +50,7 @@ pub(super) const EXPIRETIME: Command = row(
 );
 
 pub(super) const PEXPIRETIME: Command = row(
-    "pexpiretime",
+    Head::read("pexpiretime", Needs::Outline, Route::ByKey),
     docs(
         "7.0.0",
         "Returns the Unix time at which a key expires, in milliseconds",
@@ -61,7 +62,12 @@ pub(super) const PERSIST: Command = Command {
     flags: Flags::WRITE.union(Flags::FAST),
     keys: &[KeySpec::at(1, KeyFlags::RW.union(KeyFlags::UPDATE))],
     ..row(
-        "persist",
+        Head::write("persist", Needs::Outline, Route::ByKey).effect(WriteEffect {
+            undo: Undo::InPlace,
+            removes: Removes::Anything,
+            check: None,
+            is_random: false,
+        }),
         docs("2.2.0", "Removes the expiration of a key"),
         persist,
     )
@@ -71,9 +77,9 @@ const fn docs(since: &'static str, summary: &'static str) -> Docs {
     Docs::new("generic", since, "O(1)", summary).arguments(ARGUMENTS)
 }
 
-const fn row(name: &'static str, docs: Docs, handler: Handler) -> Command {
+const fn row(head: Head, docs: Docs, handler: Handler) -> Command {
     Command {
-        name,
+        head,
         arity: Arity::Exactly(2),
         flags: Flags::READONLY.union(Flags::FAST),
         acl: Acl::KEYSPACE,

@@ -4,9 +4,9 @@ use super::point::{LATITUDE, LONGITUDE, position};
 use crate::command::args::Args;
 use crate::command::error::CommandError;
 use crate::command::flags::{Acl, Flags};
+use crate::command::head::{Head, Needs, Removes, Route, Undo, WriteEffect};
 use crate::command::keys::{KeyFlags, KeySpec};
 use crate::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Run};
-use crate::command::syntax::Syntax;
 use crate::effect::event::Event;
 use crate::effect::log_form::ShardLog;
 use crate::resp::reply::ReplyWriter;
@@ -14,7 +14,12 @@ use crate::shard::context::ShardContext;
 use crate::value::sorted_set::{Added, Addition, Condition, SortedSet};
 
 pub(super) const GEOADD: Command = Command {
-    name: "geoadd",
+    head: Head::write("geoadd", Needs::Value, Route::ByKey).effect(WriteEffect {
+        undo: Undo::InPlace,
+        removes: Removes::Nothing,
+        check: Some(|args, _| Places::parse(args).map(drop)),
+        is_random: false,
+    }),
     arity: Arity::AtLeast(5),
     flags: Flags::WRITE.union(Flags::DENYOOM),
     acl: Acl::GEO,
@@ -152,5 +157,3 @@ fn log_as_scores(log: &mut ShardLog, args: &Args<'_>, places: &Places) {
     }
     log.instead(&words);
 }
-
-pub(super) const SYNTAX: Syntax = (&["geoadd"], |args, _| Places::parse(args).map(drop));

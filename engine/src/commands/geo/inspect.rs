@@ -4,6 +4,7 @@ use super::unit::{UNIT, Unit};
 use crate::command::args::Args;
 use crate::command::error::CommandError;
 use crate::command::flags::{Acl, Flags};
+use crate::command::head::{Head, Needs, Route};
 use crate::command::keys::{KeyFlags, KeySpec};
 use crate::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Run};
 use crate::geo::{Position, distance};
@@ -21,7 +22,7 @@ const MEMBERS: &[Argument] = &[
 ];
 
 pub(super) const GEOPOS: Command = Command {
-    name: "geopos",
+    head: Head::read("geopos", Needs::Value, Route::ByKey),
     arity: Arity::AtLeast(2),
     flags: Flags::READONLY,
     acl: Acl::GEO,
@@ -39,7 +40,7 @@ pub(super) const GEOPOS: Command = Command {
 };
 
 pub(super) const GEOHASH: Command = Command {
-    name: "geohash",
+    head: Head::read("geohash", Needs::Value, Route::ByKey),
     arity: Arity::AtLeast(2),
     flags: Flags::READONLY,
     acl: Acl::GEO,
@@ -57,7 +58,7 @@ pub(super) const GEOHASH: Command = Command {
 };
 
 pub(super) const GEODIST: Command = Command {
-    name: "geodist",
+    head: Head::read("geodist", Needs::Value, Route::ByKey),
     arity: Arity::AtLeast(4),
     flags: Flags::READONLY,
     acl: Acl::GEO,

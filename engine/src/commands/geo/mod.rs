@@ -10,7 +10,6 @@ mod search;
 mod unit;
 
 use crate::command::spec::Command;
-use crate::command::syntax::Syntax;
 
 pub(super) const FAMILY: &[&Command] = &[
     &add::GEOADD,
@@ -23,13 +22,6 @@ pub(super) const FAMILY: &[&Command] = &[
     &radius::GEORADIUS_RO,
     &radius::GEORADIUSBYMEMBER,
     &radius::GEORADIUSBYMEMBER_RO,
-];
-
-pub(super) const SYNTAX: &[Syntax] = &[
-    add::SYNTAX,
-    query::SEARCH_SYNTAX,
-    query::RADIUS_SYNTAX,
-    query::BY_MEMBER_SYNTAX,
 ];
 
 #[cfg(test)]

@@ -9,7 +9,7 @@ use super::unit::{self, Unit};
 use crate::command::args::Args;
 use crate::command::error::CommandError;
 use crate::command::number::integer;
-use crate::command::syntax::Syntax;
+use crate::command::syntax::Check;
 use crate::geo::{Polygon, Position, Shape};
 use crate::value::sorted_set::SortedSet;
 
@@ -289,14 +289,10 @@ enum Origin {
     Coordinates,
 }
 
-pub(super) const SEARCH_SYNTAX: Syntax = (&["geosearchstore"], |args, _| {
-    Query::parse(args, Form::SearchStore, None).map(drop)
-});
+pub(super) const CHECK_SEARCH: Check =
+    |args, _| Query::parse(args, Form::SearchStore, None).map(drop);
 
-pub(super) const RADIUS_SYNTAX: Syntax = (&["georadius"], |args, _| {
-    Query::parse(args, Form::Radius, None).map(drop)
-});
+pub(super) const CHECK_RADIUS: Check = |args, _| Query::parse(args, Form::Radius, None).map(drop);
 
-pub(super) const BY_MEMBER_SYNTAX: Syntax = (&["georadiusbymember"], |args, _| {
-    Query::parse(args, Form::ByMember, None).map(drop)
-});
+pub(super) const CHECK_BY_MEMBER: Check =
+    |args, _| Query::parse(args, Form::ByMember, None).map(drop);

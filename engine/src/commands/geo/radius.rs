@@ -10,6 +10,7 @@ use crate::command::args::Args;
 use crate::command::error::CommandError;
 use crate::command::execute::key_positions;
 use crate::command::flags::{Acl, Flags};
+use crate::command::head::{Head, Needs, Removes, Route, Undo, WriteEffect};
 use crate::command::keys::{Begin, KeyFlags, KeySpec};
 use crate::command::payload::Payload;
 use crate::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Run, Steps};
@@ -66,7 +67,12 @@ const WRITING: Flags = Flags::WRITE
     .union(Flags::MOVABLE_KEYS);
 
 pub(super) const GEORADIUS: Command = Command {
-    name: "georadius",
+    head: Head::write("georadius", Needs::Value, Route::ByKey).effect(WriteEffect {
+        undo: Undo::Copy,
+        removes: Removes::Anything,
+        check: Some(super::query::CHECK_RADIUS),
+        is_random: false,
+    }),
     arity: Arity::AtLeast(6),
     flags: WRITING,
     acl: Acl::GEO,
@@ -101,7 +107,7 @@ pub(super) const GEORADIUS: Command = Command {
 };
 
 pub(super) const GEORADIUS_RO: Command = Command {
-    name: "georadius_ro",
+    head: Head::read("georadius_ro", Needs::Value, Route::ByKey),
     flags: Flags::READONLY,
     keys: &[SOURCE],
     docs: Docs::new(
@@ -129,7 +135,12 @@ pub(super) const GEORADIUS_RO: Command = Command {
 };
 
 pub(super) const GEORADIUSBYMEMBER: Command = Command {
-    name: "georadiusbymember",
+    head: Head::write("georadiusbymember", Needs::Value, Route::ByKey).effect(WriteEffect {
+        undo: Undo::Copy,
+        removes: Removes::Anything,
+        check: Some(super::query::CHECK_BY_MEMBER),
+        is_random: false,
+    }),
     arity: Arity::AtLeast(5),
     keys: MEMBER_KEYS,
     docs: Docs::new(
@@ -164,7 +175,7 @@ pub(super) const GEORADIUSBYMEMBER: Command = Command {
 };
 
 pub(super) const GEORADIUSBYMEMBER_RO: Command = Command {
-    name: "georadiusbymember_ro",
+    head: Head::read("georadiusbymember_ro", Needs::Value, Route::ByKey),
     flags: Flags::READONLY,
     keys: &[SOURCE],
     docs: Docs::new(

@@ -7,9 +7,11 @@ use super::unit::UNIT;
 use crate::command::args::Args;
 use crate::command::error::CommandError;
 use crate::command::flags::{Acl, Flags};
+use crate::command::head::{Head, Needs, Removes, Route, Undo, WriteEffect};
 use crate::command::keys::{KeyFlags, KeySpec};
 use crate::command::payload::Payload;
 use crate::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Run, Steps};
+use crate::command::traits::{Release, Requires};
 use crate::commands::stored_result::log_result;
 use crate::effect::event::Event;
 use crate::random::Random;
@@ -24,7 +26,7 @@ pub(super) const COMPLEXITY: &str =
     "O(N+log(M)) for N members in the searched grid cells and M members in total";
 
 pub(super) const GEOSEARCH: Command = Command {
-    name: "geosearch",
+    head: Head::read("geosearch", Needs::Value, Route::ByKey),
     arity: Arity::AtLeast(7),
     flags: Flags::READONLY,
     acl: Acl::GEO,
@@ -52,7 +54,14 @@ pub(super) const GEOSEARCH: Command = Command {
 };
 
 pub(super) const GEOSEARCHSTORE: Command = Command {
-    name: "geosearchstore",
+    head: Head::write("geosearchstore", Needs::Value, Route::ByKey)
+        .effect(WriteEffect {
+            undo: Undo::Copy,
+            removes: Removes::Anything,
+            check: Some(super::query::CHECK_SEARCH),
+            is_random: false,
+        })
+        .requires(Requires::ForOptions(release_of_options)),
     arity: Arity::AtLeast(8),
     flags: Flags::WRITE.union(Flags::DENYOOM),
     acl: Acl::GEO,
@@ -244,4 +253,10 @@ pub(super) fn apply(
     if context.log().is_read && (3..args.len()).any(|at| args.is(at, "bypolygon")) {
         log_result(context, args.at(key));
     }
+}
+
+fn release_of_options(args: &Args<'_>) -> Option<Release> {
+    (3..args.len())
+        .any(|at| args.is(at, "bypolygon"))
+        .then_some(Release::Valkey9)
 }

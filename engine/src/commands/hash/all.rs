@@ -3,6 +3,7 @@
 use crate::command::args::Args;
 use crate::command::error::CommandError;
 use crate::command::flags::{Acl, Flags};
+use crate::command::head::{Head, Needs, Route};
 use crate::command::keys::{KeyFlags, KeySpec};
 use crate::command::spec::{Argument, Arity, Command, Docs, Run};
 use crate::commands::element::reply_element;
@@ -12,7 +13,7 @@ use crate::shard::context::ShardContext;
 use crate::value::hash::Hash;
 
 pub(super) const HGETALL: Command = Command {
-    name: "hgetall",
+    head: Head::read("hgetall", Needs::Value, Route::ByKey),
     arity: Arity::Exactly(2),
     flags: Flags::READONLY,
     acl: Acl::HASH,
@@ -30,7 +31,7 @@ pub(super) const HGETALL: Command = Command {
 };
 
 pub(super) const HKEYS: Command = Command {
-    name: "hkeys",
+    head: Head::read("hkeys", Needs::Value, Route::ByKey),
     docs: docs("Returns all field names of a hash"),
     run: Run::OneShard(|context, args, reply| {
         list(context, args, reply, ARRAY, |reply, name, _| {
@@ -41,7 +42,7 @@ pub(super) const HKEYS: Command = Command {
 };
 
 pub(super) const HVALS: Command = Command {
-    name: "hvals",
+    head: Head::read("hvals", Needs::Value, Route::ByKey),
     docs: docs("Returns all values of a hash"),
     run: Run::OneShard(|context, args, reply| {
         list(context, args, reply, ARRAY, |reply, _, value| {

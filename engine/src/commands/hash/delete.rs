@@ -3,8 +3,10 @@
 use crate::command::args::Args;
 use crate::command::error::CommandError;
 use crate::command::flags::{Acl, Flags};
+use crate::command::head::{Head, Needs, Removes, Route, Undo, WriteEffect};
 use crate::command::keys::{KeyFlags, KeySpec};
 use crate::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Run};
+use crate::command::traits::Traits;
 use crate::effect::event::Event;
 use crate::resp::reply::ReplyWriter;
 use crate::shard::context::ShardContext;
@@ -15,7 +17,14 @@ use crate::value::hash::Hash;
 pub(super) const EVENT: Event = Event::hash("hdel");
 
 pub(super) const HDEL: Command = Command {
-    name: "hdel",
+    head: Head::write("hdel", Needs::Value, Route::ByKey)
+        .effect(WriteEffect {
+            undo: Undo::InPlace,
+            removes: Removes::OnePerArgument,
+            check: None,
+            is_random: false,
+        })
+        .with(Traits::LOGS_EXPIRY),
     arity: Arity::AtLeast(3),
     flags: Flags::WRITE.union(Flags::FAST),
     acl: Acl::HASH,

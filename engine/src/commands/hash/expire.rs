@@ -9,9 +9,10 @@ use super::lifetime::{Unit, log_text};
 use crate::command::args::Args;
 use crate::command::error::CommandError;
 use crate::command::flags::{Acl, Flags};
+use crate::command::head::{Head, Needs, Removes, Route, Undo, WriteEffect};
 use crate::command::keys::{KeyFlags, KeySpec};
 use crate::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Handler, Run};
-use crate::command::syntax::Syntax;
+use crate::command::syntax::Check;
 use crate::commands::generic::expiration::CONDITION;
 use crate::effect::event::Event;
 use crate::resp::reply::ReplyWriter;
@@ -23,8 +24,15 @@ use crate::value::hash::Hash;
 const KEYS: &[KeySpec] = &[KeySpec::at(1, KeyFlags::RW.union(KeyFlags::UPDATE))];
 pub(super) const EVENT: Event = Event::hash("hexpire");
 
+const EFFECT: WriteEffect = WriteEffect {
+    undo: Undo::InPlace,
+    removes: Removes::Anything,
+    check: Some(CHECK),
+    is_random: false,
+};
+
 pub(super) const HEXPIRE: Command = row(
-    "hexpire",
+    Head::write("hexpire", Needs::Value, Route::ByKey).effect(EFFECT),
     "Sets the time until fields of a hash expire, in seconds",
     &[
         Argument::key(),
@@ -36,7 +44,7 @@ pub(super) const HEXPIRE: Command = row(
 );
 
 pub(super) const HPEXPIRE: Command = row(
-    "hpexpire",
+    Head::write("hpexpire", Needs::Value, Route::ByKey).effect(EFFECT),
     "Sets the time until fields of a hash expire, in milliseconds",
     &[
         Argument::key(),
@@ -48,7 +56,7 @@ pub(super) const HPEXPIRE: Command = row(
 );
 
 pub(super) const HEXPIREAT: Command = row(
-    "hexpireat",
+    Head::write("hexpireat", Needs::Value, Route::ByKey).effect(EFFECT),
     "Sets the Unix time at which fields of a hash expire, in seconds",
     &[
         Argument::key(),
@@ -60,7 +68,7 @@ pub(super) const HEXPIREAT: Command = row(
 );
 
 pub(super) const HPEXPIREAT: Command = row(
-    "hpexpireat",
+    Head::write("hpexpireat", Needs::Value, Route::ByKey).effect(EFFECT),
     "Sets the Unix time at which fields of a hash expire, in milliseconds",
     &[
         Argument::key(),
@@ -72,13 +80,13 @@ pub(super) const HPEXPIREAT: Command = row(
 );
 
 const fn row(
-    name: &'static str,
+    head: Head,
     summary: &'static str,
     arguments: &'static [Argument],
     handler: Handler,
 ) -> Command {
     Command {
-        name,
+        head,
         arity: Arity::AtLeast(6),
         flags: Flags::WRITE.union(Flags::DENYOOM).union(Flags::FAST),
         acl: Acl::HASH,
@@ -238,10 +246,7 @@ pub(super) fn settle(mut hash: Guard<'_, Hash>, key: &[u8], done: &[&[u8]], at: 
 }
 
 /// Checks the time as milliseconds since 1970, the form of logs. No other unit admits a larger number.
-pub(super) const SYNTAX: Syntax = (
-    &["hexpire", "hpexpire", "hexpireat", "hpexpireat"],
-    |args, _| {
-        Unit::UnixMillis.moment(args.at(2), UnixMillis::default(), "hpexpireat")?;
-        condition_and_names(args).map(drop)
-    },
-);
+const CHECK: Check = |args, _| {
+    Unit::UnixMillis.moment(args.at(2), UnixMillis::default(), "hpexpireat")?;
+    condition_and_names(args).map(drop)
+};

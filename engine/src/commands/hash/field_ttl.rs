@@ -4,6 +4,7 @@ use super::fields::{FIELDS, names, type_first};
 use crate::command::args::Args;
 use crate::command::error::CommandError;
 use crate::command::flags::{Acl, Flags};
+use crate::command::head::{Head, Needs, Route};
 use crate::command::keys::{KeyFlags, KeySpec};
 use crate::command::spec::{Argument, Arity, Command, Docs, Handler, Run};
 use crate::resp::reply::ReplyWriter;
@@ -15,41 +16,41 @@ const KEYS: &[KeySpec] = &[KeySpec::at(1, KeyFlags::RO.union(KeyFlags::ACCESS))]
 const ARGUMENTS: &[Argument] = &[Argument::key(), FIELDS];
 
 pub(super) const HTTL: Command = row(
-    "httl",
+    Head::read("httl", Needs::Value, Route::ByKey),
     "Returns the time until fields of a hash expire, in seconds",
     &["nondeterministic_output"],
     |context, args, reply| reply_expiries(context, args, reply, |at, now| seconds(at.0 - now.0)),
 );
 
 pub(super) const HPTTL: Command = row(
-    "hpttl",
+    Head::read("hpttl", Needs::Value, Route::ByKey),
     "Returns the time until fields of a hash expire, in milliseconds",
     &["nondeterministic_output"],
     |context, args, reply| reply_expiries(context, args, reply, |at, now| at.0 - now.0),
 );
 
 pub(super) const HEXPIRETIME: Command = row(
-    "hexpiretime",
+    Head::read("hexpiretime", Needs::Value, Route::ByKey),
     "Returns the Unix times at which fields of a hash expire, in seconds",
     &[],
     |context, args, reply| reply_expiries(context, args, reply, |at, _| seconds(at.0)),
 );
 
 pub(super) const HPEXPIRETIME: Command = row(
-    "hpexpiretime",
+    Head::read("hpexpiretime", Needs::Value, Route::ByKey),
     "Returns the Unix times at which fields of a hash expire, in milliseconds",
     &[],
     |context, args, reply| reply_expiries(context, args, reply, |at, _| at.0),
 );
 
 const fn row(
-    name: &'static str,
+    head: Head,
     summary: &'static str,
     tips: &'static [&'static str],
     handler: Handler,
 ) -> Command {
     Command {
-        name,
+        head,
         arity: Arity::AtLeast(5),
         flags: Flags::READONLY.union(Flags::FAST),
         acl: Acl::HASH,

@@ -3,6 +3,7 @@
 use crate::command::args::Args;
 use crate::command::error::CommandError;
 use crate::command::flags::{Acl, Flags};
+use crate::command::head::{Head, Needs, Route};
 use crate::command::keys::{KeyFlags, KeySpec};
 use crate::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Run};
 use crate::commands::element::reply_value;
@@ -14,7 +15,7 @@ const FIELD: Argument = Argument::new("field", ArgumentKind::String);
 const KEY_AND_FIELD: &[Argument] = &[Argument::key(), FIELD];
 
 pub(super) const HGET: Command = Command {
-    name: "hget",
+    head: Head::read("hget", Needs::Value, Route::ByKey),
     arity: Arity::Exactly(3),
     flags: Flags::READONLY.union(Flags::FAST),
     acl: Acl::HASH,
@@ -32,7 +33,7 @@ pub(super) const HGET: Command = Command {
 };
 
 pub(super) const HMGET: Command = Command {
-    name: "hmget",
+    head: Head::read("hmget", Needs::Value, Route::ByKey),
     arity: Arity::AtLeast(3),
     docs: Docs::new(
         "hash",
@@ -46,7 +47,7 @@ pub(super) const HMGET: Command = Command {
 };
 
 pub(super) const HLEN: Command = Command {
-    name: "hlen",
+    head: Head::read("hlen", Needs::Outline, Route::ByKey),
     arity: Arity::Exactly(2),
     keys: &[KeySpec::at(1, KeyFlags::RO)],
     docs: Docs::new("hash", "2.0.0", "O(1)", "Counts the fields of a hash")
@@ -56,7 +57,7 @@ pub(super) const HLEN: Command = Command {
 };
 
 pub(super) const HSTRLEN: Command = Command {
-    name: "hstrlen",
+    head: Head::read("hstrlen", Needs::Value, Route::ByKey),
     keys: &[KeySpec::at(1, KeyFlags::RO)],
     docs: Docs::new(
         "hash",
@@ -70,7 +71,7 @@ pub(super) const HSTRLEN: Command = Command {
 };
 
 pub(super) const HEXISTS: Command = Command {
-    name: "hexists",
+    head: Head::read("hexists", Needs::Value, Route::ByKey),
     keys: &[KeySpec::at(1, KeyFlags::RO)],
     docs: Docs::new("hash", "2.0.0", "O(1)", "Checks whether a hash has a field")
         .arguments(KEY_AND_FIELD),

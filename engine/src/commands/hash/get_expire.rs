@@ -7,9 +7,9 @@ use super::persist;
 use crate::command::args::Args;
 use crate::command::error::CommandError;
 use crate::command::flags::{Acl, Flags};
+use crate::command::head::{Head, Needs, Removes, Route, Undo, WriteEffect};
 use crate::command::keys::{KeyFlags, KeySpec};
 use crate::command::spec::{Argument, Arity, Command, Docs, Run};
-use crate::command::syntax::Syntax;
 use crate::commands::element::reply_value;
 use crate::commands::generic::expiration::EXPIRES_OR_PERSISTS;
 use crate::resp::reply::ReplyWriter;
@@ -19,7 +19,12 @@ use crate::time::UnixMillis;
 use crate::value::hash::Hash;
 
 pub(super) const HGETEX: Command = Command {
-    name: "hgetex",
+    head: Head::write("hgetex", Needs::Value, Route::ByKey).effect(WriteEffect {
+        undo: Undo::InPlace,
+        removes: Removes::Anything,
+        check: Some(|args, _| parse(args, UnixMillis::default()).map(drop)),
+        is_random: false,
+    }),
     arity: Arity::AtLeast(5),
     flags: Flags::WRITE.union(Flags::FAST),
     acl: Acl::HASH,
@@ -114,7 +119,3 @@ fn apply(hash: &mut Guard<'_, Hash>, name: &[u8], change: Change) -> bool {
         Change::At(at) => hash.set_expiry(name, Some(at), now),
     }
 }
-
-pub(super) const SYNTAX: Syntax = (&["hgetex"], |args, _| {
-    parse(args, UnixMillis::default()).map(drop)
-});

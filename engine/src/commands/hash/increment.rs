@@ -4,6 +4,7 @@ use super::rules::set_field;
 use crate::command::args::Args;
 use crate::command::error::CommandError;
 use crate::command::flags::{Acl, Flags};
+use crate::command::head::{Head, Needs, Removes, Route, Undo, WriteEffect};
 use crate::command::keys::{KeyFlags, KeySpec};
 use crate::command::number::integer;
 use crate::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Run};
@@ -13,7 +14,12 @@ use crate::shard::context::ShardContext;
 use crate::value::hash::{Hash, NewExpiry};
 
 pub(super) const HINCRBY: Command = Command {
-    name: "hincrby",
+    head: Head::write("hincrby", Needs::Value, Route::ByKey).effect(WriteEffect {
+        undo: Undo::InPlace,
+        removes: Removes::Nothing,
+        check: None,
+        is_random: false,
+    }),
     arity: Arity::Exactly(4),
     flags: Flags::WRITE.union(Flags::DENYOOM).union(Flags::FAST),
     acl: Acl::HASH,

@@ -22,7 +22,6 @@ mod set;
 mod set_expire;
 
 use crate::command::spec::Command;
-use crate::command::syntax::Syntax;
 
 pub(super) const FAMILY: &[&Command] = &[
     &set::HSET,
@@ -53,14 +52,6 @@ pub(super) const FAMILY: &[&Command] = &[
     &get_expire::HGETEX,
     &set_expire::HSETEX,
     &get_delete::HGETDEL,
-];
-
-pub(super) const SYNTAX: &[Syntax] = &[
-    set::SYNTAX,
-    expire::SYNTAX,
-    set_expire::SYNTAX,
-    get_expire::SYNTAX,
-    persist::SYNTAX,
 ];
 
 #[cfg(test)]

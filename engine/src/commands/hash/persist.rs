@@ -4,9 +4,10 @@ use super::fields::{FIELDS, names, type_first};
 use crate::command::args::Args;
 use crate::command::error::CommandError;
 use crate::command::flags::{Acl, Flags};
+use crate::command::head::{Head, Needs, Removes, Route, Undo, WriteEffect};
 use crate::command::keys::{KeyFlags, KeySpec};
 use crate::command::spec::{Argument, Arity, Command, Docs, Run};
-use crate::command::syntax::Syntax;
+use crate::command::syntax::Check;
 use crate::effect::event::Event;
 use crate::resp::reply::ReplyWriter;
 use crate::shard::context::ShardContext;
@@ -16,7 +17,12 @@ use crate::value::hash::Hash;
 pub(super) const EVENT: Event = Event::hash("hpersist");
 
 pub(super) const HPERSIST: Command = Command {
-    name: "hpersist",
+    head: Head::write("hpersist", Needs::Value, Route::ByKey).effect(WriteEffect {
+        undo: Undo::InPlace,
+        removes: Removes::Anything,
+        check: Some(CHECK),
+        is_random: false,
+    }),
     arity: Arity::AtLeast(5),
     flags: Flags::WRITE.union(Flags::FAST),
     acl: Acl::HASH,
@@ -81,4 +87,4 @@ pub(super) fn persist(hash: &mut Guard<'_, Hash>, name: &[u8]) -> bool {
     expires
 }
 
-pub(super) const SYNTAX: Syntax = (&["hpersist", "hgetdel"], |args, _| names(args, 2).map(drop));
+pub(super) const CHECK: Check = |args, _| names(args, 2).map(drop);

@@ -3,6 +3,7 @@
 use crate::command::args::Args;
 use crate::command::error::CommandError;
 use crate::command::flags::{Acl, Flags};
+use crate::command::head::{Head, Needs, Route};
 use crate::command::keys::{KeyFlags, KeySpec};
 use crate::command::number::integer;
 use crate::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Run};
@@ -16,7 +17,7 @@ use crate::value::hash::Hash;
 use std::collections::HashSet;
 
 pub(super) const HRANDFIELD: Command = Command {
-    name: "hrandfield",
+    head: Head::read("hrandfield", Needs::Value, Route::ByKey),
     arity: Arity::AtLeast(2),
     flags: Flags::READONLY,
     acl: Acl::HASH,

@@ -3,6 +3,7 @@
 use crate::command::args::Args;
 use crate::command::error::CommandError;
 use crate::command::flags::Acl;
+use crate::command::head::{Head, Needs, Route};
 use crate::command::spec::{Argument, Command, Docs};
 use crate::commands::element::reply_element;
 use crate::commands::generic::scan_options::{
@@ -17,7 +18,7 @@ use crate::value::hash::Hash;
 const STEPS_PER_FIELD: u64 = 10;
 
 pub(super) const HSCAN: Command = walk(
-    "hscan",
+    Head::read("hscan", Needs::Value, Route::Cursor),
     Acl::HASH,
     Docs::new(
         "hash",

@@ -4,9 +4,10 @@ use super::rules::{set_field, with_rules};
 use crate::command::args::Args;
 use crate::command::error::CommandError;
 use crate::command::flags::{Acl, Flags};
+use crate::command::head::{Head, Needs, Removes, Route, Undo, WriteEffect};
 use crate::command::keys::{KeyFlags, KeySpec};
 use crate::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Run};
-use crate::command::syntax::Syntax;
+use crate::command::syntax::key_and_pairs;
 use crate::effect::event::Event;
 use crate::resp::reply::ReplyWriter;
 use crate::shard::context::ShardContext;
@@ -21,7 +22,12 @@ const PAIRS: &[Argument] = &[
 const EVENT: Event = Event::hash("hset");
 
 pub(super) const HSET: Command = Command {
-    name: "hset",
+    head: Head::write("hset", Needs::Value, Route::ByKey).effect(WriteEffect {
+        undo: Undo::InPlace,
+        removes: Removes::Nothing,
+        check: Some(key_and_pairs),
+        is_random: false,
+    }),
     arity: Arity::AtLeast(4),
     flags: Flags::WRITE.union(Flags::DENYOOM).union(Flags::FAST),
     acl: Acl::HASH,
@@ -44,7 +50,12 @@ pub(super) const HSET: Command = Command {
 };
 
 pub(super) const HMSET: Command = Command {
-    name: "hmset",
+    head: Head::write("hmset", Needs::Value, Route::ByKey).effect(WriteEffect {
+        undo: Undo::InPlace,
+        removes: Removes::Nothing,
+        check: Some(key_and_pairs),
+        is_random: false,
+    }),
     docs: Docs::new(
         "hash",
         "2.0.0",
@@ -62,7 +73,12 @@ pub(super) const HMSET: Command = Command {
 };
 
 pub(super) const HSETNX: Command = Command {
-    name: "hsetnx",
+    head: Head::write("hsetnx", Needs::Value, Route::ByKey).effect(WriteEffect {
+        undo: Undo::InPlace,
+        removes: Removes::Nothing,
+        check: None,
+        is_random: false,
+    }),
     arity: Arity::Exactly(4),
     keys: &[KeySpec::at(1, KeyFlags::RW.union(KeyFlags::INSERT))],
     docs: Docs::new(
@@ -81,7 +97,7 @@ pub(super) const HSETNX: Command = Command {
 fn set_pairs(context: &mut ShardContext<'_>, args: &Args<'_>) -> Result<usize, CommandError> {
     if !args.len().is_multiple_of(2) {
         let name = String::from_utf8_lossy(args.at(0)).to_ascii_lowercase();
-        return Err(CommandError::arity(&name));
+        return Err(CommandError::arity(name));
     }
     let mut hash = context.edit_or_create::<Hash>(args.at(1))?;
     hash.keep_fields(args.skip(2).iter().step_by(2));
@@ -114,5 +130,3 @@ fn hsetnx(
     reply.integer(is_new.into());
     Ok(())
 }
-
-pub(super) const SYNTAX: Syntax = (&["hset", "hmset"], crate::command::syntax::key_and_pairs);

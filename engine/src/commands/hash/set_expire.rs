@@ -8,9 +8,10 @@ use super::rules::set_field;
 use crate::command::args::Args;
 use crate::command::error::CommandError;
 use crate::command::flags::{Acl, Flags};
+use crate::command::head::{Head, Needs, Removes, Route, Undo, WriteEffect};
 use crate::command::keys::{KeyFlags, KeySpec};
 use crate::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Run};
-use crate::command::syntax::Syntax;
+use crate::command::traits::{Release, Requires};
 use crate::commands::generic::expiration::EXPIRES_OR_KEEPS;
 use crate::effect::event::Event;
 use crate::effect::log_form::ShardLog;
@@ -22,7 +23,14 @@ use crate::value::collection::Collection;
 use crate::value::hash::{Hash, NewExpiry};
 
 pub(super) const HSETEX: Command = Command {
-    name: "hsetex",
+    head: Head::write("hsetex", Needs::Value, Route::ByKey)
+        .effect(WriteEffect {
+            undo: Undo::InPlace,
+            removes: Removes::Anything,
+            check: Some(|args, _| Options::parse(args, UnixMillis::default()).map(drop)),
+            is_random: false,
+        })
+        .requires(Requires::ForOptions(release_of_options)),
     arity: Arity::AtLeast(6),
     flags: Flags::WRITE.union(Flags::DENYOOM).union(Flags::FAST),
     acl: Acl::HASH,
@@ -224,6 +232,9 @@ pub(super) fn log_expiry(log: &mut ShardLog, key: &[u8], at: UnixMillis, names: 
     }
 }
 
-pub(super) const SYNTAX: Syntax = (&["hsetex"], |args, _| {
-    Options::parse(args, UnixMillis::default()).map(drop)
-});
+fn release_of_options(args: &Args<'_>) -> Option<Release> {
+    let mut options = (2..args.len()).take_while(|at| !args.is(*at, "fields"));
+    options
+        .any(|at| args.is(at, "nx") || args.is(at, "xx"))
+        .then_some(Release::Valkey9)
+}

@@ -3,6 +3,7 @@
 use crate::command::args::Args;
 use crate::command::error::CommandError;
 use crate::command::flags::{Acl, Flags};
+use crate::command::head::{Head, Needs, Route};
 use crate::command::keys::{KeyFlags, KeySpec};
 use crate::command::payload::Payload;
 use crate::command::spec::{Argument, Arity, Command, Docs, Run, Steps};
@@ -11,7 +12,7 @@ use crate::resp::reply::ReplyWriter;
 use crate::shard::context::ShardContext;
 
 pub(super) const PFCOUNT: Command = Command {
-    name: "pfcount",
+    head: Head::read("pfcount", Needs::Value, Route::ByKey),
     arity: Arity::AtLeast(2),
     flags: Flags::READONLY.union(Flags::MAY_REPLICATE),
     acl: Acl::HYPERLOGLOG,

@@ -3,6 +3,7 @@
 use crate::command::args::Args;
 use crate::command::error::CommandError;
 use crate::command::flags::{Acl, Flags};
+use crate::command::head::{Head, Needs, Removes, Route, Undo, WriteEffect};
 use crate::command::keys::{KeyFlags, KeySpec};
 use crate::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Run};
 use crate::hyperloglog::{self, Encoding, Registers, SparseOp, sparse_ops};
@@ -11,7 +12,12 @@ use crate::shard::context::ShardContext;
 use crate::shard::string_guard::StringGuard;
 
 pub(super) const PFDEBUG: Command = Command {
-    name: "pfdebug",
+    head: Head::write("pfdebug", Needs::Value, Route::ByKey).effect(WriteEffect {
+        undo: Undo::Copy,
+        removes: Removes::Anything,
+        check: None,
+        is_random: false,
+    }),
     arity: Arity::Exactly(3),
     flags: Flags::WRITE.union(Flags::DENYOOM).union(Flags::ADMIN),
     acl: Acl::HYPERLOGLOG,
@@ -33,7 +39,7 @@ pub(super) const PFDEBUG: Command = Command {
 };
 
 pub(super) const PFSELFTEST: Command = Command {
-    name: "pfselftest",
+    head: Head::server("pfselftest", Route::Local),
     arity: Arity::Exactly(1),
     flags: Flags::ADMIN,
     acl: Acl::HYPERLOGLOG,

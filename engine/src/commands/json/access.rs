@@ -3,6 +3,7 @@
 use crate::command::args::Args;
 use crate::command::error::CommandError;
 use crate::keyspace::key::HashSeed;
+use crate::limits::Limits;
 use crate::resp::reply::ReplyWriter;
 use crate::shard::context::ShardContext;
 use crate::value::json::path::{Budget, Path, TooCostly};
@@ -32,6 +33,12 @@ pub(super) fn path(text: &[u8]) -> Done<Path<'_>> {
     Path::parse(text).map_err(|error| CommandError::with(format!("Error occurred at {error}")))
 }
 
+/// Checks a write whose path follows the key. Later versions of RedisJSON extend paths and options,
+/// but not JSON: values are not parsed twice.
+pub(super) fn check_path(args: &Args<'_>, _: &Limits) -> Done {
+    path(args.at(2)).map(drop)
+}
+
 /// Parses an optional path that is the last argument.
 pub(super) fn last_path<'a>(args: &Args<'a>, at: usize) -> Done<Path<'a>> {
     at_most(args, at + 1)?;
@@ -42,7 +49,7 @@ pub(super) fn at_most(args: &Args<'_>, words: usize) -> Done {
     match args.len() <= words {
         true => Ok(()),
         false => Err(CommandError::arity(
-            &String::from_utf8_lossy(args.at(0)).to_lowercase(),
+            String::from_utf8_lossy(args.at(0)).to_lowercase(),
         )),
     }
 }

@@ -2,6 +2,7 @@
 
 use smallvec::SmallVec;
 
+use super::access::check_path;
 use super::access::{self, Done, NO_ARRAY, nearest};
 use super::edit::{Edit, Growth, Matches, reply_outcomes};
 use super::effects::Effect;
@@ -9,6 +10,7 @@ use super::row::{GROWS, INDEX, KEY, PATH, START, STOP, VALUE, docs, row};
 use crate::command::args::Args;
 use crate::command::error::CommandError;
 use crate::command::flags::Flags;
+use crate::command::head::{Head, Needs, Removes, Route, Undo, WriteEffect};
 use crate::command::spec::{Arity, Command};
 use crate::resp::reply::ReplyWriter;
 use crate::shard::context::ShardContext;
@@ -16,7 +18,12 @@ use crate::value::json::path::Path;
 use crate::value::json::{Kind, Node, Source};
 
 pub(super) const ARRAPPEND: Command = row(
-    "json.arrappend",
+    Head::write("json.arrappend", Needs::Value, Route::ByKey).effect(WriteEffect {
+        undo: Undo::Copy,
+        removes: Removes::Nothing,
+        check: Some(check_path),
+        is_random: false,
+    }),
     Arity::AtLeast(4),
     GROWS,
     |context, args, reply| insert(None, context, args, reply),
@@ -27,7 +34,12 @@ pub(super) const ARRAPPEND: Command = row(
 );
 
 pub(super) const ARRINSERT: Command = row(
-    "json.arrinsert",
+    Head::write("json.arrinsert", Needs::Value, Route::ByKey).effect(WriteEffect {
+        undo: Undo::Copy,
+        removes: Removes::Anything,
+        check: Some(check_path),
+        is_random: false,
+    }),
     Arity::AtLeast(5),
     GROWS,
     |context, args, reply| insert(Some(access::integer(args.at(3))?), context, args, reply),
@@ -38,7 +50,12 @@ pub(super) const ARRINSERT: Command = row(
 );
 
 pub(super) const ARRPOP: Command = row(
-    "json.arrpop",
+    Head::write("json.arrpop", Needs::Value, Route::ByKey).effect(WriteEffect {
+        undo: Undo::Copy,
+        removes: Removes::Anything,
+        check: Some(|args, _| pop_arguments(args).map(drop)),
+        is_random: false,
+    }),
     Arity::AtLeast(2),
     Flags::WRITE,
     pop,
@@ -49,7 +66,12 @@ pub(super) const ARRPOP: Command = row(
 );
 
 pub(super) const ARRTRIM: Command = row(
-    "json.arrtrim",
+    Head::write("json.arrtrim", Needs::Value, Route::ByKey).effect(WriteEffect {
+        undo: Undo::Copy,
+        removes: Removes::Anything,
+        check: Some(check_path),
+        is_random: false,
+    }),
     Arity::Exactly(5),
     Flags::WRITE,
     trim,

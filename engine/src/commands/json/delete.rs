@@ -8,6 +8,7 @@ use super::effects::{Effect, Effects, Removed};
 use super::row::{KEY_AND_ANY_PATH, docs, row};
 use crate::command::args::Args;
 use crate::command::flags::Flags;
+use crate::command::head::{Head, Needs, Removes, Route, Undo, WriteEffect};
 use crate::command::spec::{Arity, Command};
 use crate::effect::event::Event;
 use crate::resp::reply::ReplyWriter;
@@ -16,8 +17,15 @@ use crate::value::json::{Json, Kind, Node, Number, Source};
 
 const DELETED: Event = Event::module("json.del");
 
+const EFFECT: WriteEffect = WriteEffect {
+    undo: Undo::Copy,
+    removes: Removes::Anything,
+    check: Some(|args, _| access::last_path(args, 2).map(drop)),
+    is_random: false,
+};
+
 pub(super) const DEL: Command = row(
-    "json.del",
+    Head::write("json.del", Needs::Value, Route::ByKey).effect(EFFECT),
     Arity::AtLeast(2),
     Flags::WRITE,
     delete,
@@ -28,12 +36,12 @@ pub(super) const DEL: Command = row(
 );
 
 pub(super) const FORGET: Command = Command {
-    name: "json.forget",
+    head: Head::write("json.forget", Needs::Value, Route::ByKey).effect(EFFECT),
     ..DEL
 };
 
 pub(super) const CLEAR: Command = row(
-    "json.clear",
+    Head::write("json.clear", Needs::Value, Route::ByKey).effect(EFFECT),
     Arity::AtLeast(2),
     Flags::WRITE,
     clear,

@@ -9,6 +9,7 @@ use super::row::{KEY, PATH, READ_KEY, docs, row};
 use crate::command::args::Args;
 use crate::command::error::CommandError;
 use crate::command::flags::Flags;
+use crate::command::head::{Head, Needs, Route};
 use crate::command::keys::KeySpec;
 use crate::command::payload::Payload;
 use crate::command::spec::{Argument, ArgumentKind, Arity, Command, Run, Steps};
@@ -24,7 +25,7 @@ const fn option(name: &'static str, token: &'static str) -> Argument {
 }
 
 pub(super) const GET: Command = row(
-    "json.get",
+    Head::read("json.get", Needs::Value, Route::ByKey),
     Arity::AtLeast(2),
     Flags::READONLY,
     get,
@@ -41,7 +42,7 @@ pub(super) const GET: Command = row(
 );
 
 pub(super) const MGET: Command = Command {
-    name: "json.mget",
+    head: Head::read("json.mget", Needs::Value, Route::ByKey),
     arity: Arity::AtLeast(3),
     keys: &[KeySpec::range(1, -2, 1, READ_KEY)],
     docs: docs(

@@ -5,6 +5,7 @@ use super::row::{KEY, KEY_AND_ANY_PATH, PATH, READ_KEY, START, STOP, VALUE, docs
 use crate::command::args::Args;
 use crate::command::error::CommandError;
 use crate::command::flags::{Acl, Flags};
+use crate::command::head::{Head, Needs, Route};
 use crate::command::help::{help, help_row};
 use crate::command::keys::KeySpec;
 use crate::command::spec::{Arity, Command, Handler, Run};
@@ -15,9 +16,9 @@ use crate::value::json::{Json, Kind};
 
 const NO_OBJECT: CommandError = CommandError::new("ERR Path does not exist or not an object");
 
-const fn reading(name: &'static str, handler: Handler, summary: &'static str) -> Command {
+const fn reading(head: Head, handler: Handler, summary: &'static str) -> Command {
     row(
-        name,
+        head,
         Arity::AtLeast(2),
         Flags::READONLY,
         handler,
@@ -26,38 +27,38 @@ const fn reading(name: &'static str, handler: Handler, summary: &'static str) ->
 }
 
 pub(super) const TYPE: Command = reading(
-    "json.type",
+    Head::read("json.type", Needs::Value, Route::ByKey),
     type_names,
     "Returns the types of the values at a path",
 );
 pub(super) const STRLEN: Command = reading(
-    "json.strlen",
+    Head::read("json.strlen", Needs::Value, Route::ByKey),
     string_lengths,
     "Returns the lengths in bytes of the strings at a path",
 );
 pub(super) const ARRLEN: Command = reading(
-    "json.arrlen",
+    Head::read("json.arrlen", Needs::Value, Route::ByKey),
     array_lengths,
     "Returns the lengths of the arrays at a path",
 );
 pub(super) const OBJLEN: Command = reading(
-    "json.objlen",
+    Head::read("json.objlen", Needs::Value, Route::ByKey),
     object_lengths,
     "Counts the members of the objects at a path",
 );
 pub(super) const OBJKEYS: Command = reading(
-    "json.objkeys",
+    Head::read("json.objkeys", Needs::Value, Route::ByKey),
     names,
     "Returns the names in the objects at a path",
 );
 pub(super) const RESP: Command = reading(
-    "json.resp",
+    Head::read("json.resp", Needs::Value, Route::ByKey),
     resp,
     "Returns the values at a path as nested replies",
 );
 
 pub(super) const ARRINDEX: Command = row(
-    "json.arrindex",
+    Head::read("json.arrindex", Needs::Value, Route::ByKey),
     Arity::AtLeast(4),
     Flags::READONLY,
     index,
@@ -68,7 +69,7 @@ pub(super) const ARRINDEX: Command = row(
 );
 
 pub(super) const DEBUG: Command = Command {
-    name: "json.debug",
+    head: Head::server("json.debug", Route::Local),
     flags: Flags::empty(),
     keys: &[],
     docs: docs("Inspects documents", &[]),
@@ -81,7 +82,7 @@ const MEMORY: Command = Command {
     arity: Arity::AtLeast(3),
     keys: &[KeySpec::at(2, READ_KEY)],
     ..reading(
-        "memory",
+        Head::read("memory", Needs::Value, Route::ByKey),
         memory,
         "Returns the memory in bytes of the values at a path",
     )

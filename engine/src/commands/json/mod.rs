@@ -17,7 +17,6 @@ mod scalar;
 mod set;
 
 use crate::command::spec::Command;
-use crate::command::syntax::Syntax;
 
 pub(super) const FAMILY: &[&Command] = &[
     &set::SET,
@@ -45,32 +44,4 @@ pub(super) const FAMILY: &[&Command] = &[
     &inspect::OBJKEYS,
     &inspect::RESP,
     &inspect::DEBUG,
-];
-
-/// Later versions of RedisJSON extend paths and options, but not JSON: values are not parsed twice.
-pub(super) const SYNTAX: &[Syntax] = &[
-    (&["json.set"], |args, _| set::Request::parse(args).map(drop)),
-    (&["json.mset"], |args, _| set::check_triples(args)),
-    (&["json.del", "json.forget", "json.clear"], |args, _| {
-        access::last_path(args, 2).map(drop)
-    }),
-    (&["json.strappend"], |args, _| {
-        scalar::append_path(args).map(drop)
-    }),
-    (&["json.arrpop"], |args, _| {
-        array::pop_arguments(args).map(drop)
-    }),
-    (
-        &[
-            "json.merge",
-            "json.numincrby",
-            "json.nummultby",
-            "json.numpowby",
-            "json.toggle",
-            "json.arrappend",
-            "json.arrinsert",
-            "json.arrtrim",
-        ],
-        |args, _| access::path(args.at(2)).map(drop),
-    ),
 ];

@@ -1,6 +1,7 @@
 //! What the rows of JSON commands have in common.
 
 use crate::command::flags::{Acl, Flags};
+use crate::command::head::Head;
 use crate::command::keys::{KeyFlags, KeySpec};
 use crate::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Handler, Run};
 
@@ -31,7 +32,7 @@ pub(super) const fn docs(summary: &'static str, arguments: &'static [Argument]) 
 
 /// The row of a command whose first argument is its only key.
 pub(super) const fn row(
-    name: &'static str,
+    head: Head,
     arity: Arity,
     flags: Flags,
     handler: Handler,
@@ -45,7 +46,7 @@ pub(super) const fn row(
         READ
     };
     Command {
-        name,
+        head,
         arity,
         flags,
         acl: Acl::JSON,

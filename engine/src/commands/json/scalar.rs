@@ -1,5 +1,6 @@
 //! Changes of numbers, booleans and strings.
 
+use super::access::check_path;
 use super::access::{self, Done, EXPECTED_STRING};
 use super::edit::{Edit, Growth, reply_outcomes};
 use super::effects::Effect;
@@ -7,6 +8,7 @@ use super::row::{GROWS, KEY, PATH, VALUE, docs, row};
 use crate::command::args::Args;
 use crate::command::error::CommandError;
 use crate::command::flags::Flags;
+use crate::command::head::{Head, Needs, Removes, Route, Undo, WriteEffect};
 use crate::command::spec::{Argument, ArgumentKind, Arity, Command};
 use crate::resp::reply::{Protocol, ReplyWriter};
 use crate::shard::context::ShardContext;
@@ -19,7 +21,12 @@ const SEARCHED_BYTES: usize = 2000;
 const WITH_NUMBER: &[Argument] = &[KEY, PATH, Argument::new("number", ArgumentKind::Double)];
 
 pub(super) const NUMINCRBY: Command = row(
-    "json.numincrby",
+    Head::write("json.numincrby", Needs::Value, Route::ByKey).effect(WriteEffect {
+        undo: Undo::Copy,
+        removes: Removes::Nothing,
+        check: Some(check_path),
+        is_random: false,
+    }),
     Arity::Exactly(4),
     Flags::WRITE,
     |context, args, reply| SUM.run(context, args, reply),
@@ -27,7 +34,12 @@ pub(super) const NUMINCRBY: Command = row(
 );
 
 pub(super) const NUMMULTBY: Command = row(
-    "json.nummultby",
+    Head::write("json.nummultby", Needs::Value, Route::ByKey).effect(WriteEffect {
+        undo: Undo::Copy,
+        removes: Removes::Anything,
+        check: Some(check_path),
+        is_random: false,
+    }),
     Arity::Exactly(4),
     Flags::WRITE,
     |context, args, reply| PRODUCT.run(context, args, reply),
@@ -35,7 +47,12 @@ pub(super) const NUMMULTBY: Command = row(
 );
 
 pub(super) const NUMPOWBY: Command = row(
-    "json.numpowby",
+    Head::write("json.numpowby", Needs::Value, Route::ByKey).effect(WriteEffect {
+        undo: Undo::Copy,
+        removes: Removes::Anything,
+        check: Some(check_path),
+        is_random: false,
+    }),
     Arity::Exactly(4),
     Flags::WRITE,
     |context, args, reply| POWER.run(context, args, reply),
@@ -43,7 +60,12 @@ pub(super) const NUMPOWBY: Command = row(
 );
 
 pub(super) const TOGGLE: Command = row(
-    "json.toggle",
+    Head::write("json.toggle", Needs::Value, Route::ByKey).effect(WriteEffect {
+        undo: Undo::Copy,
+        removes: Removes::Anything,
+        check: Some(check_path),
+        is_random: false,
+    }),
     Arity::Exactly(3),
     Flags::WRITE,
     toggle,
@@ -51,7 +73,12 @@ pub(super) const TOGGLE: Command = row(
 );
 
 pub(super) const STRAPPEND: Command = row(
-    "json.strappend",
+    Head::write("json.strappend", Needs::Value, Route::ByKey).effect(WriteEffect {
+        undo: Undo::Copy,
+        removes: Removes::Nothing,
+        check: Some(|args, _| append_path(args).map(drop)),
+        is_random: false,
+    }),
     Arity::AtLeast(3),
     GROWS,
     append,

@@ -1,11 +1,13 @@
 //! JSON.SET, JSON.MERGE and JSON.MSET: writes that can create a key or a member.
 
+use super::access::check_path;
 use super::access::{self, Done, WRONG_TYPE};
 use super::edit::{Bounds, Edit, Growth, Matches};
 use super::effects::{Effect, log_document};
 use super::row::{GROWS, KEY, PATH, VALUE, WRITTEN_KEY, docs, row};
 use crate::command::args::Args;
 use crate::command::error::CommandError;
+use crate::command::head::{Head, Known, Needs, Removes, Route, Undo, WriteEffect};
 use crate::command::keys::KeySpec;
 use crate::command::payload::Payload;
 use crate::command::spec::{Argument, ArgumentKind, Arity, Command, Run, Steps};
@@ -20,7 +22,12 @@ use crate::value::{NewValue, Value, ValueRef};
 const CONDITIONS: &[Argument] = &[Argument::word("nx", "NX"), Argument::word("xx", "XX")];
 
 pub(super) const SET: Command = row(
-    "json.set",
+    Head::write("json.set", Needs::Value, Route::ByKey).effect(WriteEffect {
+        undo: Undo::Copy,
+        removes: Removes::Nothing,
+        check: Some(|args, _| Request::parse(args).map(drop)),
+        is_random: false,
+    }),
     Arity::AtLeast(4),
     GROWS,
     set,
@@ -39,7 +46,14 @@ pub(super) const SET: Command = row(
 );
 
 pub(super) const MERGE: Command = row(
-    "json.merge",
+    Head::write("json.merge", Needs::Value, Route::ByKey)
+        .effect(WriteEffect {
+            undo: Undo::Copy,
+            removes: Removes::Anything,
+            check: Some(check_path),
+            is_random: false,
+        })
+        .known_as(Known::JsonMerge),
     Arity::Exactly(4),
     GROWS,
     merge,
@@ -50,7 +64,12 @@ pub(super) const MERGE: Command = row(
 );
 
 pub(super) const MSET: Command = Command {
-    name: "json.mset",
+    head: Head::write("json.mset", Needs::Value, Route::ByKey).effect(WriteEffect {
+        undo: Undo::Copy,
+        removes: Removes::Anything,
+        check: Some(|args, _| check_triples(args)),
+        is_random: false,
+    }),
     keys: &[KeySpec::range(1, -1, 3, WRITTEN_KEY)],
     docs: docs(
         "Sets values in several documents",

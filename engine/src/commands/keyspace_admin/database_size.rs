@@ -3,12 +3,13 @@
 use crate::command::args::Args;
 use crate::command::error::CommandError;
 use crate::command::flags::{Acl, Flags};
+use crate::command::head::{Head, Merge, Needs, Route};
 use crate::command::spec::{Arity, Command, Docs, Join, Run, anything};
 use crate::resp::reply::ReplyWriter;
 use crate::shard::context::ShardContext;
 
 pub(super) const DBSIZE: Command = Command {
-    name: "dbsize",
+    head: Head::read("dbsize", Needs::KeyNames, Route::Everywhere(Merge::Sum)),
     arity: Arity::Exactly(1),
     flags: Flags::READONLY.union(Flags::FAST),
     acl: Acl::KEYSPACE,

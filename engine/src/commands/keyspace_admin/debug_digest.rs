@@ -7,6 +7,7 @@ use super::digest::Digest;
 use crate::command::args::Args;
 use crate::command::error::CommandError;
 use crate::command::flags::Acl;
+use crate::command::head::{Head, Needs, Route};
 use crate::command::keys::{KeyFlags, KeySpec};
 use crate::command::spec::{Argument, Arity, Command, Docs, Join, Run, anything};
 use crate::keyspace::entry::Entry;
@@ -16,7 +17,7 @@ use crate::resp::reply::ReplyWriter;
 use crate::shard::context::ShardContext;
 
 pub(super) const DIGEST: Command = Command {
-    name: "digest",
+    head: Head::server("digest", Route::Local),
     arity: Arity::Exactly(2),
     flags: DEBUG_FLAGS,
     acl: Acl::empty(),
@@ -37,7 +38,7 @@ pub(super) const DIGEST: Command = Command {
 };
 
 pub(super) const DIGEST_VALUE: Command = Command {
-    name: "digest-value",
+    head: Head::read("digest-value", Needs::Value, Route::Local),
     arity: Arity::AtLeast(2),
     flags: DEBUG_FLAGS,
     acl: Acl::empty(),

@@ -6,6 +6,7 @@ use super::debug_flags::DEBUG_FLAGS;
 use crate::command::args::Args;
 use crate::command::error::CommandError;
 use crate::command::flags::Acl;
+use crate::command::head::{Head, Needs, Route};
 use crate::command::keys::{KeyFlags, KeySpec};
 use crate::command::spec::{Argument, Arity, Command, Docs, Run};
 use crate::packed::element::Element;
@@ -15,7 +16,7 @@ use crate::shard::context::ShardContext;
 use crate::value::ValueRef;
 
 pub(super) const LISTPACK: Command = Command {
-    name: "listpack",
+    head: Head::read("listpack", Needs::Value, Route::Local),
     arity: Arity::Exactly(3),
     flags: DEBUG_FLAGS,
     acl: Acl::empty(),

@@ -4,6 +4,7 @@ use super::debug_flags::DEBUG_FLAGS;
 use crate::command::args::Args;
 use crate::command::error::CommandError;
 use crate::command::flags::Acl;
+use crate::command::head::{Head, Needs, Route};
 use crate::command::keys::{KeyFlags, KeySpec};
 use crate::command::spec::{Argument, Arity, Command, Docs, Run};
 use crate::commands::generic::refcount;
@@ -18,7 +19,7 @@ use crate::value::string::StringRef;
 use data::limits::Limits;
 
 pub(super) const OBJECT: Command = Command {
-    name: "object",
+    head: Head::read("object", Needs::Outline, Route::Local),
     arity: Arity::Exactly(3),
     flags: DEBUG_FLAGS,
     acl: Acl::empty(),

@@ -5,6 +5,7 @@ use crate::command::args::Args;
 use crate::command::bounded_number::non_negative;
 use crate::command::error::CommandError;
 use crate::command::flags::Acl;
+use crate::command::head::{Head, Route};
 use crate::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Join, Run};
 use crate::effect::event::Event;
 use crate::resp::reply::ReplyWriter;
@@ -12,7 +13,7 @@ use crate::shard::context::{ShardContext, Ttl};
 use crate::value::NewValue;
 
 pub(super) const POPULATE: Command = Command {
-    name: "populate",
+    head: Head::server("populate", Route::Local),
     arity: Arity::AtLeast(3),
     flags: DEBUG_FLAGS,
     acl: Acl::empty(),

@@ -4,13 +4,14 @@ use super::debug_flags::DEBUG_FLAGS;
 use crate::command::args::Args;
 use crate::command::error::CommandError;
 use crate::command::flags::Acl;
+use crate::command::head::{Head, Route};
 use crate::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Join, Run, anything};
 use crate::key::glob::{Case, matches};
 use crate::resp::reply::ReplyWriter;
 use crate::shard::context::ShardContext;
 
 pub(super) const SET_ACTIVE_EXPIRE: Command = Command {
-    name: "set-active-expire",
+    head: Head::server("set-active-expire", Route::Local),
     arity: Arity::Exactly(3),
     flags: DEBUG_FLAGS,
     acl: Acl::empty(),
@@ -32,7 +33,7 @@ pub(super) const SET_ACTIVE_EXPIRE: Command = Command {
 };
 
 pub(super) const STRINGMATCH_LEN: Command = Command {
-    name: "stringmatch-len",
+    head: Head::server("stringmatch-len", Route::Local),
     arity: Arity::Exactly(4),
     flags: DEBUG_FLAGS,
     acl: Acl::empty(),

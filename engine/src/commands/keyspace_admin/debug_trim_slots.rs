@@ -7,9 +7,9 @@ use super::debug_flags::DEBUG_FLAGS;
 use crate::command::args::Args;
 use crate::command::error::CommandError;
 use crate::command::flags::{Acl, Flags};
+use crate::command::head::{Head, Known, Needs, Removes, Route, Undo, WriteEffect};
 use crate::command::number::integer;
 use crate::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Join, Run};
-use crate::command::syntax::Syntax;
 use crate::effect::event::Event;
 use crate::key::slot::Slot;
 use crate::resp::reply::ReplyWriter;
@@ -19,7 +19,14 @@ use crate::shard::context::ShardContext;
 const BAD_SLOT: CommandError = CommandError::new("ERR Invalid or out of range slot");
 
 pub(super) const TRIM_SLOTS: Command = Command {
-    name: "trim-slots",
+    head: Head::write("trim-slots", Needs::Nothing, Route::Local)
+        .effect(WriteEffect {
+            undo: Undo::Impossible,
+            removes: Removes::Anything,
+            check: Some(|args, _| ranges(args).map(drop)),
+            is_random: false,
+        })
+        .known_as(Known::DebugTrimSlots),
     arity: Arity::AtLeast(4),
     flags: DEBUG_FLAGS.union(Flags::WRITE),
     acl: Acl::empty(),
@@ -46,8 +53,6 @@ pub(super) const TRIM_SLOTS: Command = Command {
     },
     subcommands: &[],
 };
-
-pub(super) const SYNTAX: Syntax = (&["debug|trim-slots"], |args, _| ranges(args).map(drop));
 
 fn ranges(args: &Args<'_>) -> Result<Vec<RangeInclusive<u16>>, CommandError> {
     let slot = |at| {

@@ -3,35 +3,46 @@
 use crate::command::args::Args;
 use crate::command::error::CommandError;
 use crate::command::flags::{Acl, Flags};
+use crate::command::head::{Head, Merge, Needs, Removes, Route, Undo, WriteEffect};
 use crate::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Handler, Join, Run};
-use crate::command::syntax::Syntax;
+use crate::command::syntax::Check;
+use crate::command::traits::Databases;
 use crate::limits::Limits;
 use crate::resp::reply::ReplyWriter;
 use crate::shard::DbIndex;
 use crate::shard::context::ShardContext;
 
+const EFFECT: WriteEffect = WriteEffect {
+    undo: Undo::Impossible,
+    removes: Removes::Anything,
+    check: Some(CHECK),
+    is_random: false,
+};
+
 pub(super) const FLUSHDB: Command = row(
-    "flushdb",
+    Head::write("flushdb", Needs::Nothing, Route::Everywhere(Merge::First)).effect(EFFECT),
     "O(N) with N keys in the database",
     "Deletes all keys in the database",
     flush_db,
 );
 
 pub(super) const FLUSHALL: Command = row(
-    "flushall",
+    Head::write("flushall", Needs::Nothing, Route::Everywhere(Merge::First))
+        .effect(EFFECT)
+        .databases(Databases::All),
     "O(N) with N keys in all databases",
     "Deletes all keys in all databases",
     flush_all,
 );
 
 const fn row(
-    name: &'static str,
+    head: Head,
     complexity: &'static str,
     summary: &'static str,
     part: Handler,
 ) -> Command {
     Command {
-        name,
+        head,
         arity: Arity::AtLeast(1),
         flags: Flags::WRITE,
         acl: Acl::KEYSPACE.union(Acl::DANGEROUS),
@@ -127,9 +138,7 @@ fn flush_all(
     Ok(())
 }
 
-pub(super) const SYNTAX: Syntax = (&["flushdb", "flushall"], |args, _| {
-    Mode::parse(args).map(drop)
-});
+const CHECK: Check = |args, _| Mode::parse(args).map(drop);
 
 #[cfg(test)]
 mod tests {

@@ -17,7 +17,6 @@ mod memory_usage;
 mod swap_db;
 
 use crate::command::spec::Command;
-use crate::command::syntax::Syntax;
 
 pub(super) const FAMILY: &[&Command] = &[
     &database_size::DBSIZE,
@@ -40,5 +39,3 @@ pub const DEBUG_ROWS: &[&Command] = &[
     &debug_switches::STRINGMATCH_LEN,
     &debug_trim_slots::TRIM_SLOTS,
 ];
-
-pub(super) const SYNTAX: &[Syntax] = &[debug_trim_slots::SYNTAX, swap_db::SYNTAX, flush::SYNTAX];

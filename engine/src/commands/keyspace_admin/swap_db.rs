@@ -4,8 +4,9 @@ use crate::command::args::Args;
 use crate::command::bounded_number::int32;
 use crate::command::error::CommandError;
 use crate::command::flags::{Acl, Flags};
+use crate::command::head::{Head, Known, Needs, Removes, Route, Undo, WriteEffect};
 use crate::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Join, Run};
-use crate::command::syntax::Syntax;
+use crate::command::traits::Databases;
 use crate::limits::Limits;
 use crate::resp::reply::ReplyWriter;
 use crate::shard::DbIndex;
@@ -15,7 +16,15 @@ const BAD_FIRST: CommandError = CommandError::new("ERR invalid first DB index");
 const BAD_SECOND: CommandError = CommandError::new("ERR invalid second DB index");
 
 pub(super) const SWAPDB: Command = Command {
-    name: "swapdb",
+    head: Head::write("swapdb", Needs::Nothing, Route::ByKey)
+        .effect(WriteEffect {
+            undo: Undo::Impossible,
+            removes: Removes::Anything,
+            check: Some(|args, limits| databases(args, limits).map(drop)),
+            is_random: false,
+        })
+        .known_as(Known::SwapDb)
+        .databases(Databases::Arguments),
     arity: Arity::Exactly(3),
     flags: Flags::WRITE.union(Flags::FAST),
     acl: Acl::KEYSPACE.union(Acl::DANGEROUS),
@@ -69,10 +78,6 @@ fn swap(
     reply.ok();
     Ok(())
 }
-
-pub(super) const SYNTAX: Syntax = (&["swapdb"], |args, limits| {
-    databases(args, limits).map(drop)
-});
 
 #[cfg(test)]
 mod tests {

@@ -1,11 +1,13 @@
 //! BLPOP, BRPOP and BLMPOP: pop elements from the first non-empty list, or wait until one of the keys gets elements.
 
 use super::direction::{ENDS, popping};
+use super::pieces;
 use super::pop::finish_pop;
 use super::pop_many::{self, PopMany};
 use crate::command::args::Args;
 use crate::command::error::CommandError;
 use crate::command::flags::{Acl, Flags};
+use crate::command::head::{Head, Needs, Removes, Route, Undo, WriteEffect};
 use crate::command::keys::{KeyFlags, KeySpec};
 use crate::command::payload::Payload;
 use crate::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Run, Steps};
@@ -26,9 +28,16 @@ const ARGUMENTS: &[Argument] = &[
     Argument::new("timeout", ArgumentKind::Double),
 ];
 
-const fn row(name: &'static str, summary: &'static str, waits: &'static Waits) -> Command {
+const EFFECT: WriteEffect = WriteEffect {
+    undo: Undo::InPlace,
+    removes: Removes::Anything,
+    check: None,
+    is_random: false,
+};
+
+const fn row(head: Head, summary: &'static str, waits: &'static Waits) -> Command {
     Command {
-        name,
+        head,
         arity: Arity::AtLeast(3),
         flags: Flags::WRITE.union(Flags::BLOCKING),
         acl: Acl::LIST,
@@ -57,13 +66,13 @@ const FIRST: Waits = Waits {
 };
 
 pub(super) const BLPOP: Command = row(
-    "blpop",
+    Head::write("blpop", Needs::List(pieces::first), Route::ByKey).effect(EFFECT),
     "Removes and returns the first element of the first non-empty list, or waits for one",
     &FIRST,
 );
 
 pub(super) const BRPOP: Command = row(
-    "brpop",
+    Head::write("brpop", Needs::List(pieces::last), Route::ByKey).effect(EFFECT),
     "Removes and returns the last element of the first non-empty list, or waits for one",
     &Waits {
         steps: Steps {
@@ -76,7 +85,7 @@ pub(super) const BRPOP: Command = row(
 );
 
 pub(super) const BLMPOP: Command = Command {
-    name: "blmpop",
+    head: Head::write("blmpop", Needs::List(pieces::pop_many::<2>), Route::ByKey).effect(EFFECT),
     arity: Arity::AtLeast(5),
     flags: Flags::WRITE
         .union(Flags::BLOCKING)

@@ -2,8 +2,10 @@
 
 use super::blocking_pop::ready;
 use super::direction::ENDS;
-use super::transfer::{BACK_TO_FRONT, BY_WORDS, KEYS, Route, decide};
+use super::pieces;
+use super::transfer::{BACK_TO_FRONT, BY_WORDS, Ends, KEYS, decide};
 use crate::command::flags::{Acl, Flags};
+use crate::command::head::{Head, Needs, Removes, Route, Undo, WriteEffect};
 use crate::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Run, Steps};
 use crate::command::timeout::seconds;
 use crate::command::waits::{BlockingKind, Waits, same_words};
@@ -16,7 +18,14 @@ const NAMES: [Argument; 2] = [
 const TIMEOUT: Argument = Argument::new("timeout", ArgumentKind::Double);
 
 pub(super) const BLMOVE: Command = Command {
-    name: "blmove",
+    head: Head::write("blmove", Needs::List(pieces::end_of_source), Route::ByKey).effect(
+        WriteEffect {
+            undo: Undo::InPlace,
+            removes: Removes::Anything,
+            check: Some(super::transfer::CHECK),
+            is_random: false,
+        },
+    ),
     arity: Arity::Exactly(6),
     flags: FLAGS,
     acl: Acl::LIST,
@@ -38,13 +47,13 @@ pub(super) const BLMOVE: Command = Command {
     run: Run::Blocking(&Waits {
         steps: Steps {
             decide: |args, payloads, reply| {
-                decide(args, payloads, reply, Route::by_words(args)).map(drop)
+                decide(args, payloads, reply, Ends::by_words(args)).map(drop)
             },
             ..BY_WORDS
         },
         kind: BlockingKind::Move,
         timeout: |args| {
-            Route::by_words(args)?;
+            Ends::by_words(args)?;
             seconds(args.at(5))
         },
         ready,
@@ -56,7 +65,17 @@ pub(super) const BLMOVE: Command = Command {
 };
 
 pub(super) const BRPOPLPUSH: Command = Command {
-    name: "brpoplpush",
+    head: Head::write(
+        "brpoplpush",
+        Needs::List(pieces::last_of_source),
+        Route::ByKey,
+    )
+    .effect(WriteEffect {
+        undo: Undo::InPlace,
+        removes: Removes::Anything,
+        check: None,
+        is_random: false,
+    }),
     arity: Arity::Exactly(4),
     flags: FLAGS,
     acl: Acl::LIST,
@@ -74,7 +93,7 @@ pub(super) const BRPOPLPUSH: Command = Command {
     run: Run::Blocking(&Waits {
         steps: Steps {
             decide: |args, payloads, reply| {
-                decide(args, payloads, reply, Ok(Route::BACK_TO_FRONT)).map(drop)
+                decide(args, payloads, reply, Ok(Ends::BACK_TO_FRONT)).map(drop)
             },
             ..BACK_TO_FRONT
         },

@@ -1,8 +1,10 @@
 //! LINDEX and LSET: read or replace the element at an index.
 
+use super::pieces;
 use crate::command::args::Args;
 use crate::command::error::CommandError;
 use crate::command::flags::{Acl, Flags};
+use crate::command::head::{Head, Needs, Removes, Route, Undo, WriteEffect};
 use crate::command::keys::{KeyFlags, KeySpec};
 use crate::command::number::integer;
 use crate::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Run};
@@ -14,7 +16,7 @@ use crate::value::collection::Collection;
 use crate::value::list::{End, List, NodeLimit};
 
 pub(super) const LINDEX: Command = Command {
-    name: "lindex",
+    head: Head::read("lindex", Needs::List(pieces::at_index), Route::ByKey),
     arity: Arity::Exactly(3),
     flags: Flags::READONLY,
     acl: Acl::LIST,
@@ -35,7 +37,12 @@ pub(super) const LINDEX: Command = Command {
 };
 
 pub(super) const LSET: Command = Command {
-    name: "lset",
+    head: Head::write("lset", Needs::List(pieces::replaced), Route::ByKey).effect(WriteEffect {
+        undo: Undo::InPlace,
+        removes: Removes::Nothing,
+        check: None,
+        is_random: false,
+    }),
     arity: Arity::Exactly(4),
     flags: Flags::WRITE.union(Flags::DENYOOM),
     acl: Acl::LIST,

@@ -1,11 +1,12 @@
 //! LINSERT: inserts an element before or after another one.
 
+use super::pieces;
 use crate::command::args::Args;
 use crate::command::error::CommandError;
 use crate::command::flags::{Acl, Flags};
+use crate::command::head::{Head, Needs, Removes, Route, Undo, WriteEffect};
 use crate::command::keys::{KeyFlags, KeySpec};
 use crate::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Run};
-use crate::command::syntax::Syntax;
 use crate::effect::event::Event;
 use crate::resp::reply::ReplyWriter;
 use crate::shard::context::ShardContext;
@@ -13,7 +14,14 @@ use crate::value::collection::Collection;
 use crate::value::list::{List, NodeLimit, Side};
 
 pub(super) const LINSERT: Command = Command {
-    name: "linsert",
+    head: Head::write("linsert", Needs::List(pieces::up_to_pivot), Route::ByKey).effect(
+        WriteEffect {
+            undo: Undo::InPlace,
+            removes: Removes::Nothing,
+            check: Some(|args, _| side(args).map(drop)),
+            is_random: false,
+        },
+    ),
     arity: Arity::Exactly(5),
     flags: Flags::WRITE.union(Flags::DENYOOM),
     acl: Acl::LIST,
@@ -74,5 +82,3 @@ fn side(args: &Args<'_>) -> Result<Side, CommandError> {
         Err(CommandError::SYNTAX)
     }
 }
-
-pub(super) const SYNTAX: Syntax = (&["linsert"], |args, _| side(args).map(drop));

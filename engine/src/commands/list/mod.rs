@@ -18,7 +18,6 @@ mod remove;
 pub(crate) mod transfer;
 
 use crate::command::spec::Command;
-use crate::command::syntax::Syntax;
 
 pub(super) const FAMILY: &[&Command] = &[
     &push::LPUSH,
@@ -43,13 +42,6 @@ pub(super) const FAMILY: &[&Command] = &[
     &blocking_pop::BLMPOP,
     &blocking_transfer::BLMOVE,
     &blocking_transfer::BRPOPLPUSH,
-];
-
-pub(super) const SYNTAX: &[Syntax] = &[
-    pop::SYNTAX,
-    pop_many::SYNTAX,
-    transfer::SYNTAX,
-    insert::SYNTAX,
 ];
 
 #[cfg(test)]

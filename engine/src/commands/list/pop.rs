@@ -1,13 +1,15 @@
 //! LPOP and RPOP.
 
 use super::direction::popped;
+use super::pieces;
 use crate::command::args::Args;
 use crate::command::bounded_number::non_negative;
 use crate::command::error::CommandError;
 use crate::command::flags::{Acl, Flags};
+use crate::command::head::{Head, Needs, Removes, Route, Undo, WriteEffect};
 use crate::command::keys::{KeyFlags, KeySpec};
 use crate::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Handler, Run};
-use crate::command::syntax::Syntax;
+use crate::command::syntax::key_and_count;
 use crate::commands::element::reply_element;
 use crate::resp::reply::ReplyWriter;
 use crate::shard::context::ShardContext;
@@ -26,9 +28,16 @@ const ARGUMENTS: &[Argument] = &[
         .since("6.2.0"),
 ];
 
-const fn row(name: &'static str, summary: &'static str, handler: Handler) -> Command {
+const EFFECT: WriteEffect = WriteEffect {
+    undo: Undo::InPlace,
+    removes: Removes::OneWithoutCount,
+    check: Some(key_and_count),
+    is_random: false,
+};
+
+const fn row(head: Head, summary: &'static str, handler: Handler) -> Command {
     Command {
-        name,
+        head,
         arity: Arity::AtLeast(2),
         flags: Flags::WRITE.union(Flags::FAST),
         acl: Acl::LIST,
@@ -43,13 +52,13 @@ const fn row(name: &'static str, summary: &'static str, handler: Handler) -> Com
 }
 
 pub(super) const LPOP: Command = row(
-    "lpop",
+    Head::write("lpop", Needs::List(pieces::pop_front), Route::ByKey).effect(EFFECT),
     "Removes and returns the first elements of a list",
     |context, args, reply| pop(context, args, reply, "lpop", End::Front),
 );
 
 pub(super) const RPOP: Command = row(
-    "rpop",
+    Head::write("rpop", Needs::List(pieces::pop_back), Route::ByKey).effect(EFFECT),
     "Removes and returns the last elements of a list",
     |context, args, reply| pop(context, args, reply, "rpop", End::Back),
 );
@@ -105,5 +114,3 @@ pub(crate) fn finish_pop(mut list: Guard<'_, List>, end: End, count: usize) -> S
     list.counts(count);
     list.commit(popped(end))
 }
-
-pub(super) const SYNTAX: Syntax = (&["lpop", "rpop"], crate::command::syntax::key_and_count);

@@ -4,15 +4,16 @@
 //! has some, and only there the elements are removed.
 
 use super::direction::{ENDS, end, popping};
+use super::pieces;
 use super::pop::{finish_pop, reply_front};
 use super::transfer::Outcome;
 use crate::command::args::Args;
 use crate::command::error::CommandError;
 use crate::command::flags::{Acl, Flags};
+use crate::command::head::{Head, Needs, Removes, Route, Undo, WriteEffect};
 use crate::command::keys::{KeyFlags, KeySpec};
 use crate::command::payload::Payload;
 use crate::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Run, Steps};
-use crate::command::syntax::Syntax;
 use crate::resp::reply::{Protocol, ReplyWriter};
 use crate::shard::context::ShardContext;
 use crate::value::collection::{Collection, Variant};
@@ -20,7 +21,14 @@ use crate::value::list::{End, List};
 use crate::value::string::parse_int;
 
 pub(super) const LMPOP: Command = Command {
-    name: "lmpop",
+    head: Head::write("lmpop", Needs::List(pieces::pop_many::<1>), Route::ByKey).effect(
+        WriteEffect {
+            undo: Undo::InPlace,
+            removes: Removes::Anything,
+            check: Some(|args, _| PopMany::parse(args, 1).map(drop)),
+            is_random: false,
+        },
+    ),
     arity: Arity::AtLeast(4),
     flags: Flags::WRITE.union(Flags::MOVABLE_KEYS),
     acl: Acl::LIST,
@@ -169,5 +177,3 @@ pub(crate) fn apply(
         finish_pop(list, end, count);
     }
 }
-
-pub(super) const SYNTAX: Syntax = (&["lmpop"], |args, _| PopMany::parse(args, 1).map(drop));

@@ -1,10 +1,12 @@
 //! LPOS: returns the indexes of elements that equal a value.
 
+use super::pieces;
 use smallvec::SmallVec;
 
 use crate::command::args::Args;
 use crate::command::error::CommandError;
 use crate::command::flags::{Acl, Flags};
+use crate::command::head::{Head, Needs, Route};
 use crate::command::keys::{KeyFlags, KeySpec};
 use crate::command::number::integer;
 use crate::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Run};
@@ -15,7 +17,7 @@ use crate::value::list::{End, List};
 use crate::value::string::parse_int;
 
 pub(super) const LPOS: Command = Command {
-    name: "lpos",
+    head: Head::read("lpos", Needs::List(pieces::searched), Route::ByKey),
     arity: Arity::AtLeast(3),
     flags: Flags::READONLY,
     acl: Acl::LIST,

@@ -1,9 +1,11 @@
 //! LPUSH, RPUSH, LPUSHX and RPUSHX.
 
 use super::direction::pushed;
+use super::pieces;
 use crate::command::args::Args;
 use crate::command::error::CommandError;
 use crate::command::flags::{Acl, Flags};
+use crate::command::head::{Head, Needs, Removes, Route, Undo, WriteEffect};
 use crate::command::keys::{KeyFlags, KeySpec};
 use crate::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Handler, Run};
 use crate::resp::reply::ReplyWriter;
@@ -18,9 +20,16 @@ const ARGUMENTS: &[Argument] = &[
     Argument::new("element", ArgumentKind::String).multiple(),
 ];
 
-const fn row(name: &'static str, docs: Docs, handler: Handler) -> Command {
+const EFFECT: WriteEffect = WriteEffect {
+    undo: Undo::InPlace,
+    removes: Removes::Nothing,
+    check: None,
+    is_random: false,
+};
+
+const fn row(head: Head, docs: Docs, handler: Handler) -> Command {
     Command {
-        name,
+        head,
         arity: Arity::AtLeast(3),
         flags: Flags::WRITE.union(Flags::DENYOOM).union(Flags::FAST),
         acl: Acl::LIST,
@@ -35,7 +44,7 @@ const fn row(name: &'static str, docs: Docs, handler: Handler) -> Command {
 const COMPLEXITY: &str = "O(1) for each element";
 
 pub(super) const LPUSH: Command = row(
-    "lpush",
+    Head::write("lpush", Needs::List(pieces::none), Route::ByKey).effect(EFFECT),
     Docs::new(
         "list",
         "1.0.0",
@@ -47,7 +56,7 @@ pub(super) const LPUSH: Command = row(
 );
 
 pub(super) const RPUSH: Command = row(
-    "rpush",
+    Head::write("rpush", Needs::List(pieces::none), Route::ByKey).effect(EFFECT),
     Docs::new(
         "list",
         "1.0.0",
@@ -59,7 +68,7 @@ pub(super) const RPUSH: Command = row(
 );
 
 pub(super) const LPUSHX: Command = row(
-    "lpushx",
+    Head::write("lpushx", Needs::List(pieces::none), Route::ByKey).effect(EFFECT),
     Docs::new(
         "list",
         "2.2.0",
@@ -71,7 +80,7 @@ pub(super) const LPUSHX: Command = row(
 );
 
 pub(super) const RPUSHX: Command = row(
-    "rpushx",
+    Head::write("rpushx", Needs::List(pieces::none), Route::ByKey).effect(EFFECT),
     Docs::new(
         "list",
         "2.2.0",

@@ -1,8 +1,10 @@
 //! LRANGE and LTRIM: return a range of elements, or remove all others.
 
+use super::pieces;
 use crate::command::args::Args;
 use crate::command::error::CommandError;
 use crate::command::flags::{Acl, Flags};
+use crate::command::head::{Head, Needs, Removes, Route, Undo, WriteEffect};
 use crate::command::keys::{KeyFlags, KeySpec};
 use crate::command::number::integer;
 use crate::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Run};
@@ -20,7 +22,7 @@ const ARGUMENTS: &[Argument] = &[
 ];
 
 pub(super) const LRANGE: Command = Command {
-    name: "lrange",
+    head: Head::read("lrange", Needs::List(pieces::in_range), Route::ByKey),
     arity: Arity::Exactly(4),
     flags: Flags::READONLY,
     acl: Acl::LIST,
@@ -38,7 +40,12 @@ pub(super) const LRANGE: Command = Command {
 };
 
 pub(super) const LTRIM: Command = Command {
-    name: "ltrim",
+    head: Head::write("ltrim", Needs::List(pieces::trimmed), Route::ByKey).effect(WriteEffect {
+        undo: Undo::InPlace,
+        removes: Removes::Anything,
+        check: None,
+        is_random: false,
+    }),
     arity: Arity::Exactly(4),
     flags: Flags::WRITE,
     acl: Acl::LIST,

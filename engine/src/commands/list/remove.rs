@@ -1,8 +1,10 @@
 //! LREM: removes elements that equal a value.
 
+use super::pieces;
 use crate::command::args::Args;
 use crate::command::error::CommandError;
 use crate::command::flags::{Acl, Flags};
+use crate::command::head::{Head, Needs, Removes, Route, Undo, WriteEffect};
 use crate::command::keys::{KeyFlags, KeySpec};
 use crate::command::number::integer;
 use crate::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Run};
@@ -12,7 +14,12 @@ use crate::shard::context::ShardContext;
 use crate::value::list::{End, List, NodeLimit};
 
 pub(super) const LREM: Command = Command {
-    name: "lrem",
+    head: Head::write("lrem", Needs::List(pieces::removed), Route::ByKey).effect(WriteEffect {
+        undo: Undo::InPlace,
+        removes: Removes::Anything,
+        check: None,
+        is_random: false,
+    }),
     arity: Arity::Exactly(4),
     flags: Flags::WRITE,
     acl: Acl::LIST,

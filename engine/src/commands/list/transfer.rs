@@ -6,14 +6,16 @@
 //! BLMOVE and BRPOPLPUSH use the same functions, which therefore ignore arguments after the ones they know.
 
 use super::direction::{ENDS, end, popped, pushed};
+use super::pieces;
 use super::pop::finish_pop;
 use crate::command::args::Args;
 use crate::command::error::CommandError;
 use crate::command::flags::{Acl, Flags};
+use crate::command::head::{Head, Needs, Removes, Route, Undo, WriteEffect};
 use crate::command::keys::{KeyFlags, KeySpec};
 use crate::command::payload::Payload;
 use crate::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Run, Steps};
-use crate::command::syntax::Syntax;
+use crate::command::syntax::Check;
 use crate::effect::log_form::ShardLog;
 use crate::resp::reply::ReplyWriter;
 use crate::shard::context::ShardContext;
@@ -35,7 +37,14 @@ const NAMES: [Argument; 2] = [
 ];
 
 pub(super) const LMOVE: Command = Command {
-    name: "lmove",
+    head: Head::write("lmove", Needs::List(pieces::end_of_source), Route::ByKey).effect(
+        WriteEffect {
+            undo: Undo::InPlace,
+            removes: Removes::Anything,
+            check: Some(CHECK),
+            is_random: false,
+        },
+    ),
     arity: Arity::Exactly(5),
     flags: Flags::WRITE.union(Flags::DENYOOM),
     acl: Acl::LIST,
@@ -58,7 +67,17 @@ pub(super) const LMOVE: Command = Command {
 };
 
 pub(super) const RPOPLPUSH: Command = Command {
-    name: "rpoplpush",
+    head: Head::write(
+        "rpoplpush",
+        Needs::List(pieces::last_of_source),
+        Route::ByKey,
+    )
+    .effect(WriteEffect {
+        undo: Undo::InPlace,
+        removes: Removes::Anything,
+        check: None,
+        is_random: false,
+    }),
     arity: Arity::Exactly(3),
     flags: Flags::WRITE.union(Flags::DENYOOM),
     acl: Acl::LIST,
@@ -77,36 +96,36 @@ pub(super) const RPOPLPUSH: Command = Command {
 };
 
 pub(crate) const BY_WORDS: Steps = Steps {
-    gather: |context, args, key| gather(context, args, key, Route::by_words(args)),
-    decide: |args, payloads, reply| decide_now(args, payloads, reply, Route::by_words(args)),
-    apply: |context, args, key, payload| apply(context, args, key, payload, Route::by_words(args)),
+    gather: |context, args, key| gather(context, args, key, Ends::by_words(args)),
+    decide: |args, payloads, reply| decide_now(args, payloads, reply, Ends::by_words(args)),
+    apply: |context, args, key, payload| apply(context, args, key, payload, Ends::by_words(args)),
 };
 
 pub(crate) const BACK_TO_FRONT: Steps = Steps {
-    gather: |context, args, key| gather(context, args, key, Ok(Route::BACK_TO_FRONT)),
-    decide: |args, payloads, reply| decide_now(args, payloads, reply, Ok(Route::BACK_TO_FRONT)),
+    gather: |context, args, key| gather(context, args, key, Ok(Ends::BACK_TO_FRONT)),
+    decide: |args, payloads, reply| decide_now(args, payloads, reply, Ok(Ends::BACK_TO_FRONT)),
     apply: |context, args, key, payload| {
-        apply(context, args, key, payload, Ok(Route::BACK_TO_FRONT))
+        apply(context, args, key, payload, Ok(Ends::BACK_TO_FRONT))
     },
 };
 
 /// End of the source to pop from, and end of the destination to push to.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Route {
+pub(crate) struct Ends {
     from: End,
     to: End,
 }
 
-impl Route {
+impl Ends {
     /// Ends used by RPOPLPUSH and BRPOPLPUSH.
-    pub(crate) const BACK_TO_FRONT: Route = Route {
+    pub(crate) const BACK_TO_FRONT: Ends = Ends {
         from: End::Back,
         to: End::Front,
     };
 
     /// Ends given by the two arguments after the keys of LMOVE and BLMOVE.
-    pub(crate) fn by_words(args: &Args<'_>) -> Result<Route, CommandError> {
-        Ok(Route {
+    pub(crate) fn by_words(args: &Args<'_>) -> Result<Ends, CommandError> {
+        Ok(Ends {
             from: end(args.at(3))?,
             to: end(args.at(4))?,
         })
@@ -127,9 +146,9 @@ pub(crate) fn gather(
     context: &mut ShardContext<'_>,
     args: &Args<'_>,
     key: usize,
-    route: Result<Route, CommandError>,
+    ends: Result<Ends, CommandError>,
 ) -> Payload {
-    let Ok(route) = route else {
+    let Ok(ends) = ends else {
         return Payload::Nothing;
     };
     match context.peek(args.at(key)).map(|entry| entry.value()) {
@@ -138,7 +157,7 @@ pub(crate) fn gather(
             None => Payload::WrongType,
             Some(_) if key == DESTINATION => Payload::Present,
             Some(list) => list
-                .peek(route.from)
+                .peek(ends.from)
                 .map_or(Payload::Nothing, |element| Payload::Bytes(element.to_vec())),
         },
     }
@@ -148,9 +167,9 @@ fn decide_now(
     args: &Args<'_>,
     payloads: &mut [Payload],
     reply: &mut ReplyWriter<'_>,
-    route: Result<Route, CommandError>,
+    ends: Result<Ends, CommandError>,
 ) -> Result<(), CommandError> {
-    if decide(args, payloads, reply, route)? == Outcome::NothingThere {
+    if decide(args, payloads, reply, ends)? == Outcome::NothingThere {
         reply.null();
     }
     Ok(())
@@ -161,13 +180,13 @@ pub(crate) fn decide(
     args: &Args<'_>,
     payloads: &mut [Payload],
     reply: &mut ReplyWriter<'_>,
-    route: Result<Route, CommandError>,
+    ends: Result<Ends, CommandError>,
 ) -> Result<Outcome, CommandError> {
     let [source, destination] = payloads else {
         unreachable!("two keys were gathered")
     };
     let gathered = (source.take(), destination.take());
-    route?;
+    ends?;
     match gathered {
         (Payload::WrongType, _) => Err(CommandError::WRONG_TYPE),
         (Payload::Bytes(_), Payload::WrongType) => Err(CommandError::WRONG_TYPE),
@@ -189,9 +208,9 @@ pub(crate) fn apply(
     args: &Args<'_>,
     key: usize,
     payload: Payload,
-    route: Result<Route, CommandError>,
+    ends: Result<Ends, CommandError>,
 ) {
-    let Ok(Route { from, to }) = route else {
+    let Ok(Ends { from, to }) = ends else {
         return;
     };
     let (source, destination) = (args.at(SOURCE), args.at(DESTINATION));
@@ -266,6 +285,4 @@ fn rotate(context: &mut ShardContext<'_>, key: &[u8], element: &[u8], from: End,
     context.also(key, popped(from));
 }
 
-pub(super) const SYNTAX: Syntax = (&["lmove", "blmove"], |args, _| {
-    Route::by_words(args).map(drop)
-});
+pub(super) const CHECK: Check = |args, _| Ends::by_words(args).map(drop);

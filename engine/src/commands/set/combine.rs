@@ -4,6 +4,7 @@
 use crate::command::args::Args;
 use crate::command::error::CommandError;
 use crate::command::flags::{Acl, Flags};
+use crate::command::head::Head;
 use crate::command::keys::{KeyFlags, KeySpec};
 use crate::command::payload::Payload;
 use crate::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Run, Steps};
@@ -38,9 +39,9 @@ const DESTINATION_AND_SETS: &[Argument] = &[
 ];
 
 /// Command row for a variant that replies with the combined members.
-pub(super) const fn answering(name: &'static str, docs: Docs, steps: &'static Steps) -> Command {
+pub(super) const fn answering(head: Head, docs: Docs, steps: &'static Steps) -> Command {
     Command {
-        name,
+        head,
         arity: Arity::AtLeast(2),
         flags: Flags::READONLY,
         acl: Acl::SET,
@@ -53,9 +54,9 @@ pub(super) const fn answering(name: &'static str, docs: Docs, steps: &'static St
 }
 
 /// Command row for a variant that stores the result at its first key.
-pub(super) const fn storing(name: &'static str, docs: Docs, steps: &'static Steps) -> Command {
+pub(super) const fn storing(head: Head, docs: Docs, steps: &'static Steps) -> Command {
     Command {
-        name,
+        head,
         arity: Arity::AtLeast(3),
         flags: Flags::WRITE.union(Flags::DENYOOM),
         acl: Acl::SET,

@@ -3,6 +3,7 @@
 use super::combine::{answer, answering, apply, gather, gather_sources, lent_sets, store, storing};
 use crate::command::args::Args;
 use crate::command::error::CommandError;
+use crate::command::head::{Head, Needs, Removes, Route, Undo, WriteEffect};
 use crate::command::payload::Payload;
 use crate::command::spec::{Command, Docs, Steps};
 use crate::commands::lending::give_back;
@@ -14,7 +15,7 @@ use crate::value::set::{Set, difference};
 const COST: &str = "O(N) for N members of all sets";
 
 pub(super) const SDIFF: Command = answering(
-    "sdiff",
+    Head::read("sdiff", Needs::Value, Route::ByKey),
     Docs::new(
         "set",
         "1.0.0",
@@ -29,7 +30,12 @@ pub(super) const SDIFF: Command = answering(
 );
 
 pub(super) const SDIFFSTORE: Command = storing(
-    "sdiffstore",
+    Head::write("sdiffstore", Needs::Value, Route::ByKey).effect(WriteEffect {
+        undo: Undo::Copy,
+        removes: Removes::Anything,
+        check: None,
+        is_random: false,
+    }),
     Docs::new(
         "set",
         "1.0.0",

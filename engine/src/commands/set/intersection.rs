@@ -6,6 +6,7 @@ use super::combine::{
 use crate::command::args::Args;
 use crate::command::error::CommandError;
 use crate::command::flags::{Acl, Flags};
+use crate::command::head::{Head, Needs, Removes, Route, Undo, WriteEffect};
 use crate::command::keys::{KeyFlags, KeySpec};
 use crate::command::payload::Payload;
 use crate::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Run, Steps};
@@ -20,7 +21,7 @@ use crate::value::string::parse_int;
 const COST: &str = "O(N*M) for N members of the smallest of M sets";
 
 pub(super) const SINTER: Command = answering(
-    "sinter",
+    Head::read("sinter", Needs::Value, Route::ByKey),
     Docs::new(
         "set",
         "1.0.0",
@@ -40,7 +41,12 @@ pub(super) const SINTERSTORE: Command = Command {
         SOURCES,
     ],
     ..storing(
-        "sinterstore",
+        Head::write("sinterstore", Needs::Value, Route::ByKey).effect(WriteEffect {
+            undo: Undo::Copy,
+            removes: Removes::Anything,
+            check: None,
+            is_random: false,
+        }),
         Docs::new(
             "set",
             "1.0.0",
@@ -58,7 +64,7 @@ pub(super) const SINTERSTORE: Command = Command {
 };
 
 pub(super) const SINTERCARD: Command = Command {
-    name: "sintercard",
+    head: Head::read("sintercard", Needs::Value, Route::ByKey),
     arity: Arity::AtLeast(3),
     flags: Flags::READONLY.union(Flags::MOVABLE_KEYS),
     acl: Acl::SET,

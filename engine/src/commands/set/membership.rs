@@ -3,6 +3,7 @@
 use crate::command::args::Args;
 use crate::command::error::CommandError;
 use crate::command::flags::{Acl, Flags};
+use crate::command::head::{Head, Needs, Route};
 use crate::command::keys::{KeyFlags, KeySpec};
 use crate::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Run};
 use crate::commands::element::reply_element;
@@ -14,7 +15,7 @@ use crate::value::set::Set;
 const MEMBER: Argument = Argument::new("member", ArgumentKind::String);
 
 pub(super) const SISMEMBER: Command = Command {
-    name: "sismember",
+    head: Head::read("sismember", Needs::Value, Route::ByKey),
     arity: Arity::Exactly(3),
     flags: Flags::READONLY.union(Flags::FAST),
     acl: Acl::SET,
@@ -27,7 +28,7 @@ pub(super) const SISMEMBER: Command = Command {
 };
 
 pub(super) const SMISMEMBER: Command = Command {
-    name: "smismember",
+    head: Head::read("smismember", Needs::Value, Route::ByKey),
     arity: Arity::AtLeast(3),
     flags: Flags::READONLY.union(Flags::FAST),
     acl: Acl::SET,
@@ -45,7 +46,7 @@ pub(super) const SMISMEMBER: Command = Command {
 };
 
 pub(super) const SCARD: Command = Command {
-    name: "scard",
+    head: Head::read("scard", Needs::Outline, Route::ByKey),
     arity: Arity::Exactly(2),
     flags: Flags::READONLY.union(Flags::FAST),
     acl: Acl::SET,
@@ -63,7 +64,7 @@ pub(super) const SCARD: Command = Command {
 };
 
 pub(super) const SMEMBERS: Command = Command {
-    name: "smembers",
+    head: Head::read("smembers", Needs::Value, Route::ByKey),
     arity: Arity::Exactly(2),
     flags: Flags::READONLY,
     acl: Acl::SET,

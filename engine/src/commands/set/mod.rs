@@ -8,7 +8,6 @@ mod move_member;
 mod pop;
 mod random_member;
 mod scan;
-pub(super) const SYNTAX: &[Syntax] = &[pop::SYNTAX];
 
 #[cfg(test)]
 mod tests;
@@ -16,7 +15,6 @@ mod union;
 mod update;
 
 use crate::command::spec::Command;
-use crate::command::syntax::Syntax;
 
 pub(super) const FAMILY: &[&Command] = &[
     &update::SADD,

@@ -4,9 +4,10 @@ use crate::command::args::Args;
 use crate::command::bounded_number::non_negative;
 use crate::command::error::CommandError;
 use crate::command::flags::{Acl, Flags};
+use crate::command::head::{Head, Needs, Removes, Route, Undo, WriteEffect};
 use crate::command::keys::{KeyFlags, KeySpec};
 use crate::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Run};
-use crate::command::syntax::Syntax;
+use crate::command::syntax::key_and_count;
 use crate::effect::event::Event;
 use crate::effect::log_form::ShardLog;
 use crate::effect::log_form::deletion;
@@ -22,7 +23,12 @@ const POPPED: Event = Event::set("spop");
 const LOGGED_TOGETHER: usize = 1024;
 
 pub(super) const SPOP: Command = Command {
-    name: "spop",
+    head: Head::write("spop", Needs::Value, Route::ByKey).effect(WriteEffect {
+        undo: Undo::InPlace,
+        removes: Removes::OneWithoutCount,
+        check: Some(key_and_count),
+        is_random: true,
+    }),
     arity: Arity::AtLeast(2),
     flags: Flags::WRITE.union(Flags::FAST),
     acl: Acl::SET,
@@ -132,5 +138,3 @@ fn log_removal(log: &mut ShardLog, key: &[u8], members: &PackedMembers) {
         log.instead(&words);
     }
 }
-
-pub(super) const SYNTAX: Syntax = (&["spop"], crate::command::syntax::key_and_count);

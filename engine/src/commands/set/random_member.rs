@@ -4,6 +4,7 @@ use crate::command::args::Args;
 use crate::command::bounded_number::symmetric;
 use crate::command::error::CommandError;
 use crate::command::flags::{Acl, Flags};
+use crate::command::head::{Head, Needs, Route};
 use crate::command::keys::{KeyFlags, KeySpec};
 use crate::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Run};
 use crate::commands::element::reply_element;
@@ -14,7 +15,7 @@ use crate::value::collection::Collection;
 use crate::value::set::Set;
 
 pub(super) const SRANDMEMBER: Command = Command {
-    name: "srandmember",
+    head: Head::read("srandmember", Needs::Value, Route::ByKey),
     arity: Arity::AtLeast(2),
     flags: Flags::READONLY,
     acl: Acl::SET,

@@ -6,6 +6,7 @@
 use crate::command::args::Args;
 use crate::command::error::CommandError;
 use crate::command::flags::Acl;
+use crate::command::head::{Head, Needs, Route};
 use crate::command::spec::{Argument, Command, Docs};
 use crate::commands::generic::scan_options::{
     COUNT, CURSOR, MATCH, ScanOptions, cursor, open_step, walk,
@@ -15,7 +16,7 @@ use crate::shard::context::ShardContext;
 use crate::value::set::{PackedMembers, Set};
 
 pub(super) const SSCAN: Command = walk(
-    "sscan",
+    Head::read("sscan", Needs::Value, Route::Cursor),
     Acl::SET,
     Docs::new(
         "set",

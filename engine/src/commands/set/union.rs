@@ -3,6 +3,7 @@
 use super::combine::{answer, answering, apply, gather, gather_sources, lent_sets, store, storing};
 use crate::command::args::Args;
 use crate::command::error::CommandError;
+use crate::command::head::{Head, Needs, Removes, Route, Undo, WriteEffect};
 use crate::command::payload::Payload;
 use crate::command::spec::{Command, Docs, Steps};
 use crate::commands::lending::give_back;
@@ -13,7 +14,7 @@ use crate::value::set::union;
 const COST: &str = "O(N) for N members of all sets";
 
 pub(super) const SUNION: Command = answering(
-    "sunion",
+    Head::read("sunion", Needs::Value, Route::ByKey),
     Docs::new("set", "1.0.0", COST, "Returns the union of several sets"),
     &Steps {
         gather,
@@ -23,7 +24,12 @@ pub(super) const SUNION: Command = answering(
 );
 
 pub(super) const SUNIONSTORE: Command = storing(
-    "sunionstore",
+    Head::write("sunionstore", Needs::Value, Route::ByKey).effect(WriteEffect {
+        undo: Undo::Copy,
+        removes: Removes::Anything,
+        check: None,
+        is_random: false,
+    }),
     Docs::new(
         "set",
         "1.0.0",

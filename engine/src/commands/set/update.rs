@@ -3,6 +3,7 @@
 use crate::command::args::Args;
 use crate::command::error::CommandError;
 use crate::command::flags::{Acl, Flags};
+use crate::command::head::{Head, Needs, Removes, Route, Undo, WriteEffect};
 use crate::command::keys::{KeyFlags, KeySpec};
 use crate::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Run};
 use crate::effect::event::Event;
@@ -19,7 +20,12 @@ const ARGUMENTS: &[Argument] = &[
 const HISTORY: &[(&str, &str)] = &[("2.4.0", "Takes several members.")];
 
 pub(super) const SADD: Command = Command {
-    name: "sadd",
+    head: Head::write("sadd", Needs::Value, Route::ByKey).effect(WriteEffect {
+        undo: Undo::InPlace,
+        removes: Removes::Nothing,
+        check: None,
+        is_random: false,
+    }),
     arity: Arity::AtLeast(3),
     flags: Flags::WRITE.union(Flags::DENYOOM).union(Flags::FAST),
     acl: Acl::SET,
@@ -38,7 +44,12 @@ pub(super) const SADD: Command = Command {
 };
 
 pub(super) const SREM: Command = Command {
-    name: "srem",
+    head: Head::write("srem", Needs::Value, Route::ByKey).effect(WriteEffect {
+        undo: Undo::InPlace,
+        removes: Removes::OnePerArgument,
+        check: None,
+        is_random: false,
+    }),
     arity: Arity::AtLeast(3),
     flags: Flags::WRITE.union(Flags::FAST),
     acl: Acl::SET,

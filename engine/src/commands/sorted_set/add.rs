@@ -3,17 +3,25 @@
 use crate::command::args::Args;
 use crate::command::error::CommandError;
 use crate::command::flags::{Acl, Flags};
+use crate::command::head::{Head, Needs, Removes, Route, Undo, WriteEffect};
 use crate::command::keys::{KeyFlags, KeySpec};
 use crate::command::number::float;
 use crate::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Run};
-use crate::command::syntax::Syntax;
+use crate::command::syntax::Check;
 use crate::effect::event::Event;
 use crate::resp::reply::ReplyWriter;
 use crate::shard::context::ShardContext;
 use crate::value::sorted_set::{Added, Addition, Comparison, Condition, SortedSet};
 
+const EFFECT: WriteEffect = WriteEffect {
+    undo: Undo::InPlace,
+    removes: Removes::Nothing,
+    check: Some(CHECK),
+    is_random: false,
+};
+
 pub(super) const ZADD: Command = Command {
-    name: "zadd",
+    head: Head::write("zadd", Needs::Value, Route::ByKey).effect(EFFECT),
     arity: Arity::AtLeast(4),
     flags: Flags::WRITE.union(Flags::DENYOOM).union(Flags::FAST),
     acl: Acl::SORTEDSET,
@@ -62,7 +70,7 @@ pub(super) const ZADD: Command = Command {
 };
 
 pub(super) const ZINCRBY: Command = Command {
-    name: "zincrby",
+    head: Head::write("zincrby", Needs::Value, Route::ByKey).effect(EFFECT),
     arity: Arity::Exactly(4),
     flags: Flags::WRITE.union(Flags::DENYOOM).union(Flags::FAST),
     acl: Acl::SORTEDSET,
@@ -256,6 +264,4 @@ impl<'a> Pairs<'a> {
     }
 }
 
-pub(super) const SYNTAX: Syntax = (&["zadd", "zincrby"], |args, _| {
-    Pairs::parse(args, Options::parse(args, false)?.first).map(drop)
-});
+const CHECK: Check = |args, _| Pairs::parse(args, Options::parse(args, false)?.first).map(drop);

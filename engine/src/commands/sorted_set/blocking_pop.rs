@@ -6,6 +6,7 @@ use super::pop::{End, PopLog, choose, offer, take, write_popped};
 use crate::command::args::Args;
 use crate::command::error::CommandError;
 use crate::command::flags::{Acl, Flags};
+use crate::command::head::{Head, Needs, Removes, Route, Undo, WriteEffect};
 use crate::command::keys::{KeyFlags, KeySpec};
 use crate::command::payload::Payload;
 use crate::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Run, Steps};
@@ -24,9 +25,16 @@ const ARGUMENTS: &[Argument] = &[
 /// Index of BZMPOP's `numkeys`.
 const COUNT_AT: usize = 2;
 
-const fn row(name: &'static str, summary: &'static str, waits: &'static Waits) -> Command {
+const EFFECT: WriteEffect = WriteEffect {
+    undo: Undo::InPlace,
+    removes: Removes::Anything,
+    check: None,
+    is_random: false,
+};
+
+const fn row(head: Head, summary: &'static str, waits: &'static Waits) -> Command {
     Command {
-        name,
+        head,
         arity: Arity::AtLeast(3),
         flags: Flags::WRITE.union(Flags::FAST).union(Flags::BLOCKING),
         acl: Acl::SORTEDSET,
@@ -57,13 +65,13 @@ const LOWEST: Waits = Waits {
 };
 
 pub(super) const BZPOPMIN: Command = row(
-    "bzpopmin",
+    Head::write("bzpopmin", Needs::Value, Route::ByKey).effect(EFFECT),
     "Removes and returns the lowest-scored member of the first non-empty sorted set, or waits for one",
     &LOWEST,
 );
 
 pub(super) const BZPOPMAX: Command = row(
-    "bzpopmax",
+    Head::write("bzpopmax", Needs::Value, Route::ByKey).effect(EFFECT),
     "Removes and returns the highest-scored member of the first non-empty sorted set, or waits for one",
     &Waits {
         steps: Steps {
@@ -78,7 +86,7 @@ pub(super) const BZPOPMAX: Command = row(
 );
 
 pub(super) const BZMPOP: Command = Command {
-    name: "bzmpop",
+    head: Head::write("bzmpop", Needs::Value, Route::ByKey).effect(EFFECT),
     arity: Arity::AtLeast(5),
     flags: Flags::WRITE
         .union(Flags::BLOCKING)

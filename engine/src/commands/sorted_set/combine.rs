@@ -6,10 +6,12 @@ use super::source::{Source, lend_source, store};
 use crate::command::args::Args;
 use crate::command::error::CommandError;
 use crate::command::flags::{Acl, Flags};
+use crate::command::head::{Head, Needs, Removes, Route, Undo, WriteEffect};
 use crate::command::keys::{KeyFlags, KeySpec};
 use crate::command::payload::Payload;
 use crate::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Run, Steps};
-use crate::command::syntax::Syntax;
+use crate::command::syntax::Check;
+use crate::command::traits::{Release, Requires};
 use crate::commands::lending::give_back;
 use crate::commands::stored_result::log_result;
 use crate::effect::event::Event;
@@ -52,9 +54,9 @@ const WITHSCORES: Argument = Argument::word("withscores", "WITHSCORES").optional
 const DESTINATION: Argument = Argument::new("destination", ArgumentKind::Key(0));
 const SOURCES: Argument = Argument::new("key", ArgumentKind::Key(1)).multiple();
 
-const fn reading(name: &'static str, docs: Docs, steps: &'static Steps) -> Command {
+const fn reading(head: Head, docs: Docs, steps: &'static Steps) -> Command {
     Command {
-        name,
+        head,
         arity: Arity::AtLeast(3),
         flags: Flags::READONLY.union(Flags::MOVABLE_KEYS),
         acl: Acl::SORTEDSET,
@@ -66,9 +68,9 @@ const fn reading(name: &'static str, docs: Docs, steps: &'static Steps) -> Comma
     }
 }
 
-const fn storing(name: &'static str, docs: Docs, steps: &'static Steps) -> Command {
+const fn storing(head: Head, docs: Docs, steps: &'static Steps) -> Command {
     Command {
-        name,
+        head,
         arity: Arity::AtLeast(4),
         flags: Flags::WRITE
             .union(Flags::DENYOOM)
@@ -83,7 +85,7 @@ const fn storing(name: &'static str, docs: Docs, steps: &'static Steps) -> Comma
 }
 
 pub(super) const ZUNION: Command = reading(
-    "zunion",
+    Head::read("zunion", Needs::Value, Route::ByKey),
     Docs::new(
         "sorted-set",
         "6.2.0",
@@ -105,7 +107,7 @@ pub(super) const ZUNION: Command = reading(
 );
 
 pub(super) const ZINTER: Command = reading(
-    "zinter",
+    Head::read("zinter", Needs::Value, Route::ByKey),
     Docs::new(
         "sorted-set",
         "6.2.0",
@@ -129,7 +131,7 @@ pub(super) const ZINTER: Command = reading(
 );
 
 pub(super) const ZDIFF: Command = reading(
-    "zdiff",
+    Head::read("zdiff", Needs::Value, Route::ByKey),
     Docs::new(
         "sorted-set",
         "6.2.0",
@@ -147,7 +149,7 @@ pub(super) const ZDIFF: Command = reading(
 );
 
 pub(super) const ZINTERCARD: Command = reading(
-    "zintercard",
+    Head::read("zintercard", Needs::Value, Route::ByKey),
     Docs::new(
         "sorted-set",
         "7.0.0",
@@ -169,7 +171,14 @@ pub(super) const ZINTERCARD: Command = reading(
 );
 
 pub(super) const ZUNIONSTORE: Command = storing(
-    "zunionstore",
+    Head::write("zunionstore", Needs::Value, Route::ByKey)
+        .effect(WriteEffect {
+            undo: Undo::Copy,
+            removes: Removes::Anything,
+            check: Some(|args, _| check_store(Operation::Union, "zunionstore", args)),
+            is_random: false,
+        })
+        .requires(Requires::ForOptions(release_of_options)),
     Docs::new(
         "sorted-set",
         "2.0.0",
@@ -187,7 +196,14 @@ pub(super) const ZUNIONSTORE: Command = storing(
 );
 
 pub(super) const ZINTERSTORE: Command = storing(
-    "zinterstore",
+    Head::write("zinterstore", Needs::Value, Route::ByKey)
+        .effect(WriteEffect {
+            undo: Undo::Copy,
+            removes: Removes::Anything,
+            check: Some(CHECK_INTERSECTION),
+            is_random: false,
+        })
+        .requires(Requires::ForOptions(release_of_options)),
     Docs::new(
         "sorted-set",
         "2.0.0",
@@ -211,7 +227,12 @@ pub(super) const ZINTERSTORE: Command = storing(
 );
 
 pub(super) const ZDIFFSTORE: Command = storing(
-    "zdiffstore",
+    Head::write("zdiffstore", Needs::Value, Route::ByKey).effect(WriteEffect {
+        undo: Undo::Copy,
+        removes: Removes::Anything,
+        check: Some(|args, _| check_store(Operation::Difference, "zdiffstore", args)),
+        is_random: false,
+    }),
     Docs::new(
         "sorted-set",
         "6.2.0",
@@ -352,14 +373,10 @@ fn check_store(
     grammar.parse(args, grammar.keys(args)?).map(drop)
 }
 
-pub(super) const UNION_SYNTAX: Syntax = (&["zunionstore"], |args, _| {
-    check_store(Operation::Union, "zunionstore", args)
-});
+const CHECK_INTERSECTION: Check =
+    |args, _| check_store(Operation::Intersection, "zinterstore", args);
 
-pub(super) const INTERSECTION_SYNTAX: Syntax = (&["zinterstore"], |args, _| {
-    check_store(Operation::Intersection, "zinterstore", args)
-});
-
-pub(super) const DIFFERENCE_SYNTAX: Syntax = (&["zdiffstore"], |args, _| {
-    check_store(Operation::Difference, "zdiffstore", args)
-});
+fn release_of_options(args: &Args<'_>) -> Option<Release> {
+    let counts = |at| args.is(at, "aggregate") && args.is(at + 1, "count");
+    (4..args.len()).any(counts).then_some(Release::Redis8_8)
+}

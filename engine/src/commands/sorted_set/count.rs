@@ -4,6 +4,7 @@ use super::bounds::{lex_range, score_range};
 use crate::command::args::Args;
 use crate::command::error::CommandError;
 use crate::command::flags::{Acl, Flags};
+use crate::command::head::{Head, Needs, Route};
 use crate::command::keys::{KeyFlags, KeySpec};
 use crate::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Run};
 use crate::resp::reply::ReplyWriter;
@@ -11,7 +12,7 @@ use crate::shard::context::ShardContext;
 use crate::value::sorted_set::SortedSet;
 
 pub(super) const ZCOUNT: Command = Command {
-    name: "zcount",
+    head: Head::read("zcount", Needs::Value, Route::ByKey),
     arity: Arity::Exactly(4),
     flags: Flags::READONLY.union(Flags::FAST),
     acl: Acl::SORTEDSET,
@@ -33,7 +34,7 @@ pub(super) const ZCOUNT: Command = Command {
 };
 
 pub(super) const ZLEXCOUNT: Command = Command {
-    name: "zlexcount",
+    head: Head::read("zlexcount", Needs::Value, Route::ByKey),
     docs: Docs::new(
         "sorted-set",
         "2.8.9",

@@ -20,21 +20,11 @@ mod reply;
 mod scan;
 mod score;
 mod source;
-pub(super) const SYNTAX: &[Syntax] = &[
-    add::SYNTAX,
-    pop::SYNTAX,
-    multi_pop::SYNTAX,
-    range_store::SYNTAX,
-    combine::UNION_SYNTAX,
-    combine::INTERSECTION_SYNTAX,
-    combine::DIFFERENCE_SYNTAX,
-];
 
 #[cfg(test)]
 mod tests;
 
 use crate::command::spec::Command;
-use crate::command::syntax::Syntax;
 
 pub(super) const FAMILY: &[&Command] = &[
     &add::ZADD,

@@ -4,10 +4,10 @@ use super::pop::{End, PopLog, choose, offer, take, write_popped};
 use crate::command::args::Args;
 use crate::command::error::CommandError;
 use crate::command::flags::{Acl, Flags};
+use crate::command::head::{Head, Needs, Removes, Route, Undo, WriteEffect};
 use crate::command::keys::{KeyFlags, KeySpec};
 use crate::command::payload::Payload;
 use crate::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Run, Steps};
-use crate::command::syntax::Syntax;
 use crate::resp::reply::ReplyWriter;
 use crate::shard::context::ShardContext;
 use crate::value::string::parse_int;
@@ -16,7 +16,7 @@ use crate::value::string::parse_int;
 const COUNT_AT: usize = 1;
 
 pub(super) const ZMPOP: Command = Command {
-    name: "zmpop",
+    head: Head::write("zmpop", Needs::Value, Route::ByKey).effect(WriteEffect { undo: Undo::InPlace, removes: Removes::Anything, check: Some(|args, _| MultiPop::parse(args, COUNT_AT).map(drop)), is_random: false }),
     arity: Arity::AtLeast(4),
     flags: Flags::WRITE.union(Flags::MOVABLE_KEYS),
     acl: Acl::SORTEDSET,
@@ -112,7 +112,3 @@ fn apply(context: &mut ShardContext<'_>, args: &Args<'_>, key: usize, payload: P
         take(context, args.at(key), pop.end, payload, PopLog::Counted);
     }
 }
-
-pub(super) const SYNTAX: Syntax = (&["zmpop"], |args, _| {
-    MultiPop::parse(args, COUNT_AT).map(drop)
-});

@@ -6,10 +6,11 @@ use crate::command::args::Args;
 use crate::command::bounded_number::non_negative;
 use crate::command::error::CommandError;
 use crate::command::flags::{Acl, Flags};
+use crate::command::head::{Head, Needs, Removes, Route, Undo, WriteEffect};
 use crate::command::keys::{KeyFlags, KeySpec};
 use crate::command::payload::Payload;
 use crate::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Run};
-use crate::command::syntax::Syntax;
+use crate::command::syntax::key_and_count;
 use crate::commands::element::reply_element;
 use crate::effect::event::Event;
 use crate::resp::reply::{Protocol, ReplyWriter};
@@ -27,10 +28,17 @@ const ARGUMENTS: &[Argument] = &[
     Argument::new("count", ArgumentKind::Integer).optional(),
 ];
 
+const EFFECT: WriteEffect = WriteEffect {
+    undo: Undo::InPlace,
+    removes: Removes::OneWithoutCount,
+    check: Some(key_and_count),
+    is_random: false,
+};
+
 /// Common parts of both command rows.
-const fn row(name: &'static str, summary: &'static str, run: Run) -> Command {
+const fn row(head: Head, summary: &'static str, run: Run) -> Command {
     Command {
-        name,
+        head,
         arity: Arity::AtLeast(2),
         flags: Flags::WRITE.union(Flags::FAST),
         acl: Acl::SORTEDSET,
@@ -49,13 +57,13 @@ const fn row(name: &'static str, summary: &'static str, run: Run) -> Command {
 }
 
 pub(super) const ZPOPMIN: Command = row(
-    "zpopmin",
+    Head::write("zpopmin", Needs::Value, Route::ByKey).effect(EFFECT),
     "Removes and returns the lowest-scored members of a sorted set",
     Run::OneShard(zpopmin),
 );
 
 pub(super) const ZPOPMAX: Command = row(
-    "zpopmax",
+    Head::write("zpopmax", Needs::Value, Route::ByKey).effect(EFFECT),
     "Removes and returns the highest-scored members of a sorted set",
     Run::OneShard(zpopmax),
 );
@@ -242,8 +250,3 @@ pub fn write_popped(reply: &mut ReplyWriter<'_>, key: &[u8], draft: &Draft) {
         reply.double(score);
     }
 }
-
-pub(super) const SYNTAX: Syntax = (
-    &["zpopmin", "zpopmax"],
-    crate::command::syntax::key_and_count,
-);

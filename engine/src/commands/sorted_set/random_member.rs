@@ -4,6 +4,7 @@ use super::reply::write_members;
 use crate::command::args::Args;
 use crate::command::error::CommandError;
 use crate::command::flags::{Acl, Flags};
+use crate::command::head::{Head, Needs, Route};
 use crate::command::keys::{KeyFlags, KeySpec};
 use crate::command::number::integer;
 use crate::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Run};
@@ -21,7 +22,7 @@ const COUNT_OUT_OF_RANGE: CommandError = CommandError::new(
 );
 
 pub(super) const ZRANDMEMBER: Command = Command {
-    name: "zrandmember",
+    head: Head::read("zrandmember", Needs::Value, Route::ByKey),
     arity: Arity::AtLeast(2),
     flags: Flags::READONLY,
     acl: Acl::SORTEDSET,

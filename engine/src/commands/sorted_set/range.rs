@@ -5,6 +5,7 @@ use super::reply::write_members;
 use crate::command::args::Args;
 use crate::command::error::CommandError;
 use crate::command::flags::{Acl, Flags};
+use crate::command::head::{Head, Needs, Route};
 use crate::command::keys::{KeyFlags, KeySpec};
 use crate::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Run};
 use crate::resp::reply::ReplyWriter;
@@ -33,9 +34,9 @@ pub(super) const SORT_BY: Argument = Argument::new(
 .optional();
 
 /// Common parts of the command rows in this file.
-const fn row(name: &'static str, docs: Docs, run: Run) -> Command {
+const fn row(head: Head, docs: Docs, run: Run) -> Command {
     Command {
-        name,
+        head,
         arity: Arity::AtLeast(4),
         flags: Flags::READONLY,
         acl: Acl::SORTEDSET,
@@ -48,7 +49,7 @@ const fn row(name: &'static str, docs: Docs, run: Run) -> Command {
 }
 
 pub(super) const ZRANGE: Command = row(
-    "zrange",
+    Head::read("zrange", Needs::Value, Route::ByKey),
     Docs::new(
         "sorted-set",
         "1.2.0",
@@ -72,7 +73,7 @@ pub(super) const ZRANGE: Command = row(
 );
 
 pub(super) const ZREVRANGE: Command = row(
-    "zrevrange",
+    Head::read("zrevrange", Needs::Value, Route::ByKey),
     Docs::new(
         "sorted-set",
         "1.2.0",
@@ -90,7 +91,7 @@ pub(super) const ZREVRANGE: Command = row(
 );
 
 pub(super) const ZRANGEBYSCORE: Command = row(
-    "zrangebyscore",
+    Head::read("zrangebyscore", Needs::Value, Route::ByKey),
     Docs::new(
         "sorted-set",
         "1.0.5",
@@ -110,7 +111,7 @@ pub(super) const ZRANGEBYSCORE: Command = row(
 );
 
 pub(super) const ZREVRANGEBYSCORE: Command = row(
-    "zrevrangebyscore",
+    Head::read("zrevrangebyscore", Needs::Value, Route::ByKey),
     Docs::new(
         "sorted-set",
         "2.2.0",
@@ -133,7 +134,7 @@ pub(super) const ZREVRANGEBYSCORE: Command = row(
 );
 
 pub(super) const ZRANGEBYLEX: Command = row(
-    "zrangebylex",
+    Head::read("zrangebylex", Needs::Value, Route::ByKey),
     Docs::new(
         "sorted-set",
         "2.8.9",
@@ -151,7 +152,7 @@ pub(super) const ZRANGEBYLEX: Command = row(
 );
 
 pub(super) const ZREVRANGEBYLEX: Command = row(
-    "zrevrangebylex",
+    Head::read("zrevrangebylex", Needs::Value, Route::ByKey),
     Docs::new(
         "sorted-set",
         "2.8.9",

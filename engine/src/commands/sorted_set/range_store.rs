@@ -6,10 +6,10 @@ use super::source::store;
 use crate::command::args::Args;
 use crate::command::error::CommandError;
 use crate::command::flags::{Acl, Flags};
+use crate::command::head::{Head, Needs, Removes, Route, Undo, WriteEffect};
 use crate::command::keys::{KeyFlags, KeySpec};
 use crate::command::payload::Payload;
 use crate::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Run, Steps};
-use crate::command::syntax::Syntax;
 use crate::effect::event::Event;
 use crate::resp::reply::ReplyWriter;
 use crate::shard::context::ShardContext;
@@ -25,7 +25,12 @@ const GRAMMAR: Grammar = Grammar {
 };
 
 pub(super) const ZRANGESTORE: Command = Command {
-    name: "zrangestore",
+    head: Head::write("zrangestore", Needs::Value, Route::ByKey).effect(WriteEffect {
+        undo: Undo::Copy,
+        removes: Removes::Anything,
+        check: Some(|args, _| RangeQuery::parse(args, GRAMMAR).map(drop)),
+        is_random: false,
+    }),
     arity: Arity::AtLeast(5),
     flags: Flags::WRITE.union(Flags::DENYOOM),
     acl: Acl::SORTEDSET,
@@ -109,7 +114,3 @@ fn apply(context: &mut ShardContext<'_>, args: &Args<'_>, key: usize, payload: P
         );
     }
 }
-
-pub(super) const SYNTAX: Syntax = (&["zrangestore"], |args, _| {
-    RangeQuery::parse(args, GRAMMAR).map(drop)
-});

@@ -3,6 +3,7 @@
 use crate::command::args::Args;
 use crate::command::error::CommandError;
 use crate::command::flags::{Acl, Flags};
+use crate::command::head::{Head, Needs, Route};
 use crate::command::keys::{KeyFlags, KeySpec};
 use crate::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Run};
 use crate::resp::reply::ReplyWriter;
@@ -24,7 +25,7 @@ const fn docs(summary: &'static str) -> Docs {
 }
 
 pub(super) const ZRANK: Command = Command {
-    name: "zrank",
+    head: Head::read("zrank", Needs::Value, Route::ByKey),
     arity: Arity::AtLeast(3),
     flags: Flags::READONLY.union(Flags::FAST),
     acl: Acl::SORTEDSET,
@@ -36,7 +37,7 @@ pub(super) const ZRANK: Command = Command {
 };
 
 pub(super) const ZREVRANK: Command = Command {
-    name: "zrevrank",
+    head: Head::read("zrevrank", Needs::Value, Route::ByKey),
     docs: docs("Returns a member's index in a sorted set, counted from the highest score"),
     run: Run::OneShard(zrevrank),
     ..ZRANK

@@ -3,6 +3,7 @@
 use crate::command::args::Args;
 use crate::command::error::CommandError;
 use crate::command::flags::{Acl, Flags};
+use crate::command::head::{Head, Needs, Removes, Route, Undo, WriteEffect};
 use crate::command::keys::{KeyFlags, KeySpec};
 use crate::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Run};
 use crate::effect::event::Event;
@@ -11,7 +12,12 @@ use crate::shard::context::ShardContext;
 use crate::value::sorted_set::SortedSet;
 
 pub(super) const ZREM: Command = Command {
-    name: "zrem",
+    head: Head::write("zrem", Needs::Value, Route::ByKey).effect(WriteEffect {
+        undo: Undo::InPlace,
+        removes: Removes::OnePerArgument,
+        check: None,
+        is_random: false,
+    }),
     arity: Arity::AtLeast(3),
     flags: Flags::WRITE.union(Flags::FAST),
     acl: Acl::SORTEDSET,

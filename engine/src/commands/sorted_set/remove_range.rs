@@ -4,6 +4,7 @@ use super::bounds::{lex_range, rank_range, score_range};
 use crate::command::args::Args;
 use crate::command::error::CommandError;
 use crate::command::flags::{Acl, Flags};
+use crate::command::head::{Head, Needs, Removes, Route, Undo, WriteEffect};
 use crate::command::keys::{KeyFlags, KeySpec};
 use crate::command::number::integer;
 use crate::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Run};
@@ -16,10 +17,17 @@ use std::ops::Range;
 
 const KEYS: &[KeySpec] = &[KeySpec::at(1, KeyFlags::RW.union(KeyFlags::DELETE))];
 
+const EFFECT: WriteEffect = WriteEffect {
+    undo: Undo::InPlace,
+    removes: Removes::Anything,
+    check: None,
+    is_random: false,
+};
+
 /// Common parts of the command rows in this file.
-const fn row(name: &'static str, docs: Docs, run: Run) -> Command {
+const fn row(head: Head, docs: Docs, run: Run) -> Command {
     Command {
-        name,
+        head,
         arity: Arity::Exactly(4),
         flags: Flags::WRITE,
         acl: Acl::SORTEDSET,
@@ -34,7 +42,7 @@ const fn row(name: &'static str, docs: Docs, run: Run) -> Command {
 const COMPLEXITY: &str = "O(log(N)+M) with N members, M of them removed";
 
 pub(super) const ZREMRANGEBYRANK: Command = row(
-    "zremrangebyrank",
+    Head::write("zremrangebyrank", Needs::Value, Route::ByKey).effect(EFFECT),
     Docs::new(
         "sorted-set",
         "2.0.0",
@@ -50,7 +58,7 @@ pub(super) const ZREMRANGEBYRANK: Command = row(
 );
 
 pub(super) const ZREMRANGEBYSCORE: Command = row(
-    "zremrangebyscore",
+    Head::write("zremrangebyscore", Needs::Value, Route::ByKey).effect(EFFECT),
     Docs::new(
         "sorted-set",
         "1.2.0",
@@ -66,7 +74,7 @@ pub(super) const ZREMRANGEBYSCORE: Command = row(
 );
 
 pub(super) const ZREMRANGEBYLEX: Command = row(
-    "zremrangebylex",
+    Head::write("zremrangebylex", Needs::Value, Route::ByKey).effect(EFFECT),
     Docs::new(
         "sorted-set",
         "2.8.9",

@@ -3,6 +3,7 @@
 use crate::command::args::Args;
 use crate::command::error::CommandError;
 use crate::command::flags::Acl;
+use crate::command::head::{Head, Needs, Route};
 use crate::command::spec::{Argument, Command, Docs};
 use crate::commands::generic::scan_options::{
     COUNT, CURSOR, MATCH, ScanOptions, cursor, open_step, walk,
@@ -16,7 +17,7 @@ use crate::value::sorted_set::{Draft, SortedSet};
 const STEPS_PER_MEMBER: u64 = 10;
 
 pub(super) const ZSCAN: Command = walk(
-    "zscan",
+    Head::read("zscan", Needs::Value, Route::Cursor),
     Acl::SORTEDSET,
     Docs::new(
         "sorted-set",

@@ -3,6 +3,7 @@
 use crate::command::args::Args;
 use crate::command::error::CommandError;
 use crate::command::flags::{Acl, Flags};
+use crate::command::head::{Head, Needs, Route};
 use crate::command::keys::{KeyFlags, KeySpec};
 use crate::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Run};
 use crate::resp::reply::ReplyWriter;
@@ -10,7 +11,7 @@ use crate::shard::context::ShardContext;
 use crate::value::sorted_set::SortedSet;
 
 pub(super) const ZSCORE: Command = Command {
-    name: "zscore",
+    head: Head::read("zscore", Needs::Value, Route::ByKey),
     arity: Arity::Exactly(3),
     flags: Flags::READONLY.union(Flags::FAST),
     acl: Acl::SORTEDSET,
@@ -31,7 +32,7 @@ pub(super) const ZSCORE: Command = Command {
 };
 
 pub(super) const ZMSCORE: Command = Command {
-    name: "zmscore",
+    head: Head::read("zmscore", Needs::Value, Route::ByKey),
     arity: Arity::AtLeast(3),
     flags: Flags::READONLY.union(Flags::FAST),
     acl: Acl::SORTEDSET,

@@ -1,18 +1,24 @@
 //! XACK: removes entries from a group's pending ones.
 
 use super::id_argument::{check, id};
+use super::pieces;
 use crate::command::args::Args;
 use crate::command::error::CommandError;
 use crate::command::flags::{Acl, Flags};
+use crate::command::head::{Head, Needs, Removes, Route, Undo, WriteEffect};
 use crate::command::keys::{KeyFlags, KeySpec};
 use crate::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Run};
-use crate::command::syntax::Syntax;
 use crate::resp::reply::ReplyWriter;
 use crate::shard::context::ShardContext;
 use crate::value::stream::Stream;
 
 pub(super) const XACK: Command = Command {
-    name: "xack",
+    head: Head::write("xack", Needs::Stream(pieces::none), Route::ByKey).effect(WriteEffect {
+        undo: Undo::InPlace,
+        removes: Removes::Nothing,
+        check: Some(|args, _| check(args.skip(3).iter())),
+        is_random: false,
+    }),
     arity: Arity::AtLeast(4),
     flags: Flags::WRITE.union(Flags::FAST),
     acl: Acl::STREAM,
@@ -66,5 +72,3 @@ fn xack(
     reply.count(acknowledged);
     Ok(())
 }
-
-pub(super) const SYNTAX: Syntax = (&["xack"], |args, _| check(args.skip(3).iter()));

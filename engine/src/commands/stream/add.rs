@@ -2,14 +2,16 @@
 
 use super::entry_reply::write_id;
 use super::idempotence::{self, IDMP};
+use super::pieces;
 use super::references::REFERENCES;
-use super::trim_option::{Options, Purpose, TRIM, log_exact};
+use super::trim_option::{Options, Purpose, TRIM, log_exact, release_of_options};
 use crate::command::args::Args;
 use crate::command::error::CommandError;
 use crate::command::flags::{Acl, Flags};
+use crate::command::head::{Head, Needs, Removes, Route, Undo, WriteEffect};
 use crate::command::keys::{KeyFlags, KeySpec};
 use crate::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Run};
-use crate::command::syntax::Syntax;
+use crate::command::traits::Requires;
 use crate::effect::event::Event;
 use crate::resp::reply::ReplyWriter;
 use crate::shard::context::ShardContext;
@@ -29,7 +31,14 @@ const NOT_ABOVE: CommandError = CommandError::new(
 const TOO_LARGE: CommandError = CommandError::new("ERR Elements are too large to be stored");
 
 pub(super) const XADD: Command = Command {
-    name: "xadd",
+    head: Head::write("xadd", Needs::Stream(pieces::trimmed_by_add), Route::ByKey)
+        .effect(WriteEffect {
+            undo: Undo::InPlace,
+            removes: Removes::Nothing,
+            check: Some(|args, _| parse(args, true).map(drop)),
+            is_random: false,
+        })
+        .requires(Requires::ForOptions(release_of_options)),
     arity: Arity::AtLeast(5),
     flags: Flags::WRITE.union(Flags::DENYOOM).union(Flags::FAST),
     acl: Acl::STREAM,
@@ -228,5 +237,3 @@ fn add_in_general(
             .map_or(0, |trim| trim.run_logged(guard, key, references)),
     ))
 }
-
-pub(super) const SYNTAX: Syntax = (&["xadd"], |args, _| parse(args, true).map(drop));

@@ -3,14 +3,15 @@
 use super::claim::{Outcome, no_group, settle};
 use super::entry_reply::{write_array, write_entry, write_id};
 use super::id_argument::start;
+use super::pieces;
 use super::propagation::GroupName;
 use crate::command::args::Args;
 use crate::command::error::CommandError;
 use crate::command::flags::{Acl, Flags};
+use crate::command::head::{Head, Needs, Removes, Route, Undo, WriteEffect};
 use crate::command::keys::{KeyFlags, KeySpec};
 use crate::command::number::integer;
 use crate::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Run};
-use crate::command::syntax::Syntax;
 use crate::effect::log_form::ShardLog;
 use crate::resp::reply::ReplyWriter;
 use crate::shard::context::ShardContext;
@@ -30,7 +31,14 @@ const MAX_COUNT: i64 = i64::MAX / 16;
 const INSPECTED_PER_CLAIM: i64 = 10;
 
 pub(super) const XAUTOCLAIM: Command = Command {
-    name: "xautoclaim",
+    head: Head::write("xautoclaim", Needs::Stream(pieces::claimed), Route::ByKey).effect(
+        WriteEffect {
+            undo: Undo::InPlace,
+            removes: Removes::Nothing,
+            check: Some(|args, _| AutoClaim::parse(args, UnixMillis::default()).map(drop)),
+            is_random: false,
+        },
+    ),
     arity: Arity::AtLeast(6),
     flags: Flags::WRITE.union(Flags::FAST),
     acl: Acl::STREAM,
@@ -213,7 +221,3 @@ impl AutoClaim {
         deleted.iter().for_each(|id| write_id(*id, reply));
     }
 }
-
-pub(super) const SYNTAX: Syntax = (&["xautoclaim"], |args, _| {
-    AutoClaim::parse(args, UnixMillis::default()).map(drop)
-});

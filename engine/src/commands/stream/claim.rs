@@ -2,14 +2,15 @@
 
 use super::entry_reply::{write_array, write_entry, write_id};
 use super::id_argument::id;
+use super::pieces;
 use super::propagation::GroupName;
 use crate::command::args::Args;
 use crate::command::error::{CommandError, printed};
 use crate::command::flags::{Acl, Flags};
+use crate::command::head::{Head, Needs, Removes, Route, Undo, WriteEffect};
 use crate::command::keys::{KeyFlags, KeySpec};
 use crate::command::number::integer;
 use crate::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Run};
-use crate::command::syntax::Syntax;
 use crate::effect::event::Event;
 use crate::effect::log_form::ShardLog;
 use crate::resp::reply::ReplyWriter;
@@ -21,7 +22,12 @@ use crate::value::stream::group::{Deliveries, Group, Pending};
 use crate::value::stream::id::StreamId;
 
 pub(super) const XCLAIM: Command = Command {
-    name: "xclaim",
+    head: Head::write("xclaim", Needs::Stream(pieces::by_ids), Route::ByKey).effect(WriteEffect {
+        undo: Undo::InPlace,
+        removes: Removes::Nothing,
+        check: Some(|args, _| Claim::parse(args, UnixMillis::default()).map(drop)),
+        is_random: false,
+    }),
     arity: Arity::AtLeast(6),
     flags: Flags::WRITE.union(Flags::FAST),
     acl: Acl::STREAM,
@@ -276,7 +282,3 @@ impl Claim {
         }
     }
 }
-
-pub(super) const SYNTAX: Syntax = (&["xclaim"], |args, _| {
-    Claim::parse(args, UnixMillis::default()).map(drop)
-});

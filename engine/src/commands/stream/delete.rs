@@ -1,19 +1,25 @@
 //! XDEL: deletes entries by id.
 
 use super::id_argument::{check, id};
+use super::pieces;
 use crate::command::args::Args;
 use crate::command::error::CommandError;
 use crate::command::flags::{Acl, Flags};
+use crate::command::head::{Head, Needs, Removes, Route, Undo, WriteEffect};
 use crate::command::keys::{KeyFlags, KeySpec};
 use crate::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Run};
-use crate::command::syntax::Syntax;
 use crate::effect::event::Event;
 use crate::resp::reply::ReplyWriter;
 use crate::shard::context::ShardContext;
 use crate::value::stream::Stream;
 
 pub(super) const XDEL: Command = Command {
-    name: "xdel",
+    head: Head::write("xdel", Needs::Stream(pieces::deleted), Route::ByKey).effect(WriteEffect {
+        undo: Undo::InPlace,
+        removes: Removes::Nothing,
+        check: Some(|args, _| check(args.skip(2).iter())),
+        is_random: false,
+    }),
     arity: Arity::AtLeast(3),
     flags: Flags::WRITE.union(Flags::FAST),
     acl: Acl::STREAM,
@@ -59,5 +65,3 @@ fn xdel(
     reply.count(deleted);
     Ok(())
 }
-
-pub(super) const SYNTAX: Syntax = (&["xdel"], |args, _| check(args.skip(2).iter()));

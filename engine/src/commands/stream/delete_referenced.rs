@@ -2,13 +2,14 @@
 
 use super::delete::XDEL;
 use super::id_argument::{IDS, counted, id};
+use super::pieces;
 use super::propagation::log_ids;
 use super::references::{REFERENCES, References, acknowledge};
 use crate::command::args::Args;
 use crate::command::error::CommandError;
+use crate::command::head::{Head, Needs, Removes, Route, Undo, WriteEffect};
 use crate::command::keys::{KeyFlags, KeySpec};
 use crate::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Run};
-use crate::command::syntax::Syntax;
 use crate::effect::event::Event;
 use crate::resp::reply::ReplyWriter;
 use crate::shard::context::ShardContext;
@@ -26,7 +27,12 @@ const DELETED: i64 = 1;
 const SPARED: i64 = 2;
 
 pub(super) const XDELEX: Command = Command {
-    name: "xdelex",
+    head: Head::write("xdelex", Needs::Stream(pieces::deleted), Route::ByKey).effect(WriteEffect {
+        undo: Undo::InPlace,
+        removes: Removes::Anything,
+        check: Some(|args, _| parse(args, 2).map(drop)),
+        is_random: false,
+    }),
     arity: Arity::AtLeast(5),
     docs: Docs::new(
         "stream",
@@ -40,7 +46,14 @@ pub(super) const XDELEX: Command = Command {
 };
 
 pub(super) const XACKDEL: Command = Command {
-    name: "xackdel",
+    head: Head::write("xackdel", Needs::Stream(pieces::deleted), Route::ByKey).effect(
+        WriteEffect {
+            undo: Undo::InPlace,
+            removes: Removes::Anything,
+            check: Some(|args, _| parse(args, 3).map(drop)),
+            is_random: false,
+        },
+    ),
     arity: Arity::AtLeast(6),
     keys: &[KeySpec::at(
         1,
@@ -134,6 +147,3 @@ fn delete(
     }
     Ok(())
 }
-
-pub(super) const DELETE_SYNTAX: Syntax = (&["xdelex"], |args, _| parse(args, 2).map(drop));
-pub(super) const ACKNOWLEDGE_SYNTAX: Syntax = (&["xackdel"], |args, _| parse(args, 3).map(drop));

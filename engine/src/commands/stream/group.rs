@@ -1,14 +1,16 @@
 //! XGROUP: creates, changes and deletes consumer groups and their consumers.
 
 use super::id_argument::{id, id_or_edge};
+use super::pieces;
 use crate::command::args::Args;
 use crate::command::error::{CommandError, printed};
 use crate::command::flags::{Acl, Flags};
+use crate::command::head::{Head, Needs, Removes, Route, Undo, WriteEffect};
 use crate::command::help::{help, help_row};
 use crate::command::keys::{KeyFlags, KeySpec};
 use crate::command::number::integer;
 use crate::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Run};
-use crate::command::syntax::Syntax;
+use crate::command::traits::{Release, Requires};
 use crate::effect::event::Event;
 use crate::resp::reply::ReplyWriter;
 use crate::shard::context::ShardContext;
@@ -45,7 +47,7 @@ const ENTRIESREAD: Argument = Argument {
 };
 
 pub(super) const XGROUP: Command = Command {
-    name: "xgroup",
+    head: Head::server("xgroup", Route::Local),
     arity: Arity::AtLeast(2),
     flags: Flags::empty(),
     acl: Acl::empty(),
@@ -69,7 +71,14 @@ pub(super) const XGROUP: Command = Command {
 };
 
 const CREATE: Command = Command {
-    name: "create",
+    head: Head::write("create", Needs::Stream(pieces::none), Route::ByKey)
+        .effect(WriteEffect {
+            undo: Undo::Copy,
+            removes: Removes::Anything,
+            check: Some(|args, _| Options::parse(args, true).and(check_count(args, 8))),
+            is_random: false,
+        })
+        .requires(Requires::ForOptions(release_of_options)),
     arity: Arity::AtLeast(5),
     flags: Flags::WRITE.union(Flags::DENYOOM),
     acl: Acl::STREAM,
@@ -94,7 +103,14 @@ const CREATE: Command = Command {
 };
 
 const SETID: Command = Command {
-    name: "setid",
+    head: Head::write("setid", Needs::Stream(pieces::none), Route::ByKey)
+        .effect(WriteEffect {
+            undo: Undo::Copy,
+            removes: Removes::Anything,
+            check: Some(|args, _| Options::parse(args, false).and(check_count(args, 7))),
+            is_random: false,
+        })
+        .requires(Requires::ForOptions(release_of_options)),
     flags: Flags::WRITE,
     keys: &[KeySpec::at(2, KeyFlags::RW.union(KeyFlags::UPDATE))],
     docs: Docs::new(
@@ -110,7 +126,12 @@ const SETID: Command = Command {
 };
 
 const DESTROY: Command = Command {
-    name: "destroy",
+    head: Head::write("destroy", Needs::Stream(pieces::none), Route::ByKey).effect(WriteEffect {
+        undo: Undo::Copy,
+        removes: Removes::Anything,
+        check: None,
+        is_random: false,
+    }),
     arity: Arity::Exactly(4),
     flags: Flags::WRITE,
     keys: &[KeySpec::at(2, KeyFlags::RW.union(KeyFlags::DELETE))],
@@ -126,7 +147,14 @@ const DESTROY: Command = Command {
 };
 
 const CREATECONSUMER: Command = Command {
-    name: "createconsumer",
+    head: Head::write("createconsumer", Needs::Stream(pieces::none), Route::ByKey).effect(
+        WriteEffect {
+            undo: Undo::Copy,
+            removes: Removes::Anything,
+            check: None,
+            is_random: false,
+        },
+    ),
     arity: Arity::Exactly(5),
     docs: Docs::new(
         "stream",
@@ -140,7 +168,14 @@ const CREATECONSUMER: Command = Command {
 };
 
 const DELCONSUMER: Command = Command {
-    name: "delconsumer",
+    head: Head::write("delconsumer", Needs::Stream(pieces::none), Route::ByKey).effect(
+        WriteEffect {
+            undo: Undo::Copy,
+            removes: Removes::Anything,
+            check: None,
+            is_random: false,
+        },
+    ),
     arity: Arity::Exactly(5),
     flags: Flags::WRITE,
     keys: &[KeySpec::at(2, KeyFlags::RW.union(KeyFlags::DELETE))],
@@ -341,10 +376,8 @@ fn delete_consumer(
     Ok(())
 }
 
-pub(super) const CREATE_SYNTAX: Syntax = (&["xgroup|create"], |args, _| {
-    Options::parse(args, true).and(check_count(args, 8))
-});
-
-pub(super) const SETID_SYNTAX: Syntax = (&["xgroup|setid"], |args, _| {
-    Options::parse(args, false).and(check_count(args, 7))
-});
+fn release_of_options(args: &Args<'_>) -> Option<Release> {
+    (5..args.len())
+        .any(|at| args.is(at, "entriesread"))
+        .then_some(Release::Redis7_0)
+}

@@ -4,12 +4,13 @@ use std::borrow::Cow;
 
 use super::acknowledge::XACK;
 use super::id_argument::id;
+use super::pieces;
 use crate::command::args::Args;
 use crate::command::error::CommandError;
 use crate::command::flags::Flags;
+use crate::command::head::{Head, Needs, Removes, Route, Undo, WriteEffect};
 use crate::command::number::integer;
 use crate::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Run};
-use crate::command::syntax::Syntax;
 use crate::resp::reply::ReplyWriter;
 use crate::shard::context::ShardContext;
 use crate::shard::guard::Guard;
@@ -86,7 +87,12 @@ pub(super) fn record(
 }
 
 pub(super) const XCFGSET: Command = Command {
-    name: "xcfgset",
+    head: Head::write("xcfgset", Needs::Stream(pieces::none), Route::ByKey).effect(WriteEffect {
+        undo: Undo::InPlace,
+        removes: Removes::Anything,
+        check: Some(|args, _| parse_retention(args, Retention::default()).map(drop)),
+        is_random: false,
+    }),
     arity: Arity::AtLeast(2),
     docs: Docs::new(
         "stream",
@@ -165,7 +171,14 @@ fn xcfgset(
 }
 
 pub(super) const XIDMPRECORD: Command = Command {
-    name: "xidmprecord",
+    head: Head::write("xidmprecord", Needs::Stream(pieces::by_ids), Route::ByKey).effect(
+        WriteEffect {
+            undo: Undo::InPlace,
+            removes: Removes::Anything,
+            check: Some(|args, _| parse_record(args).map(drop)),
+            is_random: false,
+        },
+    ),
     arity: Arity::Exactly(5),
     flags: XACK.flags.union(Flags::DENYOOM),
     docs: Docs::new(
@@ -218,8 +231,3 @@ fn xidmprecord(
     reply.ok();
     Ok(())
 }
-
-pub(super) const CONFIGURE_SYNTAX: Syntax = (&["xcfgset"], |args, _| {
-    parse_retention(args, Retention::default()).map(drop)
-});
-pub(super) const RECORD_SYNTAX: Syntax = (&["xidmprecord"], |args, _| parse_record(args).map(drop));

@@ -4,9 +4,11 @@ use super::entry_reply::write_entry;
 use super::facts::{write_facts, write_progress};
 use super::group::no_group;
 use super::info_full::write_full;
+use super::pieces;
 use crate::command::args::Args;
 use crate::command::error::CommandError;
 use crate::command::flags::{Acl, Flags};
+use crate::command::head::{Head, Needs, Route};
 use crate::command::help::{help, help_row};
 use crate::command::keys::{KeyFlags, KeySpec};
 use crate::command::number::integer;
@@ -22,7 +24,7 @@ use crate::value::stream::node::Entry;
 const DEFAULT_COUNT: i64 = 10;
 
 pub(super) const XINFO: Command = Command {
-    name: "xinfo",
+    head: Head::server("xinfo", Route::Local),
     arity: Arity::AtLeast(2),
     flags: Flags::empty(),
     acl: Acl::empty(),
@@ -39,7 +41,7 @@ pub(super) const XINFO: Command = Command {
 };
 
 const STREAM: Command = Command {
-    name: "stream",
+    head: Head::read("stream", Needs::Stream(pieces::described), Route::ByKey),
     arity: Arity::AtLeast(3),
     flags: Flags::READONLY,
     acl: Acl::STREAM,
@@ -80,7 +82,7 @@ const FULL: Argument = Argument::new(
 .optional();
 
 const GROUPS: Command = Command {
-    name: "groups",
+    head: Head::read("groups", Needs::Stream(pieces::none), Route::ByKey),
     arity: Arity::Exactly(3),
     docs: Docs::new(
         "stream",
@@ -95,7 +97,7 @@ const GROUPS: Command = Command {
 };
 
 const CONSUMERS: Command = Command {
-    name: "consumers",
+    head: Head::read("consumers", Needs::Stream(pieces::none), Route::ByKey),
     arity: Arity::Exactly(4),
     tips: &["nondeterministic_output"],
     docs: Docs::new(

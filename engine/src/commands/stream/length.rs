@@ -3,13 +3,14 @@
 use crate::command::args::Args;
 use crate::command::error::CommandError;
 use crate::command::flags::{Acl, Flags};
+use crate::command::head::{Head, Needs, Route};
 use crate::command::keys::{KeyFlags, KeySpec};
 use crate::command::spec::{Argument, Arity, Command, Docs, Run};
 use crate::resp::reply::ReplyWriter;
 use crate::shard::context::ShardContext;
 
 pub(super) const XLEN: Command = Command {
-    name: "xlen",
+    head: Head::read("xlen", Needs::Outline, Route::ByKey),
     arity: Arity::Exactly(2),
     flags: Flags::READONLY.union(Flags::FAST),
     acl: Acl::STREAM,

@@ -24,22 +24,6 @@ mod read_options;
 mod references;
 mod release;
 mod set_id;
-pub(super) const SYNTAX: &[Syntax] = &[
-    add::SYNTAX,
-    trim::SYNTAX,
-    group::CREATE_SYNTAX,
-    group::SETID_SYNTAX,
-    set_id::SYNTAX,
-    claim::SYNTAX,
-    auto_claim::SYNTAX,
-    delete::SYNTAX,
-    acknowledge::SYNTAX,
-    delete_referenced::DELETE_SYNTAX,
-    delete_referenced::ACKNOWLEDGE_SYNTAX,
-    release::SYNTAX,
-    idempotence::CONFIGURE_SYNTAX,
-    idempotence::RECORD_SYNTAX,
-];
 
 #[cfg(test)]
 mod tests;
@@ -47,7 +31,6 @@ mod trim;
 mod trim_option;
 
 use crate::command::spec::Command;
-use crate::command::syntax::Syntax;
 
 pub(super) const FAMILY: &[&Command] = &[
     &add::XADD,

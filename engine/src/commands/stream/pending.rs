@@ -3,9 +3,11 @@
 use super::claim::no_group;
 use super::entry_reply::{write_array, write_id};
 use super::id_argument::{end, start};
+use super::pieces;
 use crate::command::args::Args;
 use crate::command::error::CommandError;
 use crate::command::flags::{Acl, Flags};
+use crate::command::head::{Head, Needs, Route};
 use crate::command::keys::{KeyFlags, KeySpec};
 use crate::command::number::integer;
 use crate::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Run};
@@ -18,7 +20,7 @@ use crate::value::stream::group::{Group, Pending};
 use crate::value::stream::id::StreamId;
 
 pub(super) const XPENDING: Command = Command {
-    name: "xpending",
+    head: Head::read("xpending", Needs::Stream(pieces::none), Route::ByKey),
     arity: Arity::AtLeast(3),
     flags: Flags::READONLY,
     acl: Acl::STREAM,

@@ -1,6 +1,4 @@
-//! The pieces of a stream that each command touches. By default these are all.
-
-use data::limits::Limits;
+//! The pieces of a stream that commands touch. Each row names one of these functions.
 
 use super::id_argument::{end, id, start};
 use super::read_options::{Position, ReadOptions, Reader};
@@ -8,69 +6,76 @@ use super::trim_option::{Options, Purpose};
 use super::{auto_claim, info, range};
 use crate::command::args::Args;
 use crate::command::error::CommandError;
+use crate::command::value_use::KeyUse;
 use crate::value::piece::Wants;
 use crate::value::stream::Stream;
 use crate::value::stream::id::StreamId;
 
-/// Names those of `stream`, whose key is the word `at`.
-pub(in crate::commands) fn want(
-    command: &str,
-    args: &Args<'_>,
-    at: usize,
-    stream: &Stream,
-    limits: &Limits,
-    wants: &mut Wants,
-) -> Result<(), CommandError> {
-    // A number or name that looks like an id costs a needless read at worst.
-    let ids = (2..args.len()).filter_map(|at| id(args.at(at)).ok());
-    match command {
-        "xlen" | "xack" | "xpending" | "xsetid" | "xcfgset" => {}
-        // Subcommands of XGROUP and XINFO.
-        "create" | "setid" | "destroy" | "createconsumer" | "delconsumer" | "groups"
-        | "consumers" => {}
-        "stream" => {
-            let count = info::full_count(args)?.unwrap_or(0);
-            stream.want_range(StreamId::MIN, StreamId::MAX, count, wants);
-        }
-        "xadd" => Options::parse(args, Purpose::Add, true)?.want_pieces(stream, limits, wants),
-        "xtrim" => Options::parse(args, Purpose::Trim, true)?.want_pieces(stream, limits, wants),
-        "xrange" => {
-            _ = stream.want_range(
-                start(args.at(2))?,
-                end(args.at(3))?,
-                range::count(args)?,
-                wants,
-            )
-        }
-        "xrevrange" => stream.want_range_back(
-            start(args.at(3))?,
-            end(args.at(2))?,
-            range::count(args)?,
-            wants,
-        ),
-        "xread" => {
-            let options = ReadOptions::parse(args, Reader::Anybody)?;
-            if options.keys().contains(&at)
-                && let Position::After(id) = options.position(args, at, Reader::Anybody)?
-            {
-                stream.want_after(id, options.most, wants);
-            }
-        }
-        "xreadgroup" => want_for_group(args, at, stream, wants)?,
-        "xdel" | "xdelex" | "xackdel" => ids.for_each(|id| stream.want_deletion(id, wants)),
-        "xclaim" | "xnack" | "xidmprecord" => ids.for_each(|id| stream.want_entry(id, wants)),
-        "xautoclaim" => auto_claim::want_pieces(args, stream, wants)?,
-        _ => _ = stream.want_range(StreamId::MIN, StreamId::MAX, usize::MAX, wants),
+type Done = Result<(), CommandError>;
+
+pub(super) fn none(_: &Stream, _: &KeyUse<'_>, _: &mut Wants) -> Done {
+    Ok(())
+}
+
+pub(in crate::commands) fn all(stream: &Stream, _: &KeyUse<'_>, wants: &mut Wants) -> Done {
+    stream.want_range(StreamId::MIN, StreamId::MAX, usize::MAX, wants);
+    Ok(())
+}
+
+pub(super) fn described(stream: &Stream, key: &KeyUse<'_>, wants: &mut Wants) -> Done {
+    let count = info::full_count(key.args)?.unwrap_or(0);
+    stream.want_range(StreamId::MIN, StreamId::MAX, count, wants);
+    Ok(())
+}
+
+pub(super) fn trimmed_by_add(stream: &Stream, key: &KeyUse<'_>, wants: &mut Wants) -> Done {
+    Options::parse(key.args, Purpose::Add, true)?.want_pieces(stream, key.limits, wants);
+    Ok(())
+}
+
+pub(super) fn trimmed(stream: &Stream, key: &KeyUse<'_>, wants: &mut Wants) -> Done {
+    Options::parse(key.args, Purpose::Trim, true)?.want_pieces(stream, key.limits, wants);
+    Ok(())
+}
+
+pub(super) fn in_range(stream: &Stream, key: &KeyUse<'_>, wants: &mut Wants) -> Done {
+    let (first, last) = (start(key.args.at(2))?, end(key.args.at(3))?);
+    stream.want_range(first, last, range::count(key.args)?, wants);
+    Ok(())
+}
+
+pub(super) fn in_reverse_range(stream: &Stream, key: &KeyUse<'_>, wants: &mut Wants) -> Done {
+    let (first, last) = (start(key.args.at(3))?, end(key.args.at(2))?);
+    stream.want_range_back(first, last, range::count(key.args)?, wants);
+    Ok(())
+}
+
+pub(super) fn deleted(stream: &Stream, key: &KeyUse<'_>, wants: &mut Wants) -> Done {
+    ids(key.args).for_each(|id| stream.want_deletion(id, wants));
+    Ok(())
+}
+
+pub(super) fn by_ids(stream: &Stream, key: &KeyUse<'_>, wants: &mut Wants) -> Done {
+    ids(key.args).for_each(|id| stream.want_entry(id, wants));
+    Ok(())
+}
+
+pub(super) fn claimed(stream: &Stream, key: &KeyUse<'_>, wants: &mut Wants) -> Done {
+    auto_claim::want_pieces(key.args, stream, wants)
+}
+
+pub(super) fn read(stream: &Stream, key: &KeyUse<'_>, wants: &mut Wants) -> Done {
+    let options = ReadOptions::parse(key.args, Reader::Anybody)?;
+    if options.keys().contains(&key.at)
+        && let Position::After(id) = options.position(key.args, key.at, Reader::Anybody)?
+    {
+        stream.want_after(id, options.most, wants);
     }
     Ok(())
 }
 
-fn want_for_group(
-    args: &Args<'_>,
-    at: usize,
-    stream: &Stream,
-    wants: &mut Wants,
-) -> Result<(), CommandError> {
+pub(super) fn read_by_group(stream: &Stream, key: &KeyUse<'_>, wants: &mut Wants) -> Done {
+    let KeyUse { args, at, .. } = *key;
     let options = ReadOptions::parse(args, Reader::Member)?;
     let Some(group) = stream
         .group(options.group)
@@ -99,4 +104,9 @@ fn want_for_group(
     }
     stream.want_after(group.last_delivered, most, wants);
     Ok(())
+}
+
+/// A number or name that looks like an id costs a needless read at worst.
+fn ids(args: &Args<'_>) -> impl Iterator<Item = StreamId> {
+    (2..args.len()).filter_map(|at| id(args.at(at)).ok())
 }

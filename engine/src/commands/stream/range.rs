@@ -2,10 +2,12 @@
 
 use super::entry_reply::write_entries;
 use super::id_argument::{end, start};
+use super::pieces;
 use super::read_options::COUNT;
 use crate::command::args::Args;
 use crate::command::error::CommandError;
 use crate::command::flags::{Acl, Flags};
+use crate::command::head::{Head, Needs, Route};
 use crate::command::keys::{KeyFlags, KeySpec};
 use crate::command::number::integer;
 use crate::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Run};
@@ -19,7 +21,7 @@ const OPEN_INTERVALS: &[(&str, &str)] =
     &[("6.2.0", "`(` before an id excludes it from the range.")];
 
 pub(super) const XRANGE: Command = Command {
-    name: "xrange",
+    head: Head::read("xrange", Needs::Stream(pieces::in_range), Route::ByKey),
     arity: Arity::AtLeast(4),
     flags: Flags::READONLY,
     acl: Acl::STREAM,
@@ -38,7 +40,11 @@ pub(super) const XRANGE: Command = Command {
 };
 
 pub(super) const XREVRANGE: Command = Command {
-    name: "xrevrange",
+    head: Head::read(
+        "xrevrange",
+        Needs::Stream(pieces::in_reverse_range),
+        Route::ByKey,
+    ),
     docs: Docs::new(
         "stream",
         "5.0.0",

@@ -1,13 +1,16 @@
 //! XREAD: returns the entries after given ids, or waits for new ones.
 
 use super::entry_reply::write_entries;
+use super::pieces;
 use super::read_options::{BLOCK, COUNT, Position, ReadOptions, Reader, STREAMS, streams_behind};
 use crate::command::args::{Args, OwnedArgs};
 use crate::command::error::CommandError;
 use crate::command::flags::{Acl, Flags};
+use crate::command::head::{Head, Needs, Route};
 use crate::command::payload::Payload;
 use crate::command::spec::{Arity, Command, Docs, Run, Steps};
 use crate::command::timeout::Timeout;
+use crate::command::traits::Traits;
 use crate::command::waits::{BlockingKind, Waits};
 use crate::resp::reply::{Protocol, ReplyWriter};
 use crate::shard::context::ShardContext;
@@ -17,7 +20,7 @@ use crate::value::stream::Stream;
 use crate::value::stream::id::StreamId;
 
 pub(super) const XREAD: Command = Command {
-    name: "xread",
+    head: Head::read("xread", Needs::Stream(pieces::read), Route::ByKey).with(Traits::BLOCK_OPTION),
     arity: Arity::AtLeast(4),
     flags: Flags::READONLY
         .union(Flags::BLOCKING)

@@ -5,15 +5,18 @@
 
 use super::claim::{Outcome, settle};
 use super::entry_reply::{write_array, write_claimed, write_entry, write_id};
+use super::pieces;
 use super::propagation::GroupName;
 use super::read::{write_head, write_streams};
 use super::read_options::{BLOCK, COUNT, Position, ReadOptions, Reader, STREAMS, streams_behind};
 use crate::command::args::Args;
 use crate::command::error::{CommandError, printed};
 use crate::command::flags::{Acl, Flags};
+use crate::command::head::{Head, Needs, Removes, Route, Undo, WriteEffect};
 use crate::command::payload::Payload;
 use crate::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Run, Steps};
 use crate::command::timeout::Timeout;
+use crate::command::traits::Traits;
 use crate::command::waits::{BlockingKind, Waits, same_words};
 use crate::effect::log_form::ShardLog;
 use crate::resp::reply::ReplyWriter;
@@ -27,7 +30,18 @@ use crate::value::stream::id::StreamId;
 use crate::value::stream::node::Entry;
 
 pub(super) const XREADGROUP: Command = Command {
-    name: "xreadgroup",
+    head: Head::write(
+        "xreadgroup",
+        Needs::Stream(pieces::read_by_group),
+        Route::ByKey,
+    )
+    .effect(WriteEffect {
+        undo: Undo::InPlace,
+        removes: Removes::Nothing,
+        check: None,
+        is_random: false,
+    })
+    .with(Traits::BLOCK_OPTION),
     arity: Arity::AtLeast(7),
     flags: Flags::WRITE
         .union(Flags::BLOCKING)

@@ -3,11 +3,12 @@
 use super::acknowledge::XACK;
 use super::claim::{Outcome, no_group, settle};
 use super::id_argument::{IDS, counted, id};
+use super::pieces;
 use crate::command::args::Args;
 use crate::command::error::{CommandError, printed};
+use crate::command::head::{Head, Needs, Removes, Route, Undo, WriteEffect};
 use crate::command::number::integer;
 use crate::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Run};
-use crate::command::syntax::Syntax;
 use crate::resp::reply::ReplyWriter;
 use crate::shard::context::ShardContext;
 use crate::value::stream::Stream;
@@ -22,7 +23,12 @@ const NEGATIVE_COUNT: CommandError =
     CommandError::new("ERR Invalid RETRYCOUNT value, must be >= 0");
 
 pub(super) const XNACK: Command = Command {
-    name: "xnack",
+    head: Head::write("xnack", Needs::Stream(pieces::by_ids), Route::ByKey).effect(WriteEffect {
+        undo: Undo::InPlace,
+        removes: Removes::Anything,
+        check: Some(|args, _| Release::parse(args).map(drop)),
+        is_random: false,
+    }),
     arity: Arity::AtLeast(7),
     docs: Docs::new(
         "stream",
@@ -142,5 +148,3 @@ fn xnack(
     reply.count(outcome.changes);
     Ok(())
 }
-
-pub(super) const SYNTAX: Syntax = (&["xnack"], |args, _| Release::parse(args).map(drop));

@@ -1,13 +1,15 @@
 //! XSETID: sets the last id of a stream, the number of entries ever added, and the highest deleted id.
 
 use super::id_argument::id;
+use super::pieces;
 use crate::command::args::Args;
 use crate::command::error::CommandError;
 use crate::command::flags::{Acl, Flags};
+use crate::command::head::{Head, Needs, Removes, Route, Undo, WriteEffect};
 use crate::command::keys::{KeyFlags, KeySpec};
 use crate::command::number::integer;
 use crate::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Run};
-use crate::command::syntax::Syntax;
+use crate::command::traits::{Release, Requires};
 use crate::effect::event::Event;
 use crate::resp::reply::ReplyWriter;
 use crate::shard::context::ShardContext;
@@ -29,7 +31,14 @@ const BELOW_LENGTH: CommandError = CommandError::new(
 );
 
 pub(super) const XSETID: Command = Command {
-    name: "xsetid",
+    head: Head::write("xsetid", Needs::Stream(pieces::none), Route::ByKey)
+        .effect(WriteEffect {
+            undo: Undo::InPlace,
+            removes: Removes::Anything,
+            check: Some(|args, _| options(args, id(args.at(2))?).map(drop)),
+            is_random: false,
+        })
+        .requires(Requires::ForOptions(release_of_options)),
     arity: Arity::AtLeast(3),
     flags: Flags::WRITE.union(Flags::DENYOOM).union(Flags::FAST),
     acl: Acl::STREAM,
@@ -114,6 +123,6 @@ fn options(
     Ok((added, max_deleted))
 }
 
-pub(super) const SYNTAX: Syntax = (&["xsetid"], |args, _| {
-    options(args, id(args.at(2))?).map(drop)
-});
+fn release_of_options(args: &Args<'_>) -> Option<Release> {
+    (args.len() > 3).then_some(Release::Redis7_0)
+}

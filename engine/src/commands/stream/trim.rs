@@ -1,20 +1,29 @@
 //! XTRIM: deletes the oldest entries.
 
+use super::pieces;
 use super::references::REFERENCES;
-use super::trim_option::{Options, Purpose, TRIM, log_exact};
+use super::trim_option::{Options, Purpose, TRIM, log_exact, release_of_options};
 use crate::command::args::Args;
 use crate::command::error::CommandError;
 use crate::command::flags::{Acl, Flags};
+use crate::command::head::{Head, Needs, Removes, Route, Undo, WriteEffect};
 use crate::command::keys::{KeyFlags, KeySpec};
 use crate::command::spec::{Argument, Arity, Command, Docs, Run};
-use crate::command::syntax::Syntax;
+use crate::command::traits::Requires;
 use crate::effect::event::Event;
 use crate::resp::reply::ReplyWriter;
 use crate::shard::context::ShardContext;
 use crate::value::stream::Stream;
 
 pub(super) const XTRIM: Command = Command {
-    name: "xtrim",
+    head: Head::write("xtrim", Needs::Stream(pieces::trimmed), Route::ByKey)
+        .effect(WriteEffect {
+            undo: Undo::InPlace,
+            removes: Removes::Nothing,
+            check: Some(|args, _| Options::parse(args, Purpose::Trim, true).map(drop)),
+            is_random: false,
+        })
+        .requires(Requires::ForOptions(release_of_options)),
     arity: Arity::AtLeast(4),
     flags: Flags::WRITE,
     acl: Acl::STREAM,
@@ -60,7 +69,3 @@ fn xtrim(
     reply.count(trimmed as usize);
     Ok(())
 }
-
-pub(super) const SYNTAX: Syntax = (&["xtrim"], |args, _| {
-    Options::parse(args, Purpose::Trim, true).map(drop)
-});

@@ -8,6 +8,7 @@ use crate::command::args::Args;
 use crate::command::error::CommandError;
 use crate::command::number::integer;
 use crate::command::spec::{Argument, ArgumentKind};
+use crate::command::traits::Release;
 use crate::effect::log_form::ShardLog;
 use crate::shard::guard::Guard;
 use crate::value::collection::Collection;
@@ -322,4 +323,22 @@ pub(super) fn log_exact(
         }
     }
     log.instead(&words);
+}
+
+/// Reads only up to the entry's id, as a field may have the name of an option.
+pub(super) fn release_of_options(args: &Args<'_>) -> Option<Release> {
+    let is_any = |at, words: &[&str]| words.iter().any(|word| args.is(at, word));
+    let (mut at, mut need) = (2, None);
+    loop {
+        if is_any(at, &["idmp", "idmpauto"]) {
+            return Some(Release::Redis8_6);
+        } else if is_any(at, &["keepref", "delref", "acked"]) {
+            need = Some(Release::Redis8_2);
+        } else if is_any(at, &["maxlen", "minid", "limit"]) {
+            at += 1 + usize::from(is_any(at + 1, &["=", "~"]));
+        } else if !args.is(at, "nomkstream") {
+            return need;
+        }
+        at += 1;
+    }
 }

@@ -7,9 +7,9 @@ use super::increment::INCR;
 use super::set::log_plain;
 use crate::command::args::Args;
 use crate::command::error::CommandError;
+use crate::command::head::{Head, Needs, Removes, Route, Undo, WriteEffect};
 use crate::command::long_double::LongDouble;
 use crate::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Run};
-use crate::command::syntax::Syntax;
 use crate::commands::generic::expiration::EXPIRES_OR_PERSISTS;
 use crate::effect::event::Event;
 use crate::resp::reply::ReplyWriter;
@@ -24,7 +24,12 @@ const INFINITE_VALUE: CommandError = CommandError::new("ERR value cannot be Infi
 const OVERFLOW: CommandError = CommandError::new("ERR applied increment would overflow");
 
 pub(super) const INCREX: Command = Command {
-    name: "increx",
+    head: Head::write("increx", Needs::Value, Route::ByKey).effect(WriteEffect {
+        undo: Undo::Copy,
+        removes: Removes::Anything,
+        check: Some(|args, _| Options::parse(args).map(drop)),
+        is_random: false,
+    }),
     arity: Arity::AtLeast(2),
     docs: Docs::new(
         "string",
@@ -275,5 +280,3 @@ impl<'a> Options<'a> {
         }
     }
 }
-
-pub(super) const SYNTAX: Syntax = (&["increx"], |args, _| Options::parse(args).map(drop));

@@ -3,6 +3,7 @@
 use crate::command::args::Args;
 use crate::command::error::CommandError;
 use crate::command::flags::{Acl, Flags};
+use crate::command::head::{Head, Needs, Route};
 use crate::command::keys::{KeyFlags, KeySpec};
 use crate::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Run};
 use crate::value::string::StringRef;
@@ -20,7 +21,7 @@ const DIGITS: usize = 16;
 const NO_DIGEST: CommandError = CommandError::new("ERR must be exactly 16 hexadecimal characters");
 
 pub(super) const DIGEST: Command = Command {
-    name: "digest",
+    head: Head::read("digest", Needs::Value, Route::ByKey),
     arity: Arity::Exactly(2),
     flags: Flags::READONLY.union(Flags::FAST),
     acl: Acl::STRING,

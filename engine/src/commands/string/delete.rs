@@ -4,9 +4,10 @@ use super::comparison::{Comparison, IFDEQ, IFDNE, IFEQ, IFNE};
 use crate::command::args::Args;
 use crate::command::error::CommandError;
 use crate::command::flags::{Acl, Flags};
+use crate::command::head::{Head, Needs, Removes, Route, Undo, WriteEffect};
 use crate::command::keys::{KeyFlags, KeySpec};
 use crate::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Run};
-use crate::command::syntax::Syntax;
+use crate::command::syntax::Check;
 use crate::effect::event::Event;
 use crate::resp::reply::ReplyWriter;
 use crate::shard::context::ShardContext;
@@ -17,7 +18,14 @@ const NO_CONDITION: CommandError =
     CommandError::new("ERR Invalid condition. Use IFEQ, IFNE, IFDEQ, or IFDNE");
 
 pub(super) const DELEX: Command = Command {
-    name: "delex",
+    head: Head::write("delex", Needs::Value, Route::ByKey)
+        .effect(WriteEffect {
+            undo: Undo::Deletion,
+            removes: Removes::Anything,
+            check: Some(CHECK),
+            is_random: false,
+        })
+        .find_keys(find_keys),
     arity: Arity::AtLeast(2),
     flags: Flags::WRITE.union(Flags::FAST),
     acl: Acl::STRING,
@@ -47,7 +55,12 @@ pub(super) const DELEX: Command = Command {
 };
 
 pub(super) const DELIFEQ: Command = Command {
-    name: "delifeq",
+    head: Head::write("delifeq", Needs::Value, Route::ByKey).effect(WriteEffect {
+        undo: Undo::Deletion,
+        removes: Removes::Anything,
+        check: None,
+        is_random: false,
+    }),
     arity: Arity::Exactly(3),
     keys: &[KeySpec::at(1, KeyFlags::RM.union(KeyFlags::DELETE))],
     docs: Docs::new(
@@ -112,7 +125,15 @@ pub(super) fn delete(context: &mut ShardContext<'_>, key: &[u8]) -> bool {
     existed
 }
 
-pub(super) const SYNTAX: Syntax = (&["delex"], |args, _| match has_condition(args)? {
+const CHECK: Check = |args, _| match has_condition(args)? {
     true => Comparison::at(args, 2).map(drop).ok_or(NO_CONDITION),
     false => Ok(()),
-});
+};
+
+fn find_keys(args: &Args<'_>) -> Option<Vec<(usize, KeyFlags)>> {
+    let access = match args.len() {
+        2 => KeyFlags::RM,
+        _ => KeyFlags::RW,
+    };
+    Some(vec![(1, access | KeyFlags::DELETE)])
+}

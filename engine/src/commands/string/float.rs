@@ -3,6 +3,7 @@
 use crate::command::args::Args;
 use crate::command::error::CommandError;
 use crate::command::flags::{Acl, Flags};
+use crate::command::head::{Head, Needs, Removes, Route, Undo, WriteEffect};
 use crate::command::keys::{KeyFlags, KeySpec};
 use crate::command::long_double::LongDouble;
 use crate::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Run};
@@ -12,7 +13,12 @@ use crate::shard::context::{ShardContext, Ttl};
 use crate::value::NewValue;
 
 pub(super) const INCRBYFLOAT: Command = Command {
-    name: "incrbyfloat",
+    head: Head::write("incrbyfloat", Needs::Value, Route::ByKey).effect(WriteEffect {
+        undo: Undo::Copy,
+        removes: Removes::Nothing,
+        check: None,
+        is_random: false,
+    }),
     arity: Arity::Exactly(3),
     flags: Flags::WRITE.union(Flags::DENYOOM).union(Flags::FAST),
     acl: Acl::STRING,

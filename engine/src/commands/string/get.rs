@@ -4,6 +4,7 @@ use super::stored::reply_with_key;
 use crate::command::args::Args;
 use crate::command::error::CommandError;
 use crate::command::flags::{Acl, Flags};
+use crate::command::head::{Head, Needs, Removes, Route, Undo, WriteEffect};
 use crate::command::keys::{KeyFlags, KeySpec};
 use crate::command::spec::{Argument, Arity, Command, Docs, Run};
 use crate::effect::event::Event;
@@ -11,7 +12,7 @@ use crate::resp::reply::ReplyWriter;
 use crate::shard::context::ShardContext;
 
 pub(super) const GET: Command = Command {
-    name: "get",
+    head: Head::read("get", Needs::Value, Route::ByKey),
     arity: Arity::Exactly(2),
     flags: Flags::READONLY.union(Flags::FAST),
     acl: Acl::STRING,
@@ -34,7 +35,7 @@ fn get(
 }
 
 pub(super) const STRLEN: Command = Command {
-    name: "strlen",
+    head: Head::read("strlen", Needs::Outline, Route::ByKey),
     arity: Arity::Exactly(2),
     flags: Flags::READONLY.union(Flags::FAST),
     acl: Acl::STRING,
@@ -61,7 +62,12 @@ fn strlen(
 }
 
 pub(super) const GETDEL: Command = Command {
-    name: "getdel",
+    head: Head::write("getdel", Needs::Value, Route::ByKey).effect(WriteEffect {
+        undo: Undo::Deletion,
+        removes: Removes::Anything,
+        check: None,
+        is_random: false,
+    }),
     arity: Arity::Exactly(2),
     flags: Flags::WRITE.union(Flags::FAST),
     acl: Acl::STRING,

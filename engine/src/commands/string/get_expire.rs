@@ -5,9 +5,9 @@ use super::stored::reply_with_key;
 use crate::command::args::Args;
 use crate::command::error::CommandError;
 use crate::command::flags::{Acl, Flags};
+use crate::command::head::{Head, Needs, Removes, Route, Undo, WriteEffect};
 use crate::command::keys::{KeyFlags, KeySpec};
 use crate::command::spec::{Argument, Arity, Command, Docs, Run};
-use crate::command::syntax::Syntax;
 use crate::commands::generic::expiration::EXPIRES_OR_PERSISTS;
 use crate::effect::event::Event;
 use crate::effect::log_form::deletion;
@@ -16,7 +16,12 @@ use crate::shard::context::ShardContext;
 use crate::time::UnixMillis;
 
 pub(super) const GETEX: Command = Command {
-    name: "getex",
+    head: Head::write("getex", Needs::Value, Route::ByKey).effect(WriteEffect {
+        undo: Undo::InPlace,
+        removes: Removes::Anything,
+        check: Some(|args, _| parse(args).map(drop)),
+        is_random: false,
+    }),
     arity: Arity::AtLeast(2),
     flags: Flags::WRITE.union(Flags::FAST),
     acl: Acl::STRING,
@@ -101,5 +106,3 @@ fn persist(context: &mut ShardContext<'_>, key: &[u8]) {
         context.log().instead(&[b"PERSIST", key]);
     }
 }
-
-pub(super) const SYNTAX: Syntax = (&["getex"], |args, _| parse(args).map(drop));

@@ -3,6 +3,7 @@
 use crate::command::args::Args;
 use crate::command::error::CommandError;
 use crate::command::flags::{Acl, Flags};
+use crate::command::head::{Head, Needs, Removes, Route, Undo, WriteEffect};
 use crate::command::keys::{KeyFlags, KeySpec};
 use crate::command::number::integer;
 use crate::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Handler, Run};
@@ -16,9 +17,16 @@ const KEYS: &[KeySpec] = &[KeySpec::at(
     KeyFlags::RW.union(KeyFlags::ACCESS).union(KeyFlags::UPDATE),
 )];
 
-const fn counter(name: &'static str, arity: usize, docs: Docs, handler: Handler) -> Command {
+const EFFECT: WriteEffect = WriteEffect {
+    undo: Undo::InPlace,
+    removes: Removes::Nothing,
+    check: None,
+    is_random: false,
+};
+
+const fn counter(head: Head, arity: usize, docs: Docs, handler: Handler) -> Command {
     Command {
-        name,
+        head,
         arity: Arity::Exactly(arity),
         flags: Flags::WRITE.union(Flags::DENYOOM).union(Flags::FAST),
         acl: Acl::STRING,
@@ -31,7 +39,7 @@ const fn counter(name: &'static str, arity: usize, docs: Docs, handler: Handler)
 }
 
 pub(super) const INCR: Command = counter(
-    "incr",
+    Head::write("incr", Needs::Value, Route::ByKey).effect(EFFECT),
     2,
     Docs::new(
         "string",
@@ -44,7 +52,7 @@ pub(super) const INCR: Command = counter(
 );
 
 pub(super) const DECR: Command = counter(
-    "decr",
+    Head::write("decr", Needs::Value, Route::ByKey).effect(EFFECT),
     2,
     Docs::new(
         "string",
@@ -57,7 +65,7 @@ pub(super) const DECR: Command = counter(
 );
 
 pub(super) const INCRBY: Command = counter(
-    "incrby",
+    Head::write("incrby", Needs::Value, Route::ByKey).effect(EFFECT),
     3,
     Docs::new(
         "string",
@@ -73,7 +81,7 @@ pub(super) const INCRBY: Command = counter(
 );
 
 pub(super) const DECRBY: Command = counter(
-    "decrby",
+    Head::write("decrby", Needs::Value, Route::ByKey).effect(EFFECT),
     3,
     Docs::new(
         "string",

@@ -3,6 +3,7 @@
 use crate::command::args::Args;
 use crate::command::error::CommandError;
 use crate::command::flags::{Acl, Flags};
+use crate::command::head::{Head, Needs, Route};
 use crate::command::keys::{KeyFlags, KeySpec};
 use crate::command::number::integer;
 use crate::command::payload::Payload;
@@ -11,7 +12,7 @@ use crate::resp::reply::ReplyWriter;
 use crate::shard::context::ShardContext;
 
 pub(super) const LCS: Command = Command {
-    name: "lcs",
+    head: Head::read("lcs", Needs::Value, Route::ByKey),
     arity: Arity::AtLeast(3),
     flags: Flags::READONLY,
     acl: Acl::STRING,

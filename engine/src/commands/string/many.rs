@@ -5,12 +5,13 @@ use super::stored::{from_argument, reply_string};
 use crate::command::args::Args;
 use crate::command::error::CommandError;
 use crate::command::flags::{Acl, Flags};
+use crate::command::head::{Head, Needs, Removes, Route, Undo, WriteEffect};
 use crate::command::keys::{KeyFlags, KeySpec};
 use crate::command::payload::Payload;
 use crate::command::spec::{
     Argument, ArgumentKind, Arity, Command, Docs, Join, Run, Steps, anything,
 };
-use crate::command::syntax::Syntax;
+use crate::command::syntax::Check;
 use crate::effect::event::Event;
 use crate::resp::reply::ReplyWriter;
 use crate::shard::context::{ShardContext, Ttl};
@@ -18,8 +19,15 @@ use crate::shard::parcel::Parcel;
 use crate::value::string::StringValue;
 use crate::value::{NewValue, Value};
 
+const EFFECT: WriteEffect = WriteEffect {
+    undo: Undo::Copy,
+    removes: Removes::Anything,
+    check: Some(CHECK),
+    is_random: false,
+};
+
 pub(super) const MGET: Command = Command {
-    name: "mget",
+    head: Head::read("mget", Needs::Value, Route::ByKey),
     arity: Arity::AtLeast(2),
     flags: Flags::READONLY.union(Flags::FAST),
     acl: Acl::STRING,
@@ -70,7 +78,7 @@ pub(super) const PAIRS: Argument = Argument::new(
 .multiple();
 
 pub(super) const MSET: Command = Command {
-    name: "mset",
+    head: Head::write("mset", Needs::Outline, Route::ByKey).effect(EFFECT),
     arity: Arity::AtLeast(3),
     flags: Flags::WRITE.union(Flags::DENYOOM),
     acl: Acl::STRING,
@@ -127,7 +135,7 @@ fn mset(
 }
 
 pub(super) const MSETNX: Command = Command {
-    name: "msetnx",
+    head: Head::write("msetnx", Needs::Outline, Route::ByKey).effect(EFFECT),
     arity: Arity::AtLeast(3),
     flags: Flags::WRITE.union(Flags::DENYOOM),
     acl: Acl::STRING,
@@ -199,4 +207,4 @@ fn fill(context: &mut ShardContext<'_>, args: &Args<'_>, key: usize, payload: Pa
     }
 }
 
-pub(super) const SYNTAX: Syntax = (&["mset", "msetnx"], |args, _| mset_pairs(args));
+const CHECK: Check = |args, _| mset_pairs(args);

@@ -8,10 +8,10 @@ use super::stored::from_argument;
 use crate::command::args::Args;
 use crate::command::error::CommandError;
 use crate::command::flags::Flags;
+use crate::command::head::{Head, Needs, Removes, Route, Undo, WriteEffect};
 use crate::command::keys::{Find, KeyFlags, KeySpec};
 use crate::command::payload::Payload;
 use crate::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Run, Steps};
-use crate::command::syntax::Syntax;
 use crate::commands::generic::expiration::EXPIRES_OR_KEEPS;
 use crate::resp::reply::ReplyWriter;
 use crate::shard::context::{ShardContext, Ttl};
@@ -21,7 +21,12 @@ const INVALID_COUNT: CommandError = CommandError::new("ERR invalid numkeys value
 const TOO_FEW_PAIRS: CommandError = CommandError::new("ERR wrong number of key-value pairs");
 
 pub(super) const MSETEX: Command = Command {
-    name: "msetex",
+    head: Head::write("msetex", Needs::Outline, Route::ByKey).effect(WriteEffect {
+        undo: Undo::Copy,
+        removes: Removes::Anything,
+        check: Some(|args, _| parse(args).map(drop)),
+        is_random: false,
+    }),
     arity: Arity::AtLeast(4),
     flags: MSET.flags.union(Flags::MOVABLE_KEYS),
     keys: &[KeySpec {
@@ -117,5 +122,3 @@ fn apply(context: &mut ShardContext<'_>, args: &Args<'_>, key: usize, payload: P
         log_plain(context, args.at(key), args.at(key + 1), ttl);
     }
 }
-
-pub(super) const SYNTAX: Syntax = (&["msetex"], |args, _| parse(args).map(drop));

@@ -18,7 +18,6 @@ mod set_options;
 pub(super) mod stored;
 
 use crate::command::spec::Command;
-use crate::command::syntax::Syntax;
 
 pub(super) const FAMILY: &[&Command] = &[
     &get::GET,
@@ -48,16 +47,6 @@ pub(super) const FAMILY: &[&Command] = &[
     &delete::DELIFEQ,
     &many_expiring::MSETEX,
     &bounded_increment::INCREX,
-];
-
-pub(super) const SYNTAX: &[Syntax] = &[
-    set::SYNTAX,
-    get_expire::SYNTAX,
-    many::SYNTAX,
-    range::SYNTAX,
-    delete::SYNTAX,
-    many_expiring::SYNTAX,
-    bounded_increment::SYNTAX,
 ];
 
 #[cfg(test)]

@@ -4,10 +4,11 @@ use super::append::check_length;
 use crate::command::args::Args;
 use crate::command::error::CommandError;
 use crate::command::flags::{Acl, Flags};
+use crate::command::head::{Head, Needs, Removes, Route, Undo, WriteEffect};
 use crate::command::keys::{KeyFlags, KeySpec};
 use crate::command::number::integer;
 use crate::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Run};
-use crate::command::syntax::Syntax;
+use crate::command::syntax::Check;
 use crate::commands::string::stored::raw;
 use crate::effect::event::Event;
 use crate::resp::reply::ReplyWriter;
@@ -15,7 +16,12 @@ use crate::shard::context::{ShardContext, Ttl};
 use std::ops::Range;
 
 pub(super) const SETRANGE: Command = Command {
-    name: "setrange",
+    head: Head::write("setrange", Needs::Value, Route::ByKey).effect(WriteEffect {
+        undo: Undo::InPlace,
+        removes: Removes::Nothing,
+        check: Some(CHECK),
+        is_random: false,
+    }),
     arity: Arity::Exactly(4),
     flags: Flags::WRITE.union(Flags::DENYOOM),
     acl: Acl::STRING,
@@ -81,7 +87,7 @@ fn overwrite(bytes: &mut Vec<u8>, offset: usize, patch: &[u8]) {
 }
 
 pub(super) const GETRANGE: Command = Command {
-    name: "getrange",
+    head: Head::read("getrange", Needs::Value, Route::ByKey),
     arity: Arity::Exactly(4),
     flags: Flags::READONLY,
     acl: Acl::STRING,
@@ -99,7 +105,7 @@ pub(super) const GETRANGE: Command = Command {
 };
 
 pub(super) const SUBSTR: Command = Command {
-    name: "substr",
+    head: Head::read("substr", Needs::Value, Route::ByKey),
     docs: Docs::new(
         "string",
         "1.0.0",
@@ -147,7 +153,7 @@ fn clip(start: i64, end: i64, len: usize) -> Range<usize> {
     }
 }
 
-pub(super) const SYNTAX: Syntax = (&["setrange"], |args, limits| match args.at(3).len() {
+const CHECK: Check = |args, limits| match args.at(3).len() {
     0 => Ok(()),
     len => check_length(limits, integer(args.at(2))? as u64, len as u64),
-});
+};

@@ -7,9 +7,10 @@ use super::stored::{from_argument, reply_with_key};
 use crate::command::args::Args;
 use crate::command::error::CommandError;
 use crate::command::flags::{Acl, Flags};
+use crate::command::head::{Head, Needs, Removes, Route, Undo, WriteEffect};
 use crate::command::keys::{KeyFlags, KeySpec};
 use crate::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Run};
-use crate::command::syntax::Syntax;
+use crate::command::traits::{Release, Requires};
 use crate::commands::generic::expiration::SET_EXPIRES_OR_KEEPS;
 use crate::effect::event::Event;
 use crate::resp::reply::ReplyWriter;
@@ -21,7 +22,15 @@ use crate::value::string::shared::SHARED_FROM;
 const VALUE: Argument = Argument::new("value", ArgumentKind::String);
 
 pub(super) const SET: Command = Command {
-    name: "set",
+    head: Head::write("set", Needs::ValueIf(reads_old_value), Route::ByKey)
+        .effect(WriteEffect {
+            undo: Undo::Copy,
+            removes: Removes::Anything,
+            check: Some(|args, _| SetOptions::parse(args, 3).map(drop)),
+            is_random: false,
+        })
+        .find_keys(find_keys)
+        .requires(Requires::ForOptions(release_of_options)),
     arity: Arity::AtLeast(3),
     flags: Flags::WRITE.union(Flags::DENYOOM),
     acl: Acl::STRING,
@@ -170,7 +179,12 @@ fn log_with_expiry(context: &mut ShardContext<'_>, key: &[u8], value: &[u8], at:
 }
 
 pub(super) const SETNX: Command = Command {
-    name: "setnx",
+    head: Head::write("setnx", Needs::Outline, Route::ByKey).effect(WriteEffect {
+        undo: Undo::Copy,
+        removes: Removes::Anything,
+        check: None,
+        is_random: false,
+    }),
     arity: Arity::Exactly(3),
     flags: Flags::WRITE.union(Flags::DENYOOM).union(Flags::FAST),
     acl: Acl::STRING,
@@ -202,7 +216,12 @@ fn setnx(
 }
 
 pub(super) const SETEX: Command = Command {
-    name: "setex",
+    head: Head::write("setex", Needs::Outline, Route::ByKey).effect(WriteEffect {
+        undo: Undo::Copy,
+        removes: Removes::Anything,
+        check: None,
+        is_random: false,
+    }),
     arity: Arity::Exactly(4),
     flags: Flags::WRITE.union(Flags::DENYOOM),
     acl: Acl::STRING,
@@ -227,7 +246,12 @@ pub(super) const SETEX: Command = Command {
 };
 
 pub(super) const PSETEX: Command = Command {
-    name: "psetex",
+    head: Head::write("psetex", Needs::Outline, Route::ByKey).effect(WriteEffect {
+        undo: Undo::Copy,
+        removes: Removes::Anything,
+        check: None,
+        is_random: false,
+    }),
     docs: Docs::new(
         "string",
         "2.6.0",
@@ -262,7 +286,12 @@ fn store_for(
 }
 
 pub(super) const GETSET: Command = Command {
-    name: "getset",
+    head: Head::write("getset", Needs::Value, Route::ByKey).effect(WriteEffect {
+        undo: Undo::Copy,
+        removes: Removes::Anything,
+        check: None,
+        is_random: false,
+    }),
     arity: Arity::Exactly(3),
     flags: Flags::WRITE.union(Flags::DENYOOM).union(Flags::FAST),
     acl: Acl::STRING,
@@ -295,4 +324,28 @@ fn getset(
     Ok(())
 }
 
-pub(super) const SYNTAX: Syntax = (&["set"], |args, _| SetOptions::parse(args, 3).map(drop));
+fn has_option(args: &Args<'_>, options: &[&str]) -> bool {
+    (3..args.len()).any(|at| options.iter().any(|option| args.is(at, option)))
+}
+
+fn reads_old_value(args: &Args<'_>) -> bool {
+    has_option(args, &["get", "ifeq", "ifne", "ifdeq", "ifdne"])
+}
+
+fn find_keys(args: &Args<'_>) -> Option<Vec<(usize, KeyFlags)>> {
+    let access = if has_option(args, &["get"]) {
+        KeyFlags::RW | KeyFlags::ACCESS
+    } else if reads_old_value(args) {
+        KeyFlags::RW
+    } else {
+        KeyFlags::OW
+    };
+    Some(vec![(1, access | KeyFlags::UPDATE)])
+}
+
+fn release_of_options(args: &Args<'_>) -> Option<Release> {
+    if has_option(args, &["ifne", "ifdeq", "ifdne"]) {
+        return Some(Release::Redis8_4);
+    }
+    has_option(args, &["ifeq"]).then_some(Release::Redis8_4OrValkey)
+}

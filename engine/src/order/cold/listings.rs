@@ -8,7 +8,7 @@ use super::{Map, keys_of};
 use crate::command::flags::Flags;
 use crate::command::spec::Reach;
 use crate::command::table::table;
-use crate::command::value_use::most_removed;
+use crate::command::value_use::Needs;
 use crate::keyspace::{DbIndex, Key};
 use crate::order::block::{Op, OpKind};
 use crate::order::participant::Participant;
@@ -24,12 +24,7 @@ impl Participant {
         if self.cold.stalls.is_empty() {
             return false;
         }
-        let is_listing = |command| {
-            matches!(
-                table().row(command).name,
-                "scan" | "keys" | "dbsize" | "randomkey"
-            )
-        };
+        let is_listing = |command| matches!(table().row(command).needs(), Needs::KeyNames);
         let mut removals = Removals::default();
         matches!(op.kind, OpKind::Run(command) if is_listing(command))
             && self.locks.holders().all(|holder| {
@@ -57,7 +52,9 @@ impl Participant {
             return matches!(op.kind, OpKind::Group(_));
         };
         let row = table().row(command);
-        let Some(most) = most_removed(row, args).filter(|_| row.run.reach(args) == Reach::Nowhere)
+        let Some(most) = row
+            .most_removed(args)
+            .filter(|_| row.run.reach(args) == Reach::Nowhere)
         else {
             return false;
         };

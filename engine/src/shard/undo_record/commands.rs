@@ -2,7 +2,7 @@
 
 use super::super::{DbIndex, Shard};
 use crate::command::args::Args;
-use crate::command::flags::Flags;
+use crate::command::head::Undo;
 use crate::command::keys::KeyFlags;
 use crate::command::spec::Command;
 use crate::keyspace::key::Key;
@@ -23,39 +23,6 @@ pub(crate) fn is_too_large(value: ValueRef<'_>) -> bool {
     }
 }
 
-/// The way in which a command changes its keys.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Change {
-    /// It saves what it changes while it runs.
-    InPlace,
-    /// It deletes keys, whose values move into the record.
-    Deletion,
-    /// Its keys have to be copied before.
-    Any,
-}
-
-impl Change {
-    #[rustfmt::skip]
-    pub(super) fn of(row: &Command) -> Change {
-        match row.name {
-            "del" | "unlink" | "getdel" | "delex" | "delifeq" => Change::Deletion,
-            "expire" | "pexpire" | "expireat" | "pexpireat" | "persist" | "getex"
-            | "incr" | "decr" | "incrby" | "decrby" | "append" | "setrange" | "setbit" | "bitfield"
-            | "lpush" | "rpush" | "lpushx" | "rpushx" | "lpop" | "rpop" | "lmpop" | "blpop" | "brpop" | "blmpop"
-            | "lmove" | "rpoplpush" | "blmove" | "brpoplpush" | "ltrim" | "lrem" | "lset" | "linsert"
-            | "hset" | "hmset" | "hsetnx" | "hsetex" | "hdel" | "hgetdel" | "hgetex" | "hincrby" | "hincrbyfloat"
-            | "hexpire" | "hpexpire" | "hexpireat" | "hpexpireat" | "hpersist"
-            | "bf.reserve" | "bf.add" | "bf.madd" | "bf.insert"
-            | "sadd" | "srem" | "smove" | "spop"
-            | "zadd" | "zincrby" | "geoadd" | "zrem" | "zremrangebyrank" | "zremrangebyscore" | "zremrangebylex"
-            | "zpopmin" | "zpopmax" | "zmpop" | "bzpopmin" | "bzpopmax" | "bzmpop"
-            | "xdelex" | "xackdel" | "xnack" | "xcfgset" | "xidmprecord"
-            | "xadd" | "xtrim" | "xdel" | "xsetid" | "xack" | "xreadgroup" | "xclaim" | "xautoclaim" => Change::InPlace,
-            _ => Change::Any,
-        }
-    }
-}
-
 impl Shard {
     /// Prepares the record for a command: for all its keys, or for the one with the index `key` among the words. Returns
     /// false if the command can't be undone, or only by a large copy.
@@ -66,24 +33,23 @@ impl Shard {
         args: &Args<'_>,
         key: Option<usize>,
     ) -> bool {
-        if !row.flags.contains(Flags::WRITE) {
+        let Some(undo) = row.effect().map(|effect| effect.undo) else {
             return true;
-        }
-        if row.keys.is_empty() || self.undo.as_ref().is_some_and(|record| record.is_full()) {
+        };
+        if undo == Undo::Impossible || self.undo.as_ref().is_some_and(|record| record.is_full()) {
             return false;
         }
-        let change = Change::of(row);
-        if change == Change::InPlace || (change == Change::Deletion && !self.is_walking()) {
+        if undo == Undo::InPlace || (undo == Undo::Deletion && !self.is_walking()) {
             return true;
         }
         if let Some(at) = key {
-            return self.keep_key(change, db, args.at(at));
+            return self.keep_key(undo, db, args.at(at));
         }
         let mut is_kept = true;
         for spec in row.keys {
             if !spec.flags.contains(KeyFlags::RO) {
                 spec.each(args, &mut |at| {
-                    is_kept &= self.keep_key(change, db, args.at(at));
+                    is_kept &= self.keep_key(undo, db, args.at(at));
                 });
             }
         }
@@ -91,10 +57,10 @@ impl Shard {
     }
 
     /// Copies the entry of a key. Returns false if its value is too large.
-    fn keep_key(&mut self, change: Change, db: DbIndex, key: &[u8]) -> bool {
+    fn keep_key(&mut self, undo: Undo, db: DbIndex, key: &[u8]) -> bool {
         let key = Key::new(key, self.seed);
         // Moving a value away from a snapshot that saves it in pieces would make it save all of them at once.
-        let is_moved = change == Change::Deletion && !self.is_kept_for_walk(db, key);
+        let is_moved = undo == Undo::Deletion && !self.is_kept_for_walk(db, key);
         if is_moved || self.record_for(db, key).is_none() {
             return true;
         }

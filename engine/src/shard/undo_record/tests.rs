@@ -3,15 +3,16 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write;
 
-use super::commands::Change;
 use super::*;
-use crate::command::flags::Flags;
+use crate::command::head::Undo;
 use crate::commands::driver::{NOW, run, run_at, shard, table, words};
 use crate::random::Random;
 use crate::resp::reply::Protocol;
 use crate::shard::snapshot::tests::{Film, Image, digest, finish, image};
 use crate::value::Value;
 use crate::value::stream::Stream;
+
+mod claims;
 
 const DB: DbIndex = DbIndex(0);
 
@@ -52,7 +53,13 @@ const COMMANDS: &[&str] = &[
 ];
 
 fn command(random: &mut Random) -> String {
-    let pattern = COMMANDS[random.below(COMMANDS.len() as u64) as usize];
+    fill(
+        COMMANDS[random.below(COMMANDS.len() as u64) as usize],
+        random,
+    )
+}
+
+fn fill(pattern: &str, random: &mut Random) -> String {
     let mut below = |bound: u64| random.below(bound) as usize;
     let word = |word: &str| match word {
         "L" | "H" | "S" | "Z" | "X" | "T" if below(40) > 0 => format!("{word}{}", below(2)),
@@ -218,21 +225,6 @@ fn undone_commands_leave_the_former_state() {
     assert_eq!(kinds.len(), 16, "each kind of step is undone: {kinds:?}");
 }
 
-#[test]
-fn the_random_commands_include_all_that_save_their_own_changes() {
-    let tried = |name: &str| {
-        let mut names = COMMANDS.iter().filter_map(|line| line.split(' ').next());
-        names.any(|other| other.eq_ignore_ascii_case(name))
-    };
-    for row in crate::commands::families().filter(|row| Change::of(row) != Change::Any) {
-        assert!(
-            row.flags.contains(Flags::WRITE) && tried(row.name),
-            "{}",
-            row.name
-        );
-    }
-}
-
 /// A shard in which each key of [`COMMANDS`] holds a value that is too large to be copied.
 fn shard_with_large_values() -> Shard {
     let mut shard = shard();
@@ -262,16 +254,17 @@ fn changes_in_place_copy_no_large_value() {
     for _ in 0..2000 {
         let line = command(&mut random);
         let words = words(&line);
-        let change = Change::of(table().row(table().resolve(&words.as_args()).unwrap()));
+        let row = table().row(table().resolve(&words.as_args()).unwrap());
+        let is_copied = row.effect().is_none_or(|effect| effect.undo == Undo::Copy);
         shard.begin_recording(None);
         let is_kept = run_recorded(&mut shard, NOW, &line);
-        assert!(is_kept || change == Change::Any, "{line}");
+        assert!(is_kept || is_copied, "{line}");
         let record = shard.end_recording().unwrap();
         for step in &record.steps {
             let key = Key::new(&record.bytes[step.key.clone()], shard.seed());
             if let Former::Entry(Some(parcel)) = &step.former {
                 let is_moved = shard.database(DB).get(key).is_none()
-                    || (change == Change::Any && matches!(parcel.value, Value::String(_)));
+                    || (is_copied && matches!(parcel.value, Value::String(_)));
                 assert!(is_moved || !is_too_large(parcel.value.as_ref()), "{line}");
             }
         }

@@ -10,11 +10,11 @@ use engine::command::args::Args;
 use engine::command::keys::KeyFlags;
 use engine::command::spec::Run;
 use engine::command::table::table;
+use engine::command::traits::Traits;
 use persistence::aof::commands::{CommandReader, Next};
 use persistence::snapshot::commands::encode;
 
 use crate::commands::keys::found_at_all;
-use crate::log::recorded::by_original_name;
 
 /// Approximate memory for a stale key besides its name, in bytes.
 const STALE_KEY: usize = 48;
@@ -69,12 +69,15 @@ impl Tail {
         let id = table()
             .resolve(args)
             .ok()
-            .or_else(|| by_original_name(args));
+            .or_else(|| table().find_original(args));
         let row = table().row(id.ok_or("The log has an unknown command")?);
         let mut keys = match row.run {
             Run::Session(_) => return Ok(()),
             Run::EveryShard { .. } => {
-                return Err(format!("{} has run on the source", row.name.to_uppercase()));
+                return Err(format!(
+                    "{} has run on the source",
+                    row.name().to_string().to_uppercase()
+                ));
             }
             _ => found_at_all(row, args),
         };
@@ -84,11 +87,11 @@ impl Tail {
         });
         match row.run {
             _ if keys.is_empty() => {}
-            _ if self.is_closed && matches!(row.name, "del" | "unlink" | "hdel") => {}
+            _ if self.is_closed && row.has(Traits::LOGS_EXPIRY) => {}
             _ if self.is_closed => {
                 return Err(format!(
                     "{} has changed a paused slot",
-                    row.name.to_uppercase()
+                    row.name().to_string().to_uppercase()
                 ));
             }
             _ if keys.len() == named => self.commands.extend_from_slice(encoded),

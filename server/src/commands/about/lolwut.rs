@@ -3,6 +3,7 @@
 use engine::command::args::Args;
 use engine::command::error::CommandError;
 use engine::command::flags::{Acl, Flags};
+use engine::command::head::{Head, Route};
 use engine::command::number::integer;
 use engine::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Run};
 use engine::random::Random;
@@ -13,7 +14,7 @@ use crate::identity;
 
 /// LOLWUT [VERSION version]
 pub(super) const LOLWUT: Command = Command {
-    name: "lolwut",
+    head: Head::server("lolwut", Route::Local),
     arity: Arity::AtLeast(1),
     flags: Flags::READONLY.union(Flags::FAST),
     acl: Acl::empty(),

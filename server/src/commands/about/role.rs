@@ -3,6 +3,7 @@
 use engine::command::args::Args;
 use engine::command::error::CommandError;
 use engine::command::flags::{Acl, Flags};
+use engine::command::head::{Head, Route};
 use engine::command::spec::{Arity, Command, Docs, Run};
 use engine::resp::reply::ReplyWriter;
 use replication::replica::LinkState;
@@ -11,7 +12,7 @@ use crate::commands::call::{Answered, Call, Handler};
 
 /// ROLE
 pub(super) const ROLE: Command = Command {
-    name: "role",
+    head: Head::server("role", Route::Role),
     arity: Arity::Exactly(1),
     flags: Flags::NOSCRIPT
         .union(Flags::LOADING)

@@ -6,7 +6,9 @@ use std::time::Duration;
 use engine::command::args::Args;
 use engine::command::error::CommandError;
 use engine::command::flags::{Acl, Flags};
+use engine::command::head::{Head, Known, Route};
 use engine::command::spec::{Arity, Command, Docs, Run};
+use engine::command::traits::Traits;
 use engine::resp::reply::ReplyWriter;
 
 use crate::commands::call::{Answered, Call, Handler};
@@ -15,7 +17,9 @@ use crate::core::waiting::Waiting;
 
 /// TIME
 pub(super) const TIME: Command = Command {
-    name: "time",
+    head: Head::server("time", Route::Local)
+        .known_as(Known::Time)
+        .with(Traits::ANY_SERVER),
     arity: Arity::Exactly(1),
     flags: Flags::LOADING.union(Flags::STALE).union(Flags::FAST),
     acl: Acl::empty(),

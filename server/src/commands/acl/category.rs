@@ -3,6 +3,7 @@
 use engine::command::args::Args;
 use engine::command::error::{CommandError, printed};
 use engine::command::flags::Acl;
+use engine::command::head::{Head, Route};
 use engine::command::spec::{Argument, ArgumentKind, Arity, Command, Docs};
 use engine::command::table::{CommandId, table};
 use engine::resp::reply::ReplyWriter;
@@ -14,7 +15,7 @@ use crate::commands::listing::is_listed;
 
 /// `ACL CAT [category]`
 pub(super) const CAT: Command = row(
-    "cat",
+    Head::server("cat", Route::Local),
     &Handler(cat),
     Arity::AtLeast(2),
     ANYTIME,
@@ -28,8 +29,8 @@ pub(super) const CAT: Command = row(
 );
 
 fn cat(_: &mut Call<'_>, args: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
-    let names: Vec<&str> = match args.len() {
-        2 => Acl::all().names().collect(),
+    let names: Vec<String> = match args.len() {
+        2 => Acl::all().names().map(str::to_owned).collect(),
         3 => commands_of(args.at(2))?,
         _ => return Err(CommandError::subcommand_syntax("ACL", args.at(1))),
     };
@@ -38,10 +39,10 @@ fn cat(_: &mut Call<'_>, args: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
     Ok(Answered::Now)
 }
 
-fn commands_of(name: &[u8]) -> Result<Vec<&'static str>, CommandError> {
+fn commands_of(name: &[u8]) -> Result<Vec<String>, CommandError> {
     let category = category_named(name)
         .ok_or_else(|| CommandError::with(format!("ERR Unknown category '{}'", printed(name))))?;
     let is_in = |id: &CommandId| is_listed(*id) && table().row(*id).acl().intersects(category);
     let ids = table().ids().filter(is_in);
-    Ok(ids.map(|id| table().full_name(id)).collect())
+    Ok(ids.map(|id| table().full_name(id).to_string()).collect())
 }

@@ -6,6 +6,7 @@ use crate::commands::row::ON_ALL_NODES;
 use crate::sessions::users::published_users;
 use engine::command::args::Args;
 use engine::command::error::CommandError;
+use engine::command::head::{Head, Route};
 use engine::command::spec::{Argument, ArgumentKind, Arity, Command, Docs};
 use engine::resp::reply::ReplyWriter;
 
@@ -13,7 +14,7 @@ use engine::resp::reply::ReplyWriter;
 pub(super) const DELUSER: Command = Command {
     tips: ON_ALL_NODES,
     ..row(
-        "deluser",
+        Head::server("deluser", Route::Local),
         &Handler(delete),
         Arity::AtLeast(3),
         ADMIN,

@@ -2,8 +2,10 @@
 
 use engine::command::args::Args;
 use engine::command::error::{CommandError, printed};
+use engine::command::head::{Head, Route};
 use engine::command::spec::{Argument, ArgumentKind, Arity, Command, Docs};
 use engine::command::table::{CommandId, table};
+use engine::command::traits::Secrets;
 use engine::resp::reply::ReplyWriter;
 
 use super::{ADMIN, Done, row};
@@ -14,7 +16,7 @@ use crate::commands::listing::reads_subcommands;
 
 /// ACL DRYRUN name command [arg ..]
 pub(super) const DRYRUN: Command = row(
-    "dryrun",
+    Head::server("dryrun", Route::Local).secrets(Secrets::InCommand(3)),
     &Handler(dry_run),
     Arity::AtLeast(4),
     ADMIN,

@@ -9,12 +9,13 @@ use crate::config::value::Text;
 use crate::sessions::users::published_users;
 use engine::command::args::Args;
 use engine::command::error::CommandError;
+use engine::command::head::{Head, Route};
 use engine::command::spec::{Arity, Command, Docs};
 use engine::resp::reply::ReplyWriter;
 
 /// ACL LOAD
 pub(super) const LOAD: Command = row(
-    "load",
+    Head::server("load", Route::Local),
     &Handler(load),
     Arity::Exactly(2),
     ADMIN,
@@ -30,7 +31,7 @@ pub(super) const LOAD: Command = row(
 pub(super) const SAVE: Command = Command {
     tips: ON_ALL_NODES,
     ..row(
-        "save",
+        Head::server("save", Route::Local),
         &Handler(save),
         Arity::Exactly(2),
         ADMIN,

@@ -2,6 +2,7 @@
 
 use engine::command::args::Args;
 use engine::command::error::CommandError;
+use engine::command::head::{Head, Route};
 use engine::command::number::integer;
 use engine::command::spec::{Argument, ArgumentKind, Arity, Command, Docs};
 use engine::resp::reply::ReplyWriter;
@@ -12,7 +13,7 @@ use crate::core::random::random_bytes;
 
 /// `ACL GENPASS [bits]`
 pub(super) const GENPASS: Command = row(
-    "genpass",
+    Head::server("genpass", Route::Local),
     &Handler(generate),
     Arity::AtLeast(2),
     ANYTIME,

@@ -1,6 +1,7 @@
 //! ACL GETUSER.
 
 use engine::command::args::Args;
+use engine::command::head::{Head, Route};
 use engine::command::spec::{Argument, ArgumentKind, Arity, Command, Docs};
 use engine::resp::reply::ReplyWriter;
 
@@ -11,7 +12,7 @@ use crate::commands::call::{Answered, Call, Handler};
 
 /// ACL GETUSER name
 pub(super) const GETUSER: Command = row(
-    "getuser",
+    Head::server("getuser", Route::Local),
     &Handler(get),
     Arity::Exactly(3),
     ADMIN,

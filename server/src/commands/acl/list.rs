@@ -1,6 +1,7 @@
 //! ACL LIST, USERS and WHOAMI.
 
 use engine::command::args::Args;
+use engine::command::head::{Head, Route};
 use engine::command::spec::{Arity, Command, Docs};
 use engine::resp::reply::ReplyWriter;
 
@@ -9,7 +10,7 @@ use crate::commands::call::{Answered, Call, Handler};
 
 /// ACL LIST
 pub(super) const LIST: Command = row(
-    "list",
+    Head::server("list", Route::Local),
     &Handler(list),
     Arity::Exactly(2),
     ADMIN,
@@ -23,7 +24,7 @@ pub(super) const LIST: Command = row(
 
 /// ACL USERS
 pub(super) const USERS: Command = row(
-    "users",
+    Head::server("users", Route::Local),
     &Handler(users),
     Arity::Exactly(2),
     ADMIN,
@@ -32,7 +33,7 @@ pub(super) const USERS: Command = row(
 
 /// ACL WHOAMI
 pub(super) const WHOAMI: Command = row(
-    "whoami",
+    Head::server("whoami", Route::Local),
     &Handler(who_am_i),
     Arity::Exactly(2),
     ANYTIME,

@@ -2,6 +2,7 @@
 
 use engine::command::args::Args;
 use engine::command::error::CommandError;
+use engine::command::head::{Head, Route};
 use engine::command::number::integer;
 use engine::command::spec::{Argument, ArgumentKind, Arity, Command, Docs};
 use engine::resp::reply::ReplyWriter;
@@ -13,7 +14,7 @@ use crate::commands::call::{Answered, Call, Handler};
 
 /// ACL LOG [count | RESET]
 pub(super) const LOG: Command = row(
-    "log",
+    Head::server("log", Route::Local),
     &Handler(log),
     Arity::AtLeast(2),
     ADMIN,

@@ -13,6 +13,7 @@ mod set;
 
 use engine::command::error::CommandError;
 use engine::command::flags::Flags;
+use engine::command::head::{Head, Route};
 use engine::command::spec::{Command, Docs};
 use engine::resp::reply::ReplyWriter;
 
@@ -21,7 +22,7 @@ use crate::acl::published::Version;
 use crate::commands::call::{Answered, Call};
 
 pub(super) const ACL: Command = container(
-    "acl",
+    Head::server("acl", Route::Local),
     Docs::new(
         "server",
         "6.0.0",

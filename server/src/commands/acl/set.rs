@@ -6,14 +6,18 @@ use crate::commands::row::ON_ALL_NODES;
 use crate::sessions::users::published_users;
 use engine::command::args::Args;
 use engine::command::error::CommandError;
+use engine::command::head::{Head, Known, Route};
 use engine::command::spec::{Argument, ArgumentKind, Arity, Command, Docs};
+use engine::command::traits::Secrets;
 use engine::resp::reply::ReplyWriter;
 
 /// ACL SETUSER name [rule ..]
 pub(super) const SETUSER: Command = Command {
     tips: ON_ALL_NODES,
     ..row(
-        "setuser",
+        Head::server("setuser", Route::Local)
+            .known_as(Known::AclSetUser)
+            .secrets(Secrets::From(2)),
         &Handler(set),
         Arity::AtLeast(3),
         ADMIN,

@@ -2,6 +2,7 @@
 
 use engine::command::args::Args;
 use engine::command::error::CommandError;
+use engine::command::head::{Head, Route};
 use engine::command::number::integer;
 use engine::command::spec::{Argument, ArgumentKind, Arity, Command, Docs};
 use engine::order::UnblockReason;
@@ -12,7 +13,7 @@ use crate::commands::call::{Answered, Call, Handler};
 
 /// CLIENT ID
 pub(super) const ID: Command = row(
-    "id",
+    Head::server("id", Route::Local),
     &Handler(id),
     Arity::Exactly(2),
     OWN,
@@ -26,7 +27,7 @@ pub(super) const ID: Command = row(
 
 /// CLIENT UNBLOCK client-id [TIMEOUT | ERROR]
 pub(super) const UNBLOCK: Command = row(
-    "unblock",
+    Head::server("unblock", Route::Local),
     &Handler(unblock),
     Arity::AtLeast(3),
     ADMIN,

@@ -2,7 +2,9 @@
 
 use engine::command::args::Args;
 use engine::command::error::CommandError;
+use engine::command::head::{Head, Route};
 use engine::command::spec::{Argument, ArgumentKind, Arity, Command, Docs};
+use engine::command::traits::Traits;
 use engine::resp::reply::ReplyWriter;
 
 use super::{Done, OWN, row};
@@ -11,7 +13,7 @@ use crate::tracking::tracked::Tracked;
 
 /// CLIENT CACHING YES | NO
 pub(super) const CACHING: Command = row(
-    "caching",
+    Head::server("caching", Route::Local).with(Traits::CHANGES_TRACKING),
     &Handler(caching),
     Arity::Exactly(3),
     OWN,
@@ -29,7 +31,7 @@ pub(super) const CACHING: Command = row(
 
 /// CLIENT TRACKINGINFO
 pub(super) const TRACKINGINFO: Command = row(
-    "trackinginfo",
+    Head::server("trackinginfo", Route::Local),
     &Handler(tracking_info),
     Arity::Exactly(2),
     OWN,
@@ -43,7 +45,7 @@ pub(super) const TRACKINGINFO: Command = row(
 
 /// CLIENT GETREDIR
 pub(super) const GETREDIR: Command = row(
-    "getredir",
+    Head::server("getredir", Route::Local),
     &Handler(get_redir),
     Arity::Exactly(2),
     OWN,

@@ -3,6 +3,7 @@
 use engine::command::args::Args;
 use engine::command::error::CommandError;
 use engine::command::flags::Flags;
+use engine::command::head::{Head, Route};
 use engine::command::spec::{Argument, ArgumentKind, Arity, Command, Docs};
 use engine::resp::reply::ReplyWriter;
 
@@ -10,7 +11,7 @@ use super::{Done, LOCAL, row};
 use crate::commands::call::{Answered, Call, Handler};
 
 pub(super) const CAPA: Command = row(
-    "capa",
+    Head::server("capa", Route::Local),
     &Handler(capa),
     Arity::AtLeast(3),
     LOCAL.union(Flags::ALLOW_BUSY),
@@ -24,7 +25,7 @@ pub(super) const CAPA: Command = row(
 );
 
 pub(super) const IMPORT_SOURCE: Command = row(
-    "import-source",
+    Head::server("import-source", Route::Local),
     &Handler(import_source),
     Arity::Exactly(3),
     LOCAL,

@@ -70,9 +70,10 @@ pub(crate) fn describe(client: &Connection, now: SteadyMillis, running: bool) ->
         } else {
             "r"
         },
-        client
-            .last_command
-            .map_or("NULL", |command| table().full_name(command)),
+        client.last_command.map_or_else(
+            || "NULL".to_owned(),
+            |command| table().full_name(command).to_string()
+        ),
         match client.replication.is_primary() {
             true => "(superuser)".into(),
             false => printed(client.login.user().name()),

@@ -7,6 +7,7 @@ use crate::core::ServerCore;
 use crate::replication::replica::link::kill_link;
 use engine::command::args::Args;
 use engine::command::error::CommandError;
+use engine::command::head::{Head, Route};
 use engine::command::spec::{Argument, ArgumentKind, Arity, Command, Docs};
 use engine::resp::reply::ReplyWriter;
 
@@ -20,7 +21,7 @@ const TYPES: &[Argument] = &[
 
 /// CLIENT KILL ip:port | filter value ..
 pub(super) const KILL: Command = row(
-    "kill",
+    Head::server("kill", Route::Local),
     &Handler(kill),
     Arity::AtLeast(3),
     ADMIN,

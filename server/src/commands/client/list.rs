@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use engine::command::args::Args;
 use engine::command::error::CommandError;
+use engine::command::head::{Head, Route};
 use engine::command::number::integer;
 use engine::command::spec::{Argument, ArgumentKind, Arity, Command, Docs};
 use engine::resp::reply::ReplyWriter;
@@ -20,7 +21,7 @@ use crate::sessions::Connection;
 pub(super) const INFO: Command = Command {
     tips: &["nondeterministic_output"],
     ..row(
-        "info",
+        Head::server("info", Route::Local),
         &Handler(info),
         Arity::Exactly(2),
         OWN,
@@ -37,7 +38,7 @@ pub(super) const INFO: Command = Command {
 pub(super) const LIST: Command = Command {
     tips: &["nondeterministic_output"],
     ..row(
-        "list", &Handler(list),
+        Head::server("list", Route::Local), &Handler(list),
         Arity::AtLeast(2),
         ADMIN,
         Docs::new(

@@ -16,6 +16,7 @@ mod tracking;
 
 use engine::command::error::CommandError;
 use engine::command::flags::{Acl, Flags};
+use engine::command::head::{Head, Known, Route};
 use engine::command::spec::{Arity, Command, Docs};
 
 use crate::commands::call::{Answered, Handler};
@@ -24,7 +25,7 @@ use crate::commands::row::container;
 pub(super) const CLIENT: Command = Command {
     flags: Flags::SENTINEL,
     ..container(
-        "client",
+        Head::server("client", Route::Local).known_as(Known::Client),
         Docs::new(
             "connection",
             "2.4.0",
@@ -64,7 +65,7 @@ const OWN: Flags = LOCAL.union(Flags::SENTINEL);
 const ADMIN: Flags = OWN.union(Flags::ADMIN);
 
 const fn row(
-    name: &'static str,
+    head: Head,
     handler: &'static Handler,
     arity: Arity,
     flags: Flags,
@@ -72,7 +73,7 @@ const fn row(
 ) -> Command {
     Command {
         acl: Acl::CONNECTION,
-        ..crate::commands::row::row(name, handler, arity, flags, docs)
+        ..crate::commands::row::row(head, handler, arity, flags, docs)
     }
 }
 

@@ -2,6 +2,7 @@
 
 use engine::command::args::Args;
 use engine::command::error::CommandError;
+use engine::command::head::{Head, Route};
 use engine::command::spec::{Argument, ArgumentKind, Arity, Command, Docs};
 use engine::resp::reply::ReplyWriter;
 
@@ -16,7 +17,7 @@ const ON_OR_OFF: &[Argument] = &[Argument::new(
 
 /// CLIENT REPLY ON | OFF | SKIP
 pub(super) const REPLY: Command = row(
-    "reply",
+    Head::server("reply", Route::Local),
     &Handler(reply),
     Arity::Exactly(3),
     OWN,
@@ -38,7 +39,7 @@ pub(super) const REPLY: Command = row(
 
 /// CLIENT NO-EVICT ON | OFF
 pub(super) const NO_EVICT: Command = row(
-    "no-evict",
+    Head::server("no-evict", Route::Local),
     &Handler(no_evict),
     Arity::Exactly(3),
     ADMIN,
@@ -53,7 +54,7 @@ pub(super) const NO_EVICT: Command = row(
 
 /// CLIENT NO-TOUCH ON | OFF
 pub(super) const NO_TOUCH: Command = row(
-    "no-touch",
+    Head::server("no-touch", Route::Local),
     &Handler(no_touch),
     Arity::Exactly(3),
     OWN.difference(engine::command::flags::Flags::SENTINEL),

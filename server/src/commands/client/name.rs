@@ -2,6 +2,7 @@
 
 use engine::command::args::Args;
 use engine::command::error::CommandError;
+use engine::command::head::{Head, Route};
 use engine::command::spec::{Argument, ArgumentKind, Arity, Command, Docs};
 use engine::resp::reply::ReplyWriter;
 
@@ -14,7 +15,7 @@ use crate::commands::row::ON_ALL_NODES;
 pub(super) const SETNAME: Command = Command {
     tips: ON_ALL_NODES,
     ..row(
-        "setname",
+        Head::server("setname", Route::Local),
         &Handler(set_name),
         Arity::Exactly(3),
         OWN,
@@ -30,7 +31,7 @@ pub(super) const SETNAME: Command = Command {
 
 /// CLIENT GETNAME
 pub(super) const GETNAME: Command = row(
-    "getname",
+    Head::server("getname", Route::Local),
     &Handler(get_name),
     Arity::Exactly(2),
     OWN,
@@ -46,7 +47,7 @@ pub(super) const GETNAME: Command = row(
 pub(super) const SETINFO: Command = Command {
     tips: ON_ALL_NODES,
     ..row(
-        "setinfo",
+        Head::server("setinfo", Route::Local),
         &Handler(set_info),
         Arity::Exactly(4),
         OWN,

@@ -2,6 +2,7 @@
 
 use engine::command::args::Args;
 use engine::command::error::CommandError;
+use engine::command::head::{Head, Route};
 use engine::command::number::integer;
 use engine::command::spec::{Argument, ArgumentKind, Arity, Command, Docs};
 use engine::resp::reply::ReplyWriter;
@@ -13,7 +14,7 @@ use crate::sessions::pause::{Paused, Reason};
 
 /// CLIENT PAUSE timeout [WRITE | ALL]
 pub(super) const PAUSE: Command = row(
-    "pause",
+    Head::server("pause", Route::Local),
     &Handler(pause),
     Arity::AtLeast(3),
     ADMIN,
@@ -43,7 +44,7 @@ pub(super) const PAUSE: Command = row(
 
 /// CLIENT UNPAUSE
 pub(super) const UNPAUSE: Command = row(
-    "unpause",
+    Head::server("unpause", Route::Local),
     &Handler(unpause),
     Arity::Exactly(2),
     ADMIN,

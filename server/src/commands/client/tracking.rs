@@ -9,15 +9,17 @@ use crate::tracking::redirect::look_up_target;
 use crate::tracking::tracked::{Mode, Redirect, Tracked};
 use engine::command::args::Args;
 use engine::command::error::{CommandError, printed};
+use engine::command::head::{Head, Route};
 use engine::command::number::integer;
 use engine::command::spec::{Argument, ArgumentKind, Arity, Command, Docs};
+use engine::command::traits::Traits;
 use engine::resp::reply::ReplyWriter;
 use runtime::net::ConnId;
 use std::collections::BTreeSet;
 
 /// `CLIENT TRACKING ON | OFF [REDIRECT id] [PREFIX prefix ..] [BCAST] [OPTIN] [OPTOUT] [NOLOOP]`
 pub(super) const TRACKING: Command = row(
-    "tracking",
+    Head::server("tracking", Route::Refused).with(Traits::CHANGES_TRACKING),
     &Handler(tracking),
     Arity::AtLeast(3),
     OWN,

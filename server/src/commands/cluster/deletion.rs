@@ -4,9 +4,11 @@ use cluster::slots::SlotSet;
 use engine::command::args::{Args, OwnedArgs};
 use engine::command::error::CommandError;
 use engine::command::flags::{Acl, Flags};
+use engine::command::head::{Head, Known, Needs, Removes, Route, Undo, WriteEffect};
 use engine::command::number::integer;
 use engine::command::spec::{Argument, ArgumentKind, Arity, Command, Docs};
 use engine::command::table::{CommandId, table};
+use engine::command::traits::{Databases, Release, Requires};
 use engine::order::core::Queued;
 use engine::resp::reply::ReplyWriter;
 
@@ -18,10 +20,20 @@ use crate::commands::row::row;
 const FLAGS: Flags = Flags::WRITE.union(Flags::NO_MULTI).union(Flags::NOSCRIPT);
 const COMPLEXITY: &str = "O(N) with N keys in the slots";
 
+const EFFECT: WriteEffect = WriteEffect {
+    undo: Undo::Impossible,
+    removes: Removes::Anything,
+    check: None,
+    is_random: false,
+};
+
 pub(super) const TRIMSLOTS: Command = Command {
     acl: Acl::KEYSPACE.union(Acl::DANGEROUS),
     ..row(
-        "trimslots",
+        Head::write("trimslots", Needs::Nothing, Route::ByKey)
+            .effect(EFFECT)
+            .known_as(Known::TrimSlots)
+            .databases(Databases::All),
         &Handler(trim),
         Arity::AtLeast(5),
         FLAGS,
@@ -45,7 +57,11 @@ pub(super) const RANGE: &[Argument] = &[
 pub(super) const FLUSHSLOT: Command = Command {
     acl: Acl::KEYSPACE,
     ..row(
-        "flushslot",
+        Head::write("flushslot", Needs::Nothing, Route::Cluster)
+            .effect(EFFECT)
+            .known_as(Known::ClusterFlushSlot)
+            .databases(Databases::All)
+            .requires(Requires::Always(Release::Valkey9)),
         &Handler(flush),
         Arity::AtLeast(3),
         FLAGS.union(Flags::ADMIN),
@@ -94,9 +110,7 @@ pub(crate) fn deletion_of(slots: &SlotSet) -> (CommandId, OwnedArgs) {
     {
         words.push(slot.index().to_string().as_bytes());
     }
-    let id = table()
-        .ids()
-        .find(|id| table().full_name(*id) == "debug|trim-slots");
+    let id = table().id_of(Known::DebugTrimSlots);
     (id.expect("the engine defines it"), words)
 }
 

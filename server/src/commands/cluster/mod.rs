@@ -11,6 +11,7 @@ mod subcommands;
 use cluster::slots::{Slot, SlotSet};
 use engine::command::error::CommandError;
 use engine::command::flags::{Acl, Flags};
+use engine::command::head::{Head, Route};
 use engine::command::number::integer;
 use engine::command::spec::{Arity, Command, Docs};
 use engine::resp::reply::ReplyWriter;
@@ -36,7 +37,7 @@ type Done = Result<Answered, CommandError>;
 const HANDLER: Handler = Handler(run::run);
 
 const CLUSTER: Command = container(
-    "cluster",
+    Head::server("cluster", Route::Local),
     Docs::new(
         "cluster",
         "3.0.0",
@@ -46,19 +47,19 @@ const CLUSTER: Command = container(
     subcommands::ROWS,
 );
 const ASKING: Command = about_connection(
-    "asking",
+    Head::server("asking", Route::Cluster),
     &Handler(|call, _, reply| set_mode(call, reply, ClientCluster::ask)),
     Flags::FAST,
     "Allows the next command to use a slot that is being imported",
 );
 const READONLY: Command = about_connection(
-    "readonly",
+    Head::server("readonly", Route::Cluster),
     &Handler(|call, _, reply| set_mode(call, reply, |modes| modes.reads_replicas = true)),
     READS,
     "Allows this connection to read from a cluster replica",
 );
 const READWRITE: Command = about_connection(
-    "readwrite",
+    Head::server("readwrite", Route::Cluster),
     &Handler(|call, _, reply| set_mode(call, reply, |modes| modes.reads_replicas = false)),
     READS,
     "Ends the effect of READONLY on this connection",
@@ -66,7 +67,7 @@ const READWRITE: Command = about_connection(
 const READS: Flags = Flags::LOADING.union(Flags::STALE).union(Flags::FAST);
 
 const fn about_connection(
-    name: &'static str,
+    head: Head,
     handler: &'static Handler,
     flags: Flags,
     summary: &'static str,
@@ -74,7 +75,7 @@ const fn about_connection(
     Command {
         acl: Acl::CONNECTION,
         ..row(
-            name,
+            head,
             handler,
             Arity::Exactly(1),
             flags,

@@ -4,6 +4,7 @@ use cluster::slots::JobName;
 use engine::command::args::Args;
 use engine::command::error::CommandError;
 use engine::command::flags::Flags;
+use engine::command::head::{Head, Needs, Removes, Route, Undo, WriteEffect};
 use engine::command::number::integer;
 use engine::command::spec::{Argument, ArgumentKind, Arity, Command, Docs};
 use engine::order::ShardId;
@@ -27,7 +28,7 @@ const MOVE: &[Argument] = &[
 ];
 
 pub(super) const MIGRATESLOTS: Command = row(
-    "migrateslots",
+    Head::server("migrateslots", Route::Cluster),
     &HANDLER,
     Arity::AtLeast(4),
     FLAGS,
@@ -43,7 +44,7 @@ pub(super) const MIGRATESLOTS: Command = row(
 pub(super) const GETSLOTMIGRATIONS: Command = Command {
     tips: &["nondeterministic_output"],
     ..row(
-        "getslotmigrations",
+        Head::server("getslotmigrations", Route::Cluster),
         &HANDLER,
         Arity::Exactly(2),
         Flags::ADMIN.union(Flags::STALE).union(Flags::LOADING),
@@ -57,7 +58,7 @@ pub(super) const GETSLOTMIGRATIONS: Command = Command {
 };
 
 pub(super) const CANCELSLOTMIGRATIONS: Command = row(
-    "cancelslotmigrations",
+    Head::server("cancelslotmigrations", Route::Cluster),
     &HANDLER,
     Arity::Exactly(2),
     FLAGS,
@@ -70,7 +71,12 @@ pub(super) const CANCELSLOTMIGRATIONS: Command = row(
 );
 
 pub(super) const IMPORTSLOTS: Command = row(
-    "importslots",
+    Head::write("importslots", Needs::Nothing, Route::Cluster).effect(WriteEffect {
+        undo: Undo::Impossible,
+        removes: Removes::Anything,
+        check: None,
+        is_random: false,
+    }),
     &Handler(import),
     Arity::Exactly(5),
     Flags::ADMIN

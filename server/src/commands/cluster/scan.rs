@@ -11,6 +11,7 @@ use cluster::slots::{Slot, SlotSet};
 use engine::command::args::{Args, OwnedArgs};
 use engine::command::error::CommandError;
 use engine::command::flags::{Acl, Flags};
+use engine::command::head::{Head, Known, Needs, Route};
 use engine::command::keys::{KeyFlags, KeySpec};
 use engine::command::spec::{Argument, ArgumentKind, Arity, Command, Docs};
 use engine::commands::generic::scan_options::{COUNT, MATCH, ScanOptions, cursor};
@@ -33,7 +34,7 @@ pub(super) const CLUSTERSCAN: Command = Command {
         "response_policy:special",
     ],
     ..row(
-        "clusterscan",
+        Head::read("clusterscan", Needs::Value, Route::Cluster).known_as(Known::ClusterScan),
         &Handler(scan),
         Arity::AtLeast(2),
         Flags::READONLY.union(Flags::NOSCRIPT),

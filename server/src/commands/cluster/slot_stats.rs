@@ -4,6 +4,7 @@ use cluster::slots::{Slot, SlotSet};
 use engine::command::args::Args;
 use engine::command::error::CommandError;
 use engine::command::flags::Flags;
+use engine::command::head::{Head, Route};
 use engine::command::number::integer;
 use engine::command::spec::{Argument, ArgumentKind, Arity, Command, Docs};
 use engine::resp::reply::ReplyWriter;
@@ -19,7 +20,7 @@ use crate::monitoring::to_micros;
 pub(super) const SLOT_STATS: Command = Command {
     tips: &["nondeterministic_output", "request_policy:all_shards"],
     ..row(
-        "slot-stats",
+        Head::server("slot-stats", Route::Cluster),
         &Handler(slot_stats),
         Arity::AtLeast(4),
         Flags::LOADING.union(Flags::STALE),

@@ -1,15 +1,17 @@
 //! Table of CLUSTER's subcommands, built by functions for reading, administrative reading and changing ones.
 
 use engine::command::flags::Flags;
+use engine::command::head::{Head, Known, Route};
 use engine::command::spec::Arity::{self, AtLeast, Exactly};
 use engine::command::spec::{Argument, ArgumentKind, Command, Docs};
+use engine::command::traits::Traits;
 
 use super::HANDLER;
 use crate::commands::row::row;
 
 pub(super) const ROWS: &[&Command] = &[
     &change(
-        "addslots",
+        Head::server("addslots", Route::Cluster),
         AtLeast(3),
         "Assigns slots to this node",
         OF_SLOTS,
@@ -17,30 +19,30 @@ pub(super) const ROWS: &[&Command] = &[
     &since(
         "7.0.0",
         change(
-            "addslotsrange",
+            Head::server("addslotsrange", Route::Cluster),
             AtLeast(4),
             "Assigns ranges of slots to this node",
             RANGES,
         ),
     ),
     &varies(constant(change(
-        "bumpepoch",
+        Head::server("bumpepoch", Route::Cluster),
         Exactly(2),
         "Advances the configuration epoch of the cluster",
         &[],
     ))),
     &varies(watch(
-        "count-failure-reports",
+        Head::server("count-failure-reports", Route::Cluster),
         "Returns a node's failure reports",
     )),
     &constant(look(
-        "countkeysinslot",
+        Head::server("countkeysinslot", Route::Cluster),
         Exactly(3),
         "Counts the keys in a slot",
         &[SLOT],
     )),
     &change(
-        "delslots",
+        Head::server("delslots", Route::Cluster),
         AtLeast(3),
         "Removes slots from this node",
         OF_SLOTS,
@@ -48,48 +50,53 @@ pub(super) const ROWS: &[&Command] = &[
     &since(
         "7.0.0",
         change(
-            "delslotsrange",
+            Head::server("delslotsrange", Route::Cluster),
             AtLeast(4),
             "Removes ranges of slots from this node",
             RANGES,
         ),
     ),
     &constant(change(
-        "failover",
+        Head::server("failover", Route::Cluster).with(Traits::CLUSTER_ORDER),
         AtLeast(2),
         "Promotes this replica to replace its primary",
         FAILOVER,
     )),
     &constant(change(
-        "flushslots",
+        Head::server("flushslots", Route::Cluster),
         Exactly(2),
         "Removes all slots from this node",
         &[],
     )),
     &constant(change(
-        "forget",
+        Head::server("forget", Route::Cluster),
         Exactly(3),
         "Removes another node from the node table",
         &[NODE],
     )),
     &varies(look(
-        "getkeysinslot",
+        Head::server("getkeysinslot", Route::Cluster),
         Exactly(4),
         "Lists keys in a slot",
         &[SLOT, COUNT],
     )),
     &HELP,
     &varies(constant(look(
-        "info",
+        Head::server("info", Route::Cluster),
         Exactly(2),
         "Returns the state of the cluster",
         &[],
     ))),
-    &look("keyslot", Exactly(3), "Returns the slot of a key", &[KEY]),
+    &look(
+        Head::server("keyslot", Route::Cluster),
+        Exactly(3),
+        "Returns the slot of a key",
+        &[KEY],
+    ),
     &since(
         "7.0.0",
         varies(look(
-            "links",
+            Head::server("links", Route::Cluster),
             Exactly(2),
             "Lists the connections to other nodes",
             &[],
@@ -98,34 +105,42 @@ pub(super) const ROWS: &[&Command] = &[
     &changed(
         &[("4.0.0", "Takes the port of the cluster bus.")],
         constant(change(
-            "meet",
+            Head::server("meet", Route::Cluster),
             AtLeast(4),
             "Adds a node to the cluster",
             MEET,
         )),
     ),
-    &constant(look("myid", Exactly(2), "Returns the id of this node", &[])),
+    &constant(look(
+        Head::server("myid", Route::Cluster),
+        Exactly(2),
+        "Returns the id of this node",
+        &[],
+    )),
     &since(
         "7.2.0",
         varies(constant(look(
-            "myshardid",
+            Head::server("myshardid", Route::Cluster),
             Exactly(2),
             "Returns the id of this node's shard",
             &[],
         ))),
     ),
     &varies(look(
-        "nodes",
+        Head::server("nodes", Route::Cluster),
         Exactly(2),
         "Lists all nodes with their state and slots",
         &[],
     )),
     &since(
         "5.0.0",
-        varies(watch("replicas", "Lists the replicas of a primary")),
+        varies(watch(
+            Head::server("replicas", Route::Cluster),
+            "Lists the replicas of a primary",
+        )),
     ),
     &constant(change(
-        "replicate",
+        Head::server("replicate", Route::Cluster).known_as(Known::ClusterReplicate),
         Exactly(3),
         "Makes this node a replica of a primary",
         &[NODE],
@@ -138,19 +153,19 @@ pub(super) const ROWS: &[&Command] = &[
     &super::moves::MIGRATESLOTS,
     &super::slot_stats::SLOT_STATS,
     &constant(change(
-        "saveconfig",
+        Head::server("saveconfig", Route::Cluster),
         Exactly(2),
         "Writes the cluster configuration file",
         &[],
     )),
     &constant(change(
-        "set-config-epoch",
+        Head::server("set-config-epoch", Route::Cluster),
         Exactly(3),
         "Sets the configuration epoch of a new node",
         &[EPOCH],
     )),
     &constant(change(
-        "setslot",
+        Head::server("setslot", Route::Cluster).with(Traits::CLUSTER_ORDER),
         AtLeast(4),
         "Assigns a slot to a node, or changes its migration state",
         SET_SLOT,
@@ -158,7 +173,7 @@ pub(super) const ROWS: &[&Command] = &[
     &since(
         "7.0.0",
         varies(while_loading(look(
-            "shards",
+            Head::server("shards", Route::Cluster),
             Exactly(2),
             "Lists the shards with their slots and nodes",
             &[],
@@ -167,7 +182,10 @@ pub(super) const ROWS: &[&Command] = &[
     &deprecated(
         "5.0.0",
         "`CLUSTER REPLICAS`",
-        varies(watch("slaves", "Lists the replicas of a primary")),
+        varies(watch(
+            Head::server("slaves", Route::Cluster),
+            "Lists the replicas of a primary",
+        )),
     ),
     &deprecated(
         "7.0.0",
@@ -178,7 +196,7 @@ pub(super) const ROWS: &[&Command] = &[
                 ("7.0.0", "Returns further names and addresses of nodes."),
             ],
             varies(while_loading(look(
-                "slots",
+                Head::server("slots", Route::Cluster),
                 Exactly(2),
                 "Lists ranges of slots with their nodes",
                 &[],
@@ -191,13 +209,18 @@ const HELP: Command = since(
     "5.0.0",
     Command {
         flags: Flags::LOADING.union(Flags::STALE),
-        ..constant(look("help", Exactly(2), "Lists the subcommands", &[]))
+        ..constant(look(
+            Head::server("help", Route::Cluster),
+            Exactly(2),
+            "Lists the subcommands",
+            &[],
+        ))
     },
 );
 const RESET: Command = Command {
     flags: Flags::ADMIN.union(Flags::STALE).union(Flags::NOSCRIPT),
     ..change(
-        "reset",
+        Head::server("reset", Route::Cluster),
         AtLeast(2),
         "Deletes this node's cluster state",
         RESETS,
@@ -205,25 +228,25 @@ const RESET: Command = Command {
 };
 
 const fn look(
-    name: &'static str,
+    head: Head,
     arity: Arity,
     summary: &'static str,
     arguments: &'static [Argument],
 ) -> Command {
     let docs = Docs::new("cluster", "3.0.0", "O(N)", summary).arguments(arguments);
-    row(name, &HANDLER, arity, Flags::STALE, docs)
+    row(head, &HANDLER, arity, Flags::STALE, docs)
 }
 
 /// A subcommand with which administrators inspect one node.
-const fn watch(name: &'static str, summary: &'static str) -> Command {
+const fn watch(head: Head, summary: &'static str) -> Command {
     Command {
         flags: Flags::ADMIN.union(Flags::STALE),
-        ..look(name, Exactly(3), summary, &[NODE])
+        ..look(head, Exactly(3), summary, &[NODE])
     }
 }
 
 const fn change(
-    name: &'static str,
+    head: Head,
     arity: Arity,
     summary: &'static str,
     arguments: &'static [Argument],
@@ -232,7 +255,7 @@ const fn change(
         flags: Flags::ADMIN
             .union(Flags::STALE)
             .union(Flags::NO_ASYNC_LOADING),
-        ..look(name, arity, summary, arguments)
+        ..look(head, arity, summary, arguments)
     }
 }
 

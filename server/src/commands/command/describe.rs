@@ -12,7 +12,7 @@ use crate::commands::listing::subcommands;
 pub(super) fn describe(id: CommandId, reply: &mut ReplyWriter<'_>) {
     let row = table().row(id);
     reply.array(10);
-    reply.bulk(table().full_name(id).as_bytes());
+    reply.bulk(table().full_name(id).to_string().as_bytes());
     reply.integer(row.arity.signed());
     statuses(&flag_names(row), reply);
     range(row.keys)

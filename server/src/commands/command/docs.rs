@@ -24,7 +24,7 @@ pub(super) fn docs(_: &mut Call<'_>, args: &Args<'_>, reply: &mut ReplyWriter<'_
 fn explain_all(commands: &[CommandId], reply: &mut ReplyWriter<'_>) {
     reply.map(commands.len());
     for id in commands {
-        reply.bulk(table().full_name(*id).as_bytes());
+        reply.bulk(table().full_name(*id).to_string().as_bytes());
         explain(*id, reply);
     }
 }

@@ -29,9 +29,11 @@ impl Filter<'_> {
                 .acl()
                 .names()
                 .any(|name| name.as_bytes().eq_ignore_ascii_case(category)),
-            Filter::Pattern(pattern) => {
-                matches(pattern, table().full_name(id).as_bytes(), Case::Ignore)
-            }
+            Filter::Pattern(pattern) => matches(
+                pattern,
+                table().full_name(id).to_string().as_bytes(),
+                Case::Ignore,
+            ),
         }
     }
 }
@@ -46,7 +48,7 @@ pub(super) fn list(_: &mut Call<'_>, args: &Args<'_>, reply: &mut ReplyWriter<'_
     reply.array(names.len());
     names
         .into_iter()
-        .for_each(|id| reply.bulk(table().full_name(id).as_bytes()));
+        .for_each(|id| reply.bulk(table().full_name(id).to_string().as_bytes()));
     Ok(Answered::Now)
 }
 

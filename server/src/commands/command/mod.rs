@@ -9,9 +9,11 @@ use crate::commands::listing::listed;
 use engine::command::args::Args;
 use engine::command::error::CommandError;
 use engine::command::flags::{Acl, Flags};
+use engine::command::head::{Head, Route};
 use engine::command::help::help;
 use engine::command::spec::{Argument, ArgumentKind, Arity, Command, Docs};
 use engine::command::table::table;
+use engine::command::traits::Secrets;
 use engine::resp::reply::ReplyWriter;
 
 use crate::commands::call::{Answered, Call, Handler};
@@ -29,7 +31,7 @@ const FULL_COMMAND: &[Argument] = &[
 ];
 
 const fn row(
-    name: &'static str,
+    head: Head,
     handler: &'static Handler,
     arity: Arity,
     tips: &'static [&'static str],
@@ -38,7 +40,7 @@ const fn row(
     Command {
         acl: Acl::CONNECTION,
         tips,
-        ..super::row::row(name, handler, arity, ANYTIME, docs)
+        ..super::row::row(head, handler, arity, ANYTIME, docs)
     }
 }
 
@@ -53,7 +55,7 @@ pub(super) const COMMAND: Command = Command {
         &LIST,
     ],
     ..row(
-        "command",
+        Head::server("command", Route::Local),
         &Handler(all),
         Arity::AtLeast(1),
         UNORDERED,
@@ -66,14 +68,14 @@ pub(super) const COMMAND: Command = Command {
     )
 };
 const COUNT: Command = row(
-    "count",
+    Head::server("count", Route::Local),
     &Handler(count),
     Arity::Exactly(2),
     &[],
     Docs::new("server", "2.8.13", "O(1)", "Counts the commands"),
 );
 const DOCS: Command = row(
-    "docs",
+    Head::server("docs", Route::Local),
     &Handler(docs::docs),
     Arity::AtLeast(2),
     UNORDERED,
@@ -86,7 +88,7 @@ const DOCS: Command = row(
     .arguments(NAMES),
 );
 const GETKEYS: Command = row(
-    "getkeys",
+    Head::server("getkeys", Route::Local).secrets(Secrets::InCommand(2)),
     &Handler(get_keys::get_keys),
     Arity::AtLeast(3),
     &[],
@@ -99,7 +101,7 @@ const GETKEYS: Command = row(
     .arguments(FULL_COMMAND),
 );
 const GETKEYSANDFLAGS: Command = row(
-    "getkeysandflags",
+    Head::server("getkeysandflags", Route::Local).secrets(Secrets::InCommand(2)),
     &Handler(get_keys::get_keys_and_flags),
     Arity::AtLeast(3),
     &[],
@@ -112,14 +114,14 @@ const GETKEYSANDFLAGS: Command = row(
     .arguments(FULL_COMMAND),
 );
 const HELP: Command = row(
-    "help",
+    Head::server("help", Route::Local),
     &Handler(show_help),
     Arity::Exactly(2),
     &[],
     Docs::new("server", "5.0.0", "O(1)", "Lists the subcommands"),
 );
 const INFO: Command = row(
-    "info",
+    Head::server("info", Route::Local),
     &Handler(info),
     Arity::AtLeast(2),
     UNORDERED,
@@ -133,7 +135,7 @@ const INFO: Command = row(
     .history(&[("7.0.0", "Describes all commands if none is named.")]),
 );
 const LIST: Command = row(
-    "list",
+    Head::server("list", Route::Local),
     &Handler(list::list),
     Arity::AtLeast(2),
     UNORDERED,

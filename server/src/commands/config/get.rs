@@ -1,6 +1,7 @@
 //! CONFIG GET.
 
 use engine::command::args::Args;
+use engine::command::head::{Head, Route};
 use engine::command::spec::{Argument, ArgumentKind, Arity, Command, Docs};
 use engine::resp::reply::ReplyWriter;
 
@@ -10,7 +11,7 @@ use crate::config::query;
 
 /// CONFIG GET parameter ..
 pub(super) const GET: Command = row(
-    "get",
+    Head::server("get", Route::Local),
     &Handler(get),
     Arity::AtLeast(3),
     ADMIN,

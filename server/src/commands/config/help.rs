@@ -2,6 +2,7 @@
 
 use engine::command::args::Args;
 use engine::command::flags::Flags;
+use engine::command::head::{Head, Route};
 use engine::command::help;
 use engine::command::spec::{Arity, Command, Docs};
 use engine::resp::reply::ReplyWriter;
@@ -11,7 +12,7 @@ use crate::commands::call::{Answered, Call, Handler};
 
 /// CONFIG HELP
 pub(super) const HELP: Command = row(
-    "help",
+    Head::server("help", Route::Local),
     &Handler(help),
     Arity::Exactly(2),
     Flags::LOADING.union(Flags::STALE),

@@ -8,13 +8,14 @@ mod set;
 
 use engine::command::error::CommandError;
 use engine::command::flags::Flags;
+use engine::command::head::{Head, Route};
 use engine::command::spec::{Command, Docs};
 
 use super::row::{container, row};
 use crate::commands::call::Answered;
 
 pub(super) const CONFIG: Command = container(
-    "config",
+    Head::server("config", Route::Local),
     Docs::new(
         "server",
         "2.0.0",

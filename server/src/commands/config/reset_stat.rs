@@ -1,6 +1,7 @@
 //! CONFIG RESETSTAT: resets the statistics of all cores.
 
 use engine::command::args::Args;
+use engine::command::head::{Head, Route};
 use engine::command::spec::{Arity, Command, Docs};
 use engine::resp::reply::ReplyWriter;
 
@@ -12,7 +13,7 @@ use crate::commands::row::ON_ALL_NODES;
 pub(super) const RESETSTAT: Command = Command {
     tips: ON_ALL_NODES,
     ..row(
-        "resetstat",
+        Head::server("resetstat", Route::Local),
         &Handler(reset_stat),
         Arity::Exactly(2),
         ADMIN,

@@ -11,6 +11,7 @@ use crate::core::context::CoreContext;
 use data::resp::words::quote;
 use engine::command::args::Args;
 use engine::command::error::CommandError;
+use engine::command::head::{Head, Route};
 use engine::command::spec::{Arity, Command, Docs};
 use engine::order::ShardId;
 use engine::resp::reply::ReplyWriter;
@@ -19,7 +20,7 @@ use engine::resp::reply::ReplyWriter;
 pub(super) const REWRITE: Command = Command {
     tips: ON_ALL_NODES,
     ..row(
-        "rewrite",
+        Head::server("rewrite", Route::Local),
         &Handler(rewrite),
         Arity::Exactly(2),
         ADMIN,

@@ -2,7 +2,9 @@
 
 use engine::command::args::Args;
 use engine::command::error::CommandError;
+use engine::command::head::{Head, Route};
 use engine::command::spec::{Argument, ArgumentKind, Arity, Command, Docs};
+use engine::command::traits::Secrets;
 use engine::order::ShardId;
 use engine::resp::reply::ReplyWriter;
 
@@ -10,12 +12,13 @@ use super::{ADMIN, Done, row};
 use crate::commands::call::{Answered, Call, Handler};
 use crate::config::change::Access;
 use crate::core::ServerCore;
+use crate::monitoring::secrets;
 
 /// CONFIG SET parameter value ..
 pub(super) const SET: Command = Command {
     tips: &["request_policy:all_nodes", "response_policy:all_succeeded"],
     ..row(
-        "set",
+        Head::server("set", Route::Local).secrets(Secrets::InOptions(2, secrets::parameter)),
         &Handler(set),
         Arity::AtLeast(4),
         ADMIN,

@@ -7,13 +7,17 @@ use crate::sessions::users::note_wrong_password;
 use engine::command::args::Args;
 use engine::command::error::CommandError;
 use engine::command::flags::Flags;
+use engine::command::head::{Head, Known, Route};
 use engine::command::spec::{Argument, ArgumentKind, Arity, Command, Docs};
 use engine::command::table::{CommandId, table};
+use engine::command::traits::Secrets;
 use engine::resp::reply::ReplyWriter;
 
 /// `AUTH [username] password`
 pub(super) const AUTH: Command = row(
-    "auth",
+    Head::server("auth", Route::Local)
+        .known_as(Known::Auth)
+        .secrets(Secrets::From(1)),
     &Handler(auth),
     Arity::AtLeast(2),
     ANYTIME.union(Flags::SENTINEL),
@@ -62,9 +66,9 @@ fn auth(
 
 /// Returns the username and password if the command is an AUTH or HELLO that authenticates.
 pub(crate) fn login<'a>(command: CommandId, args: &Args<'a>) -> Option<(&'a [u8], &'a [u8])> {
-    match table().row(command).name {
-        "auth" => words(args),
-        "hello" => hello::read(args).ok()?.login,
+    match table().row(command).known()? {
+        Known::Auth => words(args),
+        Known::Hello => hello::read(args).ok()?.login,
         _ => None,
     }
 }

@@ -3,17 +3,22 @@
 use engine::command::args::Args;
 use engine::command::error::CommandError;
 use engine::command::flags::Flags;
+use engine::command::head::{Head, Known, Route};
 use engine::command::spec::{Argument, ArgumentKind, Arity, Command, Docs};
+use engine::command::traits::Secrets;
 use engine::resp::reply::{Protocol, ReplyWriter};
 
 use super::auth::log_in;
 use super::{ANYTIME, row};
 use crate::commands::call::{Answered, Call, Handler};
 use crate::identity;
+use crate::monitoring::secrets;
 
 /// HELLO [protover [AUTH username password] [SETNAME name]]
 pub(super) const HELLO: Command = row(
-    "hello",
+    Head::server("hello", Route::Local)
+        .known_as(Known::Hello)
+        .secrets(Secrets::InOptions(2, secrets::hello_option)),
     &Handler(hello),
     Arity::AtLeast(1),
     ANYTIME.union(Flags::SENTINEL),

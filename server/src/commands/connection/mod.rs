@@ -8,6 +8,7 @@ pub mod select;
 
 use crate::commands::call::Handler;
 use engine::command::flags::{Acl, Flags};
+use engine::command::head::Head;
 use engine::command::spec::{Arity, Command, Docs};
 
 /// Commands of this module.
@@ -31,7 +32,7 @@ const ANYTIME: Flags = Flags::NOSCRIPT
 
 /// Creates a command of this group without keys.
 pub(crate) const fn row(
-    name: &'static str,
+    head: Head,
     handler: &'static Handler,
     arity: Arity,
     flags: Flags,
@@ -39,6 +40,6 @@ pub(crate) const fn row(
 ) -> Command {
     Command {
         acl: Acl::CONNECTION,
-        ..crate::commands::row::row(name, handler, arity, flags, docs)
+        ..crate::commands::row::row(head, handler, arity, flags, docs)
     }
 }

@@ -3,7 +3,9 @@
 use engine::command::args::Args;
 use engine::command::error::CommandError;
 use engine::command::flags::Flags;
+use engine::command::head::{Head, Known, Route};
 use engine::command::spec::{Argument, ArgumentKind, Arity, Command, Docs};
+use engine::command::traits::Traits;
 use engine::resp::reply::ReplyWriter;
 
 use super::row;
@@ -15,7 +17,11 @@ const MESSAGE: Argument = Argument::new("message", ArgumentKind::String);
 pub(super) const PING: Command = Command {
     tips: &["request_policy:all_shards", "response_policy:all_succeeded"],
     ..row(
-        "ping",
+        Head::server("ping", Route::Independent)
+            .known_as(Known::Ping)
+            .with(Traits::WHILE_SUBSCRIBED)
+            .with(Traits::SKIPPED_IN_REPLAY)
+            .with(Traits::ANY_SERVER),
         &Handler(ping),
         Arity::AtLeast(1),
         Flags::FAST.union(Flags::SENTINEL),
@@ -31,7 +37,9 @@ pub(super) const PING: Command = Command {
 
 /// ECHO message
 pub(super) const ECHO: Command = row(
-    "echo",
+    Head::server("echo", Route::Independent)
+        .known_as(Known::Echo)
+        .with(Traits::ANY_SERVER),
     &Handler(echo),
     Arity::Exactly(2),
     Flags::LOADING.union(Flags::STALE).union(Flags::FAST),

@@ -6,13 +6,17 @@ use crate::forwarding::client_state::note_login;
 use crate::sessions::transaction::watch::end_watch;
 use engine::command::args::Args;
 use engine::command::error::CommandError;
+use engine::command::head::{Head, Route};
 use engine::command::spec::{Arity, Command, Docs};
+use engine::command::traits::Traits;
 use engine::resp::reply::{Protocol, ReplyWriter};
 use engine::shard::DbIndex;
 
 /// RESET
 pub(super) const RESET: Command = row(
-    "reset",
+    Head::server("reset", Route::ShardUnsubscribe)
+        .with(Traits::ENDS_MULTI)
+        .with(Traits::WHILE_SUBSCRIBED),
     &Handler(reset),
     Arity::Exactly(1),
     ANYTIME,
@@ -26,7 +30,9 @@ pub(super) const RESET: Command = row(
 
 /// QUIT
 pub(super) const QUIT: Command = row(
-    "quit",
+    Head::server("quit", Route::Local)
+        .with(Traits::ENDS_MULTI)
+        .with(Traits::WHILE_SUBSCRIBED),
     &Handler(quit),
     Arity::AtLeast(1),
     ANYTIME,

@@ -4,7 +4,9 @@ use crate::sessions::database_number::database_number;
 use engine::command::args::Args;
 use engine::command::error::CommandError;
 use engine::command::flags::Flags;
+use engine::command::head::{Head, Known, Route};
 use engine::command::spec::{Argument, ArgumentKind, Arity, Command, Docs};
+use engine::command::traits::Databases;
 use engine::resp::reply::ReplyWriter;
 
 use super::row;
@@ -12,7 +14,9 @@ use crate::commands::call::{Answered, Call, Handler};
 
 /// SELECT index
 pub(super) const SELECT: Command = row(
-    "select",
+    Head::server("select", Route::Local)
+        .known_as(Known::Select)
+        .databases(Databases::Arguments),
     &Handler(select),
     Arity::Exactly(2),
     Flags::LOADING.union(Flags::STALE).union(Flags::FAST),

@@ -16,6 +16,7 @@ mod tables;
 use engine::command::args::Args;
 use engine::command::error::CommandError;
 use engine::command::flags::Flags;
+use engine::command::head::{Head, Known, Route};
 use engine::command::help::help;
 use engine::command::spec::{Arity, Command, Docs};
 use engine::commands::keyspace_admin::DEBUG_ROWS;
@@ -31,20 +32,20 @@ const FLAGS: Flags = Flags::ADMIN
     .union(Flags::PROTECTED);
 
 const fn row(
-    name: &'static str,
+    head: Head,
     handler: &'static Handler,
     words: usize,
     summary: &'static str,
 ) -> Command {
     let docs = Docs::new("server", "1.0.0", "O(1)", summary);
     let flags = FLAGS.union(Flags::UNLISTED);
-    super::row::row(name, handler, Arity::Exactly(words), flags, docs)
+    super::row::row(head, handler, Arity::Exactly(words), flags, docs)
 }
 
 pub(super) const DEBUG: Command = Command {
     flags: FLAGS,
     ..container(
-        "debug",
+        Head::server("debug", Route::Local).known_as(Known::Debug),
         Docs::new(
             "server",
             "1.0.0",
@@ -58,87 +59,97 @@ pub(super) const DEBUG: Command = Command {
 
 const OWN: &[&Command] = &[
     &row(
-        "aof-flush-sleep",
+        Head::server("aof-flush-sleep", Route::Local),
         &Handler(append_only::flush_sleep),
         3,
         "Delays every write to the append-only file",
     ),
     &row(
-        "change-repl-id",
+        Head::server("change-repl-id", Route::Local),
         &Handler(switches::change_replication_id),
         2,
         "Starts a new replication history with a new id",
     ),
     &row(
-        "clusterlink",
+        Head::server("clusterlink", Route::Local),
         &Handler(bus::close_links),
         5,
         "Closes links of the cluster bus",
     ),
     &row(
-        "config-rewrite-force-all",
+        Head::server("config-rewrite-force-all", Route::Local),
         &Handler(switches::rewrite_everything),
         2,
         "Writes all parameters to the configuration file",
     ),
     &row(
-        "dict-resizing",
+        Head::server("dict-resizing", Route::Local),
         &Handler(switches::accept),
         3,
         "Accepts the switch, which has no effect",
     ),
     &row(
-        "drop-cluster-packet-filter",
+        Head::server("drop-cluster-packet-filter", Route::Local),
         &Handler(bus::ignore_messages),
         3,
         "Ignores one type of messages on the cluster bus",
     ),
     &row(
-        "error",
+        Head::server("error", Route::Local),
         &Handler(replies::error),
         3,
         "Replies with the given error",
     ),
     &row(
-        "fail-snapshot",
+        Head::server("fail-snapshot", Route::Local),
         &Handler(reload::fail_snapshot),
         2,
         "Fails the running snapshot, as a disk error would",
     ),
-    &row("help", &Handler(show_help), 2, "Lists the subcommands"),
     &row(
-        "htstats",
+        Head::server("help", Route::Local),
+        &Handler(show_help),
+        2,
+        "Lists the subcommands",
+    ),
+    &row(
+        Head::server("htstats", Route::Local),
         &Handler(tables::table_stats),
         3,
         "Returns statistics of the tables of a database",
     ),
     &row(
-        "loadaof",
+        Head::server("loadaof", Route::Local),
         &Handler(append_only::load),
         2,
         "Replaces all data with that of the append-only file",
     ),
-    &row("log", &Handler(replies::log), 3, "Writes a line to the log"),
     &row(
-        "panic",
+        Head::server("log", Route::Local),
+        &Handler(replies::log),
+        3,
+        "Writes a line to the log",
+    ),
+    &row(
+        Head::server("panic", Route::Local),
         &Handler(crashes::panic),
         2,
         "Crashes the server with a panic",
     ),
     &row(
-        "pause-cron",
+        Head::server("pause-cron", Route::Local),
         &Handler(switches::pause_cron),
         3,
         "Pauses periodic work, or resumes it",
     ),
     &row(
-        "protocol",
+        Head::server("protocol", Route::Local),
         &Handler(protocol::protocol),
         3,
         "Replies with an example of a protocol type",
     ),
     &row(
-        "quicklist-packed-threshold",
+        Head::server("quicklist-packed-threshold", Route::Local),
         &Handler(switches::packed_threshold),
         3,
         "Sets the size from which a list element gets a node of its own",
@@ -146,14 +157,14 @@ const OWN: &[&Command] = &[
     &Command {
         arity: Arity::AtLeast(2),
         ..row(
-            "reload",
+            Head::server("reload", Route::Local),
             &Handler(reload::reload),
             2,
             "Saves all data and loads it again",
         )
     },
     &row(
-        "replybuffer",
+        Head::server("replybuffer", Route::Local),
         &Handler(switches::reply_buffer),
         4,
         "Has no effect, as reply buffers are not resized periodically",
@@ -161,32 +172,32 @@ const OWN: &[&Command] = &[
     &Command {
         arity: Arity::AtLeast(3),
         ..row(
-            "replicate",
+            Head::server("replicate", Route::Local),
             &Handler(replies::replicate),
             3,
             "Puts a command into the replication stream",
         )
     },
     &row(
-        "segfault",
+        Head::server("segfault", Route::Local),
         &Handler(crashes::fault),
         2,
         "Crashes the server with a segmentation fault",
     ),
     &row(
-        "set-disable-deny-scripts",
+        Head::server("set-disable-deny-scripts", Route::Local),
         &Handler(switches::allow_in_scripts),
         3,
         "Allows scripts to call commands that are refused in scripts",
     ),
     &row(
-        "set-skip-checksum-validation",
+        Head::server("set-skip-checksum-validation", Route::Local),
         &Handler(switches::skip_checksums),
         3,
         "Chooses whether RESTORE checks checksums",
     ),
     &row(
-        "sleep",
+        Head::server("sleep", Route::Local).known_as(Known::DebugSleep),
         &Handler(sleep::sleep),
         3,
         "Blocks the whole server for some seconds",

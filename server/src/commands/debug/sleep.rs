@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use engine::command::args::Args;
 use engine::command::flags::Flags;
+use engine::command::head::{Head, Known, Route};
 use engine::command::spec::{Command, Join, Run, anything};
 use engine::command::table::{CommandId, table};
 use engine::resp::reply::ReplyWriter;
@@ -33,7 +34,7 @@ pub(super) const ON_SHARDS: Command = Command {
         join: Join::First,
     },
     ..super::row(
-        "sleep-on-shards",
+        Head::server("sleep-on-shards", Route::Local).known_as(Known::DebugSleepOnShards),
         &Handler(sleep),
         3,
         "Blocks all shards for some seconds",
@@ -44,12 +45,10 @@ pub(super) const ON_SHARDS: Command = Command {
 /// shards run after all others, but a sleep after a write stands for a slow command, so it must be a part of the transaction.
 #[inline]
 pub(crate) fn in_transaction(command: CommandId, before: Flags) -> CommandId {
-    if !before.contains(Flags::WRITE) || table().full_name(command) != "debug|sleep" {
+    if !before.contains(Flags::WRITE) || !command.is(Known::DebugSleep) {
         return command;
     }
-    let debug = table().parent(command);
-    let on_shards = debug.and_then(|debug| table().sub(debug, ON_SHARDS.name.as_bytes()));
-    on_shards.unwrap_or(command)
+    table().id_of(Known::DebugSleepOnShards).unwrap_or(command)
 }
 
 /// Parses the seconds. Like Redis, treats invalid numbers as 0.

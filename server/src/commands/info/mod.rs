@@ -13,7 +13,9 @@ use crate::log::shipping::{ask_all_and_merge_log, may_lag_in_offset};
 use engine::command::args::Args;
 use engine::command::error::CommandError;
 use engine::command::flags::{Acl, Flags};
+use engine::command::head::{Head, Route};
 use engine::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Run};
+use engine::command::traits::Traits;
 use engine::resp::reply::ReplyWriter;
 
 /// Tips of commands whose replies a cluster client has to combine from all shards.
@@ -24,7 +26,7 @@ pub(super) const OF_ALL_SHARDS: &[&str] = &[
 ];
 
 pub(super) const INFO: Command = Command {
-    name: "info",
+    head: Head::server("info", Route::Local).with(Traits::ANY_SERVER),
     arity: Arity::AtLeast(1),
     flags: Flags::LOADING.union(Flags::STALE).union(Flags::SENTINEL),
     acl: Acl::DANGEROUS,

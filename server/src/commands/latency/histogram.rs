@@ -30,13 +30,10 @@ fn wanted(args: &Args<'_>) -> Wanted {
     }
     let mut wanted = Vec::new();
     for word in args.skip(2).iter() {
-        let name = String::from_utf8_lossy(word).to_ascii_lowercase();
-        let within = format!("{name}|");
-        let named = |id: &CommandId| {
-            let full = table().full_name(*id);
-            full == name || full.starts_with(&within)
-        };
-        wanted.extend(table().ids().filter(named));
+        if let Some(id) = table().by_original_name(word) {
+            wanted.push(id);
+            wanted.extend(table().subcommands(id));
+        }
     }
     Some(wanted)
 }
@@ -57,7 +54,7 @@ fn show(report: &Report, wanted: &Wanted, reply: &mut ReplyWriter<'_>) {
     };
     reply.map(shown.len());
     for (id, calls, spread) in shown {
-        reply.bulk(table().full_name(id).as_bytes());
+        reply.bulk(table().full_name(id).to_string().as_bytes());
         reply.map(2);
         reply.bulk(b"calls");
         reply.integer(calls as i64);

@@ -7,6 +7,7 @@ mod history;
 use engine::command::args::Args;
 use engine::command::error::CommandError;
 use engine::command::flags::Flags;
+use engine::command::head::{Head, Route};
 use engine::command::help;
 use engine::command::spec::{Argument, ArgumentKind, Arity, Command, Docs};
 use engine::resp::reply::ReplyWriter;
@@ -21,14 +22,14 @@ const OF_ALL_NODES: &[&str] = &[
     "response_policy:special",
 ];
 
-const fn row(name: &'static str, handler: &'static Handler, arity: Arity, docs: Docs) -> Command {
+const fn row(head: Head, handler: &'static Handler, arity: Arity, docs: Docs) -> Command {
     let flags = Flags::ADMIN
         .union(Flags::NOSCRIPT)
         .union(Flags::LOADING)
         .union(Flags::STALE);
     Command {
         tips: OF_ALL_NODES,
-        ..super::row::row(name, handler, arity, flags, docs)
+        ..super::row::row(head, handler, arity, flags, docs)
     }
 }
 
@@ -39,7 +40,7 @@ const fn docs(since: &'static str, complexity: &'static str, summary: &'static s
 const EVENT: Argument = Argument::new("event", ArgumentKind::String);
 
 pub(super) const LATENCY: Command = container(
-    "latency",
+    Head::server("latency", Route::Local),
     docs(
         "2.8.13",
         "Depends on the subcommand",
@@ -50,7 +51,7 @@ pub(super) const LATENCY: Command = container(
     ],
 );
 const DOCTOR: Command = row(
-    "doctor",
+    Head::server("doctor", Route::Local),
     &Handler(doctor::doctor),
     Arity::Exactly(2),
     docs(
@@ -60,7 +61,7 @@ const DOCTOR: Command = row(
     ),
 );
 const GRAPH: Command = row(
-    "graph",
+    Head::server("graph", Route::Local),
     &Handler(history::graph),
     Arity::Exactly(3),
     docs("2.8.13", "O(1)", "Draws the latency of an event over time").arguments(&[EVENT]),
@@ -69,14 +70,14 @@ const HELP: Command = Command {
     flags: Flags::LOADING.union(Flags::STALE),
     tips: &[],
     ..row(
-        "help",
+        Head::server("help", Route::Local),
         &Handler(show_help),
         Arity::Exactly(2),
         docs("2.8.13", "O(1)", "Lists the subcommands"),
     )
 };
 const HISTOGRAM: Command = row(
-    "histogram",
+    Head::server("histogram", Route::Local),
     &Handler(histogram::histogram),
     Arity::AtLeast(2),
     docs(
@@ -89,13 +90,13 @@ const HISTOGRAM: Command = row(
         .multiple()]),
 );
 const HISTORY: Command = row(
-    "history",
+    Head::server("history", Route::Local),
     &Handler(history::history),
     Arity::Exactly(3),
     docs("2.8.13", "O(1)", "Lists the recorded latencies of an event").arguments(&[EVENT]),
 );
 const LATEST: Command = row(
-    "latest",
+    Head::server("latest", Route::Local),
     &Handler(history::latest),
     Arity::Exactly(2),
     docs("2.8.13", "O(1)", "Returns the latest latency of each event"),
@@ -103,7 +104,7 @@ const LATEST: Command = row(
 const RESET: Command = Command {
     tips: &["request_policy:all_nodes", "response_policy:agg_sum"],
     ..row(
-        "reset",
+        Head::server("reset", Route::Local),
         &Handler(history::reset),
         Arity::AtLeast(2),
         docs("2.8.13", "O(1)", "Deletes recorded latency events")

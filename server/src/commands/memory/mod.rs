@@ -6,6 +6,7 @@ mod stats;
 use engine::command::args::Args;
 use engine::command::error::CommandError;
 use engine::command::flags::Flags;
+use engine::command::head::{Head, Route};
 use engine::command::help::help;
 use engine::command::spec::{Arity, Command, Docs};
 use engine::commands::keyspace_admin::MEMORY_ROWS;
@@ -20,19 +21,19 @@ const OWN: &[&Command] = &[&DOCTOR, &HELP, &MALLOC_STATS, &PURGE, &STATS];
 const SUBCOMMANDS: [&Command; OWN.len() + MEMORY_ROWS.len()] = joined(OWN, MEMORY_ROWS);
 
 const fn row(
-    name: &'static str,
+    head: Head,
     handler: &'static Handler,
     tips: &'static [&'static str],
     docs: Docs,
 ) -> Command {
     Command {
         tips,
-        ..super::row::row(name, handler, Arity::Exactly(2), Flags::empty(), docs)
+        ..super::row::row(head, handler, Arity::Exactly(2), Flags::empty(), docs)
     }
 }
 
 pub(super) const MEMORY: Command = container(
-    "memory",
+    Head::server("memory", Route::Local),
     Docs::new(
         "server",
         "4.0.0",
@@ -42,7 +43,7 @@ pub(super) const MEMORY: Command = container(
     &SUBCOMMANDS,
 );
 const DOCTOR: Command = row(
-    "doctor",
+    Head::server("doctor", Route::Local),
     &Handler(doctor::doctor),
     OF_ALL_SHARDS,
     Docs::new(
@@ -55,14 +56,14 @@ const DOCTOR: Command = row(
 const HELP: Command = Command {
     flags: Flags::LOADING.union(Flags::STALE),
     ..row(
-        "help",
+        Head::server("help", Route::Local),
         &Handler(show_help),
         &[],
         Docs::new("server", "4.0.0", "O(1)", "Lists the subcommands"),
     )
 };
 const MALLOC_STATS: Command = row(
-    "malloc-stats",
+    Head::server("malloc-stats", Route::Local),
     &Handler(malloc_stats),
     OF_ALL_SHARDS,
     Docs::new(
@@ -73,7 +74,7 @@ const MALLOC_STATS: Command = row(
     ),
 );
 const PURGE: Command = row(
-    "purge",
+    Head::server("purge", Route::Local),
     &Handler(purge),
     &["request_policy:all_shards", "response_policy:all_succeeded"],
     Docs::new(
@@ -84,7 +85,7 @@ const PURGE: Command = row(
     ),
 );
 const STATS: Command = row(
-    "stats",
+    Head::server("stats", Route::Local),
     &Handler(stats::stats),
     OF_ALL_SHARDS,
     Docs::new(

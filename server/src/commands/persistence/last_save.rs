@@ -3,6 +3,7 @@
 use engine::command::args::Args;
 use engine::command::error::CommandError;
 use engine::command::flags::{Acl, Flags};
+use engine::command::head::{Head, Route};
 use engine::command::spec::{Arity, Command, Docs, Run};
 use engine::resp::reply::ReplyWriter;
 
@@ -10,7 +11,7 @@ use crate::commands::call::{Answered, Call, Handler};
 
 /// LASTSAVE
 pub(super) const LASTSAVE: Command = Command {
-    name: "lastsave",
+    head: Head::server("lastsave", Route::Local),
     arity: Arity::Exactly(1),
     flags: Flags::LOADING.union(Flags::STALE).union(Flags::FAST),
     acl: Acl::DANGEROUS.union(Acl::ADMIN),

@@ -7,13 +7,14 @@ use crate::core::waiting::Waiting;
 use engine::command::args::Args;
 use engine::command::error::CommandError;
 use engine::command::flags::{Acl, Flags};
+use engine::command::head::{Head, Route};
 use engine::command::spec::{Arity, Command, Docs, Run};
 use engine::order::ShardId;
 use engine::resp::reply::ReplyWriter;
 
 /// BGREWRITEAOF
 pub(super) const BGREWRITEAOF: Command = Command {
-    name: "bgrewriteaof",
+    head: Head::server("bgrewriteaof", Route::Local),
     arity: Arity::Exactly(1),
     flags: Flags::ADMIN
         .union(Flags::NOSCRIPT)

@@ -10,6 +10,7 @@ use crate::snapshot::save_points::save_in_background;
 use engine::command::args::Args;
 use engine::command::error::CommandError;
 use engine::command::flags::{Acl, Flags};
+use engine::command::head::{Head, Route};
 use engine::command::spec::{Argument, Arity, Command, Docs, Run};
 use engine::resp::reply::ReplyWriter;
 
@@ -19,7 +20,7 @@ const FLAGS: Flags = Flags::ADMIN
 
 /// SAVE
 pub(super) const SAVE: Command = Command {
-    name: "save",
+    head: Head::server("save", Route::Local),
     arity: Arity::Exactly(1),
     flags: FLAGS.union(Flags::NO_MULTI),
     acl: Acl::empty(),
@@ -37,7 +38,7 @@ pub(super) const SAVE: Command = Command {
 
 /// `BGSAVE [SCHEDULE]`
 pub(super) const BGSAVE: Command = Command {
-    name: "bgsave",
+    head: Head::server("bgsave", Route::Local),
     arity: Arity::AtLeast(1),
     flags: FLAGS,
     docs: Docs::new(

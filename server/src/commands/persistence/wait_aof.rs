@@ -8,6 +8,7 @@ use crate::replication::replica::following::ReplicationRole;
 use engine::command::args::Args;
 use engine::command::error::CommandError;
 use engine::command::flags::{Acl, Flags};
+use engine::command::head::{Head, Route};
 use engine::command::number::integer;
 use engine::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Run};
 use engine::command::timeout::millis;
@@ -15,7 +16,7 @@ use engine::resp::reply::ReplyWriter;
 
 /// WAITAOF numlocal numreplicas timeout
 pub(super) const WAITAOF: Command = Command {
-    name: "waitaof",
+    head: Head::server("waitaof", Route::Wait),
     arity: Arity::Exactly(4),
     flags: Flags::NOSCRIPT,
     acl: Acl::CONNECTION,

@@ -3,6 +3,7 @@
 use engine::command::args::Args;
 use engine::command::error::CommandError;
 use engine::command::flags::Flags;
+use engine::command::head::{Head, Route};
 use engine::command::help as write_help;
 use engine::command::spec::{Argument, ArgumentKind, Arity, Command, Docs};
 use engine::resp::reply::ReplyWriter;
@@ -14,7 +15,7 @@ use crate::pubsub::Kind;
 
 /// PUBSUB
 pub(super) const PUBSUB: Command = container(
-    "pubsub",
+    Head::server("pubsub", Route::Local),
     Docs::new(
         "pubsub",
         "2.8.0",
@@ -34,7 +35,7 @@ pub(super) const PUBSUB: Command = container(
 const PATTERN: Argument = Argument::new("pattern", ArgumentKind::Pattern).optional();
 
 const CHANNELS: Command = row(
-    "channels",
+    Head::server("channels", Route::Local),
     &Handler(channels),
     Arity::AtLeast(2),
     BASE,
@@ -48,7 +49,7 @@ const CHANNELS: Command = row(
 );
 
 const SHARDCHANNELS: Command = row(
-    "shardchannels",
+    Head::server("shardchannels", Route::Local),
     &Handler(shard_channels),
     Arity::AtLeast(2),
     BASE,
@@ -62,7 +63,7 @@ const SHARDCHANNELS: Command = row(
 );
 
 const NUMSUB: Command = row(
-    "numsub",
+    Head::server("numsub", Route::Local),
     &Handler(numsub),
     Arity::AtLeast(2),
     BASE,
@@ -78,7 +79,7 @@ const NUMSUB: Command = row(
 );
 
 const SHARDNUMSUB: Command = row(
-    "shardnumsub",
+    Head::server("shardnumsub", Route::Local),
     &Handler(shard_numsub),
     Arity::AtLeast(2),
     BASE,
@@ -94,7 +95,7 @@ const SHARDNUMSUB: Command = row(
 );
 
 const NUMPAT: Command = row(
-    "numpat",
+    Head::server("numpat", Route::Local),
     &Handler(numpat),
     Arity::Exactly(2),
     BASE,
@@ -107,7 +108,7 @@ const NUMPAT: Command = row(
 );
 
 const HELP: Command = row(
-    "help",
+    Head::server("help", Route::Local),
     &Handler(help),
     Arity::Exactly(2),
     Flags::LOADING.union(Flags::STALE),

@@ -3,8 +3,10 @@
 use engine::command::args::Args;
 use engine::command::error::CommandError;
 use engine::command::flags::Flags;
+use engine::command::head::{Head, Route};
 use engine::command::keys::{KeyFlags, KeySpec};
 use engine::command::spec::{Argument, ArgumentKind, Arity, Command, Docs};
+use engine::command::traits::{Channels, Traits};
 use engine::effect::readers::Reader;
 use engine::resp::reply::ReplyWriter;
 
@@ -20,7 +22,9 @@ const FLAGS: Flags = BASE.union(Flags::FAST).union(Flags::MAY_REPLICATE);
 
 /// PUBLISH channel message
 pub(super) const PUBLISH: Command = row(
-    "publish",
+    Head::server("publish", Route::Publish)
+        .with(Traits::REPLAYED)
+        .channels(Channels::Published),
     &Handler(publish),
     Arity::Exactly(3),
     FLAGS.union(Flags::SENTINEL),
@@ -37,7 +41,9 @@ pub(super) const PUBLISH: Command = row(
 pub(super) const SPUBLISH: Command = Command {
     keys: &[KeySpec::at(1, KeyFlags::NOT_KEY)],
     ..row(
-        "spublish",
+        Head::server("spublish", Route::ByKey)
+            .with(Traits::REPLAYED)
+            .channels(Channels::Published),
         &Handler(spublish),
         Arity::Exactly(3),
         FLAGS,

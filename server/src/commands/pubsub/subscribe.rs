@@ -3,8 +3,10 @@
 use engine::command::args::Args;
 use engine::command::error::CommandError;
 use engine::command::flags::Flags;
+use engine::command::head::{Head, Route};
 use engine::command::keys::{KeyFlags, KeySpec};
 use engine::command::spec::{Argument, ArgumentKind, Arity, Command, Docs};
+use engine::command::traits::{Channels, Traits};
 use engine::resp::reply::ReplyWriter;
 
 use super::{BASE, row};
@@ -20,7 +22,9 @@ const NAMES: &[KeySpec] = &[KeySpec::range(1, -1, 1, KeyFlags::NOT_KEY)];
 
 /// SUBSCRIBE channel [channel ..]
 pub(super) const SUBSCRIBE: Command = row(
-    "subscribe",
+    Head::server("subscribe", Route::Local)
+        .with(Traits::WHILE_SUBSCRIBED)
+        .channels(Channels::Subscribed),
     &Handler(|call, args, reply| begin(call, args, reply, Kind::Channel, b"subscribe")),
     Arity::AtLeast(2),
     FLAGS,
@@ -35,7 +39,7 @@ pub(super) const SUBSCRIBE: Command = row(
 
 /// UNSUBSCRIBE [channel ..]
 pub(super) const UNSUBSCRIBE: Command = row(
-    "unsubscribe",
+    Head::server("unsubscribe", Route::Local).with(Traits::WHILE_SUBSCRIBED),
     &Handler(|call, args, reply| end(call, args, reply, Kind::Channel, b"unsubscribe")),
     Arity::AtLeast(1),
     FLAGS,
@@ -50,7 +54,9 @@ pub(super) const UNSUBSCRIBE: Command = row(
 
 /// PSUBSCRIBE pattern [pattern ..]
 pub(super) const PSUBSCRIBE: Command = row(
-    "psubscribe",
+    Head::server("psubscribe", Route::Local)
+        .with(Traits::WHILE_SUBSCRIBED)
+        .channels(Channels::Patterns),
     &Handler(|call, args, reply| begin(call, args, reply, Kind::Pattern, b"psubscribe")),
     Arity::AtLeast(2),
     FLAGS,
@@ -65,7 +71,7 @@ pub(super) const PSUBSCRIBE: Command = row(
 
 /// PUNSUBSCRIBE [pattern ..]
 pub(super) const PUNSUBSCRIBE: Command = row(
-    "punsubscribe",
+    Head::server("punsubscribe", Route::Local).with(Traits::WHILE_SUBSCRIBED),
     &Handler(|call, args, reply| end(call, args, reply, Kind::Pattern, b"punsubscribe")),
     Arity::AtLeast(1),
     FLAGS,
@@ -82,7 +88,9 @@ pub(super) const PUNSUBSCRIBE: Command = row(
 pub(super) const SSUBSCRIBE: Command = Command {
     keys: NAMES,
     ..row(
-        "ssubscribe",
+        Head::server("ssubscribe", Route::ShardSubscribe)
+            .with(Traits::WHILE_SUBSCRIBED)
+            .channels(Channels::Subscribed),
         &Handler(|call, args, reply| begin(call, args, reply, Kind::ShardChannel, b"ssubscribe")),
         Arity::AtLeast(2),
         SHARD_FLAGS,
@@ -100,7 +108,7 @@ pub(super) const SSUBSCRIBE: Command = Command {
 pub(super) const SUNSUBSCRIBE: Command = Command {
     keys: NAMES,
     ..row(
-        "sunsubscribe",
+        Head::server("sunsubscribe", Route::ShardUnsubscribe).with(Traits::WHILE_SUBSCRIBED),
         &Handler(|call, args, reply| end(call, args, reply, Kind::ShardChannel, b"sunsubscribe")),
         Arity::AtLeast(1),
         SHARD_FLAGS,

@@ -7,6 +7,7 @@ use crate::replication::failover::{abort_failover_for, begin_failover};
 use engine::command::args::Args;
 use engine::command::error::CommandError;
 use engine::command::flags::Flags;
+use engine::command::head::{Head, Route};
 use engine::command::number::integer;
 use engine::command::spec::{Argument, ArgumentKind, Arity, Command, Docs};
 use engine::resp::reply::ReplyWriter;
@@ -15,7 +16,7 @@ use replication::failover::{Order, Target};
 
 /// `FAILOVER [TO host port [FORCE]] [ABORT] [TIMEOUT milliseconds]`
 pub(super) const FAILOVER: Command = row(
-    "failover",
+    Head::server("failover", Route::Refused),
     &Handler(failover),
     Arity::AtLeast(1),
     FLAGS.union(Flags::STALE),

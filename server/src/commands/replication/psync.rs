@@ -13,8 +13,10 @@ use crate::sessions::Connection;
 use engine::command::args::Args;
 use engine::command::error::CommandError;
 use engine::command::flags::Flags;
+use engine::command::head::{Head, Route};
 use engine::command::number::integer;
 use engine::command::spec::{Argument, ArgumentKind, Arity, Command, Docs};
+use engine::command::traits::Traits;
 use engine::resp::reply::ReplyWriter;
 use replication::primary::ResyncRequest;
 use replication::{ReplicationId, ReplicationOffset};
@@ -23,7 +25,7 @@ const SYNC_FLAGS: Flags = FLAGS.union(Flags::NO_ASYNC_LOADING).union(Flags::NO_M
 
 /// PSYNC history offset
 pub(super) const PSYNC: Command = row(
-    "psync",
+    Head::server("psync", Route::Refused).with(Traits::STARTS_SYNC),
     &Handler(psync),
     Arity::AtLeast(3),
     SYNC_FLAGS,
@@ -41,7 +43,7 @@ pub(super) const PSYNC: Command = row(
 
 /// SYNC
 pub(super) const SYNC: Command = row(
-    "sync",
+    Head::server("sync", Route::Refused).with(Traits::STARTS_SYNC),
     &Handler(sync),
     Arity::Exactly(1),
     SYNC_FLAGS,

@@ -8,8 +8,10 @@ use crate::replication::primary::delivery::replica_acknowledges;
 use engine::command::args::Args;
 use engine::command::error::CommandError;
 use engine::command::flags::Flags;
+use engine::command::head::{Head, Known, Route};
 use engine::command::number::integer;
 use engine::command::spec::{Arity, Command, Docs};
+use engine::command::traits::Traits;
 use engine::resp::reply::ReplyWriter;
 use replication::ReplicationOffset;
 use replication::primary::{Content, Introduction, Product};
@@ -17,7 +19,9 @@ use replication::restart::Holding;
 
 /// REPLCONF option value ..
 pub(super) const REPLCONF: Command = row(
-    "replconf",
+    Head::server("replconf", Route::Refused)
+        .known_as(Known::Replconf)
+        .with(Traits::SKIPPED_IN_REPLAY),
     &Handler(replconf),
     Arity::AtLeast(1),
     FLAGS

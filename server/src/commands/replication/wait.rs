@@ -7,6 +7,7 @@ use crate::replication::primary::wait::{count_acknowledged, wait_for_replicas};
 use engine::command::args::Args;
 use engine::command::error::CommandError;
 use engine::command::flags::{Acl, Flags};
+use engine::command::head::{Head, Known, Route};
 use engine::command::number::integer;
 use engine::command::spec::{Argument, ArgumentKind, Arity, Command, Docs};
 use engine::resp::reply::ReplyWriter;
@@ -17,7 +18,7 @@ pub(super) const WAIT: Command = Command {
     acl: Acl::CONNECTION,
     tips: &["request_policy:all_shards", "response_policy:agg_min"],
     ..row(
-        "wait",
+        Head::server("wait", Route::Wait).known_as(Known::Wait),
         &Handler(wait),
         Arity::Exactly(3),
         Flags::empty(),

@@ -1,6 +1,7 @@
 //! EVAL, EVALSHA and their read-only variants. `crate::scripting` runs the scripts.
 
 use engine::command::flags::{Acl, Flags};
+use engine::command::head::{Head, Route, ScriptBy};
 use engine::command::keys::{KeyFlags, KeySpec};
 use engine::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Run};
 
@@ -19,14 +20,9 @@ pub(super) const ARGS: Argument = Argument::new("arg", ArgumentKind::String)
     .optional()
     .multiple();
 
-pub(super) const fn row(
-    name: &'static str,
-    flags: Flags,
-    keys: &'static [KeySpec],
-    docs: Docs,
-) -> Command {
+pub(super) const fn row(head: Head, flags: Flags, keys: &'static [KeySpec], docs: Docs) -> Command {
     Command {
-        name,
+        head,
         arity: Arity::AtLeast(3),
         flags,
         acl: Acl::SCRIPTING,
@@ -64,7 +60,7 @@ const OF_NAME: &[Argument] = &[
 
 /// EVAL script numkeys [key ..] [arg ..]
 pub(super) const EVAL: Command = row(
-    "eval",
+    Head::script("eval", ScriptBy::Text, Route::ByKey),
     FLAGS.union(Flags::MAY_REPLICATE),
     &[KeySpec::counted(2, WRITES)
         .note("We cannot tell how the keys will be used so we assume the worst, RW and UPDATE")],
@@ -73,7 +69,7 @@ pub(super) const EVAL: Command = row(
 
 /// EVALSHA sha1 numkeys [key ..] [arg ..]
 pub(super) const EVALSHA: Command = row(
-    "evalsha",
+    Head::script("evalsha", ScriptBy::Digest, Route::ByKey),
     FLAGS.union(Flags::MAY_REPLICATE),
     &[KeySpec::counted(2, WRITES)],
     docs(
@@ -86,7 +82,7 @@ pub(super) const EVALSHA: Command = row(
 
 /// EVAL_RO script numkeys [key ..] [arg ..]
 pub(super) const EVAL_RO: Command = row(
-    "eval_ro",
+    Head::script("eval_ro", ScriptBy::Text, Route::ByKey),
     FLAGS.union(Flags::READONLY),
     &[KeySpec::counted(2, READS)
         .note("We cannot tell how the keys will be used so we assume the worst, RO and ACCESS")],
@@ -95,7 +91,7 @@ pub(super) const EVAL_RO: Command = row(
 
 /// EVALSHA_RO sha1 numkeys [key ..] [arg ..]
 pub(super) const EVALSHA_RO: Command = row(
-    "evalsha_ro",
+    Head::script("evalsha_ro", ScriptBy::Digest, Route::ByKey),
     FLAGS.union(Flags::READONLY),
     &[KeySpec::counted(2, READS)],
     docs(

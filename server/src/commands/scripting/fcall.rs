@@ -1,6 +1,7 @@
 //! FCALL and FCALL_RO. `crate::scripting` runs the functions.
 
 use engine::command::flags::Flags;
+use engine::command::head::{Head, Route, ScriptBy};
 use engine::command::keys::KeySpec;
 use engine::command::spec::{Argument, ArgumentKind, Command};
 
@@ -15,7 +16,7 @@ const OF_FUNCTION: &[Argument] = &[
 
 /// FCALL function numkeys [key ..] [arg ..]
 pub(super) const FCALL: Command = row(
-    "fcall",
+    Head::script("fcall", ScriptBy::Function, Route::ByKey),
     FLAGS.union(Flags::MAY_REPLICATE),
     &[KeySpec::counted(2, WRITES)
         .note("We cannot tell how the keys will be used so we assume the worst, RW and UPDATE")],
@@ -29,7 +30,7 @@ pub(super) const FCALL: Command = row(
 
 /// FCALL_RO function numkeys [key ..] [arg ..]
 pub(super) const FCALL_RO: Command = row(
-    "fcall_ro",
+    Head::script("fcall_ro", ScriptBy::Function, Route::ByKey),
     FLAGS.union(Flags::READONLY),
     &[KeySpec::counted(2, READS)
         .note("We cannot tell how the keys will be used so we assume the worst, RO and ACCESS")],

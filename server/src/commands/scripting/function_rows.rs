@@ -2,8 +2,10 @@
 
 use crate::commands::call::Handler;
 use engine::command::flags::{Acl, Flags};
+use engine::command::head::{Head, Known, Merge, Needs, Removes, Route, Undo, WriteEffect};
 use engine::command::help::help_row;
 use engine::command::spec::{Argument, ArgumentKind, Arity, Command, Docs};
+use engine::command::traits::Traits;
 
 use super::function::{self, show_help};
 use super::{FLUSH_MODE, row};
@@ -12,12 +14,19 @@ use crate::commands::row::container;
 const ON_ALL: &[&str] = &["request_policy:all_shards", "response_policy:all_succeeded"];
 const NEW: Flags = Flags::NOSCRIPT.union(Flags::WRITE).union(Flags::DENYOOM);
 
+const EFFECT: WriteEffect = WriteEffect {
+    undo: Undo::Impossible,
+    removes: Removes::Anything,
+    check: None,
+    is_random: false,
+};
+
 const fn docs(complexity: &'static str, summary: &'static str) -> Docs {
     Docs::new("scripting", "7.0.0", complexity, summary)
 }
 
 pub(super) const FUNCTION: Command = container(
-    "function",
+    Head::server("function", Route::Local),
     docs(
         "Depends on the subcommand",
         "Manages libraries of functions",
@@ -31,7 +40,10 @@ pub(super) const FUNCTION: Command = container(
 const DELETE: Command = Command {
     tips: ON_ALL,
     ..row(
-        "delete",
+        Head::write("delete", Needs::Nothing, Route::Everywhere(Merge::First))
+            .effect(EFFECT)
+            .known_as(Known::FunctionDelete)
+            .with(Traits::REPLAYED),
         &Handler(function::change),
         Arity::Exactly(3),
         Flags::NOSCRIPT.union(Flags::WRITE),
@@ -42,7 +54,7 @@ const DELETE: Command = Command {
 
 /// FUNCTION DUMP
 const DUMP: Command = row(
-    "dump",
+    Head::server("dump", Route::ByKey),
     &Handler(function::dump),
     Arity::Exactly(2),
     Flags::NOSCRIPT,
@@ -56,7 +68,10 @@ const DUMP: Command = row(
 const FLUSH: Command = Command {
     tips: ON_ALL,
     ..row(
-        "flush",
+        Head::write("flush", Needs::Nothing, Route::Everywhere(Merge::First))
+            .effect(EFFECT)
+            .known_as(Known::FunctionFlush)
+            .with(Traits::REPLAYED),
         &Handler(function::change),
         Arity::AtLeast(2),
         Flags::NOSCRIPT.union(Flags::WRITE),
@@ -70,7 +85,7 @@ const HELP: Command = help_row("scripting", "7.0.0", Acl::SCRIPTING, show_help);
 const KILL: Command = Command {
     tips: &["request_policy:all_shards", "response_policy:one_succeeded"],
     ..row(
-        "kill",
+        Head::server("kill", Route::Everywhere(Merge::Success)),
         &Handler(function::kill),
         Arity::Exactly(2),
         Flags::NOSCRIPT.union(Flags::ALLOW_BUSY),
@@ -82,7 +97,7 @@ const KILL: Command = Command {
 const LIST: Command = Command {
     tips: &["nondeterministic_output_order"],
     ..row(
-        "list",
+        Head::server("list", Route::ByKey),
         &Handler(function::list),
         Arity::AtLeast(2),
         Flags::NOSCRIPT,
@@ -103,7 +118,10 @@ const LIST: Command = Command {
 const LOAD: Command = Command {
     tips: ON_ALL,
     ..row(
-        "load",
+        Head::write("load", Needs::Nothing, Route::Everywhere(Merge::First))
+            .effect(EFFECT)
+            .known_as(Known::FunctionLoad)
+            .with(Traits::REPLAYED),
         &Handler(function::change),
         Arity::AtLeast(3),
         NEW,
@@ -122,7 +140,10 @@ const LOAD: Command = Command {
 const RESTORE: Command = Command {
     tips: ON_ALL,
     ..row(
-        "restore",
+        Head::write("restore", Needs::Nothing, Route::Everywhere(Merge::First))
+            .effect(EFFECT)
+            .known_as(Known::FunctionRestore)
+            .with(Traits::REPLAYED),
         &Handler(function::change),
         Arity::AtLeast(3),
         NEW,
@@ -153,7 +174,7 @@ const STATS: Command = Command {
         "response_policy:special",
     ],
     ..row(
-        "stats",
+        Head::server("stats", Route::Local),
         &Handler(function::stats),
         Arity::Exactly(2),
         Flags::NOSCRIPT.union(Flags::ALLOW_BUSY),

@@ -10,6 +10,7 @@ use crate::commands::call::Handler;
 use engine::command::args::Args;
 use engine::command::error::CommandError;
 use engine::command::flags::{Acl, Flags};
+use engine::command::head::Head;
 use engine::command::spec::{Argument, ArgumentKind, Arity, Command, Docs};
 
 /// Commands of this module.
@@ -25,7 +26,7 @@ pub const FAMILY: &[&Command] = &[
 ];
 
 const fn row(
-    name: &'static str,
+    head: Head,
     handler: &'static Handler,
     arity: Arity,
     flags: Flags,
@@ -33,7 +34,7 @@ const fn row(
 ) -> Command {
     Command {
         acl: Acl::SCRIPTING,
-        ..crate::commands::row::row(name, handler, arity, flags, docs)
+        ..crate::commands::row::row(head, handler, arity, flags, docs)
     }
 }
 

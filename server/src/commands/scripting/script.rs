@@ -3,8 +3,10 @@
 use engine::command::args::Args;
 use engine::command::error::CommandError;
 use engine::command::flags::{Acl, Flags};
+use engine::command::head::{Head, Known, Merge, Route};
 use engine::command::help::{help, help_row};
 use engine::command::spec::{Argument, ArgumentKind, Arity, Command, Docs};
+use engine::command::traits::Traits;
 use engine::resp::reply::ReplyWriter;
 use engine::shard::context::ShardContext;
 
@@ -17,7 +19,7 @@ use crate::scripting::cache::Retention;
 use crate::scripting::script::Sha;
 
 pub(super) const SCRIPT: Command = container(
-    "script",
+    Head::server("script", Route::Local),
     Docs::new(
         "scripting",
         "2.6.0",
@@ -29,7 +31,7 @@ pub(super) const SCRIPT: Command = container(
 
 /// SCRIPT DEBUG <YES | SYNC | NO>
 const DEBUG: Command = row(
-    "debug",
+    Head::server("debug", Route::Local),
     &Handler(debug),
     Arity::Exactly(3),
     Flags::NOSCRIPT,
@@ -56,7 +58,7 @@ const EXISTS: Command = Command {
         "response_policy:agg_logical_and",
     ],
     ..row(
-        "exists",
+        Head::server("exists", Route::Local).with(Traits::ANY_SERVER),
         &Handler(exists),
         Arity::AtLeast(3),
         Flags::NOSCRIPT,
@@ -74,7 +76,9 @@ const EXISTS: Command = Command {
 const FLUSH: Command = Command {
     tips: &["request_policy:all_nodes", "response_policy:all_succeeded"],
     ..row(
-        "flush",
+        Head::server("flush", Route::Everywhere(Merge::First))
+            .known_as(Known::ScriptFlush)
+            .with(Traits::REPLAYED),
         &Handler(flush),
         Arity::AtLeast(2),
         Flags::NOSCRIPT,
@@ -95,7 +99,7 @@ const HELP: Command = help_row("scripting", "5.0.0", Acl::SCRIPTING, show_help);
 const KILL: Command = Command {
     tips: &["request_policy:all_shards", "response_policy:one_succeeded"],
     ..row(
-        "kill",
+        Head::server("kill", Route::Everywhere(Merge::Success)),
         &Handler(kill),
         Arity::Exactly(2),
         Flags::NOSCRIPT.union(Flags::ALLOW_BUSY),
@@ -107,7 +111,9 @@ const KILL: Command = Command {
 const LOAD: Command = Command {
     tips: &["request_policy:all_nodes", "response_policy:all_succeeded"],
     ..row(
-        "load",
+        Head::server("load", Route::Everywhere(Merge::First))
+            .known_as(Known::ScriptLoad)
+            .with(Traits::REPLAYED),
         &Handler(load),
         Arity::Exactly(3),
         Flags::NOSCRIPT.union(Flags::STALE),
@@ -123,7 +129,7 @@ const LOAD: Command = Command {
 
 /// SCRIPT SHOW sha1
 const SHOW: Command = row(
-    "show",
+    Head::server("show", Route::Local),
     &Handler(show),
     Arity::Exactly(3),
     Flags::NOSCRIPT.union(Flags::STALE),

@@ -1,5 +1,7 @@
 //! Gate that holds PING while a core hangs.
 
+use engine::command::id::Known;
+
 use crate::sessions::Hold;
 use crate::sessions::gates::{Gate, Stop, When};
 
@@ -7,8 +9,8 @@ use crate::sessions::gates::{Gate, Stop, When};
 /// with BUSY, and Sentinel ends the script.
 pub(crate) const HANGING_CORE: Gate = Gate {
     when: When::Core(|core| core.checks.hanging().is_some()),
-    check: |candidate| match candidate.row().name {
-        "ping" => Err(Stop::Hold(Hold::HangingCore)),
+    check: |candidate| match candidate.row().known() {
+        Some(Known::Ping) => Err(Stop::Hold(Hold::HangingCore)),
         _ => Ok(()),
     },
 };

@@ -15,16 +15,6 @@ fn verdict(line: &str, db: u32) -> String {
 }
 
 #[test]
-fn every_check_names_a_command() {
-    crate::commands::register();
-    for (names, _) in engine::commands::syntax() {
-        for name in names {
-            assert!(table().by_full_name(name.as_bytes()).is_some(), "{name}");
-        }
-    }
-}
-
-#[test]
 fn writes_of_later_versions_are_refused() {
     assert_eq!(
         verdict("VADD v VALUES 2 1 0 e", 0),

@@ -2,6 +2,7 @@
 
 use engine::command::error::CommandError;
 use engine::command::flags::Flags;
+use engine::command::id::Known;
 
 use crate::sessions::gates::flags::WRITES;
 use crate::sessions::gates::{Gate, When};
@@ -20,7 +21,7 @@ pub(crate) const REPLICAS_BEFORE_REPLY: Gate = Gate {
             &candidate.core.context.process.replication.members,
             candidate.row(),
         );
-        if row.name == "ping" && members.is_outdated() {
+        if row.is(Known::Ping) && members.is_outdated() {
             return Err(OUTDATED.into());
         }
         // Messages are no data, and Sentinels publish on the connection that carries their PINGs.

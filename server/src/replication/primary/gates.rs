@@ -1,6 +1,7 @@
 //! Gates of a primary: commands of its replicas, and writes that too few replicas would receive.
 
 use engine::command::flags::Flags;
+use engine::command::id::Known;
 use engine::command::table::table;
 
 use crate::core::output::Output;
@@ -12,8 +13,8 @@ use crate::sessions::{Connection, Hold};
 /// Closes the connection of a replica that sends anything but REPLCONF.
 pub(crate) const FROM_REPLICA: Gate = Gate {
     when: When::Client(Connection::is_replica),
-    check: |candidate| match candidate.row().name {
-        "replconf" => Ok(()),
+    check: |candidate| match candidate.row().known() {
+        Some(Known::Replconf) => Ok(()),
         _ => {
             refuse_replica(candidate);
             Err(Stop::Closing)

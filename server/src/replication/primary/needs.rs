@@ -7,13 +7,13 @@ use std::sync::LazyLock;
 
 use engine::command::args::Args;
 use engine::command::flags::Acl;
+use engine::command::id::Known;
 use engine::command::table::{CommandId, table};
+use engine::command::traits::{Release, Requires};
 use engine::value::json::Source;
 use persistence::rdb::format::{ValueType, Version};
 use persistence::rdb::{functions_payload, payload, values};
 use replication::primary::Product;
-
-use crate::log::recorded::by_original_name;
 
 /// Name of a command that takes arguments, so that a replica can't run the name alone.
 pub(super) type Witness = &'static str;
@@ -44,10 +44,10 @@ pub(super) struct Ends {
 }
 
 /// The witness that each command needs whatever its arguments, by the number of the command.
-static BY_COMMAND: LazyLock<Vec<Option<Witness>>> =
+static BY_COMMAND: LazyLock<Vec<Option<String>>> =
     LazyLock::new(|| table().ids().map(of_command).collect());
 
-fn of_command(id: CommandId) -> Option<Witness> {
+fn of_command(id: CommandId) -> Option<String> {
     let (row, name) = (table().row(id), table().full_name(id));
     let mut since = row
         .docs
@@ -55,11 +55,11 @@ fn of_command(id: CommandId) -> Option<Witness> {
         .split('.')
         .map(|number| number.parse().unwrap_or(0_u32));
     match (since.next()?, since.next()?) {
-        _ if row.acl.contains(Acl::BLOOM) => Some(REDIS_BLOOM),
-        _ if name == "cluster|flushslot" => Some(VALKEY_9),
+        _ if row.acl.contains(Acl::BLOOM) => Some(REDIS_BLOOM.to_owned()),
+        _ if matches!(row.requires(), Some(Requires::Always(_))) => None,
         (..7, _) => None,
-        (7, 0) => Some(REDIS_7_0),
-        _ => Some(name),
+        (7, 0) => Some(REDIS_7_0.to_owned()),
+        _ => Some(name.to_string()),
     }
 }
 
@@ -68,14 +68,22 @@ pub(super) fn needs(args: &Args<'_>, ends: Ends) -> [Option<Witness>; 3] {
     let Some(id) = table()
         .resolve(args)
         .ok()
-        .or_else(|| by_original_name(args))
+        .or_else(|| table().find_original(args))
     else {
         return [None; 3];
     };
     let payload = |at| args.get(at).unwrap_or_default();
-    let [first, second] = match table().full_name(id) {
-        "restore" | "restore-asking" => [of_format(payload(3), ends), of_value(payload(3))],
-        "function|restore" => {
+    let row = table().row(id);
+    let [first, second] = match row.requires() {
+        Some(Requires::Always(release)) => [of_release(release, ends), None],
+        Some(Requires::ForOptions(release)) => {
+            [release(args).and_then(|it| of_release(it, ends)), None]
+        }
+        Some(Requires::ForPayload(at)) => {
+            let payload = payload(at.into());
+            [of_format(payload, ends), of_value(payload)]
+        }
+        None if row.is(Known::FunctionRestore) => {
             let sources = functions_payload::read(payload(2))
                 .ok()
                 .flatten()
@@ -85,54 +93,23 @@ pub(super) fn needs(args: &Args<'_>, ends: Ends) -> [Option<Witness>; 3] {
                 sources.iter().find_map(|it| of_library(it, ends)),
             ]
         }
-        "function|load" => [of_library(args.at(args.len() - 1), ends), None],
-        _ if table().row(id).acl.contains(Acl::JSON) => [of_json(args, ends), None],
-        name => [of_options(name, args, ends), None],
+        None if row.is(Known::FunctionLoad) => [of_library(args.at(args.len() - 1), ends), None],
+        None if row.acl.contains(Acl::JSON) => [of_json(id, args, ends), None],
+        None => [None; 2],
     };
-    [BY_COMMAND[id.index()], first, second]
+    [BY_COMMAND[id.index()].as_deref(), first, second]
 }
 
-fn of_options(name: &str, args: &Args<'_>, ends: Ends) -> Option<Witness> {
-    let is_any = |at, words: &[&str]| words.iter().any(|word| args.is(at, word));
-    let has = |from, words: &[&str]| (from..args.len()).any(|at| is_any(at, words));
-    match name {
-        "set" if has(3, &["ifne", "ifdeq", "ifdne"]) => Some(REDIS_8_4),
-        "set" if has(3, &["ifeq"]) && ends.replica != Product::Valkey => Some(REDIS_8_4),
-        "bitop" if !is_any(1, &["and", "or", "xor", "not"]) => Some(REDIS_8_2),
-        "zunionstore" | "zinterstore" => {
-            let counts = |at| args.is(at, "aggregate") && args.is(at + 1, "count");
-            (4..args.len()).any(counts).then_some(REDIS_8_8)
-        }
-        "geosearchstore" if has(3, &["bypolygon"]) => Some(VALKEY_9),
-        "hsetex" => {
-            let mut options = (2..args.len()).take_while(|at| !args.is(*at, "fields"));
-            options
-                .any(|at| is_any(at, &["nx", "xx"]))
-                .then_some(VALKEY_9)
-        }
-        "xadd" | "xtrim" => of_stream_options(args),
-        "xgroup|create" | "xgroup|setid" if has(5, &["entriesread"]) => Some(REDIS_7_0),
-        "xsetid" | "pexpireat" if args.len() > 3 => Some(REDIS_7_0),
-        _ => None,
-    }
-}
-
-/// Reads only up to the entry's id, as a field may have the name of an option.
-fn of_stream_options(args: &Args<'_>) -> Option<Witness> {
-    let is_any = |at, words: &[&str]| words.iter().any(|word| args.is(at, word));
-    let (mut at, mut need) = (2, None);
-    loop {
-        if is_any(at, &["idmp", "idmpauto"]) {
-            return Some(REDIS_8_6);
-        } else if is_any(at, &["keepref", "delref", "acked"]) {
-            need = Some(REDIS_8_2);
-        } else if is_any(at, &["maxlen", "minid", "limit"]) {
-            at += 1 + usize::from(is_any(at + 1, &["=", "~"]));
-        } else if !args.is(at, "nomkstream") {
-            return need;
-        }
-        at += 1;
-    }
+fn of_release(release: Release, ends: Ends) -> Option<Witness> {
+    Some(match release {
+        Release::Redis7_0 => REDIS_7_0,
+        Release::Redis8_2 => REDIS_8_2,
+        Release::Redis8_4OrValkey if ends.replica == Product::Valkey => return None,
+        Release::Redis8_4 | Release::Redis8_4OrValkey => REDIS_8_4,
+        Release::Redis8_6 => REDIS_8_6,
+        Release::Redis8_8 => REDIS_8_8,
+        Release::Valkey9 => VALKEY_9,
+    })
 }
 
 fn of_format(payload: &[u8], ends: Ends) -> Option<Witness> {
@@ -161,7 +138,7 @@ fn of_library(source: &[u8], ends: Ends) -> Option<Witness> {
     (is_for_valkey && ends.replica == Product::Redis).then_some(VALKEY_9)
 }
 
-fn of_json(args: &Args<'_>, ends: Ends) -> Option<Witness> {
+fn of_json(id: CommandId, args: &Args<'_>, ends: Ends) -> Option<Witness> {
     match ends.source {
         Source::Darter => {
             // Each module knows other escapes. All read `\"`, and RedisJSON also `\\`.
@@ -169,7 +146,7 @@ fn of_json(args: &Args<'_>, ends: Ends) -> Option<Witness> {
             let mut need = None;
             while path.any(|byte| *byte == b'\\') {
                 match path.next() {
-                    Some(b'"' | b'\\') if args.is(0, "json.merge") => need = Some(REDIS_8_6),
+                    Some(b'"' | b'\\') if id.is(Known::JsonMerge) => need = Some(REDIS_8_6),
                     Some(b'"') => {}
                     Some(b'\\') => need = Some(REDIS_JSON),
                     _ => return Some(DARTER),

@@ -26,6 +26,7 @@ use crate::replication::members::on_replica::learn_members;
 use crate::sessions::Connection;
 use engine::command::args::{Args, OwnedArgs};
 use engine::command::flags::Flags;
+use engine::command::id::Known;
 use engine::command::spec::Run;
 use engine::command::table::{CommandId, table};
 use engine::order::ExecReply;
@@ -407,13 +408,13 @@ fn check_applied(context: &mut CoreContext, command: usize, reply: &[u8]) -> Opt
     let name = table()
         .ids()
         .nth(command)
-        .map_or("", |id| table().full_name(id));
+        .map_or_else(String::new, |id| table().full_name(id).to_string());
     log_failure(
         context,
-        name,
+        &name,
         &String::from_utf8_lossy(error.trim_ascii_end()),
     );
-    let refusal = Refusal::after(name, error, context.settings.replication.read_only)?;
+    let refusal = Refusal::after(&name, error, context.settings.replication.read_only)?;
     // The offset includes the command, so no server may take this data for a part of the primary's history.
     replace_history(context, None);
     Some(refusal)
@@ -436,7 +437,7 @@ fn log_failure(context: &mut CoreContext, name: &str, error: &str) {
 
 /// Command under which a whole transaction is counted: EXEC.
 fn exec() -> CommandId {
-    table().top(b"exec").expect("EXEC is a command")
+    table().id_of(Known::Exec).expect("EXEC is a command")
 }
 
 /// True if a command must wait until all earlier units have run.

@@ -2,6 +2,7 @@
 
 use engine::command::error::CommandError;
 use engine::command::flags::Flags;
+use engine::command::id::Known;
 use replication::restart::Standing;
 
 use super::accept_write;
@@ -33,7 +34,7 @@ fn check(candidate: &mut Candidate<'_>) -> Result<(), Stop> {
         false => candidate.core.context.process.replication.guard.standing(),
     };
     match standing {
-        Standing::Outdated if uses_data || row.name == "ping" => Err(OUTDATED.into()),
+        Standing::Outdated if uses_data || row.is(Known::Ping) => Err(OUTDATED.into()),
         Standing::Waiting if uses_data => Err(Stop::Hold(Hold::Load)),
         _ => Ok(()),
     }

@@ -5,6 +5,7 @@
 use std::ffi::c_int;
 
 use engine::command::error::CommandError;
+use engine::command::id::Known;
 use engine::command::spec::Command;
 use engine::command::table::{CommandId, table};
 use engine::order::script::Called;
@@ -217,8 +218,8 @@ fn answer_here(context: &mut ContextPtr, row: &Command) -> bool {
     } = &mut **context;
     let args = words.as_args();
     let mut writer = ReplyWriter::new(reply, protocol);
-    match row.name {
-        "select" => {
+    match row.known() {
+        Some(Known::Select) => {
             // SAFETY: as in `run_on_ground`.
             let databases = unsafe { script_shard.as_ref() }
                 .map_or(1, |script_shard| script_shard.shard().limits.databases);
@@ -230,12 +231,12 @@ fn answer_here(context: &mut ContextPtr, row: &Command) -> bool {
                 Err(error) => writer.error(error.line()),
             }
         }
-        "ping" => match args.get(1) {
+        Some(Known::Ping) => match args.get(1) {
             Some(word) => writer.bulk(word),
             None => writer.simple("PONG"),
         },
-        "echo" => writer.bulk(args.at(1)),
-        "time" => write_time(&mut writer, *time.get_or_insert_with(since_epoch)),
+        Some(Known::Echo) => writer.bulk(args.at(1)),
+        Some(Known::Time) => write_time(&mut writer, *time.get_or_insert_with(since_epoch)),
         _ => return false,
     }
     true

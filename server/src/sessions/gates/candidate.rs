@@ -2,6 +2,7 @@
 
 use engine::command::args::Args;
 use engine::command::flags::Flags;
+use engine::command::id::Known;
 use engine::command::spec::Command;
 use engine::command::table::{CommandId, table};
 
@@ -37,7 +38,7 @@ impl Candidate<'_> {
     /// The transaction that the command runs, if it is EXEC.
     fn transaction(&self) -> Option<&Queue> {
         let queue = self.connection.transaction.queue();
-        queue.filter(|_| self.row().name == "exec")
+        queue.filter(|_| self.command.is(Known::Exec))
     }
 
     /// True if the command has one of `flags`, or for EXEC, if any command of the transaction has one. The flags that a script
@@ -58,7 +59,7 @@ impl Candidate<'_> {
 
     /// True if the command is refused while the data can't be made durable.
     pub(crate) fn reports_disk_faults(&self) -> bool {
-        self.row().name == "ping" || self.has_any(Flags::WRITE)
+        self.command.is(Known::Ping) || self.has_any(Flags::WRITE)
     }
 
     fn own_flags(&self) -> Flags {

@@ -5,6 +5,7 @@ use super::{Candidate, Gate, Stop, When};
 use crate::core::eviction::{OUT_OF_MEMORY, reserve};
 use crate::sessions::Hold;
 use engine::command::flags::Flags;
+use engine::command::traits::Traits;
 use engine::shard::eviction::Room;
 
 /// Refuses commands that need memory if nothing can be evicted, and holds writers that outrun eviction.
@@ -54,6 +55,6 @@ fn can_never_fit(candidate: &Candidate<'_>) -> bool {
 
 /// True if the command takes memory: by itself, by one of its transaction's commands, or because the queue of MULTI grows.
 fn needs_memory(candidate: &Candidate<'_>) -> bool {
-    let ends_queue = matches!(candidate.row().name, "exec" | "discard" | "quit" | "reset");
+    let ends_queue = candidate.row().has(Traits::ENDS_MULTI);
     (candidate.connection.transaction.is_open() && !ends_queue) || candidate.has_any(Flags::DENYOOM)
 }

@@ -103,7 +103,7 @@ fn exec_stands_for_the_commands_of_its_transaction() {
     };
     assert!(candidate.has_any(Flags::WRITE) && candidate.has_any(Flags::READONLY));
     assert!(candidate.have_all(Flags::empty()) && !candidate.have_all(Flags::STALE));
-    let is_set = |_: &ServerCore, command, _: &Args<'_>| table().row(command).name == "set";
+    let is_set = |_: &ServerCore, command, _: &Args<'_>| Some(command) == table().top(b"set");
     assert!(candidate.any(is_set));
 }
 

@@ -16,8 +16,10 @@ use crate::sessions::users::admit_queued_as;
 use engine::command::args::{Args, OwnedArgs};
 use engine::command::error::CommandError;
 use engine::command::flags::Flags;
+use engine::command::id::Known;
 use engine::command::spec::Run;
 use engine::command::table::{CommandId, table};
+use engine::command::traits::Traits;
 use engine::order::core::{Queued, Request, Watching};
 use engine::shard::DbIndex;
 use engine::shard::context::UserTicket;
@@ -112,10 +114,7 @@ pub(super) fn request_of(context: &CoreContext, connection: &mut Connection) -> 
 }
 
 fn changes_tracking(queued: &QueuedCommand) -> bool {
-    matches!(
-        table().full_name(queued.command),
-        "client|tracking" | "client|caching"
-    )
+    table().row(queued.command).has(Traits::CHANGES_TRACKING)
 }
 
 /// Checks the permissions for the shards' commands again, as earlier commands of the transaction may authenticate as another
@@ -147,7 +146,7 @@ fn check_again(
                 );
                 user = users.find(user.name()).cloned().unwrap_or(user);
             }
-        } else if table().row(queued.command).name == "select" {
+        } else if queued.command.is(Known::Select) {
             queued.refusal =
                 admit_queued_as(context, &user, db, connection, queued.command, &args).err();
             db = database_after(queued, db, context.settings.general.databases);
@@ -174,7 +173,7 @@ fn scripts_run_as(commands: &[QueuedCommand]) -> Vec<Option<UserTicket>> {
 }
 
 fn changes_users(command: CommandId) -> bool {
-    table().full_name(command) == "acl|setuser"
+    command.is(Known::AclSetUser)
 }
 
 fn is_session(queued: &QueuedCommand) -> bool {
@@ -228,7 +227,7 @@ fn plan(commands: &[QueuedCommand], selected: DbIndex, databases: u32) -> (Vec<Q
 
 /// The database that is selected after a command, if `db` was before.
 fn database_after(queued: &QueuedCommand, db: DbIndex, databases: u32) -> DbIndex {
-    match table().row(queued.command).name == "select" && queued.refusal.is_none() {
+    match queued.command.is(Known::Select) && queued.refusal.is_none() {
         true => database_number(queued.args.as_args().at(1), databases).unwrap_or(db),
         false => db,
     }

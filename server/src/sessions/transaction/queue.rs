@@ -6,6 +6,7 @@ use engine::command::error::CommandError;
 use engine::command::flags::Flags;
 use engine::command::spec::Command;
 use engine::command::table::CommandId;
+use engine::command::traits::Traits;
 use engine::shard::DbIndex;
 use engine::shard::context::UserTicket;
 
@@ -83,8 +84,5 @@ impl Queue {
 
 /// True for commands that run within MULTI instead of being queued.
 pub(crate) fn leaves_queue(row: &Command) -> bool {
-    matches!(
-        row.name,
-        "exec" | "discard" | "multi" | "watch" | "quit" | "reset"
-    )
+    row.has(Traits::NOT_QUEUED)
 }

@@ -11,6 +11,7 @@ use crate::monitoring::note_time;
 use crate::sessions::users::admit_queued;
 use crate::sessions::{Connection, Hold};
 use engine::command::error::CommandError;
+use engine::command::id::Known;
 use engine::command::table::table;
 use engine::order::ExecReply;
 use engine::order::block::Client;
@@ -176,7 +177,7 @@ impl ServerCore {
     /// Reports EXEC to MONITOR, after its transaction.
     fn show_exec(&mut self, connection: &mut Connection, assembly: &Assembly) {
         if self.monitoring.is_active
-            && let Some(exec) = table().top(b"exec")
+            && let Some(exec) = table().id_of(Known::Exec)
         {
             self.monitoring.show_command(
                 &mut self.context,

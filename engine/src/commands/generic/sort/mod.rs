@@ -15,13 +15,15 @@ mod source;
 use crate::command::args::{Args, OwnedArgs};
 use crate::command::error::CommandError;
 use crate::command::flags::{Acl, Flags};
+use crate::command::head::{Head, Needs, Removes, Route, Undo, WriteEffect};
 use crate::command::keys::{Begin, Find, KeyFlags, KeySpec, OptionWord};
 use crate::command::look::{Found, WIDTH};
 use crate::command::payload::Payload;
 use crate::command::spec::{
     Argument, ArgumentKind, Arity, Command, Docs, Following, Reach, Run, Steps,
 };
-use crate::command::syntax::Syntax;
+use crate::command::traits::Traits;
+use crate::commands::list::pieces;
 use crate::effect::event::Event;
 use crate::resp::reply::ReplyWriter;
 use crate::shard::context::{ShardContext, Ttl};
@@ -35,7 +37,14 @@ use pattern::Pattern;
 const SOURCE: usize = 1;
 
 pub(super) const SORT: Command = Command {
-    name: "sort",
+    head: Head::write("sort", Needs::List(pieces::all_of_source), Route::ByKey)
+        .effect(WriteEffect {
+            undo: Undo::Copy,
+            removes: Removes::Anything,
+            check: Some(|args, _| Options::parse(args, Storing::Allowed).map(drop)),
+            is_random: false,
+        })
+        .with(Traits::SORT_OPTIONS),
     arity: Arity::AtLeast(2),
     flags: Flags::WRITE
         .union(Flags::DENYOOM)
@@ -73,7 +82,7 @@ pub(super) const SORT: Command = Command {
 };
 
 pub(super) const SORT_RO: Command = Command {
-    name: "sort_ro",
+    head: Head::read("sort_ro", Needs::List(pieces::all), Route::ByKey).with(Traits::SORT_OPTIONS),
     arity: Arity::AtLeast(2),
     flags: Flags::READONLY.union(Flags::MOVABLE_KEYS),
     acl: ACL,
@@ -338,10 +347,6 @@ fn list_of(values: &Args<'_>, limit: NodeLimit) -> List {
     }
     list
 }
-
-pub(super) const SYNTAX: Syntax = (&["sort"], |args, _| {
-    Options::parse(args, Storing::Allowed).map(drop)
-});
 
 #[cfg(test)]
 mod tests;
