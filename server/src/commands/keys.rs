@@ -124,30 +124,19 @@ mod tests {
 
     #[test]
     fn arguments_are_parsed_where_specifications_are_incomplete() {
-        let at = |name: &str, line: &str| -> Vec<usize> {
+        crate::commands::register();
+        let at = |line: &str| -> Vec<usize> {
             let words: OwnedArgs = line.split(' ').map(str::as_bytes).collect();
-            looked_at(name, &words.as_args())
+            keys_of(&words.as_args())
                 .unwrap()
                 .into_iter()
                 .map(|(at, _)| at)
                 .collect()
         };
-        assert_eq!(
-            at("sort", "sort k by store get store store a store b"),
-            [1, 9]
-        );
-        assert_eq!(at("sort", "sort k limit 0 store"), [1]);
-        assert_eq!(at("migrate", "migrate h p k 0 5"), [3]);
-        assert_eq!(
-            at("migrate", "migrate h p  0 5 auth keys keys a b"),
-            [9, 10]
-        );
-        assert!(only_reads(
-            &["bitfield", "a", "get", "u8", "0"]
-                .map(str::as_bytes)
-                .into_iter()
-                .collect::<OwnedArgs>()
-                .as_args()
-        ));
+        assert_eq!(at("sort k by store get store store a store b"), [1, 9]);
+        assert_eq!(at("sort k limit 0 store"), [1]);
+        assert_eq!(at("migrate h p k 0 5"), [3]);
+        assert_eq!(at("migrate h p  0 5 auth keys keys a b"), [9, 10]);
+        assert_eq!(keys("bitfield a get u8 0").unwrap(), "a:RO,access");
     }
 }
