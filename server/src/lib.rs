@@ -1,10 +1,8 @@
 //! The binary `darter`: cores, sockets, sessions, configuration. See README.md.
 
-pub mod acl;
 pub mod aof;
 pub mod cluster;
 pub mod commands;
-pub mod config;
 pub mod core;
 pub mod driver;
 mod forwarding;

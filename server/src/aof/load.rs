@@ -3,7 +3,6 @@
 use std::cell::Cell;
 use std::io::Read;
 use std::path::Path;
-use std::time::Instant;
 
 use engine::command::args::{Args, OwnedArgs};
 use engine::limits::Limits;
@@ -18,16 +17,17 @@ use persistence::aof::scanner::{LogFault, LogScanner, Unit};
 use persistence::snapshot::batch::Duplicates;
 use persistence::snapshot::reader;
 use replication::members::stored::Notes;
+use runtime::clock::Instant;
 
 use super::repair::apply_or_postpone;
-use crate::config::Settings;
-use crate::config::topic::general::os_text;
 use crate::core::process::Process;
 use crate::log::json_source;
 use crate::log::recorded::{Admitted, Refusal, admit};
 use crate::log::replay::{Step, is_session, queued, step};
 use crate::snapshot::load::load_front;
 use crate::snapshot::loading::{Began, Destination};
+use config::Settings;
+use config::topic::general::os_text;
 
 /// Number of steps that are passed to core 0 at once.
 const RUN: usize = 512;

@@ -9,13 +9,13 @@ use super::orders::Order;
 use super::rewrite::{rewrite_log, switch_log};
 use super::state::Phase;
 use super::{load, start};
-use crate::config::Settings;
 use crate::core::ServerCore;
 use crate::core::clock::unix_now;
 use crate::core::context::CoreContext;
 use crate::core::exclusive::NO_CLIENT;
 use crate::core::process::Process;
 use crate::snapshot::job::record_from;
+use config::Settings;
 use engine::effect::readers::Reader;
 use engine::order::ShardTask;
 use engine::shard::Shard;
@@ -57,7 +57,9 @@ impl NextBase {
         state.wait_for_rewrite();
         let (temp, (done, is_done)) = (self.temp.clone(), channel());
         state.order(Order::Rebase { temp, done });
-        let result = is_done.recv().map_err(io::Error::other).flatten();
+        let result = runtime::thread::receive(&is_done)
+            .map_err(io::Error::other)
+            .flatten();
         if let Err(error) = &result {
             state.order(Order::Close);
             self.give_up(process, error);

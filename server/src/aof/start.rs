@@ -5,11 +5,11 @@ use super::orders::Order;
 use super::state::Phase;
 use super::timed_disk::TimedDisk;
 use super::{load, writer};
-use crate::config::Settings;
 use crate::core::clock::unix_now;
 use crate::core::context::CoreContext;
 use crate::core::exclusive::NO_CLIENT;
 use crate::core::process::Process;
+use config::Settings;
 use engine::effect::readers::Reader;
 use engine::order::{ShardId, ShardTask};
 use engine::shard::Shard;
@@ -34,7 +34,7 @@ pub fn go_on(process: &Arc<Process>, manifest: Manifest, end: load::LogEnd) -> R
     let (done, is_open) = channel();
     let end = Box::new(end);
     process.append_only.order(Order::Open { end, done });
-    let _ = is_open.recv();
+    let _ = runtime::thread::receive(&is_open);
     process
         .append_only
         .begin_and_wait(|| process.wake(ShardId(0)));

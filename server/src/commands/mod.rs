@@ -12,9 +12,7 @@ pub mod connection;
 pub mod debug;
 mod hot_keys;
 pub mod info;
-pub(crate) mod keys;
 pub mod latency;
-pub(crate) mod listing;
 pub mod memory;
 pub mod migrate;
 pub mod module;
@@ -34,10 +32,10 @@ use engine::command::head::checked;
 use engine::command::spec::Command;
 use engine::command::table::{CommandTable, Mode, RenameError, find_row, install, install_changed};
 
-use crate::config::directive::{Directive, Fatal};
+use ::config::directive::{Directive, Fatal};
 
 /// All commands of the server. DUMP, RESTORE and others that run on shards are defined in the persistence crate.
-const FAMILIES: &[&[&Command]] = checked(&[
+pub const FAMILIES: &[&[&Command]] = checked(&[
     about::FAMILY,
     &[&acl::ACL],
     &[&client::CLIENT],
@@ -50,7 +48,8 @@ const FAMILIES: &[&[&Command]] = checked(&[
     &[&hot_keys::HOTKEYS],
     &[&info::INFO],
     &[&latency::LATENCY],
-    crate::memcached::commands::FAMILY,
+    memcached::FAMILY,
+    &[&crate::memcached::flush::FLUSH],
     &[&memory::MEMORY],
     &[&migrate::MIGRATE],
     ::persistence::commands::ROWS,

@@ -11,11 +11,11 @@ use super::output::Output;
 use super::process::Process;
 use super::tasks::Tasks;
 use super::tick_time::TickTime;
-use crate::acl::published::Version;
-use crate::config::Settings;
 use crate::info::statistics::Statistics;
 use crate::sessions::Connection;
 use crate::sessions::registry::Registry;
+use acl::published::Version;
+use config::Settings;
 use engine::order::ShardId;
 use engine::order::block::Client;
 use engine::order::borrowing::Intake;
@@ -82,8 +82,11 @@ impl CoreContext {
         self.engine.me()
     }
 
+    /// Counts the time and publishes the memory of a tick or visit. This core may have freed much
+    /// that another thread has allocated, which would otherwise show as a peak of `used_memory`.
     #[inline]
-    pub(super) fn count_tick_time(&mut self) {
+    pub(super) fn count_tick(&mut self) {
+        self.process.allocations.note(self.me());
         if let Some(began) = self.clock.tick_began.take() {
             self.statistics.counts.tick_time +=
                 self.engine.shard_ref().meter.now().wrapping_sub(began);
@@ -105,11 +108,6 @@ impl CoreContext {
             tier.counts = Default::default();
         }
         self.engine.profile.slots.fill(Default::default());
-    }
-
-    /// True if there are pending messages for other cores.
-    pub fn has_mail_to_send(&self) -> bool {
-        !self.outgoing.mail.is_empty() || self.engine.has_outgoing()
     }
 
     /// Takes back a buffer that was sent, for reuse.

@@ -4,15 +4,16 @@
 //! Invariant: a round begins only after all cores have ended the last one.
 
 use super::context::CoreContext;
-use crate::config::Settings;
 use crate::monitoring::latency::{end_timing, start_timing};
+use config::Settings;
 use engine::defrag::Mover;
 use engine::order::ShardId;
 use engine::shard::defrag::ShardPass;
 use engine::time::SteadyMillis;
 use runtime::allocator::{self, Compaction};
+use runtime::clock::Instant;
 use std::sync::atomic::{AtomicU8, AtomicU16, AtomicU64, Ordering};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 /// Shortest slice. A core that is awake anyway runs it after its replies, in less time than a client needs for its next request.
 const SHORTEST: Duration = Duration::from_micros(25);

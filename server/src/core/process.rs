@@ -1,10 +1,11 @@
 //! State shared by all cores: constants of the process, shared counters, and the shared state of the server's features.
 
 use parking_lot::{Mutex, MutexGuard};
+use runtime::clock::Instant;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock};
-use std::time::Instant;
 
+use acl::start::password;
 use engine::key::placement::Placement;
 use engine::keyspace::key::HashSeed;
 use engine::order::ShardId;
@@ -15,16 +16,16 @@ use super::allocations::Allocations;
 use super::clock::Rate;
 use super::defrag::Rounds;
 use super::workers::Workers;
-use crate::acl::log::AclLog;
-use crate::acl::published::Published;
-use crate::acl::users::Users;
 use crate::aof::state::AppendOnlyState;
 use crate::cluster::exchange::Exchange;
-use crate::config::Settings;
-use crate::config::load::Source;
 use crate::core::graceful_shutdown::GracefulShutdown;
 use crate::core::hanging::Turns;
 use crate::tls::SharedTls;
+use acl::log::AclLog;
+use acl::published::Published;
+use acl::users::Users;
+use config::Settings;
+use config::load::Source;
 use engine::shard::eviction::Ledger;
 
 use crate::migration::Links;
@@ -36,13 +37,13 @@ use crate::pubsub::directory::Directory;
 use crate::replication::state::ReplicationState;
 use crate::scripting::busy::Busy;
 use crate::scripting::cache::ScriptCache;
-use crate::scripting::library::Libraries;
-use crate::scripting::random::ScriptRandom;
 use crate::sessions::balance::Balance;
 use crate::sessions::client_memory::SharedClientSizes;
 use crate::snapshot::loading::Loading;
 use crate::snapshot::saves::Saves;
 use crate::tracking::shared::SharedTracking;
+use lua::Libraries;
+use lua::ScriptRandom;
 
 /// Wakes a core that sleeps.
 pub type WakeCore = &'static (dyn Fn(ShardId) + Send + Sync);
@@ -218,7 +219,7 @@ impl Process {
 
     /// The published ACL users, through which they are changed.
     pub fn users(&self, settings: &Settings) -> &Published {
-        let first = || Published::new(Users::new(settings.password()));
+        let first = || Published::new(Users::new(password(settings)));
         self.users.get_or_init(first)
     }
 

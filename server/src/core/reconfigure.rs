@@ -6,13 +6,8 @@
 
 use super::ServerCore;
 use super::context::CoreContext;
-use crate::acl::published::Version;
-use crate::acl::users::Users;
 use crate::aof::rewrite::switch_log;
 use crate::cluster::core_state::configure_bus;
-use crate::config::change::{self, Access, Changed, Fault};
-use crate::config::topic::general::os_text;
-use crate::config::{Settings, query};
 use crate::launch::{crash, logging, oom_score, open_files, title};
 use crate::listeners;
 use crate::listeners::LISTENERS;
@@ -22,12 +17,18 @@ use crate::replication::members::held::waits_for_replicas;
 use crate::replication::members::on_primary::update_membership;
 use crate::replication::primary::admission::count_good_replicas;
 use crate::sessions::users::published_users;
-use crate::tls::contexts::Contexts;
+use acl::published::Version;
+use acl::start::password;
+use acl::users::Users;
+use config::change::{self, Access, Changed, Fault};
+use config::topic::general::os_text;
+use config::{Settings, query};
 use engine::limits::Limits;
 use engine::order::ShardId;
 use parking_lot::Mutex;
 use std::sync::Arc;
 use std::time::Duration;
+use tls::Contexts;
 
 /// New listening sockets, by core.
 pub type NewListeners = Arc<Mutex<Vec<Vec<Opened>>>>;
@@ -152,7 +153,7 @@ impl ServerCore {
             .filter_map(|name| query::ignored_line(name))
             .for_each(|line| tracing::info!("{line}"));
         let users = names.contains(&"requirepass").then(|| {
-            let set = |users: &mut Users| users.set_default_password(settings.password());
+            let set = |users: &mut Users| users.set_default_password(password(&settings));
             published_users(context).change(set)
         });
         let change = Change {

@@ -10,9 +10,10 @@ use std::io;
 use std::os::fd::OwnedFd;
 use std::sync::Arc;
 use std::sync::mpsc::{Receiver, channel};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use cluster::describe::Overview;
+use runtime::clock::Instant;
 use runtime::net::{
     ConnId, ListenerKind, Net, NetConfig, NetDriver, NetEvent, NetOps, PeerAddr, Stream, Wait,
 };
@@ -27,11 +28,11 @@ use super::response::{Response, Status};
 use super::routes::{Document, Facts, Route, route};
 use crate::cluster::emulated;
 use crate::cluster::exchange::ToBus;
-use crate::config::Settings;
 use crate::core::clock::steady_now;
 use crate::core::process::Process;
 use crate::info::Report;
-use crate::tls::failures::explain;
+use config::Settings;
+use tls::explain;
 
 /// Largest number of connections. A further one replaces the oldest, so that silent connections can't lock out a probe.
 pub(super) const MOST_CONNECTIONS: usize = 128;

@@ -2,9 +2,9 @@
 //! and metrics follow from this table. `docs/latency-and-limits.md` says what happens at each limit.
 
 use super::Report;
-use crate::config::Settings;
-use crate::launch::shard_count::available_memory;
 use crate::sessions::budgets::Buffer;
+use config::Settings;
+use config::resources::available_memory;
 
 /// Approximate bytes for a tracked key with one reader.
 const TRACKED_KEY: u64 = 128;
@@ -102,7 +102,7 @@ pub(crate) const BUDGETS: &[Budget] = &[
     Budget {
         name: "lua",
         used: |it| it.sum.gauges.lua_bytes,
-        limit: |it| u64::from(it.process.cores) * crate::scripting::MAX_LUA_BYTES as u64,
+        limit: |it| u64::from(it.process.cores) * lua::MAX_MACHINE_BYTES as u64,
     },
     Budget {
         name: "tracking",

@@ -8,7 +8,7 @@
 //! than the message are appended as ` name=value`. There are no spans, because each line must be complete by itself.
 
 use super::syslog;
-use crate::config::topic::general::{General, LogLevel};
+use config::topic::general::{General, LogLevel};
 use jiff::Timestamp;
 use jiff::tz::TimeZone;
 use std::fmt::{self, Write as _};
@@ -160,7 +160,7 @@ impl Subscriber for RedisLines {
         let line = line(
             std::process::id(),
             role,
-            SystemTime::now(),
+            SystemTime::UNIX_EPOCH + runtime::clock::since_epoch(),
             *event.metadata().level(),
             &text,
         );

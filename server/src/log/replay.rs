@@ -5,15 +5,15 @@
 
 use super::core_state::CoreLog;
 use super::recorded::Refusal;
-use crate::commands::listing::is_script;
-use crate::config::topic::replication::{JsonSource, PropagationError};
 use crate::core::ServerCore;
 use crate::core::context::CoreContext;
 use crate::scripting::cache::Retention;
 use crate::scripting::library_change::{LibraryChange, Made};
+use config::topic::replication::{JsonSource, PropagationError};
 use engine::command::args::{Args, OwnedArgs};
 use engine::command::flags::Flags;
 use engine::command::id::Known;
+use engine::command::listing::is_script;
 use engine::command::spec::Run;
 use engine::command::table::{CommandId, table};
 use engine::order::block::Client;
@@ -22,7 +22,8 @@ use engine::order::{ExecReply, ShardId};
 use engine::shard::DbIndex;
 use engine::shard::context::Caller;
 use engine::value::json::Source;
-use parking_lot::{Condvar, Mutex, MutexGuard};
+use parking_lot::{Mutex, MutexGuard};
+use runtime::thread::Condvar;
 use std::collections::VecDeque;
 use std::iter::Peekable;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};

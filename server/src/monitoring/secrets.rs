@@ -8,8 +8,8 @@ use engine::command::table::{find_row, table};
 use engine::command::traits::{OptionValues as Values, SecretOptions, Secrets};
 
 use crate::commands::find_in_any_mode;
-use crate::config::catalogue;
-use crate::config::change::is_secret;
+use config::catalogue;
+use config::change::is_secret;
 
 /// Replacement for a secret argument.
 pub const REDACTED: &[u8] = b"(redacted)";

@@ -11,17 +11,16 @@
 //! If it accesses other keys, all its changes are rolled back and it runs again under all locks. That run records which
 //! arguments are keys, see [`super::learned_keys`].
 
-use super::call_context::Pause;
 use super::core_state::CoreScripts;
 use super::pool::{Called, Step, SuspendedScript};
 use super::trace_report::publish_script_traces;
 use crate::commands::call::Answered;
-use crate::commands::listing::is_script;
 use crate::core::ServerCore;
 use crate::core::context::CoreContext;
 use crate::core::shutdown::end_under_all_locks;
 use crate::core::waiting::Waiting;
 use engine::command::args::{Args, OwnedArgs};
+use engine::command::listing::is_script;
 use engine::command::spec::Run;
 use engine::command::table::{CommandId, table};
 use engine::order::block::Client;
@@ -33,9 +32,11 @@ use engine::resp::reply::ReplyWriter;
 use engine::resp::reply_bound::ReplyBound;
 use engine::shard::context::{Caller, UserTicket};
 use engine::time::UnixMillis;
+use lua::Pause;
+use runtime::clock::Instant;
 use runtime::net::ConnId;
 use std::collections::{HashMap, VecDeque};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 /// Time that a tick spends on resuming scripts; the others follow in the next tick. A core that resumed all of them at once
 /// would keep locks for which other cores wait, and then wait for those cores itself. With 50 clients that halved the

@@ -10,21 +10,23 @@
 use std::io;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
+use runtime::clock::Instant;
 use rustix::process::{Pid, Signal, getppid, set_parent_process_death_signal};
 
 use super::orphans;
 use super::start::prepare;
-use crate::config::Settings;
-use crate::config::command_line::Sources;
-use crate::config::directive::Directive;
-use crate::config::load::load;
-use crate::config::topic::replication::SentinelGroup;
-use crate::config::value::Text;
 use crate::listeners;
 use crate::replication::named_primary::{Login, Sentinels};
 use crate::tls::Certificates;
+use acl::start::password;
+use config::Settings;
+use config::command_line::Sources;
+use config::directive::Directive;
+use config::load::load;
+use config::topic::replication::SentinelGroup;
+use config::value::Text;
 
 /// Environment variable by which a Sentinel learns the process ID of its server.
 const PARENT: &str = "DARTER_PARENT";
@@ -111,7 +113,7 @@ impl ChildSentinel {
                 pause = FIRST_PAUSE;
             }
             tracing::warn!("The Sentinel has failed ({why}); it is started again in {pause:?}");
-            std::thread::sleep(pause);
+            runtime::thread::sleep(pause);
             pause = (pause * 2).min(LONGEST_PAUSE);
         }
         tracing::warn!("The Sentinel was shut down; it starts again with this server");
@@ -167,7 +169,7 @@ fn known_sentinels(settings: &Settings, all: &[Directive]) -> Option<Sentinels> 
         },
         login: Login {
             user: last("sentinel-user"),
-            password: last("sentinel-pass").or_else(|| settings.password().map(<[u8]>::to_vec)),
+            password: last("sentinel-pass").or_else(|| password(settings).map(<[u8]>::to_vec)),
             ..Login::default()
         },
     })

@@ -7,12 +7,13 @@ use rustix::fs::{Access, access};
 
 use super::overlay;
 use super::state_file::StateFile;
-use crate::config::Settings;
-use crate::config::directive::Directive;
-use crate::config::load::{Loaded, Source};
-use crate::config::value::Value;
 use crate::core::clock::steady_now;
 use crate::core::random::random_bytes;
+use acl::start::password;
+use config::Settings;
+use config::directive::Directive;
+use config::load::{Loaded, Source};
+use config::value::Value;
 
 /// A Sentinel that is ready to run.
 #[derive(Debug)]
@@ -59,7 +60,7 @@ pub(crate) fn prepare(loaded: &Loaded) -> Result<Prepared, String> {
     let setup = Setup {
         lines: numbered(&lines),
         port: settings.replication_port(),
-        requirepass: settings.password().map(<[u8]>::to_vec),
+        requirepass: password(settings).map(<[u8]>::to_vec),
         bind_source: source.and_then(|source| source.to_string().parse().ok()),
         seed: random_bytes().map(u64::from_ne_bytes)?,
         log_level: String::from_utf8_lossy(&settings.general.loglevel.show()).into_owned(),

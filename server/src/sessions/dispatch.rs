@@ -12,11 +12,11 @@ use super::transaction::watch::end_watch;
 use super::users::admit_command;
 use super::{Connection, Hold};
 use crate::commands::call::{Answered, Call, Handler};
-use crate::commands::listing::reads_subcommands;
 use crate::core::ServerCore;
 use crate::core::context::CoreContext;
 use crate::core::waiting::Waiting;
 use crate::monitoring::note_time;
+use crate::scripting::client_state::note_script_under_way;
 use crate::scripting::trace_report::publish_script_traces;
 use crate::tracking::invalidation::notify_readers;
 use data::resp::spliced::bulk_len;
@@ -24,6 +24,7 @@ use engine::command::args::{Args, OwnedArgs};
 use engine::command::error::CommandError;
 use engine::command::flags::Flags;
 use engine::command::id::Known;
+use engine::command::listing::reads_subcommands;
 use engine::command::spec::Run;
 use engine::command::table::{CommandId, table};
 use engine::key::slot::Slot;
@@ -247,6 +248,7 @@ impl ServerCore {
                     .run_declared(&mut self.context, request, id, args);
             }
             Submitted::NeedsAllLocks => {
+                note_script_under_way(connection);
                 let unit = Queued {
                     command: Some(id),
                     db: request.db,

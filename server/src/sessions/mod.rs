@@ -24,18 +24,18 @@ pub(crate) mod socket;
 pub mod transaction;
 pub mod users;
 
-use crate::acl::user::User;
 use crate::cluster::client_state::ClientCluster;
 use crate::commands::client::client_state::ClientOptions;
-use crate::config::topic::memory::OutputBufferLimits;
 use crate::core::modules::{Module, earlier};
 use crate::forwarding::client_state::ClientForwarding;
 use crate::monitoring::client_state::ClientMonitoring;
 use crate::pubsub::client_state::ClientPubsub;
 use crate::replication::client_state::ClientReplication;
 use crate::tracking::tracked::Tracked;
+use acl::user::User;
 use blocked::Blocked;
 use client_memory::ClientSize;
+use config::topic::memory::OutputBufferLimits;
 use engine::command::table::CommandId;
 use engine::order::ShardId;
 use engine::order::block::Client;
@@ -198,6 +198,8 @@ pub struct Connection {
     pub(crate) tracked: Option<Box<Tracked>>,
     /// Acknowledgement of the client's writes, and its link if it is a replica.
     pub(crate) replication: ClientReplication,
+    /// Order of the client's scripts and its later commands.
+    pub(crate) scripts: crate::scripting::client_state::ClientScripts,
     /// Mode set by MONITOR.
     pub(crate) monitoring: ClientMonitoring,
     /// Modes set by READONLY and ASKING.
@@ -205,7 +207,7 @@ pub struct Connection {
     /// Set for a client of `plain-port`, and for a link that carries commands of such clients.
     pub(crate) forwarding: ClientForwarding,
     /// Set for a client of `memcached-port`.
-    pub(crate) memcached: Option<Box<crate::memcached::codec::Codec>>,
+    pub(crate) memcached: Option<Box<memcached::Codec>>,
 }
 
 impl Connection {
@@ -240,6 +242,7 @@ impl Connection {
             login: Login::new(default_user, authenticated),
             pubsub: ClientPubsub::default(),
             tracked: None,
+            scripts: Default::default(),
             replication: ClientReplication::default(),
             monitoring: ClientMonitoring::default(),
             cluster: ClientCluster::default(),

@@ -14,15 +14,15 @@ use persistence::snapshot::LoadFault;
 use persistence::snapshot::batch::{Batch, Duplicates};
 use persistence::snapshot::reader::{Portion, Record, SnapshotReader};
 
-use crate::config::Settings;
 use crate::core::clock::unix_now;
 use crate::core::process::Process;
 use crate::log::json_source::Author;
 use crate::replication::position::{self, Position};
-use crate::scripting::library::Library;
 use crate::scripting::pool::read_library;
 use crate::snapshot::loading::{Began, Destination, Summary};
 use crate::snapshot::long_values::LongValues;
+use config::Settings;
+use lua::Library;
 
 /// Contents of a snapshot besides its keys.
 #[derive(Debug, Default)]
@@ -272,7 +272,7 @@ impl<'p> Router<'p> {
                 self.send_own(shard)?;
             }
         }
-        std::thread::sleep(Duration::from_micros(pause));
+        runtime::thread::sleep(Duration::from_micros(pause));
         Ok(())
     }
 

@@ -15,16 +15,15 @@
 use std::io::ErrorKind;
 use std::path::Path;
 use std::sync::Arc;
-use std::time::Instant;
 
 use engine::shard::DbIndex;
 use persistence::aof::manifest::Manifest;
 use persistence::snapshot::LoadFault;
 use persistence::snapshot::batch::Duplicates;
 use replication::members::stored::{Note, Notes};
+use runtime::clock::Instant;
 
 use crate::aof::{self, load::LogEnd};
-use crate::config::Settings;
 use crate::core::clock::steady_now;
 use crate::core::process::Process;
 use crate::replication::members::identity::FormerMember;
@@ -32,6 +31,7 @@ use crate::replication::position::Position;
 use crate::snapshot::leftovers;
 use crate::snapshot::load;
 use crate::snapshot::load::load_front;
+use config::Settings;
 
 /// Stored data that a start loads.
 #[derive(Debug)]

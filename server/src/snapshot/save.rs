@@ -3,7 +3,6 @@
 use super::job::{Destination, Ended, Job, Outcome, Purpose};
 use super::transfer::Transfer;
 use super::writer;
-use crate::config::topic::memory::EvictionPolicy;
 use crate::core::ServerCore;
 use crate::core::clock::since_epoch;
 use crate::core::context::CoreContext;
@@ -12,6 +11,7 @@ use crate::identity;
 use crate::log::shipping::complete_log;
 use crate::replication::position::{Position, own_position};
 use crate::replication::replica::link::{pause_stream, resume_stream};
+use config::topic::memory::EvictionPolicy;
 use engine::order::{Exclusive, ShardId, ShardTask};
 use engine::shard::Shard;
 use engine::shard::context::Caller;
@@ -176,7 +176,8 @@ fn start_writer(
     let (process, me, for_thread) = (context.process.clone(), context.me(), transfer.clone());
     let work = move || {
         // The thread frees buffers that cores have allocated, so it reports its memory use after each chunk.
-        let mut chunks = chunks.iter().inspect(|_| process.allocations.note_thread());
+        let chunks = std::iter::from_fn(|| runtime::thread::receive(&chunks).ok());
+        let mut chunks = chunks.inspect(|_| process.allocations.note_thread());
         let (disk, destination) = (&*process.disk, job.destination);
         let outcome = writer::write(disk, destination, &header, &mut chunks, &for_thread);
         for_thread.end(outcome);

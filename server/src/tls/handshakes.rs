@@ -15,20 +15,21 @@ use std::os::fd::OwnedFd;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering::Relaxed};
 use std::sync::mpsc::{Receiver, Sender, channel};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use engine::order::ShardId;
 use parking_lot::Mutex;
+use runtime::clock::Instant;
 use runtime::net::{
     ConnId, Detachment, EventFd, Net, NetConfig, NetDriver, NetEvent, NetOps, Stream, Wait,
 };
 use runtime::processors;
 use runtime::tls::Session;
 
-use super::failures::explain;
 use crate::cluster::exchange::ToBus;
 use crate::core::process::Process;
 use crate::launch::open_files::room_for_handshakes;
+use tls::explain;
 
 /// Longest duration of a handshake.
 const TIMEOUT: Duration = Duration::from_secs(10);

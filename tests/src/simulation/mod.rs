@@ -3,7 +3,8 @@
 //! run programs like scripts, and lose keys to eviction. A search for a linear order checks their observations.
 //!
 //! A run is determined by its seed and its [`Fault`]. The server's work around the engine (ticks, flags, stamps, flushes,
-//! pipelines) is imitated in the smallest steps that other cores can notice.
+//! pipelines) is imitated in the smallest steps that other cores can notice, so that each rule can be broken on purpose.
+//! [`whole`] runs the real server instead, with the same commands and the same search.
 
 mod blocking;
 mod client;
@@ -24,6 +25,7 @@ mod program;
 mod snapshot;
 mod stand_in;
 mod tier_faults;
+pub mod whole;
 mod world;
 
 use std::fmt;
@@ -109,7 +111,8 @@ impl Figures {
 
 /// Runs a seed.
 pub fn run(seed: u64, fault: Fault) -> Result<Figures, Failure> {
-    catch_unwind(AssertUnwindSafe(|| {
+    install_commands();
+    catch_panic(|| {
         let mut world = world::World::new(seed, fault);
         let steps = world.run_to_the_end()?;
         let (served, left) = world.waits();
@@ -130,8 +133,19 @@ pub fn run(seed: u64, fault: Fault) -> Result<Figures, Failure> {
             fetched,
             states_searched,
         })
-    }))
-    .unwrap_or_else(|panic| {
+    })
+}
+
+/// Registers the server's commands, and those that only simulated clients use.
+fn install_commands() {
+    use blocking::{LOOK, SHIFT, TAKE};
+    let mut rows = server::commands::FAMILIES.concat();
+    rows.extend([&TAKE, &LOOK, &SHIFT, &following::FOLLOW, &program::PROGRAM]);
+    engine::command::table::install(&rows);
+}
+
+fn catch_panic<T>(run: impl FnOnce() -> Result<T, Failure>) -> Result<T, Failure> {
+    catch_unwind(AssertUnwindSafe(run)).unwrap_or_else(|panic| {
         let text = panic.downcast_ref::<String>().map(String::as_str);
         let text = text.or_else(|| panic.downcast_ref::<&str>().copied());
         Err(Failure::Panic(text.unwrap_or("of unknown kind").to_owned()))

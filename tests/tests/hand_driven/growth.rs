@@ -5,13 +5,13 @@
 
 use std::collections::BTreeSet;
 
+use config::Settings;
 use darter_tests::hand_driven::{ClientId, HandDriven, with_cold_values};
 use darter_tests::instructions::with_counter;
 use engine::command::args::OwnedArgs;
 use engine::command::spec::{Argument, ArgumentKind, Run};
 use engine::command::table::{CommandId, table};
 use engine::effect::stream::encode;
-use server::config::settings::Settings;
 
 const CASES: &str = include_str!("../../data/growth.txt");
 
@@ -241,7 +241,6 @@ impl Case {
         server.settle();
         self.check_replies(&mut server, client)?;
         // Otherwise each turn would walk through all fetched values.
-        server.offloads = false;
         let operator = server.connect();
         let reply = server.ask(operator, "CONFIG SET tier-always no maxmemory 100gb");
         assert_eq!(reply, "+OK\r\n");

@@ -1,7 +1,7 @@
 //! Clients that move between cores: they keep their state and their order, and others find them at any moment.
 
+use config::Settings;
 use darter_tests::hand_driven::{ClientId, HandDriven};
-use server::config::settings::Settings;
 
 /// Number of requests that make a client active.
 const ACTIVE: usize = 16;
@@ -17,11 +17,9 @@ struct Scene {
 impl Scene {
     /// The mover has sent `lines`, and is active: it leaves with its next request, if it can.
     fn after(lines: &[&str]) -> Self {
-        let mut settings = Settings::default();
-        settings.threads.local_client_shards = 1;
-        let mut server = HandDriven::new(3, settings);
+        let mut server = HandDriven::new(3, Settings::default());
         server.connect();
-        let (mover, observer) = (server.connect_movable(), server.connect());
+        let (mover, observer) = (server.connect(), server.connect());
         for line in lines.iter().chain(std::iter::repeat(&"PING")).take(ACTIVE) {
             let reply = server.ask(mover, line);
             assert!(!reply.starts_with('-'), "{line}: {reply}");
@@ -37,10 +35,12 @@ impl Scene {
     /// Returns the reply to a question of the observer, which is sent after the mover has left its core but has an earlier
     /// position than the handover.
     fn ask_during_move(&mut self, line: &str) -> String {
-        self.server.send(self.mover, b"PING\r\n");
+        self.server.hang_before_flush(1);
+        assert_eq!(self.server.ask(self.mover, "PING"), "");
         self.server
             .send(self.observer, format!("{line}\r\n").as_bytes());
-        self.server.overlap(1, 2);
+        self.server.settle();
+        self.server.hang(None);
         self.server.settle();
         assert_eq!(self.server.core_of(self.mover), 0);
         self.server.take_text(self.observer)
@@ -109,6 +109,35 @@ fn a_moving_client_is_listed_and_counted_once() {
     assert_eq!(scene.clients(), 3);
     let info = Scene::after(&[]).ask_during_move("INFO clients");
     assert!(info.contains("connected_clients:3\r\n"), "{info}");
+}
+
+#[test]
+fn the_memory_of_a_moving_client_counts_once() {
+    let Scene {
+        mut server,
+        mover,
+        observer,
+    } = Scene::after(&[]);
+    let list = server.ask(observer, "CLIENT LIST");
+    let sizes = list.split(' ').filter_map(|it| it.strip_prefix("tot-mem="));
+    let total: usize = sizes.map(|it| it.parse::<usize>().unwrap()).sum();
+    server.ask(
+        observer,
+        &format!("CONFIG SET maxmemory-clients {}", total + 100),
+    );
+    server.hang_before_flush(1);
+    assert_eq!(server.ask(mover, "PING"), "");
+    server.hang(Some(1));
+    server.hang(None);
+    assert!(
+        server
+            .ask(observer, "INFO stats")
+            .contains("evicted_clients:0")
+    );
+    assert_eq!(
+        (server.core_of(mover), &*server.take_text(mover)),
+        (0, "+PONG\r\n")
+    );
 }
 
 #[test]
@@ -214,7 +243,7 @@ fn a_large_argument_takes_only_its_own_size_however_it_arrives() {
             ..
         } = Scene::after(&[]);
         server.connect();
-        let sender = server.connect_movable();
+        let sender = server.connect();
         let memory = |server: &mut HandDriven| -> usize {
             let line = server.ask(observer, "CLIENT LIST ID 5");
             let field = line.split(' ').find_map(|it| it.strip_prefix("tot-mem="));

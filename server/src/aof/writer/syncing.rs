@@ -7,15 +7,16 @@
 
 use std::io;
 use std::sync::mpsc::{Receiver, TryRecvError, channel};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use engine::order::LogPosition;
 use persistence::aof::appender::SeparateSync;
+use runtime::clock::Instant;
 
 use crate::aof::orders::Order;
 use crate::aof::writer::refusal::Step;
 use crate::aof::writer::{SECOND, Writer};
-use crate::config::topic::append_only::AppendFsync;
+use config::topic::append_only::AppendFsync;
 
 /// A sync on another thread counts as delayed if data is written this long after the first write during it. Redis postpones
 /// such writes for the same time.
@@ -100,10 +101,9 @@ impl Writer {
             return;
         };
         let result = match waits {
-            true => under_way
-                .result
-                .recv()
-                .map_err(|_| TryRecvError::Disconnected),
+            true => {
+                runtime::thread::receive(&under_way.result).map_err(|_| TryRecvError::Disconnected)
+            }
             false => under_way.result.try_recv(),
         };
         let below = under_way.below;

@@ -5,10 +5,11 @@ use std::io;
 use std::net::{IpAddr, SocketAddr};
 use std::os::fd::OwnedFd;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use cluster::bus::LinkId;
 use cluster::describe::Traffic;
+use runtime::clock::Instant;
 use runtime::net::socket::connect_tcp;
 use runtime::net::{
     ConnId, EventFd, ListenerKind, Net, NetConfig, NetDriver, NetEvent, NetOps, PeerAddr, Stream,
@@ -17,7 +18,7 @@ use runtime::net::{
 use runtime::tls::Session;
 
 use super::send_queue::SendQueue;
-use crate::tls::failures::explain;
+use tls::explain;
 
 /// Bytes that are read from a link at once.
 const READ: usize = 64 << 10;

@@ -14,7 +14,7 @@ use engine::command::traits::Traits;
 use persistence::aof::commands::{CommandReader, Next};
 use persistence::snapshot::commands::encode;
 
-use crate::commands::keys::found_at_all;
+use engine::command::key_arguments::found_at_all;
 
 /// Approximate memory for a stale key besides its name, in bytes.
 const STALE_KEY: usize = 48;

@@ -1,12 +1,13 @@
 //! ACL LOAD and ACL SAVE: read and write the users in the ACL file.
 
 use super::{ADMIN, Done, publish, row};
-use crate::acl::file;
 use crate::commands::call::{Answered, Call, Handler};
 use crate::commands::row::ON_ALL_NODES;
-use crate::config::Settings;
-use crate::config::value::Text;
 use crate::sessions::users::published_users;
+use acl::file;
+use acl::start::new_channels;
+use config::Settings;
+use config::value::Text;
 use engine::command::args::Args;
 use engine::command::error::CommandError;
 use engine::command::head::{Head, Route};
@@ -48,7 +49,7 @@ pub(super) const SAVE: Command = Command {
 pub(super) fn load(call: &mut Call<'_>, _: &Args<'_>, _: &mut ReplyWriter<'_>) -> Done {
     let settings = &call.core.context.settings;
     let path = path_of(settings)?.as_path();
-    let users = file::load(path, settings.new_channels())
+    let users = file::load(path, new_channels(settings))
         .map_err(|why| CommandError::with(format!("ERR {why}")))?;
     let version = published_users(&call.core.context).change(|old| old.replace(&users));
     Ok(publish(call, version, |reply| reply.ok()))

@@ -10,6 +10,8 @@ mod help;
 mod list;
 mod log;
 mod set;
+#[cfg(test)]
+mod tests;
 
 use engine::command::error::CommandError;
 use engine::command::flags::Flags;
@@ -18,8 +20,8 @@ use engine::command::spec::{Command, Docs};
 use engine::resp::reply::ReplyWriter;
 
 use super::row::{container, row};
-use crate::acl::published::Version;
 use crate::commands::call::{Answered, Call};
+use acl::published::Version;
 
 pub(super) const ACL: Command = container(
     Head::server("acl", Route::Local),

@@ -4,6 +4,7 @@ use super::{ADMIN, Done, publish, row};
 use crate::commands::call::{Call, Handler};
 use crate::commands::row::ON_ALL_NODES;
 use crate::sessions::users::published_users;
+use acl::start::new_channels;
 use engine::command::args::Args;
 use engine::command::error::CommandError;
 use engine::command::head::{Head, Known, Route};
@@ -45,7 +46,7 @@ pub(super) const SETUSER: Command = Command {
 
 fn set(call: &mut Call<'_>, args: &Args<'_>, _: &mut ReplyWriter<'_>) -> Done {
     let rules: Vec<&[u8]> = args.skip(3).iter().collect();
-    let channels = call.core.context.settings.new_channels();
+    let channels = new_channels(&call.core.context.settings);
     let changed = published_users(&call.core.context)
         .try_change(|users| users.set(args.at(2), &rules, channels));
     match changed {

@@ -4,14 +4,15 @@
 //! group until it hears of later ones. So the server keeps asking for a while, until a client or a Sentinel sets its role.
 
 use super::{Inquiry, Login, Named, PAUSE, Peer, ask_all, is_named, names_another, shown};
-use crate::config::topic::replication::Primary;
 use crate::core::ServerCore;
 use crate::core::context::CoreContext;
 use crate::core::process::Process;
 use crate::core::waiting::Waiting;
 use crate::replication::replica::role::change_role;
+use config::topic::replication::Primary;
 use replication::restart::Standing;
-use std::time::{Duration, Instant};
+use runtime::clock::Instant;
+use std::time::Duration;
 
 /// Pause between two questions to the Sentinels.
 const PERIOD: Duration = Duration::from_millis(500);
@@ -40,7 +41,7 @@ pub(in crate::replication) fn begin(context: &mut CoreContext, mut inquiry: Inqu
 fn ask_again(context: &mut CoreContext, inquiry: Inquiry) {
     let settings = context.settings.clone();
     let work = move |_: &Process| {
-        std::thread::sleep(PERIOD);
+        runtime::thread::sleep(PERIOD);
         let answer = ask_all(&inquiry.sentinels).ok();
         let is_own = answer
             .as_ref()
@@ -144,7 +145,7 @@ fn run_id_of(primary: &Primary, login: &Login) -> Option<String> {
         if let Some(id) = text.lines().find_map(|line| line.strip_prefix("run_id:")) {
             return Some(id.to_owned());
         }
-        std::thread::sleep(PAUSE);
+        runtime::thread::sleep(PAUSE);
     }
     None
 }

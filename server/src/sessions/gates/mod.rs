@@ -26,10 +26,8 @@ mod transaction;
 use super::core_state::CoreSessions;
 use super::gate_set::GateSet;
 use super::{Connection, Hold};
-use crate::acl::check::Refusal;
 use crate::aof::gates::LOG_FAILED;
 use crate::cluster::gates::{CLUSTER, serves_plainly};
-use crate::config::Settings;
 use crate::core::ServerCore;
 use crate::core::hanging::gates::HANGING_CORE;
 use crate::core::process::Process;
@@ -43,10 +41,13 @@ use crate::replication::members::gates::REPLICAS_BEFORE_REPLY;
 use crate::replication::primary::gates::{FROM_REPLICA, TOO_FEW_REPLICAS};
 use crate::replication::replica::gates::{READ_ONLY, REDIRECT, STALE_DATA};
 use crate::replication::restart::gates::RESTARTED_PRIMARY;
+use crate::scripting::client_state::EARLIER_SCRIPT;
 use crate::scripting::gates as scripts;
 use crate::scripting::gates::{SLOW_SCRIPT, ScriptCall};
 use crate::snapshot::gates::{LOADING, SNAPSHOT_FAILED};
 use crate::tier::gates::ROOM_IN_MEMORY;
+use acl::check::Refusal;
+use config::Settings;
 use engine::command::args::Args;
 use engine::command::error::CommandError;
 use engine::command::flags::Flags;
@@ -57,7 +58,7 @@ pub(crate) use candidate::Candidate;
 
 /// All gates, in the order in which a command passes them. Clients see this order: the first gate that refuses a command
 /// decides the error.
-static GATES: [&Gate; 27] = [
+static GATES: [&Gate; 28] = [
     &FROM_REPLICA,
     &LINK,
     &MIGRATE_ALONE,
@@ -76,6 +77,7 @@ static GATES: [&Gate; 27] = [
     &TOO_FEW_REPLICAS,
     &DURING_SLOW_SCRIPT,
     &SLOW_SCRIPT,
+    &EARLIER_SCRIPT,
     &HANGING_CORE,
     &MONITOR,
     &memory::MEMORY,
@@ -151,7 +153,7 @@ const ALWAYS_CHECKED: Flags = {
 
 /// Checks a command that a script is about to call. These are the gates in scripts, in their order. They are called directly,
 /// not from a table, so that the compiler can inline them: scripts call many commands.
-pub(crate) fn pass_script_gates(call: &ScriptCall<'_>) -> Result<(), Box<Refusal>> {
+pub(crate) fn pass_script_gates(call: &ScriptCall<'_, '_>) -> Result<(), Box<Refusal>> {
     scripts::callable(call)?;
     scripts::without_block(call)?;
     scripts::fresh_data(call)?;

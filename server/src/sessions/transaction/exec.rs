@@ -4,19 +4,20 @@ use super::assembly::{Assembly, ShardsPart};
 use super::queue::QueuedCommand;
 use super::replies::begin_to_fill_in;
 use super::watch::end_watch;
-use crate::acl::check::may_run;
 use crate::commands::call::Answered;
 use crate::commands::connection::auth::login;
-use crate::commands::listing::is_script;
 use crate::core::ServerCore;
 use crate::core::context::CoreContext;
 use crate::sessions::Connection;
 use crate::sessions::database_number::database_number;
 use crate::sessions::users::admit_queued_as;
+use acl::check::may_run;
+use acl::start::new_channels;
 use engine::command::args::{Args, OwnedArgs};
 use engine::command::error::CommandError;
 use engine::command::flags::Flags;
 use engine::command::id::Known;
+use engine::command::listing::is_script;
 use engine::command::spec::Run;
 use engine::command::table::{CommandId, table};
 use engine::command::traits::Traits;
@@ -52,6 +53,9 @@ impl ServerCore {
         let users = scripts_run_as(&queue.commands);
         let databases = context.settings.general.databases;
         let (units, is_mixed) = plan(&queue.commands, connection.db, databases);
+        if queue.commands.iter().any(|it| is_script(it.command)) {
+            crate::scripting::client_state::note_script_under_way(connection);
+        }
         let waits = watching.is_none() && begins_with_administration(&queue.commands);
         let place = request.client.place;
         let mut part = Some(ShardsPart {
@@ -136,7 +140,7 @@ fn check_again(
         let args = queued.args.as_args();
         if changes_users(queued.command) {
             if may_run(&user, db, queued.command, &args).is_ok() {
-                let channels = context.settings.new_channels();
+                let channels = new_channels(&context.settings);
                 let users = Arc::make_mut(&mut users);
                 // An invalid ACL SETUSER changes nothing, neither here nor when it runs.
                 let _ = users.set(

@@ -1,0 +1,260 @@
+//! Permission checks for commands, shared by normal commands, EXEC, scripts and ACL DRYRUN.
+
+use std::cell::OnceCell;
+
+use engine::command::args::Args;
+use engine::command::error::CommandError;
+use engine::command::flags::Flags;
+use engine::command::keys::KeyFlags;
+use engine::command::table::{CommandId, table};
+use engine::command::traits::{Channels, Traits};
+use engine::shard::DbIndex;
+
+use super::channel_pattern::Named;
+use super::command_rules::as_clients_know_it;
+use super::denial::Denial;
+use super::log::{Context, Denied};
+use super::user::User;
+use engine::command::key_arguments::{Found, found_at_all};
+use engine::command::listing::is_script;
+
+/// Situation in which a command is checked.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Occasion {
+    /// A client runs it.
+    Called,
+    /// MULTI queues it.
+    Queued,
+    /// EXEC runs it. It was allowed when it was queued.
+    Executed,
+    /// A script runs it.
+    Scripted,
+}
+
+impl Occasion {
+    pub(super) fn context(self) -> Context {
+        match self {
+            Occasion::Called => Context::TopLevel,
+            Occasion::Queued | Occasion::Executed => Context::Multi,
+            Occasion::Scripted => Context::Script,
+        }
+    }
+}
+
+/// A denied command.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Refusal {
+    /// Error reply.
+    pub error: CommandError,
+    /// Entry for ACL LOG, if there is to be one.
+    pub denied: Option<Denied>,
+}
+
+/// A command with its arguments, as far as permissions are concerned.
+pub(super) struct Use<'a> {
+    pub(super) command: CommandId,
+    pub(super) args: Args<'a>,
+    /// The selected database.
+    pub(super) db: DbIndex,
+    keys: OnceCell<Vec<Found>>,
+}
+
+impl<'a> Use<'a> {
+    fn new(db: DbIndex, command: CommandId, args: &Args<'a>) -> Self {
+        Use {
+            command: as_clients_know_it(command),
+            args: *args,
+            db,
+            keys: OnceCell::new(),
+        }
+    }
+
+    /// True if the command is available without authentication.
+    pub(super) fn needs_no_login(&self) -> bool {
+        table().row(self.command).flags.contains(Flags::NO_AUTH)
+    }
+
+    /// Indexes and flags of the keys that are present. The command itself reports missing arguments.
+    pub(super) fn keys(&self) -> &[(usize, KeyFlags)] {
+        let row = table().row(self.command);
+        self.keys.get_or_init(|| found_at_all(row, &self.args))
+    }
+
+    /// Indexes and values of the channels that the command publishes to or subscribes to.
+    pub(super) fn channels(&self) -> impl Iterator<Item = (usize, Named<'_>)> {
+        let channels = table().row(self.command).channels();
+        let end = match channels {
+            Some(Channels::Published) => 2,
+            Some(Channels::Subscribed | Channels::Patterns) => self.args.len(),
+            None => 1,
+        };
+        (1..end).map(move |at| {
+            let word = self.args.at(at);
+            match channels {
+                Some(Channels::Patterns) => (at, Named::Pattern(word)),
+                _ => (at, Named::Channel(word)),
+            }
+        })
+    }
+}
+
+/// Checks if `user` may run `command` with these arguments, the first of which is its name. A single selector must allow all of
+/// it.
+///
+/// # Errors
+/// The missing permission.
+pub fn may_run(
+    user: &User,
+    db: DbIndex,
+    command: CommandId,
+    args: &Args<'_>,
+) -> Result<(), Denial> {
+    let request = Use::new(db, command, args);
+    let mut worst = Denial::Command;
+    for selector in user.selectors() {
+        match selector.check(&request) {
+            Ok(()) => return Ok(()),
+            Err(denial) => worst = worst.max(denial),
+        }
+    }
+    Err(worst)
+}
+
+/// As [`may_run`], but returns the error reply and the entry for ACL LOG. Also checks restrictions of scripts and of SORT.
+///
+/// # Errors
+/// The command is denied.
+pub fn admit(
+    user: &User,
+    db: DbIndex,
+    command: CommandId,
+    args: &Args<'_>,
+    occasion: Occasion,
+) -> Result<(), Box<Refusal>> {
+    let refusal = match may_run(user, db, command, args) {
+        Err(denial) => Refusal {
+            error: denial.error(user, command, occasion),
+            denied: Some(denial.noted(user, command, args, occasion.context())),
+        },
+        Ok(()) if is_script(command) && user.ticket().is_none() && !user.is_unrestricted() => {
+            Refusal {
+                error: CommandError::new("NOPERM There are too many users to run scripts for all"),
+                denied: None,
+            }
+        }
+        Ok(()) => match denied_sort_option(user, db, command, args) {
+            Some(option) if occasion != Occasion::Queued => Refusal {
+                error: CommandError::with(format!(
+                    "ERR {option} option of SORT denied due to insufficient ACL permissions."
+                )),
+                denied: None,
+            },
+            _ => return Ok(()),
+        },
+    };
+    Err(Box::new(refusal))
+}
+
+/// Option with which SORT reads keys that are not among its arguments, if `user` may not read all keys. None if SORT is
+/// allowed.
+fn denied_sort_option(
+    user: &User,
+    db: DbIndex,
+    command: CommandId,
+    args: &Args<'_>,
+) -> Option<&'static str> {
+    if !table().row(command).has(Traits::SORT_OPTIONS) {
+        return None;
+    }
+    let option = external_key_option(args)?;
+    let request = Use::new(db, command, args);
+    let mut selectors = user.selectors();
+    let may = selectors
+        .any(|selector| selector.check(&request).is_ok() && selector.permits_reading_all());
+    (!may).then_some(option)
+}
+
+/// The first of the options GET and BY with a pattern. Stops at the first unknown option.
+fn external_key_option(args: &Args<'_>) -> Option<&'static str> {
+    let mut at = 2;
+    while at < args.len() {
+        at += match args.at(at).to_ascii_lowercase().as_slice() {
+            b"asc" | b"desc" | b"alpha" => 1,
+            b"limit" => 3,
+            b"store" => 2,
+            b"get" => return (at + 1 < args.len()).then_some("GET"),
+            b"by" if args.get(at + 1)?.contains(&b'*') => return Some("BY"),
+            b"by" => 2,
+            _ => return None,
+        };
+    }
+    None
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::users::NewChannels;
+    use engine::command::args::OwnedArgs;
+
+    fn user(rules: &str) -> User {
+        crate::testing::register();
+        let words: Vec<&[u8]> = rules.split_ascii_whitespace().map(str::as_bytes).collect();
+        let mut user = User::new(b"u", 0, NewChannels::None);
+        for rule in crate::rule::rules(&words).expect(rules) {
+            user.apply(&rule, NewChannels::None).expect(rules);
+        }
+        user
+    }
+
+    fn check(rules: &str, line: &str) -> Result<(), Denial> {
+        let user = user(rules);
+        let args: OwnedArgs = line.split(' ').map(str::as_bytes).collect();
+        let args = args.as_args();
+        may_run(
+            &user,
+            DbIndex(0),
+            table().resolve(&args).expect(line),
+            &args,
+        )
+    }
+
+    #[test]
+    fn a_single_selector_must_allow_the_whole_command() {
+        let rules = "+get ~a (+set ~b) (+mget ~a ~c)";
+        assert_eq!(check(rules, "set b 1"), Ok(()));
+        assert_eq!(check(rules, "set a 1"), Err(Denial::Key(1)));
+        assert_eq!(check(rules, "mget a c"), Ok(()));
+        assert_eq!(
+            check("+mget ~a (+mget ~a ~b)", "mget a b c"),
+            Err(Denial::Key(3))
+        );
+        assert_eq!(check(rules, "del a"), Err(Denial::Command));
+    }
+
+    #[test]
+    fn sort_reads_other_keys_only_with_access_to_all_keys() {
+        let beyond = |rules: &str, line: &str| {
+            let args: OwnedArgs = line.split(' ').map(str::as_bytes).collect();
+            let user = user(rules);
+            denied_sort_option(
+                &user,
+                DbIndex(0),
+                table().resolve(&args.as_args()).expect(line),
+                &args.as_args(),
+            )
+        };
+        assert_eq!(beyond("+sort ~a", "sort a by x*"), Some("BY"));
+        assert_eq!(beyond("+sort ~a", "sort a by x"), None);
+        assert_eq!(beyond("+sort ~a", "sort a by x get #"), Some("GET"));
+        assert_eq!(
+            beyond("+sort ~a", "sort a limit 0 1 asc get #"),
+            Some("GET")
+        );
+        assert_eq!(beyond("+sort ~a", "sort a foo by x*"), None);
+        assert_eq!(beyond("+sort ~a %W~*", "sort a by x*"), Some("BY"));
+        assert_eq!(beyond("+sort ~a %R~*", "sort a by x*"), None);
+        assert_eq!(beyond("+sort ~a (+sort allkeys)", "sort a by x*"), None);
+        assert_eq!(beyond("+sort_ro ~a", "sort_ro a by x*"), Some("BY"));
+    }
+}

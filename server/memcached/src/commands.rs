@@ -1,0 +1,137 @@
+//! The commands that the codec sends. There is one for each set of flags that gates must see.
+
+use config::topic::network::LARGEST_ITEM;
+use engine::command::args::Args;
+use engine::command::error::CommandError;
+use engine::command::flags::{Acl, Flags};
+use engine::command::head::{Head, Needs, Removes, Route, Undo, WriteEffect};
+use engine::command::keys::{KeyFlags, KeySpec};
+use engine::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Run};
+use engine::resp::reply::ReplyWriter;
+use engine::shard::DbIndex;
+use engine::shard::context::ShardContext;
+use engine::time::UnixMillis;
+
+use super::item::expiry;
+use super::operations::Execution;
+use super::request::{BAD_LINE, BAD_TIME, Operation, Request, number};
+
+/// The rows of the commands that run on shards.
+pub const FAMILY: &[&Command] = &[&READ, &CHANGE, &STORE];
+
+const READ_NAME: &str = "mc.read";
+const CHANGE_NAME: &str = "mc.change";
+const STORE_NAME: &str = "mc.store";
+
+const LINE: Argument = Argument::new("line", ArgumentKind::String);
+
+const fn docs(summary: &'static str, arguments: &'static [Argument]) -> Docs {
+    Docs::new("string", "1.0.0", "O(1)", summary)
+        .arguments(arguments)
+        .internal()
+}
+
+const READ: Command = Command {
+    head: Head::read(READ_NAME, Needs::Value, Route::ByKey),
+    arity: Arity::Exactly(3),
+    flags: Flags::READONLY
+        .union(Flags::NOSCRIPT)
+        .union(Flags::PROTECTED),
+    acl: Acl::STRING,
+    keys: &[KeySpec::at(1, KeyFlags::RO.union(KeyFlags::ACCESS))],
+    tips: &[],
+    docs: docs(
+        "Runs a command of memcached that reads an item",
+        &[Argument::key(), LINE],
+    ),
+    run: Run::OneShard(|context, args, reply| run(READ_NAME, context, args, reply)),
+    subcommands: &[],
+};
+const CHANGE: Command = Command {
+    head: Head::write(CHANGE_NAME, Needs::Value, Route::ByKey).effect(WriteEffect {
+        undo: Undo::Copy,
+        removes: Removes::Anything,
+        check: None,
+        is_random: false,
+    }),
+    flags: Flags::WRITE.union(Flags::NOSCRIPT).union(Flags::PROTECTED),
+    keys: &[KeySpec::at(
+        1,
+        KeyFlags::RW.union(KeyFlags::ACCESS).union(KeyFlags::UPDATE),
+    )],
+    docs: docs(
+        "Runs a command of memcached that touches or deletes an item",
+        &[Argument::key(), LINE],
+    ),
+    run: Run::OneShard(|context, args, reply| run(CHANGE_NAME, context, args, reply)),
+    ..READ
+};
+const STORE: Command = Command {
+    head: Head::write(STORE_NAME, Needs::Value, Route::ByKey).effect(WriteEffect {
+        undo: Undo::Copy,
+        removes: Removes::Anything,
+        check: None,
+        is_random: false,
+    }),
+    arity: Arity::AtLeast(3),
+    flags: CHANGE.flags.union(Flags::DENYOOM),
+    docs: docs(
+        "Runs a command of memcached that may need memory",
+        &[
+            Argument::key(),
+            LINE,
+            Argument::new("data", ArgumentKind::String).optional(),
+            Argument::new("largest", ArgumentKind::Integer).optional(),
+        ],
+    ),
+    run: Run::OneShard(|context, args, reply| run(STORE_NAME, context, args, reply)),
+    ..CHANGE
+};
+
+/// Name of the command that runs a request.
+pub(super) fn command_for(request: &Request<'_>) -> &'static str {
+    match request.operation {
+        Operation::Store(_) | Operation::Increment | Operation::Decrement => STORE_NAME,
+        Operation::Get if request.vivify.is_some() => STORE_NAME,
+        Operation::Get if request.lifetime.is_some() => CHANGE_NAME,
+        Operation::Touch | Operation::Delete => CHANGE_NAME,
+        Operation::Get | Operation::Inspect => READ_NAME,
+    }
+}
+
+fn run(
+    name: &str,
+    context: &mut ShardContext<'_>,
+    args: &Args<'_>,
+    reply: &mut ReplyWriter<'_>,
+) -> Result<(), CommandError> {
+    let request = &Request::parse(args.at(2)).map_err(CommandError::new)?;
+    // Any client can send these commands, and the gates have seen only the name.
+    if command_for(request) != name || context.db() != DbIndex(0) {
+        return Err(CommandError::SYNTAX);
+    }
+    let largest = args
+        .get(4)
+        .map_or(Ok(0), |word| number(word, BAD_LINE))
+        .map_err(CommandError::new)?;
+    let data = args.get(3).unwrap_or_default();
+    if data.len().max(largest) > LARGEST_ITEM {
+        return Err(CommandError::STRING_TOO_LONG);
+    }
+    Execution {
+        context,
+        request,
+        key: args.at(1),
+        reply,
+    }
+    .run(data, largest)
+}
+
+/// Reads the argument of MC.FLUSH, and returns the time at which it is due; None means at once.
+///
+/// # Errors
+/// The delay is no number.
+pub fn flush_time(delay: &[u8], now: UnixMillis) -> Result<Option<UnixMillis>, CommandError> {
+    let delay = number(delay, BAD_TIME).map_err(CommandError::new)?;
+    Ok(expiry(delay, now).filter(|at| *at > now))
+}
