@@ -33,17 +33,19 @@ const fn container(name: &'static str, subcommands: &'static [&'static Command])
     }
 }
 
-const HIDDEN: Command = Command {
-    flags: Flags::UNLISTED,
-    ..row("object")
-};
+const fn hidden(name: &'static str) -> Command {
+    Command {
+        flags: Flags::UNLISTED,
+        ..row(name)
+    }
+}
 
 const STAND_INS: &[&Command] = &[
     &container("acl", &[&row("list")]),
     &container("client", &[&row("id"), &row("kill"), &row("list")]),
     &container("commandlog", &[&row("get")]),
     &container("config", &[&row("get"), &row("set")]),
-    &container("debug", &[&HIDDEN]),
+    &container("debug", &[&hidden("jmap"), &hidden("object")]),
     &Command {
         head: row("publish").head.channels(Channels::Published),
         ..row("publish")
