@@ -1,8 +1,10 @@
 //! The table of commands for tests: the engine's rows, and stand-ins for some of the server's.
 
 use engine::command::flags::{Acl, Flags};
+use engine::command::head::{Head, Route};
 use engine::command::spec::{Arity, Command, Docs, Run, SessionHandler};
 use engine::command::table::install;
+use engine::command::traits::{Channels, Databases};
 
 struct NoHandler;
 
@@ -10,7 +12,7 @@ impl SessionHandler for NoHandler {}
 
 const fn row(name: &'static str) -> Command {
     Command {
-        name,
+        head: Head::server(name, Route::Local),
         arity: Arity::AtLeast(1),
         flags: Flags::empty(),
         acl: Acl::empty(),
@@ -44,8 +46,14 @@ const STAND_INS: &[&Command] = &[
     &container("commandlog", &[&row("get")]),
     &container("config", &[&row("get"), &row("set")]),
     &container("debug", &[&hidden("jmap"), &hidden("object")]),
-    &row("publish"),
-    &row("select"),
+    &Command {
+        head: row("publish").head.channels(Channels::Published),
+        ..row("publish")
+    },
+    &Command {
+        head: row("select").head.databases(Databases::Arguments),
+        ..row("select")
+    },
 ];
 
 /// Installs the table. Further calls have no effect.

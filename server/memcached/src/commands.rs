@@ -4,6 +4,7 @@ use config::topic::network::LARGEST_ITEM;
 use engine::command::args::Args;
 use engine::command::error::CommandError;
 use engine::command::flags::{Acl, Flags};
+use engine::command::head::{Head, Needs, Removes, Route, Undo, WriteEffect};
 use engine::command::keys::{KeyFlags, KeySpec};
 use engine::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Run};
 use engine::resp::reply::ReplyWriter;
@@ -18,6 +19,10 @@ use super::request::{BAD_LINE, BAD_TIME, Operation, Request, number};
 /// The rows of the commands that run on shards.
 pub const FAMILY: &[&Command] = &[&READ, &CHANGE, &STORE];
 
+const READ_NAME: &str = "mc.read";
+const CHANGE_NAME: &str = "mc.change";
+const STORE_NAME: &str = "mc.store";
+
 const LINE: Argument = Argument::new("line", ArgumentKind::String);
 
 const fn docs(summary: &'static str, arguments: &'static [Argument]) -> Docs {
@@ -27,7 +32,7 @@ const fn docs(summary: &'static str, arguments: &'static [Argument]) -> Docs {
 }
 
 const READ: Command = Command {
-    name: "mc.read",
+    head: Head::read(READ_NAME, Needs::Value, Route::ByKey),
     arity: Arity::Exactly(3),
     flags: Flags::READONLY
         .union(Flags::NOSCRIPT)
@@ -39,11 +44,16 @@ const READ: Command = Command {
         "Runs a command of memcached that reads an item",
         &[Argument::key(), LINE],
     ),
-    run: Run::OneShard(|context, args, reply| run("mc.read", context, args, reply)),
+    run: Run::OneShard(|context, args, reply| run(READ_NAME, context, args, reply)),
     subcommands: &[],
 };
 const CHANGE: Command = Command {
-    name: "mc.change",
+    head: Head::write(CHANGE_NAME, Needs::Value, Route::ByKey).effect(WriteEffect {
+        undo: Undo::Copy,
+        removes: Removes::Anything,
+        check: None,
+        is_random: false,
+    }),
     flags: Flags::WRITE.union(Flags::NOSCRIPT).union(Flags::PROTECTED),
     keys: &[KeySpec::at(
         1,
@@ -53,11 +63,16 @@ const CHANGE: Command = Command {
         "Runs a command of memcached that touches or deletes an item",
         &[Argument::key(), LINE],
     ),
-    run: Run::OneShard(|context, args, reply| run("mc.change", context, args, reply)),
+    run: Run::OneShard(|context, args, reply| run(CHANGE_NAME, context, args, reply)),
     ..READ
 };
 const STORE: Command = Command {
-    name: "mc.store",
+    head: Head::write(STORE_NAME, Needs::Value, Route::ByKey).effect(WriteEffect {
+        undo: Undo::Copy,
+        removes: Removes::Anything,
+        check: None,
+        is_random: false,
+    }),
     arity: Arity::AtLeast(3),
     flags: CHANGE.flags.union(Flags::DENYOOM),
     docs: docs(
@@ -69,17 +84,18 @@ const STORE: Command = Command {
             Argument::new("largest", ArgumentKind::Integer).optional(),
         ],
     ),
-    run: Run::OneShard(|context, args, reply| run("mc.store", context, args, reply)),
+    run: Run::OneShard(|context, args, reply| run(STORE_NAME, context, args, reply)),
     ..CHANGE
 };
+
 /// Name of the command that runs a request.
 pub(super) fn command_for(request: &Request<'_>) -> &'static str {
     match request.operation {
-        Operation::Store(_) | Operation::Increment | Operation::Decrement => STORE.name,
-        Operation::Get if request.vivify.is_some() => STORE.name,
-        Operation::Get if request.lifetime.is_some() => CHANGE.name,
-        Operation::Touch | Operation::Delete => CHANGE.name,
-        Operation::Get | Operation::Inspect => READ.name,
+        Operation::Store(_) | Operation::Increment | Operation::Decrement => STORE_NAME,
+        Operation::Get if request.vivify.is_some() => STORE_NAME,
+        Operation::Get if request.lifetime.is_some() => CHANGE_NAME,
+        Operation::Touch | Operation::Delete => CHANGE_NAME,
+        Operation::Get | Operation::Inspect => READ_NAME,
     }
 }
 

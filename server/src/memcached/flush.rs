@@ -4,6 +4,7 @@ use acl::check::may_run;
 use engine::command::args::Args;
 use engine::command::error::CommandError;
 use engine::command::flags::{Acl, Flags};
+use engine::command::head::{Head, Needs, Removes, Route, Undo, WriteEffect};
 use engine::command::listing::listed;
 use engine::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Run};
 use engine::order::ShardId;
@@ -16,7 +17,12 @@ use crate::core::ServerCore;
 use crate::core::own_units::own_command;
 
 pub(crate) const FLUSH: Command = Command {
-    name: "mc.flush",
+    head: Head::write("mc.flush", Needs::Nothing, Route::Refused).effect(WriteEffect {
+        undo: Undo::Impossible,
+        removes: Removes::Anything,
+        check: None,
+        is_random: false,
+    }),
     arity: Arity::Exactly(2),
     flags: Flags::WRITE
         .union(Flags::NOSCRIPT)

@@ -13,6 +13,7 @@ use engine::command::flags::Flags;
 use engine::command::listing::is_script;
 use engine::command::spec::Command;
 use engine::command::table::CommandId;
+use engine::command::traits::Traits;
 use engine::order::script::ScriptShard;
 use lua::ScriptFlags;
 
@@ -66,7 +67,7 @@ pub(crate) fn callable(call: &ScriptCall<'_, '_>) -> Result<(), Box<Refusal>> {
 /// Refuses XREAD and XREADGROUP with the option BLOCK.
 #[inline]
 pub(crate) fn without_block(call: &ScriptCall<'_, '_>) -> Result<(), Box<Refusal>> {
-    if !matches!(call.row.name, "xread" | "xreadgroup") || !has_block(&call.args) {
+    if !call.row.has(Traits::BLOCK_OPTION) || !has_block(&call.args) {
         return Ok(());
     }
     let name = String::from_utf8_lossy(call.args.at(0));

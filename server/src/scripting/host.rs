@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use engine::command::args::Args;
 use engine::command::error::CommandError;
+use engine::command::id::Known;
 use engine::command::table::{CommandId, table};
 use engine::order::script::{Called, ScriptShard};
 use engine::resp::reply::{Protocol, ReplyWriter};
@@ -193,8 +194,8 @@ impl ScriptHost<'_, '_> {
         args: &Args<'_>,
         writer: &mut ReplyWriter<'_>,
     ) -> bool {
-        match table().row(command).name {
-            "select" => {
+        match table().row(command).known() {
+            Some(Known::Select) => {
                 let shard = self.shard.as_ref();
                 let databases = shard.map_or(1, |it| it.shard().limits.databases);
                 match database_number(args.at(1), databases) {
@@ -205,12 +206,14 @@ impl ScriptHost<'_, '_> {
                     Err(error) => writer.error(error.line()),
                 }
             }
-            "ping" => match args.get(1) {
+            Some(Known::Ping) => match args.get(1) {
                 Some(word) => writer.bulk(word),
                 None => writer.simple("PONG"),
             },
-            "echo" => writer.bulk(args.at(1)),
-            "time" => write_time(writer, *self.context.time.get_or_insert_with(since_epoch)),
+            Some(Known::Echo) => writer.bulk(args.at(1)),
+            Some(Known::Time) => {
+                write_time(writer, *self.context.time.get_or_insert_with(since_epoch))
+            }
             _ => return false,
         }
         true

@@ -15,6 +15,7 @@ mod tests;
 
 use engine::command::error::CommandError;
 use engine::command::flags::Flags;
+use engine::command::head::{Head, Route};
 use engine::command::spec::{Command, Docs};
 use engine::resp::reply::ReplyWriter;
 
@@ -23,7 +24,7 @@ use crate::commands::call::{Answered, Call};
 use acl::published::Version;
 
 pub(super) const ACL: Command = container(
-    "acl",
+    Head::server("acl", Route::Local),
     Docs::new(
         "server",
         "6.0.0",

@@ -93,4 +93,22 @@ mod tests {
             assert_eq!(keys(line).unwrap_err().line(), error, "{line}");
         }
     }
+
+    #[test]
+    fn arguments_are_parsed_where_specifications_are_incomplete() {
+        crate::commands::register();
+        let at = |line: &str| -> Vec<usize> {
+            let words: OwnedArgs = line.split(' ').map(str::as_bytes).collect();
+            keys_of(&words.as_args())
+                .unwrap()
+                .into_iter()
+                .map(|(at, _)| at)
+                .collect()
+        };
+        assert_eq!(at("sort k by store get store store a store b"), [1, 9]);
+        assert_eq!(at("sort k limit 0 store"), [1]);
+        assert_eq!(at("migrate h p k 0 5"), [3]);
+        assert_eq!(at("migrate h p  0 5 auth keys keys a b"), [9, 10]);
+        assert_eq!(keys("bitfield a get u8 0").unwrap(), "a:RO,access");
+    }
 }

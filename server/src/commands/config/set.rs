@@ -2,20 +2,23 @@
 
 use engine::command::args::Args;
 use engine::command::error::CommandError;
+use engine::command::head::{Head, Route};
 use engine::command::spec::{Argument, ArgumentKind, Arity, Command, Docs};
+use engine::command::traits::Secrets;
 use engine::order::ShardId;
 use engine::resp::reply::ReplyWriter;
 
 use super::{ADMIN, Done, row};
 use crate::commands::call::{Answered, Call, Handler};
 use crate::core::ServerCore;
+use crate::monitoring::secrets;
 use config::change::Access;
 
 /// CONFIG SET parameter value ..
 pub(super) const SET: Command = Command {
     tips: &["request_policy:all_nodes", "response_policy:all_succeeded"],
     ..row(
-        "set",
+        Head::server("set", Route::Local).secrets(Secrets::InOptions(2, secrets::parameter)),
         &Handler(set),
         Arity::AtLeast(4),
         ADMIN,
