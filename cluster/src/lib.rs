@@ -3,6 +3,7 @@
 pub mod bus;
 pub mod describe;
 pub mod file;
+pub mod forwarding;
 pub mod machine;
 pub mod nodes;
 pub mod redirect;

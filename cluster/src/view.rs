@@ -82,6 +82,11 @@ impl View {
         }
     }
 
+    /// True if subscribers of a slot's channels may stay on this node.
+    pub fn is_served(&self, slot: Slot) -> bool {
+        self.mine.contains(slot) || self.copied.contains(slot) || self.claiming.contains(slot)
+    }
+
     /// Owner of a slot.
     pub fn owner(&self, slot: Slot) -> Option<&Target> {
         self.targets.get(usize::from(self.owners[slot.index()]))

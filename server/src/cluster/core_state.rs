@@ -274,14 +274,12 @@ fn take_view(core: &mut ServerCore, view: Arc<View>) {
         let slots = view.hidden.iter().filter(is_here).collect();
         engine.shard().hidden.slots = slots;
         // The keys change elsewhere from now on, and their deletion here may take long.
-        if view.hidden.iter().any(|slot| is_served(&former, slot)) {
+        if view.hidden.iter().any(|slot| former.is_served(slot)) {
             engine.shard().tracking.flushed();
         }
     }
     redirect_blocked(core, &view);
-    end_subscriptions(core, |slot| {
-        is_served(&former, slot) && !is_served(&view, slot)
-    });
+    end_subscriptions(core, |slot| former.is_served(slot) && !view.is_served(slot));
     core.context.release_all(Hold::Cluster);
 }
 
@@ -359,9 +357,4 @@ fn end_subscriptions(core: &mut ServerCore, is_lost: impl Fn(Slot) -> bool) {
         context.mark(&mut client);
         context.connections.put(client);
     }
-}
-
-/// True if subscribers of a slot's channels may stay on this node.
-pub(crate) fn is_served(view: &View, slot: Slot) -> bool {
-    view.mine.contains(slot) || view.copied.contains(slot) || view.claiming.contains(slot)
 }

@@ -3,6 +3,7 @@
 use std::net::IpAddr;
 
 use cluster::describe::EndpointKind;
+use cluster::forwarding::Tls;
 use cluster::machine;
 use cluster::nodes::{Address, ClientEndpoint, Endpoint, HostName, NodeName};
 
@@ -86,5 +87,13 @@ pub(super) fn endpoint_kind(settings: &Settings) -> EndpointKind {
 
 /// True if moved slots and forwarded commands travel to the node at `endpoint` with TLS.
 pub(crate) fn sends_data_with_tls(settings: &Settings, endpoint: &Endpoint) -> bool {
-    settings.tls.replication || settings.tls.cluster || endpoint.port == 0
+    tls_between_servers(settings).is_used_for(endpoint)
+}
+
+/// The use of TLS for data between servers.
+pub(crate) fn tls_between_servers(settings: &Settings) -> Tls {
+    Tls {
+        replication: settings.tls.replication,
+        cluster: settings.tls.cluster,
+    }
 }

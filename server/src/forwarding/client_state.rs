@@ -2,18 +2,15 @@
 
 use std::sync::Arc;
 
-use engine::order::UnblockReason;
+use cluster::forwarding::owner::IncomingLink;
+use cluster::forwarding::{ClientId, Event, Identity, Load, Password, Sender, Writes};
 use engine::resp::reply::Protocol;
-use engine::shard::DbIndex;
 use engine::time::SteadyMillis;
+use runtime::net::ConnId;
 
-use super::feeds::Feeds;
-use super::jobs::Jobs;
-use super::links::Origin;
-use super::login::{Grant, Password};
-use super::owner::IncomingLink;
-use super::parts::Parts;
-use super::transaction::Watch;
+use super::core_state::{CoreForwarding, current};
+use super::login::Grant;
+use crate::core::context::CoreContext;
 use crate::sessions::Connection;
 
 /// The part that a connection has in forwarding; none for a client of the main port.
@@ -23,81 +20,45 @@ pub(crate) struct ClientForwarding(Option<Box<Role>>);
 #[derive(Debug)]
 enum Role {
     Plain(Plain),
+    /// A link of this server to itself before FORWARD OPEN, which then needs no login.
+    OwnLink,
     /// A link of this server to itself has no grant.
     Link(IncomingLink, Option<Grant>),
 }
 
-/// The state of a client that affects its commands. Clients share a link if it is equal.
-#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct Identity {
-    pub(super) user: Box<[u8]>,
-    pub(super) password: Option<Password>,
-    pub(super) is_resp3: bool,
-    pub(super) db: DbIndex,
-    pub(super) no_touch: bool,
-}
-
-/// State of a client of `plain-port`.
+/// State of a client of `plain-port`, besides that in the machine.
 #[derive(Debug, Default)]
-pub(super) struct Plain {
-    /// As of its last command on data. It does not change while there are jobs.
-    pub(super) identity: Arc<Identity>,
-    pub(super) jobs: Jobs,
-    /// Set while the jobs are the parts of one command.
-    pub(super) parts: Option<Box<Parts>>,
-    pub(super) watch: Option<Box<Watch>>,
-    pub(super) feeds: Option<Box<Feeds>>,
-    /// Set if the blocked command is to end.
-    pub(super) cancelled: Option<UnblockReason>,
-    /// True if the timeout of the blocked command has passed.
-    pub(super) is_late: bool,
-    /// The last reason why a job had to wait.
-    pub(super) obstacle: String,
-    /// The servers with writes that no WAIT has confirmed.
-    pub(super) written: Vec<Origin>,
-    /// Time of the reply to its last write, or of its connection: it may have written by an earlier one.
-    pub(super) wrote_at: SteadyMillis,
-}
-
-impl Plain {
-    /// The reason not to send the blocked command any more. A short timeout does not end one that only waits for a new link, as its
-    /// data may be there.
-    pub(super) fn end_of_wait(&self) -> Option<UnblockReason> {
-        let is_over = self.is_late && !self.obstacle.is_empty();
-        self.cancelled.or(is_over.then_some(UnblockReason::Timeout))
-    }
-
-    /// Records that a server has accepted a write.
-    pub(super) fn note_write(&mut self, origin: &Origin) {
-        // An earlier process at the same address stays, as its writes may be lost.
-        if !self.written.iter().any(|known| known.node == origin.node) {
-            self.written.push(origin.clone());
-        }
-    }
+struct Plain {
+    /// As of its last command. It does not change while there are jobs.
+    identity: Arc<Identity>,
+    /// A copy for code that has only the connection.
+    load: Load,
+    /// Set until the machine of this core knows the client.
+    arrival: Option<Writes>,
+    /// True until the machine knows that the watch has ended.
+    has_unwatched: bool,
 }
 
 impl ClientForwarding {
     pub(super) fn begin_plain(&mut self, now: SteadyMillis) {
         self.0 = Some(Box::new(Role::Plain(Plain {
-            wrote_at: now,
+            arrival: Some(Writes::new(now)),
             ..Plain::default()
         })));
     }
 
-    pub(super) fn begin_link(&mut self, link: IncomingLink, grant: Option<Grant>) {
-        self.0 = Some(Box::new(Role::Link(link, grant)));
+    pub(super) fn begin_own_link(&mut self) {
+        self.0 = Some(Box::new(Role::OwnLink));
     }
 
-    pub(super) fn set_link(&mut self, state: IncomingLink) {
-        if let Some(link) = self.link() {
-            *link = state;
-        }
+    pub(super) fn begin_link(&mut self, grant: Option<Grant>) {
+        self.0 = Some(Box::new(Role::Link(IncomingLink::default(), grant)));
     }
 
     pub(super) fn grant(&mut self) -> Option<&mut Grant> {
         match self.0.as_deref_mut()? {
             Role::Link(_, grant) => grant.as_mut(),
-            Role::Plain(_) => None,
+            Role::Plain(_) | Role::OwnLink => None,
         }
     }
 
@@ -114,24 +75,31 @@ impl ClientForwarding {
 
     /// True for the link of a server that forwards to this one.
     pub(crate) fn is_link(&self) -> bool {
-        matches!(self.0.as_deref(), Some(Role::Link(..)))
+        matches!(self.0.as_deref(), Some(Role::OwnLink | Role::Link(..)))
     }
 
     /// True while forwarded commands are unanswered.
     pub(crate) fn has_jobs(&self) -> bool {
-        self.as_plain().is_some_and(|plain| !plain.jobs.is_empty())
+        self.as_plain().is_some_and(|plain| plain.load.has_jobs())
     }
 
     /// True if the client keeps links of its core between commands.
     pub(crate) fn has_leases(&self) -> bool {
         self.as_plain()
-            .is_some_and(|plain| plain.watch.is_some() || plain.feeds.is_some())
+            .is_some_and(|plain| plain.load.watches || plain.load.has_feeds)
+    }
+
+    /// True if the client has sent WATCH, for keys of any server.
+    pub(super) fn watches(&self) -> bool {
+        self.as_plain()
+            .is_some_and(|plain| plain.load.watches && !plain.has_unwatched)
     }
 
     /// A state of the same kind, for the stand-in of a client that moves to another core.
     pub(crate) fn stand_in(&self) -> ClientForwarding {
         ClientForwarding(self.0.as_deref().map(|role| match role {
             Role::Plain(_) => Box::new(Role::Plain(Plain::default())),
+            Role::OwnLink => Box::new(Role::OwnLink),
             Role::Link(link, grant) => Box::new(Role::Link(*link, grant.clone())),
         }))
     }
@@ -140,19 +108,19 @@ impl ClientForwarding {
     #[inline]
     pub(crate) fn memory(&self) -> usize {
         self.as_plain()
-            .map_or(0, |plain| size_of::<Role>() + plain.jobs.memory())
+            .map_or(0, |plain| size_of::<Role>() + Load::BASE + plain.load.bytes)
     }
 
     #[inline]
-    pub(super) fn as_plain(&self) -> Option<&Plain> {
+    fn as_plain(&self) -> Option<&Plain> {
         match self.0.as_deref()? {
             Role::Plain(plain) => Some(plain),
-            Role::Link(..) => None,
+            Role::OwnLink | Role::Link(..) => None,
         }
     }
 
     #[inline]
-    pub(super) fn plain(&mut self) -> &mut Plain {
+    fn plain(&mut self) -> &mut Plain {
         match self.0.as_deref_mut() {
             Some(Role::Plain(plain)) => plain,
             _ => unreachable!("only clients of plain-port have work for it"),
@@ -162,9 +130,100 @@ impl ClientForwarding {
     pub(super) fn link(&mut self) -> Option<&mut IncomingLink> {
         match self.0.as_deref_mut()? {
             Role::Link(link, _) => Some(link),
-            Role::Plain(_) => None,
+            Role::Plain(_) | Role::OwnLink => None,
         }
     }
+}
+
+impl CoreForwarding {
+    /// Tells the machine what has happened to a client of `plain-port` since its last command.
+    #[inline]
+    pub(super) fn catch_up(&mut self, context: &CoreContext, client: &mut Connection) {
+        update_identity(client);
+        let (id, plain) = (client_id(client.conn), client.forwarding.plain());
+        if let Some(writes) = plain.arrival.take() {
+            self.handle(context, Event::Joined(id, writes));
+        }
+        if std::mem::take(&mut plain.has_unwatched) {
+            self.tell(context, client, Event::Unwatch(id));
+        }
+    }
+
+    /// Passes on an event that changes the load of a client which is being served.
+    pub(super) fn tell(
+        &mut self,
+        context: &CoreContext,
+        client: &mut Connection,
+        event: Event<'_>,
+    ) {
+        self.handle(context, event);
+        self.copy_load(client);
+    }
+
+    /// Passes on a command that becomes one or more jobs.
+    #[inline]
+    pub(super) fn submit<'a>(
+        &mut self,
+        context: &mut CoreContext,
+        client: &'a mut Connection,
+        event: impl FnOnce(Sender<'a>) -> Event<'a>,
+    ) {
+        let (plain, client) = (client.forwarding.plain(), client_id(client.conn));
+        let identity = &plain.identity;
+        context.statistics.counts.forwarded += 1;
+        self.handle(context, event(Sender { client, identity }));
+        plain.load = self.machine.load(client);
+    }
+
+    #[inline]
+    pub(super) fn copy_load(&self, client: &mut Connection) {
+        client.forwarding.plain().load = self.machine.load(client_id(client.conn));
+    }
+
+    /// Forgets a client that goes to another core, and gives it the record of its writes.
+    pub(crate) fn hand_over(&mut self, context: &mut CoreContext, conn: ConnId) {
+        if let Some(writes) = self.machine.writes(client_id(conn))
+            && let Some(client) = context.connections.get_mut(conn)
+        {
+            client.forwarding.plain().arrival = Some(writes.clone());
+            self.handle(context, Event::Left(client_id(conn)));
+        }
+    }
+}
+
+pub(super) fn client_id(conn: ConnId) -> ClientId {
+    ClientId(conn.bits())
+}
+
+pub(super) fn conn_of(client: ClientId) -> ConnId {
+    ConnId::from_bits(client.0)
+}
+
+/// A client of `plain-port` as the machine sees it.
+pub(super) fn sender(client: &Connection) -> Sender<'_> {
+    let Some(plain) = client.forwarding.as_plain() else {
+        unreachable!("only clients of plain-port have work for it")
+    };
+    Sender {
+        client: client_id(client.conn),
+        identity: &plain.identity,
+    }
+}
+
+/// Stops watching the keys that a client of `plain-port` has on another server.
+pub(crate) fn end_remote_watch(context: &mut CoreContext, client: &mut Connection) {
+    if !client.forwarding.watches() {
+        return;
+    }
+    client.forwarding.plain().has_unwatched = true;
+    let conn = client.conn;
+    context.tell_one(context.me(), move |core| {
+        let (state, context) = current(core);
+        if let Some(mut client) = context.connections.take(conn) {
+            state.catch_up(context, &mut client);
+            context.connections.put(client);
+        }
+    });
 }
 
 /// Keeps the password with which a client of `plain-port` has just logged in, for its links.
@@ -180,7 +239,7 @@ pub(crate) fn note_login(client: &mut Connection, password: Option<&[u8]>) {
 
 /// Updates [`Plain::identity`].
 #[inline]
-pub(super) fn update_identity(client: &mut Connection) {
+fn update_identity(client: &mut Connection) {
     let (user, known) = (
         client.login.user().name(),
         &mut client.forwarding.plain().identity,

@@ -1,95 +1,118 @@
-//! State of forwarding on one core. It exists once a client of `plain-port` has needed it.
+//! The [`Forwarder`] of a core, its inputs and its actions. It exists once a client of `plain-port`
+//! has sent a command.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use cluster::forwarding::{
+    Action, Address, ClientId, Counter, Event, Forwarder, Frame, LinkId, Node, OPENING, Owners,
+};
 use cluster::view::View;
-use engine::time::SteadyMillis;
-use replication::ReplicationId;
+use engine::order::UnblockReason;
+use engine::order::block::Client;
+use engine::resp::reply::Protocol;
 use runtime::net::ConnId;
 
-use super::links::Links;
-use super::local_reads::Freshness;
-use super::topology::{Node, Topology};
+use super::client_state::{client_id, conn_of};
+use crate::cluster::settings::tls_between_servers;
+use config::Settings;
 use crate::core::ServerCore;
 use crate::core::context::CoreContext;
-use config::Settings;
+use crate::core::output::Output;
+use crate::peers::links::{Links, Owner, PeerEvent, PeerId, Route};
+use crate::sessions::Hold;
+
+/// Number of actions for which room is kept between events.
+const ACTIONS_KEPT: usize = 4096;
 
 /// State of forwarding on one core.
 #[derive(Default)]
 pub(crate) struct CoreForwarding {
-    pub(super) topology: Topology,
-    /// Increases with each change of the topology.
-    pub(super) version: u64,
-    /// The sources of the topology.
+    pub(super) machine: Forwarder,
+    /// Actions for [`perform`]. Those of a gate's events wait for the end of the tick.
+    actions: Vec<Action>,
+    /// The links of the machine, with their connections once these are established.
+    links: BTreeMap<LinkId, (PeerId, Option<ConnId>)>,
+    /// The sources of the machine's configuration.
     settings: Option<Arc<Settings>>,
-    pub(super) view: Option<Arc<View>>,
-    /// Set while the primary is one to which a redirection has led: the history of this replica at that time.
-    shortcut: Option<ReplicationId>,
-    pub(super) links: Links,
-    pub(super) agenda: Agenda,
-    pub(super) freshness: Freshness,
+    view: Option<Arc<View>>,
 }
 
 impl CoreForwarding {
     /// Number of links, and the bytes of their unanswered requests.
     pub(crate) fn links_and_bytes(&self) -> (usize, usize) {
-        let links = self.links.all.values();
-        (links.len(), links.map(|link| link.bytes).sum())
+        self.machine.links_and_bytes()
     }
 
-    /// Replaces the topology, and schedules the clients that may profit.
-    fn set_topology(&mut self, context: &CoreContext, topology: Topology) {
-        if topology == self.topology {
-            return;
-        }
-        self.topology = topology;
-        self.version += 1;
-        self.freshness = Freshness::default();
-        for client in context.connections.iter() {
-            if client.forwarding.has_jobs() || client.forwarding.has_leases() {
-                self.agenda.add(client.conn, context.steady);
-            }
-        }
+    /// Passes an event to the machine.
+    #[inline]
+    pub(super) fn handle(&mut self, context: &CoreContext, event: Event<'_>) {
+        self.machine
+            .handle(context.steady, event, &mut self.actions);
     }
 
-    /// Sends all commands to the server that this replica's primary follows: the top of a chain, or a successor.
-    pub(super) fn take_shortcut(&mut self, context: &CoreContext, primary: Node) {
-        self.shortcut = Some(context.process.replication.history().id());
-        self.topology.primary = Some(primary);
-        self.version += 1;
-        self.freshness = Freshness::default();
+    /// Ends a forwarded command that is blocked, unless its owner has just served it.
+    pub(crate) fn cancel_wait(&mut self, context: &CoreContext, conn: ConnId, why: UnblockReason) {
+        self.handle(context, Event::Cancelled(client_id(conn), why));
     }
 
-    /// Returns to this replica's own primary.
-    pub(super) fn end_shortcut(&mut self, context: &CoreContext) {
-        if self.shortcut.take().is_some() {
-            self.set_topology(context, Topology::of_group(&context.settings));
-        }
-    }
-
-    /// Ends the shortcut if a server within the chain has left it.
-    pub(super) fn check_shortcut(&mut self, context: &CoreContext) {
-        if self
-            .shortcut
-            .is_some_and(|id| id != context.process.replication.history().id())
-        {
-            self.end_shortcut(context);
-        }
+    /// Handles the timeout of a forwarded command that is blocked.
+    pub(crate) fn time_out(&mut self, context: &CoreContext, conn: ConnId) {
+        self.handle(context, Event::TimedOut(client_id(conn)));
     }
 
     #[cold]
-    fn update(&mut self, context: &CoreContext, view: Option<&Arc<View>>) {
-        let topology = match view {
-            Some(view) => Topology::of_cluster(view, &context.settings),
-            None => Topology::of_group(&context.settings),
+    fn configure(&mut self, context: &CoreContext, view: Option<&Arc<View>>) {
+        let all = &context.settings;
+        (self.settings, self.view) = (Some(all.clone()), view.cloned());
+        let settings = cluster::forwarding::Settings {
+            timeout: all.plain.timeout.into(),
+            is_ordered: all.plain.ordered,
+            disconnects_uncertain: all.plain.disconnect_uncertain,
+            tls: tls_between_servers(all),
         };
-        (self.settings, self.view) = (Some(context.settings.clone()), view.cloned());
-        self.set_topology(context, topology);
+        let owners = match view {
+            Some(view) => Owners::Cluster(view.clone()),
+            None => address_of_primary(all).map_or(Owners::Myself, Owners::Primary),
+        };
+        self.handle(context, Event::Configured(settings, owners));
+    }
+
+    fn send(
+        &mut self,
+        context: &mut CoreContext,
+        link: LinkId,
+        bytes: Vec<u8>,
+        wants_buffer: bool,
+    ) {
+        if let Some((_, Some(conn))) = self.links.get(&link) {
+            context.act(Output::Send(*conn, bytes));
+        }
+        if wants_buffer {
+            let buffer = context.outgoing.buffers.take();
+            self.handle(context, Event::Buffer(link, buffer));
+        }
+    }
+
+    fn update_load(&self, context: &mut CoreContext, client: ClientId) {
+        if let Some(connection) = context.connections.get_mut(conn_of(client)) {
+            self.copy_load(connection);
+        }
     }
 }
 
-/// The state of forwarding with the current topology, and the context.
+/// The server that this replica follows.
+pub(super) fn address_of_primary(settings: &Settings) -> Option<Arc<Address>> {
+    let primary = settings.replication.replicaof.as_ref()?;
+    Some(Arc::new(Address {
+        port: primary.port,
+        host: String::from_utf8_lossy(primary.host.as_bytes()).into_owned(),
+        id: None,
+        needs_tls: false,
+    }))
+}
+
+/// The state of forwarding with the current configuration, and the context.
 #[inline]
 pub(super) fn current(core: &mut ServerCore) -> (&mut CoreForwarding, &mut CoreContext) {
     let (state, context) = (core.forwarding.get_or_insert_default(), &mut core.context);
@@ -97,42 +120,121 @@ pub(super) fn current(core: &mut ServerCore) -> (&mut CoreForwarding, &mut CoreC
     if state.settings.as_ref().map(Arc::as_ptr) != Some(Arc::as_ptr(&context.settings))
         || state.view.as_ref().map(Arc::as_ptr) != view.map(Arc::as_ptr)
     {
-        state.update(context, view);
+        state.configure(context, view);
     }
     (state, context)
 }
 
-/// The times of the next attempts of clients with waiting jobs.
-#[derive(Default)]
-pub(super) struct Agenda {
-    by_time: BTreeSet<(SteadyMillis, ConnId)>,
-    by_client: BTreeMap<ConnId, SteadyMillis>,
+/// Handles an event of a link.
+pub(crate) fn link_event(core: &mut ServerCore, link: LinkId, event: PeerEvent<'_>) {
+    let ((state, context), mut received) = (current(core), &[][..]);
+    match event {
+        PeerEvent::Opened { .. } => {}
+        PeerEvent::Connected(ends) => {
+            state
+                .links
+                .entry(link)
+                .and_modify(|it| it.1 = Some(ends.conn));
+            state.handle(context, Event::Connected(link, context));
+        }
+        PeerEvent::Received(bytes) => {
+            received = bytes;
+            state.handle(context, Event::Received(link, bytes, context));
+        }
+        PeerEvent::Closed(why) => state.handle(context, Event::Closed(link, &why)),
+    }
+    perform(core, received);
 }
 
-impl Agenda {
-    /// Schedules a client for `time`, unless it is due earlier.
-    pub(super) fn add(&mut self, conn: ConnId, time: SteadyMillis) {
-        let due = self.by_client.entry(conn).or_insert(time);
-        self.by_time.remove(&(*due, conn));
-        *due = time.min(*due);
-        self.by_time.insert((*due, conn));
-    }
+/// Passes an event to the machine, and carries out its actions.
+#[inline(never)]
+pub(super) fn step(core: &mut ServerCore, event: impl FnOnce(&CoreContext) -> Event<'_>) {
+    let (state, context) = current(core);
+    state.handle(context, event(context));
+    perform(core, &[]);
+}
 
-    /// Schedules another attempt of a client that has waited `since` then. The end of a slot move takes milliseconds and a failover
-    /// seconds, so the pauses grow.
-    pub(super) fn add_retry(&mut self, conn: ConnId, since: SteadyMillis, now: SteadyMillis) {
-        let pause = ((now.0 - since.0) / 4).clamp(1, 100);
-        self.add(conn, SteadyMillis(now.0 + pause));
+/// Carries out the machine's actions. `received` are the bytes of the last event.
+fn perform(core: &mut ServerCore, received: &[u8]) {
+    // An action may close a client, which is an event with actions of its own.
+    let mut actions = std::mem::take(&mut current(core).0.actions);
+    for action in actions.drain(..) {
+        let (state, context) = (core.forwarding.get_or_insert_default(), &mut core.context);
+        let counts = &mut context.statistics.counts;
+        match action {
+            Action::Reply(client, place, frame) => {
+                state.update_load(context, client);
+                let connection = client.0;
+                match frame {
+                    Frame::Made(reply) => core.answer(Client { connection, place }, reply),
+                    _ => core.answer(Client { connection, place }, frame.bytes(received)),
+                }
+            }
+            Action::Resume(client) => {
+                state.update_load(context, client);
+                context.release(conn_of(client), Hold::Forwarding);
+            }
+            Action::Send {
+                link,
+                bytes,
+                wants_buffer,
+            } => state.send(context, link, bytes, wants_buffer),
+            Action::Open(link, node) => {
+                let peer = open_link(&mut core.peers, context, link, &node);
+                state.links.insert(link, (peer, None));
+            }
+            Action::Close(link) => {
+                if let Some((peer, _)) = state.links.remove(&link) {
+                    core.peers.hang_up(context, peer);
+                }
+            }
+            Action::Message(client, frame) => push_message(context, client, frame.bytes(received)),
+            Action::Disconnect(client) => core.kill(conn_of(client)),
+            Action::Dismiss(client) => {
+                if let Some(mut connection) = context.connections.take(conn_of(client)) {
+                    context.close_when_sent(&mut connection);
+                    context.connections.put(connection);
+                }
+            }
+            // This tick may precede the last applied writes in the order of the cores. A message
+            // follows them.
+            Action::Cover(coverage) => context.tell_one(context.me(), move |core| {
+                step(core, |_| Event::Covered(coverage));
+            }),
+            Action::Count(Counter::Retries) => counts.forwarding_retries += 1,
+            Action::Count(Counter::Timeouts) => counts.forwarding_timeouts += 1,
+            Action::Count(Counter::Uncertain) => counts.forwarding_uncertain += 1,
+            Action::LogFailure(why) => tracing::debug!("Can't forward to {why}"),
+        }
     }
+    let (state, _) = current(core);
+    actions.shrink_to(ACTIONS_KEPT);
+    actions.append(&mut state.actions);
+    state.actions = actions;
+}
 
-    pub(super) fn first(&self) -> Option<SteadyMillis> {
-        self.by_time.first().map(|(time, _)| *time)
-    }
+fn push_message(context: &mut CoreContext, client: ClientId, frame: &[u8]) {
+    context.with_connection(conn_of(client), None, |client| match client.protocol {
+        Protocol::Resp2 => client.push_message(frame),
+        Protocol::Resp3 => client.push_message(&[b">", &frame[1..]].concat()),
+    });
+}
 
-    pub(super) fn take_due(&mut self, now: SteadyMillis) -> Option<ConnId> {
-        self.first().filter(|time| *time <= now)?;
-        let (_, conn) = self.by_time.pop_first()?;
-        self.by_client.remove(&conn);
-        Some(conn)
+fn open_link(peers: &mut Links, context: &mut CoreContext, link: LinkId, node: &Node) -> PeerId {
+    let Node::At(address) = node else {
+        return peers.connect_to_self(Owner::Forwarding(link));
+    };
+    let source = context.settings.network.bind_source_addr.as_ref();
+    let route = Route {
+        host: address.host.clone(),
+        port: address.port,
+        source: source.and_then(|source| source.to_string().parse().ok()),
+        timeout: OPENING,
+    };
+    let id = peers.connect_to(context, Owner::Forwarding(link), route);
+    // The address may come from the redirection of a node with other settings.
+    if address.needs_tls || address.id.is_some() && context.settings.tls.cluster {
+        peers.require_tls(id);
     }
+    id
 }

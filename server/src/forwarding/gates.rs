@@ -1,8 +1,14 @@
 //! Gate of `plain-port`: decides whether a command runs here, becomes a job, or waits for earlier jobs.
 
+use cluster::forwarding::owner::is_transient;
+use cluster::forwarding::wire::{write_args, write_control, write_words};
+use cluster::forwarding::{
+    Command, Decision, Event, Goal, JobKind, LocalRead, Sender, Subscription,
+};
 use cluster::slots::Slot;
 use engine::command::args::Args;
 use engine::command::error::CommandError;
+use engine::command::flags::Flags;
 use engine::command::head::{Known, ScriptBy};
 use engine::command::spec::Run;
 use engine::command::table::{CommandId, table};
@@ -11,16 +17,13 @@ use engine::resp::reply::{Protocol, ReplyWriter};
 use runtime::net::ConnId;
 
 use super::class::Class;
-use super::client_state::update_identity;
+use super::client_state::{client_id, sender};
 use super::core_state::current;
-use super::jobs::{Job, JobKind};
-use super::links::Origin;
-use super::topology::{Goal, NoOwner, Node};
-use super::wire::{write_args, write_control, write_words};
-use super::{feeds, local_reads, owner, parts, sending, transaction};
+use super::{owner, parts, transaction};
 use crate::cluster::routing::{Kind, each_key};
 use crate::commands::cluster::scan::slot_of_cursor;
 use crate::core::ServerCore;
+use crate::replication::replica::following::ReplicationRole;
 use crate::scripting::cache::Retention;
 use crate::sessions::Hold;
 use crate::sessions::gates::flags::WRITES;
@@ -31,10 +34,6 @@ pub(crate) const PLAIN: Gate = Gate {
     when: When::Client(|client| client.forwarding.is_plain()),
     check,
 };
-
-pub(super) const SEVERAL_NODES: CommandError = CommandError::new(
-    "CROSSSLOT Keys in request are on several nodes, so it can't be atomic. Give them one hash tag",
-);
 
 const NO_CLUSTER: CommandError =
     CommandError::new("ERR This instance has cluster support disabled");
@@ -50,7 +49,8 @@ fn check(candidate: &mut Candidate<'_>) -> Result<(), Stop> {
     if is_cluster {
         Kind::of(candidate.command).check(candidate.args)?;
     }
-    update_identity(candidate.connection);
+    let (state, context) = current(candidate.core);
+    state.catch_up(context, candidate.connection);
     match class {
         Class::Cluster => Err(NO_CLUSTER.into()),
         Class::Refused => Err(only_on_main_port(candidate.command, "").into()),
@@ -67,8 +67,8 @@ fn check(candidate: &mut Candidate<'_>) -> Result<(), Stop> {
                 Class::Scan => Err(scan(candidate)),
                 Class::Wait => parts::wait(candidate),
                 Class::Everywhere(merge) => parts::everywhere(candidate, merge),
-                Class::ShardSubscribe if is_cluster => feeds::subscribe(candidate),
-                Class::ShardUnsubscribe if is_cluster => feeds::unsubscribe(candidate),
+                Class::ShardSubscribe if is_cluster => subscribe(candidate),
+                Class::ShardUnsubscribe if is_cluster => unsubscribe(candidate),
                 _ => Ok(()),
             }
         }
@@ -111,35 +111,67 @@ pub(super) fn route(candidate: &mut Candidate<'_>) -> Result<(), Stop> {
     }
     let reads_here = candidate.core.context.settings.plain.local_reads
         && !writes
-        && local_reads::may_read(candidate, &goal);
+        && may_read_here(candidate, &goal);
     candidate.connection.cluster.reads_replicas = reads_here;
-    let (state, context) = current(candidate.core);
-    let node = match state.topology.resolve(&goal) {
-        _ if reads_here => &Node::Here,
-        Ok(node) => node,
-        Err(why) => {
-            after_all_jobs(candidate)?;
-            return Err(match why {
-                NoOwner::Several => parts::split(candidate),
-                NoOwner::Unknown => forward(candidate, goal),
-            });
-        }
-    };
-    let plain = candidate.connection.forwarding.plain();
-    if !plain
-        .jobs
-        .admits(node, writes, state.version, context.settings.plain.ordered)
-    {
-        return Err(Stop::Hold(Hold::Forwarding));
-    }
-    match reads_here || *node == Node::Here && owner::obstacle(candidate).is_none() {
-        true => Ok(()),
-        false => Err(forward(candidate, goal)),
+    let client = client_id(candidate.connection.conn);
+    let (state, _) = current(candidate.core);
+    match state.machine.route(client, &goal, writes, reads_here) {
+        Decision::Here if reads_here || owner::obstacle(candidate).is_none() => Ok(()),
+        Decision::Here | Decision::Forward => Err(forward(candidate, goal)),
+        Decision::Hold => Err(Stop::Hold(Hold::Forwarding)),
+        Decision::SeveralNodes => Err(parts::split(candidate)),
     }
 }
 
+/// True if this replica serves a command that does not write.
+fn may_read_here(candidate: &mut Candidate<'_>, goal: &Goal) -> bool {
+    let row = candidate.row();
+    let is_suitable = row.flags.contains(Flags::READONLY)
+        && Class::of(candidate.command) != Class::Cursor
+        && !matches!(row.run, Run::Script)
+        && timeout_of(candidate.command, candidate.args).is_none()
+        && !transaction::is_watching(candidate.connection);
+    let (state, context) = current(candidate.core);
+    if !is_suitable || context.process.replication.following.role() != ReplicationRole::Connected {
+        return false;
+    }
+    let sender = sender(candidate.connection);
+    let decision = state.machine.local_read(sender.client, goal);
+    if decision == LocalRead::TooEarly {
+        state.handle(context, Event::ReadTooEarly(sender, context));
+    }
+    decision == LocalRead::Allowed
+}
+
+/// Holds SSUBSCRIBE until the owners have confirmed.
+fn subscribe(candidate: &mut Candidate<'_>) -> Result<(), Stop> {
+    let (state, context) = current(candidate.core);
+    let (id, channels) = (client_id(candidate.connection.conn), candidate.args.skip(1));
+    let decision = state.machine.subscription(context.steady, id, &channels);
+    state.tell(
+        context,
+        candidate.connection,
+        Event::Subscribe(id, &channels),
+    );
+    Err(match decision {
+        Subscription::Ready => Stop::Admitted,
+        Subscription::Pending => Stop::Hold(Hold::Forwarding),
+        Subscription::Failed(error) => CommandError::with(error).into(),
+    })
+}
+
+/// Admits a command that ends subscriptions. The owners learn of it at the end of the tick.
+fn unsubscribe(candidate: &mut Candidate<'_>) -> Result<(), Stop> {
+    let (state, context) = current(candidate.core);
+    state.handle(
+        context,
+        Event::Unsubscribe(client_id(candidate.connection.conn)),
+    );
+    Err(Stop::Admitted)
+}
+
 /// The timeout of a command that may block on keys.
-pub(super) fn timeout_of(command: CommandId, args: &Args<'_>) -> Option<Timeout> {
+fn timeout_of(command: CommandId, args: &Args<'_>) -> Option<Timeout> {
     let Run::Blocking(waits) = table().row(command).run else {
         return None;
     };
@@ -149,12 +181,25 @@ pub(super) fn timeout_of(command: CommandId, args: &Args<'_>) -> Option<Timeout>
 }
 
 /// A job for the client's next reply.
-pub(super) fn job_for(candidate: &Candidate<'_>, request: Vec<u8>, goal: Goal) -> Job {
-    let place = candidate.connection.pipeline.next_place();
-    Job {
+pub(super) fn job_for(candidate: &Candidate<'_>, request: Vec<u8>, goal: Goal) -> Command {
+    Command {
+        place: candidate.connection.pipeline.next_place(),
+        request,
+        goal,
+        kind: JobKind::Ordinary,
         writes: candidate.has_any(WRITES),
-        ..Job::new(place, request, goal, candidate.core.context.steady)
     }
+}
+
+/// Passes the command to the machine, as this event.
+#[inline]
+pub(super) fn submit<'a>(
+    candidate: &'a mut Candidate<'_>,
+    event: impl FnOnce(Sender<'a>) -> Event<'a>,
+) -> Stop {
+    let (state, context) = current(candidate.core);
+    state.submit(context, candidate.connection, event);
+    Stop::Forwarded
 }
 
 /// Makes a job of a command or a transaction.
@@ -172,9 +217,8 @@ pub(super) fn forward(candidate: &mut Candidate<'_>, goal: Goal) -> Stop {
     if class == Class::Exec {
         write_words(&mut job.request, &[candidate.args.at(0)]);
         let queued = client.end_queue().map_or(0, |queue| queue.commands.len());
-        let is_watched = client.forwarding.plain().watch.is_some();
-        // A refusal for a missing script would end the watch.
-        (job.kind, job.with_scripts) = (JobKind::Exec { queued, is_watched }, is_watched);
+        let is_watched = client.forwarding.watches();
+        job.kind = JobKind::Exec { queued, is_watched };
     } else if class == Class::Watch {
         job.kind = JobKind::Watch;
     } else if let Some(timeout) = timeout_of(candidate.command, candidate.args) {
@@ -182,8 +226,11 @@ pub(super) fn forward(candidate: &mut Candidate<'_>, goal: Goal) -> Stop {
         core.sessions
             .begin_wait_for_owner(&core.context, client, timeout);
     }
-    sending::submit(core, client, job);
-    Stop::Forwarded
+    // A later command that a gate refuses could end the watch too early.
+    if job.kind.needs_watch() {
+        client.hold = Hold::Forwarding;
+    }
+    submit(candidate, |sender| Event::Forward(sender, job))
 }
 
 /// Applies a command to this server's cache of scripts, too, from which any later owner gets them.
@@ -216,25 +263,7 @@ fn scan(candidate: &mut Candidate<'_>) -> Stop {
         .iter()
         .for_each(|arg| writer.bulk(arg));
     let job = job_for(candidate, request, goal);
-    sending::submit(candidate.core, candidate.connection, job);
-    Stop::Forwarded
-}
-
-/// True for an error of a gate that a failover or a slot move causes.
-fn is_transient(error: &CommandError) -> bool {
-    matches!(
-        error.code(),
-        "MOVED"
-            | "ASK"
-            | "TRYAGAIN"
-            | "CLUSTERDOWN"
-            | "REDIRECT"
-            | "READONLY"
-            | "MASTERDOWN"
-            | "LOADING"
-            | "OUTDATED"
-            | "NOREPLICAS"
-    )
+    submit(candidate, |sender| Event::Forward(sender, job))
 }
 
 /// Revises the decision of all gates about a command of `plain-port` or of a link. Neither gets an error that soon passes.
@@ -259,17 +288,17 @@ pub(crate) fn revise(
         Err(Stop::Redirect(error)) if is_link => error,
         Err(Stop::Error(error) | Stop::Redirect(error)) if is_transient(error) => error,
         Ok(()) if !is_link && class != Class::Publish && candidate.has_any(WRITES) => {
-            let origin = Origin {
-                node: Node::Here,
-                process: 0,
-            };
-            candidate.connection.forwarding.plain().note_write(&origin);
+            let (state, context) = current(candidate.core);
+            state.handle(
+                context,
+                Event::WroteHere(client_id(candidate.connection.conn)),
+            );
             return decision;
         }
         _ => return decision,
     };
     if is_link {
-        let refusal = owner::refusal_for(candidate.core, error);
+        let refusal = owner::state_of(candidate.core).refusal_for(error);
         return Err(owner::refuse(candidate, &refusal));
     }
     match class {
@@ -297,8 +326,8 @@ pub(crate) fn revise_wait(
         client.replication.forget_unconfirmed();
     }
     if client.forwarding.is_link() {
-        owner::fence(&mut core.context, &mut client);
-        reply = Some(owner::refusal_for(core, error).line().into_bytes());
+        let refusal = owner::state_of(core).refusal_for(error);
+        reply = Some(owner::fence(&mut core.context, &mut client, &refusal));
     } else if let (Some(command), Some(blocked)) = (client.last_command, &mut client.blocked) {
         if Class::of(command) == Class::Wait {
             reply = Some(parts::unconfirmed(command).to_vec());
@@ -309,13 +338,15 @@ pub(crate) fn revise_wait(
             }
             write_args(&mut request, &args);
             blocked.await_owner();
-            let job = Job {
+            let job = Command {
+                place: blocked.place(),
+                request,
+                goal,
                 kind: JobKind::Blocking,
                 writes: table().row(command).flags.intersects(WRITES),
-                failures: 1,
-                ..Job::new(blocked.place(), request, goal, core.context.steady)
             };
-            sending::submit(core, &mut client, job);
+            let (state, context) = current(core);
+            state.submit(context, &mut client, |it| Event::Displaced(it, job));
             // The client may have closed its sending side meanwhile.
             core.context.make_ready(conn);
         }

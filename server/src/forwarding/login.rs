@@ -8,9 +8,9 @@
 //! Invariant: a link runs commands only while the owner accepts that account and that password.
 //! Unlike a client's connection it can't outlast them, because later clients share it.
 
-use std::fmt;
 use std::sync::Arc;
 
+use cluster::forwarding::Password;
 use engine::command::args::{Args, OwnedArgs};
 use engine::shard::DbIndex;
 
@@ -19,16 +19,6 @@ use acl::password::PasswordHash;
 use acl::published::Version;
 use acl::user::User;
 use engine::command::listing::listed;
-
-/// The password with which a client of `plain-port` has logged in.
-#[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct Password(pub(super) Arc<[u8]>);
-
-impl fmt::Debug for Password {
-    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        formatter.write_str("Password(..)")
-    }
-}
 
 /// The last arguments of FORWARD OPEN for a client of `user`: `[hash ..] [PASSWORD password]`.
 ///

@@ -1,55 +1,44 @@
 //! `plain-port`: serves clients that know neither clusters nor Sentinels, and forwards their commands to the owner of the data.
 //!
-//! ```text
-//!   client ─> gate ─┬─> runs here, like a command of the main port
-//!                   └─> job ─> link ─> the owner's main port ─┬─> reply ─> the job's place in the client's pipeline
-//!                        ^                                    │
-//!                        └────────── refusal: it has not run ─┘
-//! ```
-//!
-//! Invariants:
-//! - A write is sent again only after a refusal, which no command can imitate (see [`wire`]).
-//! - After a refusal the owner skips the rest of the link's commands. So none overtakes one that is sent again.
-//! - Commands from a link are never forwarded, so there are no loops.
+//! The rules and their state are in [`cluster::forwarding`]. This module turns commands and the
+//! events of sockets into the events of that machine, and carries out its actions.
 
 mod class;
 pub(crate) mod client_state;
 pub(crate) mod core_state;
-pub(crate) mod events;
-mod feeds;
+mod facts;
 pub(crate) mod gates;
-mod jobs;
-mod links;
-mod local_reads;
 mod login;
 pub(crate) mod owner;
 mod parts;
-pub(crate) mod sending;
-mod topology;
 pub(crate) mod transaction;
-mod wire;
 
-pub(crate) use links::MAX_LINK_BYTES;
-
+use cluster::forwarding::Event;
 use runtime::net::{ConnId, PeerAddr};
 
 use crate::core::ServerCore;
 use crate::core::modules::Module;
+use client_state::client_id;
+use core_state::step;
 
 /// Sends the commands that have waited, and watches the links.
 pub(crate) const MODULE: Module = Module {
     periodic: |core| {
         owner::cancel_waits(core);
-        events::check_links(core);
+        if core.forwarding.is_some() {
+            step(core, |context| Event::Periodic(context));
+        }
     },
     before_flush: |core| {
         if core.forwarding.is_some() {
-            sending::end_tick(core);
+            step(core, |context| Event::Flush(context));
         }
     },
-    deadline: |core| core.forwarding.as_ref()?.agenda.first(),
+    deadline: |core| core.forwarding.as_ref()?.machine.deadline(),
     client_closed: |core, client| {
-        events::forget_client(core, client);
+        if core.forwarding.is_some() && client.forwarding.is_plain() {
+            step(core, |_| Event::Left(client_id(client.conn)));
+        }
         owner::forget_link(&core.context, client);
     },
     ..Module::IDLE

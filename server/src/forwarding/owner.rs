@@ -1,9 +1,11 @@
-//! The owner's end of a link: the command FORWARD, and the refusal of commands that have to run elsewhere or later.
+//! The owner's end of a link: the command FORWARD, and the gate that applies
+//! [`cluster::forwarding::owner`].
 
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use cluster::redirect;
+use cluster::forwarding::owner::{Owner, Request, Role, Verdict};
+use cluster::forwarding::wire::{RESUMED, Refusal, welcome};
 use cluster::slots::Slot;
 use engine::command::args::Args;
 use engine::command::error::{CommandError, printed};
@@ -17,10 +19,10 @@ use runtime::clock::Instant;
 use runtime::net::{ConnId, PeerAddr};
 
 use super::class::Class;
+use super::core_state::address_of_primary;
 use super::login::{Grant, may_run};
-use super::topology::Address;
-use super::wire::{RESUMED, Redirection, Refusal};
 use crate::cluster::routing::each_key;
+use crate::cluster::settings::tls_between_servers;
 use crate::commands::call::{Answered, Call, Handler};
 use crate::commands::cluster::scan::{scan_by_slots, slot_of_cursor};
 use crate::core::ServerCore;
@@ -36,7 +38,7 @@ use crate::sessions::users::{admit_command, note_wrong_password};
 use engine::command::listing::{is_script, listed};
 use lua::Sha;
 
-/// FORWARD request [argument ..]; see [`super::wire`].
+/// FORWARD request [argument ..]; see [`cluster::forwarding::wire`].
 pub(crate) const FORWARD: Command = Command {
     head: Head::server("forward", Route::Refused).known_as(Known::Forward),
     arity: Arity::AtLeast(2),
@@ -77,23 +79,11 @@ pub(crate) const LINK: Gate = Gate {
 
 const NO_REPLY: Stop = Stop::Answered(b"");
 
-/// State of a link at the owner's end.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum IncomingLink {
-    /// It comes from this very server, so FORWARD OPEN needs no login.
-    Own,
-    Serving,
-    /// FORWARD SCRIPTS applies to the next command, which is not refused for a missing script.
-    WithScripts,
-    /// A command was refused. All are skipped until FORWARD RESUME.
-    Fenced,
-}
-
 /// Accepts the other end of a link of this server to itself.
 pub(crate) fn accept_own(core: &mut ServerCore, conn: ConnId, address: PeerAddr) {
     core.accept(conn, address.clone(), address, None);
     if let Some(client) = core.context.connections.get_mut(conn) {
-        client.forwarding.begin_link(IncomingLink::Own, None);
+        client.forwarding.begin_own_link();
         // The greeting may be longer than a request before a login.
         client.set_user(client.login.user().clone(), true);
     }
@@ -130,7 +120,7 @@ fn forward(
 ) -> Result<Answered, CommandError> {
     let link = call.connection.forwarding.link().copied();
     match (link, args.len()) {
-        (None | Some(IncomingLink::Own), 6..) if args.is(1, "open") => open(call, args, reply),
+        (None, 6..) if args.is(1, "open") => open(call, args, reply),
         (Some(_), 3..) if args.is(1, "scan") => {
             let (scan, args) = (listed(b"scan").ok_or(CommandError::SYNTAX)?, args.skip(1));
             admit_command(&mut call.core.context, call.connection, scan, &args)?;
@@ -166,9 +156,10 @@ fn open(
     }
     let (name, users) = (args.at(2), &context.users);
     let login = users.users.find(name).and_then(|user| {
-        let grant = match client.forwarding.link() {
-            Some(IncomingLink::Own) => None,
-            _ => Some(Grant::new(client.login.user(), user, &args.skip(6), users)?),
+        let grant = match client.forwarding.is_link() {
+            // Only a link of this server to itself is one before its greeting.
+            true => None,
+            false => Some(Grant::new(client.login.user(), user, &args.skip(6), users)?),
         };
         Some((user.clone(), grant))
     });
@@ -179,7 +170,7 @@ fn open(
             "WRONGPASS user '{name}' is missing there, is disabled, or has other passwords"
         )));
     };
-    client.forwarding.begin_link(IncomingLink::Serving, grant);
+    client.forwarding.begin_link(grant);
     if is_from_other_server(client) {
         context
             .process
@@ -200,8 +191,7 @@ fn open(
         .cluster
         .as_ref()
         .and_then(|cluster| cluster.view.me);
-    let node = node.as_ref().map_or("", |id| id.as_str());
-    reply.simple(format!("{} {history} {node}", context.process.run_id).trim_end());
+    reply.simple(&welcome(&context.process.run_id, history, node));
     Ok(Answered::Now)
 }
 
@@ -212,15 +202,19 @@ fn check(candidate: &mut Candidate<'_>) -> Result<(), Stop> {
     let grant = client.forwarding.grant();
     let is_revoked = grant.is_some_and(|it| !it.is_valid(client.login.user(), &context.users));
     let Some(link) = client.forwarding.link() else {
-        return Ok(());
+        // The greeting of a link to this very server.
+        return Err(Stop::Admitted);
     };
-    let has_scripts = match *link {
-        IncomingLink::Fenced if is_control && candidate.args.is(1, "resume") => {
-            *link = IncomingLink::Serving;
-            return Err(Stop::Answered(RESUMED));
-        }
-        IncomingLink::Fenced => return Err(NO_REPLY),
-        _ if is_revoked => return Err(refuse(candidate, &Refusal::Revoked)),
+    let request = match (is_control, is_queued) {
+        (true, _) if candidate.args.is(1, "resume") => Request::Resume,
+        (true, false) if candidate.args.at(1) == b"SCRIPTS" => Request::Scripts,
+        (false, false) => Request::Command,
+        _ => Request::Other,
+    };
+    let has_scripts = match link.admit(request, is_revoked) {
+        Verdict::Resumed => return Err(Stop::Answered(RESUMED)),
+        Verdict::Skip => return Err(NO_REPLY),
+        Verdict::Refuse(refusal) => return Err(refuse(candidate, &refusal)),
         // The grant was for one login. After AUTH, HELLO or RESET this is an ordinary client.
         _ if changes_login => {
             forget_link(context, client);
@@ -230,7 +224,7 @@ fn check(candidate: &mut Candidate<'_>) -> Result<(), Stop> {
         }
         _ if is_queued => return Ok(()),
         _ if is_control => return Err(control(candidate)),
-        _ => std::mem::replace(link, IncomingLink::Serving) == IncomingLink::WithScripts,
+        Verdict::Pass { has_scripts } => has_scripts,
     };
     if Class::of(candidate.command) == Class::Wait {
         // The client's writes have come by other links.
@@ -257,7 +251,6 @@ fn control(candidate: &mut Candidate<'_>) -> Stop {
         // It has had its effect by waiting behind a blocked command.
         b"CANCEL" => {}
         b"SCRIPTS" => {
-            client.forwarding.set_link(IncomingLink::WithScripts);
             let runs_scripts = [&b"evalsha"[..], b"evalsha_ro"]
                 .into_iter()
                 .any(|name| may_run(client.login.user(), client.db, &[name, b"", b"0"]));
@@ -272,24 +265,15 @@ fn control(candidate: &mut Candidate<'_>) -> Stop {
         }
         b"SCAN" | b"OFFSET" => {
             let slot = args.get(2).and_then(|cursor| slot_of_cursor(cursor).ok());
-            let refusal = as_replica(core).or_else(|| without_data(core, slot));
+            let process = &core.context.process;
+            let has_data = process.replication.guard.standing() == Standing::Trusted
+                && !process.loading.is_under_way();
+            let refusal = state_of(core).obstacle_for_all_keys(slot, has_data);
             return refusal.map_or(Stop::Admitted, |refusal| refuse(candidate, &refusal));
         }
         _ => return Stop::Admitted,
     }
     NO_REPLY
-}
-
-/// The refusal of a primary that may lack keys, or keys of this slot.
-fn without_data(core: &ServerCore, slot: Option<Slot>) -> Option<Refusal> {
-    let view = core.cluster.as_ref().map(|cluster| &cluster.view);
-    let is_settled = view.zip(slot).is_none_or(|(view, slot)| {
-        view.is_ok && view.mine.contains(slot) && !view.migrating.contains_key(&slot)
-    });
-    let process = &core.context.process;
-    let is_trusted = process.replication.guard.standing() == Standing::Trusted;
-    (!is_settled || !is_trusted || process.loading.is_under_way())
-        .then(|| Refusal::Later("the keys are being moved or loaded".to_owned()))
 }
 
 fn lacks_script(core: &ServerCore, command: CommandId, args: &Args<'_>) -> bool {
@@ -302,69 +286,51 @@ pub(super) fn is_needed(candidate: &Candidate<'_>) -> bool {
     candidate.any(|core, command, _| Class::of(command).needs_owner(core.cluster.is_some()))
 }
 
+/// The state of this server from which its refusals follow.
 #[inline]
-fn as_replica(core: &ServerCore) -> Option<Refusal> {
-    if !core.context.process.replication.following.is_replica() {
-        return None;
+pub(super) fn state_of(core: &ServerCore) -> Owner<'_> {
+    let settings = &core.context.settings;
+    Owner {
+        role: match core.context.process.replication.following.is_replica() {
+            true => Role::Replica(address_of_primary(settings)),
+            false => Role::Primary,
+        },
+        view: core.cluster.as_ref().map(|cluster| &**cluster.view),
+        tls: tls_between_servers(settings),
     }
-    let primary = Address::of_primary(&core.context.settings).filter(|_| core.cluster.is_none());
-    Some(match primary {
-        Some(address) => Refusal::Elsewhere(Redirection {
-            address,
-            asks: false,
-        }),
-        None => Refusal::Later("the owner has become a replica".to_owned()),
-    })
 }
 
-/// A reason not to run a command here that the gates of the main port don't know. A replica would serve old data. While MIGRATE
-/// moves a slot, a script could stop halfway at a key that has left, and a watched key could change elsewhere.
+/// A reason not to run a command here that the gates of the main port don't know.
 #[inline]
 pub(super) fn obstacle(candidate: &Candidate<'_>) -> Option<Refusal> {
-    as_replica(candidate.core).or_else(|| {
-        let migrating = &candidate.core.cluster.as_ref()?.view.migrating;
-        let needs_whole_slot = |_: &ServerCore, command, args: &Args<'_>| {
-            let mut is_moving = false;
+    state_of(candidate.core).obstacle(|needs_whole| {
+        candidate.for_each(|command, args| {
             if is_script(command) || Class::of(command) == Class::Watch {
-                each_key(command, args, |key| {
-                    is_moving |= migrating.contains_key(&Slot::of(key))
-                });
+                each_key(command, args, |key| needs_whole(Slot::of(key)));
             }
-            is_moving
-        };
-        (!migrating.is_empty() && candidate.any(needs_whole_slot))
-            .then(|| Refusal::Later("the slot is being moved".to_owned()))
+        });
     })
-}
-
-/// The refusal that replaces an error of a gate. A redirection names the address for nodes instead of that for clients.
-pub(super) fn refusal_for(core: &ServerCore, error: &CommandError) -> Refusal {
-    let redirection = || {
-        let slot = Slot::new(error.line().split(' ').nth(1)?.parse().ok()?)?;
-        let (target, asks) = match (error.code(), core.cluster.as_ref()?.view.other_place(slot)?) {
-            ("MOVED", redirect::Refusal::Moved(_, target)) => (target, false),
-            ("ASK", redirect::Refusal::Ask(_, target)) => (target, true),
-            _ => return None,
-        };
-        let address = Address::of_node(target, &core.context.settings);
-        Some(Refusal::Elsewhere(Redirection { address, asks }))
-    };
-    redirection().unwrap_or_else(|| Refusal::Later(error.line().to_owned()))
 }
 
 /// Refuses a command of a link.
 pub(super) fn refuse(candidate: &mut Candidate<'_>, refusal: &Refusal) -> Stop {
-    fence(&mut candidate.core.context, candidate.connection);
-    candidate.connection.reply_now(refusal.line().as_bytes());
+    let reply = fence(&mut candidate.core.context, candidate.connection, refusal);
+    candidate.connection.reply_now(&reply);
     NO_REPLY
 }
 
-/// Skips the next commands of a link, and ends all that the refused one has begun.
-pub(super) fn fence(context: &mut CoreContext, link: &mut Connection) {
-    link.forwarding.set_link(IncomingLink::Fenced);
+/// Skips the next commands of a link, and ends all that the refused one has begun. Returns the
+/// reply to that one.
+pub(super) fn fence(
+    context: &mut CoreContext,
+    link: &mut Connection,
+    refusal: &Refusal,
+) -> Vec<u8> {
     link.cluster = Default::default();
     link.end_queue();
     end_watch(context, link);
+    let state = link.forwarding.link();
+    state.map_or_else(Vec::new, |state| state.refuse(refusal))
 }
 
 /// Refuses the blocked commands of links that have sent more, which can only be FORWARD CANCEL.

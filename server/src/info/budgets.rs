@@ -43,7 +43,7 @@ pub(crate) const BUDGETS: &[Budget] = &[
     Budget {
         name: "forwarding",
         used: |it| it.sum.gauges.link_bytes,
-        limit: |it| it.sum.gauges.links.max(1) * crate::forwarding::MAX_LINK_BYTES as u64,
+        limit: |it| it.sum.gauges.links.max(1) * cluster::forwarding::MAX_LINK_BYTES as u64,
     },
     Budget {
         name: "aof",

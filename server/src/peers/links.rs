@@ -16,7 +16,7 @@ use crate::core::ServerCore;
 use crate::core::context::CoreContext;
 use crate::core::output::Output;
 use crate::core::process::Process;
-use crate::forwarding::events::link_event;
+use crate::forwarding::core_state::link_event;
 use crate::forwarding::owner::accept_own;
 use crate::replication::primary::probes::probe_event;
 use crate::replication::replica::link::primary_event;
@@ -48,7 +48,7 @@ pub(crate) enum Owner {
     /// A link of the Sentinel.
     Sentinel(LinkId),
     /// A link for the commands of `plain-port`.
-    Forwarding,
+    Forwarding(cluster::forwarding::LinkId),
 }
 
 /// Destination of a link.
@@ -456,7 +456,7 @@ fn tell_owner(core: &mut ServerCore, id: PeerId, event: PeerEvent<'_>) {
 
 fn pass_event(core: &mut ServerCore, owner: Owner, id: PeerId, event: PeerEvent<'_>) {
     match owner {
-        Owner::Forwarding => link_event(core, id, event),
+        Owner::Forwarding(link) => link_event(core, link, event),
         Owner::Probe => probe_event(core, id, event),
         Owner::Replica => primary_event(core, id, event),
         Owner::Sentinel(link) => sentinel_event(core, link, id, event),

@@ -8,7 +8,6 @@ use super::gates::Stop;
 use super::{Connection, Hold};
 use crate::core::ServerCore;
 use crate::core::context::CoreContext;
-use crate::forwarding::sending;
 use crate::log::copy_waits::cancel_copy_wait;
 use crate::replication::primary::wait::cancel_replica_wait;
 use acl;
@@ -252,7 +251,12 @@ impl ServerCore {
             Awaited::Replicas => cancel_replica_wait(self, conn, why),
             Awaited::Copies => cancel_copy_wait(self, conn, why),
             Awaited::End => false,
-            Awaited::Owner => sending::cancel_wait(self, conn, why, false),
+            Awaited::Owner => {
+                if let Some(forwarding) = &mut self.forwarding {
+                    forwarding.cancel_wait(&self.context, conn, why);
+                }
+                true
+            }
         }
     }
 
@@ -294,10 +298,12 @@ impl ServerCore {
                 blocked.deadline = None;
                 match blocked.awaited {
                     Awaited::Owner => {
-                        sending::cancel_wait(self, conn, UnblockReason::Timeout, true)
+                        if let Some(forwarding) = &mut self.forwarding {
+                            forwarding.time_out(&self.context, conn);
+                        }
                     }
-                    awaited => self.cancel_wait(conn, awaited, UnblockReason::Timeout),
-                };
+                    awaited => _ = self.cancel_wait(conn, awaited, UnblockReason::Timeout),
+                }
             }
         }
     }

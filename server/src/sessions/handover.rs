@@ -267,6 +267,9 @@ impl ServerCore {
             }
             match detach(conn) {
                 Detachment::Done(socket) => {
+                    if let Some(forwarding) = &mut self.forwarding {
+                        forwarding.hand_over(context, conn);
+                    }
                     self.sessions.send_client(context, conn, leaving.to, socket);
                     return false;
                 }

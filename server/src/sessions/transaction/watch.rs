@@ -2,7 +2,7 @@
 
 use super::exec::request_of;
 use crate::core::context::CoreContext;
-use crate::forwarding::transaction::end_remote_watch;
+use crate::forwarding::client_state::end_remote_watch;
 use crate::sessions::Connection;
 use engine::command::args::Args;
 use engine::order::core::Watching;

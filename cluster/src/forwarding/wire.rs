@@ -2,7 +2,7 @@
 //!
 //! | Request | Reply | Meaning |
 //! |---|---|---|
-//! | `FORWARD OPEN user protocol db no-touch [hash ..] [PASSWORD password]` | `+run-id history [node]` | the connection is a link for such clients; see [`super::login`] |
+//! | `FORWARD OPEN user protocol db no-touch [hash ..] [PASSWORD password]` | `+run-id history [node]` | the connection is a link for such clients |
 //! | `FORWARD RESUME` | `?RESUMED` | commands run again after a refusal |
 //! | `FORWARD MULTI`, `UNWATCH`, `ASKING` | none | as these commands, but they can't fail |
 //! | `FORWARD SCRIPTS [text ..]` | none | all that the sender has of the scripts which the next command names |
@@ -12,20 +12,22 @@
 //!
 //! A refusal is a line that begins with `?`. An error would not do: a script can write, and then return any error.
 
+use std::fmt::Display;
 use std::sync::Arc;
 
-use cluster::nodes::NodeId;
 use engine::command::args::Args;
 use engine::resp::reply::{Protocol, ReplyWriter};
+use replication::ReplicationId;
 
-use super::topology::{Address, Node};
+use super::{Address, Frame, Node};
+use crate::nodes::NodeId;
 
 /// The reply to FORWARD RESUME.
-pub(super) const RESUMED: &[u8] = b"?RESUMED\r\n";
+pub const RESUMED: &[u8] = b"?RESUMED\r\n";
 
 /// Reason why the owner has not run a command.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum Refusal {
+pub enum Refusal {
     /// Another server has the data.
     Elsewhere(Redirection),
     /// The owner lacks the script.
@@ -38,7 +40,7 @@ pub(super) enum Refusal {
 
 /// The server to try next.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Redirection {
+pub struct Redirection {
     pub(super) address: Arc<Address>,
     /// True if that server only imports the slot.
     pub(super) asks: bool,
@@ -93,14 +95,14 @@ pub(super) fn text_of(line: &[u8]) -> String {
 }
 
 /// Appends a request.
-pub(super) fn write_words(out: &mut Vec<u8>, words: &[&[u8]]) {
+pub fn write_words(out: &mut Vec<u8>, words: &[&[u8]]) {
     let mut writer = ReplyWriter::new(out, Protocol::Resp2);
     writer.array(words.len());
     words.iter().for_each(|word| writer.bulk(word));
 }
 
 /// Appends a client's request.
-pub(super) fn write_args(out: &mut Vec<u8>, args: &Args<'_>) {
+pub fn write_args(out: &mut Vec<u8>, args: &Args<'_>) {
     const HEADER: usize = 16;
     out.reserve(HEADER + args.iter().map(|arg| arg.len() + HEADER).sum::<usize>());
     let mut writer = ReplyWriter::new(out, Protocol::Resp2);
@@ -109,8 +111,16 @@ pub(super) fn write_args(out: &mut Vec<u8>, args: &Args<'_>) {
 }
 
 /// Appends FORWARD with one argument.
-pub(super) fn write_control(out: &mut Vec<u8>, word: &str) {
+pub fn write_control(out: &mut Vec<u8>, word: &str) {
     write_words(out, &[b"FORWARD", word.as_bytes()]);
+}
+
+/// The text of the reply to FORWARD OPEN.
+pub fn welcome(run_id: impl Display, history: ReplicationId, node: Option<NodeId>) -> String {
+    match node {
+        Some(node) => format!("{run_id} {history} {}", node.as_str()),
+        None => format!("{run_id} {history}"),
+    }
 }
 
 /// An encoded error reply.
@@ -121,7 +131,7 @@ pub(super) fn error_reply(line: &str) -> Vec<u8> {
 }
 
 /// The reply of an aborted transaction, and of a blocked command whose time is over.
-pub(super) fn null_array(protocol: Protocol) -> &'static [u8] {
+pub fn null_array(protocol: Protocol) -> &'static [u8] {
     match protocol {
         Protocol::Resp2 => b"*-1\r\n",
         Protocol::Resp3 => b"_\r\n",
@@ -150,7 +160,7 @@ impl Frames {
     pub(super) fn cut(
         &mut self,
         bytes: &[u8],
-        mut take: impl FnMut(&[u8]),
+        mut take: impl FnMut(Frame),
     ) -> Result<(), Malformed> {
         let mut rest = bytes;
         if !self.partial.is_empty() {
@@ -161,7 +171,8 @@ impl Frames {
                 self.partial = partial;
                 return Ok(());
             };
-            take(&partial[..len]);
+            partial.truncate(len);
+            take(Frame::Joined(partial));
             rest = &bytes[len - known..];
         }
         while !rest.is_empty() {
@@ -170,7 +181,8 @@ impl Frames {
                 self.partial = rest.to_vec();
                 break;
             };
-            take(&rest[..len]);
+            let start = bytes.len() - rest.len();
+            take(Frame::Received(start..start + len));
             rest = &rest[len..];
         }
         Ok(())
@@ -252,7 +264,8 @@ mod tests {
     fn cut(bytes: &[u8], dice: &mut Random) -> Vec<Vec<u8>> {
         let (mut frames, mut found) = (Frames::default(), Vec::new());
         let mut pieces = bytes.chunks(1 + dice.below(40) as usize);
-        let _ = pieces.try_for_each(|piece| frames.cut(piece, |it| found.push(it.to_vec())));
+        let _ = pieces
+            .try_for_each(|piece| frames.cut(piece, |it| found.push(it.bytes(piece).to_vec())));
         found
     }
 

@@ -1,26 +1,22 @@
-//! The links of a core, in a pool for each server and identity. There is no I/O here.
+//! The links of a core, in a pool for each server and identity.
 //!
 //! ```text
 //!   Opening ─> Idle ─> Shared, Retries: for all clients of the pool
 //!               ^ └──> Leased, Feed, Probe: for one purpose
 //!               └──────┘
 //! ```
-//!
-//! Invariant: commands are written only to a link whose greeting is answered. So a failed connection leaves none in doubt.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
 use engine::time::SteadyMillis;
-use runtime::net::ConnId;
 
-use super::client_state::Identity;
-use super::topology::Node;
-use super::wire::Frames;
-use crate::peers::links::PeerId;
+use super::jobs::Job;
+use super::wire::{Frames, write_control};
+use super::{Action, ClientId, Facts, Identity, JobKind, Node};
 
 /// With this many bytes of unanswered requests a link takes no more. Those of closed clients count, too.
-pub(crate) const MAX_LINK_BYTES: usize = 8 << 20;
+pub const MAX_LINK_BYTES: usize = 8 << 20;
 /// A link takes no more while a reply is this many milliseconds late. If its server is dead, writes that were held back can still
 /// go to the successor.
 const SUSPECT_AFTER: i64 = 250;
@@ -28,6 +24,10 @@ const SUSPECT_AFTER: i64 = 250;
 const MOST_OPENING: usize = 32;
 /// Pause after a connection has failed, in milliseconds.
 const RECONNECT_AFTER: i64 = 100;
+
+/// ID of a link. It is never reused.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct LinkId(u64);
 
 /// Common properties of a pool's links.
 pub(super) type PoolKey = (Node, Arc<Identity>);
@@ -38,6 +38,13 @@ pub(super) struct Origin {
     pub(super) node: Node,
     /// Differs after a restart; 0 for this server.
     pub(super) process: u64,
+}
+
+impl Origin {
+    pub(super) const HERE: Origin = Origin {
+        node: Node::Here,
+        process: 0,
+    };
 }
 
 /// Purpose of a link.
@@ -52,7 +59,7 @@ pub(super) enum Usage {
     /// For a blocking command or the watched keys of one client.
     Leased,
     /// For the sharded channels of this client.
-    Feed(ConnId),
+    Feed(ClientId),
     /// For the question about the replication offset.
     Probe,
 }
@@ -60,7 +67,7 @@ pub(super) enum Usage {
 /// A job whose reply is missing.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Expected {
-    pub(super) conn: ConnId,
+    pub(super) client: ClientId,
     pub(super) job: u64,
     /// Number of replies before its own: one for each queued command.
     pub(super) skipped: usize,
@@ -73,8 +80,6 @@ pub(super) struct Link {
     pub(super) origin: Origin,
     pub(super) identity: Arc<Identity>,
     pub(super) usage: Usage,
-    /// None until it is established.
-    pub(super) conn: Option<ConnId>,
     /// Requests of this tick.
     pub(super) out: Vec<u8>,
     pub(super) frames: Frames,
@@ -91,11 +96,11 @@ pub(super) struct Link {
 }
 
 impl Link {
-    pub(super) fn key(&self) -> PoolKey {
+    fn key(&self) -> PoolKey {
         (self.origin.node.clone(), self.identity.clone())
     }
 
-    pub(super) fn has_room(&self, now: SteadyMillis) -> bool {
+    fn has_room(&self, now: SteadyMillis) -> bool {
         self.expected.is_empty()
             || self.bytes < MAX_LINK_BYTES && now.0 - self.active_at.0 < SUSPECT_AFTER
     }
@@ -104,12 +109,43 @@ impl Link {
         !self.expected.is_empty()
     }
 
-    pub(super) fn expect(&mut self, expected: Expected) {
-        if self.expected.is_empty() {
-            self.active_at = expected.sent_at;
+    pub(super) fn expected(&self) -> impl Iterator<Item = &Expected> {
+        self.expected.iter()
+    }
+
+    /// Appends a job, after its scripts if their source is given.
+    #[inline]
+    pub(super) fn write_job(
+        &mut self,
+        (client, number): (ClientId, u64),
+        job: &Job,
+        scripts: Option<&dyn Facts>,
+        now: SteadyMillis,
+    ) {
+        let start = self.out.len();
+        if let Some(facts) = scripts {
+            facts.write_scripts(&job.request, &mut self.out);
         }
-        self.bytes += expected.bytes;
-        self.expected.push_back(expected);
+        if job.redirection.as_ref().is_some_and(|it| it.asks) {
+            write_control(&mut self.out, "ASKING");
+        }
+        self.out.extend_from_slice(&job.request);
+        self.may_block = job.kind.blocks();
+        if self.expected.is_empty() {
+            self.active_at = now;
+        }
+        let bytes = size_of::<Expected>() + self.out.len() - start;
+        self.bytes += bytes;
+        self.expected.push_back(Expected {
+            client,
+            job: number,
+            skipped: match job.kind {
+                JobKind::Exec { queued, .. } => queued,
+                _ => 0,
+            },
+            bytes,
+            sent_at: now,
+        });
     }
 
     /// Counts a reply. Returns the job that it answers.
@@ -138,13 +174,23 @@ pub(super) struct Failure {
     pub(super) is_final: bool,
 }
 
+impl Failure {
+    /// A failure after which another attempt may succeed.
+    pub(super) fn passing(why: String) -> Failure {
+        Failure {
+            why,
+            is_final: false,
+        }
+    }
+}
+
 #[derive(Default)]
 struct Pool {
-    shared: Vec<(Usage, PeerId)>,
-    idle: Vec<PeerId>,
+    shared: Vec<(Usage, LinkId)>,
+    idle: Vec<LinkId>,
     opening: usize,
     /// Clients that have found no link.
-    waiters: BTreeSet<ConnId>,
+    waiters: BTreeSet<ClientId>,
     /// Set if the last attempt has failed, with its time.
     failure: Option<(Failure, SteadyMillis)>,
 }
@@ -153,24 +199,26 @@ struct Pool {
 #[derive(Default)]
 pub(super) struct Links {
     pools: BTreeMap<PoolKey, Pool>,
-    pub(super) all: BTreeMap<PeerId, Link>,
+    pub(super) all: BTreeMap<LinkId, Link>,
     /// Links with requests of this tick.
-    pub(super) unsent: Vec<PeerId>,
+    unsent: Vec<LinkId>,
     /// Links to open at the end of this tick.
-    pub(super) wanted: Vec<PoolKey>,
+    wanted: Vec<PoolKey>,
     /// Links to close at the end of this tick.
-    pub(super) ended: Vec<PeerId>,
+    ended: Vec<LinkId>,
+    /// Number of links that were opened so far.
+    opened: u64,
 }
 
 impl Links {
-    /// Finds a link for `conn`. Without one it is None while a link is being opened; the client is among the waiters then.
+    /// Finds a link for `client`. Without one it is None while a link is being opened; the client is among the waiters then.
     pub(super) fn acquire(
         &mut self,
         key: PoolKey,
         usage: Usage,
-        conn: ConnId,
+        client: ClientId,
         now: SteadyMillis,
-    ) -> Result<Option<PeerId>, Failure> {
+    ) -> Result<Option<LinkId>, Failure> {
         let pool = match self.pools.get_mut(&key) {
             Some(pool) => pool,
             None => self.pools.entry(key.clone()).or_default(),
@@ -192,7 +240,7 @@ impl Links {
             None if matches!(usage, Usage::Leased | Usage::Feed(_)) => MOST_OPENING,
             _ => 1,
         };
-        pool.waiters.insert(conn);
+        pool.waiters.insert(client);
         if pool.opening < most.min(pool.waiters.len()) {
             pool.opening += 1;
             self.wanted.push(key);
@@ -200,13 +248,46 @@ impl Links {
         Ok(None)
     }
 
+    /// Passes on what this tick has requested.
+    pub(super) fn flush(&mut self, now: SteadyMillis, out: &mut Vec<Action>) {
+        while let Some(key) = self.wanted.pop() {
+            self.opened += 1;
+            let id = LinkId(self.opened);
+            out.push(Action::Open(id, key.0.clone()));
+            self.add(id, key, now);
+        }
+        self.flush_ended(out);
+        for id in self.unsent.drain(..) {
+            if let Some(link) = self.all.get_mut(&id).filter(|link| !link.out.is_empty()) {
+                out.push(Action::Send {
+                    link: id,
+                    bytes: std::mem::take(&mut link.out),
+                    wants_buffer: link.usage == Usage::Shared,
+                });
+            }
+        }
+    }
+
+    pub(super) fn flush_ended(&mut self, out: &mut Vec<Action>) {
+        out.extend(self.ended.drain(..).map(Action::Close));
+    }
+
+    pub(super) fn give_buffer(&mut self, id: LinkId, buffer: Vec<u8>) {
+        if let Some(link) = self.all.get_mut(&id).filter(|link| link.out.is_empty()) {
+            link.out = buffer;
+        }
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.all.is_empty() && self.pools.is_empty()
+    }
+
     /// Adds a link that was wanted.
-    pub(super) fn add(&mut self, id: PeerId, (node, identity): PoolKey, now: SteadyMillis) {
+    fn add(&mut self, id: LinkId, (node, identity): PoolKey, now: SteadyMillis) {
         let link = Link {
             origin: Origin { node, process: 0 },
             identity,
             usage: Usage::Opening(1),
-            conn: None,
             out: Vec::new(),
             frames: Frames::default(),
             expected: VecDeque::new(),
@@ -222,10 +303,10 @@ impl Links {
     /// Ends the opening of a link. Returns the clients that have waited for it.
     pub(super) fn end_opening(
         &mut self,
-        id: PeerId,
+        id: LinkId,
         result: Result<(), Failure>,
         now: SteadyMillis,
-    ) -> BTreeSet<ConnId> {
+    ) -> BTreeSet<ClientId> {
         let Some(pool) = self
             .all
             .get(&id)
@@ -244,7 +325,7 @@ impl Links {
     }
 
     /// True if the link is open, and leads to this server.
-    pub(super) fn leads_to(&self, id: PeerId, node: &Node) -> bool {
+    pub(super) fn leads_to(&self, id: LinkId, node: &Node) -> bool {
         self.all
             .get(&id)
             .is_some_and(|link| link.origin.node == *node)
@@ -252,7 +333,7 @@ impl Links {
 
     /// A link to whose `out` the caller appends.
     #[inline]
-    pub(super) fn writable(&mut self, id: PeerId) -> Option<&mut Link> {
+    pub(super) fn writable(&mut self, id: LinkId) -> Option<&mut Link> {
         let link = self.all.get_mut(&id)?;
         if link.out.is_empty() {
             self.unsent.push(id);
@@ -260,8 +341,14 @@ impl Links {
         Some(link)
     }
 
+    /// A link that takes another job.
+    #[inline]
+    pub(super) fn with_room(&mut self, id: LinkId, now: SteadyMillis) -> Option<&mut Link> {
+        self.writable(id).filter(|link| link.has_room(now))
+    }
+
     /// Returns a link without unanswered commands to its pool.
-    pub(super) fn release(&mut self, id: PeerId) {
+    pub(super) fn release(&mut self, id: LinkId) {
         if let Some(link) = self.all.get_mut(&id) {
             debug_assert!(!link.expects_replies() && link.usage != Usage::Idle);
             (link.usage, link.may_block) = (Usage::Idle, false);
@@ -270,7 +357,7 @@ impl Links {
     }
 
     /// Removes a link. The caller deals with its jobs.
-    pub(super) fn close(&mut self, id: PeerId) -> Option<Link> {
+    pub(super) fn close(&mut self, id: LinkId) -> Option<Link> {
         let link = self.all.remove(&id)?;
         if let Some(pool) = self.pools.get_mut(&link.key()) {
             pool.shared.retain(|(_, shared)| *shared != id);
@@ -281,7 +368,7 @@ impl Links {
     }
 
     /// Removes a link, and the idle links of its pool, which have the same login.
-    pub(super) fn close_with_idle(&mut self, id: PeerId) {
+    pub(super) fn close_with_idle(&mut self, id: LinkId) {
         let pool = self.close(id).and_then(|it| self.pools.get_mut(&it.key()));
         for idle in pool
             .map(|it| std::mem::take(&mut it.idle))

@@ -3,52 +3,78 @@
 use std::fmt;
 use std::sync::Arc;
 
-use cluster::nodes::NodeId;
-use cluster::slots::{Slot, SlotSet};
-use cluster::view::{Target, View};
+use crate::nodes::{Endpoint, NodeId};
+use crate::slots::{Slot, SlotSet};
+use crate::view::{Target, View};
 
-use crate::cluster::settings::sends_data_with_tls;
-use config::Settings;
+/// A server's knowledge of the owners.
+#[derive(Clone, Debug, Default)]
+pub enum Owners {
+    /// It is the primary of a group.
+    #[default]
+    Myself,
+    /// It is a replica in a group, and follows this server.
+    Primary(Arc<Address>),
+    /// It is a node of a cluster.
+    Cluster(Arc<View>),
+}
+
+impl Owners {
+    pub(super) fn view(&self) -> Option<&View> {
+        match self {
+            Owners::Cluster(view) => Some(view),
+            Owners::Myself | Owners::Primary(_) => None,
+        }
+    }
+}
+
+/// The use of TLS between servers.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Tls {
+    /// `tls-replication`.
+    pub replication: bool,
+    /// `tls-cluster`.
+    pub cluster: bool,
+}
+
+impl Tls {
+    /// True if data travels to the node at `endpoint` with TLS.
+    pub fn is_used_for(self, endpoint: &Endpoint) -> bool {
+        self.replication || self.cluster || endpoint.port == 0
+    }
+}
 
 /// The main port of another server.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct Address {
-    pub(super) port: u16,
-    pub(super) host: String,
+pub struct Address {
+    /// Its number.
+    pub port: u16,
+    /// Host name or IP address.
+    pub host: String,
     /// The node that is expected there, in a cluster.
-    pub(super) id: Option<NodeId>,
+    pub id: Option<NodeId>,
     /// True if the port needs TLS although `tls-replication` is off.
-    pub(super) needs_tls: bool,
+    pub needs_tls: bool,
 }
 
 impl Address {
-    pub(super) fn of_node(target: &Target, settings: &Settings) -> Arc<Address> {
-        let uses_tls = sends_data_with_tls(settings, &target.endpoint);
+    pub(super) fn of_node(target: &Target, tls: Tls) -> Arc<Address> {
+        let uses_tls = tls.is_used_for(&target.endpoint);
         Arc::new(Address {
             port: target.endpoint.port_for(uses_tls),
             host: target.endpoint.address_text().to_owned(),
             id: Some(target.id),
-            needs_tls: uses_tls && !settings.tls.replication,
+            needs_tls: uses_tls && !tls.replication,
         })
-    }
-
-    /// The server that this replica follows.
-    pub(super) fn of_primary(settings: &Settings) -> Option<Arc<Address>> {
-        let primary = settings.replication.replicaof.as_ref()?;
-        Some(Arc::new(Address {
-            port: primary.port,
-            host: String::from_utf8_lossy(primary.host.as_bytes()).into_owned(),
-            id: None,
-            needs_tls: false,
-        }))
     }
 }
 
 /// A server that can run commands.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Node {
+pub enum Node {
     /// This server. A command that has become a job reaches it by a link, too.
     Here,
+    /// Another server.
     At(Arc<Address>),
 }
 
@@ -63,18 +89,21 @@ impl fmt::Display for Node {
 
 /// The data of a command, which decides where it runs.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(super) enum Goal {
+pub enum Goal {
     /// Any data in a group; none in a cluster.
     #[default]
     Primary,
+    /// Keys of one slot.
     Slot(Slot),
+    /// Keys of several slots.
     Slots(SlotSet),
     /// The writes that this server has accepted.
     Node(Node),
 }
 
 impl Goal {
-    pub(super) fn add(&mut self, slot: Slot) {
+    /// Adds the slot of a key.
+    pub fn add(&mut self, slot: Slot) {
         match self {
             Goal::Slot(own) if *own == slot => {}
             Goal::Slot(own) => *self = Goal::Slots([*own, slot].into_iter().collect()),
@@ -105,14 +134,19 @@ pub(super) struct Topology {
 }
 
 impl Topology {
-    pub(super) fn of_group(settings: &Settings) -> Topology {
+    pub(super) fn of(owners: &Owners, tls: Tls) -> Topology {
+        let primary = match owners {
+            Owners::Myself => Node::Here,
+            Owners::Primary(address) => Node::At(address.clone()),
+            Owners::Cluster(view) => return Topology::of_cluster(view, tls),
+        };
         Topology {
-            primary: Some(Address::of_primary(settings).map_or(Node::Here, Node::At)),
+            primary: Some(primary),
             ..Topology::default()
         }
     }
 
-    pub(super) fn of_cluster(view: &View, settings: &Settings) -> Topology {
+    fn of_cluster(view: &View, tls: Tls) -> Topology {
         let (mut topology, mut ids, mut last) = (Topology::default(), Vec::new(), 0);
         for slot in SlotSet::all().iter() {
             let Some(owner) = view.owner(slot) else {
@@ -128,7 +162,7 @@ impl Topology {
             if last == ids.len() {
                 let node = match view.me == Some(owner.id) {
                     true => Node::Here,
-                    false => Node::At(Address::of_node(owner, settings)),
+                    false => Node::At(Address::of_node(owner, tls)),
                 };
                 if last == 0 || view.replica_of.or(view.me) == Some(owner.id) {
                     topology.primary = Some(node.clone());
@@ -143,7 +177,7 @@ impl Topology {
 
     /// The server that runs a command.
     #[inline]
-    pub(super) fn resolve<'a>(&'a self, goal: &'a Goal) -> Result<&'a Node, NoOwner> {
+    pub(super) fn resolve(&self, goal: &Goal) -> Result<&Node, NoOwner> {
         match goal {
             Goal::Primary => self.primary.as_ref().ok_or(NoOwner::Unknown),
             Goal::Slot(slot) => self.owner(*slot),
@@ -155,7 +189,7 @@ impl Topology {
                     false => Err(NoOwner::Several),
                 })
             }
-            Goal::Node(node) => self.is_owner(node).then_some(node).ok_or(NoOwner::Unknown),
+            Goal::Node(node) => self.find(node).ok_or(NoOwner::Unknown),
         }
     }
 
@@ -165,7 +199,12 @@ impl Topology {
     }
 
     pub(super) fn is_owner(&self, node: &Node) -> bool {
-        self.primary.as_ref() == Some(node) || self.nodes.iter().any(|(other, _)| other == node)
+        self.find(node).is_some()
+    }
+
+    fn find(&self, node: &Node) -> Option<&Node> {
+        let nodes = self.nodes.iter().map(|(node, _)| node);
+        self.primary.iter().chain(nodes).find(|it| *it == node)
     }
 
     /// A goal for each primary, which leads to its successor after a failover.

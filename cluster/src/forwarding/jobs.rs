@@ -7,22 +7,26 @@ use std::collections::VecDeque;
 
 use engine::time::SteadyMillis;
 
+use super::LinkId;
 use super::topology::{Goal, Node};
 use super::wire::Redirection;
-use crate::peers::links::PeerId;
 
 /// With this many bytes of unanswered requests, a client's next command waits.
 const MOST_BYTES: usize = 1 << 20;
 
-/// State of a job besides its request.
+/// Kind of a job.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum JobKind {
+pub enum JobKind {
+    /// A command with one reply, which comes at once.
     Ordinary,
-    /// A transaction of `queued` commands.
+    /// A transaction.
     Exec {
+        /// Number of its commands.
         queued: usize,
+        /// True if it depends on watched keys.
         is_watched: bool,
     },
+    /// A command that adds to the watched keys.
     Watch,
     /// SCRIPT KILL or FUNCTION KILL, which must not wait behind the script.
     Kill,
@@ -34,7 +38,7 @@ pub(super) enum JobKind {
 
 impl JobKind {
     /// True if the job needs a link of its own.
-    pub(super) fn needs_lease(self) -> bool {
+    pub fn needs_lease(self) -> bool {
         !matches!(
             self,
             JobKind::Ordinary
@@ -46,7 +50,7 @@ impl JobKind {
     }
 
     /// True if the job has to use the link that watches the client's keys.
-    pub(super) fn needs_watch(self) -> bool {
+    pub fn needs_watch(self) -> bool {
         matches!(
             self,
             JobKind::Watch
@@ -62,7 +66,31 @@ impl JobKind {
     }
 }
 
-/// A command that runs by a link.
+/// A command or a transaction to forward.
+#[derive(Clone, Debug)]
+pub struct Command {
+    /// Place of its reply in the client's pipeline.
+    pub place: u32,
+    /// The encoded request.
+    pub request: Vec<u8>,
+    /// Its data.
+    pub goal: Goal,
+    /// Its kind.
+    pub kind: JobKind,
+    /// True if it must not run twice.
+    pub writes: bool,
+}
+
+/// Reason why a job that was sent needs another attempt.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Setback {
+    /// The owner has refused or skipped it.
+    Refused,
+    /// Its link has ended, so it may have run.
+    Unanswered,
+}
+
+/// A [`Command`] with the state of its attempts.
 #[derive(Debug)]
 pub(super) struct Job {
     /// Slot of its reply in the client's pipeline.
@@ -75,7 +103,7 @@ pub(super) struct Job {
     /// Start of its `plain-timeout`.
     pub(super) since: SteadyMillis,
     /// The link that carries it; None while it waits.
-    pub(super) link: Option<PeerId>,
+    pub(super) link: Option<LinkId>,
     /// Number of attempts that have failed.
     pub(super) failures: u32,
     /// The server for the next attempt, instead of the owner.
@@ -85,18 +113,19 @@ pub(super) struct Job {
 }
 
 impl Job {
-    pub(super) fn new(place: u32, request: Vec<u8>, goal: Goal, since: SteadyMillis) -> Job {
+    pub(super) fn new(command: Command, since: SteadyMillis) -> Job {
         Job {
-            place,
-            request,
-            goal,
-            kind: JobKind::Ordinary,
-            writes: false,
+            place: command.place,
+            request: command.request,
+            goal: command.goal,
+            kind: command.kind,
+            writes: command.writes,
             since,
             link: None,
             failures: 0,
             redirection: None,
-            with_scripts: false,
+            // A refusal for a missing script would end the watch.
+            with_scripts: command.kind.needs_watch() && command.kind != JobKind::Watch,
         }
     }
 
@@ -110,7 +139,7 @@ impl Job {
 enum Lane {
     #[default]
     Empty,
-    One(Node, PeerId),
+    One(Node, LinkId),
     Several,
     /// A job has had to wait, or runs alone. No command follows until all jobs are answered.
     Closed,
@@ -127,6 +156,8 @@ pub(super) struct Jobs {
     bytes: usize,
     lane: Lane,
     has_write: bool,
+    /// True if a job was added without `plain-ordered`, which may have been set since.
+    is_order_waived: bool,
     /// Version of the topology by which the jobs were sent.
     version: u64,
 }
@@ -160,7 +191,7 @@ impl Jobs {
     }
 
     /// The link of all jobs, if they have gone to `node`.
-    pub(super) fn link_to(&self, node: &Node) -> Option<PeerId> {
+    pub(super) fn link_to(&self, node: &Node) -> Option<LinkId> {
         match &self.lane {
             Lane::One(own, link) if own == node => Some(*link),
             _ => None,
@@ -173,7 +204,7 @@ impl Jobs {
     }
 
     /// Adds a job that was sent at once.
-    pub(super) fn push_sent(&mut self, mut job: Job, node: &Node, link: PeerId, version: u64) {
+    pub(super) fn push_sent(&mut self, mut job: Job, node: &Node, link: LinkId, version: u64) {
         match self.lane {
             Lane::Empty => self.lane = Lane::One(node.clone(), link),
             Lane::One(_, own) if own != link => self.lane = Lane::Several,
@@ -209,7 +240,26 @@ impl Jobs {
         self.queue.iter().flatten()
     }
 
-    pub(super) fn note_sent(&mut self, number: u64, link: PeerId) {
+    pub(super) fn numbered(&self) -> impl Iterator<Item = (u64, &Job)> {
+        let slots = self.numbers().zip(&self.queue);
+        slots.filter_map(|(number, job)| Some((number, job.as_ref()?)))
+    }
+
+    pub(super) fn waive_order(&mut self) {
+        self.is_order_waived = true;
+    }
+
+    pub(super) fn are_ordered(&self) -> bool {
+        !self.is_order_waived
+    }
+
+    pub(super) fn assert_counts(&self) {
+        let sent = self.iter().filter(|job| job.link.is_some()).count();
+        let bytes = self.iter().map(Job::memory).sum();
+        assert_eq!((self.sent, self.bytes), (sent, bytes), "5: counts of jobs");
+    }
+
+    pub(super) fn note_sent(&mut self, number: u64, link: LinkId) {
         if let Some(job) = self.get(number) {
             (job.link, job.redirection) = (Some(link), None);
             self.sent += 1;
@@ -217,8 +267,13 @@ impl Jobs {
     }
 
     /// Lets a sent job wait for another attempt.
-    pub(super) fn take_back(&mut self, number: u64) -> Option<&mut Job> {
-        self.get(number)?.link.take()?;
+    pub(super) fn take_back(&mut self, number: u64, setback: Setback) -> Option<&mut Job> {
+        let job = self.get(number)?;
+        debug_assert!(
+            setback == Setback::Refused || !job.writes,
+            "1: a write that may have run is not sent again"
+        );
+        job.link.take()?;
         self.sent -= 1;
         self.lane = Lane::Closed;
         self.get(number)
@@ -235,7 +290,7 @@ impl Jobs {
             self.first += 1;
         }
         if self.queue.is_empty() {
-            (self.lane, self.has_write) = (Lane::Empty, false);
+            (self.lane, self.has_write, self.is_order_waived) = (Lane::Empty, false, false);
             self.queue.shrink_to(KEPT);
         }
         Some(job)

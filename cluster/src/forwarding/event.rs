@@ -1,0 +1,107 @@
+//! Inputs of the [`Forwarder`](super::Forwarder).
+
+use std::sync::Arc;
+
+use engine::command::args::Args;
+use engine::command::route::Merge;
+use engine::order::UnblockReason;
+use engine::time::SteadyMillis;
+use replication::{ReplicationId, ReplicationOffset};
+
+use super::{
+    ClientId, Command, Coverage, Goal, Identity, LinkId, Owners, Sender, Split, Tls, Writes,
+};
+
+/// Input of the machine. An event about a client's command causes no action for any client, so it
+/// may be passed while that client is being served.
+pub enum Event<'a> {
+    /// The parameters or the owners have changed. This is the first event.
+    Configured(Settings, Owners),
+    /// A client has connected, or has come from another core.
+    Joined(ClientId, Writes),
+    /// A client has closed, or has gone to another core.
+    Left(ClientId),
+    /// A command for one server, which [`route`](super::Forwarder::route) has not held.
+    Forward(Sender<'a>, Command),
+    /// A command that was blocked on this server, which no longer owns its data.
+    Displaced(Sender<'a>, Command),
+    /// A command that runs in a part for each slot. The client has no jobs.
+    Split(Sender<'a>, Split<'a>),
+    /// A command for all primaries. The client has no jobs.
+    Everywhere(Sender<'a>, Command, Merge),
+    /// A command that waits for these numbers of copies of the client's writes. The client has no
+    /// jobs.
+    Wait(Sender<'a>, Command, Vec<i64>),
+    /// This server runs a write of the client itself.
+    WroteHere(ClientId),
+    /// The timeout of the client's blocked job has passed.
+    TimedOut(ClientId),
+    /// The client's blocked job is to end early.
+    Cancelled(ClientId, UnblockReason),
+    /// The client watches keys, which are now those of this goal.
+    Watch(ClientId, Goal),
+    /// The client watches no keys any more.
+    Unwatch(ClientId),
+    /// The client asks for these sharded channels, and was treated as
+    /// [`subscription`](super::Forwarder::subscription) says.
+    Subscribe(ClientId, &'a Args<'a>),
+    /// The client may have fewer sharded channels at the next [`Event::Flush`].
+    Unsubscribe(ClientId),
+    /// A read has got [`LocalRead::TooEarly`](super::LocalRead::TooEarly).
+    ReadTooEarly(Sender<'a>, &'a dyn Facts),
+    /// The answer to [`Action::Cover`](super::Action::Cover).
+    Covered(Coverage),
+    /// A link is established.
+    Connected(LinkId, &'a dyn Facts),
+    /// Bytes have arrived on a link.
+    Received(LinkId, &'a [u8], &'a dyn Facts),
+    /// A link could not be established or has ended, with the reason.
+    Closed(LinkId, &'a str),
+    /// An empty buffer for the next requests of a link, which saves it an allocation.
+    Buffer(LinkId, Vec<u8>),
+    /// The end of a tick: the jobs that are due are tried, and all requests are sent.
+    Flush(&'a dyn Facts),
+    /// The time to look for silent and unused links, some ten times a second.
+    Periodic(&'a dyn Facts),
+}
+
+/// Parameters of the machine.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Settings {
+    /// `plain-timeout`, in milliseconds.
+    pub timeout: i64,
+    /// `plain-ordered`.
+    pub is_ordered: bool,
+    /// `plain-disconnect-uncertain`.
+    pub disconnects_uncertain: bool,
+    /// The use of TLS between servers.
+    pub tls: Tls,
+}
+
+impl Settings {
+    /// True if `plain-timeout` has passed.
+    pub(super) fn is_overdue(&self, since: SteadyMillis, now: SteadyMillis) -> bool {
+        now.0 - since.0 >= self.timeout
+    }
+}
+
+/// State of the server that the machine reads now and then. Events lend it, as copies would cost
+/// too much. No call changes anything.
+pub trait Facts {
+    /// User and password with which this server logs in at others.
+    fn account(&self) -> Option<(&[u8], &[u8])>;
+    /// The last arguments of FORWARD OPEN, which prove the login of such clients.
+    fn credentials(&self, identity: &Identity) -> Vec<Vec<u8>>;
+    /// True if a server with this history belongs to another group.
+    fn is_foreign(&self, history: ReplicationId) -> bool;
+    /// This server's position in the replication stream.
+    fn position(&self) -> (ReplicationId, ReplicationOffset);
+    /// Appends FORWARD SCRIPTS with the cached scripts that `requests` name.
+    fn write_scripts(&self, requests: &[u8], out: &mut Vec<u8>);
+    /// The current login of a subscriber, which may be newer than its last job.
+    fn identity(&self, client: ClientId) -> Option<&Arc<Identity>>;
+    /// The sharded channels of a client.
+    fn channels(&self, client: ClientId) -> Vec<Box<[u8]>>;
+    /// True if the client has this sharded channel.
+    fn has_channel(&self, client: ClientId, channel: &[u8]) -> bool;
+}

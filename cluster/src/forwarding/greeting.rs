@@ -1,0 +1,106 @@
+//! The opening of a link: the login, and the check that the expected server has answered.
+
+use std::time::Duration;
+
+use engine::resp::elements::is_error;
+use replication::ReplicationId;
+
+use super::links::{Failure, Usage};
+use super::wire::{text_of, write_words};
+use super::{Action, Facts, Forwarder, LinkId, Node};
+
+/// Time in which a new link has to be greeted.
+pub const OPENING: Duration = Duration::from_secs(3);
+
+impl Forwarder {
+    pub(super) fn greet(&mut self, id: LinkId, facts: &dyn Facts) {
+        let Some(link) = self.links.writable(id) else {
+            return;
+        };
+        let node = &link.origin.node;
+        link.owner_at = self.topology.is_owner(node).then_some(self.now);
+        if let (Node::At(_), Some((user, password))) = (node, facts.account()) {
+            write_words(&mut link.out, &[b"AUTH", user, password]);
+            link.usage = Usage::Opening(2);
+        }
+        let identity = &link.identity;
+        let numbers = [
+            2 + u32::from(identity.is_resp3),
+            identity.db.0,
+            identity.no_touch.into(),
+        ];
+        let numbers = numbers.map(|number| number.to_string().into_bytes());
+        let credentials = facts.credentials(identity);
+        let mut words: Vec<&[u8]> = vec![b"FORWARD", b"OPEN", &identity.user];
+        words.extend(numbers.iter().chain(&credentials).map(Vec::as_slice));
+        write_words(&mut link.out, &words);
+    }
+
+    /// Handles the first of `missing` replies to the greeting.
+    #[cold]
+    pub(super) fn take_greeting(
+        &mut self,
+        id: LinkId,
+        missing: u8,
+        reply: &[u8],
+        facts: &dyn Facts,
+        out: &mut Vec<Action>,
+    ) {
+        let Some(link) = self.links.all.get_mut(&id) else {
+            return;
+        };
+        let fail = |why: &str, is_final| Failure {
+            why: format!("{}: {why}", link.origin.node),
+            is_final,
+        };
+        let result = match reply {
+            // The rest of this error repeats the greeting, with its password.
+            _ if reply.starts_with(b"-ERR unknown command") => Err(fail(
+                "it is no Darter that accepts forwarded commands",
+                true,
+            )),
+            _ if reply.starts_with(b"-NOAUTH") => Err(fail(
+                "NOAUTH it needs a password. Set masterauth on this server",
+                true,
+            )),
+            _ if is_error(reply) => Err(fail(
+                &text_of(reply),
+                !reply.starts_with(b"-ERR max number"),
+            )),
+            _ if missing > 1 => return link.usage = Usage::Opening(missing - 1),
+            _ => read_welcome(facts, &link.origin.node, reply)
+                .ok_or_else(|| fail("another server has this address", false)),
+        };
+        let result = result.map(|process| link.origin.process = process);
+        self.end_opening(id, result, out);
+    }
+
+    pub(super) fn end_opening(
+        &mut self,
+        id: LinkId,
+        result: Result<(), Failure>,
+        out: &mut Vec<Action>,
+    ) {
+        if let Err(failure) = &result {
+            out.push(Action::LogFailure(failure.why.clone()));
+            self.end_shortcut();
+        }
+        for client in self.links.end_opening(id, result, self.now) {
+            self.agenda.add(client, self.now);
+        }
+    }
+}
+
+/// Checks the reply to FORWARD OPEN. Returns the number of the owner's process, or None if a
+/// stranger has the owner's address.
+fn read_welcome(facts: &dyn Facts, node: &Node, reply: &[u8]) -> Option<u64> {
+    let Node::At(address) = node else {
+        return Some(0);
+    };
+    let text = text_of(reply);
+    let mut words = text.split(' ');
+    let process = u64::from_str_radix(words.next()?.get(..16)?, 16).ok()?;
+    let history = ReplicationId::parse(words.next()?.as_bytes())?;
+    let is_expected = words.next() == address.id.as_ref().map(|id| id.as_str());
+    (is_expected && !facts.is_foreign(history)).then_some(process)
+}

@@ -1,0 +1,338 @@
+//! The events of an open link: replies, refusals, silence and its end.
+
+use std::collections::BTreeSet;
+
+use engine::time::SteadyMillis;
+
+use super::jobs::Setback;
+use super::links::{Expected, Failure, Link, Origin, Usage};
+use super::wire::{RESUMED, Refusal, error_reply, write_control};
+use super::{
+    Action, ClientId, Counter, Facts, Forwarder, Frame, Goal, JobKind, LinkId, Node, OPENING,
+    Settings,
+};
+
+/// Time in milliseconds for which a former owner may be silent. One that is alive refuses its
+/// commands at once.
+const FORMER_OWNER_SILENCE: i64 = 1000;
+/// Time in milliseconds after which an unused link is closed.
+const UNUSED_KEPT: i64 = 30_000;
+
+/// The reply with which a job ends.
+pub(super) struct Outcome<'a> {
+    pub(super) frame: Frame,
+    /// The bytes to which `frame` may refer.
+    pub(super) received: &'a [u8],
+    /// The server that has run the job.
+    pub(super) origin: Option<&'a Origin>,
+}
+
+impl Outcome<'_> {
+    /// A reply that no server has sent.
+    pub(super) fn made(reply: Vec<u8>) -> Self {
+        Outcome {
+            frame: Frame::Made(reply),
+            received: &[],
+            origin: None,
+        }
+    }
+
+    pub(super) fn bytes(&self) -> &[u8] {
+        self.frame.bytes(self.received)
+    }
+}
+
+impl Forwarder {
+    pub(super) fn receive(
+        &mut self,
+        id: LinkId,
+        received: &[u8],
+        facts: &dyn Facts,
+        out: &mut Vec<Action>,
+    ) {
+        let Some(link) = self.links.all.get_mut(&id) else {
+            return;
+        };
+        link.active_at = self.now;
+        let (mut frames, origin) = (std::mem::take(&mut link.frames), link.origin.clone());
+        let result = frames.cut(received, |frame| {
+            let outcome = Outcome {
+                frame,
+                received,
+                origin: Some(&origin),
+            };
+            self.take_reply(id, outcome, facts, out);
+        });
+        if result.is_err() {
+            self.break_link(id, "it has sent a malformed reply", out);
+        } else if let Some(link) = self.links.all.get_mut(&id) {
+            link.frames = frames;
+        }
+    }
+
+    #[inline]
+    fn take_reply(
+        &mut self,
+        id: LinkId,
+        outcome: Outcome<'_>,
+        facts: &dyn Facts,
+        out: &mut Vec<Action>,
+    ) {
+        let Some(link) = self.links.all.get_mut(&id) else {
+            return;
+        };
+        let reply = outcome.bytes();
+        match link.usage {
+            _ if link.is_resuming => link.is_resuming = reply != RESUMED,
+            Usage::Opening(missing) => self.take_greeting(id, missing, reply, facts, out),
+            Usage::Feed(client) => {
+                if self.take_from_feed(client, id, reply, facts) {
+                    out.push(Action::Message(client, outcome.frame));
+                }
+            }
+            Usage::Probe => self.take_offset(id, reply, facts, out),
+            _ if !link.expects_replies() => {
+                self.break_link(id, "it has sent a reply to no command", out)
+            }
+            _ if reply.starts_with(b"?") => {
+                self.take_refusal(id, Refusal::parse(reply), facts, out)
+            }
+            _ => {
+                if let Some(Expected { client, job, .. }) = link.count_reply() {
+                    self.finish(client, job, outcome, out);
+                }
+            }
+        }
+    }
+
+    /// Ends a job.
+    pub(super) fn finish(
+        &mut self,
+        id: ClientId,
+        number: u64,
+        outcome: Outcome<'_>,
+        out: &mut Vec<Action>,
+    ) {
+        let Some(client) = self.clients.get_mut(id) else {
+            return;
+        };
+        let Some(job) = client.jobs.remove(number) else {
+            return;
+        };
+        if job.writes {
+            client.writes.last_at = self.now;
+            if let Some(origin) = outcome.origin {
+                client.writes.note(origin);
+            }
+        }
+        match (job.kind, &mut client.watch, job.link) {
+            (JobKind::Watch, Some(watch), link) => watch.lease = watch.lease.or(link),
+            (kind, watch, link) if kind.needs_watch() => {
+                let lease = watch.take().and_then(|watch| watch.lease);
+                match link {
+                    Some(link) => self.links.release(link),
+                    None => _ = lease.and_then(|lease| self.links.close(lease)),
+                }
+            }
+            (kind, _, Some(link)) if kind.needs_lease() => self.links.release(link),
+            _ => {}
+        }
+        if client.parts.is_none() {
+            out.push(Action::Reply(id, job.place, outcome.frame));
+        } else if let Some(merged) = client.take_part(&job, number, &outcome) {
+            out.push(Action::Reply(id, job.place, Frame::Made(merged)));
+        }
+        if client.jobs.is_empty() {
+            (client.cancelled, client.is_late) = (None, false);
+            client.obstacle.clear();
+            out.push(Action::Resume(id));
+        } else if !client.jobs.has_sent() {
+            self.agenda.add(id, self.now);
+        }
+    }
+
+    /// Takes all jobs of a link back: the owner has refused the first, and skips the others.
+    #[cold]
+    fn take_refusal(
+        &mut self,
+        id: LinkId,
+        refusal: Refusal,
+        facts: &dyn Facts,
+        out: &mut Vec<Action>,
+    ) {
+        let Some(link) = self.links.writable(id) else {
+            return;
+        };
+        link.out.clear();
+        write_control(&mut link.out, "RESUME");
+        link.is_resuming = true;
+        let (mut jobs, is_leased) = (link.take_expected(), link.usage == Usage::Leased);
+        let Some(first) = jobs.pop_front() else {
+            return;
+        };
+        let mut client = self.clients.get_mut(first.client);
+        let job = client.as_mut().and_then(|it| it.jobs.get(first.job));
+        let goal = job.map(|job| job.goal.clone());
+        if refusal == Refusal::Revoked {
+            self.links.close_with_idle(id);
+        } else if client.and_then(|it| it.watching_link()) == Some(id) {
+            self.links.close(id);
+        } else if is_leased {
+            self.links.release(id);
+        }
+        let (agenda, now) = (&mut self.agenda, self.now);
+        for skipped in jobs {
+            let Some(client) = self.clients.get_mut(skipped.client) else {
+                continue;
+            };
+            let job = client.jobs.take_back(skipped.job, Setback::Refused);
+            let Some(job) = job.filter(|_| skipped.client != first.client) else {
+                continue;
+            };
+            match &refusal {
+                Refusal::Later(why) if goal.as_ref() == Some(&job.goal) => {
+                    client.obstacle.clone_from(why);
+                    agenda.add_retry(client.id, job.since, now);
+                }
+                // The reason may apply to other slots, too.
+                Refusal::Later(_) => agenda.add_retry(client.id, now, now),
+                _ => agenda.add(client.id, now),
+            }
+        }
+        if let (Refusal::Elsewhere(redirection), None) = (&refusal, self.owners.view())
+            && self.topology.primary != Some(Node::Here)
+        {
+            self.take_shortcut(redirection.node(), facts);
+        }
+        self.retry(first, Setback::Refused, refusal, out);
+    }
+
+    /// Schedules another attempt of a job that has not run, or only reads.
+    fn retry(
+        &mut self,
+        expected: Expected,
+        setback: Setback,
+        refusal: Refusal,
+        out: &mut Vec<Action>,
+    ) {
+        /// Servers that disagree would pass a command back and forth.
+        const WITHOUT_PAUSE: u32 = 3;
+        let (id, now) = (expected.client, self.now);
+        let Some(client) = self.clients.get_mut(id) else {
+            return;
+        };
+        let Some(job) = client.jobs.take_back(expected.job, setback) else {
+            return;
+        };
+        if let (JobKind::Wait(nothing), Goal::Node(_), None) =
+            (job.kind, &job.goal, client.cancelled)
+        {
+            return self.finish(id, expected.job, Outcome::made(nothing.to_vec()), out);
+        }
+        out.push(Action::Count(Counter::Retries));
+        job.failures += 1;
+        if job.kind.blocks() {
+            // The time for which it was blocked at its owner does not count.
+            job.since.0 += now.0 - expected.sent_at.0;
+        }
+        match job.failures <= WITHOUT_PAUSE && !matches!(refusal, Refusal::Later(_)) {
+            true => self.agenda.add(id, now),
+            false => self.agenda.add_retry(id, job.since, now),
+        }
+        match refusal {
+            Refusal::NoScript => job.with_scripts = true,
+            Refusal::Revoked => {}
+            Refusal::Later(why) => client.obstacle = why,
+            Refusal::Elsewhere(redirection) => {
+                client.obstacle = "the servers disagree about the owner".to_owned();
+                job.redirection = self.owners.view().is_some().then_some(redirection);
+            }
+        }
+    }
+
+    /// Ends a link. Its reads are sent again; its writes may have run.
+    #[cold]
+    pub(super) fn break_link(&mut self, id: LinkId, why: &str, out: &mut Vec<Action>) {
+        let Some(link) = self.links.all.get_mut(&id) else {
+            return;
+        };
+        let (why, jobs) = (format!("{}: {why}", link.origin.node), link.take_expected());
+        match link.usage {
+            Usage::Opening(_) => return self.end_opening(id, Err(Failure::passing(why)), out),
+            Usage::Feed(client) => self.agenda.add(client, self.now),
+            _ => {}
+        }
+        self.links.close(id);
+        let uncertain = error_reply(&format!(
+            "UNCERTAIN The command may or may not have run, as no reply came from {why}"
+        ));
+        // A read that is sent again could see a later write of its own client.
+        let (mut writers, mut closed) = (BTreeSet::new(), BTreeSet::new());
+        for expected in jobs.into_iter().rev() {
+            let client = self.clients.get_mut(expected.client);
+            let Some(job) = client.and_then(|it| it.jobs.get(expected.job)) else {
+                continue;
+            };
+            if !job.writes && !writers.contains(&expected.client) {
+                self.retry(
+                    expected,
+                    Setback::Unanswered,
+                    Refusal::Later(why.clone()),
+                    out,
+                );
+                continue;
+            }
+            writers.insert(expected.client);
+            if job.writes {
+                out.push(Action::Count(Counter::Uncertain));
+            }
+            // Workers of job queues end at an error, but connect again.
+            if job.kind.blocks() || self.settings.disconnects_uncertain {
+                closed.insert(expected.client);
+            } else {
+                let outcome = Outcome::made(uncertain.clone());
+                self.finish(expected.client, expected.job, outcome, out);
+            }
+        }
+        for client in closed {
+            self.forget_client(client, out);
+            out.push(Action::Disconnect(client));
+        }
+    }
+
+    /// Ends the links that are silent or unused.
+    pub(super) fn check_links(&mut self, out: &mut Vec<Action>) {
+        self.links.drop_empty_pools(self.now);
+        let expired = self.links.all.iter_mut().filter_map(|(id, link)| {
+            if self.topology.is_owner(&link.origin.node) {
+                link.owner_at = Some(self.now);
+            }
+            Some((*id, expiry(link, &self.settings, self.now)?))
+        });
+        for (id, why) in expired.collect::<Vec<_>>() {
+            self.break_link(id, why, out);
+        }
+    }
+}
+
+/// The reason to end a link by itself, if there is one.
+fn expiry(link: &Link, settings: &Settings, now: SteadyMillis) -> Option<&'static str> {
+    let silence = now.0 - link.active_at.0;
+    let is_replaced = link.origin.node != Node::Here
+        && link
+            .owner_at
+            .is_some_and(|at| silence.min(now.0 - at.0) >= FORMER_OWNER_SILENCE);
+    match link.usage {
+        Usage::Opening(_) | Usage::Probe => {
+            (silence >= OPENING.as_millis() as i64).then_some("it does not answer")
+        }
+        _ if is_replaced => Some("it is silent, and has been replaced"),
+        _ if link.expects_replies() => (!link.may_block
+            && settings.is_overdue(link.active_at, now))
+        .then_some("it was silent for plain-timeout"),
+        Usage::Idle | Usage::Shared | Usage::Retries => {
+            (silence >= UNUSED_KEPT).then_some("it is not used")
+        }
+        Usage::Leased | Usage::Feed(_) => None,
+    }
+}

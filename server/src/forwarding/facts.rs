@@ -1,0 +1,69 @@
+//! The state of the server that the machine may read.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use cluster::forwarding::wire::write_words;
+use cluster::forwarding::{ClientId, Facts, Identity};
+use engine::resp::elements::{array_elements, bulk, element_len};
+use replication::{ReplicationId, ReplicationOffset};
+
+use super::client_state::{conn_of, sender};
+use super::login::credentials;
+use crate::core::context::CoreContext;
+use crate::pubsub::Kind;
+use crate::scripting::script::Sha;
+
+impl Facts for CoreContext {
+    fn account(&self) -> Option<(&[u8], &[u8])> {
+        let login = &self.settings.replication;
+        let user = login.masteruser.as_ref().map(|user| user.as_bytes());
+        let password = login.masterauth.as_ref()?.as_bytes();
+        Some((user.unwrap_or(b"default"), password))
+    }
+
+    fn credentials(&self, identity: &Identity) -> Vec<Vec<u8>> {
+        let user = self.users.users.find(&identity.user);
+        user.map_or_else(Vec::new, |it| credentials(it, identity.password.as_ref()))
+    }
+
+    fn is_foreign(&self, history: ReplicationId) -> bool {
+        let state = &self.process.replication;
+        let was_joined = state.following.report().is_some_and(|it| it.was_joined);
+        let own = was_joined.then(|| state.history().id());
+        state.guard.is_foreign(own, history)
+    }
+
+    fn position(&self) -> (ReplicationId, ReplicationOffset) {
+        let history = self.process.replication.history();
+        (history.id(), history.offset())
+    }
+
+    fn write_scripts(&self, mut requests: &[u8], out: &mut Vec<u8>) {
+        let mut names = BTreeSet::new();
+        while let Some(len) = element_len(requests) {
+            let words = array_elements(&requests[..len]);
+            names.extend(words.get(1).and_then(|word| Sha::parse(bulk(word)?)));
+            requests = &requests[len..];
+        }
+        let cache = &self.process.scripts;
+        let scripts: Vec<_> = names.into_iter().filter_map(|sha| cache.get(sha)).collect();
+        let mut words: Vec<&[u8]> = vec![b"FORWARD", b"SCRIPTS"];
+        words.extend(scripts.iter().map(|script| &*script.text));
+        write_words(out, &words);
+    }
+
+    fn identity(&self, client: ClientId) -> Option<&Arc<Identity>> {
+        Some(sender(self.connections.get(conn_of(client))?).identity)
+    }
+
+    fn channels(&self, client: ClientId) -> Vec<Box<[u8]>> {
+        let client = self.connections.get(conn_of(client));
+        client.map_or_else(Vec::new, |it| it.pubsub.list(Kind::ShardChannel))
+    }
+
+    fn has_channel(&self, client: ClientId, channel: &[u8]) -> bool {
+        let client = self.connections.get(conn_of(client));
+        client.is_some_and(|it| it.pubsub.has(Kind::ShardChannel, channel))
+    }
+}
