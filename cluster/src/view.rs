@@ -40,6 +40,8 @@ pub struct View {
     pub hidden: SlotSet,
     /// Slots of this node's primary, which it may serve to readers. Empty on a primary.
     pub copied: SlotSet,
+    /// The part of `copied` that the primary is moving away, so that keys may be missing or old.
+    pub leaving: SlotSet,
     /// Slots whose keys are being moved to another node.
     pub migrating: BTreeMap<Slot, Target>,
     /// Slots whose keys are being moved to this node.
@@ -65,6 +67,7 @@ impl View {
             paused: SlotSet::default(),
             hidden: SlotSet::default(),
             copied: SlotSet::default(),
+            leaving: SlotSet::default(),
             migrating: BTreeMap::new(),
             importing: BTreeMap::new(),
             targets: Vec::new(),

@@ -47,7 +47,7 @@ pub enum LocalRead {
     Allowed,
     /// It is forwarded, as the replica is not yet known to have the client's writes.
     TooEarly,
-    /// It is forwarded, as the replica lacks the slot, or a write of the client is under way.
+    /// It is forwarded, as the replica may lack keys, or a write of the client is under way.
     Denied,
 }
 
@@ -55,8 +55,8 @@ impl Forwarder {
     /// Decides about a read on a replica that has a link to its primary.
     pub fn local_read(&self, client: ClientId, goal: &Goal) -> LocalRead {
         let is_copied = self.owners.view().is_none_or(|view| match goal {
-            Goal::Slot(slot) => view.copied.contains(*slot),
-            Goal::Slots(slots) => slots.is_subset(&view.copied),
+            Goal::Slot(slot) => view.copied.contains(*slot) && !view.leaving.contains(*slot),
+            Goal::Slots(slots) => slots.is_subset(&view.copied) && slots.is_disjoint(&view.leaving),
             Goal::Primary | Goal::Node(_) => false,
         });
         let client = self.clients.get(client);

@@ -14,6 +14,8 @@ impl Machine {
     pub(super) fn take_moves(&mut self, sender: NodeKey, moves: &Moves) {
         // Messages on the two links to a node can overtake each other.
         if moves.version >= self.table[sender].moves.version {
+            self.view_is_old |=
+                self.me().primary() == Some(sender) && moves.all != self.table[sender].moves.all;
             self.table[sender].moves = moves.clone();
         }
     }
@@ -74,6 +76,17 @@ impl Machine {
         };
         let moves = moves.all.iter().filter(|it| it.direction == direction);
         moves.flat_map(|it| it.slots.iter()).collect()
+    }
+
+    /// Slots that this replica's primary is moving away, key by key or atomically.
+    pub(super) fn leaving_slots(&self, primary: NodeKey) -> SlotSet {
+        let mut slots = self.moved_by(primary, Direction::Migrating);
+        if let Some(job) = self.job_of_primary()
+            && job.source == self.table[primary].id
+        {
+            slots = slots.union(&job.slots);
+        }
+        slots.intersection(self.owners.slots_of(primary))
     }
 
     /// Slots in which a primary may have keys: its own, and those that it imports.

@@ -130,6 +130,7 @@ impl Machine {
         if let Some(primary) = self.me().primary() {
             view.replica_of = Some(self.table[primary].id);
             view.copied = self.owners.slots_of(primary).clone();
+            view.leaving = self.leaving_slots(primary);
         }
         view.mine = self.durable_claim().slots;
         // Clients wait for these slots, which is pointless while no save succeeds.

@@ -71,6 +71,26 @@ class Changes(PlainTest):
         with writing(survivors, (A, B, C), kills=True, loses=True):
             cluster.kill(replica)
 
+    def test_a_replica_forwards_reads_of_a_slot_that_leaves(self) -> None:
+        cluster = self.new_servers()
+        cluster.form([DARTER] * 2, [DARTER])
+        owner, other, replica = cluster.nodes
+        replica.set("plain-local-reads", "yes")
+        client = self.connect(replica)
+        client(f"SET {A} 1")
+
+        def is_local() -> bool:
+            before = replica.figure("total_forwarded_commands")
+            self.assertEqual(client(f"GET {A}"), "1")
+            return replica.figure("total_forwarded_commands") == before
+
+        until("a local read", is_local)
+        open_slot(THIRDS[0], owner, other, [])
+        until("a forwarded read", lambda: not is_local())
+        owner.ask("MIGRATE", "127.0.0.1", other.port, A, 0, 60_000)
+        until("the key to leave the replica", lambda: replica.ask("DBSIZE") == 0)
+        self.assertFalse(is_local())
+
     def test_a_group_with_sentinels(self) -> None:
         group = self.new_servers()
         group.watch("--replicas-before-reply", "1", "--appendonly", "yes")

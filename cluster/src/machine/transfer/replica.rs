@@ -125,6 +125,11 @@ impl Machine {
         self.transfers.record = Some(record);
     }
 
+    /// The move in which this replica's primary takes part.
+    pub(in crate::machine) fn job_of_primary(&self) -> Option<&Job> {
+        self.transfers.record.as_ref().map(|record| &record.job)
+    }
+
     /// True if this replica's primary may have given slots away of which no claim is known here.
     pub(in crate::machine) fn doubts_slots_of_primary(&self) -> bool {
         self.transfers.record.as_ref().is_some_and(
