@@ -3,6 +3,7 @@
 pub mod cluster;
 pub mod command_table;
 pub mod differential;
+pub mod forwarding;
 pub mod fuzz;
 pub mod hand_driven;
 pub mod instructions;

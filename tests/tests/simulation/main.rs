@@ -1,6 +1,7 @@
 //! Simulations of protocols, with random schedules and faults. They need only processor time, and a seed repeats a run.
 
 mod cluster;
+mod forwarding;
 mod members;
 mod moves;
 mod order;
