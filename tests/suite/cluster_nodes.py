@@ -41,7 +41,7 @@ class Node(ServerProcess):
     def arguments(self) -> list[str]:
         # Nodes of one cluster may have different numbers of shards.
         shards = 1 + self.port % 3 if pathlib.Path(self.program).name.startswith("darter") else 0
-        fixed = ["--save", "", "--enable-debug-command", "yes", "--repl-diskless-sync-delay", "0"]
+        fixed = ["--enable-debug-command", "yes", "--repl-diskless-sync-delay", "0"]
         return [*fixed, *self.options, *own_options(self.program, shards)]
 
     def ask(self, *words: object) -> Any:

@@ -24,7 +24,7 @@ pub struct Server {
 }
 
 impl Server {
-    /// Starts a server with `shards` shards.
+    /// Starts a server with `shards` shards and default parameters.
     ///
     /// # Panics
     /// If there is no binary, or it does not accept connections.
@@ -49,10 +49,8 @@ impl Server {
         // Options for all servers of a test run, such as `--io-backend epoll`.
         let more = std::env::var("DARTER_OPTIONS").unwrap_or_default();
         let more: Vec<&str> = more.split_whitespace().collect();
-        // Clients on all cores are the harder case. By default the few clients of a test would gather on one.
-        let spread = ["--shards", &shards, "--local-client-shards", &shards];
-        let options = [&spread[..], &more, options].concat();
-        Server::run(command, &options)
+        let options = [&["--shards", &shards][..], &more, options].concat();
+        Server::launch(command, &options)
     }
 
     /// As [`Server::with_options`], with a limit of `most` bytes per file, which acts like a full disk.
@@ -85,14 +83,18 @@ impl Server {
         Server::run(Command::new(program), options)
     }
 
-    /// Starts `command` with additional options. The number of shards is not set.
+    /// Starts `command`, usually a peer, with additional options and without automatic snapshots.
     ///
     /// # Panics
     /// As [`Server::start`].
-    pub fn run(mut command: Command, options: &[&str]) -> Self {
+    pub fn run(command: Command, options: &[&str]) -> Self {
+        Server::launch(command, &[&["--save", ""], options].concat())
+    }
+
+    fn launch(mut command: Command, options: &[&str]) -> Self {
         let address = free_address();
         command.args(["--bind", "127.0.0.1", "--port", &address.port().to_string()]);
-        command.args(["--save", ""]).args(options);
+        command.args(options);
         let folder = format!("darter-{}-{}", std::process::id(), address.port());
         let folder = std::env::temp_dir().join(folder);
         fs::create_dir_all(&folder).expect("the directory can be created");

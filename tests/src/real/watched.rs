@@ -110,7 +110,8 @@ impl Group {
             write(&file, &lines);
             let mut command = Command::new(binary());
             command.arg(file);
-            let server = Server::by(command, 2, options);
+            // Each test decides with which files a server restarts.
+            let server = Server::by(command, 2, &[&["--save", ""], options].concat());
             cable.plug(server.address());
             nodes.push(Node { server, cable });
         }

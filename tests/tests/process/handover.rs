@@ -159,7 +159,7 @@ fn clients_of_the_unix_socket_use_several_cores() {
 #[test]
 #[ignore = "starts the server"]
 fn light_load_gathers_clients_on_one_core() {
-    let server = Server::with_options(4, &["--local-client-shards", "0"]);
+    let server = Server::start(4);
     let mut clients: Vec<_> = (0..40).map(|_| connect(server.address())).collect();
     let mut observer = connect(server.address());
     until("most clients have moved to a single core", || {

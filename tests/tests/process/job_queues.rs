@@ -260,8 +260,7 @@ fn run_queue(mut server: Server, length: Duration) {
 const DURABLE: [&str; 4] = ["--appendonly", "yes", "--auto-aof-rewrite-min-size", "2mb"];
 
 fn darter() -> Server {
-    let options = [&DURABLE[..], &["--local-client-shards", "0"]].concat();
-    Server::with_options(SHARDS, &options)
+    Server::with_options(SHARDS, &DURABLE)
 }
 
 #[test]

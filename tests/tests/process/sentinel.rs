@@ -259,6 +259,9 @@ impl Pair {
         assert!(say(&sentinel, "SENTINEL DEBUG info-period 200").is_ok());
         let address = sentinel.address().to_string();
         let common = [
+            // Servers that restart without their data are the subject of these tests.
+            "--save",
+            "",
             "--sentinels",
             NAME,
             &address,

@@ -32,6 +32,9 @@ pub(crate) fn options<'a>(more: &[&'a str]) -> Vec<&'a str> {
             ".",
             "--maxmemory",
             "16mb",
+            // An automatic snapshot would refuse the snapshots that tests request.
+            "--save",
+            "",
             "--repl-diskless-sync-delay",
             "0",
         ][..],
