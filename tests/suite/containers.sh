@@ -2,13 +2,32 @@
 # Shared by the tests that run containers. They need root, podman and runc, and DARTER names the binary.
 [ "$(id -u)" = 0 ] || { echo "needs root"; exit 77; }
 command -v podman >/dev/null || { echo "no podman"; exit 77; }
+unshare --mount --net true || { echo "no namespaces can be created"; exit 77; }
 DARTER=$(realpath "${DARTER:-target/release/darter}")
 work=$(mktemp -d)
 touch "$work/log"
 
+# tests/run unpacks podman and its files below UNPACKED. Without the variable they are installed.
+seccomp_profile=${UNPACKED:-}/usr/share/containers/seccomp.json
+install -D "${UNPACKED:-}/etc/containers/policy.json" "$work/home/.config/containers/policy.json"
+cat >"$work/containers.conf" <<END
+[containers]
+seccomp_profile = "$seccomp_profile"
+[engine]
+conmon_path = ["$(command -v conmon)"]
+helper_binaries_dir = ["${UNPACKED:-}/usr/lib/podman"]
+events_logger = "file"
+lock_type = "file"
+tmp_dir = "$work/libpod"
+[network]
+network_backend = "netavark"
+network_config_dir = "$work/networks"
+END
+
 # A store of its own keeps the test away from the user's images and volumes, which may have the same names.
 podman() {
-    command podman --root "$work/store" --runroot "$work/run" --runtime "$(command -v runc)" "$@"
+    HOME=$work/home CONTAINERS_CONF=$work/containers.conf \
+        command podman --root "$work/store" --runroot "$work/run" --runtime "$(command -v runc)" "$@"
 }
 
 clean_up() {

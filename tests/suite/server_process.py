@@ -65,12 +65,13 @@ def free_port(first):
     raise StartError(f"no free port from {first} on")
 
 
-def enter_own_network():
-    """Starts this program again in a network namespace of its own, unless it runs in one."""
-    if not os.environ.get("DARTER_OWN_NETWORK"):
+def enter_own_network(*options):
+    """Starts this program again in a network namespace of its own, unless it runs in one. See `own_network`."""
+    accepted = ["yes", "no"] if "--if-possible" in options else ["yes"]
+    if os.environ.get("DARTER_OWN_NETWORK") not in accepted:
         program = pathlib.Path(__file__).with_name("own_network")
         sys.stdout.flush()
-        os.execv(program, [program, sys.executable, *sys.argv])
+        os.execv(program, [program, *options, sys.executable, *sys.argv])
 
 
 class ServerProcess(contextlib.AbstractContextManager):
