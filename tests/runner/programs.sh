@@ -1,24 +1,38 @@
 # The steps of tests/run that call scripts and the test suites of Redis.
 
+# with_options OPTIONS COMMAND..: each Darter of the command gets these options, too.
+with_options() {
+    DARTER_OPTIONS="${DARTER_OPTIONS:+$DARTER_OPTIONS }$1" "${@:2}"
+}
+
 # on_epoll COMMAND..: its servers use epoll, as in most containers, which refuse io_uring.
 on_epoll() {
-    DARTER_OPTIONS="--io-backend epoll" "$@"
+    with_options "--io-backend epoll" "$@"
 }
 
 # with_cold_values COMMAND..: its servers move all values to a tier.
 with_cold_values() {
-    DARTER_OPTIONS="${DARTER_OPTIONS:+$DARTER_OPTIONS }--tier-dir ${TMPDIR:-/tmp} --tier-always yes" "$@"
+    with_options "--tier-dir $TMPDIR --tier-always yes" "$@"
 }
 
 # script_steps PATH..: runs each executable file as a step.
 script_steps() {
-    local script seconds
+    local script seconds network
     for script; do
+        [[ -f $script && -x $script || ! -e $script ]] || continue
         [[ $script = tests/long/@(kubernetes|portable) ]] && seconds=3600 || seconds=900
+        # Scripts side by side would take the same ports. Those that download something enter a namespace afterwards.
+        [[ $script = tests/real/!(container) ]] && network=(tests/suite/own_network --if-possible) || network=()
         [ "$script" != tests/real/newer ] || has_newer_servers "$script" || continue
-        [ "$script" != tests/real/tls ] || has_newer_servers "certificate chains beside Redis 8.8" || true
-        if [ -f "$script" ] && [ -x "$script" ]; then step "$script" timeout "$seconds" "$script"; fi
+        [ "$script" != tests/real/tls ] || find_newer_servers
+        [[ $script != tests/clients/*_programs ]] || has_program npm "$script" || continue
+        step "$script" timeout "$seconds" "${network[@]}" "$script"
     done
+}
+
+# has_program PROGRAM STEP: without it the step counts as skipped.
+has_program() {
+    command -v "$1" >/dev/null || { step "$2" skip "no $1"; return 1; }
 }
 
 # Checks the releases in the folder RELEASES that tests/data/releases does not have yet. They may have new kinds of files, so
@@ -29,8 +43,13 @@ further_releases() {
         name=${path#"$folder"/}
         if [ ! -e "$path" ] || diff -r "$path" "tests/data/releases/$name" >/dev/null 2>&1; then continue; fi
         if [ -d "$path" ]; then program=stored/check; else program=offered/list; fi
-        step "release: $name" timeout 300 tests/suite/own_network "$folder/$program" "$DARTER" "$path"
+        step "release: $name" check_release "$folder/$program" "$path"
     done
+}
+
+# check_release PROGRAM PATH: only its status is known to tell the result, so the check counts as a test.
+check_release() {
+    timeout 300 tests/suite/own_network "$1" "$DARTER" "$2" && echo "ok $2"
 }
 
 # suite [sentinel|cluster] [UNIT|OPTION]..

@@ -3,9 +3,9 @@
 
 # Fails if clippy does.
 lint_steps() {
-    step "format" cargo fmt --all --check
-    step "clippy" timeout 1500 cargo clippy --workspace --all-targets -- -D warnings || return
-    step "docs" timeout 900 env RUSTDOCFLAGS="-D warnings" cargo doc --workspace --lib --no-deps --keep-going
+    task "format" cargo fmt --all --check
+    task "clippy" nice timeout 1500 cargo clippy --workspace --all-targets -- -D warnings || return
+    task "docs" nice timeout 900 env RUSTDOCFLAGS="-D warnings" cargo doc --workspace --lib --no-deps --keep-going
     return 0
 }
 
@@ -22,15 +22,19 @@ build() {
         { rm -f "$DARTER"; return 1; }
 }
 
-# beside_release_build COMMAND..: the release build leaves all processors but one idle for minutes, so other steps compile
-# meanwhile. It has ended before the first test that depends on time.
+# beside_release_build COMMAND..: the release build is mostly a chain of single-threaded compilations. Other compilations run with
+# `nice`, so they take only the processors that it leaves. The build has ended before the first test with real processes.
 beside_release_build() {
-    build >"$logs/release" 2>&1 &
-    local job=$!
-    [ -z "${BUILD_ONCE:-}" ] || share_libraries "$job"
+    launch hidden task "release build" build
+    local release_step=$step_count
     "$@"
-    wait "$job"
-    step "release build" replay $? "$logs/release"
+    report_hidden "$release_step"
+}
+
+# Shortens the builds of the tests in a new target folder, at the cost of the next build there.
+build_once() {
+    export CARGO_INCREMENTAL=0 CARGO_PROFILE_DEV_DEBUG=false
+    share_libraries "${running[release_step]}"
 }
 
 # share_libraries JOB: waits until the release build has compiled jemalloc and AWS-LC, which takes minutes, and lets the debug
@@ -56,12 +60,6 @@ install_aws_lc() {
         sed '/^#!\[allow($/,/^)]/d' "$(sed -n 's/^cargo:bindings=//p' "$1/../output")" >"$2/share/rust/aws_lc_bindings.rs"
 }
 
-# replay STATUS LOG
-replay() {
-    cat "$2"
-    return "$1"
-}
-
 # rust_tests TARGET..: the tests that need no binary of the server.
 rust_tests() {
     if cargo nextest --version >/dev/null 2>&1; then
@@ -71,20 +69,50 @@ rust_tests() {
     fi
 }
 
-# ignored_tests PROGRAM [OPTION OF THE TEST PROGRAM]..
-ignored_tests() {
-    local seconds=600
-    [ -z "${with_soaks:-}" ] || seconds=7200
-    timeout "$seconds" cargo test --workspace --test "$1" -- --include-ignored "${@:2}"
+# Also runs the examples in comments, which nextest omits.
+all_rust_tests() {
+    local status=0
+    rust_tests --tests || status=$?
+    timeout 600 cargo test --workspace --doc --quiet && return "$status"
 }
 
-# process_steps [MODULE]..: each module is a step, so its tests never run beside those of another. Tests named `soak_..` run
-# only if `with_soaks` is set.
+# build_tests TARGET..: notes the paths of the programs, so that steps side by side need neither cargo nor its lock.
+build_tests() {
+    nice timeout 1800 cargo test --workspace --no-run --message-format json-render-diagnostics "$@" >>"$logs/test_programs"
+}
+
+# test_program NAME: prints its path, if `build_tests` has built it.
+test_program() {
+    grep -soP -m 1 "\"executable\":\"\K[^\"]*/deps/$1-[^\"]*" "$logs/test_programs"
+}
+
+need_test_program() {
+    test_program "$1" >/dev/null || task "build of the tests: $1" build_tests --test "$1"
+}
+
+# ignored_tests PROGRAM [OPTION OF THE TEST PROGRAM]..: tests named `soak_..` run only if `with_soaks` is set.
+ignored_tests() {
+    local seconds=600 options=(--skip soak_)
+    [ -z "${with_soaks:-}" ] || seconds=7200 options=()
+    timeout "$seconds" "$(test_program "$1")" --include-ignored "${options[@]}" "${@:2}"
+}
+
+process_tests() {
+    ignored_tests process --list | sed -n 's/: test$//p'
+}
+
+# modules_except [MODULE]..: prints all other modules of the process tests.
+modules_except() {
+    process_tests | cut -d: -f1 | uniq | grep -vxFf <(printf '%s\n' "$@")
+}
+
+# process_steps [MODULE]..: each module is a step.
 process_steps() {
     local module
-    step "list of the process tests" list_process_tests || return
+    need_test_program process || return
     # shellcheck disable=SC2046 # one word per module
-    [ $# != 0 ] || set -- $(cut -d: -f1 "$logs/process" | uniq)
+    [ $# != 0 ] || set -- $(modules_except)
+    [ $# != 0 ] || step "list of the process tests" process_tests
     choose_reference
     for module; do
         [[ $module != newer_* ]] || has_newer_servers "process: $module" || continue
@@ -92,16 +120,10 @@ process_steps() {
     done
 }
 
-list_process_tests() {
-    local options=()
-    [ -n "${with_soaks:-}" ] || options=(--skip soak_)
-    cargo test --workspace --test process -- --list "${options[@]}" | sed -n 's/: test$//p' >"$logs/process" && [ -s "$logs/process" ]
-}
-
 process_module() {
     local names
     # The filter `scripts::` would also select `runaway_scripts::`.
-    mapfile -t names < <(grep "^$1::" "$logs/process")
+    mapfile -t names < <(process_tests | grep "^$1::")
     [ ${#names[@]} != 0 ] || { echo "no tests in a module $1"; return 1; }
     ignored_tests process --exact "${names[@]}"
 }
@@ -109,15 +131,20 @@ process_module() {
 # Chooses the server whose replies Darter must match, unless REDIS_SERVER names it.
 choose_reference() {
     if [ -z "${REDIS_SERVER:-}" ] && ! REDIS_SERVER=$(from_conda redis-server 7.2); then
-        step "comparison with Redis 7.2" skip "none from micromamba, so replies are compared with the installed redis-server"
+        step "comparison with Redis 7.2" skip "none from micromamba, so replies are compared with Redis 7.0"
         REDIS_SERVER=redis-server
     fi
     export REDIS_SERVER
 }
 
-# has_newer_servers STEP: finds Redis 8.8 and Valkey 9.1, unless the variables name them. Without them the step counts as skipped.
-has_newer_servers() {
+# Finds Redis 8.8 and Valkey 9.1, unless the variables name them.
+find_newer_servers() {
     export REDIS8_SERVER=${REDIS8_SERVER:-$(from_conda redis-server 8.8)} VALKEY_SERVER=${VALKEY_SERVER:-$(from_conda valkey-server 9.1)}
+}
+
+# has_newer_servers STEP: without them the step counts as skipped.
+has_newer_servers() {
+    find_newer_servers
     [ -z "$REDIS8_SERVER" ] || [ -z "$VALKEY_SERVER" ] || return 0
     step "$1" skip "no Redis 8.8 and Valkey 9.1 from micromamba"
     return 1
