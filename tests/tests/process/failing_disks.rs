@@ -242,6 +242,8 @@ fn a_failed_sync_blocks_writes_until_one_succeeds() {
     wait_for(&mut client, "aof_rewrites:1");
     wait_for(&mut client, "aof_rewrite_in_progress:0");
     wait_for(&mut client, "aof_last_bgrewrite_status:ok");
+    // The failed snapshot blocks writes, too.
+    assert_eq!(answer(&mut client, &[b"SAVE"]), "OK");
     assert_eq!(answer(&mut client, &[b"SET", b"other", b"1"]), "OK");
     drop(server);
     let server = Server::with_options(1, &words(&options));

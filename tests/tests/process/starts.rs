@@ -220,6 +220,7 @@ fn redis_reads_what_config_rewrite_writes() {
 #[ignore = "starts processes"]
 fn snapshots_for_replicas_are_deleted_without_persistence() {
     let options = ["--rdb-del-sync-files", "yes", "--repl-diskless-sync", "no"];
+    let options = [&options[..], &["--save", ""]].concat();
     let servers = [(); 2].map(|()| Server::with_options(2, &options));
     let [mut primary, mut replica] = servers.each_ref().map(|server| connect(server.address()));
     assert!(ask(&mut primary, "SET key value").is_ok());
