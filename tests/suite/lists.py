@@ -21,6 +21,15 @@ CLUSTER_MODES = ("nodes", "nodes-mix")
 DEFAULT_MODES = ("ext", "own", "mix")
 MODES = (*DEFAULT_MODES, "one-node", *SENTINEL_MODES, *CLUSTER_MODES)
 
+# Units, tests and texts that updates of the source package have added. Another revision of the package may lack them.
+FROM_PATCHES = {
+    "unit/cluster/packet",
+    "RESTORE fail with invalid payload size",
+    "this user has no permissions to access one of the keys used as arguments",
+    "config set repl-diskless-load yes",
+    "populate 5 bigkey",
+}
+
 
 class ListError(Exception):
     """An invalid entry."""

@@ -25,7 +25,10 @@ OTHER_KINDS = r"""
 issue() { $new -keyout $1.key -out $1.crt -subj /CN=$1 "${@:2}"; }
 under() { issue $1 -CA $2.crt -CAkey $2.key -addext basicConstraints=CA:FALSE; }
 bare() {
-    ${new/-x509} -keyout $1.key -subj /CN=$1 | openssl x509 -req -CA $2.crt -CAkey $2.key -out $1.crt
+    local plain=()
+    [[ $(openssl version) = "OpenSSL 3."[01].* ]] || plain=(-extfile bare.cnf)
+    printf 'subjectKeyIdentifier=none\nauthorityKeyIdentifier=none\n' > bare.cnf
+    ${new/-x509} -keyout $1.key -subj /CN=$1 | openssl x509 -req -CA $2.crt -CAkey $2.key -out $1.crt "${plain[@]}"
 }
 with_key() { openssl req -x509 -nodes -keyout $1.key -out $1.crt -subj /CN=$1 $signed -newkey "${@:2}"; }
 dated() {
@@ -51,7 +54,7 @@ under of-app app && cat app.crt >> of-app.crt
 bare version1-of-app app && cat app.crt >> version1-of-app.crt
 dated expired 200101000000Z 210101000000Z -cert ca.crt -keyfile ca.key
 dated future 480101000000Z 490101000000Z -cert ca.crt -keyfile ca.key
-dated expired-ca 200101000000Z 210101000000Z -selfsign -keyfile expired-ca.key
+dated expired-ca 200101000000Z 210101000000Z -selfsign -keyfile expired-ca.key -extfile <(echo basicConstraints=CA:TRUE)
 bare of-expired-ca expired-ca
 cat ca.crt app.crt expired-ca.crt > bundle.crt
 openssl pkcs8 -topk8 -v2 aes256 -passout pass:secret -in rsa.key -out aes.key

@@ -173,7 +173,7 @@ def replaced(unit, pairs):
     """Text of a unit after all replacements."""
     text = unit.read_text(encoding="utf-8")
     for old, new in pairs:
-        if old not in text:
+        if old not in text and old not in lists.FROM_PATCHES:
             raise lists.ListError(f"newer.tsv: {unit} does not contain {old!r}")
         text = text.replace(old, new)
     return text

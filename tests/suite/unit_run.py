@@ -13,6 +13,7 @@ import time
 from dataclasses import dataclass, field
 
 import harness_log
+import lists
 import tree
 from harness_log import OUTSIDE, Failure
 from server_process import BUS_OFFSET, StartError, SuiteServer
@@ -69,6 +70,8 @@ class UnitRun:
 
     def run(self):
         """Runs the unit until no further test hangs, or until the attempts or the time are used up."""
+        if self.unit in lists.FROM_PATCHES and not (self.setup.suite / f"tests/{self.unit}.tcl").exists():
+            return Outcome(self.mode, self.unit, skipped=["(this revision of the suite lacks the unit)"])
         started = time.monotonic()
         aside, earlier = [], []
         for _ in range(self.setup.attempts):
@@ -87,7 +90,7 @@ class UnitRun:
             first.setdefault((failure.test, failure.kind), failure)
         outcome.failures = list(first.values())
         if log.whole:
-            outcome.stale = [test for test in self.skips if test not in log.skipped]
+            outcome.stale = [test for test in self.skips if test not in log.skipped and test not in lists.FROM_PATCHES]
         outcome.seconds = time.monotonic() - started
         return outcome
 

@@ -87,7 +87,8 @@ class Release(Namespace):
         self.service, self.domain = f"darter.{name}.svc.cluster.local", f"darter-pods.{name}.svc.cluster.local"
         if "tls" in values:
             self.issue_certificate()
-            self.tls = ssl.create_default_context(cafile=self.folder / "ca.crt")
+            self.tls = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+            self.tls.load_verify_locations(self.folder / "ca.crt")
             self.tls.load_cert_chain(self.folder / "tls.crt", self.folder / "tls.key")
 
     def issue_certificate(self) -> bytes:
