@@ -15,12 +15,12 @@ use runtime::net::ConnId;
 
 use super::client_state::{client_id, conn_of};
 use crate::cluster::settings::tls_between_servers;
-use config::Settings;
 use crate::core::ServerCore;
 use crate::core::context::CoreContext;
 use crate::core::output::Output;
 use crate::peers::links::{Links, Owner, PeerEvent, PeerId, Route};
 use crate::sessions::Hold;
+use config::Settings;
 
 /// Number of actions for which room is kept between events.
 const ACTIONS_KEPT: usize = 4096;

@@ -12,7 +12,7 @@ use super::client_state::{conn_of, sender};
 use super::login::credentials;
 use crate::core::context::CoreContext;
 use crate::pubsub::Kind;
-use crate::scripting::script::Sha;
+use lua::Sha;
 
 impl Facts for CoreContext {
     fn account(&self) -> Option<(&[u8], &[u8])> {

@@ -10,7 +10,6 @@ use super::client_state::{client_id, sender};
 use super::core_state::current;
 use super::gates::{after_all_jobs, forward, only_on_main_port, route, with_keys};
 use super::owner;
-use acl::check::{Occasion, admit};
 use crate::sessions::Connection;
 use crate::sessions::gates::{Candidate, Stop};
 use crate::sessions::transaction::watch::end_watch;
