@@ -146,7 +146,9 @@ mod tests {
     fn only_core_and_sessions_add_methods_to_a_core() {
         let extends_core = |line: &str| {
             let line = line.trim().trim_end_matches(['{', '}', ' ']);
+            // The trait of a crate below, through which that reads a context, is no method of ours.
             line.starts_with("impl")
+                && !line.contains(" for ")
                 && (line.ends_with("ServerCore") || line.ends_with("CoreContext"))
         };
         let mut files = sources();
