@@ -116,6 +116,22 @@ impl HotKeys {
         }
     }
 
+    /// Adds the counts of another core.
+    pub fn add(&mut self, other: &HotKeys) {
+        self.all.add(other.all);
+        self.selected.add(other.selected);
+        self.sampled.add(other.sampled);
+        for (own, others) in [
+            (&mut self.by_time, &other.by_time),
+            (&mut self.by_bytes, &other.by_bytes),
+        ] {
+            others
+                .0
+                .iter()
+                .for_each(|(key, rank)| own.add(key, rank.sum));
+        }
+    }
+
     fn record(&mut self, slot: Option<Slot>, keys: &[usize], args: &Args<'_>, costs: Costs) {
         self.all.add(costs);
         if !self.slots.is_empty()
@@ -144,6 +160,10 @@ pub struct Profile {
     pub hot_keys: Option<Box<HotKeys>>,
     /// Costs by slot; empty if they are not counted.
     pub slots: Vec<Costs>,
+    /// Duration from which a command is long, in the meter's unit. None if that is of no interest.
+    pub long_from: Option<u64>,
+    /// The slot of the first key and the duration of each long command, until the server takes them.
+    pub long: Vec<(Slot, u64)>,
 }
 
 impl Profile {
@@ -154,7 +174,8 @@ impl Profile {
 
     /// Counts a command that took `time` and had a reply of `sent` bytes.
     pub fn record(&mut self, command: CommandId, args: &Args<'_>, time: u64, sent: usize) {
-        if !self.is_on() {
+        let is_long = self.long_from.is_some_and(|from| time >= from);
+        if !self.is_on() && !is_long {
             return;
         }
         let costs = Costs {
@@ -164,6 +185,7 @@ impl Profile {
         };
         let keys = key_positions(table().row(command).keys, args);
         let slot = keys.first().and_then(|at| args.get(*at)).map(Slot::of);
+        self.long.extend(slot.filter(|_| is_long).zip(Some(time)));
         if let Some(of_slot) = slot.and_then(|slot| self.slots.get_mut(slot.index())) {
             of_slot.add(costs);
         }

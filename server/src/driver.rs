@@ -5,7 +5,7 @@
 //!   before the first event:   take a logical time, run requests of other cores in order        (`begin`)
 //!   events:                   parse and run clients' commands
 //!   tick:                     background work, clients that can continue, deliveries to borrowed cores, eviction, flush,
-//!                             replies to the sockets, visits or wake-ups of the receivers
+//!                             replies to the sockets, wake-ups of the receivers, a reassignment
 //! ```
 //!
 //! Invariants:
@@ -14,13 +14,14 @@
 
 mod bursts;
 mod loans;
+mod reassignment;
 
 use crate::core::ServerCore;
+use crate::core::borrowing;
 use crate::core::clock::{steady_now, unix_now};
 use crate::core::mail::{Answer, Mail, Request};
 use crate::core::output::Output;
 use crate::core::process::WakeCore;
-use crate::core::visit::is_brief;
 use crate::listeners::sockets::Opened;
 use crate::listeners::{Accept, LISTENERS};
 use crate::log::shipping::waits_for_disk;
@@ -33,8 +34,8 @@ use bursts::Bursts;
 use engine::order::ShardId;
 use engine::time::SteadyMillis;
 use runtime::clock::Instant;
-use runtime::event_loop::{CoreId, CoreTask, Demand, Next};
-use runtime::lending::{Peers, Visit};
+use runtime::event_loop::{CoreTask, Demand, Next};
+use runtime::lending::Peers;
 use runtime::mesh::{Mail as MeshMail, MonotonicClock, Port, Visible};
 use runtime::net::{CloseReason, ConnId, ListenerId, NetEvent, NetOps, PeerAddr};
 use std::os::fd::AsRawFd;
@@ -56,6 +57,9 @@ const LONGEST_DOZE: Duration = Duration::from_millis(1);
 /// Time after which the monotonic time is read again, in units of the core's meter: at most 0.25 ms, as a unit is at most a
 /// nanosecond.
 const FRESH: u64 = 250_000;
+
+/// Period in which core 0 checks whether all cores have come to rest for a reassignment.
+const LOOK_FOR_REST: Duration = Duration::from_micros(50);
 
 /// Period in which the port frees unused memory, in milliseconds.
 const RELEASE_PERIOD: i64 = 100;
@@ -79,14 +83,12 @@ pub struct Driver {
     next_release: SteadyMillis,
     /// Time at which the core wakes up by itself, as the last tick has planned.
     next_wake: SteadyMillis,
-    /// True if a block or a request for the log was sent since the last tick. Other requests allow no visit, and may have no answer.
-    may_visit: bool,
     /// True if this tick has taken the answers of a delivery. The steps that react to answers have run before, so another tick
     /// follows.
     has_delivered: bool,
     /// Number of deliveries for transactions in the last loan.
     recent_hops: usize,
-    /// True if a request went to a core that could not be visited, and no answer has arrived since.
+    /// True if a block was sent to another core, and no answer has arrived since.
     awaits_answer: bool,
     bursts: Bursts,
     /// TLS clients that the next tick takes over.
@@ -115,7 +117,7 @@ impl Driver {
             times_read: 0u64.wrapping_sub(FRESH),
             next_release: SteadyMillis(0),
             next_wake: SteadyMillis(0),
-            may_visit: false,
+
             has_delivered: false,
             recent_hops: 0,
             awaits_answer: false,
@@ -193,18 +195,18 @@ impl Driver {
         let logical = self.port.deliver_from(visible, |_| false, &mut |_, mail| {
             if let MeshMail::Message(tag, request) = mail {
                 had_messages = true;
-                core.take_brief(tag, request);
+                borrowing::run_for_lender(core, tag, request);
             }
         });
         core.continue_tick(logical, had_messages);
     }
 
-    /// Ends a visit or a loan. Returns true if the owner has to run a tick.
-    fn end_visit(&mut self) -> bool {
-        self.core.end_visit();
+    /// Ends a loan to `borrower`. Returns true if the owner has to run a tick.
+    fn end_loan(&mut self, borrower: ShardId) -> bool {
+        borrowing::give_back(&mut self.core, borrower);
         self.flush();
         self.port.wake_receivers();
-        self.has_work() || self.core.needs_owner_before(self.next_wake)
+        self.has_work() || borrowing::needs_owner_before(&self.core, self.next_wake)
     }
 
     /// Gives the core the time before the first message runs. These messages all have earlier stamps.
@@ -228,7 +230,8 @@ impl Driver {
         let mut to_others = 0;
         core.take_mail(|to, mail| {
             to_others += u64::from(to != port.id());
-            self.may_visit |= matches!(mail, Mail::Request(Request::Block(_) | Request::TellLog));
+            self.awaits_answer |= to != port.id()
+                && matches!(mail, Mail::Request(Request::Block(_) | Request::TellLog));
             match mail {
                 Mail::Request(request) => port.send(to, request),
                 Mail::Answer(answer) => port.reply(to, answer),
@@ -242,20 +245,6 @@ impl Driver {
         let blocked = port.has_unsent();
         core.context.set_flush_blocked(blocked);
         !blocked
-    }
-
-    /// Runs this core's messages on receivers that have lent their task.
-    ///
-    /// A receiver that only sends replies will soon find its messages by itself, together with those of other cores, which is
-    /// cheaper for all than a visit of each sender. It is visited only if no other answer is needed.
-    fn visit_receivers(&mut self, peers: &Peers<Self>) {
-        let is_only = self.port.asked() == 1;
-        self.port.spare_wake_ups(|receiver| {
-            let core = CoreId(receiver.0);
-            let is_done = (is_only || peers.is_asleep(core)) && peers.visit(core);
-            self.awaits_answer |= !is_done;
-            is_done
-        });
     }
 
     /// Wakes the receivers of this core's messages, unless more messages for them are likely to follow soon.
@@ -490,43 +479,32 @@ impl CoreTask for Driver {
         }
         self.core.work_on();
         loans::deliver(self, ops, peers);
-        self.core.make_room(&|shard| peers.visit(CoreId(shard.0)));
+        self.core.make_room();
         self.core.conclude_tick();
         if let Some(tier) = &mut self.tier {
             tier.start_jobs(&mut self.core.context, ops);
         }
         self.reconfigure(ops);
-        self.core.sessions.report_load(&mut self.core.context);
+        loans::ask_for_log(self, peers);
         self.core.send_off_clients(|conn| ops.detach(conn));
         if self.flush() {
             self.core.context.clock.moment = now;
             self.hand_out(ops);
         }
-        if std::mem::take(&mut self.may_visit) {
-            self.visit_receivers(peers);
-        }
+
         self.wake();
         self.begun = false;
         self.busy = false;
-        let next = self.next(now);
+        let is_reassigning = reassignment::attempt(self, peers);
+        let next = match self.next(now) {
+            next @ (Next::Again | Next::Stop) => next,
+            _ if is_reassigning => Next::Listen(Instant::now() + LOOK_FOR_REST),
+            next => next,
+        };
         if next == Next::Stop {
             self.keep_callers_until_exit(ops);
         }
         next
-    }
-
-    fn visit(&mut self) -> Visit {
-        debug_assert!(!self.begun, "a core is lent between ticks");
-        let (core, mut words) = (&self.core, 0);
-        let is_brief = |request: &Request| is_brief(&core.context, request, &mut words);
-        let Some(visible) = self.port.collect_if(is_brief) else {
-            return Visit::Refused;
-        };
-        self.take_blocks(visible);
-        match self.end_visit() {
-            true => Visit::WorkLeft,
-            false => Visit::Complete,
-        }
     }
 
     fn is_settled(&self) -> bool {
@@ -534,7 +512,10 @@ impl CoreTask for Driver {
     }
 
     fn demand(&self) -> Demand {
-        self.core.sessions.demand(&self.core.context)
+        self.core
+            .balance
+            .meter
+            .demand(&self.core.context, &self.core.balance.layout)
     }
 
     fn has_mail(&self) -> bool {

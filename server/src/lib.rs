@@ -1,6 +1,7 @@
 //! The binary `darter`: cores, sockets, sessions, configuration. See README.md.
 
 pub mod aof;
+pub mod balance;
 pub mod cluster;
 pub mod commands;
 pub mod core;

@@ -22,7 +22,7 @@ pub struct Listener {
     pub parameter: &'static str,
     /// The current address; None if the listener is off.
     pub address: fn(&Settings) -> Option<Address>,
-    /// Called on the connection's core. None for TLS, whose connections first go to a handshake thread.
+    /// Called on core 0, which accepts all connections. None for TLS, whose connections first go to a handshake thread.
     pub accept: Option<Accept>,
 }
 
@@ -70,26 +70,25 @@ pub const LISTENERS: &[Listener] = &[
     },
 ];
 
-/// Opens the sockets of all listeners. Returns a list for each core.
+/// Opens the sockets of all listeners.
 ///
 /// # Errors
 /// A port is in use, this machine does not have an address, or the unix socket's path can't be created.
-pub fn open(settings: &Settings, cores: u16) -> Result<Vec<Vec<Opened>>, CannotListen> {
+pub fn open(settings: &Settings) -> Result<Vec<Opened>, CannotListen> {
     if settings.tls.port != 0 && settings.tls.port == settings.network.port {
         return Err(CannotListen(format!(
             "port and tls-port are both {}: set port to 0 to accept only TLS, or to another number.",
             settings.tls.port
         )));
     }
-    let lists = open_some(settings, cores, |_| Some(Port::Awaited))?;
-    let mut opened = lists.iter().flatten();
-    if opened.all(|opened| opened.sockets.is_empty()) {
+    let all = open_some(settings, |_| Some(Port::Awaited))?;
+    if all.iter().all(|opened| opened.sockets.is_empty()) {
         return Err(CannotListen(
             "Configured to not listen anywhere, exiting: set port, tls-port or unixsocket."
                 .to_owned(),
         ));
     }
-    Ok(lists)
+    Ok(all)
 }
 
 /// True if a change of the parameter `name` moves a listener.
@@ -98,7 +97,7 @@ pub fn moves_listener(name: &str) -> bool {
 }
 
 /// Opens new sockets for the listeners whose address has changed from `old` to `new`, while the old sockets are still open.
-/// `is_bound_anew` is true if `bind` has changed, which concerns all ports. Returns a list for each core.
+/// `is_bound_anew` is true if `bind` has changed, which concerns all ports.
 ///
 /// # Errors
 /// As [`open`]; then none of the new sockets stays open.
@@ -106,9 +105,8 @@ pub fn reopen(
     old: &Settings,
     new: &Settings,
     is_bound_anew: bool,
-    cores: u16,
-) -> Result<Vec<Vec<Opened>>, CannotListen> {
-    open_some(new, cores, |listener| {
+) -> Result<Vec<Opened>, CannotListen> {
+    open_some(new, |listener| {
         let (old, new) = ((listener.address)(old), (listener.address)(new));
         match old == new {
             false => Some(Port::New),
@@ -121,9 +119,8 @@ pub fn reopen(
 /// Opens the sockets of those listeners for which `state` returns the expected state of their port.
 fn open_some(
     settings: &Settings,
-    cores: u16,
     state: impl Fn(&Listener) -> Option<Port>,
-) -> Result<Vec<Vec<Opened>>, CannotListen> {
+) -> Result<Vec<Opened>, CannotListen> {
     if settings.listens_on(settings.network.memcached_port) {
         return Err(CannotListen(
             "memcached-port must differ from port and tls-port.".to_owned(),
@@ -136,26 +133,24 @@ fn open_some(
             return Err(CannotListen(format!("{other} must differ from {one}.")));
         }
     }
-    let mut lists: Vec<Vec<Opened>> = (0..cores).map(|_| Vec::new()).collect();
+    let mut all = Vec::new();
     for (row, listener) in LISTENERS.iter().enumerate() {
         let Some(state) = state(listener) else {
             continue;
         };
         let address = (listener.address)(settings);
-        let by_core = sockets::open(address.as_ref(), settings, cores, state)?;
-        for (list, mut sockets) in lists.iter_mut().zip(by_core) {
-            if listener.accept.is_none() {
-                sockets
-                    .iter_mut()
-                    .for_each(|(_, kind)| *kind = ListenerKind::Offering);
-            }
-            list.push(Opened {
-                listener: row,
-                sockets,
-            });
+        let mut sockets = sockets::open(address.as_ref(), settings, state)?;
+        if listener.accept.is_none() {
+            sockets
+                .iter_mut()
+                .for_each(|(_, kind)| *kind = ListenerKind::Offering);
         }
+        all.push(Opened {
+            listener: row,
+            sockets,
+        });
     }
-    Ok(lists)
+    Ok(all)
 }
 
 /// Describes the active listeners for INFO: `name=tcp,bind=127.0.0.1,port=6379`.

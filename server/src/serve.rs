@@ -62,7 +62,7 @@ fn run(launched: &mut Launched) -> Result<(), String> {
     let certificates = Certificates::load(&settings.tls)?;
     open_files::prepare(&mut settings, cores)?;
     let tier_files = crate::tier::file::create_all(&settings, if is_sentinel { 0 } else { cores })?;
-    let lists = listeners::open(&settings, cores).map_err(|why| why.0)?;
+    let lists = vec![listeners::open(&settings).map_err(|why| why.0)?];
     sentinel::reap_orphans()?;
     let child = launched.child.take();
     let known = child.map_or(Ok(None), ChildSentinel::start)?;

@@ -36,6 +36,8 @@ pub(crate) const MAX_STEPS: usize = 1_000_000;
 /// A server and its machine, before their start.
 pub(crate) struct Setup {
     pub shards: u16,
+    /// True if each core keeps one partition and the clients that connect to it.
+    pub is_fixed: bool,
     pub settings: Settings,
     pub seed: u64,
     pub conditions: Conditions,
@@ -49,6 +51,7 @@ impl Setup {
     pub(crate) fn new(shards: u16, settings: Settings) -> Self {
         Setup {
             shards,
+            is_fixed: true,
             settings,
             seed: 0,
             conditions: Conditions::default(),
@@ -91,6 +94,7 @@ impl SimulatedServer {
         machine.spawn("main", move || {
             let mut process = Process::new(shards, HashSeed(17), "0".repeat(40), Source::Nowhere);
             process.disk = Arc::new(setup.disk);
+            process.balance.is_fixed = setup.is_fixed;
             let process = Arc::new(process);
             let (cores, stored) =
                 RunningCores::start(&process, &settings, parts).expect("the server starts");
@@ -113,6 +117,12 @@ impl SimulatedServer {
     }
 
     pub(crate) fn connect(&self, core: CoreId) -> ClientSocket {
+        // Only core 0 listens in a real server.
+        let core = if self.process.balance.is_fixed {
+            core
+        } else {
+            CoreId(0)
+        };
         let port = self.next_port.replace(self.next_port.get() + 1);
         let address = |port| (Ipv4Addr::LOCALHOST, port).into();
         self.machine.connect(core, address(port), address(6379))
@@ -144,7 +154,7 @@ impl SimulatedServer {
 
     /// Looks at a core of a settled server.
     pub(crate) fn inspect<T>(&self, core: CoreId, look: impl FnOnce(&ServerCore) -> T) -> T {
-        let lent = self.cores.borrow(core, Taking::Any);
+        let lent = self.cores.borrow(core, Taking::Lent);
         let mut lent = lent.expect("the core is between two ticks");
         lent.with(|driver| look(driver.core()))
     }

@@ -41,3 +41,6 @@ impl Random {
         (self.next_u64() >> 11) as f64 / (1_u64 << 53) as f64
     }
 }
+
+/// 2^64 divided by the golden ratio. Any few of its multiples in a row are spread evenly.
+pub const GOLDEN_STEP: u64 = 0x9e37_79b9_7f4a_7c15;

@@ -78,6 +78,12 @@ impl ShardLog {
         self.resume();
     }
 
+    /// Records for the same readers as `other` from now on.
+    pub(crate) fn copy_readers(&mut self, other: &ShardLog) {
+        (self.is_read, self.readers, self.is_tapped) =
+            (other.is_read, other.readers, other.is_tapped);
+    }
+
     /// The readers of the log.
     #[inline]
     pub fn readers(&self) -> Readers {

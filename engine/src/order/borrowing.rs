@@ -197,11 +197,7 @@ impl Core {
             return false;
         }
         let first = self.participant.take_positions(self.requests.restart());
-        for to in ShardId::first(self.placement.shards()) {
-            if self.requests[to].is_empty() {
-                continue;
-            }
-            let mut block = std::mem::replace(&mut self.requests[to], self.spare.take());
+        while let Some((to, mut block)) = self.requests.take_next(&mut self.spare) {
             if to == me {
                 self.participant.run(me, first, &mut block, now);
                 self.local_answers.push_back(block);

@@ -15,29 +15,7 @@ const MOST_ELEMENTS: usize = 1024;
 const MOST_BYTES: usize = 64 << 10;
 
 impl Core {
-    /// True if `block` only works on keys that it names, and can't start other work that has waited for it. Scripts, tasks of
-    /// the server and commands on the whole shard are never brief.
-    pub fn is_brief(&self, block: &Block) -> bool {
-        let is_brief = |op: &Op| match op.kind {
-            OpKind::Run(command) | OpKind::RunHeld(command) | OpKind::Gather { command, .. } => {
-                self.is_brief_command(command, block, op)
-            }
-            // The end of a lock starts whatever has waited for it, which may be a script.
-            OpKind::Unlock(_) => !self.participant.has_waiting_work(),
-            OpKind::Group(_)
-            | OpKind::CopyKey
-            | OpKind::LookUp(_)
-            | OpKind::Apply { .. }
-            | OpKind::Commit(_)
-            | OpKind::Watch(_)
-            | OpKind::Unwatch(_) => true,
-            _ => false,
-        };
-        // During a snapshot, a write first has to save the old value.
-        !self.shard_ref().is_walking() && block.ops.iter().all(is_brief)
-    }
-
-    /// True if a borrower may run `block`. Unlike a visitor it can start scripts and other work that has waited.
+    /// True if a borrower may run `block`.
     pub(super) fn is_short(&self, block: &Block, errand: Errand) -> bool {
         let is_short = |op: &Op| match op.kind {
             // These take or move a few elements at the end of a value, however long that is.

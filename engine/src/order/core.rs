@@ -11,6 +11,7 @@ use std::collections::VecDeque;
 
 use hashbrown::HashMap;
 
+use super::CoreSet;
 use super::block::{Answer, Block, Client, OpKind, ReplyTo, TransactionId};
 use super::borrowing::{Intake, ScriptTimes};
 use super::hops::{APPLIED, GROUP, LENT, LOOKED_UP, TURN, UNLOCKED};
@@ -32,6 +33,7 @@ use crate::command::spec::Command;
 use crate::command::table::{CommandId, table};
 use crate::effect::log_position::LogPosition;
 use crate::effect::readers::Reader;
+use crate::key::partition::Partition;
 use crate::key::placement::Placement;
 use crate::key::slot::Slot;
 use crate::keyspace::key::Key;
@@ -98,8 +100,26 @@ pub struct Queued {
 pub struct Watching {
     /// The connection.
     pub watcher: WatcherId,
+    /// The partitions of the watched keys, in ascending order.
+    partitions: Vec<Partition>,
+}
+
+impl Watching {
+    /// A connection that watches no key yet.
+    pub fn new(watcher: WatcherId) -> Self {
+        Watching {
+            watcher,
+            partitions: Vec::new(),
+        }
+    }
+
     /// The shards with watched keys.
-    pub shards: Vec<ShardId>,
+    pub(super) fn shards(&self, placement: &Placement) -> CoreSet {
+        self.partitions
+            .iter()
+            .map(|it| placement.holder(*it))
+            .collect()
+    }
 }
 
 /// The client and circumstances of a command.
@@ -122,6 +142,8 @@ pub struct Request {
 pub struct Core {
     me: ShardId,
     pub(super) placement: Placement,
+    /// The cores that hold partitions or may have clients. The others are parked, and get no requests.
+    pub(super) active: CoreSet,
     pub(super) participant: Participant,
     /// Operations collected for each core, this one included.
     pub(super) requests: Requests,
@@ -147,16 +169,16 @@ pub struct Core {
 }
 
 impl Core {
-    /// Creates the core of shard `me`.
+    /// Creates the core `me`, one of as many as there are partitions. It is parked unless it holds one.
     pub fn new(me: ShardId, placement: Placement, mut shard: Shard) -> Self {
-        assert!(me.0 < placement.shards(), "the core's shard has slots");
         shard.set_owned_slots(OwnedSlots::new(me, placement.clone()));
-        let shards = placement.shards();
+        let cores = placement.partitioning().count();
         Core {
             me,
+            active: ShardId::first(placement.shards()).collect(),
             placement,
             participant: Participant::new(shard),
-            requests: Requests::new(shards),
+            requests: Requests::new(cores),
             returns: Vec::new(),
             local_answers: VecDeque::new(),
             spare: Spares::new(SPARE_BLOCKS),
@@ -182,6 +204,12 @@ impl Core {
     /// The map from slots to shards.
     pub fn placement(&self) -> &Placement {
         &self.placement
+    }
+
+    /// The cores that are not parked.
+    #[inline]
+    pub fn active(&self) -> &CoreSet {
+        &self.active
     }
 
     /// The shard's data.
@@ -287,7 +315,7 @@ impl Core {
     /// Runs a block of requests when its turn in the global order has come. `tag` is that of its message.
     pub fn run_block(&mut self, tag: Tag, mut block: Block, now: UnixMillis) {
         let from = tag.sender;
-        debug_assert!(from.0 < self.placement.shards(), "a core has sent it");
+        debug_assert!(self.active.contains(from), "an active core has sent it");
         let first = LogPosition::of_message(tag.stamp, from, 0);
         self.participant.run(from, first, &mut block, now);
         self.give_back(from, block);
@@ -392,11 +420,8 @@ impl Core {
 
     /// Takes the requests for all cores, this one included.
     pub fn take_requests(&mut self, mut send: impl FnMut(ShardId, Block)) {
-        for (to, block) in self.requests.iter_mut() {
-            if !block.is_empty() {
-                let fresh = self.spare.take();
-                send(to, std::mem::replace(block, fresh));
-            }
+        while let Some((to, block)) = self.requests.take_next(&mut self.spare) {
+            send(to, block);
         }
     }
 
@@ -459,12 +484,15 @@ impl Core {
     }
 
     /// Watches keys. The reply goes to the client's slot in the pipeline, as for a command.
-    pub fn submit_watch(
-        &mut self,
-        request: Request,
-        watcher: WatcherId,
-        keys: &Args<'_>,
-    ) -> Vec<ShardId> {
+    pub fn submit_watch(&mut self, request: Request, watching: &mut Watching, keys: &Args<'_>) {
+        for partition in keys
+            .iter()
+            .map(|key| self.placement.partitioning().of_key(key))
+        {
+            if let Err(place) = watching.partitions.binary_search(&partition) {
+                watching.partitions.insert(place, partition);
+            }
+        }
         let mut shards: Vec<ShardId> = keys.iter().map(|key| self.placement.of_key(key)).collect();
         shards.sort_unstable();
         shards.dedup();
@@ -480,23 +508,22 @@ impl Core {
                 .iter()
                 .filter(|key| self.placement.of_key(key) == *shard);
             self.requests[*shard].push(
-                OpKind::Watch(watcher),
+                OpKind::Watch(watching.watcher),
                 request.db,
                 request.caller,
                 reply_to,
                 own,
             );
         }
-        shards
     }
 
     /// Ends watches, in order with earlier requests.
     pub fn submit_unwatch(&mut self, watching: &Watching) {
         self.requests.begin();
-        for shard in &watching.shards {
+        for shard in watching.shards(&self.placement).iter() {
             let kind = OpKind::Unwatch(watching.watcher);
             let words = std::iter::empty();
-            self.requests[*shard].push(kind, DbIndex(0), Caller::default(), ReplyTo::Nobody, words);
+            self.requests[shard].push(kind, DbIndex(0), Caller::default(), ReplyTo::Nobody, words);
         }
     }
 

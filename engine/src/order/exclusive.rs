@@ -63,7 +63,7 @@ impl Core {
         let mut transaction = self.new_transaction(request, Vec::new());
         transaction.is_exclusive = true;
         let id = transaction.id;
-        let shards: Vec<ShardId> = ShardId::first(self.placement.shards()).collect();
+        let shards: Vec<ShardId> = self.active.iter().collect();
         self.lock(&mut transaction, &shards, watching);
         self.keep_or_finish(transaction);
         Exclusive(id)

@@ -51,7 +51,7 @@ impl Core {
         watching: Option<&Watching>,
     ) -> Vec<ShardId> {
         let mut shards: Vec<ShardId> = watching
-            .map(|watching| watching.shards.clone())
+            .map(|watching| watching.shards(&self.placement).iter().collect())
             .unwrap_or_default();
         for unit in transaction
             .units
@@ -170,7 +170,8 @@ impl Core {
                     }
                     block.add_words(&args.few(first + key * width, width));
                 }
-                for (shard, block) in self.requests.iter_mut() {
+                for shard in owners.iter().filter(|shard| wanted(*shard)) {
+                    let block = &mut self.requests[shard];
                     if block.has_loose_words() {
                         block.push_words(kind, db, caller, reply_to(u32::from(shard.0)));
                         sent += 1;
@@ -210,7 +211,7 @@ impl Core {
         transaction.locked = shards.to_vec();
         for shard in shards {
             let watcher = watching
-                .filter(|watching| watching.shards.contains(shard))
+                .filter(|watching| watching.shards(&self.placement).contains(*shard))
                 .map(|watching| watching.watcher);
             let is_reached = |reach: &Reach| reach.is_on(*shard, &self.placement);
             let group = Group {

@@ -2,100 +2,74 @@
 
 use std::collections::VecDeque;
 
-use super::{ShardId, Stamp, Tag};
+use super::{Stamp, Tag};
 
 /// Merges the messages of all senders into one order.
 ///
-/// Invariants:
-/// - The messages of a sender arrive in the order of their tags, so its oldest one is at the front.
-/// - No message waits or arrives with a timestamp below the last time passed to [`Inbox::take_below`]. Messages
-///   therefore leave in the order of their tags over the whole life of the inbox.
+/// Invariant: no message waits or arrives with a timestamp below the last time passed to
+/// [`Inbox::take_below`]. Messages therefore leave in the order of their tags over the whole life
+/// of the inbox.
 #[derive(Debug)]
 pub struct Inbox<T> {
-    waiting: Vec<VecDeque<(Stamp, u32, T)>>,
+    waiting: VecDeque<(Tag, T)>,
     /// All messages with lower timestamps have left.
     taken: Stamp,
 }
 
-impl<T> Inbox<T> {
-    /// Creates an inbox for the messages of `senders` shards.
-    pub fn new(senders: u16) -> Self {
-        Self {
-            waiting: ShardId::first(senders).map(|_| VecDeque::new()).collect(),
+impl<T> Default for Inbox<T> {
+    fn default() -> Self {
+        Inbox {
+            waiting: VecDeque::new(),
             taken: Stamp::default(),
         }
     }
+}
 
+impl<T> Inbox<T> {
     /// Adds a message that has become visible.
-    ///
-    /// # Panics
-    /// If the sender is none of those the inbox was made for; in debug builds also if the order is broken.
     pub fn push(&mut self, tag: Tag, payload: T) {
-        let Tag {
-            stamp,
-            sender,
-            place,
-        } = tag;
-        let waiting = &mut self.waiting[sender.index()];
         debug_assert!(
-            stamp >= self.taken,
+            tag.stamp >= self.taken,
             "{tag:?} became visible after {:?} was taken",
             self.taken
         );
-        debug_assert!(
-            waiting
-                .back()
-                .is_none_or(|(last, at, _)| (*last, *at) < (stamp, place)),
-            "{tag:?} arrived after a later message of its sender"
-        );
-        waiting.push_back((stamp, place, payload));
+        self.waiting.push_back((tag, payload));
     }
 
     /// Passes every message with a timestamp below `time` to `deliver`, in the order of the tags.
+    #[inline]
     pub fn take_below(&mut self, time: Stamp, deliver: &mut impl FnMut(Tag, T)) {
-        while let Some((stamp, sender)) = self.first().filter(|(stamp, _)| *stamp < time) {
-            // All messages of a sender with the same timestamp come before those of the next sender, so no new
-            // comparison is needed.
-            let waiting = &mut self.waiting[sender.index()];
-            while waiting.front().is_some_and(|(at, ..)| *at == stamp)
-                && let Some((_, place, payload)) = waiting.pop_front()
-            {
-                deliver(
-                    Tag {
-                        stamp,
-                        sender,
-                        place,
-                    },
-                    payload,
-                );
-            }
+        if self.waiting.len() > 1 {
+            self.waiting
+                .make_contiguous()
+                .sort_unstable_by_key(|(tag, _)| *tag);
+        }
+        while self
+            .waiting
+            .front()
+            .is_some_and(|(tag, _)| tag.stamp < time)
+            && let Some((tag, payload)) = self.waiting.pop_front()
+        {
+            deliver(tag, payload);
         }
         self.taken = self.taken.max(time);
     }
 
     /// The messages that wait, in no particular order.
     pub fn iter(&self) -> impl Iterator<Item = &T> {
-        let all = self.waiting.iter().flatten();
-        all.map(|(.., payload)| payload)
+        self.waiting.iter().map(|(_, payload)| payload)
     }
 
     /// True if no message waits.
     pub fn is_empty(&self) -> bool {
-        self.waiting.iter().all(VecDeque::is_empty)
-    }
-
-    /// The lowest timestamp that waits, and the lowest id of its senders.
-    fn first(&self) -> Option<(Stamp, ShardId)> {
-        let fronts = self.waiting.iter().zip(0u16..);
-        fronts
-            .filter_map(|(waiting, sender)| Some((waiting.front()?.0, ShardId(sender))))
-            .min()
+        self.waiting.is_empty()
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::order::ShardId;
     use proptest::collection::vec;
     use proptest::prelude::*;
 
@@ -115,7 +89,7 @@ mod tests {
 
     #[test]
     fn messages_at_the_logical_time_wait() {
-        let mut inbox = Inbox::new(2);
+        let mut inbox = Inbox::default();
         inbox.push(tag(5, 1, 0), 0);
         inbox.push(tag(6, 0, 0), 0);
         assert_eq!(taken(&mut inbox, 5), []);
@@ -127,7 +101,7 @@ mod tests {
 
     #[test]
     fn messages_with_one_timestamp_are_ordered_by_sender_then_position() {
-        let mut inbox = Inbox::new(3);
+        let mut inbox = Inbox::default();
         for tag in [tag(5, 2, 0), tag(5, 0, 3), tag(5, 0, 8), tag(5, 1, 0)] {
             inbox.push(tag, 0);
         }
@@ -141,18 +115,9 @@ mod tests {
     #[should_panic(expected = "became visible after")]
     #[cfg(debug_assertions)]
     fn a_message_below_the_logical_time_panics() {
-        let mut inbox = Inbox::new(1);
+        let mut inbox = Inbox::default();
         inbox.take_below(Stamp(6), &mut |_, ()| {});
         inbox.push(tag(5, 0, 0), ());
-    }
-
-    #[test]
-    #[should_panic(expected = "after a later message")]
-    #[cfg(debug_assertions)]
-    fn messages_of_one_sender_out_of_order_panic() {
-        let mut inbox = Inbox::new(1);
-        inbox.push(tag(5, 0, 1), ());
-        inbox.push(tag(5, 0, 1), ());
     }
 
     proptest! {
@@ -162,7 +127,7 @@ mod tests {
         fn everything_leaves_once_and_in_order(
             messages in vec((0u16..4, 0u64..4, any::<bool>()), 0..200),
         ) {
-            let mut inbox = Inbox::new(4);
+            let mut inbox = Inbox::default();
             let mut ends = [(1u64, 0u32); 4];
             let (mut sent, mut left) = (Vec::new(), Vec::new());
             for (sender, step, take) in messages {

@@ -68,7 +68,7 @@ pub struct Participant {
     pub(super) locks: LockTable,
     parked: HashMap<Holder, Parked, foldhash::fast::RandomState>,
     /// The keys that each connection watches here, including those of a WATCH that has to wait.
-    watched: HashMap<WatcherId, BTreeSet<LockKey>, foldhash::fast::RandomState>,
+    pub(super) watched: HashMap<WatcherId, BTreeSet<LockKey>, foldhash::fast::RandomState>,
     pub(super) next_passing: u64,
     /// Blocks to be sent to other cores: operations that had to wait and have run since, and messages to the home cores
     /// of blocked clients.
@@ -134,11 +134,6 @@ impl Participant {
     /// True if no reply is held back.
     pub fn is_settled(&self) -> bool {
         self.held.is_empty()
-    }
-
-    /// True if operations wait for locks, or a script for its continuation.
-    pub(super) fn has_waiting_work(&self) -> bool {
-        !self.parked.is_empty() || self.paused.is_some()
     }
 
     /// True if there is no lock request. Then a local command may run without a check of its keys.

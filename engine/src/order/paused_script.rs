@@ -190,7 +190,7 @@ impl Core {
             return Submitted::NeedsAllLocks;
         };
         let mut shards = keys.iter().map(|at| self.placement.of_key(args.at(*at)));
-        let shard = shards.next().unwrap_or(self.me());
+        let shard = shards.next().unwrap_or(self.placement.nearest(self.me()));
         if shards.any(|other| other != shard) {
             return Submitted::NeedsKeyLocks;
         }

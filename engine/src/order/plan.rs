@@ -9,6 +9,7 @@ use crate::command::execute::{first_key_word, key_positions};
 use crate::command::keys::Begin;
 use crate::command::spec::Reach;
 use crate::command::spec::{Command, Run};
+use crate::key::partition::Partition;
 use crate::key::placement::Placement;
 use crate::key::slot::Slot;
 use crate::shard::Shard;
@@ -82,7 +83,9 @@ pub fn plan(
             (waits.timeout)(args)?;
             Ok(steps(command, args, placement, here))
         }
-        Run::Walk(walk) => Ok(Plan::One(cursor_owner(args.get(walk.cursor), placement))),
+        Run::Walk(walk) => Ok(Plan::One(
+            placement.holder(cursor_partition(args.get(walk.cursor), placement)),
+        )),
         Run::Script => Ok(steps(command, args, placement, here)),
         Run::Session(_) => Err(CommandError::new("ERR this command needs a connection")),
         Run::Container => Err(CommandError::arity(command.name())),
@@ -102,7 +105,12 @@ pub(super) fn plan_on(
         Run::Follow(_) if shard.tier.is_some() && command.run.reach(args) != Reach::Nowhere => {
             Ok(Plan::Steps(placed_keys(command, args, slots.placement())))
         }
-        _ => plan(command, args, slots.placement(), slots.me()),
+        _ => plan(
+            command,
+            args,
+            slots.placement(),
+            slots.placement().nearest(slots.me()),
+        ),
     }
 }
 
@@ -149,7 +157,12 @@ fn split(
     }
 }
 
-fn steps(command: &Command, args: &Args<'_>, placement: &Placement, here: ShardId) -> Plan {
+pub(super) fn steps(
+    command: &Command,
+    args: &Args<'_>,
+    placement: &Placement,
+    here: ShardId,
+) -> Plan {
     let keys = placed_keys(command, args, placement);
     match keys.first() {
         None => Plan::One(here),
@@ -169,12 +182,12 @@ pub(super) fn placed_keys(
         .collect()
 }
 
-/// The shard that a SCAN cursor points to; the upper 16 bits are the slot. The handler rejects invalid cursors, so any
-/// shard will do for them.
-fn cursor_owner(word: Option<&[u8]>, placement: &Placement) -> ShardId {
+/// The partition that a SCAN cursor points to; the upper 16 bits are the slot. The handler rejects invalid cursors, so any
+/// partition will do for them.
+pub(super) fn cursor_partition(word: Option<&[u8]>, placement: &Placement) -> Partition {
     let cursor = word
         .and_then(|word| std::str::from_utf8(word).ok()?.parse::<u64>().ok())
         .unwrap_or(0);
     let slot = u16::try_from(cursor >> 48).ok().and_then(Slot::new);
-    slot.map_or(ShardId(0), |slot| placement.of_slot(slot))
+    slot.map_or(Partition(0), |slot| placement.partitioning().of_slot(slot))
 }

@@ -4,10 +4,15 @@ use std::ops::{Index, IndexMut};
 
 use super::block::Block;
 use super::stamp::ShardId;
+use crate::spares::Spares;
 
 /// One block for each core. New operations carry the current submission number.
 pub(super) struct Requests {
     blocks: Vec<Block>,
+    /// The cores whose blocks were changed since they last left.
+    receivers: Vec<ShardId>,
+    /// By core: true if it is among those.
+    is_listed: Vec<bool>,
     submission: u32,
 }
 
@@ -17,6 +22,8 @@ impl Requests {
         let blocks = std::iter::repeat_with(Block::default);
         Requests {
             blocks: blocks.take(usize::from(shards)).collect(),
+            receivers: Vec::new(),
+            is_listed: vec![false; shards.into()],
             submission: 0,
         }
     }
@@ -41,18 +48,26 @@ impl Requests {
 
     /// The blocks that have operations, with their receivers.
     pub(super) fn iter(&self) -> impl Iterator<Item = (ShardId, &Block)> {
-        let all = (0..).map(ShardId).zip(&self.blocks);
+        let all = self.receivers.iter().map(|to| (*to, &self[*to]));
         all.filter(|(_, block)| !block.is_empty())
     }
 
     /// True if all blocks are empty.
     pub(super) fn are_empty(&self) -> bool {
-        self.blocks.iter().all(Block::is_empty)
+        self.iter().next().is_none()
     }
 
-    /// Every block with its receiver.
-    pub(super) fn iter_mut(&mut self) -> impl Iterator<Item = (ShardId, &mut Block)> {
-        (0..).map(ShardId).zip(&mut self.blocks)
+    /// Takes a block with operations, and leaves one of the `spare` blocks in its place.
+    #[inline]
+    pub(super) fn take_next(&mut self, spare: &mut Spares<Block>) -> Option<(ShardId, Block)> {
+        loop {
+            let to = self.receivers.pop()?;
+            self.is_listed[to.index()] = false;
+            let block = &mut self.blocks[to.index()];
+            if !block.is_empty() {
+                return Some((to, std::mem::replace(block, spare.take())));
+            }
+        }
     }
 }
 
@@ -67,6 +82,9 @@ impl Index<ShardId> for Requests {
 impl IndexMut<ShardId> for Requests {
     #[inline]
     fn index_mut(&mut self, shard: ShardId) -> &mut Block {
+        if !std::mem::replace(&mut self.is_listed[shard.index()], true) {
+            self.receivers.push(shard);
+        }
         let block = &mut self.blocks[shard.index()];
         block.submission = self.submission;
         block

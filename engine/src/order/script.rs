@@ -213,7 +213,7 @@ impl<'a> ScriptShard<'a> {
                 self.run(row, db, caller, args, out);
                 Called::Done
             }
-            Plan::Everywhere if shards == 1 && self.may_touch(row, args) => {
+            Plan::Everywhere if (me, shards) == (ShardId(0), 1) && self.may_touch(row, args) => {
                 if !self.keep_former(row, db, args) {
                     return Called::Elsewhere;
                 }

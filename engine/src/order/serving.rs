@@ -132,6 +132,7 @@ impl Participant {
             reserved: Vec::new(),
             turn: Turn::Ahead,
             is_barred: false,
+            since: (self.message_position(), self.shard.waiting.next_arrival()),
         });
     }
 

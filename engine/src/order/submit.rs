@@ -75,7 +75,7 @@ impl Core {
             return self.submit_planned(request, command, args, out);
         };
         let slot = (self.placement.shards() > 1).then(|| Slot::of(key));
-        let shard = slot.map_or(self.me(), |slot| self.placement.of_slot(slot));
+        let shard = slot.map_or(ShardId(0), |slot| self.placement.of_slot(slot));
         self.submit_to(shard, slot, request, command, args, out)
     }
 
@@ -100,7 +100,7 @@ impl Core {
             return self.submit_blocking(request, command, args, plan, out);
         }
         match plan {
-            Plan::One(first) if self.has_walk_behind(row, first) => {
+            Plan::One(_) if let Some(first) = self.walk_across_shards(row, args) => {
                 self.begin_walk(request, command, args, first)
             }
             plan if self.is_linked(row, args) => self.begin_single(request, command, args, plan),

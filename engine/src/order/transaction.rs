@@ -25,6 +25,7 @@ use crate::command::execute::may_repeat_keys;
 use crate::command::payload::Payload;
 use crate::command::spec::{Command, Join, Reach, Run};
 use crate::command::table::{CommandId, table};
+use crate::key::partition::Partition;
 use crate::key::placement::Placement;
 use crate::resp::elements::{array_elements, integer, is_error};
 use crate::resp::reply::ReplyWriter;
@@ -309,7 +310,7 @@ pub(super) enum Stage {
     /// Everything was sent in one hop.
     OneHop,
     /// A step of a SCAN was sent to this shard, or to all shards after it.
-    Walking { first: ShardId },
+    Walking { first: Partition },
     /// The locks are requested.
     Locking,
     /// Units before `next` are sent or done. With `gathering`, the keys of unit `next - 1` are being read.

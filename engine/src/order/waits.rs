@@ -41,7 +41,7 @@
 use super::block::{Client, OpKind, ReplyTo};
 use super::cold::needs_of;
 use super::core::{Core, Request, Submitted};
-use super::plan::{Plan, placed_keys};
+use super::plan::{Plan, placed_keys, steps};
 use super::serving::{Asker, waited_keys, waits_of};
 use super::slow::Measured;
 use super::stamp::ShardId;
@@ -53,7 +53,7 @@ use crate::resp::elements::integer;
 use crate::resp::reply::ReplyWriter;
 use crate::shard::DbIndex;
 use crate::shard::context::Caller;
-use crate::shard::waiting::WaiterId;
+use crate::shard::waiting::{Waiter, WaiterId};
 use crate::time::UnixMillis;
 
 /// Reason for ending a blocked command that was not served.
@@ -104,11 +104,11 @@ pub(super) struct Wait {
     /// End of its last run, on the meter's clock.
     ended: u64,
     /// The shards on which it is blocked.
-    shards: Vec<ShardId>,
+    pub(super) shards: Vec<ShardId>,
     /// True if all its keys are on one shard, which serves it without asking.
-    is_local: bool,
+    pub(super) is_local: bool,
     /// True if it is registered on every core, see [`super::links`].
-    is_linked: bool,
+    pub(super) is_linked: bool,
     state: State,
     /// Shards with a ready key, while another shard serves it.
     ready: Vec<ShardId>,
@@ -144,7 +144,7 @@ impl Wait {
     }
 
     /// Its description for shards.
-    fn asker(&self, id: WaiterId) -> Asker {
+    pub(super) fn asker(&self, id: WaiterId) -> Asker {
         Asker {
             id,
             command: self.command,
@@ -172,25 +172,10 @@ impl Core {
         plan: Plan,
         out: &mut Vec<u8>,
     ) -> Submitted {
-        let Some(waits) = waits_of(command) else {
-            unreachable!("only blocking commands are submitted here")
-        };
         let row = table().row(command);
-        let plan = match waits.kind {
-            // The command may unblock another one that needs a key of another shard.
-            BlockingKind::Move if self.is_linked(row, args) => {
-                Plan::Steps(placed_keys(row, args, self.placement()))
-            }
-            _ => plan,
-        };
+        let (plan, shards) = self.place_wait(command, args, plan);
         let id = WaiterId(self.next_waiter);
         self.next_waiter += 1;
-        let mut shards: Vec<ShardId> = waited_keys(row, waits, args)
-            .iter()
-            .map(|key| self.placement().of_key(args.at(*key)))
-            .collect();
-        shards.sort_unstable();
-        shards.dedup();
         let is_local = !matches!(plan, Plan::Steps(_));
         let wait = Wait::asked(command, &request, shards, is_local);
         match plan {
@@ -214,6 +199,46 @@ impl Core {
         Submitted::Waiting(id)
     }
 
+    /// Returns the plan by which a blocking command runs, and the shards on which it would block.
+    fn place_wait(&self, command: CommandId, args: &Args<'_>, plan: Plan) -> (Plan, Vec<ShardId>) {
+        let waits = waits_of(command).expect("only blocking commands wait");
+        let row = table().row(command);
+        let plan = match waits.kind {
+            // The command may unblock another one that needs a key of another shard.
+            BlockingKind::Move if self.is_linked(row, args) => {
+                Plan::Steps(placed_keys(row, args, self.placement()))
+            }
+            _ => plan,
+        };
+        let mut shards: Vec<ShardId> = waited_keys(row, waits, args)
+            .iter()
+            .map(|key| self.placement().of_key(args.at(*key)))
+            .collect();
+        shards.sort_unstable();
+        shards.dedup();
+        (plan, shards)
+    }
+
+    /// Adapts the state of a blocked command to a new placement, as if it had blocked under that.
+    pub(super) fn place_again(&mut self, waiter: &Waiter) -> &Wait {
+        let args = waiter.args.as_args();
+        let plan = steps(
+            table().row(waiter.command),
+            &args,
+            &self.placement,
+            self.me(),
+        );
+        let (plan, shards) = self.place_wait(waiter.command, &args, plan);
+        let wait = self
+            .waits
+            .get_mut(&waiter.id)
+            .expect("its home core knows a waiter");
+        (wait.shards, wait.args) = (shards, waiter.args.clone());
+        wait.is_local = !matches!(plan, Plan::Steps(_));
+        wait.is_linked = !wait.is_local && waiter.kind == BlockingKind::Move;
+        wait
+    }
+
     /// Tries a command with all its keys on this core's shard.
     fn try_at_home(
         &mut self,
@@ -224,7 +249,8 @@ impl Core {
         out: &mut Vec<u8>,
     ) -> Submitted {
         let (start, changes) = (out.len(), self.shard_ref().changes);
-        self.begin_own();
+        // The position is needed even without a log, as it orders waiters when partitions move.
+        self.participant.begin_own();
         let answered = self.participant.try_here(wait.asker(id), args, now, out);
         self.participant.record(changes, wait.db, args);
         self.serve_after(now);
@@ -510,7 +536,7 @@ impl Core {
 
     /// Registers a command on every core, as it is blocked on a key of one shard and will need a key of another.
     fn announce(&mut self, id: WaiterId) {
-        let shards: Vec<ShardId> = ShardId::first(self.placement().shards()).collect();
+        let shards: Vec<ShardId> = self.active.iter().collect();
         let Some(wait) = self.waits.get_mut(&id) else {
             return;
         };
@@ -531,7 +557,7 @@ impl Core {
     /// Removes that registration.
     fn unlink(&mut self, id: WaiterId, wait: &Wait) {
         if wait.is_linked {
-            let shards: Vec<ShardId> = ShardId::first(self.placement().shards()).collect();
+            let shards: Vec<ShardId> = self.active.iter().collect();
             self.send_to_shards(&shards, OpKind::Unlink(id), ReplyTo::Nobody);
         }
     }

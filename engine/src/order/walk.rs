@@ -12,33 +12,38 @@
 
 use super::block::{OpKind, ReplyTo};
 use super::core::{Core, Request, Submitted};
-use super::plan::Plan;
-use super::stamp::ShardId;
+use super::plan::{Plan, cursor_partition};
 use super::transaction::{Stage, Transaction, Unit};
 use crate::command::args::{Args, OwnedArgs};
 use crate::command::spec::{Command, Walk};
 use crate::command::table::CommandId;
+use crate::key::partition::Partition;
 use crate::key::placement::Placement;
 use crate::key::slot::Slot;
 use crate::resp::elements::{array_elements, bulk};
 use crate::resp::reply::{Protocol, ReplyWriter};
 
 impl Core {
-    /// True if `row` is a SCAN that may continue on shards after `first`.
+    /// The partition at which a SCAN begins, if it may continue on other shards.
     #[inline]
-    pub(super) fn has_walk_behind(&self, row: &Command, first: ShardId) -> bool {
-        first.0 + 1 < self.placement.shards() && row.run.walk().is_some()
+    pub(super) fn walk_across_shards(&self, row: &Command, args: &Args<'_>) -> Option<Partition> {
+        let walk = row.run.walk().filter(|_| self.placement.shards() > 1)?;
+        let first = cursor_partition(args.get(walk.cursor), &self.placement);
+        self.placement.borders_after(first).next().map(|_| first)
     }
 
-    /// Sends a step to the shard `first`, which is not the last one.
+    /// Sends a step to the shard of the partition `first`.
     pub(super) fn begin_walk(
         &mut self,
         request: Request,
         command: CommandId,
         args: &Args<'_>,
-        first: ShardId,
+        first: Partition,
     ) -> Submitted {
-        let (plan, shards) = (Plan::One(first), self.placement.shards());
+        let (plan, shards) = (
+            Plan::One(self.placement.holder(first)),
+            self.placement.shards(),
+        );
         let unit = Unit::new(command, request.db, OwnedArgs::copy(args), plan, shards);
         let mut transaction = self.new_transaction(request, vec![unit]);
         transaction.is_exec = false;
@@ -49,7 +54,7 @@ impl Core {
     }
 
     /// Joins the answers of the later shards to that of `first`, or requests them if keys are missing.
-    pub(super) fn walk_on(&mut self, transaction: &mut Transaction, first: ShardId) {
+    pub(super) fn walk_on(&mut self, transaction: &mut Transaction, first: Partition) {
         let unit = &mut transaction.units[0];
         let Some(walk) = unit.row().and_then(|row| row.run.walk()) else {
             return;
@@ -66,26 +71,32 @@ impl Core {
     }
 
     /// Requests a step from the start of its range from every shard after `first`.
-    fn send_steps(&mut self, transaction: &mut Transaction, first: ShardId, walk: &Walk) {
+    fn send_steps(&mut self, transaction: &mut Transaction, first: Partition, walk: &Walk) {
         let (id, caller) = (transaction.id, transaction.caller);
         let unit = &mut transaction.units[0];
         let Some(command) = unit.command else { return };
         debug_assert_eq!(unit.parts.len(), 1, "the others are asked once");
         let args = unit.args.as_args();
         self.requests.begin();
-        for shard in (first.0 + 1..self.placement.shards()).map(ShardId) {
+        for border in self.placement.borders_after(first) {
             let mut number = itoa::Buffer::new();
             let cursor = number
-                .format(self.placement.run_start(shard) << 48)
+                .format(u64::from(self.placement.partitioning().first_slot(border)) << 48)
                 .as_bytes();
             let word = |(at, word)| if at == walk.cursor { cursor } else { word };
             let reply_to = ReplyTo::Transaction {
                 id,
                 unit: 0,
-                part: u32::from(shard.0 - first.0),
+                part: unit.parts.len() as u32,
             };
             let words = args.iter().enumerate().map(word);
-            self.requests[shard].push(OpKind::Run(command), unit.db, caller, reply_to, words);
+            self.requests[self.placement.holder(border)].push(
+                OpKind::Run(command),
+                unit.db,
+                caller,
+                reply_to,
+                words,
+            );
             unit.parts.push(Vec::new());
             transaction.remaining += 1;
         }
@@ -110,9 +121,9 @@ impl<'a> Step<'a> {
     }
 
     /// True if the step has reached the next shard and found fewer keys than requested.
-    fn goes_on(&self, shard: ShardId, wanted: u64, placement: &Placement) -> bool {
+    fn goes_on(&self, from: Partition, wanted: u64, placement: &Placement) -> bool {
         let slot = u16::try_from(self.cursor >> 48).ok().and_then(Slot::new);
-        let has_left = slot.is_some_and(|slot| placement.of_slot(slot) > shard);
+        let has_left = slot.is_some_and(|slot| placement.of_slot(slot) != placement.holder(from));
         has_left && (self.keys.len() as u64) < wanted
     }
 
@@ -126,19 +137,22 @@ impl<'a> Step<'a> {
 }
 
 /// Joins the steps of `first` and the shards after it, as many as are needed.
-fn join<'a>(parts: &'a [Vec<u8>], first: ShardId, wanted: u64, placement: &Placement) -> Step<'a> {
-    debug_assert_eq!(
-        parts.len(),
-        usize::from(placement.shards() - first.0),
-        "a part for each shard from the first on"
-    );
+fn join<'a>(
+    parts: &'a [Vec<u8>],
+    first: Partition,
+    wanted: u64,
+    placement: &Placement,
+) -> Step<'a> {
     let (cursor, keys) = (0, Vec::new());
     let mut joined = Step { cursor, keys };
-    for (part, shard) in parts.iter().zip(first.0..) {
+    for (part, from) in parts
+        .iter()
+        .zip([first].into_iter().chain(placement.borders_after(first)))
+    {
         let Some(step) = Step::read(part) else { break };
         joined.cursor = step.cursor;
         joined.keys.extend(step.keys);
-        if !joined.goes_on(ShardId(shard), wanted, placement) {
+        if !joined.goes_on(from, wanted, placement) {
             break;
         }
     }
@@ -162,7 +176,7 @@ mod tests {
     }
 
     fn joined(parts: &[Vec<u8>], wanted: u64) -> (u64, usize) {
-        let step = join(parts, ShardId(1), wanted, &Placement::even(4));
+        let step = join(parts, Partition(1), wanted, &Placement::even(4));
         (step.cursor, step.keys.len())
     }
 

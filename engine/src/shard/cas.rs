@@ -23,7 +23,7 @@ pub struct Token {
 
 type Generation = HashMap<Box<[u8]>, Token, foldhash::fast::RandomState>;
 
-/// The tokens of one shard, for keys of database 0.
+/// The tokens of one partition, for keys of database 0.
 #[derive(Default)]
 pub struct Tokens {
     young: Generation,

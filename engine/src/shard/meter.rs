@@ -52,6 +52,16 @@ pub struct CommandTime {
     pub spread: Option<Box<Spread>>,
 }
 
+impl CommandTime {
+    /// Adds the durations of another core.
+    pub fn add(&mut self, other: &CommandTime) {
+        self.total += other.total;
+        if let Some(spread) = &other.spread {
+            self.spread.get_or_insert_default().merge(spread);
+        }
+    }
+}
+
 impl Default for Meter {
     /// A meter that is switched off.
     fn default() -> Self {
@@ -138,6 +148,17 @@ impl Meter {
     /// Resets all counters.
     pub fn reset(&mut self) {
         self.times = Vec::new();
+    }
+
+    /// Adds all counters to those of `other`, and resets them.
+    pub(crate) fn move_times_to(&mut self, other: &mut Meter) {
+        other.times.resize_with(
+            other.times.len().max(self.times.len()),
+            CommandTime::default,
+        );
+        for (sum, time) in other.times.iter_mut().zip(std::mem::take(&mut self.times)) {
+            sum.add(&time);
+        }
     }
 
     /// Reads the clock, even if the meter is off.

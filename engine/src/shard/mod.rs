@@ -15,6 +15,7 @@ pub mod meter;
 pub mod own_expiries;
 pub mod owned_slots;
 pub mod parcel;
+mod reassignment;
 pub mod shard_task;
 pub mod snapshot;
 pub mod stage;
@@ -54,7 +55,7 @@ use watch::{Presence, WatchTable};
 /// Maximum number of warnings kept for the server's log. Further ones are dropped.
 const MOST_WARNINGS: usize = 64;
 
-/// A shard of the keyspace: the keys of its slots, in every database.
+/// A shard of the keyspace: the keys of the partitions that a core holds, in every database.
 pub struct Shard {
     databases: Summed<Database>,
     seed: HashSeed,
@@ -173,11 +174,6 @@ impl Shard {
     /// The slots of this shard; all slots until [`Shard::set_owned_slots`] is called.
     pub fn owned_slots(&self) -> &OwnedSlots {
         &self.owned_slots
-    }
-
-    /// Sets the slots of this shard. To be called whenever the map of slots changes.
-    pub fn set_owned_slots(&mut self, owned_slots: OwnedSlots) {
-        self.owned_slots = owned_slots;
     }
 
     /// True if expired keys are hidden but not deleted at `now`.

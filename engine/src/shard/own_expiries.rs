@@ -6,15 +6,18 @@
 use std::collections::BTreeSet;
 
 use super::Shard;
+use crate::key::partition::{ByPartition, Partition, Partitioning};
 use crate::keyspace::DbIndex;
 use crate::keyspace::key::Key;
 use crate::time::UnixMillis;
+
+type Due = (UnixMillis, DbIndex, Box<[u8]>);
 
 /// Keys that a replica expires by itself.
 #[derive(Debug, Default)]
 pub struct OwnExpiries {
     is_kept: bool,
-    due: BTreeSet<(UnixMillis, DbIndex, Box<[u8]>)>,
+    due: ByPartition<BTreeSet<Due>>,
 }
 
 impl OwnExpiries {
@@ -22,13 +25,30 @@ impl OwnExpiries {
     pub fn keep(&mut self, is_kept: bool) {
         self.is_kept = is_kept;
         if !is_kept {
-            self.due.clear();
+            self.due.take();
         }
     }
 
-    fn take_due(&mut self, now: UnixMillis) -> Option<(UnixMillis, DbIndex, Box<[u8]>)> {
-        let is_due = self.due.first().is_some_and(|(at, ..)| *at <= now);
-        if is_due { self.due.pop_first() } else { None }
+    pub(super) fn new(partitioning: Partitioning) -> Self {
+        OwnExpiries {
+            is_kept: false,
+            due: ByPartition::new(partitioning),
+        }
+    }
+
+    pub(super) fn is_kept(&self) -> bool {
+        self.is_kept
+    }
+
+    pub(super) fn move_to(&mut self, partition: Partition, other: &mut OwnExpiries) {
+        self.due.move_to(partition, &mut other.due);
+    }
+
+    fn take_due(&mut self, now: UnixMillis) -> Option<Due> {
+        let mut partitions = self.due.values_mut().iter_mut();
+        partitions
+            .find(|due| due.first().is_some_and(|(at, ..)| *at <= now))?
+            .pop_first()
     }
 }
 
@@ -39,7 +59,7 @@ impl Shard {
         if self.own_expiries.is_kept && self.tracking.is_of_client() {
             let expiry = self.database(db).get(key).and_then(|entry| entry.expiry());
             let due = expiry.map(|at| (at, db, key.bytes().into()));
-            self.own_expiries.due.extend(due);
+            self.own_expiries.due.at_slot(key.slot()).extend(due);
         }
     }
 
@@ -66,7 +86,9 @@ impl Shard {
             }
         }
         seen -= kept.len();
-        self.own_expiries.due.extend(kept);
+        for due in kept {
+            self.own_expiries.due.at_key(&due.2).insert(due);
+        }
         seen
     }
 }

@@ -3,7 +3,6 @@
 
 use crate::key::placement::Placement;
 use crate::key::placement::ShardId;
-use crate::key::slot::Slot;
 
 /// The map of slots, as seen from one shard.
 #[derive(Clone)]
@@ -15,7 +14,6 @@ pub struct OwnedSlots {
 impl OwnedSlots {
     /// The slots that `placement` assigns to shard `me`.
     pub fn new(me: ShardId, placement: Placement) -> Self {
-        assert!(me.0 < placement.shards(), "{me:?} is none of the shards");
         OwnedSlots { me, placement }
     }
 
@@ -42,10 +40,5 @@ impl OwnedSlots {
     /// True if `key` belongs to this shard, whether it exists or not.
     pub fn holds(&self, key: &[u8]) -> bool {
         self.placement.of_key(key) == self.me
-    }
-
-    /// The slot with which a scan continues after this shard's slots below `slot`; see [`Placement::scan_from`].
-    pub fn scan_from(&self, slot: u16) -> Option<Slot> {
-        self.placement.scan_from(self.me, slot)
     }
 }

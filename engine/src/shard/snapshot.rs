@@ -17,7 +17,9 @@ impl Shard {
             "the last snapshot has walked all databases that were set aside"
         );
         for (index, database) in self.databases.iter_mut().enumerate() {
-            if !database.is_empty() {
+            if database.is_empty() {
+                database.skip_walk();
+            } else {
                 database.begin_walk(sink(DbIndex(index as u32)));
                 self.is_walking = true;
             }

@@ -9,9 +9,12 @@ use crate::memory::Summed;
 use crate::time::UnixMillis;
 
 impl Shard {
-    fn empty_databases(&self) -> Summed<Database> {
-        let seed = self.seed;
-        self.databases.iter().map(|_| Database::new(seed)).collect()
+    pub(super) fn empty_databases(&self) -> Summed<Database> {
+        let partitioning = self.owned_slots.placement().partitioning();
+        self.databases
+            .iter()
+            .map(|_| Database::partitioned(self.seed, partitioning))
+            .collect()
     }
 
     /// Runs `work` on the data being loaded, which `work` sees as the shard's databases. It must only load keys.

@@ -6,6 +6,7 @@
 
 use std::collections::BTreeMap;
 
+use crate::key::partition::{ByPartition, Partition, Partitioning};
 use hashbrown::HashMap;
 
 /// A connection: its core, and its number there, which is never reused.
@@ -36,12 +37,23 @@ pub enum Invalidation {
 /// Changed keys with a subscribed prefix. The value is the connection that has changed the key, if it was only one.
 pub type Broadcast = BTreeMap<Box<[u8]>, Option<Origin>>;
 
+/// The tracked keys of a partition.
+#[derive(Default)]
+struct Readers {
+    /// The readers of each key, sorted and never empty.
+    by_key: HashMap<Box<[u8]>, Vec<Origin>, foldhash::fast::RandomState>,
+    /// Number of pairs of a key and a reader.
+    items: usize,
+}
+
 /// Tracked keys and prefixes of a shard, with unsent invalidations.
 #[derive(Default)]
 pub struct TrackTable {
-    /// The readers of each key, sorted and never empty.
-    readers: HashMap<Box<[u8]>, Vec<Origin>, foldhash::fast::RandomState>,
+    readers: ByPartition<Readers>,
+    /// Sum of [`Readers::items`].
     items: usize,
+    /// Number of keys in all partitions.
+    keys: usize,
     /// The number of listeners of each prefix.
     prefixes: BTreeMap<Box<[u8]>, usize>,
     /// The connection that runs the current command.
@@ -53,9 +65,28 @@ pub struct TrackTable {
 }
 
 impl TrackTable {
+    pub(super) fn new(partitioning: Partitioning) -> Self {
+        TrackTable {
+            readers: ByPartition::new(partitioning),
+            ..TrackTable::default()
+        }
+    }
+
+    pub(super) fn move_readers(&mut self, partition: Partition, other: &mut TrackTable) {
+        if let Some(Readers { by_key, items }) = self.readers.move_to(partition, &mut other.readers)
+        {
+            (self.keys, other.keys) = (self.keys - by_key.len(), other.keys + by_key.len());
+            (self.items, other.items) = (self.items - items, other.items + items);
+        }
+    }
+
+    pub(super) fn copy_prefixes(&mut self, other: &TrackTable) {
+        self.prefixes.clone_from(&other.prefixes);
+    }
+
     /// Number of keys that connections have read.
     pub fn keys(&self) -> usize {
-        self.readers.len()
+        self.keys
     }
 
     /// Number of pairs of a key and a connection that has read it.
@@ -82,12 +113,17 @@ impl TrackTable {
 
     /// Records that `reader` has read `key`.
     pub fn remember(&mut self, key: &[u8], reader: Origin) {
-        let readers = match self.readers.get_mut(key) {
+        let Readers { by_key, items } = self.readers.at_key(key);
+        let readers = match by_key.get_mut(key) {
             Some(readers) => readers,
-            None => self.readers.entry(key.into()).or_default(),
+            None => {
+                self.keys += 1;
+                by_key.entry(key.into()).or_default()
+            }
         };
         if let Err(place) = readers.binary_search(&reader) {
             readers.insert(place, reader);
+            *items += 1;
             self.items += 1;
         }
         debug_assert!(readers.is_sorted());
@@ -96,7 +132,7 @@ impl TrackTable {
     /// Records a change of a key.
     #[inline]
     pub(crate) fn touch(&mut self, key: &[u8]) {
-        if !self.readers.is_empty() || !self.prefixes.is_empty() {
+        if self.keys > 0 || !self.prefixes.is_empty() {
             self.invalidate(key);
         }
     }
@@ -104,7 +140,7 @@ impl TrackTable {
     #[cold]
     fn invalidate(&mut self, key: &[u8]) {
         let writer = self.writer;
-        if let Some((key, readers)) = self.readers.remove_entry(key) {
+        if let Some((key, readers)) = self.readers.at_key(key).by_key.remove_entry(key) {
             self.queue_invalidation(key, readers, writer);
         }
         if self.prefixes.keys().any(|prefix| key.starts_with(prefix)) {
@@ -120,7 +156,9 @@ impl TrackTable {
     fn queue_invalidation(&mut self, key: Box<[u8]>, readers: Vec<Origin>, writer: Option<Origin>) {
         debug_assert!(!readers.is_empty(), "a tracked key has readers");
         debug_assert!(readers.len() <= self.items);
+        self.readers.at_key(&key).items -= readers.len();
         self.items -= readers.len();
+        self.keys -= 1;
         self.invalid.push(Invalidation::Key {
             key,
             readers,
@@ -130,8 +168,8 @@ impl TrackTable {
 
     /// Records that a database was emptied, or that many keys have left for another server.
     pub fn flushed(&mut self) {
-        self.readers = HashMap::default();
-        self.items = 0;
+        self.readers.take();
+        (self.keys, self.items) = (0, 0);
         // The flush invalidates all single keys, too.
         self.invalid.clear();
         self.is_flushed = true;
@@ -139,11 +177,16 @@ impl TrackTable {
 
     /// Forgets up to `most` keys, and sends invalidations to their readers as if the keys had changed.
     pub fn forget_some(&mut self, most: usize) {
-        let some: Vec<_> = self.readers.extract_if(|_, _| true).take(most).collect();
+        let mut partitions: Vec<_> = self.readers.values_mut().iter_mut().collect();
+        partitions.sort_by_key(|it| std::cmp::Reverse(it.by_key.len()));
+        let keys = partitions
+            .into_iter()
+            .flat_map(|it| it.by_key.extract_if(|_, _| true));
+        let some: Vec<_> = keys.take(most).collect();
         for (key, readers) in some {
             self.queue_invalidation(key, readers, None);
         }
-        debug_assert_eq!(self.items == 0, self.readers.is_empty());
+        debug_assert_eq!(self.items == 0, self.keys == 0);
     }
 
     /// Adds a subscription to keys that begin with `prefix`.

@@ -23,6 +23,7 @@ use super::caller::Caller;
 use crate::command::args::{Args, OwnedArgs};
 use crate::command::blocking_kind::BlockingKind;
 use crate::command::id::CommandId;
+use crate::effect::log_position::LogPosition;
 use crate::key::placement::ShardId;
 use crate::keyspace::DbIndex;
 use crate::order::lock_table::Holder;
@@ -90,6 +91,8 @@ pub struct Waiter {
     pub turn: Turn,
     /// Its client may not run the command any more: it is refused as soon as a key is ready for it.
     pub is_barred: bool,
+    /// Its place among the waiters of all shards: the position at which it has blocked, and its number of arrival there.
+    pub since: (LogPosition, u64),
 }
 
 impl Waiter {
@@ -313,6 +316,23 @@ impl WaitTable {
         Some(waiter)
     }
 
+    /// The number of arrival that the next waiter gets.
+    pub(crate) fn next_arrival(&self) -> u64 {
+        self.next
+    }
+
+    /// Removes all waiters.
+    pub(crate) fn take_all(&mut self) -> impl Iterator<Item = Waiter> + use<> {
+        let emptied = WaitTable {
+            next: self.next,
+            ..WaitTable::default()
+        };
+        std::mem::replace(self, emptied)
+            .waiters
+            .into_values()
+            .map(|(_, waiter)| waiter)
+    }
+
     /// Records a change of all keys on which a waiter is blocked here.
     pub fn touch_keys_of(&mut self, waiter: &Waiter) {
         for name in waiter.names() {
@@ -362,6 +382,7 @@ mod tests {
             reserved: Vec::new(),
             turn: Turn::Ahead,
             is_barred: false,
+            since: Default::default(),
         }
     }
 

@@ -6,6 +6,7 @@
 use super::cas::{Token, Tokens};
 use hashbrown::{HashMap, HashSet};
 
+use crate::key::partition::{ByPartition, Partition, Partitioning};
 use crate::keyspace::DbIndex;
 
 /// A connection with watches: its core, and its number there, which is never reused.
@@ -45,25 +46,70 @@ pub struct WatchTable {
     dirty: HashSet<WatcherId, foldhash::fast::RandomState>,
     /// Watchers that became dirty since [`WatchTable::begin_notes`].
     noted: Option<Vec<WatcherId>>,
-    /// The same changes end the tokens of compare-and-swap. None before the first.
-    tokens: Option<Box<Tokens>>,
+    /// The same changes end the tokens of compare-and-swap.
+    tokens: ByPartition<Tokens>,
+}
+
+/// A watch on its way to another shard.
+pub(crate) struct MovingWatch {
+    pub watcher: WatcherId,
+    pub key: Box<[u8]>,
+    db: DbIndex,
+    expired: bool,
+    is_dirty: bool,
 }
 
 impl WatchTable {
+    pub(super) fn new(partitioning: Partitioning) -> Self {
+        WatchTable {
+            tokens: ByPartition::new(partitioning),
+            ..WatchTable::default()
+        }
+    }
+
+    pub(super) fn move_tokens(&mut self, partition: Partition, other: &mut WatchTable) {
+        self.tokens.move_to(partition, &mut other.tokens);
+    }
+
+    /// Removes all watches, and appends them to `moving`.
+    pub(crate) fn take_all(&mut self, moving: &mut Vec<MovingWatch>) {
+        for ((db, key), watches) in self.by_key.drain() {
+            for Watch { watcher, expired } in watches {
+                let (key, is_dirty) = (key.clone(), self.dirty.contains(&watcher));
+                moving.push(MovingWatch {
+                    watcher,
+                    key,
+                    db,
+                    expired,
+                    is_dirty,
+                });
+            }
+        }
+        self.keys_of.clear();
+        self.dirty.clear();
+    }
+
+    /// Continues a watch that [`WatchTable::take_all`] has removed from any shard.
+    pub(crate) fn resume(&mut self, watch: &MovingWatch) {
+        self.watch(watch.watcher, watch.db, &watch.key, watch.expired);
+        self.dirty.extend(watch.is_dirty.then_some(watch.watcher));
+    }
+
     /// True if no key is watched or has had a token. Writes check only this in the common case.
     #[inline]
     pub fn is_empty(&self) -> bool {
-        self.by_key.is_empty() && self.tokens.is_none()
+        self.by_key.is_empty() && self.tokens.values().is_empty()
     }
 
-    /// The tokens of compare-and-swap.
-    pub fn tokens(&mut self) -> &mut Tokens {
-        self.tokens.get_or_insert_default()
+    /// The tokens of compare-and-swap among which that of `key` belongs.
+    pub fn tokens(&mut self, key: &[u8]) -> &mut Tokens {
+        self.tokens.at_key(key)
     }
 
     /// The token of a key in database 0.
     pub fn token(&self, key: &[u8]) -> Option<Token> {
-        self.tokens.as_ref()?.get(key)
+        let tokens = Some(self.tokens.values()).filter(|all| !all.is_empty())?;
+        tokens[self.tokens.partitioning().of_key(key).index()].get(key)
     }
 
     /// Number of watched keys.
@@ -106,8 +152,8 @@ impl WatchTable {
 
     /// Records a change of a key. `exists` is true if the key exists afterwards.
     pub fn touch(&mut self, db: DbIndex, key: &[u8], exists: bool) {
-        if let (DbIndex(0), Some(tokens)) = (db, &mut self.tokens) {
-            tokens.remove(key);
+        if db == DbIndex(0) && !self.tokens.values().is_empty() {
+            self.tokens(key).remove(key);
         }
         if self.by_key.is_empty() {
             return;
@@ -164,8 +210,8 @@ impl WatchTable {
         mut before: impl FnMut(&[u8]) -> Presence,
         mut after: impl FnMut(&[u8]) -> Presence,
     ) {
-        if let (DbIndex(0), Some(tokens)) = (db, &mut self.tokens) {
-            tokens.clear();
+        if db == DbIndex(0) {
+            self.tokens.values_mut().iter_mut().for_each(Tokens::clear);
         }
         for ((_, key), watches) in self.by_key.iter_mut().filter(|((of, _), _)| *of == db) {
             let (was, becomes) = (before(key), after(key));

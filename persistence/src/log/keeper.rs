@@ -89,8 +89,8 @@ impl Batch {
 /// Merges the shipments of all shards.
 #[derive(Debug)]
 pub struct Keeper {
-    /// For each shard, the position below which it has sent all entries.
-    below: Vec<LogPosition>,
+    /// For each shard, the position below which it has sent all entries. None for one that sends none.
+    below: Vec<Option<LogPosition>>,
     waiting: Vec<Item>,
     shipped: Shipped,
     writer: Writer,
@@ -101,7 +101,7 @@ impl Keeper {
     /// Creates the keeper of a log with `shards` shards.
     pub fn new(shards: u16) -> Self {
         Keeper {
-            below: vec![LogPosition::default(); usize::from(shards)],
+            below: vec![Some(LogPosition::default()); usize::from(shards)],
             waiting: Vec::new(),
             shipped: Shipped::default(),
             writer: Writer::default(),
@@ -114,6 +114,21 @@ impl Keeper {
         Keeper {
             writer: Writer::continuing(selected),
             ..Keeper::new(shards)
+        }
+    }
+
+    /// Expects entries only of these shards from now on. A shard that leaves has sent all its entries,
+    /// and one that joins has none below those that are complete.
+    pub fn expect_only(&mut self, shards: impl Iterator<Item = ShardId>) {
+        let (complete, former) = (self.complete_below(), std::mem::take(&mut self.below));
+        for shard in shards {
+            self.below
+                .resize(self.below.len().max(shard.index() + 1), None);
+            self.below[shard.index()] = former
+                .get(shard.index())
+                .copied()
+                .flatten()
+                .or(Some(complete));
         }
     }
 
@@ -139,14 +154,19 @@ impl Keeper {
 
     /// After [`Keeper::take`], all writes below this position are in the output.
     pub fn complete_below(&self) -> LogPosition {
-        self.below.iter().copied().min().unwrap_or_default()
+        self.below
+            .iter()
+            .flatten()
+            .copied()
+            .min()
+            .unwrap_or_default()
     }
 
     /// Shards that may still send entries at `place` or below.
     pub fn behind(&self, place: LogPosition) -> impl Iterator<Item = ShardId> {
         let shards = self.below.iter().zip((0..).map(ShardId));
         shards
-            .filter(move |(below, _)| **below <= place)
+            .filter(move |(below, _)| below.is_some_and(|below| below <= place))
             .map(|(_, shard)| shard)
     }
 
@@ -157,7 +177,9 @@ impl Keeper {
             below,
             stream,
         } = shipment;
-        let known = &mut self.below[from.index()];
+        let known = self.below[from.index()]
+            .as_mut()
+            .expect("only an expected shard ships");
         let mut start = 0;
         for entry in stream.entries() {
             debug_assert!(entry.place >= *known, "{entry:?} comes after {known:?}");

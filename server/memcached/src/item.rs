@@ -141,6 +141,6 @@ pub(super) fn touch(context: &mut ShardContext<'_>, key: &[u8], expiry: Option<U
         expiry.map_or(Event::PERSIST, |_| Event::EXPIRE),
     );
     if let Some(token) = token {
-        context.shard().watch.tokens().set(key, token);
+        context.shard().watch.tokens(key).set(key, token);
     }
 }

@@ -122,7 +122,7 @@ impl Execution<'_, '_, '_> {
                 is_won: is_won || wins,
                 ..self.issue_token()
             };
-            self.context.shard().watch.tokens().set(key, facts.token);
+            self.context.shard().watch.tokens(key).set(key, facts.token);
         }
         let mut line = self.meta_line(b"cflst", facts, has_value);
         for (is_so, flag) in [(is_won, b" Z"), (is_stale, b" X"), (wins, b" W")] {
@@ -362,14 +362,20 @@ impl Execution<'_, '_, '_> {
 
     /// The item's token; a new one if it has none.
     fn issue_token(&mut self) -> Token {
-        let (now, tokens) = (self.context.now(), self.context.shard().watch.tokens());
+        let (now, tokens) = (
+            self.context.now(),
+            self.context.shard().watch.tokens(self.key),
+        );
         let token = tokens.get(self.key).unwrap_or_else(|| tokens.fresh(now));
         tokens.set(self.key, token);
         token
     }
 
     fn change_token(&mut self, is_stale: bool, is_won: bool) -> Token {
-        let (now, tokens) = (self.context.now(), self.context.shard().watch.tokens());
+        let (now, tokens) = (
+            self.context.now(),
+            self.context.shard().watch.tokens(self.key),
+        );
         let number = self
             .request
             .new_token

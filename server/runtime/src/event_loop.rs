@@ -5,7 +5,7 @@
 
 use super::allocator;
 use super::gathering::Gathering;
-use super::lending::{Owner, Peers, Visit};
+use super::lending::{Owner, Peers};
 use super::net::{Net, NetConfig, NetDriver, NetEvent, NetOps, Wait};
 use super::park::Waker;
 use super::polling::Polling;
@@ -27,7 +27,7 @@ const RELEASE_PERIOD: Duration = Duration::from_millis(500);
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct CoreId(pub u16);
 
-/// Work of a core. All methods but [`CoreTask::visit`] run on the core's own thread.
+/// Work of a core. All methods  run on the core's own thread.
 pub trait CoreTask: Send + Sized + 'static {
     /// Called before the first turn, to open listeners.
     fn on_start(&mut self, ops: &mut NetOps) {
@@ -39,12 +39,6 @@ pub trait CoreTask: Send + Sized + 'static {
 
     /// Called after the events of a turn. `now` is read once per tick.
     fn tick(&mut self, ops: &mut NetOps, now: Instant, peers: &Peers<Self>) -> Next;
-
-    /// Handles waiting messages on the thread of another core, see [`super::lending`]. Called only after a tick that returned
-    /// [`Next::Park`], [`Next::Listen`] or [`Next::Await`].
-    fn visit(&mut self) -> Visit {
-        Visit::Refused
-    }
 
     /// True if the events since the last tick changed nothing that a tick would handle. After a tick that returned
     /// [`Next::Park`], [`Next::Listen`] or [`Next::Await`], the core then skips ticks until the deadline, as if it slept.
@@ -462,7 +456,7 @@ struct EventLoop<'a, T> {
     net: Net,
     owner: Owner<'a, T>,
     peers: &'a Peers<T>,
-    /// True if there are other cores that could visit, or a simulation that looks at the task.
+    /// True if there are other cores that could borrow the task, or a simulation that looks at the task.
     lends: bool,
     /// False on epoll, which returns with the first event. A window would only make each sleep program a timer.
     gathers: bool,

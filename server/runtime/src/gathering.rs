@@ -10,7 +10,7 @@
 //! arrive within the window.
 //!
 //! With several cores, a request may have to wait for two of them. So if laps are short, their window is shorter, unless
-//! the others have no clients and are visited.
+//! the others have no clients and are borrowed.
 //!
 //! If there are more cores than processors, each wake-up also interrupts another core, and each core sees only a part of its
 //! processor's clients. Then a core counts the clients of the others, too, and its window grows with the length of a lap.

@@ -2,7 +2,6 @@
 //!
 //! ```text
 //!   owner     announce sleep · check for messages · lend · wait in the kernel · take back at the first event
-//!   visitor   publish messages · take the task · run them · give back     (or wake the owner, if any step is refused)
 //!   borrower  take several tasks · work with all of them · give them back
 //! ```
 //!
@@ -12,7 +11,7 @@
 //! Invariants:
 //! - A task is used by one thread at a time, which holds the lock of its seat.
 //! - Only one borrower at a time waits for a task, and only briefly. So no two cores wait for each other.
-//! - A visitor or borrower has no access to the owner's sockets. It notifies the owner if there is work left.
+//! - A borrower has no access to the owner's sockets. It notifies the owner if there is work left.
 //! - Memory that a task allocates or frees on another thread counts for the owner, see [`allocator::thread_allocated`].
 
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -24,14 +23,6 @@ use super::allocator;
 use super::event_loop::{CoreId, CoreTask};
 use super::park::Waker;
 use super::thread::{self, Point};
-use crate::clock::Instant;
-
-/// Duration of a visit from which the work is worth a wake-up, because both cores could have run in parallel.
-const LONG: Duration = Duration::from_micros(200);
-/// Factor: after a long visit, the core is woken for this many times its duration.
-const PAUSE: u32 = 20;
-/// Longest time without visits after a long one.
-const LONGEST_PAUSE: Duration = Duration::from_secs(1);
 
 /// Longest wait of a borrower for the end of a tick. A longer tick runs a slow command.
 const TIMEOUT: Duration = Duration::from_millis(1);
@@ -43,22 +34,13 @@ pub enum Taking {
     Asleep,
     /// Those that have no work, although they may still be sending replies.
     Resting,
+    /// Those that are between two ticks.
+    Lent,
     /// All, at the end of their current tick.
     Any,
 }
 
-/// Result of [`CoreTask::visit`].
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Visit {
-    /// All messages are handled, and the owner may sleep as long as it had planned.
-    Complete,
-    /// The messages are handled, but the owner has to run a tick.
-    WorkLeft,
-    /// Nothing has run. The owner has to be woken for its messages.
-    Refused,
-}
-
-/// The tasks of all cores, for visits.
+/// The tasks of all cores, for loans.
 pub struct Peers<T> {
     seats: Box<[Seat<T>]>,
     /// Held by the borrower that waits for a task.
@@ -79,12 +61,10 @@ struct Lendable<T> {
     task: Option<Box<T>>,
     /// Bytes that the owner's thread had allocated when it lent the task.
     allocated: i64,
-    /// Bytes that visitors have allocated since then, less those that they have freed.
+    /// Bytes that borrowers have allocated since then, less those that they have freed.
     added: i64,
     /// True if the owner had no work when it lent the task.
     is_resting: bool,
-    /// Time before which no visit begins.
-    paused_until: Instant,
 }
 
 impl<T: CoreTask> Peers<T> {
@@ -96,7 +76,6 @@ impl<T: CoreTask> Peers<T> {
                 allocated: 0,
                 added: 0,
                 is_resting: false,
-                paused_until: Instant::now(),
             }),
             waker: waker.clone(),
             is_slow: AtomicBool::new(false),
@@ -107,33 +86,11 @@ impl<T: CoreTask> Peers<T> {
         }
     }
 
-    /// True if `core` sleeps, as opposed to working or sending replies. Only a hint.
-    pub fn is_asleep(&self, core: CoreId) -> bool {
-        self.seats[usize::from(core.0)].waker.is_asleep()
-    }
-
-    /// Lets the task of `core` handle its messages on the calling thread, if that core has lent it. Returns false if the caller
-    /// has to wake the core instead.
-    pub fn visit(&self, core: CoreId) -> bool {
-        if is_found_busy(core) {
-            return false;
-        }
-        let seat = &self.seats[usize::from(core.0)];
-        let Some(mut place) = seat.place.try_lock() else {
-            return false;
-        };
-        let visit = place.visit();
-        drop(place);
-        if visit == Visit::WorkLeft {
-            seat.waker.notify();
-        }
-        visit != Visit::Refused
-    }
-
     /// Takes the task of `core` until the result is dropped. None if that core is not among those that `taking` names.
     pub fn borrow(&self, core: CoreId, taking: Taking) -> Option<Lent<'_, T>> {
         let seat = &self.seats[usize::from(core.0)];
         let place = match taking {
+            Taking::Lent => seat.place.try_lock(),
             _ if is_found_busy(core) => return None,
             Taking::Asleep if !seat.waker.is_asleep() => return None,
             Taking::Asleep | Taking::Resting => seat.place.try_lock().filter(|it| it.is_resting),
@@ -155,7 +112,7 @@ impl<T: CoreTask> Peers<T> {
     }
 }
 
-/// True if the simulation refuses this visit or loan, as if `_core` were busy. Otherwise false.
+/// True if the simulation refuses this loan, as if `_core` were busy. Otherwise false.
 #[inline(always)]
 fn is_found_busy(_core: CoreId) -> bool {
     thread::may_interrupt(Point::BeforeLoan);
@@ -164,19 +121,6 @@ fn is_found_busy(_core: CoreId) -> bool {
 }
 
 impl<T: CoreTask> Lendable<T> {
-    fn visit(&mut self) -> Visit {
-        let began = Instant::now();
-        if !self.is_resting || self.task.is_none() || began < self.paused_until {
-            return Visit::Refused;
-        }
-        let visit = self.with(T::visit);
-        let took = began.elapsed();
-        if took >= LONG {
-            self.paused_until = began + took + (took * PAUSE).min(LONGEST_PAUSE);
-        }
-        visit
-    }
-
     /// Works with the task on another thread than its owner's.
     #[inline]
     fn with<R>(&mut self, work: impl FnOnce(&mut T) -> R) -> R {
@@ -200,6 +144,14 @@ impl<T: CoreTask> Lent<'_, T> {
     #[inline]
     pub fn with<R>(&mut self, work: impl FnOnce(&mut T) -> R) -> R {
         self.place.with(work)
+    }
+
+    /// The task. Memory that it allocates or frees counts for the borrower.
+    pub fn task(&mut self) -> &mut T {
+        self.place
+            .task
+            .as_mut()
+            .expect("only a present task is lent")
     }
 
     /// Returns the task to its owner, which is woken if it `has_work`.
@@ -228,7 +180,7 @@ impl<'a, T> Owner<'a, T> {
         owner
     }
 
-    /// The task. If it is lent, waits for the end of a visit.
+    /// The task. If it is lent, waits for the end of the loan.
     #[inline]
     pub(super) fn task(&mut self) -> &mut T {
         let task = self.place().task.as_mut();
@@ -272,22 +224,17 @@ impl<T> Drop for Owner<'_, T> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::clock::Instant;
     use crate::event_loop::Next;
     use crate::net::{NetEvent, NetOps};
 
-    /// A task whose visits take this long.
-    struct Slow(Duration);
+    struct Idle;
 
-    impl CoreTask for Slow {
+    impl CoreTask for Idle {
         fn on_event(&mut self, _: &mut NetOps, _: NetEvent<'_>) {}
 
         fn tick(&mut self, _: &mut NetOps, _: Instant, _: &Peers<Self>) -> Next {
             Next::Stop
-        }
-
-        fn visit(&mut self) -> Visit {
-            std::thread::sleep(self.0);
-            Visit::Complete
         }
 
         fn has_mail(&self) -> bool {
@@ -298,16 +245,19 @@ mod tests {
     const CORE: CoreId = CoreId(0);
 
     #[test]
-    fn a_task_is_visited_only_while_it_is_lent() {
+    fn a_task_is_borrowed_only_while_it_is_lent() {
         let peers = Peers::new(&[Waker::new().unwrap()]);
-        assert!(!peers.visit(CORE), "before the start");
-        let mut owner = Owner::new(&peers, CORE, Slow(Duration::ZERO));
-        assert!(!peers.visit(CORE));
+        assert!(
+            peers.borrow(CORE, Taking::Resting).is_none(),
+            "before the start"
+        );
+        let mut owner = Owner::new(&peers, CORE, Idle);
+        assert!(peers.borrow(CORE, Taking::Resting).is_none());
         owner.lend(true);
         owner.task();
-        assert!(!peers.visit(CORE), "taken back");
+        assert!(peers.borrow(CORE, Taking::Resting).is_none(), "taken back");
         owner.lend(true);
-        assert!(peers.visit(CORE));
+        assert!(peers.borrow(CORE, Taking::Resting).is_some());
         drop(owner);
         assert!(peers.seats[0].place.lock().task.is_none());
     }
@@ -315,9 +265,9 @@ mod tests {
     #[test]
     fn a_core_with_work_is_lent_only_to_a_borrower_that_takes_any() {
         let peers = Peers::new(&[Waker::new().unwrap()]);
-        let mut owner = Owner::new(&peers, CORE, Slow(Duration::ZERO));
+        let mut owner = Owner::new(&peers, CORE, Idle);
         owner.lend(false);
-        assert!(!peers.visit(CORE) && peers.borrow(CORE, Taking::Resting).is_none());
+        assert!(peers.borrow(CORE, Taking::Resting).is_none());
         assert!(peers.borrow(CORE, Taking::Any).is_some());
         owner.task();
         owner.lend(true);
@@ -328,22 +278,10 @@ mod tests {
     #[test]
     fn a_slow_tick_is_waited_for_once() {
         let peers = Peers::new(&[Waker::new().unwrap()]);
-        let mut owner = Owner::new(&peers, CORE, Slow(Duration::ZERO));
+        let mut owner = Owner::new(&peers, CORE, Idle);
         let is_slow = || peers.seats[0].is_slow.load(Ordering::Relaxed);
         assert!(peers.borrow(CORE, Taking::Any).is_none() && is_slow());
         owner.lend(false);
         assert!(!is_slow());
-    }
-
-    #[test]
-    fn a_long_visit_is_followed_by_a_pause() {
-        let (peers, began) = (Peers::new(&[Waker::new().unwrap()]), Instant::now());
-        let mut owner = Owner::new(&peers, CORE, Slow(LONG));
-        owner.lend(true);
-        assert!(peers.visit(CORE));
-        assert!(owner.place().paused_until >= began + PAUSE * LONG);
-        owner.place().paused_until += Duration::from_secs(3600);
-        owner.lend(true);
-        assert!(!peers.visit(CORE));
     }
 }

@@ -54,15 +54,26 @@ impl OwnProcessors {
     }
 
     /// Total time that other programs have left on these processors: they were idle, or ran this process. It has a resolution of
-    /// 10 ms for each processor. None without `/proc/stat`.
+    /// 10 ms for each processor. None without `/proc/stat`, or if it has only zeros, as in some sandboxes.
     pub fn time_left(&self) -> Option<Duration> {
         simulated!(|_| None);
         let own = self.0.as_ref()?;
         let stat = std::fs::read_to_string("/proc/stat").ok()?;
-        let ticks = idle_ticks(&stat, |it| it < CpuSet::MAX_CPU && own.is_set(it))?;
+        let ticks = idle_ticks(&stat, |it| it < CpuSet::MAX_CPU && own.is_set(it))
+            .filter(|ticks| *ticks > 0)?;
         let idle =
             Duration::from_secs(ticks) / rustix::param::clock_ticks_per_second().max(1) as u32;
         idle.checked_add(read_clock(ClockId::ProcessCPUTime))
+    }
+
+    /// Total time that other programs have taken from the quota of this process's control group.
+    /// None without a quota below the number of these processors.
+    pub fn quota_taken(&self, quota: usize) -> Option<Duration> {
+        simulated!(|_| None);
+        self.0.as_ref().filter(|own| own.count() as usize > quota)?;
+        let read = |path: String| std::fs::read_to_string(path).ok();
+        let used = group_time(&read("/proc/self/cgroup".into())?, read)?;
+        Some(used.saturating_sub(read_clock(ClockId::ProcessCPUTime)))
     }
 }
 
@@ -83,9 +94,51 @@ fn idle_ticks(stat: &str, is_own: impl Fn(usize) -> bool) -> Option<u64> {
     stat.lines().filter_map(of_line).reduce(u64::saturating_add)
 }
 
+/// Processor time of the control group that `groups` names, as `/proc/self/cgroup` does. A container
+/// may see its own group as the root.
+fn group_time(groups: &str, read: impl Fn(String) -> Option<String>) -> Option<Duration> {
+    groups.lines().find_map(|line| {
+        let (controllers, group) = line.split_once(':')?.1.split_once(':')?;
+        let read = |name| {
+            [group, ""]
+                .iter()
+                .find_map(|group| read(format!("/sys/fs/cgroup/{controllers}{group}/{name}")))
+        };
+        match controllers {
+            "" => read("cpu.stat")?
+                .lines()
+                .find_map(|it| it.strip_prefix("usage_usec ")?.parse().ok())
+                .map(Duration::from_micros),
+            _ => read("cpuacct.usage")?
+                .trim()
+                .parse()
+                .ok()
+                .map(Duration::from_nanos),
+        }
+    })
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_time_of_a_control_group_is_found_in_both_versions() {
+        let read = |path: String| match &*path.replace("//", "/") {
+            "/sys/fs/cgroup/a.service/cpu.stat" => Some("usage_usec 7\nuser_usec 5\n".to_owned()),
+            "/sys/fs/cgroup/cpu,cpuacct/cpuacct.usage" => Some("9000\n".to_owned()),
+            _ => None,
+        };
+        assert_eq!(
+            group_time("0::/a.service\n", read),
+            Some(Duration::from_micros(7))
+        );
+        assert_eq!(
+            group_time("4:memory:/docker/1\n3:cpu,cpuacct:/docker/1\n", read),
+            Some(Duration::from_micros(9))
+        );
+        assert_eq!(group_time("0::/other\n", read), None);
+    }
 
     const STAT: &str = "cpu  9 9 9 1110 33 9 9\ncpu0 3 3 3 1000 1 3 3\ncpu1 3 3 3 100 2 3 3\ncpu12 3 3 3 10 30 3 3\n\
                         intr 1 2 3 4 5 6\ncpu3 1 2\n";

@@ -147,12 +147,14 @@ fn serve() {
         Mode::Echo
     };
     let port = std::env::var("PORT").map_or(0, |port| port.parse().unwrap());
-    let sockets = socket::open_tcp(([127, 0, 0, 1], port).into(), cores, 511).unwrap();
-    let addr = std::net::TcpListener::from(sockets[0].try_clone().unwrap())
+    let first = socket::open_tcp(([127, 0, 0, 1], port).into(), 511).unwrap();
+    let addr = std::net::TcpListener::from(first.try_clone().unwrap())
         .local_addr()
         .unwrap();
-    let mut seats: Vec<_> = sockets
+    let others = (1..cores).map(|_| socket::open_own_tcp(addr, 511).unwrap());
+    let mut seats: Vec<_> = [first]
         .into_iter()
+        .chain(others)
         .map(|socket| vec![(socket, ListenerKind::Tcp)])
         .collect();
     if let Some(path) = std::env::var_os("UNIX") {

@@ -270,9 +270,7 @@ fn take_view(core: &mut ServerCore, view: Arc<View>) {
     set_script_view(core);
     if view.hidden != former.hidden {
         let engine = &mut core.context.engine;
-        let is_here = |slot: &Slot| engine.placement().of_slot(*slot) == engine.me();
-        let slots = view.hidden.iter().filter(is_here).collect();
-        engine.shard().hidden.slots = slots;
+        engine.shard().hidden.slots = view.hidden.iter().collect();
         // The keys change elsewhere from now on, and their deletion here may take long.
         if view.hidden.iter().any(|slot| former.is_served(slot)) {
             engine.shard().tracking.flushed();
@@ -281,6 +279,16 @@ fn take_view(core: &mut ServerCore, view: Arc<View>) {
     redirect_blocked(core, &view);
     end_subscriptions(core, |slot| former.is_served(slot) && !view.is_served(slot));
     core.context.release_all(Hold::Cluster);
+}
+
+/// Gives a core that was parked the view of core 0.
+pub(super) fn copy_view(core: &mut ServerCore, first: &ServerCore) {
+    if let (Some(own), Some(first)) = (&mut core.cluster, &first.cluster) {
+        // Each core needs an `Rc` of its own.
+        own.view = Rc::new(Arc::clone(&first.view));
+        own.has_script_grace = first.has_script_grace;
+        set_script_view(core);
+    }
 }
 
 fn set_script_view(core: &mut ServerCore) {

@@ -40,5 +40,7 @@ pub(crate) const MODULE: Module = Module {
     before_clients: core_state::run_cluster,
     has_work: |core| core.cluster.as_ref().is_some_and(|it| it.has_work()),
     deadline: |core| core.cluster.as_ref()?.next_deletion(&core.context),
+    activate: core_state::copy_view,
+    is_needed: |core| core.cluster.as_ref().is_some_and(|it| it.has_work()),
     ..Module::IDLE
 };

@@ -271,7 +271,8 @@ fn up_to(word: Option<&[u8]>, most: i64, wrong: &'static str) -> Result<u64, Com
 }
 
 fn get(call: &mut Call<'_>, _: &Args<'_>, _: &mut ReplyWriter<'_>) -> Done {
-    let counts = |core: &mut ServerCore| core.monitoring.hot_keys.counts(&mut core.context);
+    let counts =
+        |core: &mut ServerCore| core.monitoring.hot_keys.counts(&mut core.context).cloned();
     Ok(call.ask_all(counts, |core, counts, reply| {
         let counts: Vec<HotKeys> = counts.into_iter().flatten().map(|counts| *counts).collect();
         let search = core.context.process.hot_keys.lock().last().cloned();

@@ -1,6 +1,8 @@
 //! Questions to other cores, mostly to all of them: INFO adds up the answers, CLIENT LIST collects them, and CONFIG SET spreads
 //! a change. Questions are part of the global order, so all cores answer at the same point of it. Work without a result is sent
 //! by [`CoreContext::tell`], as answers would wake the sender for nothing.
+//!
+//! Parked cores are left out. State that a message changes on all cores needs a step `activate` in its module.
 
 use super::ServerCore;
 use super::context::CoreContext;
@@ -19,8 +21,7 @@ use std::collections::hash_map::Entry;
 type Then = Box<dyn FnOnce(&mut ServerCore, Vec<TaskResult>)>;
 
 struct Ask {
-    /// Answers by core; None for cores that were not asked or have not answered yet.
-    results: Vec<Option<TaskResult>>,
+    results: Vec<(ShardId, TaskResult)>,
     missing: usize,
     then: Then,
 }
@@ -33,7 +34,7 @@ pub struct Asks {
 }
 
 impl CoreContext {
-    /// Runs `task` on every core. After the last answer, `join` writes the reply from the results, in the order of the cores.
+    /// Runs `task` on every active core. After the last answer, `join` writes the reply from the results, in the order of the cores.
     pub fn ask_all<T: Send + 'static>(
         &mut self,
         waiting: Waiting,
@@ -59,9 +60,9 @@ impl CoreContext {
         }
     }
 
-    /// Runs `task` on every core, without an answer.
+    /// Runs `task` on every active core, without an answer.
     pub(crate) fn tell_all(&mut self, task: impl Fn(&mut ServerCore) + Clone + Send + 'static) {
-        self.tell(self.process.all_cores(), task);
+        self.tell(self.active_cores(), task);
     }
 
     /// Runs `task` on one core, without an answer.
@@ -74,13 +75,13 @@ impl CoreContext {
         self.send_mail(core, Mail::Request(Request::Tell { submission, word }));
     }
 
-    /// Runs `task` on every core, then calls `then` with the results, in the order of the cores.
+    /// Runs `task` on every active core, then calls `then` with the results, in the order of the cores.
     pub(crate) fn ask_each<T: Send + 'static>(
         &mut self,
         task: impl Fn(&mut ServerCore) -> T + Clone + Send + 'static,
         then: impl FnOnce(&mut ServerCore, Vec<T>) + 'static,
     ) {
-        self.ask(self.process.all_cores(), task, then);
+        self.ask(self.active_cores(), task, then);
     }
 
     /// Runs `task` on one core, which may be this one, then calls `then` with the result.
@@ -105,7 +106,7 @@ impl CoreContext {
         self.tasks.asks.next += 1;
         let typed = |result: TaskResult| Some(*result.downcast::<T>().ok()?);
         let mut open = Ask {
-            results: self.process.all_cores().map(|_| None).collect(),
+            results: Vec::new(),
             missing: 0,
             then: Box::new(move |core, all| {
                 then(core, all.into_iter().filter_map(typed).collect())
@@ -132,11 +133,17 @@ impl ServerCore {
         let Entry::Occupied(mut open) = self.context.tasks.asks.open.entry(ask) else {
             return;
         };
-        open.get_mut().results[from.index()] = Some(result);
+        open.get_mut().results.push((from, result));
         open.get_mut().missing -= 1;
         if open.get().missing == 0 {
-            let Ask { results, then, .. } = open.remove();
-            then(self, results.into_iter().flatten().collect());
+            let Ask {
+                mut results, then, ..
+            } = open.remove();
+            results.sort_unstable_by_key(|(core, _)| *core);
+            then(
+                self,
+                results.into_iter().map(|(_, result)| result).collect(),
+            );
         }
     }
 

@@ -19,7 +19,7 @@ pub struct Awaited {
 }
 
 impl Awaited {
-    fn is_empty(&self) -> bool {
+    pub(super) fn is_empty(&self) -> bool {
         self.threads.is_empty() && self.when_free.is_empty()
     }
 }

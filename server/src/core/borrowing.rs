@@ -10,9 +10,10 @@ use super::mail::{Mail, Request};
 use crate::scripting::cross_shard::resume_cross_shard_runs;
 use crate::scripting::trace_report::publish_script_traces;
 use crate::tracking::invalidation::notify_readers;
-use engine::order::ShardId;
 use engine::order::block::{Op, OpKind};
 use engine::order::borrowing::{Borrowed, Errand, Intake, LoanRole};
+use engine::order::{ShardId, Tag};
+use engine::time::SteadyMillis;
 
 /// Usual duration in nanoseconds from which scripts run on the threads of their shards. Wake-ups then cost a tenth of them.
 const LONG_SCRIPT: f64 = 100_000.0;
@@ -98,13 +99,52 @@ pub(crate) fn resume(core: &mut ServerCore, borrowed: &mut dyn Borrowed, takes_c
     core.take_finished();
 }
 
-/// Ends the part of a lender in a loan to `borrower`. The end of its visit follows.
+/// Runs a request for which [`may_run`] is true. Answers for the lender's own clients stay in its mail.
+pub(crate) fn run_for_lender(lender: &mut ServerCore, tag: Tag, request: Request) {
+    match request {
+        Request::Block(block) => lender.run_block(tag, block),
+        Request::TellLog => lender.log.request_shipment(),
+        _ => unreachable!("other requests need the core's own thread"),
+    }
+    notify_readers(&mut lender.context, None);
+}
+
+/// Ends the part of a lender in a loan to `borrower`, with those steps of a tick that precede answers.
 pub(crate) fn give_back(lender: &mut ServerCore, borrower: ShardId) {
     lender.context.engine.set_loan(LoanRole::None);
     // The keeper of the log is awake now. Later the lender would have to wake up for its shipment.
     if borrower == ShardId(0) && lender.context.engine.shard_ref().log.has_entries() {
         lender.log.request_shipment();
     }
+    lender.make_room_in_loan();
+    publish_script_traces(lender, None);
+    lender.publish_effects();
+    lender.record_effects();
+    lender.context.statistics.counts.core_visits += 1;
+    lender.context.count_tick();
+}
+
+/// True if a loan has left work that can't wait until `planned`, when the lender wakes up by itself.
+pub(crate) fn needs_owner_before(lender: &ServerCore, planned: SteadyMillis) -> bool {
+    let context = &lender.context;
+    !context.outgoing.dirty.is_empty()
+        || !context.outgoing.output.is_empty()
+        || lender.pubsub.batching.next().is_some()
+        || context.engine.has_snapshot_reservations()
+        || context.engine.shard_ref().retired() > 0
+        || lender.next_wake() < planned
+}
+
+/// Withdraws the questions for log positions that `answer` has dealt with.
+#[inline]
+pub(crate) fn answer_log_questions(
+    context: &mut CoreContext,
+    mut answer: impl FnMut(ShardId) -> bool,
+) {
+    context
+        .outgoing
+        .mail
+        .retain(|(to, mail)| !(matches!(mail, Mail::Request(Request::TellLog)) && answer(*to)));
 }
 
 /// Notes that the collected requests leave as messages. If a request for locks is among them, so will the next ones.

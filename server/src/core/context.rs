@@ -61,8 +61,9 @@ impl CoreContext {
         let mut shard = Shard::new(process.seed, seed, limits(&settings));
         shard.join_ledger(process.ledger.clone(), me);
         shard.meter = Meter::new(clock(), settings.slow_log.latency_tracking);
+        let placement = process.balance.layout().placement.clone();
         CoreContext {
-            engine: Core::new(me, process.placement(), shard),
+            engine: Core::new(me, placement, shard),
             connections: Registry::default(),
             users: process.users(&settings).newest(),
             process,
@@ -82,7 +83,38 @@ impl CoreContext {
         self.engine.me()
     }
 
-    /// Counts the time and publishes the memory of a tick or visit. This core may have freed much
+    /// The cores that are not parked.
+    pub(crate) fn active_cores(&self) -> impl Iterator<Item = ShardId> + use<> {
+        self.engine.active().clone().into_members()
+    }
+
+    #[inline]
+    pub(crate) fn is_parked(&self) -> bool {
+        !self.engine.active().contains(self.me())
+    }
+
+    /// True while no new work should begin, as all cores are to come to rest.
+    #[inline]
+    pub(crate) fn is_paused(&self) -> bool {
+        self.outgoing.is_paused
+    }
+
+    /// Ends the pause for the rest of this tick, for work that can't wait.
+    pub(crate) fn override_pause(&mut self) {
+        self.outgoing.is_paused = false;
+    }
+
+    /// True if messages wait for the flush.
+    pub(crate) fn has_mail(&self) -> bool {
+        !self.outgoing.mail.is_empty()
+    }
+
+    /// Ends a tick that has only taken a new time, without counting it.
+    pub(crate) fn forget_tick(&mut self) {
+        self.clock.tick_began = None;
+    }
+
+    /// Counts the time and publishes the memory of a tick or loan. This core may have freed much
     /// that another thread has allocated, which would otherwise show as a peak of `used_memory`.
     #[inline]
     pub(super) fn count_tick(&mut self) {
@@ -169,7 +201,9 @@ impl CoreContext {
     /// True while no client is served, as requests to other cores have to leave first.
     #[inline]
     pub(crate) fn is_input_stopped(&self) -> bool {
-        self.outgoing.is_flush_blocked || self.engine.intake() == Intake::Stopped
+        self.outgoing.is_flush_blocked
+            || self.outgoing.is_paused
+            || self.engine.intake() == Intake::Stopped
     }
 
     /// Protocol version of a client; RESP2 if it has disconnected.

@@ -72,6 +72,12 @@ impl Cron {
 impl ServerCore {
     /// Runs the background work of a tick, and the periodic work if it is due.
     pub(super) fn run_cron(&mut self) {
+        if self.context.is_parked() {
+            // Other cores free what this one has allocated, but only it returns the pages.
+            self.cron.next_period = SteadyMillis(self.context.steady.0 + 10 * PERIOD);
+            self.cron.more = false;
+            return return_memory(&mut self.context);
+        }
         self.watch_cores();
         if self.cron.paused {
             return;

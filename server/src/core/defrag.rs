@@ -135,6 +135,16 @@ fn effort(settings: &Settings, wasted: usize, allocated: usize) -> Option<u8> {
 }
 
 impl CoreDefrag {
+    /// True if the current round waits for this core.
+    pub(super) fn is_in_round(&self, context: &CoreContext) -> bool {
+        self.pass.is_some() || self.round != context.process.defrag.number.load(Ordering::Acquire)
+    }
+
+    /// Takes no part in a round that began while this core was parked.
+    pub(super) fn skip_round(&mut self, context: &CoreContext) {
+        self.round = context.process.defrag.number.load(Ordering::Acquire);
+    }
+
     /// Begins a round if one is needed, and joins a round that has begun. Called ten times a second.
     pub(super) fn check_fragmentation(&mut self, context: &mut CoreContext) {
         let is_due = context.me() == ShardId(0) && context.steady >= self.next_look;
@@ -178,7 +188,9 @@ impl CoreDefrag {
         rounds
             .began
             .store(context.steady.0 as u64, Ordering::Relaxed);
-        rounds.cores.store(context.process.cores, Ordering::Release);
+        rounds
+            .cores
+            .store(context.engine.active().len() as u16, Ordering::Release);
         rounds.number.fetch_add(1, Ordering::AcqRel);
     }
 

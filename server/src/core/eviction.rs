@@ -22,7 +22,7 @@ pub(crate) const OUT_OF_MEMORY: CommandError =
 const SLICE: Duration = Duration::from_micros(250);
 const LONGEST_SLICE: Duration = Duration::from_millis(2);
 
-/// Number of turns in a row. A visit has to be brief.
+/// Number of turns in a row. A loan has to be brief.
 const TURNS: usize = 4;
 
 /// Bytes of `maxmemory` that are set aside for the server itself, as even an empty Redis uses some. They are about the memory of
@@ -55,28 +55,22 @@ impl Evictor {
     }
 
     /// Evicts until memory is below the limit, the time slice is over, or the rest is up to other cores.
-    fn run_slice(&mut self, context: &mut CoreContext, visit: &dyn Fn(ShardId) -> bool) {
+    fn run_slice(&mut self, context: &mut CoreContext) {
         let (began, is_tiered) = (Instant::now(), has_tier(context));
         if self.has_waiting_writers {
             // A shard that was locked when it was woken may have gone to sleep with its turns.
-            self.asked.extend(context.process.all_cores());
+            self.asked.extend(context.active_cores());
         }
         loop {
             context.engine.shard().request_turns(&mut self.asked);
-            let mut has_progressed = take_turns(context);
-            self.asked.retain(|shard| {
-                let owed = || context.process.ledger.owed_turns(*shard);
-                let before = owed();
-                if *shard == context.me() || before == 0 {
-                    return false;
-                }
-                let has_taken = !is_tiered && visit(*shard) && owed() < before;
-                has_progressed |= has_taken;
-                if !has_taken {
-                    context.process.wake(*shard);
-                }
-                has_taken && owed() > 0
-            });
+            let owes = |shard: &ShardId| {
+                *shard != context.me() && context.process.ledger.owed_turns(*shard) > 0
+            };
+            self.asked
+                .drain(..)
+                .filter(owes)
+                .for_each(|shard| context.process.wake(shard));
+            let has_progressed = take_turns(context);
             let shard = context.engine.shard();
             shard.publish_growth();
             let slice = if shard.is_eviction_behind() {
@@ -84,13 +78,9 @@ impl Evictor {
             } else {
                 SLICE
             };
-            self.has_more = has_progressed
-                && (shard.is_over_limit() || shard.owes_turn() || !self.asked.is_empty());
+            self.has_more = has_progressed && (shard.is_over_limit() || shard.owes_turn());
             if !self.has_more || is_tiered || began.elapsed() >= slice {
-                return self
-                    .asked
-                    .drain(..)
-                    .for_each(|shard| context.process.wake(shard));
+                return;
             }
         }
     }
@@ -113,25 +103,24 @@ fn take_turns(context: &mut CoreContext) -> bool {
 }
 
 impl ServerCore {
-    /// Publishes the growth of the data, and evicts keys if it exceeds `maxmemory`. `visit` lets a sleeping core take its turns on
-    /// this thread, and returns false if that core has to be woken instead.
+    /// Publishes the growth of the data, and evicts keys if it exceeds `maxmemory`.
     #[inline]
-    pub(crate) fn make_room(&mut self, visit: &dyn Fn(ShardId) -> bool) {
+    pub(crate) fn make_room(&mut self) {
         let (shard, evictor) = (self.context.engine.shard(), &self.evictor);
         shard.publish_growth();
         let is_busy = evictor.has_more || evictor.was_over_limit || evictor.has_waiting_writers;
         if is_busy || shard.is_over_limit() || shard.owes_turn() {
-            self.evict(visit);
+            self.evict();
         }
     }
 
     #[inline(never)]
-    fn evict(&mut self, visit: &dyn Fn(ShardId) -> bool) {
+    fn evict(&mut self) {
         let (may_evict, context, evictor) =
             (self.may_evict(), &mut self.context, &mut self.evictor);
         if may_evict {
             let began = start_timing(context);
-            evictor.run_slice(context, visit);
+            evictor.run_slice(context);
             end_timing(context, "eviction-cycle", began);
         } else {
             evictor.has_more = false;
@@ -150,9 +139,9 @@ impl ServerCore {
         self.publish_effects();
     }
 
-    /// The part of [`ServerCore::make_room`] that a visitor does.
+    /// The part of [`ServerCore::make_room`] that a borrower does for its lender.
     #[inline]
-    pub(super) fn make_room_in_visit(&mut self) {
+    pub(super) fn make_room_in_loan(&mut self) {
         let shard = self.context.engine.shard();
         shard.publish_growth();
         if shard.owes_turn() && !has_tier(&self.context) && self.may_evict() {

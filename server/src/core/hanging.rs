@@ -12,7 +12,7 @@ pub(crate) mod gates;
 use super::ServerCore;
 use super::clock::steady_now;
 use crate::sessions::Hold;
-use engine::order::ShardId;
+use engine::order::{CoreSet, ShardId};
 use engine::time::SteadyMillis;
 use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
 
@@ -30,6 +30,7 @@ struct Turn {
     last: AtomicI64,
     /// True if another core has reported that this one hangs.
     is_reported: AtomicBool,
+    is_parked: AtomicBool,
 }
 
 /// Time of each core's last turn.
@@ -46,6 +47,27 @@ impl Turns {
         }
     }
 
+    /// Expects turns only of the `active` cores from now on.
+    pub(crate) fn expect_only(&self, active: &CoreSet) {
+        for (core, turn) in (0..).map(ShardId).zip(&self.cores) {
+            if turn.is_parked.load(Ordering::Relaxed) {
+                turn.last.store(steady_now().0, Ordering::Relaxed);
+            }
+            turn.is_parked
+                .store(!active.contains(core), Ordering::Release);
+        }
+    }
+
+    /// The active cores, each with the time of its last turn.
+    fn times(&self) -> impl Iterator<Item = (i64, usize)> {
+        let active = self
+            .cores
+            .iter()
+            .zip(0..)
+            .filter(|(turn, _)| !turn.is_parked.load(Ordering::Acquire));
+        active.map(|(turn, core)| (turn.last.load(Ordering::Relaxed), core))
+    }
+
     /// Records a turn of `core`. If it was reported as hanging, returns the time of its turn before.
     pub fn note(&self, core: ShardId, now: SteadyMillis) -> Option<SteadyMillis> {
         let turn = &self.cores[core.index()];
@@ -57,14 +79,12 @@ impl Turns {
 
     /// Time of the last turn of any core.
     pub(crate) fn latest(&self) -> SteadyMillis {
-        let times = self.cores.iter().map(|it| it.last.load(Ordering::Relaxed));
-        SteadyMillis(times.max().unwrap_or_default())
+        SteadyMillis(self.times().max().unwrap_or_default().0)
     }
 
     /// The core whose last turn is the oldest, and the time of that turn.
     pub(crate) fn oldest(&self) -> (usize, SteadyMillis) {
-        let times = self.cores.iter().map(|it| it.last.load(Ordering::Relaxed));
-        let (time, core) = times.zip(0..).min().unwrap_or_default();
+        let (time, core) = self.times().min().unwrap_or_default();
         (core, SteadyMillis(time))
     }
 
@@ -105,14 +125,13 @@ impl Checks {
             self.runs_since = now;
         }
         self.last = now;
-        let hangs = |turn: &Turn| {
-            let last = turn.last.load(Ordering::Relaxed).max(self.runs_since.0);
-            now.0 - last >= SILENCE
+        let hangs = |(last, core): &(i64, usize)| {
+            *core != me.index() && now.0 - self.runs_since.0.max(*last) >= SILENCE
         };
-        let mut cores = ShardId::first(turns.cores.len() as u16).zip(&turns.cores);
-        self.hanging = cores
-            .find(|(core, turn)| *core != me && hangs(turn))
-            .map(|(core, _)| core);
+        self.hanging = turns
+            .times()
+            .find(hangs)
+            .map(|(_, core)| ShardId(core as u16));
     }
 }
 

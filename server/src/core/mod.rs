@@ -23,6 +23,7 @@ pub(crate) mod outgoing;
 pub mod output;
 mod output_stages;
 pub(crate) mod own_units;
+mod parking;
 pub mod process;
 pub(crate) mod random;
 pub mod reconfigure;
@@ -33,10 +34,11 @@ pub(crate) mod tasks;
 #[cfg(test)]
 pub(crate) mod testing;
 pub(crate) mod tick_time;
-pub(crate) mod visit;
+
 pub mod waiting;
 pub mod workers;
 
+use crate::balance::CoreBalance;
 use crate::cluster::core_state::CoreCluster;
 use crate::forwarding::core_state::CoreForwarding;
 use crate::log::core_state::CoreLog;
@@ -74,6 +76,7 @@ pub struct ServerCore {
     /// Shard, clients, configuration and time.
     pub context: CoreContext,
     pub(crate) sessions: CoreSessions,
+    pub(crate) balance: CoreBalance,
     pub(crate) log: CoreLog,
     pub(crate) snapshot: CoreSnapshots,
     pub(crate) replication: CoreReplication,
@@ -106,6 +109,7 @@ impl ServerCore {
         let mut context = CoreContext::new(me, process, settings);
         let mut core = ServerCore {
             sessions: CoreSessions::default(),
+            balance: CoreBalance::new(&context),
             log: CoreLog::new(&mut context),
             snapshot: CoreSnapshots::default(),
             replication: CoreReplication::default(),
@@ -146,6 +150,7 @@ impl ServerCore {
         if context.settings.memory.maxmemory.bytes() > 0 {
             context.engine.shard().read_ledger();
         }
+        context.outgoing.is_paused = context.process.balance.is_paused();
         context.engine.begin_tick(logical);
         context.engine.shard().log.is_awaited = holds_replies(context);
         refresh_monitored(self);

@@ -13,7 +13,7 @@ use engine::time::SteadyMillis;
 use runtime::clock::Instant;
 
 /// All modules, in the order in which each step calls them.
-const MODULES: [Module; 18] = [
+const MODULES: [Module; 19] = [
     // Save points precede a rewrite, and both precede a full sync: only one snapshot runs at a time.
     crate::snapshot::MODULE,
     crate::aof::MODULE,
@@ -36,6 +36,7 @@ const MODULES: [Module; 18] = [
     crate::forwarding::MODULE,
     crate::peers::MODULE,
     crate::tls::MODULE,
+    crate::balance::MODULE,
 ];
 
 type Step = fn(&mut ServerCore);
@@ -51,7 +52,7 @@ pub(crate) struct Module {
     pub(crate) periodic: Step,
     /// Runs in each tick. Clients that it releases are served in the same tick.
     pub(crate) before_clients: Step,
-    /// Reports the shard's changes to clients. It also runs after a visit or loan, on another thread.
+    /// Reports the shard's changes to clients. It also runs after a loan, on another thread.
     pub(crate) publish: Step,
     /// Runs in each tick, after the released clients were served.
     pub(crate) after_clients: Step,
@@ -65,6 +66,14 @@ pub(crate) struct Module {
     pub(crate) short_deadline: Deadline<Instant>,
     /// Removes all that refers to a client whose connection has ended.
     pub(crate) client_closed: fn(&mut ServerCore, &mut Connection),
+    /// True if the core must not be parked, although it has no clients.
+    pub(crate) is_needed: fn(&ServerCore) -> bool,
+    /// Copies from core 0 the state that all cores share by messages, of which a parked core gets none.
+    pub(crate) activate: fn(&mut ServerCore, &ServerCore),
+    /// Leaves to core 0 the figures that a parked core will not be asked for.
+    pub(crate) park: fn(&mut ServerCore, &mut ServerCore),
+    /// Runs on every core after partitions may have moved.
+    pub(crate) reassigned: Step,
 }
 
 impl Module {
@@ -81,12 +90,16 @@ impl Module {
         deadline: |_| None,
         short_deadline: |_| None,
         client_closed: |_, _| (),
+        is_needed: |_| false,
+        activate: |_, _| (),
+        park: |_, _| (),
+        reassigned: |_| (),
     };
 }
 
 /// Runs one step of all modules.
 #[inline(always)]
-pub(super) fn run(core: &mut ServerCore, step: impl Fn(&Module) -> Step) {
+pub(crate) fn run(core: &mut ServerCore, step: impl Fn(&Module) -> Step) {
     for module in &MODULES {
         step(module)(core);
     }
@@ -122,6 +135,20 @@ pub(crate) fn client_closed(core: &mut ServerCore, client: &mut Connection) {
     for module in &MODULES {
         (module.client_closed)(core, client);
     }
+}
+
+pub(super) fn is_needed(core: &ServerCore) -> bool {
+    MODULES.iter().any(|module| (module.is_needed)(core))
+}
+
+pub(super) fn activate(core: &mut ServerCore, first: &ServerCore) {
+    MODULES
+        .iter()
+        .for_each(|module| (module.activate)(core, first));
+}
+
+pub(super) fn park(core: &mut ServerCore, first: &mut ServerCore) {
+    MODULES.iter().for_each(|module| (module.park)(core, first));
 }
 
 #[cfg(test)]

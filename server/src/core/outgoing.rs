@@ -27,4 +27,6 @@ pub(crate) struct Outgoing {
     pub(crate) buffers: ReplyBuffers,
     /// True while messages wait for room in the mesh. No client is served meanwhile.
     pub(crate) is_flush_blocked: bool,
+    /// True while this core starts no commands, so that it comes to rest for a reassignment.
+    pub(crate) is_paused: bool,
 }

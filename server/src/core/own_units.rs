@@ -89,8 +89,9 @@ impl CoreContext {
             db,
             ..self.own_request(0)
         };
-        let shards = self.engine.submit_watch(request, watcher, keys);
-        Watching { watcher, shards }
+        let mut watching = Watching::new(watcher);
+        self.engine.submit_watch(request, &mut watching, keys);
+        watching
     }
 
     fn own_request(&self, unit: u32) -> Request {

@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock};
 
 use acl::start::password;
-use engine::key::placement::Placement;
+use engine::key::partition::Partitioning;
 use engine::keyspace::key::HashSeed;
 use engine::order::ShardId;
 use engine::time::UnixMillis;
@@ -28,6 +28,7 @@ use config::Settings;
 use config::load::Source;
 use engine::shard::eviction::Ledger;
 
+use crate::balance::Balance;
 use crate::migration::Links;
 use crate::monitoring::hot_keys::Searches;
 use crate::monitoring::latency::Latency;
@@ -37,7 +38,6 @@ use crate::pubsub::directory::Directory;
 use crate::replication::state::ReplicationState;
 use crate::scripting::busy::Busy;
 use crate::scripting::cache::ScriptCache;
-use crate::sessions::balance::Balance;
 use crate::sessions::client_memory::SharedClientSizes;
 use crate::snapshot::loading::Loading;
 use crate::snapshot::saves::Saves;
@@ -98,7 +98,7 @@ pub struct Process {
     pub(crate) tls: SharedTls,
     /// Memory held by clients, for `maxmemory-clients`.
     pub client_sizes: SharedClientSizes,
-    /// Number of cores that serve active clients.
+    /// The cores that the load needs.
     pub balance: Balance,
     /// Number of monitoring clients (MONITOR) on each core.
     pub monitors: Monitors,
@@ -278,6 +278,10 @@ impl Process {
         self.loading.stop();
         self.append_only.replay.give_up();
         self.append_only.note_started();
+        let active = self.balance.layout().active.clone();
+        ShardId::first(self.cores)
+            .filter(|core| !active.contains(*core))
+            .for_each(|core| self.wake(core));
     }
 
     /// True after the cores were told to stop.
@@ -297,9 +301,10 @@ impl Process {
         }
     }
 
-    /// Wakes every core.
+    /// Wakes every core that is not parked.
     pub fn wake_all(&self) {
-        self.all_cores().for_each(|core| self.wake(core));
+        let active = self.balance.layout().active.clone();
+        active.iter().for_each(|core| self.wake(core));
     }
 
     /// Time of the last successful snapshot, in seconds since 1970. As in Redis, the start of the server counts as one.
@@ -320,17 +325,12 @@ impl Process {
         self.allocations.total().saturating_sub(self.ledger.used())
     }
 
-    /// Assignment of slots to cores. A node of a cluster serves only some ranges of slots, which must not end up on few cores.
-    pub(crate) fn placement(&self) -> Placement {
+    /// The partitions, one for each core. A node of a cluster serves only some ranges of slots, which must not end up on few cores.
+    pub(crate) fn partitioning(&self) -> Partitioning {
         match self.cluster {
-            Some(_) => Placement::striped(self.cores),
-            None => Placement::even(self.cores),
+            Some(_) => Partitioning::striped(self.cores),
+            None => Partitioning::even(self.cores),
         }
-    }
-
-    /// IDs of all cores.
-    pub fn all_cores(&self) -> impl Iterator<Item = ShardId> + use<> {
-        ShardId::first(self.cores)
     }
 }
 

@@ -10,7 +10,6 @@ use crate::aof::rewrite::switch_log;
 use crate::cluster::core_state::configure_bus;
 use crate::launch::{crash, logging, oom_score, open_files, title};
 use crate::listeners;
-use crate::listeners::LISTENERS;
 use crate::listeners::sockets::Opened;
 use crate::monitoring::set_slow_threshold;
 use crate::replication::members::held::waits_for_replicas;
@@ -25,13 +24,9 @@ use config::topic::general::os_text;
 use config::{Settings, query};
 use engine::limits::Limits;
 use engine::order::ShardId;
-use parking_lot::Mutex;
 use std::sync::Arc;
 use std::time::Duration;
 use tls::Contexts;
-
-/// New listening sockets, by core.
-pub type NewListeners = Arc<Mutex<Vec<Vec<Opened>>>>;
 
 /// A new configuration, with everything that cores need to apply it. Cheap to clone.
 #[derive(Clone)]
@@ -40,8 +35,6 @@ pub struct Change {
     pub revision: u64,
     /// Values of all parameters.
     pub settings: Arc<Settings>,
-    /// New listening sockets that replace the old ones, if they change. Each core takes its own list once.
-    pub listeners: Option<NewListeners>,
     /// The ACL users, if `requirepass` changes.
     pub users: Option<Version>,
 }
@@ -50,8 +43,6 @@ pub struct Change {
 #[derive(Default)]
 pub struct Reconfigured {
     revision: u64,
-    /// For each listener, the revision of the change that brought its current sockets.
-    listener_revisions: [u64; LISTENERS.len()],
     listeners: Option<Vec<Opened>>,
     keepalive: Option<Option<Duration>>,
 }
@@ -62,27 +53,8 @@ impl Reconfigured {
         Change {
             revision: self.revision + 1,
             settings,
-            listeners: None,
-            users: None,
-        }
-    }
 
-    fn take_over_listeners(
-        &mut self,
-        context: &mut CoreContext,
-        revision: u64,
-        lists: &Mutex<Vec<Vec<Opened>>>,
-    ) {
-        let own = lists
-            .lock()
-            .get_mut(context.me().index())
-            .map(std::mem::take);
-        for opened in own.into_iter().flatten() {
-            let current = &mut self.listener_revisions[opened.listener];
-            if revision > *current {
-                *current = revision;
-                self.listeners.get_or_insert_default().push(opened);
-            }
+            users: None,
         }
     }
 
@@ -156,8 +128,13 @@ impl ServerCore {
             let set = |users: &mut Users| users.set_default_password(password(&settings));
             published_users(context).change(set)
         });
+        if let Some(listeners) = listeners {
+            self.reconfigured
+                .listeners
+                .get_or_insert_default()
+                .extend(listeners);
+        }
         let change = Change {
-            listeners,
             users,
             ..self.reconfigured.next_change(Arc::new(settings))
         };
@@ -167,10 +144,6 @@ impl ServerCore {
 
     /// Applies a new configuration to this core.
     pub fn adopt(&mut self, change: &Change) {
-        if let Some(listeners) = &change.listeners {
-            self.reconfigured
-                .take_over_listeners(&mut self.context, change.revision, listeners);
-        }
         if let Some(users) = &change.users {
             // A new password disconnects no clients.
             self.adopt_users(users, 0);
@@ -213,6 +186,7 @@ impl ServerCore {
             // A new `min-replicas-max-lag` applies from the next command on.
             count_good_replicas(&self.context);
             configure_bus(&self.context);
+            self.balance.reconsider();
             crate::http::configure(&self.context);
             // The score depends on the role, which may have changed. A change of the score's own parameters was applied and
             // checked before.
@@ -231,6 +205,15 @@ impl ServerCore {
             self.check_waits_again();
         }
         set_slow_threshold(&mut self.context);
+    }
+
+    /// Applies the configuration and the users of core 0, whose changes a parked core has missed.
+    pub(crate) fn adopt_from(&mut self, first: &ServerCore) {
+        self.adopt(&Change {
+            revision: first.reconfigured.revision,
+            settings: first.context.settings.clone(),
+            users: Some(first.context.users.clone()),
+        });
     }
 }
 
@@ -253,13 +236,12 @@ fn reopen_listeners(
     context: &CoreContext,
     settings: &Settings,
     names: &[&'static str],
-) -> Result<Option<NewListeners>, Fault> {
+) -> Result<Option<Vec<Opened>>, Fault> {
     let Some(name) = names.iter().find(|name| listeners::moves_listener(name)) else {
         return Ok(None);
     };
-    let (is_bound_anew, cores) = (names.contains(&"bind"), context.process.cores);
-    let lists =
-        listeners::reopen(&context.settings, settings, is_bound_anew, cores).map_err(|why| {
+    let opened =
+        listeners::reopen(&context.settings, settings, names.contains(&"bind")).map_err(|why| {
             tracing::warn!("The new {name} does not work, the old one stays: {}", why.0);
             let reason = match *name {
                 "bind" => "Failed to bind to specified addresses.",
@@ -267,5 +249,5 @@ fn reopen_listeners(
             };
             Fault::Refused(name.as_bytes().to_vec(), reason.into())
         })?;
-    Ok(Some(Arc::new(Mutex::new(lists))))
+    Ok(Some(opened))
 }

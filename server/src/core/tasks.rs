@@ -2,8 +2,11 @@
 
 use super::ask::Asks;
 use super::background::Awaited;
+use super::context::CoreContext;
 use super::exclusive::Exclusives;
 use super::own_units::OwnUnits;
+
+type Begin = Box<dyn FnOnce(&mut CoreContext)>;
 
 /// Unfinished work of a core.
 #[derive(Default)]
@@ -16,4 +19,6 @@ pub(crate) struct Tasks {
     pub(super) own_units: OwnUnits,
     /// Work on other threads.
     pub(super) background: Awaited,
+    /// The start of a snapshot that waits for its cores.
+    pub(crate) snapshot: Option<Begin>,
 }

@@ -5,7 +5,7 @@
 //!          ^──────────────── a further receiver ────────────────────┘
 //! ```
 //!
-//! Invariant: all lenders have ended their visit, and have flushed, before the borrower flushes or replies.
+//! Invariant: all lenders are given back, and have flushed, before the borrower flushes or replies.
 
 use std::time::Duration;
 
@@ -39,7 +39,7 @@ struct Loans<'p> {
 
 struct Lender<'p> {
     driver: Lent<'p, Driver>,
-    /// True once it has a part in the loan. From then on it has to end a visit.
+    /// True once it has a part in the loan. From then on it has to end that part.
     has_begun: bool,
 }
 
@@ -60,12 +60,34 @@ pub(super) fn deliver(driver: &mut Driver, ops: &mut NetOps, peers: &Peers<Drive
         let began = is_serial.then(Instant::now);
         loans.deliver(driver, ops, errand);
         if let Some(began) = began {
-            driver.core.sessions.load.add_serial(began.elapsed());
+            driver.core.balance.meter.add_serial(began.elapsed());
         }
         driver.recent_hops = loans.hops;
         loans.give_back(driver.core.context.me());
         borrowing::end(&mut driver.core);
     }
+}
+
+/// On core 0: lets sleeping cores report their log positions without waking them.
+#[inline]
+pub(super) fn ask_for_log(driver: &mut Driver, peers: &Peers<Driver>) {
+    let report = |lender: &mut Driver| {
+        let visible = lender.port.collect();
+        (borrowing::is_possible(&lender.core.context) && !lender.port.has_mail()).then(|| {
+            lender.take_blocks(visible);
+            lender.core.log.request_shipment();
+            lender.end_loan(ShardId(0))
+        })
+    };
+    borrowing::answer_log_questions(&mut driver.core.context, |core| {
+        peers
+            .borrow(CoreId(core.0), Taking::Asleep)
+            .is_some_and(|mut lent| {
+                lent.with(report)
+                    .map(|has_work| lent.give_back(has_work))
+                    .is_some()
+            })
+    });
 }
 
 impl Loans<'_> {
@@ -120,7 +142,7 @@ impl Loans<'_> {
                 return false;
             }
             self.lenders
-                .resize_with(core.context.process.cores.into(), || None);
+                .resize_with(self.lenders.len().max(shard.index() + 1), || None);
             self.lenders[shard.index()] = Some(Lender {
                 driver: lent,
                 has_begun: false,
@@ -165,11 +187,8 @@ impl Loans<'_> {
 
     fn give_back(self, borrower: ShardId) {
         for mut lender in self.lenders.into_iter().flatten() {
-            let has_work = lender.has_begun
-                && lender.driver.with(|lender| {
-                    borrowing::give_back(&mut lender.core, borrower);
-                    lender.end_visit()
-                });
+            let has_work =
+                lender.has_begun && lender.driver.with(|lender| lender.end_loan(borrower));
             lender.driver.give_back(has_work);
         }
     }

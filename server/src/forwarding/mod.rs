@@ -41,6 +41,11 @@ pub(crate) const MODULE: Module = Module {
         }
         owner::forget_link(&core.context, client);
     },
+    is_needed: |core| {
+        core.forwarding
+            .as_ref()
+            .is_some_and(|it| !it.machine.is_empty())
+    },
     ..Module::IDLE
 };
 

@@ -128,7 +128,10 @@ fn collect(exchange: &Exchange, context: &mut CoreContext) {
     if requested & Figures::Readings as u8 != 0 {
         let answers = exchange.answers.clone();
         context.ask_each(
-            |core| CoreReading::take(&core.context),
+            |core| {
+                core.balance.meter.report(&mut core.context);
+                CoreReading::take(&core.context)
+            },
             move |_, cores| answers.send(Answer::Readings(cores)),
         );
     }

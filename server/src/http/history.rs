@@ -8,6 +8,7 @@ use runtime::allocator;
 use runtime::clock::Instant;
 use runtime::load::ThreadTimes;
 
+use crate::balance::CoreTotals;
 use crate::core::context::CoreContext;
 use crate::core::process::Process;
 
@@ -25,7 +26,6 @@ pub(super) struct CoreReading {
     command_time: u64,
     /// Histogram of all commands: upper limits in those units, and numbers of calls.
     durations: Vec<(u64, u32)>,
-    pub(super) times: ThreadTimes,
 }
 
 impl CoreReading {
@@ -41,7 +41,6 @@ impl CoreReading {
             errors: context.statistics.counts.error_replies,
             command_time: commands.iter().map(|time| time.total).sum(),
             durations: all.values().collect(),
-            times: ThreadTimes::now(),
         }
     }
 }
@@ -74,7 +73,9 @@ pub(super) struct Load {
 #[derive(Default)]
 pub(super) struct History {
     read_at: Option<Instant>,
-    pub(super) readings: Vec<CoreReading>,
+    readings: Vec<CoreReading>,
+    /// The work of all cores until then.
+    pub(super) totals: Vec<CoreTotals>,
     pub(super) loads: Vec<Load>,
     /// Oldest first.
     pub(super) points: VecDeque<Point>,
@@ -83,11 +84,12 @@ pub(super) struct History {
 impl History {
     pub(super) fn add(&mut self, process: &Process, at: Instant, readings: Vec<CoreReading>) {
         let before = std::mem::replace(&mut self.readings, readings);
+        let totals = std::mem::replace(&mut self.totals, process.balance.totals());
         let Some(then) = self.read_at.replace(at) else {
             return;
         };
         let seconds = (at - then).as_secs_f64().max(0.001);
-        let pairs = before.iter().zip(&self.readings);
+        let pairs = totals.iter().zip(&self.totals);
         self.loads = pairs.map(|(old, new)| load(old, new, seconds)).collect();
         let micros = process.rate.nanos_per_unit() / 1000.0;
         let latency = latency(&before, &self.readings);
@@ -105,7 +107,7 @@ impl History {
     }
 }
 
-fn load(old: &CoreReading, new: &CoreReading, seconds: f64) -> Load {
+fn load(old: &CoreTotals, new: &CoreTotals, seconds: f64) -> Load {
     let share = |time: fn(&ThreadTimes) -> Duration| {
         let spent = time(&new.times).saturating_sub(time(&old.times));
         (spent.as_secs_f64() / seconds).min(1.0)

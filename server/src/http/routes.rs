@@ -84,7 +84,7 @@ fn metrics(facts: &Facts<'_>) -> String {
         let applies = u8::from((warning.applies)(facts));
         families.add(WARNING, &[("name", &warning.name)], applies);
     }
-    for (core, reading) in facts.history.readings.iter().enumerate() {
+    for (core, reading) in facts.history.totals.iter().enumerate() {
         if let Some(waiting) = reading.times.waiting {
             families.add(WAIT, &[("core", &core)], waiting.as_secs_f64());
         }

@@ -15,7 +15,7 @@ use super::warnings::WARNINGS;
 use crate::aof::state::Phase;
 use crate::identity;
 use crate::info::Report;
-use crate::info::metrics::Metrics;
+use crate::info::metrics::CoreFigures;
 use crate::monitoring::slow_log::Entry;
 
 const MOST_SLOW_COMMANDS: usize = 20;
@@ -81,11 +81,11 @@ fn history(history: &History) -> Value {
 }
 
 fn cores(facts: &Facts<'_>) -> Value {
-    let core = |(number, core): (usize, &Metrics)| {
+    let core = |(number, core): (usize, &CoreFigures)| {
         let load = facts.history.loads.get(number).copied().unwrap_or_default();
         json!({
-            "keys": core.all_databases().keys,
-            "clients": core.gauges.clients,
+            "keys": core.keys,
+            "clients": core.clients,
             "commands": rounded(load.commands),
             "working": rounded(load.working),
             "waiting": rounded(load.waiting),

@@ -1,8 +1,7 @@
 //! Collection of a core's figures for INFO, and the report about all cores.
 
 use super::Report;
-use super::cpu::CpuTime;
-use super::metrics::{CommandMetrics, DatabaseMetrics, Gauges, Metrics};
+use super::metrics::{CommandMetrics, CoreFigures, DatabaseMetrics, Gauges, Metrics};
 use super::statistics::CommandCount;
 use super::usage::Usage;
 use crate::core::ServerCore;
@@ -13,7 +12,7 @@ use crate::sessions::budgets::{Buffer, BufferSizes};
 use crate::sessions::pause::blocked_clients;
 use engine::command::table::table;
 use engine::random::Random;
-use engine::shard::DbIndex;
+use engine::shard::{DbIndex, Shard};
 
 /// Number of random keys examined for the mean time to live.
 const TTL_SAMPLES: usize = 64;
@@ -29,7 +28,7 @@ pub(crate) fn info_report(core: &ServerCore, cores: Vec<Metrics>) -> Report {
         now: context.now,
         steady: context.steady,
         listeners: listeners::describe(&context.settings),
-        cores,
+        cores: core_figures(context, &cores, &sum),
         sum,
         usage,
         key_sizes: Default::default(),
@@ -37,9 +36,45 @@ pub(crate) fn info_report(core: &ServerCore, cores: Vec<Metrics>) -> Report {
     }
 }
 
+fn core_figures(context: &CoreContext, active: &[Metrics], sum: &Metrics) -> Vec<CoreFigures> {
+    let placement = context.engine.placement();
+    let pairs = placement
+        .partitioning()
+        .all()
+        .zip(context.process.balance.totals());
+    let mut all = Vec::from_iter(pairs.map(|(partition, totals)| {
+        CoreFigures {
+            keys: sum
+                .partition_keys
+                .get(partition.index())
+                .copied()
+                .unwrap_or(0),
+            holder: placement.holder(partition).0,
+            clients: 0,
+            totals,
+        }
+    }));
+    for core in active {
+        all[usize::from(core.core)].clients = core.gauges.clients;
+    }
+    all
+}
+
+fn partition_keys(shard: &Shard) -> Vec<u64> {
+    let mut keys = Vec::new();
+    for (_, database) in shard.databases().filter(|(_, it)| !it.is_empty()) {
+        keys.resize(database.partitioning().count().into(), 0);
+        for (sum, partition) in keys.iter_mut().zip(database.partitioning().all()) {
+            *sum += database.partition_len(partition) as u64;
+        }
+    }
+    keys
+}
+
 /// Collects the current figures of this core. Those of single commands are copied only if `with_commands` is true.
 pub(crate) fn core_metrics(core: &mut ServerCore, with_commands: bool) -> Metrics {
     core.context.engine.shard().publish_memory();
+    core.balance.meter.update_totals(&core.context);
     core.context.process.allocations.note(core.context.me());
     let databases = 0..core.context.settings.general.databases;
     let databases = databases.map(|db| database_metrics(&mut core.context, DbIndex(db)));
@@ -65,7 +100,8 @@ pub(crate) fn core_metrics(core: &mut ServerCore, with_commands: bool) -> Metric
         largest_output: largest_output.max(outputs.max().unwrap_or(0)),
         tracked_prefixes: shard.tracking.prefixes(),
         over_limit: statistics.over_limit,
-        cpu: CpuTime::of_thread(),
+        core: core.context.me().0,
+        partition_keys: partition_keys(shard),
     }
 }
 

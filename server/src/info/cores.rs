@@ -3,7 +3,10 @@
 use super::families::{Family, Labels, counter, gauge};
 use super::{Report, Text};
 
-const KEYS: Family = gauge("darter_core_keys", "Keys in the core's shard.");
+const KEYS: Family = gauge(
+    "darter_core_keys",
+    "Keys in the partition with the core's number.",
+);
 const CLIENTS: Family = gauge("darter_core_clients", "Connections of the core.");
 const COMMANDS: Family = counter("darter_core_commands_total", "Commands of its clients.");
 const CPU: Family = counter(
@@ -16,18 +19,19 @@ pub(super) fn write(report: &Report, text: &mut Text) {
         text.line(
             &format!("core{number}"),
             format_args!(
-                "keys={},clients={},commands={},ticks={},cpu_usec={}",
-                core.all_databases().keys,
-                core.gauges.clients,
-                core.counts.commands,
-                core.counts.ticks,
-                core.cpu.total().as_micros()
+                "keys={},clients={},commands={},ticks={},cpu_usec={},keys_held_by={}",
+                core.keys,
+                core.clients,
+                core.totals.commands,
+                core.totals.ticks,
+                core.totals.cpu.total().as_micros(),
+                core.holder
             ),
         );
         let labels: Labels = &[("core", &number)];
-        text.sample(KEYS, labels, core.all_databases().keys);
-        text.sample(CLIENTS, labels, core.gauges.clients);
-        text.sample(COMMANDS, labels, core.counts.commands);
-        text.sample(CPU, labels, core.cpu.total().as_secs_f64());
+        text.sample(KEYS, labels, core.keys);
+        text.sample(CLIENTS, labels, core.clients);
+        text.sample(COMMANDS, labels, core.totals.commands);
+        text.sample(CPU, labels, core.totals.cpu.total().as_secs_f64());
     }
 }

@@ -57,7 +57,7 @@ pub(super) fn write(report: &Report, text: &mut Text) {
     let times = [
         ("", CpuTime::of(libc::RUSAGE_SELF)),
         ("_children", CpuTime::of(libc::RUSAGE_CHILDREN)),
-        ("_main_thread", report.sum.cpu),
+        ("_main_thread", of_cores(report)),
     ];
     for (whose, time) in times {
         text.line(
@@ -71,6 +71,15 @@ pub(super) fn write(report: &Report, text: &mut Text) {
         )
         .counter(format_args!("redis_cpu_user{whose}_seconds_total"));
     }
+}
+
+fn of_cores(report: &Report) -> CpuTime {
+    let mut sum = CpuTime::default();
+    report
+        .cores
+        .iter()
+        .for_each(|core| sum.add(core.totals.cpu));
+    sum
 }
 
 #[cfg(test)]

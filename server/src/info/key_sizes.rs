@@ -57,7 +57,7 @@ impl KeySizes {
 
 /// Counts the keys of all cores, and calls `then`.
 pub(crate) fn count_key_sizes(context: &mut CoreContext, then: Then) {
-    let positions = vec![Some((0, 0)); context.process.cores.into()];
+    let positions = vec![Some((0, 0)); context.engine.active().len()];
     count_from(context, positions.into(), KeySizes::default(), then);
 }
 
@@ -72,7 +72,12 @@ fn count_from(
         (
             sizes.add_slice(
                 core.context.engine.shard_ref(),
-                positions[core.context.me().index()],
+                // Cores without partitions come last, and have nothing to count.
+                positions
+                    .get(core.context.me().index())
+                    .copied()
+                    .flatten()
+                    .filter(|_| core.context.me().0 < core.context.engine.placement().shards()),
             ),
             sizes,
         )

@@ -3,13 +3,13 @@
 use std::collections::BTreeMap;
 
 use engine::counters;
-use engine::shard::meter::{CommandTime, Spread};
+use engine::shard::meter::CommandTime;
 use engine::shard::stats::ShardStats;
 use engine::shard::tiering::TierFigures;
 
-use super::cpu::CpuTime;
 use super::statistics::{CommandCount, OverLimit};
 use super::stats::Counts;
+use crate::balance::CoreTotals;
 
 counters! {
     /// Figures of one database, on one core or on all.
@@ -49,13 +49,7 @@ impl CommandMetrics {
     /// Adds the figures of another core.
     pub(crate) fn add(&mut self, other: &CommandMetrics) {
         self.count.add(other.count);
-        self.time.total += other.time.total;
-        if let Some(spread) = &other.time.spread {
-            self.time
-                .spread
-                .get_or_insert_with(Box::<Spread>::default)
-                .merge(spread);
-        }
+        self.time.add(&other.time);
     }
 
     /// True if the command was called or refused.
@@ -138,7 +132,11 @@ pub(crate) struct Metrics {
     pub(crate) tracked_prefixes: usize,
     /// The memory limit applies to all cores together.
     pub(crate) over_limit: OverLimit,
-    pub(crate) cpu: CpuTime,
+
+    /// The core, unless this is a sum.
+    pub(crate) core: u16,
+    /// Number of keys by partition. Empty if there are none.
+    pub(crate) partition_keys: Vec<u64>,
 }
 
 impl Metrics {
@@ -172,7 +170,12 @@ impl Metrics {
         self.largest_output = self.largest_output.max(other.largest_output);
         self.tracked_prefixes = self.tracked_prefixes.max(other.tracked_prefixes);
         self.over_limit = self.over_limit.max(other.over_limit);
-        self.cpu.add(other.cpu);
+        self.partition_keys
+            .resize(self.partition_keys.len().max(other.partition_keys.len()), 0);
+        self.partition_keys
+            .iter_mut()
+            .zip(&other.partition_keys)
+            .for_each(|(sum, keys)| *sum += keys);
     }
 
     /// Estimated percentage of keys with an expiry that have expired but are not deleted yet.
@@ -189,4 +192,15 @@ impl Metrics {
             .for_each(|database| all.add(*database));
         all
     }
+}
+
+/// Figures of one core, which may be parked.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct CoreFigures {
+    /// Keys of the partition with its number, wherever that is.
+    pub(crate) keys: u64,
+    /// The core that holds that partition.
+    pub(crate) holder: u16,
+    pub(crate) clients: u64,
+    pub(crate) totals: CoreTotals,
 }

@@ -36,7 +36,7 @@ use config::Settings;
 use engine::command::table::CommandId;
 use engine::time::{SteadyMillis, UnixMillis};
 use families::Families;
-use metrics::{CommandMetrics, Metrics};
+use metrics::{CommandMetrics, CoreFigures, Metrics};
 use section::{SECTIONS, SENTINEL_SECTIONS, Section, Wanted};
 use text::Text;
 use usage::Usage;
@@ -50,7 +50,7 @@ pub(crate) struct Report {
     /// Descriptions of the active listeners.
     listeners: Vec<String>,
     /// Figures by core, in the order of the cores.
-    pub(crate) cores: Vec<Metrics>,
+    pub(crate) cores: Vec<CoreFigures>,
     /// Sum of all cores.
     pub(crate) sum: Metrics,
     pub(crate) usage: Usage,

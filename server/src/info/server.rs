@@ -82,7 +82,7 @@ pub(super) fn write(report: &Report, text: &mut Text) {
 
 /// Writes the lines that Redis does not have.
 fn write_own(report: &Report, on_epoll: usize, text: &mut Text) {
-    let (process, settings) = (&report.process, &report.settings);
+    let process = &report.process;
     let cores = usize::from(process.cores);
     for (name, value) in process.tls.figures() {
         let row = text.line(&name, value);
@@ -101,11 +101,11 @@ fn write_own(report: &Report, on_epoll: usize, text: &mut Text) {
         .json_source(&report.settings);
     text.line(crate::log::json_source::INFO_FIELD, json_source.name());
     text.line("darter_cores", cores).gauge("darter_cores");
-    text.line(
-        "darter_local_client_cores",
-        process.balance.serving(settings),
-    )
-    .gauge("darter_serving_cores");
+    let layout = process.balance.layout().clone();
+    text.line("darter_active_cores", layout.active.len())
+        .gauge("darter_active_cores");
+    text.line("darter_local_client_cores", layout.serving.len())
+        .gauge("darter_serving_cores");
     let on_rings = cores - on_epoll;
     text.line(
         "darter_io_cores",

@@ -171,6 +171,21 @@ impl Statistics {
         self.rates.sample(now, self.counts);
     }
 
+    /// Adds the counters of a core that is parked. They are no new work, so the rates stay.
+    pub(crate) fn absorb(&mut self, other: Statistics) {
+        self.counts.add(other.counts);
+        self.rates
+            .last
+            .iter_mut()
+            .for_each(|(_, counts)| counts.add(other.counts));
+        for (sum, count) in self.by_command.iter_mut().zip(other.by_command) {
+            sum.add(count);
+        }
+        for (code, count) in other.errors {
+            *self.errors.entry(code).or_default() += count;
+        }
+    }
+
     /// Resets all counters to zero (CONFIG RESETSTAT).
     pub fn reset(&mut self) {
         *self = Self::new();

@@ -130,8 +130,10 @@ stats! {
         report.micros(report.sum.rates.tick_time).checked_div(report.sum.rates.ticks).unwrap_or(0),
     /// Messages sent to other cores. One carries any number of commands or replies.
     core_messages: "total_core_messages" => counter "darter_core_messages_total",
-    /// Times that another core ran this core's messages instead of waking it.
+    /// Times that another core borrowed this one instead of waking it.
     core_visits: "total_core_visits" => counter "darter_core_visits_total",
+    /// Times that partitions or clients were assigned to other cores.
+    reassignments: "total_core_reassignments" => counter "darter_core_reassignments_total",
     /// Times that a client has moved to another core.
     client_handovers: "total_client_handovers" => counter "darter_client_handovers_total",
     /// Commands of `plain-port` that were forwarded.

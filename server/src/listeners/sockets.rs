@@ -32,7 +32,7 @@ impl Address {
     }
 }
 
-/// New sockets of a listener on one core. They replace its former ones; there are none if the listener was turned off.
+/// New sockets of a listener . They replace its former ones; there are none if the listener was turned off.
 #[derive(Debug)]
 pub struct Opened {
     /// Index in [`LISTENERS`](super::LISTENERS).
@@ -59,23 +59,20 @@ pub(super) enum Port {
     Own,
 }
 
-/// Opens the sockets for an address. Returns a list for each core.
+/// Opens the sockets for an address.
 ///
 /// # Errors
 /// As [`open_port`] and [`open_path`]; then none of the new sockets stays open.
 pub(super) fn open(
     address: Option<&Address>,
     settings: &Settings,
-    cores: u16,
     state: Port,
-) -> Result<Vec<Vec<Socket>>, CannotListen> {
-    let mut lists: Vec<Vec<Socket>> = (0..cores).map(|_| Vec::new()).collect();
+) -> Result<Vec<Socket>, CannotListen> {
     match address {
-        Some(Address::Port(port)) => open_port(*port, settings, state, &mut lists)?,
-        Some(Address::Path(path)) => lists[0].push(open_path(path, settings)?),
-        None => {}
+        Some(Address::Port(port)) => open_port(*port, settings, state),
+        Some(Address::Path(path)) => Ok(vec![open_path(path, settings)?]),
+        None => Ok(Vec::new()),
     }
-    Ok(lists)
 }
 
 /// Opens the sockets of a port for a thread that is no core, one on each address of `bind`.
@@ -86,16 +83,11 @@ pub(crate) fn open_for_thread(
     port: u16,
     settings: &Settings,
 ) -> Result<Vec<OwnedFd>, CannotListen> {
-    let mut lists = [Vec::new()];
-    open_port(port, settings, Port::Awaited, &mut lists)?;
-    Ok(lists
-        .into_iter()
-        .flatten()
-        .map(|(socket, _)| socket)
-        .collect())
+    let sockets = open_port(port, settings, Port::Awaited)?;
+    Ok(sockets.into_iter().map(|(socket, _)| socket).collect())
 }
 
-/// Opens a unix socket. Only one core listens on it.
+/// Opens a unix socket.
 ///
 /// # Errors
 /// The path can't be created.
@@ -122,39 +114,29 @@ pub fn close_unix(settings: &Settings) {
     }
 }
 
-/// Opens the sockets of a port on all addresses of `bind`, one for each core.
+/// Opens the sockets of a port on all addresses of `bind`.
 ///
 /// # Errors
 /// The port is in use, or this machine does not have an address.
-fn open_port(
-    port: u16,
-    settings: &Settings,
-    state: Port,
-    lists: &mut [Vec<Socket>],
-) -> Result<(), CannotListen> {
+fn open_port(port: u16, settings: &Settings, state: Port) -> Result<Vec<Socket>, CannotListen> {
     let open_tcp = match state {
         Port::Awaited => open_awaited_tcp,
         Port::New => open_tcp,
         Port::Own => open_own_tcp,
     };
     let network = &settings.network;
-    let mut opened = 0;
+    let mut opened = Vec::new();
     for text in &network.bind.0 {
         let text = String::from_utf8_lossy(text.as_bytes()).into_owned();
         let (optional, name) = match text.strip_prefix('-') {
             Some(name) => (true, name),
             None => (false, text.as_str()),
         };
-        let outcome =
-            address(name, port).and_then(|at| open_tcp(at, lists.len(), network.tcp_backlog));
+        let outcome = address(name, port).and_then(|at| open_tcp(at, network.tcp_backlog));
         match outcome {
-            Ok(sockets) => {
-                opened += 1;
-                let mark = network.socket_mark_id;
-                sockets.iter().for_each(|socket| set_mark(socket, mark));
-                for (list, socket) in lists.iter_mut().zip(sockets) {
-                    list.push((socket, ListenerKind::Tcp));
-                }
+            Ok(socket) => {
+                set_mark(&socket, network.socket_mark_id);
+                opened.push((socket, ListenerKind::Tcp));
             }
             Err(error) if optional && is_missing(&error) => {}
             Err(error) => {
@@ -165,12 +147,12 @@ fn open_port(
             }
         }
     }
-    if opened == 0 && !network.bind.0.is_empty() {
+    if opened.is_empty() && !network.bind.0.is_empty() {
         return Err(CannotListen(format!(
             "Failed listening on port {port} (tcp), aborting."
         )));
     }
-    Ok(())
+    Ok(opened)
 }
 
 /// Sets the mark that packet filters see (`socket-mark-id`); 0 sets none.
@@ -196,10 +178,10 @@ fn set_mark(socket: &OwnedFd, mark: u32) {
 }
 
 /// As [`open_tcp`], but waits up to [`TIMEOUT`] for a port in use.
-fn open_awaited_tcp(at: SocketAddr, count: usize, backlog: u32) -> io::Result<Vec<OwnedFd>> {
+fn open_awaited_tcp(at: SocketAddr, backlog: u32) -> io::Result<OwnedFd> {
     let end = Instant::now() + TIMEOUT;
     loop {
-        match open_tcp(at, count, backlog) {
+        match open_tcp(at, backlog) {
             Err(error) if error.kind() == io::ErrorKind::AddrInUse && Instant::now() < end => {
                 runtime::thread::sleep(Duration::from_millis(2));
             }

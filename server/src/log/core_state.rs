@@ -28,13 +28,13 @@ pub(crate) struct CoreLog {
 impl CoreLog {
     /// Creates the state of a core, whose shard records its writes if the append-only file is on.
     pub(crate) fn new(context: &mut CoreContext) -> Self {
-        let (me, cores) = (context.me(), context.process.cores);
+        let me = context.me();
         let log = &mut context.engine.shard().log;
         let records = context.process.append_only.phase() == Phase::On;
         log.set_reader(Reader::AppendOnlyFile, records);
         log.is_read = records;
         CoreLog {
-            shipping: Shipping::new(me, cores),
+            shipping: Shipping::new(context),
             journaling: Journaling::new(me),
             held: Held::default(),
             replaying: Replaying::default(),

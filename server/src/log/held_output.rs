@@ -60,6 +60,10 @@ impl Held {
         }
     }
 
+    pub(super) fn has_output(&self) -> bool {
+        !self.ticks.is_empty()
+    }
+
     fn holds(&self, conn: ConnId) -> bool {
         let mut held = self.ticks.iter().flat_map(|tick| &tick.outputs);
         held.any(|output| output.conn() == conn)

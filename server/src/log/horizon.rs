@@ -14,14 +14,16 @@
 //! - No wake-up is lost: a waiting core registers and then checks again; a reporting core reports and then looks for registrations.
 
 use std::sync::atomic::Ordering::{Acquire, Relaxed, Release, SeqCst};
-use std::sync::atomic::{AtomicBool, AtomicU64, fence};
+use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, fence};
 
-use engine::order::{ShardId, Stamp};
+use engine::order::{CoreSet, ShardId, Stamp};
 
 /// Reports of all cores.
 #[derive(Debug, Default)]
 pub(crate) struct Horizon {
     cores: Box<[(Reported, Demanded)]>,
+    /// Number of the last active core, plus one. It changes only while all cores are at rest.
+    active: AtomicUsize,
 }
 
 /// A core's progress at the end of a tick.
@@ -59,8 +61,23 @@ struct Demanded {
 impl Horizon {
     /// Creates the reports of `cores` cores.
     pub(crate) fn new(cores: u16) -> Self {
-        let cores = (0..cores).map(|_| Default::default()).collect();
-        Horizon { cores }
+        Horizon {
+            cores: (0..cores).map(|_| Default::default()).collect(),
+            active: AtomicUsize::new(cores.into()),
+        }
+    }
+
+    /// Ignores the cores after the `active` ones. They have finished all blocks, and get no more.
+    pub(crate) fn expect_only(&self, active: &CoreSet) {
+        self.active.store(
+            active.iter().last().map_or(0, |core| core.index() + 1),
+            Relaxed,
+        );
+    }
+
+    #[inline]
+    fn active(&self) -> &[(Reported, Demanded)] {
+        &self.cores[..self.active.load(Relaxed)]
     }
 
     /// Counts a block that is about to be sent to `receiver`.
@@ -83,14 +100,14 @@ impl Horizon {
     /// The horizon that covers all writes which any core has reported.
     #[inline]
     pub(super) fn needed(&self) -> Stamp {
-        let needed = self.cores.iter().map(|(it, _)| it.needed.load(Acquire));
+        let needed = self.active().iter().map(|(it, _)| it.needed.load(Acquire));
         Stamp(needed.max().unwrap_or_default())
     }
 
     /// True if `time`, which some core has reported as needed, is a horizon.
     #[inline]
     pub(super) fn is_reached(&self, time: Stamp) -> bool {
-        (0..self.cores.len()).all(|core| self.has_passed(core, time))
+        (0..self.active().len()).all(|core| self.has_passed(core, time))
     }
 
     /// As [`Horizon::is_reached`]. If the result is false, `waiter` is woken when it may have changed.
@@ -108,7 +125,7 @@ impl Horizon {
             fence(SeqCst);
             self.has_passed(core, time)
         };
-        (0..self.cores.len()).all(|core| self.has_passed(core, time) || registers(core))
+        (0..self.active().len()).all(|core| self.has_passed(core, time) || registers(core))
     }
 
     /// Ends the wait of `waiter`.
@@ -125,7 +142,7 @@ impl Horizon {
         if !is_awaited.load(Relaxed) || !is_awaited.swap(false, SeqCst) {
             return;
         }
-        for ((reported, _), waiter) in self.cores.iter().zip((0..).map(ShardId)) {
+        for ((reported, _), waiter) in self.active().iter().zip((0..).map(ShardId)) {
             match reported.awaited.load(Relaxed) {
                 0 => {}
                 time if self.is_reached_or_awaited(Stamp(time)) => wake(waiter),

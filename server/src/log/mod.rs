@@ -30,5 +30,6 @@ pub(crate) const MODULE: Module = Module {
     },
     after_clients: replay::replay_some,
     deadline: |core| core.log.next_shipment(&core.context),
+    is_needed: |core| core.log.held.has_output(),
     ..Module::IDLE
 };

@@ -231,7 +231,10 @@ pub(super) fn replay_some(core: &mut ServerCore) {
         return;
     }
     let process = core.context.process.clone();
-    while core.log.replaying.under_way < MOST_UNDER_WAY && !crate::tier::holds_data(&core.context) {
+    while core.log.replaying.under_way < MOST_UNDER_WAY
+        && !crate::tier::holds_data(&core.context)
+        && !core.context.is_paused()
+    {
         let is_early = matches!(core.log.replaying.steps.peek(), Some(Step::Session(..)));
         if is_early && core.log.replaying.under_way > 0 {
             break;

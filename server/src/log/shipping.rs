@@ -17,7 +17,7 @@ use crate::replication::members::on_primary::record_fed;
 use config::topic::append_only::AppendFsync;
 use engine::command::error::CommandError;
 use engine::effect::readers::Reader;
-use engine::order::{LogPosition, ShardId};
+use engine::order::{CoreSet, LogPosition, ShardId};
 use engine::resp::reply::ReplyWriter;
 use engine::shard::DbIndex;
 use engine::time::SteadyMillis;
@@ -58,10 +58,11 @@ struct Question {
 }
 
 impl Shipping {
-    /// Creates the state of core `me` in a server with `cores` cores.
-    pub fn new(me: ShardId, cores: u16) -> Self {
+    /// Creates the state of a new core.
+    pub fn new(context: &CoreContext) -> Self {
+        let (me, cores) = (context.me(), context.process.cores);
         let desk = || Desk {
-            keeper: Keeper::new(cores),
+            keeper: new_keeper(context),
             questions: vec![Question::default(); usize::from(cores)],
             asked_at: SteadyMillis(0),
             passed_below: LogPosition::default(),
@@ -99,7 +100,7 @@ impl Desk {
 }
 
 impl CoreLog {
-    pub(crate) fn ship_log(&mut self, context: &mut CoreContext) {
+    fn take_own_shipment(&mut self, context: &mut CoreContext) -> Shipment {
         self.shipping.shipped_at = context.steady;
         let (log, state) = (
             &context.engine.shard_ref().log,
@@ -116,6 +117,11 @@ impl CoreLog {
             state.progress.note_shipped(last);
         }
         state.pressure.add(shipment.stream.len(), context.steady);
+        shipment
+    }
+
+    pub(crate) fn ship_log(&mut self, context: &mut CoreContext) {
+        let shipment = self.take_own_shipment(context);
         match &mut self.shipping.desk {
             Some(desk) => desk.keeper.put(shipment),
             None => {
@@ -163,9 +169,8 @@ impl CoreLog {
 
     /// Discards writes that were received from cores but not merged yet.
     pub(crate) fn forget_log(&mut self, context: &mut CoreContext) {
-        let cores = context.process.cores;
         if let Some(desk) = &mut self.shipping.desk {
-            let forgotten = std::mem::replace(&mut desk.keeper, Keeper::new(cores));
+            let forgotten = std::mem::replace(&mut desk.keeper, new_keeper(context));
             let pressure = &context.process.append_only.pressure;
             if pressure.remove(forgotten.waiting_bytes()) {
                 context.process.wake_all();
@@ -221,7 +226,7 @@ pub(crate) fn ship_writes(core: &mut ServerCore) {
     };
     let has_news =
         log.has_entries() && is_time() || log.is_read && core.log.shipping.desk.is_some();
-    if has_news || std::mem::take(&mut core.log.shipping.is_asked) {
+    if std::mem::take(&mut core.log.shipping.is_asked) || has_news {
         core.log.ship_log(&mut core.context);
     }
     merge_log(core);
@@ -293,7 +298,7 @@ pub(crate) fn complete_log(
 /// True if the replication offset may not count all acknowledged writes yet: cores ship them only once a millisecond.
 pub(crate) fn may_lag_in_offset(context: &CoreContext) -> bool {
     let readers = context.engine.shard_ref().log.readers();
-    context.process.cores > 1 && readers.has(Reader::Replicas)
+    context.engine.active().len() > 1 && readers.has(Reader::Replicas)
 }
 
 /// As [`CoreContext::ask_all`], but `join` runs after core 0 has merged the writes that were finished before.
@@ -318,4 +323,27 @@ pub(crate) fn ask_all_and_merge_log<T: Send + 'static>(
             },
         );
     });
+}
+
+fn new_keeper(context: &CoreContext) -> Keeper {
+    let mut keeper = Keeper::new(1);
+    keeper.expect_only(context.active_cores());
+    keeper
+}
+
+/// Passes the recorded writes of all cores to core 0, before `active` become the active ones. Any
+/// core may then report any of these writes to a client.
+pub(crate) fn collect_log(cores: &mut [&mut ServerCore], active: &CoreSet) {
+    for id in cores[0].context.active_cores() {
+        let core = &mut *cores[id.index()];
+        let shipment = core.log.take_own_shipment(&mut core.context);
+        cores[0].log.take_shipment(shipment);
+    }
+    for id in active.iter() {
+        let core = &mut *cores[id.index()];
+        core.log.journaling.learn(&core.context);
+    }
+    if let Some(desk) = &mut cores[0].log.shipping.desk {
+        desk.keeper.expect_only(active.iter());
+    }
 }

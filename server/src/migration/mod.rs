@@ -35,5 +35,7 @@ pub(crate) use links::Links;
 /// Closes connections to targets that are no longer used.
 pub(crate) const MODULE: Module = Module {
     periodic: |core| core.context.process.links.close_unused(),
+    is_needed: |core| core.migration.moves.is_any_waiting(),
+    activate: |core, first| core.migration.blocks = first.migration.blocks.clone(),
     ..Module::IDLE
 };

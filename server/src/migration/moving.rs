@@ -52,6 +52,12 @@ pub(crate) struct Moves {
     paused: Vec<(Moving, Watching, Delivery)>,
 }
 
+impl Moves {
+    pub(super) fn is_any_waiting(&self) -> bool {
+        !self.at_blocks.is_empty() || !self.paused.is_empty()
+    }
+}
+
 impl Moving {
     /// Returns the existing keys with their values and expiry times. `replies` has two replies for each key: of DUMP and of
     /// PEXPIRETIME.

@@ -21,7 +21,7 @@ pub(super) struct WriteBlock {
 }
 
 /// All write blocks, oldest first. As with locks, a block applies to the key's name in all databases.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(crate) struct WriteBlocks {
     all: Vec<WriteBlock>,
 }

@@ -114,15 +114,28 @@ impl CoreSearch {
         set_slow_threshold(context);
     }
 
-    /// A copy of this core's counts.
-    pub(crate) fn counts(&mut self, context: &mut CoreContext) -> Option<Box<HotKeys>> {
+    /// This core's counts.
+    pub(crate) fn counts<'a>(
+        &'a mut self,
+        context: &'a mut CoreContext,
+    ) -> Option<&'a mut Box<HotKeys>> {
         self.follow(context);
         context
             .engine
             .profile
             .hot_keys
-            .as_ref()
-            .or(self.stopped.as_ref())
-            .cloned()
+            .as_mut()
+            .or(self.stopped.as_mut())
+    }
+
+    /// Takes this core's counts. It begins anew when it next follows the search.
+    pub(super) fn take_counts(&mut self, context: &mut CoreContext) -> Option<Box<HotKeys>> {
+        self.follow(context);
+        context
+            .engine
+            .profile
+            .hot_keys
+            .take()
+            .or(std::mem::take(self).stopped)
     }
 }

@@ -12,6 +12,8 @@ pub(crate) mod progress;
 pub mod secrets;
 pub mod slow_log;
 
+use crate::balance::LONG_COMMAND;
+use crate::core::ServerCore;
 use crate::core::context::CoreContext;
 use crate::core::modules::Module;
 use crate::core::own_units::is_own;
@@ -34,6 +36,8 @@ pub(crate) const MODULE: Module = Module {
         core.monitoring.progress.run(&core.context);
     },
     client_closed: |core, client| core.monitoring.end_monitoring(&mut core.context, client),
+    activate: |core, _| core.monitoring.hot_keys.follow(&mut core.context),
+    park: leave_profile,
     ..Module::IDLE
 };
 
@@ -187,10 +191,26 @@ pub(crate) fn set_slow_threshold(context: &mut CoreContext) {
         false => profile.slots = Vec::new(),
     }
     let reports_all = profile.is_on();
+    let long = LONG_COMMAND.as_nanos() as f64 / context.process.rate.nanos_per_unit();
+    profile.long_from =
+        (context.process.cores > 1 && !context.process.balance.is_fixed).then_some(long as u64);
+    let units = units.min(profile.long_from.unwrap_or(u64::MAX));
     let meter = &mut context.engine.shard().meter;
     meter.turn(counts, units);
     meter.report_sizes(
         LogKind::LargeReply.threshold(&context.settings) as usize,
         reports_all,
     );
+}
+
+/// Adds the costs by key and by slot of a core that is parked to those of core 0.
+fn leave_profile(core: &mut ServerCore, first: &mut ServerCore) {
+    let own = core.monitoring.hot_keys.take_counts(&mut core.context);
+    if let Some((own, sum)) = own.zip(first.monitoring.hot_keys.counts(&mut first.context)) {
+        sum.add(&own);
+    }
+    let slots = std::mem::take(&mut core.context.engine.profile.slots);
+    for (sum, own) in first.context.engine.profile.slots.iter_mut().zip(slots) {
+        sum.add(own);
+    }
 }

@@ -26,22 +26,40 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 
 /// Number of monitoring clients on each core.
 #[derive(Debug)]
-pub struct Monitors(Box<[AtomicUsize]>);
+pub struct Monitors {
+    by_core: Box<[AtomicUsize]>,
+    /// Their sum, which each tick reads.
+    all: AtomicUsize,
+}
 
 impl Monitors {
     /// Creates counts of 0 for this number of cores.
     pub fn new(cores: u16) -> Self {
-        Monitors((0..cores).map(|_| AtomicUsize::new(0)).collect())
+        Monitors {
+            by_core: (0..cores).map(|_| AtomicUsize::new(0)).collect(),
+            all: AtomicUsize::new(0),
+        }
+    }
+
+    fn add(&self, core: ShardId) {
+        self.by_core[core.index()].fetch_add(1, Ordering::SeqCst);
+        self.all.fetch_add(1, Ordering::SeqCst);
+    }
+
+    /// Returns the former count of `core`.
+    fn remove(&self, core: ShardId) -> usize {
+        self.all.fetch_sub(1, Ordering::SeqCst);
+        self.by_core[core.index()].fetch_sub(1, Ordering::SeqCst)
     }
 
     /// True if any core has a monitoring client.
     pub fn any(&self) -> bool {
-        self.0.iter().any(|count| count.load(Ordering::SeqCst) > 0)
+        self.all.load(Ordering::SeqCst) > 0
     }
 
     /// Cores other than `me` that have monitoring clients.
     fn elsewhere(&self, me: ShardId) -> Vec<ShardId> {
-        let cores = (0..).map(ShardId).zip(self.0.iter());
+        let cores = (0..).map(ShardId).zip(self.by_core.iter());
         cores
             .filter(|(core, count)| *core != me && count.load(Ordering::SeqCst) > 0)
             .map(|(core, _)| core)
@@ -84,8 +102,7 @@ impl CoreMonitoring {
         if std::mem::take(&mut connection.monitoring.is_on) {
             connection.update_gates();
             self.clients.retain(|conn| *conn != connection.conn);
-            let before =
-                context.process.monitors.0[context.me().index()].fetch_sub(1, Ordering::SeqCst);
+            let before = context.process.monitors.remove(context.me());
             debug_assert!(before > 0, "each monitoring client is counted");
         }
     }
@@ -150,7 +167,7 @@ pub(crate) fn begin_monitoring(core: &mut ServerCore, connection: &mut Connectio
     connection.monitoring.is_on = true;
     connection.update_gates();
     core.monitoring.clients.push(connection.conn);
-    core.context.process.monitors.0[core.context.me().index()].fetch_add(1, Ordering::SeqCst);
+    core.context.process.monitors.add(core.context.me());
     refresh_monitored(core);
 }
 
@@ -189,7 +206,7 @@ mod tests {
     fn clients_are_counted_by_core() {
         let monitors = Monitors::new(3);
         assert!(!monitors.any());
-        monitors.0[1].fetch_add(1, Ordering::SeqCst);
+        monitors.add(ShardId(1));
         assert!(monitors.any());
         assert_eq!(monitors.elsewhere(ShardId(0)), [ShardId(1)]);
         assert!(monitors.elsewhere(ShardId(1)).is_empty());

@@ -83,13 +83,12 @@ impl CorePubsub {
         let directory = &context.process.directory;
         let audience = directory.audience(message.scope, &message.channel);
         let me = context.me();
-        let (is_wanted_here, mut elsewhere) = (audience.cores.contains(&me), audience.cores);
-        elsewhere.retain(|core| *core != me);
+        let elsewhere = audience.cores.iter().filter(|core| *core != me);
         let addressed = Arc::new((message, audience.patterns));
-        if is_wanted_here {
+        if audience.cores.contains(me) {
             self.deliver(context, served, &addressed.0, &addressed.1);
         }
-        context.tell(elsewhere.into_iter(), move |core| {
+        context.tell(elsewhere, move |core| {
             core.pubsub
                 .deliver(&mut core.context, None, &addressed.0, &addressed.1);
         });

@@ -9,7 +9,7 @@ use std::collections::HashMap;
 use std::sync::Arc;
 
 use engine::key::glob::{self, Case};
-use engine::order::ShardId;
+use engine::order::{CoreSet, ShardId};
 
 use super::{Kind, Scope};
 
@@ -60,7 +60,7 @@ pub(super) struct Audience {
     /// Number of deliveries: a client counts once for the channel and once for each matching pattern.
     pub(super) count: usize,
     /// Cores with at least one recipient.
-    pub(super) cores: Vec<ShardId>,
+    pub(super) cores: CoreSet,
     /// Patterns that match the channel.
     pub(super) patterns: Vec<Name>,
 }
@@ -69,9 +69,7 @@ impl Audience {
     fn add(&mut self, listeners: &Listeners) {
         self.count += listeners.count();
         for (core, _) in &listeners.0 {
-            if !self.cores.contains(core) {
-                self.cores.push(*core);
-            }
+            self.cores.insert(*core);
         }
     }
 }
@@ -181,7 +179,10 @@ mod tests {
         directory.add(ShardId(3), Kind::ShardChannel, b"news");
         let audience = directory.audience(Scope::Global, b"news");
         assert_eq!((audience.count, audience.patterns.len()), (4, 1));
-        assert_eq!(audience.cores, [ShardId(0), ShardId(2)]);
+        assert_eq!(
+            Vec::from_iter(audience.cores.iter()),
+            [ShardId(0), ShardId(2)]
+        );
         let audience = directory.audience(Scope::Shard, b"news");
         assert_eq!((audience.count, audience.patterns.len()), (1, 0));
         let nobody = directory.audience(Scope::Global, b"weather");

@@ -37,5 +37,12 @@ pub(crate) const MODULE: Module = Module {
         core.take_finished();
     },
     has_work: |core| core.scripting.has_waiting_script(&core.context),
+    // SCRIPT FLUSH does not reach a parked core.
+    park: |core, _| core.scripting.pool.borrow_mut().forget_machines(),
+    reassigned: |core| {
+        if core.context.engine.placement().shards() == 1 {
+            core.scripting.pool.borrow_mut().forget_learned_keys();
+        }
+    },
     ..Module::IDLE
 };

@@ -460,6 +460,11 @@ impl Pool {
             .get(&sha)
             .map_or(Needs::Declared, LearnedKeys::needs)
     }
+
+    /// Lets all scripts try a single shard again.
+    pub(super) fn forget_learned_keys(&mut self) {
+        self.learned.clear();
+    }
 }
 
 /// Logs a warning about a slow script.

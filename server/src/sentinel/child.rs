@@ -69,7 +69,7 @@ impl ChildSentinel {
         loaded.settings.general.dir.enter()?;
         Certificates::load(&loaded.settings.tls).map_err(about)?;
         let lines = prepare(&loaded)?.lines;
-        listeners::open(&loaded.settings, 1).map_err(|why| about(why.0))?;
+        listeners::open(&loaded.settings).map_err(|why| about(why.0))?;
         crate::http::check_child(&loaded.settings, server).map_err(about)?;
         server.general.dir.enter()?;
         let program = std::env::current_exe();

@@ -32,7 +32,7 @@ pub struct Parts {
 }
 
 impl Parts {
-    /// Takes the listening sockets of each core, and the place of its cold values if it has a tier.
+    /// Takes the listening sockets of the first cores, and the place of each core's cold values if there is a tier.
     pub fn new(listeners: Vec<Vec<Opened>>, tier: Vec<Storage>) -> Self {
         Parts {
             listeners,
@@ -64,6 +64,7 @@ impl RunningCores {
     ) -> Result<(Self, StoredData), String> {
         let spec = core_spec(process.cores, settings)?;
         process.replication.following.set_starting(true);
+        process.balance.start(process, settings);
         process.set_waker(leaked(&spec, Waker::notify));
         http::start(process, settings)?;
         let (recovery, member) = match parts.sentinel {
@@ -79,8 +80,12 @@ impl RunningCores {
         recovery.continue_history(process, settings);
         let wake = leaked(&spec, Waker::wake);
         let ports = mesh(process.cores, parts.mesh_capacity, MonotonicClock, wake);
+        let listeners = parts
+            .listeners
+            .into_iter()
+            .chain(std::iter::repeat_with(Vec::new));
         let by_core: Vec<Option<(ServerPort, Vec<Opened>)>> =
-            ports.into_iter().zip(parts.listeners).map(Some).collect();
+            ports.into_iter().zip(listeners).map(Some).collect();
         let by_core = Arc::new(Mutex::new(by_core));
         let sentinel = Arc::new(Mutex::new(parts.sentinel));
         let (process, settings, tier) = (process.clone(), settings.clone(), parts.tier);

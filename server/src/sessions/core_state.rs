@@ -2,7 +2,6 @@
 
 use engine::time::SteadyMillis;
 
-use super::balance::LoadMeter;
 use super::batch::Batch;
 use super::blocked::Deadlines;
 use super::budgets::CoreBuffers;
@@ -29,8 +28,6 @@ pub(crate) struct CoreSessions {
     pub(crate) peaks: Peaks,
     /// Requests parsed in advance for the connection that is being served.
     pub(crate) batch: Batch,
-    /// Load of this core's thread, while it serves active clients.
-    pub(crate) load: LoadMeter,
     /// Clients that are about to move to other cores.
     pub(crate) departures: Departures,
     /// Time at which a request with a large argument was last complete.

@@ -1,4 +1,4 @@
-//! Handover of a client to another core, so that active clients follow the [balance](super::balance).
+//! Handover of a client to another core, so that clients follow the [balance](crate::balance).
 //!
 //! ```text
 //!   old core   hold the input · wait until all replies are sent · detach the socket · send the connection
@@ -21,12 +21,8 @@ use engine::order::ShardId;
 use engine::time::SteadyMillis;
 use runtime::net::{ConnId, Detachment, Stream};
 
-/// Activity from which a client follows the balance. A short-lived one would not repay its move.
-const ACTIVE: u32 = 16;
-/// Number of received bytes that count as much activity as a reception does.
-const BYTES_PER_UNIT: usize = 256;
-/// Activity until the next attempt, for a client that did not read its replies in time.
-const AFTER_FAILURE: u32 = 1 << 14;
+/// Time in milliseconds until the next attempt, for a client that did not read its replies in time.
+const AFTER_FAILURE: i64 = 100 * LONGEST_HOLD;
 /// Longest time in milliseconds for which input is held. A client may send everything before it reads a reply.
 const LONGEST_HOLD: i64 = 50;
 /// Largest number of clients that leave a core at the same time, so that moves delay the others only briefly.
@@ -37,20 +33,10 @@ const MOST_LEAVING: usize = 64;
 pub(crate) enum Mobility {
     /// It stays on its core.
     Fixed,
-    /// It stays until it has shown this much more activity.
-    Resting(u32),
-    /// It belongs to the core `ticket` modulo the number of serving cores. That is this one while they are `among`.
-    Active { ticket: u32, among: u16 },
-}
-
-impl Mobility {
-    /// The state of a new client.
-    pub(super) fn new(may_move: bool) -> Self {
-        match may_move {
-            true => Mobility::Resting(ACTIVE),
-            false => Mobility::Fixed,
-        }
-    }
+    /// It gets a core at its first request after this time.
+    Undealt(SteadyMillis),
+    /// It has got its core in this round of the layout.
+    Dealt(u32),
 }
 
 /// Clients that are about to leave a core.
@@ -165,9 +151,6 @@ impl CoreSessions {
         };
         self.forget_memory(context, &mut connection);
         connection.output.unlist();
-        if let Mobility::Active { among, .. } = &mut connection.mobility {
-            *among = 0;
-        }
         context.connections.add_stand_in(connection.stand_in());
         context.tell_one(context.me(), move |core| {
             core.context.connections.remove_stand_in(conn);
@@ -184,44 +167,68 @@ impl CoreSessions {
 }
 
 impl ServerCore {
-    /// Counts a reception of `len` bytes, before they run. Holds the client if it belongs to another core.
+    /// Holds a client that has sent something, if it belongs to another core.
     #[inline]
-    pub(super) fn follow_balance(&mut self, connection: &mut Connection, len: usize) {
-        match connection.mobility {
-            Mobility::Fixed => {}
-            Mobility::Resting(left) => count_activity(&mut self.context, connection, left, len),
-            Mobility::Active { ticket, among } => {
-                self.sessions.load.has_active_client = true;
-                let serving = self.context.process.balance.serving(&self.context.settings);
-                if serving != among {
-                    self.place_client(connection, ticket, serving);
-                }
+    pub(super) fn follow_balance(&mut self, connection: &mut Connection) {
+        if connection.mobility != Mobility::Dealt(self.balance.layout.round) {
+            self.deal_client(connection, Some(self.context.me()));
+        }
+    }
+
+    /// Sends a client that was just accepted to a serving core.
+    pub(super) fn place_new_client(&mut self, connection: &mut Connection) {
+        connection.mobility = Mobility::Undealt(self.context.steady);
+        self.deal_client(connection, None);
+    }
+
+    /// Sends away the clients of a core that no longer serves, so that it can be parked.
+    pub(super) fn dismiss_idle_clients(&mut self) {
+        if self.balance.layout.serves(self.context.me()) {
+            return;
+        }
+        let free = self
+            .context
+            .connections
+            .iter()
+            .filter(|it| self.may_leave(it));
+        for conn in Vec::from_iter(free.map(|it| it.conn).take(MOST_LEAVING)) {
+            if let Some(mut connection) = self.context.connections.take(conn) {
+                self.deal_client(&mut connection, None);
+                self.context.connections.put(connection);
             }
         }
     }
 
-    /// Begins a handover if the client belongs to another of the `serving` cores. If this is a bad moment, its next reception
-    /// tries again.
+    fn may_leave(&self, connection: &Connection) -> bool {
+        connection.is_self_contained()
+            && !matches!(connection.mobility, Mobility::Undealt(from) if self.context.steady < from)
+            && connection.hold == Hold::None
+            && connection.output.unsent() == 0
+            && !connection.input.ends_in_long_argument()
+            && self.sessions.departures.leaving.len() < MOST_LEAVING
+            && self.checks.hanging().is_none()
+    }
+
+    /// Chooses a client's core, and begins a handover if that is another one. If this is a bad moment,
+    /// its next reception tries again.
     #[inline(never)]
-    fn place_client(&mut self, connection: &mut Connection, ticket: u32, serving: u16) {
-        let to = ShardId((ticket % u32::from(serving)) as u16);
-        if to == self.context.me() {
-            let among = serving;
-            connection.mobility = Mobility::Active { ticket, among };
+    fn deal_client(&mut self, connection: &mut Connection, preferred: Option<ShardId>) {
+        if !self.may_leave(connection) {
             return;
         }
-        let leaving = &mut self.sessions.departures.leaving;
-        let is_free = connection.hold == Hold::None
-            && connection.output.unsent() == 0
-            && !connection.input.ends_in_long_argument();
-        let has_room = leaving.len() < MOST_LEAVING && self.checks.hanging() != Some(to);
-        if is_free && has_room && connection.is_self_contained() {
+        let (context, layout) = (&self.context, &self.balance.layout);
+        let to = context.process.balance.deal(layout, preferred);
+        connection.mobility = Mobility::Dealt(layout.round);
+        if to != context.me() {
             connection.hold = Hold::Handover;
             let (conn, until) = (
                 connection.conn,
-                SteadyMillis(self.context.steady.0 + LONGEST_HOLD),
+                SteadyMillis(context.steady.0 + LONGEST_HOLD),
             );
-            leaving.push(Leaving { conn, to, until });
+            self.sessions
+                .departures
+                .leaving
+                .push(Leaving { conn, to, until });
         }
     }
 
@@ -253,7 +260,7 @@ impl ServerCore {
         let Some(connection) = connection.filter(|it| it.hold == Hold::Handover) else {
             return false;
         };
-        if !connection.is_self_contained() {
+        if !connection.is_self_contained() || !self.balance.layout.serves(leaving.to) {
             context.release(conn, Hold::Handover);
             return false;
         }
@@ -308,26 +315,10 @@ impl ServerCore {
     }
 }
 
-#[inline(never)]
-fn count_activity(context: &mut CoreContext, connection: &mut Connection, left: u32, len: usize) {
-    // Clients are spread over all cores already when they connect.
-    if context.settings.threads.local_client_shards >= context.process.cores {
-        return;
-    }
-    let units = u32::try_from(1 + len / BYTES_PER_UNIT).unwrap_or(u32::MAX);
-    connection.mobility = match left.saturating_sub(units) {
-        0 => Mobility::Active {
-            ticket: context.process.balance.take_ticket(),
-            among: 0,
-        },
-        left => Mobility::Resting(left),
-    };
-}
-
 /// Lets a client continue on this core. Returns false.
 fn give_up_departure(context: &mut CoreContext, conn: ConnId) -> bool {
     if let Some(connection) = context.connections.get_mut(conn) {
-        connection.mobility = Mobility::Resting(AFTER_FAILURE);
+        connection.mobility = Mobility::Undealt(SteadyMillis(context.steady.0 + AFTER_FAILURE));
     }
     context.release(conn, Hold::Handover);
     false

@@ -376,7 +376,7 @@ impl ServerCore {
         self.context.statistics.counts.bytes_received += bytes.len() as u64;
         connection.socket.traffic.received += bytes.len() as u64;
         self.context.statistics.counts.reads += 1;
-        self.follow_balance(&mut connection, bytes.len());
+        self.follow_balance(&mut connection);
         let commands;
         let bytes = match &mut connection.memcached {
             None => bytes,
@@ -471,6 +471,11 @@ impl ServerCore {
                     behind = Behind::Broken(error);
                 }
             }
+            if batch.len() > 0 {
+                self.balance
+                    .meter
+                    .sample(&self.context, || batch.request(0, input).0);
+            }
             prefetch(&self.context, connection, &batch, input);
             let (done, held) = self.run_batch(connection, &batch, input, at);
             let requests =
@@ -548,6 +553,7 @@ impl ServerCore {
         self.context.release(conn, hold);
         self.sessions.forget_gates();
         self.context.engine.set_intake(Intake::Batches);
+        self.context.override_pause();
         if let Some(mut connection) = self.context.connections.take(conn) {
             self.serve_input(&mut connection);
             self.context.connections.put(connection);

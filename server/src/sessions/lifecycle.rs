@@ -2,7 +2,7 @@
 
 use super::budgets::Buffer;
 use super::core_state::CoreSessions;
-use super::handover::{Mobility, kill_departed};
+use super::handover::kill_departed;
 use super::{Connection, Hold};
 use crate::core::context::CoreContext;
 use crate::core::output::Output;
@@ -130,8 +130,11 @@ impl ServerCore {
         let mut connection =
             Connection::new(conn, context.me(), id, peer, local, context.steady, user);
         connection.socket.descriptor = descriptor.unwrap_or(-1);
-        connection.mobility = Mobility::new(descriptor.is_some() && context.process.cores > 1);
+
         self.sessions.measure_memory(context, &mut connection);
+        if descriptor.is_some() && !context.process.balance.is_fixed {
+            self.place_new_client(&mut connection);
+        }
         Ok(Box::new(connection))
     }
 

@@ -1,6 +1,5 @@
 //! Client connections: the state that a core keeps for each of them, and the processing of their requests.
 
-pub mod balance;
 pub(crate) mod batch;
 pub mod blocked;
 pub(crate) mod budgets;
@@ -65,10 +64,14 @@ pub(crate) const MODULE: Module = Module {
     periodic: |core| {
         core.sessions.run_client_tasks(&mut core.context);
         core.close_slow_readers();
+        core.dismiss_idle_clients();
     },
     before_clients: |core| core.end_waits_in_time(),
     after_clients: |core| core.limit_clients(),
-    has_work: |core| core.context.ready_count() > 0 || core.sessions.departures.is_imminent(),
+    has_work: |core| {
+        core.context.ready_count() > 0 && !core.context.is_paused()
+            || core.sessions.departures.is_imminent()
+    },
     deadline: |core| {
         let deadlines = [
             core.sessions.pause.end(core.context.steady),
@@ -84,6 +87,7 @@ pub(crate) const MODULE: Module = Module {
         core.context.process.client_gone();
         transaction::watch::end_watch(&mut core.context, client);
     },
+    activate: |core, first| core.sessions.pause = first.sessions.pause,
     ..Module::IDLE
 };
 

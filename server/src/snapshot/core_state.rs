@@ -28,6 +28,11 @@ impl CoreSnapshots {
         self.has_load_waits = true;
     }
 
+    /// True if this core has decoded a part of a batch.
+    pub(crate) fn is_within_batch(&self) -> bool {
+        self.decoding.is_some()
+    }
+
     /// Saves or loads keys for one time slice.
     pub(super) fn run_slice(&mut self, context: &mut CoreContext) {
         let walks = context.engine.shard_ref().is_walking() && self.walk_for_snapshot(context);

@@ -51,7 +51,12 @@ impl CoreSnapshots {
                 return false;
             }
             let next = self.decoding.take().or_else(|| {
-                let batch = context.process.loading.take(context.me())?;
+                let mut own = context
+                    .engine
+                    .placement()
+                    .partitions_of(context.me())
+                    .filter(|_| !context.process.balance.is_paused());
+                let batch = own.find_map(|partition| context.process.loading.take(partition))?;
                 Some(Decoding { batch, next: 0 })
             });
             let Some(decoding) = next else {

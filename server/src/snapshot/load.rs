@@ -1,12 +1,12 @@
-//! Loading of snapshots: a reader thread, which is no core, reads the file and sends each key to the core of its shard.
+//! Loading of snapshots: a reader thread, which is no core, reads the file and sends each key to the core of its partition.
 
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
 use engine::command::error::CommandError;
-use engine::key::placement::Placement;
-use engine::order::ShardId;
+use engine::key::partition::Partition;
+use engine::key::partition::Partitioning;
 use engine::value::json::Source;
 use persistence::rdb::format::Version;
 use persistence::rdb::values::stored_rounding;
@@ -160,10 +160,10 @@ fn tell(summary: Summary) {
     }
 }
 
-/// Collects keys in one batch per shard, and sends full batches to the cores.
+/// Collects keys in one batch per partition, and sends full batches to the cores.
 struct Router<'p> {
     process: &'p Process,
-    placement: Placement,
+    partitioning: Partitioning,
     batches: Vec<Batch>,
     brought: Brought,
     /// Value of `key-load-delay`: microseconds to sleep after each key. With a negative value `-n` the reader sleeps 1 µs after
@@ -176,7 +176,7 @@ impl<'p> Router<'p> {
     fn new(process: &'p Process, delay: i32) -> Self {
         Router {
             process,
-            placement: process.placement(),
+            partitioning: process.partitioning(),
             batches: (0..process.cores).map(|_| Batch::default()).collect(),
             brought: Brought::default(),
             delay,
@@ -201,17 +201,17 @@ impl<'p> Router<'p> {
                     {
                         tracing::warn!("{warning}");
                     }
-                    let shard = self.placement.of_key(&key.key);
+                    let partition = self.partitioning.of_key(&key.key);
                     let is_whole = key.portion == Portion::Whole;
                     if is_whole && LongValues::takes(&key) {
-                        while let Some((shard, batch)) = long.make_room(&key) {
-                            self.send(shard, batch)?;
+                        while let Some((partition, batch)) = long.make_room(&key) {
+                            self.send(partition, batch)?;
                         }
-                        long.begin(shard, &key);
+                        long.begin(partition, &key);
                     } else {
-                        let batch = &mut self.batches[shard.index()];
+                        let batch = &mut self.batches[partition.index()];
                         batch.push(&key);
-                        full = (batch.is_full() || !is_whole).then_some(shard);
+                        full = (batch.is_full() || !is_whole).then_some(partition);
                     }
                 }
                 Record::Aux(name, text) => self.aux(&name, &text, reader.version()),
@@ -226,8 +226,8 @@ impl<'p> Router<'p> {
                     break;
                 }
             }
-            if let Some(shard) = full {
-                self.send_own(shard)?;
+            if let Some(partition) = full {
+                self.send_own(partition)?;
                 self.process.loading.note_progress(reader.offset());
             }
             if self.delay != 0 && !is_within_value {
@@ -235,26 +235,26 @@ impl<'p> Router<'p> {
                 self.process.loading.note_progress(reader.offset());
             }
         }
-        while let Some((shard, batch)) = long.next() {
-            self.send(shard, batch)?;
+        while let Some((partition, batch)) = long.next() {
+            self.send(partition, batch)?;
         }
-        for shard in self.process.all_cores() {
-            self.send_own(shard)?;
+        for partition in self.partitioning.all() {
+            self.send_own(partition)?;
         }
         self.process.loading.drain()?;
         Ok(self.brought)
     }
 
-    /// Sends the batch that was collected for a shard.
-    fn send_own(&mut self, shard: ShardId) -> Result<(), LoadFault> {
-        let batch = std::mem::take(&mut self.batches[shard.index()]);
-        self.send(shard, batch)
+    /// Sends the batch that was collected for a partition.
+    fn send_own(&mut self, partition: Partition) -> Result<(), LoadFault> {
+        let batch = std::mem::take(&mut self.batches[partition.index()]);
+        self.send(partition, batch)
     }
 
-    fn send(&self, shard: ShardId, batch: Batch) -> Result<(), LoadFault> {
+    fn send(&self, partition: Partition, batch: Batch) -> Result<(), LoadFault> {
         if !batch.is_empty() {
-            self.process.loading.send(shard, batch)?;
-            self.process.wake(shard);
+            self.process.loading.send(partition, batch)?;
+            self.process.wake(self.process.balance.holder(partition));
             self.process.allocations.note_thread();
         }
         Ok(())
@@ -268,8 +268,8 @@ impl<'p> Router<'p> {
             often => u64::from(self.keys.is_multiple_of(u64::from(often.unsigned_abs()))),
         };
         if pause > 1000 {
-            for shard in self.process.all_cores() {
-                self.send_own(shard)?;
+            for partition in self.partitioning.all() {
+                self.send_own(partition)?;
             }
         }
         runtime::thread::sleep(Duration::from_micros(pause));

@@ -10,7 +10,7 @@ use std::collections::VecDeque;
 use std::sync::atomic::{AtomicBool, AtomicU8, AtomicU64, AtomicUsize, Ordering};
 use std::time::Duration;
 
-use engine::order::ShardId;
+use engine::key::partition::Partition;
 use persistence::snapshot::LoadFault;
 use persistence::snapshot::batch::{Batch, Duplicates, Loaded};
 
@@ -242,8 +242,8 @@ impl Loading {
         }
     }
 
-    fn queue(&self, core: ShardId) -> MutexGuard<'_, VecDeque<Batch>> {
-        self.queues[core.index()].lock()
+    fn queue(&self, partition: Partition) -> MutexGuard<'_, VecDeque<Batch>> {
+        self.queues[partition.index()].lock()
     }
 
     /// Bytes of the batches that are queued or being decoded.
@@ -256,11 +256,11 @@ impl Loading {
         MAX_WAITING_BYTES + self.queues.len() * WAITING_BYTES_OF_CORE
     }
 
-    /// Queues a batch for a core. Blocks while too many batches wait. Errors: the first fault that a core has found.
-    pub(super) fn send(&self, core: ShardId, batch: Batch) -> Result<(), LoadFault> {
+    /// Queues a batch for a partition. Blocks while too many batches wait. Errors: the first fault that a core has found.
+    pub(super) fn send(&self, partition: Partition, batch: Batch) -> Result<(), LoadFault> {
         self.wait_until(self.budget())?;
         self.waiting.fetch_add(batch.size(), Ordering::AcqRel);
-        self.queue(core).push_back(batch);
+        self.queue(partition).push_back(batch);
         Ok(())
     }
 
@@ -283,9 +283,9 @@ impl Loading {
         }
     }
 
-    /// Removes the next batch from the queue of a core.
-    pub(super) fn take(&self, core: ShardId) -> Option<Batch> {
-        self.queue(core).pop_front()
+    /// Removes the next batch from the queue of a partition.
+    pub(super) fn take(&self, partition: Partition) -> Option<Batch> {
+        self.queue(partition).pop_front()
     }
 
     pub(super) fn count(&self, loaded: Loaded) {
@@ -321,8 +321,8 @@ impl Loading {
     /// Discards the queued batches after an error, and waits until no core decodes a batch of this file. Otherwise a late fault
     /// would be attributed to the next file.
     pub(super) fn give_up(&self) {
-        for core in ShardId::first(self.queues.len() as u16) {
-            let dropped = self.queue(core).drain(..).map(|it| it.size()).sum();
+        for partition in (0..self.queues.len() as u16).map(Partition) {
+            let dropped = self.queue(partition).drain(..).map(|it| it.size()).sum();
             self.waiting.fetch_sub(dropped, Ordering::AcqRel);
         }
         while !self.is_stopped.load(Ordering::Acquire) {

@@ -9,7 +9,7 @@ use std::panic::resume_unwind;
 use std::thread::{Scope, ScopedJoinHandle};
 
 use data::limits::Limits;
-use engine::order::ShardId;
+use engine::key::partition::Partition;
 use engine::random::Random;
 use persistence::rdb::values::Maker;
 use persistence::snapshot::batch::Batch;
@@ -31,8 +31,8 @@ pub(super) struct LongValues<'scope, 'env> {
     /// Encoded size of the values in bytes, and its limit. One value may be larger.
     bytes: usize,
     max_bytes: usize,
-    /// Threads with the shard of their value, in the order of the file.
-    under_way: VecDeque<(ShardId, ScopedJoinHandle<'scope, Batch>)>,
+    /// Threads with the partition of their value, in the order of the file.
+    under_way: VecDeque<(Partition, ScopedJoinHandle<'scope, Batch>)>,
 }
 
 impl<'scope, 'env> LongValues<'scope, 'env> {
@@ -60,14 +60,14 @@ impl<'scope, 'env> LongValues<'scope, 'env> {
     }
 
     /// Waits for the oldest thread and returns its value, unless there is room for that of `key`.
-    pub(super) fn make_room(&mut self, key: &RawKey<'_>) -> Option<(ShardId, Batch)> {
+    pub(super) fn make_room(&mut self, key: &RawKey<'_>) -> Option<(Partition, Batch)> {
         let is_full = self.under_way.len() >= usize::from(self.process.cores)
             || self.bytes + key.value.len() > self.max_bytes;
         if is_full { self.next() } else { None }
     }
 
     /// Starts a thread that decodes the value.
-    pub(super) fn begin(&mut self, shard: ShardId, key: &RawKey<'_>) {
+    pub(super) fn begin(&mut self, partition: Partition, key: &RawKey<'_>) {
         let mut batch = Batch::default();
         batch.push(key);
         self.bytes += batch.size();
@@ -83,14 +83,14 @@ impl<'scope, 'env> LongValues<'scope, 'env> {
             });
             batch
         });
-        self.under_way.push_back((shard, thread));
+        self.under_way.push_back((partition, thread));
     }
 
     /// Waits for the oldest thread and returns its value. Returns `None` if there is no thread.
-    pub(super) fn next(&mut self) -> Option<(ShardId, Batch)> {
-        let (shard, thread) = self.under_way.pop_front()?;
+    pub(super) fn next(&mut self) -> Option<(Partition, Batch)> {
+        let (partition, thread) = self.under_way.pop_front()?;
         let batch = thread.join().unwrap_or_else(|panic| resume_unwind(panic));
         self.bytes -= batch.size();
-        Some((shard, batch))
+        Some((partition, batch))
     }
 }

@@ -16,6 +16,7 @@ use engine::order::{Exclusive, ShardId, ShardTask};
 use engine::shard::Shard;
 use engine::shard::context::Caller;
 
+use crate::balance::spread_for_snapshot;
 use persistence::snapshot::chunk::{Chunk, Encoding, Usage};
 use persistence::snapshot::header::Header;
 use replication::primary::Content;
@@ -60,15 +61,20 @@ pub fn begin_save(
     if let Destination::Slots(slots, _) = &job.destination {
         transfer.slots.get_or_init(|| slots.clone());
     }
-    let state = &context.process.replication;
-    let has_history = job.purpose.is_dump() && state.primary().backlog().is_some();
-    let mut beginning = Beginning {
+    let beginning = Beginning {
         job,
         transfer,
         position: None,
         began: Box::new(began),
         then: Box::new(then),
     };
+    spread_for_snapshot(context, |context| prepare_cut(context, beginning));
+    true
+}
+
+fn prepare_cut(context: &mut CoreContext, mut beginning: Beginning) {
+    let state = &context.process.replication;
+    let has_history = beginning.job.purpose.is_dump() && state.primary().backlog().is_some();
     match context.process.replication.following.is_replica() {
         true => pause_stream(context, |core, position| {
             beginning.position = position;
@@ -77,7 +83,6 @@ pub fn begin_save(
         false if has_history => lock_and_cut_history(context, beginning),
         false => lock_and_cut(context, beginning),
     }
-    true
 }
 
 /// Cuts the data of a primary. With all keys locked, it first completes the replication stream, so that the position in the

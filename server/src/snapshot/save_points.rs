@@ -9,8 +9,7 @@ use engine::order::ShardId;
 
 /// Starts a snapshot if one is scheduled or a save point is reached. Every core reports its changes here; core 0 decides.
 pub(super) fn check_save_points(context: &mut CoreContext) {
-    let changes = context.engine.shard_ref().changed_elements();
-    context.process.saves.note_changes(context.me(), changes);
+    publish_changes(context);
     if context.me() != ShardId(0) || context.process.loading.is_under_way() {
         return;
     }
@@ -35,6 +34,11 @@ pub(super) fn check_save_points(context: &mut CoreContext) {
         );
         save_in_background(context, |_| ());
     }
+}
+
+pub(super) fn publish_changes(context: &CoreContext) {
+    let changes = context.engine.shard_ref().changed_elements();
+    context.process.saves.note_changes(context.me(), changes);
 }
 
 fn seconds_since_save(context: &CoreContext) -> i64 {

@@ -202,7 +202,7 @@ fn walk_for(context: &mut CoreContext, walk: &mut Walk, slice: Slice) -> bool {
 /// the same total.
 fn apply_save_delay(context: &CoreContext, walk: &mut Walk, delay: i64) -> bool {
     let keys = walk.transfer.keys_of(context.me());
-    let due = (keys - walk.paid) as i64 * i64::from(context.process.cores);
+    let due = (keys - walk.paid) as i64 * i64::from(context.engine.placement().shards());
     let micros = match delay {
         0.. => due * delay,
         often => due / -often,

@@ -20,6 +20,16 @@ impl Share {
     pub(crate) fn has_more(&self) -> bool {
         self.is_over
     }
+
+    /// Brings this shard's part of the total up to date.
+    #[inline]
+    pub(super) fn publish(&mut self, context: &CoreContext) {
+        let keys = context.engine.shard_ref().tracking.keys();
+        if keys != self.published {
+            context.process.tracking.update_keys(self.published, keys);
+            self.published = keys;
+        }
+    }
 }
 
 impl CoreTracking {
@@ -29,10 +39,7 @@ impl CoreTracking {
         let keys = context.engine.shard_ref().tracking.keys();
         let share = &mut self.share;
         let shared = &context.process.tracking;
-        if keys != share.published {
-            shared.update_keys(share.published, keys);
-            share.published = keys;
-        }
+        share.publish(context);
         let limit = context.settings.memory.tracking_table_max_keys;
         share.is_over = false;
         if keys == 0 || limit == 0 {

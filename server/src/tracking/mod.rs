@@ -33,5 +33,6 @@ pub(crate) const MODULE: Module = Module {
     },
     has_work: |core| core.tracking.share.has_more(),
     client_closed: |core, client| core.tracking.end_tracking(&mut core.context, client),
+    reassigned: |core| core.tracking.share.publish(&core.context),
     ..Module::IDLE
 };

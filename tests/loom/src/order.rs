@@ -59,13 +59,15 @@ impl Clock for View {
 #[derive(Clone, Copy)]
 enum Step {
     Receive,
-    /// Collects the mail without delivering it, as a refused visit does.
+    /// Collects the mail without delivering it, as a refused loan does.
     Refuse,
+    /// Forgets the recent senders.
+    Forget,
     /// Flushes a message to each of these cores.
     Flush(&'static [u16]),
 }
 
-use Step::{Flush, Receive, Refuse};
+use Step::{Flush, Forget, Receive, Refuse};
 
 type Wake = fn(ShardId);
 
@@ -82,7 +84,8 @@ impl Core {
         for step in steps {
             match step {
                 Receive => self.receive(),
-                Refuse => drop(self.port.collect_if(|()| false)),
+                Refuse => _ = self.port.collect(),
+                Forget => self.port.release_unused(),
                 Flush(receivers) => self.flush(receivers),
             }
         }
@@ -171,7 +174,7 @@ fn check_interleavings(
         }
         let sent = scripts.iter().copied().flatten().map(|step| match step {
             Flush(receivers) => receivers.len(),
-            Receive | Refuse => 0,
+            Receive | Refuse | Forget => 0,
         });
         assert_eq!(
             done.iter().map(|core| core.ran.len()).sum::<usize>(),
@@ -210,7 +213,17 @@ fn no_message_is_late_after_two_flushes() {
 }
 
 #[test]
-fn no_message_is_late_or_lost_after_a_refused_visit() {
+fn no_message_of_a_forgotten_sender_is_late_or_lost() {
+    check_interleavings(
+        &[&[Forget, Receive, Receive], &[Flush(&[0]), Flush(&[0])]],
+        1,
+        None,
+        Broken::Nothing,
+    );
+}
+
+#[test]
+fn no_message_is_late_or_lost_after_a_refused_loan() {
     check_interleavings(
         &[&[Refuse, Receive], &[Flush(&[0]), Flush(&[0])]],
         1,

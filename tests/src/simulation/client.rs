@@ -288,14 +288,8 @@ impl Client {
             core: self.core as u16,
             connection: self.number,
         };
-        let shards = core.submit_watch(request, watcher, &keys.as_args());
-        let watching = self.watching.get_or_insert(Watching {
-            watcher,
-            shards: Vec::new(),
-        });
-        watching.shards.extend(shards);
-        watching.shards.sort_unstable();
-        watching.shards.dedup();
+        let watching = self.watching.get_or_insert(Watching::new(watcher));
+        core.submit_watch(request, watching, &keys.as_args());
         self.pipeline.travel(logical, any_command(), false);
     }
 

@@ -1,5 +1,6 @@
 //! Properties of key names: their hash slots, the shards of slots, and glob patterns.
 
 pub mod glob;
+pub mod partition;
 pub mod placement;
 pub mod slot;

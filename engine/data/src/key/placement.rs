@@ -1,15 +1,12 @@
-//! Assignment of slots to shards.
-//!
-//! The slots are cut into periods of equal length, and each shard owns one run of consecutive slots in each period. A single
-//! server has one period. A node of a cluster has many, so that any range of slots that it serves spreads over all shards.
-//! SCAN visits the slots of a shard in ascending order, and finishes one shard before it starts the next.
-//!
-//! There is deliberately no table from slots to shards. It would take 32 KiB, the size of the L1 cache, and each key of
-//! each command would cause a cache miss.
+//! Assignment of [partitions](super::partition) to cores. The partitions that a core holds are its
+//! shard.
 
+use std::sync::Arc;
+
+use super::partition::{Partition, Partitioning};
 use super::slot::Slot;
 
-/// One shard, which is one core: they count from 0 without gaps.
+/// A core and its shard. They count from 0 without gaps.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ShardId(pub u16);
 
@@ -25,86 +22,106 @@ impl ShardId {
     }
 }
 
-/// Assignment of slots to shards. All cores have identical copies.
-#[derive(Clone, Debug)]
+/// Assignment of partitions to shards. All active cores have the same.
+///
+/// Invariant: the cores that hold partitions are those with the lowest numbers.
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Placement {
+    partitioning: Partitioning,
+    /// By partition.
+    holders: Arc<[ShardId]>,
     shards: u16,
-    /// A period has 2 to the power of this number of slots.
-    period_bits: u8,
 }
 
-/// Least number of slots in a run of a striped placement. Runs differ by one slot, so shorter ones would be too unequal.
-const STRIPE: usize = 16;
-
 impl Placement {
-    /// Gives each of `shards` shards one range of slots. There must be at least one shard.
+    /// Gives each of `shards` shards a partition with one range of slots.
     pub fn even(shards: u16) -> Self {
-        Placement::with_period(shards, usize::from(Slot::COUNT))
+        Placement::new(Partitioning::even(shards), shards, &[])
     }
 
-    /// Gives each of `shards` shards short runs from all parts of the keyspace. There must be at least one shard.
-    pub fn striped(shards: u16) -> Self {
-        let period = (usize::from(shards) * STRIPE).next_power_of_two();
-        Placement::with_period(shards, period.min(usize::from(Slot::COUNT)))
-    }
-
-    fn with_period(shards: u16, period: usize) -> Self {
-        assert!(shards > 0, "there is at least one shard");
-        let period_bits = period.ilog2() as u8;
+    /// Deals the partitions to the first `shared` cores, except for the `isolated` ones, which each
+    /// get one of the following cores. Core 0 has further duties, so it never gets more than another.
+    ///
+    /// # Panics
+    /// If a core would get no partition.
+    pub fn new(partitioning: Partitioning, shared: u16, isolated: &[Partition]) -> Self {
+        let dealt = usize::from(partitioning.count()) - isolated.len();
+        assert!(
+            (1..=dealt).contains(&shared.into()),
+            "each core gets a partition"
+        );
+        let mut rank = 0;
+        let holder = |partition| match isolated.iter().position(|it| *it == partition) {
+            Some(place) => ShardId(shared + place as u16),
+            None => {
+                rank += 1;
+                ShardId(((rank * usize::from(shared) - 1) / dealt) as u16)
+            }
+        };
         Placement {
-            shards,
-            period_bits,
+            partitioning,
+            holders: partitioning.all().map(holder).collect(),
+            shards: shared + isolated.len() as u16,
         }
     }
 
+    /// The partitions.
     #[inline]
-    fn period(&self) -> usize {
-        1 << self.period_bits
+    pub fn partitioning(&self) -> Partitioning {
+        self.partitioning
+    }
+
+    /// Returns the shard that has a partition.
+    #[inline]
+    pub fn holder(&self, partition: Partition) -> ShardId {
+        self.holders[partition.index()]
     }
 
     /// Returns the shard that owns a slot.
     #[inline]
     pub fn of_slot(&self, slot: Slot) -> ShardId {
-        let within = slot.index() & (self.period() - 1);
-        ShardId(((within * usize::from(self.shards)) >> self.period_bits) as u16)
+        match self.shards {
+            1 => ShardId(0),
+            _ => self.holder(self.partitioning.of_slot(slot)),
+        }
     }
 
     /// Returns the shard that owns a key.
     #[inline]
     pub fn of_key(&self, key: &[u8]) -> ShardId {
-        if self.shards == 1 {
-            ShardId(0)
-        } else {
-            self.of_slot(Slot::of(key))
+        match self.shards {
+            1 => ShardId(0),
+            _ => self.of_slot(Slot::of(key)),
         }
     }
 
-    /// Number of shards.
+    /// Number of cores that hold partitions.
+    #[inline]
     pub fn shards(&self) -> u16 {
         self.shards
     }
 
-    /// Returns the first slot of a shard.
-    pub fn run_start(&self, shard: ShardId) -> u64 {
-        (u64::from(shard.0) << self.period_bits).div_ceil(u64::from(self.shards))
+    /// The shard on which `core` runs commands without keys: its own, if it holds a partition.
+    #[inline]
+    pub fn nearest(&self, core: ShardId) -> ShardId {
+        if core.0 < self.shards {
+            core
+        } else {
+            ShardId(0)
+        }
     }
 
-    /// Returns the slot with which a scan continues when `shard` has visited its slots below `slot`: its next own slot, or else
-    /// the first one of the next shard. None after the last shard.
-    pub fn scan_from(&self, shard: ShardId, slot: u16) -> Option<Slot> {
-        let start = self.run_start(shard) as usize;
-        let end = self.run_start(ShardId(shard.0 + 1)) as usize;
-        let within = usize::from(slot) % self.period();
-        let base = usize::from(slot) - within;
-        let own = match within < end {
-            true => base + within.max(start),
-            false => base + self.period() + start,
-        };
-        let next_shard = || Slot::new(end as u16).filter(|_| shard.0 + 1 < self.shards);
-        u16::try_from(own)
-            .ok()
-            .and_then(Slot::new)
-            .or_else(next_shard)
+    /// The partitions of a shard, in ascending order.
+    pub fn partitions_of(&self, shard: ShardId) -> impl Iterator<Item = Partition> {
+        self.partitioning
+            .all()
+            .filter(move |it| self.holder(*it) == shard)
+    }
+
+    /// The partitions after `from` at which a scan enters another shard.
+    pub fn borders_after(&self, from: Partition) -> impl Iterator<Item = Partition> {
+        let later = (from.0 + 1..self.partitioning.count()).map(Partition);
+        later.filter(|it| self.holder(*it) != self.holder(Partition(it.0 - 1)))
     }
 }
 
@@ -112,50 +129,32 @@ impl Placement {
 mod tests {
     use super::*;
 
-    const SHARDS: [u16; 7] = [1, 2, 3, 7, 64, 1000, 1024];
-
-    fn owners(placement: &Placement) -> Vec<ShardId> {
-        let slots = (0..Slot::COUNT).filter_map(Slot::new);
-        slots.map(|slot| placement.of_slot(slot)).collect()
+    fn holders(count: u16, shared: u16, isolated: &[u16]) -> Vec<u16> {
+        let isolated: Vec<_> = isolated.iter().copied().map(Partition).collect();
+        let placement = Placement::new(Partitioning::even(count), shared, &isolated);
+        placement.holders.iter().map(|shard| shard.0).collect()
     }
 
     #[test]
-    fn shards_own_equal_and_consecutive_ranges() {
-        for shards in SHARDS {
-            let placement = Placement::even(shards);
-            let owners = owners(&placement);
-            assert!(owners.is_sorted());
-            for (shard, run) in ShardId::first(shards).zip(owners.chunk_by(|a, b| a == b)) {
-                let start = owners.partition_point(|owner| *owner < shard);
-                assert_eq!((run[0], placement.run_start(shard)), (shard, start as u64));
-                assert!(run.len().abs_diff(usize::from(Slot::COUNT / shards)) <= 1);
-            }
+    fn cores_get_equal_shares_and_core_0_the_least() {
+        for (count, shared) in (1..40).flat_map(|count| (1..=count).map(move |it| (count, it))) {
+            let holders = holders(count, shared, &[]);
+            let shares: Vec<_> = holders.chunk_by(|a, b| a == b).map(<[_]>::len).collect();
+            assert_eq!(
+                (shares.len(), holders.last()),
+                (shared.into(), Some(&(shared - 1)))
+            );
+            assert!(
+                shares
+                    .iter()
+                    .all(|it| [shares[0], shares[0] + 1].contains(it))
+            );
         }
     }
 
     #[test]
-    fn stripes_spread_a_third_of_the_slots_over_all_shards() {
-        for shards in [2, 3, 7, 64] {
-            let third = &owners(&Placement::striped(shards))[5461..10922];
-            let fair = third.len() / usize::from(shards);
-            for shard in ShardId::first(shards) {
-                let own = third.iter().filter(|owner| **owner == shard).count();
-                assert!(own.abs_diff(fair) <= fair / 7, "{own} instead of {fair}");
-            }
-        }
-    }
-
-    #[test]
-    fn a_scan_visits_each_slot_once_shard_by_shard() {
-        let both = |shards| [Placement::even(shards), Placement::striped(shards)];
-        for placement in SHARDS.into_iter().flat_map(both) {
-            let next = |slot: &Slot| {
-                placement.scan_from(placement.of_slot(*slot), slot.index() as u16 + 1)
-            };
-            let visited: Vec<Slot> = std::iter::successors(Slot::new(0), next).collect();
-            let mut expected: Vec<Slot> = (0..Slot::COUNT).filter_map(Slot::new).collect();
-            expected.sort_by_key(|slot| placement.of_slot(*slot));
-            assert!(visited == expected, "{placement:?}");
-        }
+    fn an_isolated_partition_has_a_core_of_its_own() {
+        assert_eq!(holders(2, 1, &[0]), [1, 0]);
+        assert_eq!(holders(6, 2, &[4, 1]), [0, 3, 0, 1, 2, 1]);
     }
 }

@@ -76,8 +76,13 @@ impl Chunk {
 
     /// Returns the table of a slot and counts one more key, which the caller inserts.
     pub(super) fn table_for_new_key(&mut self, slot: usize) -> &mut SlotTable {
+        self.table_for_new_keys(slot, 1)
+    }
+
+    #[inline]
+    fn table_for_new_keys(&mut self, slot: usize, count: usize) -> &mut SlotTable {
         debug_assert!(slot < SLOTS);
-        self.keys += 1;
+        self.keys += count;
         if let Slots::Sparse(tables) = &mut self.slots
             && find(tables, slot).is_err()
         {
@@ -97,7 +102,22 @@ impl Chunk {
     /// Updates the count after the caller has removed a key from the table of `slot`. Frees tables and chunks without
     /// keys.
     pub(super) fn key_was_removed(&mut self, slot: usize) {
-        self.keys -= 1;
+        self.keys_were_removed(slot, 1);
+    }
+
+    /// Moves the table of a slot to the same chunk of another database, which has no keys in it.
+    pub(super) fn move_table(&mut self, slot: usize, other: &mut Chunk) {
+        if let Some(table) = self.table_mut(slot).filter(|table| table.len() > 0) {
+            let (count, table) = (table.len(), std::mem::replace(table, SlotTable::EMPTY));
+            let former = std::mem::replace(other.table_for_new_keys(slot, count), table);
+            assert_eq!(former.len(), 0, "a slot is in one shard");
+            self.keys_were_removed(slot, count);
+        }
+    }
+
+    #[inline]
+    fn keys_were_removed(&mut self, slot: usize, count: usize) {
+        self.keys -= count;
         debug_assert_eq!(
             self.keys,
             self.tables().map(SlotTable::len).sum::<usize>(),

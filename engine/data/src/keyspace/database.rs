@@ -11,6 +11,7 @@
 mod cold;
 mod defrag;
 mod memory;
+mod partitions;
 mod sample;
 mod snapshot;
 
@@ -20,12 +21,14 @@ pub use defrag::Pass;
 use super::chunk::{self, Chunk, SlotTable};
 use super::cold::Extent;
 use super::entry::{Detached, Entry, EntryBox, EntryMut, WheelMark};
-use super::expiry_wheel::{Due, ExpiryWheel, KeyId, Step};
+use super::expiry_wheel::{Due, KeyId, Step};
 use super::field_wheel::{self, FieldWheel};
 use super::key::{HashSeed, Key};
 use super::retired::Retired;
-use super::slabs::Slabs;
+
 use super::walk::Walk;
+use super::wheels::Wheels;
+use crate::key::partition::{ByPartition, Partitioning};
 use crate::key::slot::Slot;
 use crate::table::bare_table::below;
 use crate::table::cell::prefetch;
@@ -41,7 +44,7 @@ const MAX_STEPS: usize = 512;
 const STALE_ALLOWED: usize = 4096;
 /// Number of insertions after which a chunk of 128 positions is swept.
 const SWEEP_EVERY: u32 = 32;
-/// Number of keys from which new entries go into slabs. With fewer, partly used slabs would waste more than they save.
+/// Number of keys in a partition from which new entries go into slabs. With fewer, partly used slabs would waste more than they save.
 const SLABS_FROM: usize = if cfg!(test) { 4 } else { 4096 };
 
 /// Result of [`Database::look`].
@@ -69,14 +72,14 @@ pub struct Database {
     /// All 256 chunks, or none until the first key is added.
     chunks: Vec<Chunk>,
     /// Invariant: when the entries leave the database, this leaves with them or is dropped.
-    slabs: Slabs,
+    shares: ByPartition<partitions::Share>,
     len: usize,
     bytes: memory::ByteCount,
     expiring: usize,
     epoch: bool,
     /// Running snapshot, with the entries that it has not saved yet.
     walk: Option<Box<Walk>>,
-    wheel: ExpiryWheel,
+    wheel: Wheels,
     since_sweep: u32,
     /// Expiry times of hash fields.
     field_wheel: FieldWheel,
@@ -86,20 +89,25 @@ pub struct Database {
 }
 
 impl Database {
-    /// Creates an empty database without allocating memory.
+    /// Creates an empty database with a single partition.
     pub fn new(seed: HashSeed) -> Database {
+        Database::partitioned(seed, Partitioning::default())
+    }
+
+    /// Creates an empty database without allocating memory.
+    pub fn partitioned(seed: HashSeed, partitioning: Partitioning) -> Database {
         Database {
             seed,
             chunks: Vec::new(),
-            slabs: Slabs::default(),
+            shares: ByPartition::new(partitioning),
             len: 0,
-            bytes: Default::default(),
+            bytes: memory::ByteCount::new(partitioning),
             expiring: 0,
             epoch: false,
             walk: None,
-            wheel: ExpiryWheel::default(),
+            wheel: Wheels::new(partitioning),
             since_sweep: 0,
-            field_wheel: FieldWheel::default(),
+            field_wheel: FieldWheel::new(partitioning),
             discarded: Vec::new(),
             cold: Default::default(),
         }
@@ -282,24 +290,24 @@ impl Database {
         }
         let (chunk, slot) = split(key.slot().index());
         let (chunk, bytes) = (&mut self.chunks[chunk], self.bytes.settled());
+        let share = self.shares.at_slot(key.slot());
         if let Some(mut entry) = chunk
             .table_mut(slot)
             .and_then(|table| table.get_mut(key.probe()))
         {
             let old = entry.expiry();
             let (expiry, access) = (expiry(old), access(Some(entry.access())));
-            self.expiring += usize::from(expiry.is_some());
-            self.expiring -= usize::from(old.is_some());
+            share.count_expiry(&mut self.expiring, old, expiry);
             let mark = reschedule(&mut self.wheel, &key, entry.entry(), expiry);
             if entry.entry().is_cold() {
                 self.cold.discard(entry.entry(), &mut self.discarded);
             } else if entry.value().is_large() {
-                *bytes -= entry.entry().own_bytes();
+                bytes.remove(key.slot(), entry.entry());
                 self.discarded.push(Discarded::Value(entry.take_value()));
-                *bytes += entry.entry().own_bytes();
+                bytes.add(key.slot(), entry.entry());
             }
             entry.set_access(access);
-            *bytes = bytes.wrapping_add_signed(entry.replace(value, expiry, mark, &self.slabs));
+            bytes.change(key.slot(), entry.replace(value, expiry, mark, &share.slabs));
             self.sweep_now_and_then(expiry);
             return true;
         }
@@ -309,21 +317,23 @@ impl Database {
         };
         let mark = match expiry {
             Some(expiry) => {
-                self.expiring += 1;
+                share.count_expiry(&mut self.expiring, None, Some(expiry));
                 self.wheel.insert(KeyId::of(&key), expiry);
                 WheelMark::Exact
             }
             None => WheelMark::Absent,
         };
-        if self.len == SLABS_FROM {
-            self.slabs.enable();
+        if share.len == SLABS_FROM {
+            share.slabs.enable();
         }
-        let (epoch, slabs) = (self.epoch, &self.slabs);
+        let (epoch, slabs) = (self.epoch, &share.slabs);
         let entry = EntryBox::new(key.bytes(), value, expiry, access, mark, epoch, slabs);
-        *bytes = *bytes + entry.entry().own_bytes() - chunk.bytes_with(slot);
+        bytes.add(key.slot(), entry.entry());
+        bytes.tables -= chunk.bytes_with(slot);
         let table = chunk.table_for_new_key(slot);
         table.insert(key.hash(), entry, self.seed);
-        *bytes += chunk.bytes_with(slot);
+        bytes.tables += chunk.bytes_with(slot);
+        share.len += 1;
         self.len += 1;
         debug_assert!(self.expiring <= self.len);
         self.sweep_now_and_then(expiry);
@@ -381,10 +391,13 @@ impl Database {
         let (bytes, former) = (self.bytes.settled(), chunk.bytes_with(slot));
         let entry = chunk.table_mut(slot)?.remove(key.probe(), self.seed)?;
         chunk.key_was_removed(slot);
-        *bytes = *bytes + chunk.bytes_with(slot) - former - entry.entry().own_bytes();
+        bytes.tables = bytes.tables + chunk.bytes_with(slot) - former;
+        bytes.remove(key.slot(), entry.entry());
+        let share = self.shares.at_slot(key.slot());
+        share.len -= 1;
         self.len -= 1;
         if let Some(expiry) = entry.entry().expiry() {
-            self.expiring -= 1;
+            share.count_expiry(&mut self.expiring, Some(expiry), None);
             if entry.entry().mark() == WheelMark::Exact {
                 self.wheel.forget_recent(KeyId::of(&key), expiry);
             }
@@ -401,11 +414,11 @@ impl Database {
         let Some(entry) = find(&mut self.chunks, key) else {
             return false;
         };
-        let mut entry = self.bytes.lend(entry);
-        self.expiring += usize::from(expiry.is_some());
-        self.expiring -= usize::from(entry.expiry().is_some());
+        let mut entry = self.bytes.lend(key.slot(), entry);
+        let share = self.shares.at_slot(key.slot());
+        share.count_expiry(&mut self.expiring, entry.expiry(), expiry);
         let mark = reschedule(&mut self.wheel, &key, entry.entry(), expiry);
-        entry.set_expiry(expiry, mark, &self.slabs);
+        entry.set_expiry(expiry, mark, &share.slabs);
         debug_assert!(self.expiring <= self.len, "only keys expire");
         self.sweep_now_and_then(expiry);
         true
@@ -483,8 +496,8 @@ impl Database {
             return;
         }
         self.since_sweep = 0;
-        let time = self.wheel.time();
         for due in self.wheel.take_for_sweep() {
+            let time = self.wheel.time_of(due.key);
             let wheel = &mut self.wheel;
             for_each_scheduled(
                 &mut self.chunks,
@@ -518,7 +531,7 @@ impl Database {
         if self.cold.with_alarm > 0 {
             return true;
         }
-        for _ in 0..MOST_SWEPT {
+        for _ in 0..MOST_SWEPT * usize::from(self.partitioning().count()) {
             if self.field_wheel.len() == 0 {
                 return false;
             }
@@ -693,12 +706,10 @@ impl Database {
         self.take_count();
         self.len = 0;
         self.expiring = 0;
-        let time = self.wheel.time();
-        let wheel = std::mem::replace(&mut self.wheel, ExpiryWheel::starting_at(time));
-        self.field_wheel = FieldWheel::default();
-        self.slabs = Slabs::default();
+        self.field_wheel = FieldWheel::new(self.partitioning());
+        self.shares.take();
         self.cold = Default::default();
-        Retired::new(std::mem::take(&mut self.chunks), wheel)
+        Retired::new(std::mem::take(&mut self.chunks), self.wheel.take())
     }
 
     #[cfg(test)]
@@ -744,7 +755,7 @@ fn skip(number: &mut usize, width: usize) -> bool {
 /// Updates the wheel for a new expiry of an entry. Returns the mark, which the caller sets with the expiry.
 #[inline]
 fn reschedule(
-    wheel: &mut ExpiryWheel,
+    wheel: &mut Wheels,
     key: &Key<'_>,
     entry: Entry<'_>,
     expiry: Option<UnixMillis>,

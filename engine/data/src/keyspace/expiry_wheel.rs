@@ -251,6 +251,7 @@ struct Sweep {
 
 impl ExpiryWheel {
     /// Creates an empty wheel with the current time `time`.
+    #[cfg(test)]
     pub(super) fn starting_at(time: UnixMillis) -> ExpiryWheel {
         ExpiryWheel {
             time: clamp(time),

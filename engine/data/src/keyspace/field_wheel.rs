@@ -6,7 +6,9 @@
 //! are due or swept.
 
 use super::entry::EntryMut;
-use super::expiry_wheel::{Due, ExpiryWheel, KeyId, Step};
+use super::expiry_wheel::{Due, KeyId, Step};
+use super::wheels::Wheels;
+use crate::key::partition::{Partition, Partitioning};
 use crate::time::UnixMillis;
 use crate::value::ValueMut;
 use crate::value::collection::Collection;
@@ -18,13 +20,23 @@ const STALE_ALLOWED: usize = 4096;
 const SWEEP_EVERY: u32 = 128;
 
 /// Schedule of expiring hash fields.
-#[derive(Default)]
 pub(super) struct FieldWheel {
-    wheel: ExpiryWheel,
+    wheel: Wheels,
     since_sweep: u32,
 }
 
 impl FieldWheel {
+    pub(super) fn new(partitioning: Partitioning) -> Self {
+        FieldWheel {
+            wheel: Wheels::new(partitioning),
+            since_sweep: 0,
+        }
+    }
+
+    pub(super) fn move_to(&mut self, partition: Partition, other: &mut FieldWheel) {
+        self.wheel.move_to(partition, &mut other.wheel);
+    }
+
     pub(super) fn insert(&mut self, key: KeyId, at: UnixMillis) {
         self.wheel.insert(key, at);
         self.since_sweep += 1;
@@ -61,7 +73,7 @@ impl FieldWheel {
     /// expiring fields.
     pub(super) fn put_back(&mut self, due: &Due, entry: EntryMut<'_>) -> bool {
         if let Some(alarm) = cold_alarm(&entry) {
-            if due.is_for(alarm) || alarm <= self.wheel.time() {
+            if due.is_for(alarm) || alarm <= self.wheel.time_of(due.key) {
                 self.wheel.insert(due.key, alarm);
             }
             return true;
@@ -75,7 +87,7 @@ impl FieldWheel {
         }
         let alarm = hash.alarm();
         if let Some(alarm) = alarm
-            && (due.is_for(alarm) || alarm <= self.wheel.time())
+            && (due.is_for(alarm) || alarm <= self.wheel.time_of(due.key))
         {
             self.wheel.insert(due.key, alarm);
         }

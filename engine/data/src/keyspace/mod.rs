@@ -17,6 +17,7 @@ mod model;
 pub mod retired;
 pub mod slabs;
 pub mod walk;
+mod wheels;
 
 pub use database::Database;
 pub use db_index::DbIndex;

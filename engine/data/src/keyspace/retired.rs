@@ -3,7 +3,7 @@
 
 use super::chunk::{Chunk, SlotTable};
 use super::cold::Extent;
-use super::expiry_wheel::ExpiryWheel;
+use super::wheels::Wheels;
 use crate::value::Value;
 
 /// Number of elements of a large value that are freed before the limit of the caller is checked again.
@@ -15,7 +15,7 @@ pub struct Retired {
     chunks: Vec<Chunk>,
     /// Tables of the chunk that is being freed.
     slots: Vec<SlotTable>,
-    wheel: ExpiryWheel,
+    wheel: Wheels,
     /// Large values, which are freed first.
     values: Vec<Value>,
     /// Number of freed values that [`Retired::take_freed`] has not returned yet.
@@ -25,7 +25,7 @@ pub struct Retired {
 }
 
 impl Retired {
-    pub(super) fn new(chunks: Vec<Chunk>, wheel: ExpiryWheel) -> Retired {
+    pub(super) fn new(chunks: Vec<Chunk>, wheel: Wheels) -> Retired {
         Retired {
             chunks,
             slots: Vec::new(),
@@ -38,7 +38,7 @@ impl Retired {
 
     /// Wraps a large value that was removed from its key.
     pub fn of_value(value: Value) -> Retired {
-        let mut retired = Retired::new(Vec::new(), ExpiryWheel::default());
+        let mut retired = Retired::new(Vec::new(), Wheels::default());
         debug_assert!(value.as_ref().is_large(), "small values are freed at once");
         retired.values.push(value);
         retired

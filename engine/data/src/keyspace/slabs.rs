@@ -1,4 +1,4 @@
-//! Memory for the small entries of one database, in blocks of their exact size.
+//! Memory for the small entries of one partition of a database, in blocks of their exact size.
 //!
 //! The global allocator rounds sizes up to a multiple of 8 or 16, which wastes about 7 % of a small entry. A slab is one
 //! aligned allocation that is cut into blocks of one size, so a block finds its slab by its address.
@@ -10,7 +10,7 @@
 //! Invariants:
 //! - Each slab has a block in use; it is freed with its last one.
 //! - A slab is in the list of its size exactly if it has room.
-//! - A `Slabs` and its blocks are used by one thread at a time: they all belong to one database, or to its retired
+//! - A `Slabs` and its blocks are used by one thread at a time: they all belong to one partition, or to its retired
 //!   contents.
 
 use std::alloc::{self, Layout};

@@ -1,7 +1,7 @@
-//! SCAN: iterates over the keys of a database, one batch per call, in the order of (shard, slot, hash).
+//! SCAN: iterates over the keys of a database, one batch per call, in the order of (partition, slot, hash).
 //!
 //! A cursor is a position in that order. Its upper 16 bits are a slot, which determines the shard that continues. A call never
-//! leaves its shard: at the end it returns the first slot of the next shard, where [`crate::order`] may continue for
+//! leaves its shard: at a partition of another one it returns that partition's first slot, where [`crate::order`] may continue for
 //! the same call.
 
 use super::scan_options::{COUNT, CURSOR, MATCH, ScanOptions, cursor, open_step};
@@ -10,13 +10,11 @@ use crate::command::error::CommandError;
 use crate::command::flags::{Acl, Flags};
 use crate::command::head::{Head, Needs, Route};
 use crate::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Run, Walk};
+use crate::key::partition::Partition;
 use crate::key::slot::Slot;
 use crate::keyspace::entry::Entry;
 use crate::resp::reply::ReplyWriter;
 use crate::shard::context::ShardContext;
-
-/// Bound on the work of a call: buckets it visits at most for each key that `COUNT` requests, even if most are empty.
-const STEPS_PER_KEY: u64 = 10;
 
 const WALK: Walk = Walk {
     step: scan,
@@ -65,7 +63,7 @@ fn scan(
     let options = ScanOptions::parse(args, 2, true)?;
     let mut found = Found::default();
     let next = match u16::try_from(from >> 48).ok().and_then(Slot::new) {
-        Some(_) => walk(context, from, &options, &mut found),
+        Some(slot) => walk(context, slot, from, &options, &mut found),
         None => 0,
     };
     for key in &found.expired {
@@ -85,45 +83,56 @@ struct Found {
     seen: u64,
 }
 
-/// Visits keys from the cursor `from` until `COUNT` or the end of this shard is reached. Returns the next cursor.
+impl Found {
+    fn add(&mut self, context: &ShardContext<'_>, options: &ScanOptions<'_>, entry: Entry<'_>) {
+        self.seen += 1;
+        if context.hidden().hides(entry.key()) {
+            return;
+        }
+        if entry.expiry().is_some_and(|at| at <= context.now()) {
+            self.expired.push(entry.key().into());
+        } else if options.matches(entry.key()) && options.matches_type(entry.outline().type_name) {
+            self.keys.push(entry.key().into());
+        }
+    }
+}
+
+/// Visits keys from the cursor `from`, which is in `slot`, until `COUNT` or a partition of another
+/// shard is reached. Returns the next cursor.
 fn walk(
     context: &ShardContext<'_>,
-    from: u64,
+    slot: Slot,
+    mut from: u64,
     options: &ScanOptions<'_>,
     found: &mut Found,
 ) -> u64 {
-    let now = context.now();
-    let mut next = from;
-    for _ in 0..options.count.saturating_mul(STEPS_PER_KEY) {
-        next = context
-            .database()
-            .scan(next, Slot::COUNT, &mut |entry: Entry<'_>| {
-                found.seen += 1;
-                if context.hidden().hides(entry.key()) {
-                    return;
+    let (database, own) = (context.database(), context.owned_slots());
+    let partitioning = own.placement().partitioning();
+
+    for partition in (partitioning.of_slot(slot).0..partitioning.count()).map(Partition) {
+        let start = std::mem::take(&mut from);
+        for run in partitioning.runs(partition, (start >> 48) as u16) {
+            let mut next = start.max(u64::from(run.start) << 48);
+            if own.placement().holder(partition) != own.me() {
+                return next;
+            }
+            if database.partition_len(partition) == 0 {
+                break;
+            }
+            loop {
+                if found.seen >= options.count {
+                    return next;
                 }
-                if entry.expiry().is_some_and(|at| at <= now) {
-                    found.expired.push(entry.key().into());
-                } else if options.matches(entry.key())
-                    && options.matches_type(entry.outline().type_name)
-                {
-                    found.keys.push(entry.key().into());
+                next = database.scan(next, run.end, &mut |entry| {
+                    found.add(context, options, entry)
+                });
+                if next == 0 || next >> 48 == u64::from(run.end) {
+                    break;
                 }
-            });
-        if next == 0 || found.seen >= options.count {
-            break;
+            }
         }
     }
-    // The cursor decides which shard continues, so it must not rest on a slot between two runs of this one.
-    let reached = match next {
-        0 => Slot::COUNT,
-        _ => (next >> 48) as u16,
-    };
-    match context.owned_slots().scan_from(reached) {
-        Some(slot) if slot.index() == usize::from(reached) => next,
-        Some(slot) => (slot.index() as u64) << 48,
-        None => 0,
-    }
+    0
 }
 
 #[cfg(test)]

@@ -28,6 +28,7 @@ use crate::keyspace::key::Key;
 pub use crate::limits::{Among, Policy};
 use crate::memory::Allocated;
 use crate::order::ShardId;
+use crate::random::GOLDEN_STEP;
 use adaptive::{Evidence, Worth};
 use ledger::Figures;
 
@@ -201,8 +202,8 @@ impl Shard {
             return;
         }
         self.read_ledger();
-        let is_step =
-            change >= LARGEST_STEP || change * 1024 * self.eviction.ledger.shards() as u64 >= limit;
+        let is_step = change >= LARGEST_STEP
+            || change * 1024 * u64::from(self.owned_slots.placement().shards()) >= limit;
         if is_step || change > 0 && self.eviction.others + published + change > limit {
             self.publish();
         }
@@ -272,8 +273,6 @@ impl Shard {
     /// Requests as many turns as should bring memory down to the limit, counting those that are owed already. Adds the shards
     /// that owed none to `asked`. The caller has to make them take their turns.
     pub fn request_turns(&mut self, asked: &mut Vec<ShardId>) {
-        /// 2^64 divided by the golden ratio. Any few of its multiples in a row are spread evenly.
-        const GOLDEN_STEP: u64 = 0x9e37_79b9_7f4a_7c15;
         if !self.is_over_limit() || self.limits.eviction == Policy::Never {
             return;
         }
@@ -298,7 +297,8 @@ impl Shard {
         // A shard with fewer keys than a sample needs as many turns as if it had that many, or its keys would be sampled less.
         let weight = |keys: u64| if keys == 0 { 0 } else { keys.max(size) };
         let mut total = 0;
-        let spans = ledger.candidates_by_shard(among).map(|keys| {
+        let shards = self.owned_slots.placement().shards().into();
+        let spans = ledger.candidates_by_shard(among).take(shards).map(|keys| {
             total += weight(keys);
             (total, keys)
         });

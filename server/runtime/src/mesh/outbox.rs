@@ -1,6 +1,6 @@
 //! Messages and replies that a core sends with its next flush.
 
-use engine::order::{ShardId, Stamp};
+use engine::order::{CoreSet, ShardId, Stamp};
 use engine::spares::Spares;
 
 /// Contents of one flush for one core: a single slot of a ring, whatever their size. So a flush fits if each ring it needs has
@@ -12,12 +12,6 @@ pub(super) struct Block<T, R> {
     pub(super) replies: Vec<R>,
 }
 
-impl<T, R> Block<T, R> {
-    pub(super) fn is_empty(&self) -> bool {
-        self.messages.is_empty() && self.replies.is_empty()
-    }
-}
-
 /// Largest size of the emptied vectors kept for reuse, in bytes per kind.
 const SPARE: usize = 32 << 10;
 
@@ -26,6 +20,8 @@ const SPARE: usize = 32 << 10;
 /// Invariant: messages are numbered across all receivers, in the order in which they were sent.
 pub struct Outbox<T, R> {
     unsent: Vec<Block<T, R>>,
+    /// Receivers of the next flush.
+    pub(super) receivers: CoreSet,
     next_place: u32,
     /// Emptied vectors for reuse. Traffic goes both ways, so vectors received are reused for sending.
     spare_messages: Spares<Vec<(u32, T)>>,
@@ -42,6 +38,7 @@ impl<T, R> Outbox<T, R> {
                     replies: Vec::new(),
                 })
                 .collect(),
+            receivers: CoreSet::default(),
             next_place: 0,
             spare_messages: Spares::new(SPARE),
             spare_replies: Spares::new(SPARE),
@@ -57,6 +54,7 @@ impl<T, R> Outbox<T, R> {
             .messages
             .push((self.next_place, payload));
         self.next_place += 1;
+        self.receivers.insert(to);
     }
 
     /// Adds a reply to the next flush. Replies are unordered and delivered as soon as they are visible.
@@ -65,24 +63,12 @@ impl<T, R> Outbox<T, R> {
     /// If there is no such core.
     pub fn reply(&mut self, to: ShardId, reply: R) {
         self.unsent[to.index()].replies.push(reply);
+        self.receivers.insert(to);
     }
 
     /// True if the next flush has contents.
     pub fn has_unsent(&self) -> bool {
-        self.receivers().next().is_some()
-    }
-
-    /// True if the next flush has replies for `receiver`.
-    pub(super) fn has_replies_for(&self, receiver: ShardId) -> bool {
-        !self.unsent[receiver.index()].replies.is_empty()
-    }
-
-    /// Receivers of the next flush.
-    pub(super) fn receivers(&self) -> impl Iterator<Item = ShardId> {
-        let blocks = self.unsent.iter().zip((0..).map(ShardId));
-        blocks
-            .filter(|(block, _)| !block.is_empty())
-            .map(|(_, receiver)| receiver)
+        !self.receivers.is_empty()
     }
 
     /// Takes the contents for `receiver`.

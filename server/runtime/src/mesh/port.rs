@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use engine::order::{Inbox, LogicalTime, ShardId, Stamp, Tag};
+use engine::order::{CoreSet, Inbox, LogicalTime, ShardId, Stamp, Tag};
 
 use super::atomics::{Arc, Ordering, Timeout, fence};
 use super::clock::Clock;
@@ -42,12 +42,8 @@ pub struct Port<T, R, C, W> {
     me: ShardId,
     ends: Ends<T, R>,
     outbox: Outbox<T, R>,
-    /// Receivers of the current flush.
-    receivers: Vec<ShardId>,
-    /// Other cores that got messages from the last flush, and nothing else since they were last woken.
-    asked: Vec<ShardId>,
     /// Cores that were sent something and have not been woken since.
-    unwoken: Vec<ShardId>,
+    unwoken: CoreSet,
     /// Visible messages with stamps not below the logical time, grouped by flush.
     inbox: Inbox<Vec<(u32, T)>>,
     /// Visible replies that are not delivered yet, grouped by flush.
@@ -65,10 +61,8 @@ impl<T: Send, R: Send, C: Clock, W: Fn(ShardId)> Port<T, R, C, W> {
             me,
             ends,
             outbox: Outbox::new(cores),
-            receivers: Vec::with_capacity(cores),
-            asked: Vec::with_capacity(cores),
-            unwoken: Vec::with_capacity(cores),
-            inbox: Inbox::new(cores as u16),
+            unwoken: CoreSet::default(),
+            inbox: Inbox::default(),
             replies: Vec::new(),
             time: LogicalTime::default(),
             flags,
@@ -102,9 +96,13 @@ impl<T: Send, R: Send, C: Clock, W: Fn(ShardId)> Port<T, R, C, W> {
         self.outbox.has_unsent()
     }
 
-    /// Frees vectors kept for reuse that were not needed since the last call.
+    /// Frees the spare vectors that were not needed since the last call, and stops looking at cores
+    /// until they send again.
     pub fn release_unused(&mut self) {
         self.outbox.release_unused();
+        for sender in self.flags.forget_senders_to(self.me).iter() {
+            self.drain_ring(sender);
+        }
     }
 
     /// Publishes everything collected and wakes the receivers: [`Port::publish`] and [`Port::wake_receivers`].
@@ -124,15 +122,18 @@ impl<T: Send, R: Send, C: Clock, W: Fn(ShardId)> Port<T, R, C, W> {
         if !self.find_room() {
             return None;
         }
-        self.note_unwoken();
+        let receivers = std::mem::take(&mut self.outbox.receivers);
         #[cfg(not(loom))]
         may_interrupt(Point::BeforeFlush);
-        self.flags.raise(self.me);
+        self.flags.raise(self.me, &receivers);
         let stamp = self.time.stamp(self.clock.now());
-        for receiver in &self.receivers {
+        for receiver in receivers.iter() {
+            if receiver != self.me {
+                self.unwoken.insert(receiver);
+            }
             #[cfg(not(loom))]
             may_interrupt(Point::WithinFlush);
-            let block = self.outbox.take(*receiver, stamp);
+            let block = self.outbox.take(receiver, stamp);
             let refused = self.ends.outgoing[receiver.index()].push(block);
             debug_assert!(
                 refused.is_ok(),
@@ -144,40 +145,11 @@ impl<T: Send, R: Send, C: Clock, W: Fn(ShardId)> Port<T, R, C, W> {
         Some(stamp)
     }
 
-    /// True if there is something to send and all rings it needs have a free slot. Collects the receivers.
+    /// True if there is something to send and all rings it needs have a free slot.
     fn find_room(&mut self) -> bool {
-        self.receivers.clear();
-        self.receivers.extend(self.outbox.receivers());
-        let mut receivers = self.receivers.iter();
-        !self.receivers.is_empty()
+        let mut receivers = self.outbox.receivers.iter();
+        self.outbox.has_unsent()
             && receivers.all(|receiver| self.ends.outgoing[receiver.index()].has_room())
-    }
-
-    fn note_unwoken(&mut self) {
-        self.asked.clear();
-        for &receiver in &self.receivers {
-            if receiver != self.me && !self.unwoken.contains(&receiver) {
-                self.unwoken.push(receiver);
-                if !self.outbox.has_replies_for(receiver) {
-                    self.asked.push(receiver);
-                }
-            }
-        }
-    }
-
-    /// Number of cores that [`Port::spare_wake_ups`] will name.
-    pub fn asked(&self) -> usize {
-        self.asked.len()
-    }
-
-    /// Calls `handle` for each core that has only messages of the last flush to handle. If it returns true, it has made that
-    /// core receive them, and the core is not woken.
-    pub fn spare_wake_ups(&mut self, mut handle: impl FnMut(ShardId) -> bool) {
-        for receiver in self.asked.drain(..) {
-            if handle(receiver) {
-                self.unwoken.retain(|unwoken| *unwoken != receiver);
-            }
-        }
     }
 
     /// True if cores were sent something and have not been woken since.
@@ -192,8 +164,7 @@ impl<T: Send, R: Send, C: Clock, W: Fn(ShardId)> Port<T, R, C, W> {
         }
         // Pairs with the barrier in `has_mail`.
         fence(Ordering::SeqCst);
-        self.asked.clear();
-        for receiver in self.unwoken.drain(..) {
+        for receiver in std::mem::take(&mut self.unwoken).iter() {
             (self.wake)(receiver);
         }
     }
@@ -207,29 +178,20 @@ impl<T: Send, R: Send, C: Clock, W: Fn(ShardId)> Port<T, R, C, W> {
         self.deliver(visible, deliver)
     }
 
-    /// Takes visible mail out of the rings, and checks whether it consists of messages that `accepts` is true for. If so, the
-    /// result is for [`Port::deliver`]. Otherwise the mail is kept for the next call, and the logical time stays.
-    pub fn collect_if(&mut self, mut accepts: impl FnMut(&T) -> bool) -> Option<Visible> {
-        let visible = self.collect();
-        let mut messages = self.inbox.iter().flatten();
-        let is_accepted = self.replies.is_empty() && messages.all(|(_, message)| accepts(message));
-        is_accepted.then_some(visible)
-    }
-
     /// The first half of [`Port::receive`]: reads the clock, and takes visible mail out of the rings.
     #[inline]
     pub fn collect(&mut self) -> Visible {
         #[cfg(not(loom))]
         may_interrupt(Point::BeforeTime);
-        let visible = self.wait_for_flushes();
+        let visible = self.read_clock();
         #[cfg(not(loom))]
         may_interrupt(Point::AfterTime);
         self.drain_rings();
         visible
     }
 
-    /// As [`Port::collect_if`], with the reading of another core, which has published nothing since. Replies are not examined.
-    /// Returns false, too, if this core has had that time already.
+    /// As [`Port::collect`], with the reading of another core, which has published nothing since. Returns false if `accepts`
+    /// is false for a message, or if this core has had that time already. The mail is then kept for the next call.
     pub fn collect_at(&mut self, visible: Visible, accepts: impl FnMut(&T) -> bool) -> bool {
         self.drain_rings();
         let messages = self.inbox.iter().flatten().map(|(_, message)| message);
@@ -243,24 +205,29 @@ impl<T: Send, R: Send, C: Clock, W: Fn(ShardId)> Port<T, R, C, W> {
 
     #[inline]
     fn drain_rings(&mut self) {
-        for (ring, sender) in self.ends.incoming.iter_mut().zip((0..).map(ShardId)) {
-            ring.drain(|block| {
-                match block.replies.is_empty() {
-                    true => self.outbox.keep_replies(block.replies),
-                    false => self.replies.push((sender, block.replies)),
-                }
-                let (stamp, place) = (block.stamp, 0);
-                let tag = Tag {
-                    stamp,
-                    sender,
-                    place,
-                };
-                match block.messages.is_empty() {
-                    true => self.outbox.keep_messages(block.messages),
-                    false => self.inbox.push(tag, block.messages),
-                }
-            });
-        }
+        let senders: CoreSet = self.flags.senders_to(self.me).collect();
+        senders.iter().for_each(|sender| self.drain_ring(sender));
+    }
+
+    /// Waits for a flush that `sender` may be in, and takes its mail out of the ring.
+    fn drain_ring(&mut self, sender: ShardId) {
+        self.flags.wait_for(sender);
+        self.ends.incoming[sender.index()].drain(|block| {
+            match block.replies.is_empty() {
+                true => self.outbox.keep_replies(block.replies),
+                false => self.replies.push((sender, block.replies)),
+            }
+            let (stamp, place) = (block.stamp, 0);
+            let tag = Tag {
+                stamp,
+                sender,
+                place,
+            };
+            match block.messages.is_empty() {
+                true => self.outbox.keep_messages(block.messages),
+                false => self.inbox.push(tag, block.messages),
+            }
+        });
     }
 
     /// The second half of [`Port::receive`]. Invariant: nothing was published since `visible` was obtained.
@@ -297,8 +264,8 @@ impl<T: Send, R: Send, C: Clock, W: Fn(ShardId)> Port<T, R, C, W> {
         time
     }
 
-    /// Reads the clock, and waits until all messages with lower stamps are in the rings.
-    fn wait_for_flushes(&mut self) -> Visible {
+    /// Reads the clock, once it has passed this core's last stamp.
+    fn read_clock(&mut self) -> Visible {
         let mut timeout = Timeout::default();
         let reading = loop {
             let reading = self.clock.now();
@@ -307,17 +274,17 @@ impl<T: Send, R: Send, C: Clock, W: Fn(ShardId)> Port<T, R, C, W> {
             }
             timeout.wait();
         };
-        self.flags.wait_for_others(self.me);
+
         Visible(reading)
     }
 
     /// True if [`Port::receive`] has something to deliver, now or soon. A core may sleep if it has marked itself as asleep (by
     /// storing to an atomic that `wake` loads) and then found no mail.
     pub fn has_mail(&self) -> bool {
-        // Pairs with the barrier in `wake_receivers`, and comes after the caller has marked itself as asleep.
-        fence(Ordering::SeqCst);
+        // Its barrier pairs with that in `wake_receivers`, and comes after the caller has marked itself as asleep.
+        let mut senders = self.flags.senders_to(self.me);
         let is_collected = !self.inbox.is_empty() || !self.replies.is_empty();
-        is_collected || self.ends.incoming.iter().any(|ring| !ring.is_empty())
+        is_collected || senders.any(|sender| !self.ends.incoming[sender.index()].is_empty())
     }
 }
 
@@ -417,23 +384,6 @@ mod tests {
     }
 
     #[test]
-    fn refused_mail_is_kept_and_the_time_stays() {
-        let mut ports = ports(2, 4);
-        ports[0].send(ShardId(1), 'a');
-        ports[0].send(ShardId(1), 'b');
-        ports[0].flush().unwrap();
-        let before = ports[1].logical_time();
-        assert!(ports[1].collect_if(|message| *message == 'a').is_none());
-        assert!(ports[1].has_mail() && ports[1].logical_time() == before);
-        assert!(ports[1].collect_if(|_| true).is_some());
-        assert_eq!(received(&mut ports[1]).len(), 2);
-        ports[0].reply(ShardId(1), 'r');
-        ports[0].flush().unwrap();
-        assert!(ports[1].collect_if(|_| true).is_none() && ports[1].has_mail());
-        assert_eq!(received(&mut ports[1]), [Mail::Reply(ShardId(0), 'r')]);
-    }
-
-    #[test]
     fn a_core_takes_the_time_of_another_once_and_keeps_its_replies() {
         let mut ports = ports(3, 4);
         ports[2].send(ShardId(1), 'a');
@@ -453,22 +403,6 @@ mod tests {
             rest[..],
             [Mail::Reply(_, 'r'), Mail::Message(_, 'b')]
         ));
-    }
-
-    #[test]
-    fn only_a_receiver_without_replies_can_be_spared_its_wake_up() {
-        let woken = Mutex::new(Vec::new());
-        let wake = |core: ShardId| woken.lock().unwrap().push(core.0);
-        let port = &mut mesh(5, 4, MonotonicClock, wake)[0];
-        port.reply(ShardId(1), ());
-        port.publish().unwrap();
-        port.reply(ShardId(2), ());
-        ShardId::first(5).for_each(|to| port.send(to, ()));
-        port.publish().unwrap();
-        assert_eq!(port.asked(), 2);
-        port.spare_wake_ups(|core| core != ShardId(4));
-        port.wake_receivers();
-        assert_eq!(*woken.lock().unwrap(), [1, 2, 4]);
     }
 
     /// Runs one core until all cores have all replies, and returns the tags of the messages it ran.

@@ -16,7 +16,7 @@ pub enum ListenerKind {
     Tcp,
     /// TCP, whose connections are reported by `Offered`, before anything is read from them.
     Offering,
-    /// Unix socket at this path. Only one core listens on it, as unix sockets can't share a path.
+    /// Unix socket at this path.
     Unix(Arc<Path>),
 }
 

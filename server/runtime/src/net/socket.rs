@@ -6,17 +6,17 @@ use std::os::fd::{AsFd, AsRawFd, OwnedFd};
 use std::path::Path;
 use std::time::Duration;
 
-/// Opens `shards` sockets on the same address, one for each core; the kernel distributes connections among them (SO_REUSEPORT).
-/// Port 0 selects one free port for all. An IPv6 address accepts IPv6 only.
+/// Opens a listening socket. It has SO_REUSEPORT, so that another can replace it without a gap.
+/// Port 0 selects a free port. An IPv6 address accepts IPv6 only.
 ///
 /// # Errors
-/// `EADDRINUSE`, even if another program uses the port with SO_REUSEPORT, because the first socket gets that option only when it
+/// `EADDRINUSE`, even if another program uses the port with SO_REUSEPORT, because the socket gets that option only when it
 /// listens. So of two servers that start at the same moment only one gets the port.
 /// `EADDRNOTAVAIL` for an address this machine does not have.
-pub fn open_tcp(addr: SocketAddr, shards: usize, backlog: u32) -> std::io::Result<Vec<OwnedFd>> {
-    let first = listen_tcp(addr, false, backlog)?;
-    sockopt::set_socket_reuseport(&first, true)?;
-    share(first, shards, backlog)
+pub fn open_tcp(addr: SocketAddr, backlog: u32) -> std::io::Result<OwnedFd> {
+    let socket = listen_tcp(addr, false, backlog)?;
+    sockopt::set_socket_reuseport(&socket, true)?;
+    Ok(socket)
 }
 
 /// As [`open_tcp`], but for a port on which this process may listen already, as when it adds an address. Skips the check
@@ -24,19 +24,8 @@ pub fn open_tcp(addr: SocketAddr, shards: usize, backlog: u32) -> std::io::Resul
 ///
 /// # Errors
 /// `EADDRINUSE` if another program uses the port without SO_REUSEPORT; otherwise as [`open_tcp`].
-pub fn open_own_tcp(
-    addr: SocketAddr,
-    shards: usize,
-    backlog: u32,
-) -> std::io::Result<Vec<OwnedFd>> {
-    share(listen_tcp(addr, true, backlog)?, shards, backlog)
-}
-
-/// Returns `count` sockets that listen on one address: `first`, and new ones.
-fn share(first: OwnedFd, count: usize, backlog: u32) -> std::io::Result<Vec<OwnedFd>> {
-    let addr = SocketAddr::try_from(rustix::net::getsockname(&first)?)?;
-    let others = (1..count).map(|_| listen_tcp(addr, true, backlog));
-    std::iter::once(Ok(first)).chain(others).collect()
+pub fn open_own_tcp(addr: SocketAddr, backlog: u32) -> std::io::Result<OwnedFd> {
+    listen_tcp(addr, true, backlog)
 }
 
 fn listen_tcp(addr: SocketAddr, shared: bool, backlog: u32) -> std::io::Result<OwnedFd> {
@@ -180,36 +169,20 @@ mod tests {
     use std::os::unix::fs::PermissionsExt;
 
     #[test]
-    fn cores_share_a_port_with_each_other_only() {
-        let sockets = open_tcp(([127, 0, 0, 1], 0).into(), 3, 16).unwrap();
-        let ports: Vec<u16> = sockets
-            .iter()
-            .map(|fd| {
-                SocketAddr::try_from(rustix::net::getsockname(fd).unwrap())
-                    .unwrap()
-                    .port()
-            })
-            .collect();
-        assert!(ports[0] != 0 && ports.iter().all(|port| *port == ports[0]));
-        let taken = open_tcp(([127, 0, 0, 1], ports[0]).into(), 1, 16).unwrap_err();
-        assert_eq!(taken.kind(), std::io::ErrorKind::AddrInUse);
-        drop(sockets);
-        open_tcp(([127, 0, 0, 1], ports[0]).into(), 1, 16).unwrap();
+    fn a_port_is_shared_only_with_a_socket_that_replaces_it() {
+        let socket = open_tcp(([127, 0, 0, 1], 0).into(), 16).unwrap();
+        let addr = address_of(&socket);
+        assert_eq!(
+            open_tcp(addr, 16).unwrap_err().kind(),
+            std::io::ErrorKind::AddrInUse
+        );
+        open_own_tcp(addr, 16).unwrap();
+        drop(socket);
+        open_tcp(addr, 16).unwrap();
     }
 
     fn address_of(socket: &OwnedFd) -> SocketAddr {
         SocketAddr::try_from(rustix::net::getsockname(socket).unwrap()).unwrap()
-    }
-
-    #[test]
-    fn each_socket_of_a_port_gets_connections() {
-        let sockets = open_tcp(([127, 0, 0, 1], 0).into(), 3, 128).unwrap();
-        let connect = |_| std::net::TcpStream::connect(address_of(&sockets[0])).unwrap();
-        let _clients: Vec<_> = (0..100).map(connect).collect();
-        for socket in &sockets {
-            set_blocking(socket, false);
-            rustix::net::accept(socket).unwrap();
-        }
     }
 
     #[test]
@@ -219,7 +192,7 @@ mod tests {
             let addr = address_of(&bind_tcp(([127, 0, 0, 1], 0).into(), false).unwrap());
             let open = || {
                 start.wait();
-                open_tcp(addr, 2, 16)
+                open_tcp(addr, 16)
             };
             let opened = std::thread::scope(|scope| {
                 [(); 4]

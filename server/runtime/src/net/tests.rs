@@ -517,9 +517,7 @@ fn more_operations_than_ring_entries_are_submitted() {
 #[test]
 fn a_listener_accepts_until_it_is_closed() {
     let mut net = net();
-    let socket = socket::open_tcp(([127, 0, 0, 1], 0).into(), 1, 16)
-        .unwrap()
-        .remove(0);
+    let socket = socket::open_tcp(([127, 0, 0, 1], 0).into(), 16).unwrap();
     let copy = std::net::TcpListener::from(socket.try_clone().unwrap());
     let addr = copy.local_addr().unwrap();
     drop(copy);
@@ -556,9 +554,7 @@ fn a_listener_accepts_until_it_is_closed() {
 
 /// A local TCP listener with room for `backlog` + 1 connections, and its address.
 fn listener(backlog: u32) -> (std::net::TcpListener, std::net::SocketAddr) {
-    let socket = socket::open_tcp(([127, 0, 0, 1], 0).into(), 1, backlog)
-        .unwrap()
-        .remove(0);
+    let socket = socket::open_tcp(([127, 0, 0, 1], 0).into(), backlog).unwrap();
     let listener = std::net::TcpListener::from(socket);
     let addr = listener.local_addr().unwrap();
     (listener, addr)

@@ -22,5 +22,8 @@ pub(super) const RESETSTAT: Command = Command {
 };
 
 fn reset_stat(call: &mut Call<'_>, _: &Args<'_>, _: &mut ReplyWriter<'_>) -> Done {
-    Ok(call.on_all_cores(|core| core.context.reset_statistics()))
+    Ok(call.on_all_cores(|core| {
+        core.context.reset_statistics();
+        crate::balance::reset_totals(core);
+    }))
 }

@@ -8,6 +8,7 @@ use crate::core::context::CoreContext;
 use crate::log::excerpt::Excerpt;
 use crate::replication::core_state::CoreReplication;
 use engine::effect::readers::Reader;
+use engine::order::CoreSet;
 use engine::order::ShardId;
 use persistence::log::{Batch, Partial};
 use replication::ReplicationOffset;
@@ -51,11 +52,13 @@ impl CoreReplication {
         drop(history);
         let trail = primary.push(bytes, status);
         state.note_excess(&primary);
-        let cores = 0..context.process.cores;
-        let has_replica = |core: &u16| primary.replicas().iter().any(|it| it.link.core == *core);
-        let cores: Vec<ShardId> = cores.filter(has_replica).map(ShardId).collect();
+        let cores: CoreSet = primary
+            .replicas()
+            .iter()
+            .map(|it| ShardId(it.link.core))
+            .collect();
         drop(primary);
-        for core in cores {
+        for core in cores.iter() {
             state.announce(core);
             context.process.wake(core);
         }

@@ -169,7 +169,9 @@ impl CoreReplication {
 /// The stream is malformed.
 pub(super) fn apply_units(core: &mut ServerCore, applying: &mut Applying) -> Result<(), String> {
     loop {
-        let is_held = !apply_waiting(core, applying) || applying.under_way.is_full();
+        let is_held = !apply_waiting(core, applying)
+            || applying.under_way.is_full()
+            || core.context.is_paused();
         if is_held || applying.refusal.is_some() {
             return Ok(());
         }
@@ -235,6 +237,7 @@ pub(super) fn apply_units(core: &mut ServerCore, applying: &mut Applying) -> Res
 /// # Errors
 /// The stream is malformed.
 pub(super) fn apply_rest(core: &mut ServerCore, applying: &mut Applying) -> Result<(), String> {
+    core.context.override_pause();
     loop {
         let (before, under_way) = (applying.units.waiting(), applying.under_way);
         // No limit is needed: the caller then requests all locks, and so waits until these units have run.

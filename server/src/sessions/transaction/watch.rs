@@ -18,7 +18,7 @@ pub(crate) fn watch_keys(context: &mut CoreContext, connection: &mut Connection,
         core: context.me().0,
         connection: connection.conn.bits(),
     };
-    let shards = context.engine.submit_watch(request, watcher, keys);
+
     let state = connection.transaction.state();
     if state.watching.is_none() {
         (state.watch_bytes, state.watched_keys) = (0, 0);
@@ -26,13 +26,8 @@ pub(crate) fn watch_keys(context: &mut CoreContext, connection: &mut Connection,
     state.watched_keys += keys.len();
     let bytes = keys.iter().map(|key| key.len() + WATCH_BYTES);
     state.watch_bytes += bytes.sum::<usize>();
-    let watching = state.watching.get_or_insert(Watching {
-        watcher,
-        shards: Vec::new(),
-    });
-    watching.shards.extend(shards);
-    watching.shards.sort_unstable();
-    watching.shards.dedup();
+    let watching = state.watching.get_or_insert(Watching::new(watcher));
+    context.engine.submit_watch(request, watching, keys);
 }
 
 /// Stops watching all keys of `connection`.

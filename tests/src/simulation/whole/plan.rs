@@ -22,6 +22,7 @@ pub(super) enum Tier {
 pub(super) struct Plan {
     pub seed: u64,
     pub shards: u16,
+    pub layout: Layout,
     pub conditions: Conditions,
     pub mesh_capacity: Option<usize>,
     /// The contenders' share of scripts, transactions and blocking commands.
@@ -39,6 +40,17 @@ pub(super) struct Plan {
     pub has_large_value: bool,
     /// True if an operator moves, pauses, lists and unblocks clients, and rewrites the AOF.
     pub has_operator: bool,
+}
+
+/// The way in which partitions and clients get their cores.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Layout {
+    /// All cores are active, and nothing moves.
+    Fixed,
+    /// By the load, or by this value of `local-client-shards`.
+    Serving(u16),
+    /// At random, after this many microseconds.
+    Shuffled(u32),
 }
 
 /// One of `choices`, each with the same chance.
@@ -91,6 +103,11 @@ impl Plan {
             has_tracking: dice.below(3) == 0,
             has_messages: dice.below(3) == 0,
             has_monitor: dice.below(6) == 0,
+            layout: match dice.below(6) {
+                0 | 1 => Layout::Fixed,
+                2 => Layout::Serving(one_of(dice, &[0, 2, 3, 64])),
+                _ => Layout::Shuffled(one_of(dice, &[100, 500, 2000])),
+            },
             has_jobs: dice.below(3) == 0,
             has_operator: dice.below(2) == 0,
             has_large_value: dice.below(4) == 0,
@@ -104,6 +121,11 @@ impl Plan {
             let parameter = catalogue::find(name.as_bytes()).expect("the parameter exists");
             assert!(parameter.assign(&mut settings, &[value.as_bytes()]).is_ok());
         };
+        match self.layout {
+            Layout::Fixed => {}
+            Layout::Serving(cores) => set("local-client-shards", &cores.to_string()),
+            Layout::Shuffled(micros) => set("shuffle-cores-us", &micros.to_string()),
+        }
         if let Some(policy) = self.eviction {
             set("maxmemory-policy", policy);
             set("notify-keyspace-events", "Ee");

@@ -15,6 +15,7 @@ use runtime::simulation::steps;
 
 use super::contender::{self, Contender, Record, awaited_keys};
 use super::link::{Link, last_line, think};
+use super::plan::Layout;
 use super::plan::{Plan, one_of};
 use super::recovery::{Files, read_values};
 use super::{Figures, bystanders, cache};
@@ -26,10 +27,11 @@ use crate::simulation::world::{left_in, names};
 use crate::simulation::{Failure, linear};
 
 /// Fields of INFO that show what the runs have covered.
-const COUNTERS: [&str; 7] = [
+const COUNTERS: [&str; 8] = [
     "total_commands_processed",
     "total_core_messages",
     "total_core_visits",
+    "total_core_reassignments",
     "total_client_handovers",
     "evicted_keys",
     "tier_reads",
@@ -85,6 +87,7 @@ impl Scene {
         let (mut dice, disk) = (Random::new(plan.seed), MemoryDisk::default());
         let server = SimulatedServer::start(Setup {
             shards: plan.shards,
+            is_fixed: plan.layout == Layout::Fixed,
             settings: plan.settings(),
             seed: plan.seed,
             conditions: plan.conditions.clone(),
@@ -313,12 +316,13 @@ impl Scene {
     }
 
     fn exists(&self, key: usize) -> bool {
-        self.server
-            .inspect(CoreId(key as u16 % self.plan.shards), |core| {
+        self.server.core_ids().any(|id| {
+            self.server.inspect(id, |core| {
                 let shard = core.context.engine.shard_ref();
                 let name = Key::new(self.names[key].as_bytes(), shard.seed());
                 shard.database(DbIndex(0)).get(name).is_some()
             })
+        })
     }
 
     fn history(&mut self) -> History {
@@ -335,7 +339,12 @@ impl Scene {
                 .collect(),
             evictions: self.names.iter().enumerate().map(evictions_of).collect(),
             values: read_values(&self.server, &mut self.control, &self.names),
-            cores: self.plan.shards.into(),
+            // While partitions move, any two keys may be in one shard.
+            cores: if self.plan.layout == Layout::Fixed {
+                self.plan.shards.into()
+            } else {
+                1
+            },
         }
     }
 

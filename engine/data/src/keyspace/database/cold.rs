@@ -88,13 +88,13 @@ impl Database {
 
     /// Makes a value cold. Invariant: the key exists, is in memory, and no snapshot saves it in pieces.
     pub fn offload(&mut self, key: Key<'_>, extent: Extent) -> Offloaded {
-        let mut entry = self.bytes.lend(existing(&mut self.chunks, key));
+        let mut entry = self.bytes.lend(key.slot(), existing(&mut self.chunks, key));
         if let Some(walk) = &mut self.walk {
             walk.before_offload(&mut entry, self.epoch);
         }
         let cold = Cold::new(entry.value(), extent);
         self.cold.add(cold);
-        Offloaded(entry.set_cold(cold, &self.slabs))
+        Offloaded(entry.set_cold(cold, &self.shares.at_slot(key.slot()).slabs))
     }
 
     /// The cold value of a key, if it is at `extent`.
@@ -105,14 +105,14 @@ impl Database {
     /// Gives an existing key the new extent of its cold value. The caller frees the old one.
     pub fn relocate(&mut self, key: Key<'_>, cold: Cold) {
         self.bytes
-            .lend(existing(&mut self.chunks, key))
-            .set_cold(cold, &self.slabs);
+            .lend(key.slot(), existing(&mut self.chunks, key))
+            .set_cold(cold, &self.shares.at_slot(key.slot()).slabs);
     }
 
     /// Replaces the cold value of an existing key by the same value in memory.
     pub fn promote(&mut self, key: Key<'_>, mut value: Value, now: UnixMillis) {
         self.for_walk(key, Walk::hand_over);
-        let mut entry = self.bytes.lend(existing(&mut self.chunks, key));
+        let mut entry = self.bytes.lend(key.slot(), existing(&mut self.chunks, key));
         let alarm = entry.entry().cold().and_then(|cold| cold.alarm);
         if let Value::Hash(hash) = &mut value {
             // The wheel still has a position that was not due yet.
@@ -123,7 +123,7 @@ impl Database {
             NewValue::Owned(value),
             entry.expiry(),
             entry.mark(),
-            &self.slabs,
+            &self.shares.at_slot(key.slot()).slabs,
         );
         if alarm.is_some() {
             self.fields_stay_due(key);

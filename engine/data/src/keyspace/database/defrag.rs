@@ -34,10 +34,11 @@ impl Database {
             table.defrag_segment(from, seed, mover);
             let next = table.scan_step_mut(from, seed, &mut |mut entry| {
                 let hits = mover.blocks.hits;
-                *bytes -= entry.entry().own_bytes();
-                entry.defrag(&self.slabs, mover);
+                let slot = Slot::of(entry.key());
+                bytes.remove(slot, entry.entry());
+                entry.defrag(&self.shares.at_slot(slot).slabs, mover);
                 let cursor = defrag_value(entry.reborrow(), 0, most, mover);
-                *bytes += entry.entry().own_bytes();
+                bytes.add(slot, entry.entry());
                 if cursor != 0 {
                     pass.unfinished.push((entry.key().into(), cursor));
                 }

@@ -1,8 +1,10 @@
 //! The memory of a database's keys, values and tables: the only memory that causes eviction.
 
 use super::Database;
+use crate::key::partition::{ByPartition, Partition, Partitioning};
+use crate::key::slot::Slot;
 use crate::keyspace::chunk::Chunk;
-use crate::keyspace::entry::{EntryHandle, EntryMut};
+use crate::keyspace::entry::{Entry, EntryHandle, EntryMut};
 use crate::keyspace::key::Key;
 use crate::memory::Allocated;
 
@@ -11,52 +13,115 @@ const POSITION_BYTES: usize = 8;
 
 /// The memory of all entries and of their tables.
 ///
-/// Handlers change values in place, and don't report that. So the entry that was borrowed last is left out of the sum, and is
-/// measured whenever the total is needed.
+/// Handlers change values in place, and don't report that. So the entry that was borrowed last is measured again
+/// whenever the total is needed.
 ///
 /// Invariant: [`ByteCount::settled`] is called before an entry is inserted or removed, or a table is moved.
-#[derive(Default)]
 pub(super) struct ByteCount {
-    sum: usize,
-    borrowed: Option<EntryHandle>,
+    sums: Sums,
+    /// With its slot, and the size with which it is counted.
+    borrowed: Option<(EntryHandle, Slot, usize)>,
+}
+
+/// Memory in bytes.
+pub(super) struct Sums {
+    pub(super) tables: usize,
+    entries: usize,
+    /// The parts of `entries`.
+    by_partition: ByPartition<usize>,
+}
+
+impl Sums {
+    /// Counts the growth of an entry in `slot`.
+    #[inline]
+    pub(super) fn change(&mut self, slot: Slot, growth: isize) {
+        if growth != 0 {
+            for sum in [&mut self.entries, self.by_partition.at_slot(slot)] {
+                *sum = sum.wrapping_add_signed(growth);
+            }
+        }
+    }
+
+    #[inline]
+    pub(super) fn add(&mut self, slot: Slot, entry: Entry<'_>) {
+        self.change(slot, entry.own_bytes() as isize);
+    }
+
+    #[inline]
+    pub(super) fn remove(&mut self, slot: Slot, entry: Entry<'_>) {
+        self.change(slot, -(entry.own_bytes() as isize));
+    }
+
+    /// Moves the bytes of a partition's entries.
+    pub(super) fn move_to(&mut self, partition: Partition, other: &mut Sums) {
+        if let Some(bytes) = self
+            .by_partition
+            .move_to(partition, &mut other.by_partition)
+        {
+            self.entries -= bytes;
+            other.entries += bytes;
+        }
+    }
 }
 
 // SAFETY: the handle points into a table of the same database, with which it changes threads.
 unsafe impl Send for ByteCount {}
 
 impl ByteCount {
-    #[inline]
-    fn total(&self) -> usize {
-        // SAFETY: the handle is valid by the invariant above, and the entry is only read during this call.
-        let measure = |handle: EntryHandle| unsafe { handle.entry() }.own_bytes();
-        self.sum + self.borrowed.map_or(0, measure)
+    pub(super) fn new(partitioning: Partitioning) -> Self {
+        let sums = Sums {
+            tables: 0,
+            entries: 0,
+            by_partition: ByPartition::new(partitioning),
+        };
+        ByteCount {
+            sums,
+            borrowed: None,
+        }
     }
 
-    /// Adds the borrowed entry to the sum again, and returns the sum for changes.
+    /// Bytes by which the borrowed entry has grown.
     #[inline]
-    pub(super) fn settled(&mut self) -> &mut usize {
-        if self.borrowed.is_some() {
-            self.sum = self.total();
+    fn growth(&self) -> isize {
+        self.borrowed.map_or(0, |(handle, _, counted)| {
+            // SAFETY: the handle is valid by the invariant above, and the entry is only read during this call.
+            unsafe { handle.entry() }.own_bytes() as isize - counted as isize
+        })
+    }
+
+    #[inline]
+    fn total(&self) -> usize {
+        (self.sums.tables + self.sums.entries).wrapping_add_signed(self.growth())
+    }
+
+    /// Counts the growth of the borrowed entry, and returns the sums for changes.
+    #[inline]
+    pub(super) fn settled(&mut self) -> &mut Sums {
+        if let Some((_, slot, _)) = self.borrowed {
+            self.sums.change(slot, self.growth());
             self.borrowed = None;
         }
-        &mut self.sum
+        &mut self.sums
     }
 
     /// Lends an entry of this database for changes of its size.
     #[inline]
-    pub(super) fn lend<'a>(&mut self, mut entry: EntryMut<'a>) -> EntryMut<'a> {
+    pub(super) fn lend<'a>(&mut self, slot: Slot, mut entry: EntryMut<'a>) -> EntryMut<'a> {
         let handle = entry.reborrow().handle();
-        if self.borrowed != Some(handle) {
-            *self.settled() -= entry.entry().own_bytes();
-            self.borrowed = Some(handle);
+        if self
+            .borrowed
+            .is_none_or(|(borrowed, ..)| borrowed != handle)
+        {
+            self.settled();
+            self.borrowed = Some((handle, slot, entry.entry().own_bytes()));
         }
         entry
     }
 }
 
 impl Allocated for Database {
-    /// Leaves out what no eviction could free: the stale positions that every wheel may have, and the list of chunks of an
-    /// empty database.
+    /// Leaves out what no eviction could free: the stale positions that every wheel may have, and the list of chunks. Each
+/// core has such a list, and keys must not be evicted because partitions have moved.
     #[inline]
     fn allocated(&self) -> usize {
         if self.len == 0 {
@@ -64,7 +129,7 @@ impl Allocated for Database {
         }
         let positions =
             self.wheel.len().min(2 * self.expiring) + self.field_wheel.len().min(2 * self.len);
-        self.bytes.total() + size_of_val(self.chunks.as_slice()) + positions * POSITION_BYTES
+        self.bytes.total() + positions * POSITION_BYTES
     }
 }
 
@@ -72,13 +137,12 @@ impl Database {
     /// Returns the entry of a key for changes of its size that keep its contents, and that a snapshot therefore ignores.
     #[inline]
     pub fn get_to_resize(&mut self, key: Key<'_>) -> Option<EntryMut<'_>> {
-        super::find(&mut self.chunks, key).map(|entry| self.bytes.lend(entry))
+        super::find(&mut self.chunks, key).map(|entry| self.bytes.lend(key.slot(), entry))
     }
 
-    /// Memory in bytes of tables and expiry wheels, without the entries. Takes time in proportion to the number of
-    /// slots in use.
+    /// Memory in bytes of tables and expiry wheels, without the entries.
     pub fn table_bytes(&self) -> usize {
-        self.chunks.iter().map(Chunk::bytes).sum::<usize>()
+        self.bytes.sums.tables
             + size_of_val(self.chunks.as_slice())
             + (self.wheel.len() + self.field_wheel.len()) * POSITION_BYTES
     }
@@ -90,7 +154,7 @@ impl Database {
             self.for_each(&mut |entry| measured += entry.own_bytes());
             assert_eq!(self.bytes.total(), measured, "every change is counted");
         }
-        std::mem::take(&mut self.bytes)
+        std::mem::replace(&mut self.bytes, ByteCount::new(self.shares.partitioning()))
     }
 }
 

@@ -7,7 +7,6 @@ use super::Database;
 use crate::key::slot::Slot;
 use crate::keyspace::cold::Extent;
 use crate::keyspace::entry::EntryMut;
-use crate::keyspace::expiry_wheel::ExpiryWheel;
 use crate::keyspace::field_wheel::FieldWheel;
 use crate::keyspace::key::Key;
 use crate::keyspace::walk::{Long, Sink, Walk};
@@ -26,6 +25,13 @@ impl Database {
             "discarded values are collected after each change"
         );
         self.walk = Some(Box::new(Walk::new(sink, self.cold.len)));
+    }
+
+    /// Takes part in a snapshot without any keys. The epoch must change all the same, as keys of
+    /// other shards may move here later.
+    pub fn skip_walk(&mut self) {
+        assert!(self.is_empty() && self.walk.is_none());
+        self.epoch = !self.epoch;
     }
 
     /// True while a snapshot is running.
@@ -175,8 +181,7 @@ impl Database {
 
     /// Moves all entries, and the running snapshot of them, into a new database.
     pub fn set_aside(&mut self) -> Database {
-        let time = self.wheel.time();
-        let mut aside = Database::new(self.seed);
+        let mut aside = Database::partitioned(self.seed, self.partitioning());
         aside.epoch = self.epoch;
         aside.cold = std::mem::take(&mut self.cold);
         if let Some(mut walk) = self.walk.take() {
@@ -185,9 +190,9 @@ impl Database {
         }
         aside.bytes = self.take_count();
         aside.chunks = std::mem::take(&mut self.chunks);
-        aside.slabs = std::mem::take(&mut self.slabs);
-        aside.wheel = std::mem::replace(&mut self.wheel, ExpiryWheel::starting_at(time));
-        self.field_wheel = FieldWheel::default();
+        aside.shares = self.shares.take();
+        aside.wheel = self.wheel.take();
+        self.field_wheel = FieldWheel::new(self.partitioning());
         debug_assert!(self.walk.is_none() && self.chunks.is_empty());
         (self.len, self.expiring) = (0, 0);
         aside

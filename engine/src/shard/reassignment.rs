@@ -1,0 +1,108 @@
+//! A shard's part in a [reassignment](crate::order::reassignment) of partitions.
+
+use std::mem::take;
+
+use super::Shard;
+use super::own_expiries::OwnExpiries;
+use super::owned_slots::OwnedSlots;
+use super::tracking::TrackTable;
+use super::watch::WatchTable;
+use crate::key::partition::Partition;
+
+impl Shard {
+    /// Sets the slots of this shard. Only a new shard can get another partitioning.
+    pub fn set_owned_slots(&mut self, owned_slots: OwnedSlots) {
+        let partitioning = owned_slots.placement().partitioning();
+        let former = std::mem::replace(&mut self.owned_slots, owned_slots);
+        if partitioning != former.placement().partitioning() {
+            assert!(self.databases.iter().all(|database| database.is_empty()));
+            self.databases = self.empty_databases();
+            self.watch = WatchTable::new(partitioning);
+            self.tracking = TrackTable::new(partitioning);
+            self.own_expiries = OwnExpiries::new(partitioning);
+        }
+    }
+
+    /// True if partitions can come and go. A snapshot and a tier belong to their core.
+    pub fn may_move_partitions(&self) -> bool {
+        !self.is_walking && self.tier.is_none()
+    }
+
+    /// Moves the keys of a partition to `other`, with all state about them except for watches and
+    /// blocked clients.
+    pub(crate) fn move_partition(&mut self, partition: Partition, other: &mut Shard) {
+        if !self.stage.is_empty() && other.stage.is_empty() {
+            other.stage = other.empty_databases();
+        }
+        for (own, others) in [
+            (&mut self.databases, &mut other.databases),
+            (&mut self.stage, &mut other.stage),
+        ] {
+            for db in 0..own.len() {
+                own[db].move_partition(partition, &mut others[db]);
+            }
+        }
+        self.watch.move_tokens(partition, &mut other.watch);
+        self.tracking.move_readers(partition, &mut other.tracking);
+        self.own_expiries
+            .move_to(partition, &mut other.own_expiries);
+    }
+
+    /// Takes over the state that is the same on all shards from that of core 0, and leaves it the
+    /// counters. So a core misses nothing while it is parked, and is missing from no sum.
+    pub(crate) fn align_with(&mut self, first: &mut Shard) {
+        // All fields are named, so that the author of a new one has to decide.
+        let Shard {
+            limits,
+            log,
+            tracking,
+            keep_expired_until,
+            own_expiries,
+            hidden,
+            active_expire,
+            stats,
+            meter,
+            changes,
+            more_elements,
+            changes_at_flush,
+            // These follow the partitions.
+            databases: _,
+            stage: _,
+            watch: _,
+            waiting: _,
+            owned_slots: _,
+            // These are the core's own.
+            seed: _,
+            shared_reply: _,
+            wall_clock: _,
+            command_time: _,
+            random: _,
+            notices: _,
+            warnings: _,
+            eviction: _,
+            retired: _,
+            set_aside: _,
+            is_walking: _,
+            flushes: _,
+            next_expiring_db: _,
+            undo: _,
+            spare_undo: _,
+            tier: _,
+            is_relieved: _,
+            spares_cold: _,
+        } = self;
+        limits.clone_from(&first.limits);
+        log.copy_readers(&first.log);
+        tracking.copy_prefixes(&first.tracking);
+        own_expiries.keep(first.own_expiries.is_kept());
+        hidden.slots.clone_from(&first.hidden.slots);
+        (*keep_expired_until, *active_expire) = (first.keep_expired_until, first.active_expire);
+
+        first.hidden.was_flushed |= take(&mut hidden.was_flushed);
+        first.stats.add(take(stats));
+        meter.move_times_to(&mut first.meter);
+        first.changes += take(changes);
+        first.more_elements += take(more_elements);
+        first.changes_at_flush = first.changes_at_flush.wrapping_add(take(changes_at_flush));
+    }
+}

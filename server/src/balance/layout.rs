@@ -1,0 +1,60 @@
+//! A layout says which cores hold the partitions, and which serve the clients.
+
+use std::ops::Range;
+
+use config::Settings;
+use engine::key::partition::Partitioning;
+use engine::key::placement::Placement;
+use engine::order::{CoreSet, ShardId};
+
+/// The tasks of the cores.
+#[derive(Clone, Debug)]
+pub(crate) struct Layout {
+    pub(crate) placement: Placement,
+    /// The cores to which clients move.
+    pub(crate) serving: Range<u16>,
+    /// The cores that the layout uses, and those that still have clients or work of an earlier one.
+    pub(crate) active: CoreSet,
+    /// Number of times that `serving` has changed. Each client is dealt once in a round.
+    pub(crate) round: u32,
+}
+
+impl Layout {
+    pub(super) fn new(placement: Placement, serving: Range<u16>) -> Self {
+        let active = ShardId::first(placement.shards().max(serving.end)).collect();
+        Layout {
+            placement,
+            serving,
+            active,
+            round: 0,
+        }
+    }
+
+    /// Each of these cores holds one partition, and serves.
+    pub(super) fn spread(cores: u16) -> Self {
+        Layout::new(Placement::even(cores), 0..cores)
+    }
+
+    /// The layout of a server without load. With a tier each partition stays with its file.
+    pub(super) fn first(partitioning: Partitioning, settings: &Settings) -> Self {
+        let serving = settings
+            .threads
+            .local_client_shards
+            .clamp(1, partitioning.count());
+        let holders = match settings.tier.dir {
+            Some(_) => partitioning.count(),
+            None => serving,
+        };
+        Layout::new(Placement::new(partitioning, holders, &[]), 0..serving)
+    }
+
+    #[inline]
+    pub(crate) fn serves(&self, core: ShardId) -> bool {
+        self.serving.contains(&core.0)
+    }
+
+    /// True if `core` serves, or holds a partition.
+    pub(super) fn uses(&self, core: ShardId) -> bool {
+        core.0 < self.placement.shards().max(self.serving.end)
+    }
+}

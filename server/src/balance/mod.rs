@@ -1,0 +1,226 @@
+//! Uses as few cores as the load needs.
+//!
+//! A wake-up costs as much as fifty commands, and work on several shards takes messages and locks.
+//! So at first core 0 holds all partitions and serves all clients, and the others are **parked**.
+//!
+//! ```text
+//!   each active core      measures its load                        load_meter.rs
+//!   core 0                chooses a layout                         planner.rs, policy.rs, isolation.rs
+//!                         pauses all input, and puts it into force reassignment.rs
+//!   each client           follows at its next request              sessions/handover.rs
+//! ```
+//!
+//! Invariant: a parked core has no partition and no client, and is asked no question.
+
+mod isolation;
+pub(crate) mod layout;
+mod load_meter;
+mod planner;
+mod policy;
+pub(crate) mod reassignment;
+
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use config::Settings;
+use engine::key::partition::Partition;
+use engine::order::ShardId;
+use parking_lot::{Mutex, MutexGuard};
+use runtime::event_loop::available_cores;
+use runtime::load::OwnProcessors;
+
+use crate::core::ServerCore;
+use crate::core::context::CoreContext;
+use crate::core::modules::Module;
+use crate::core::process::Process;
+pub(crate) use isolation::LONG_COMMAND;
+use layout::Layout;
+pub(crate) use load_meter::CoreTotals;
+use load_meter::{LoadMeter, Reports};
+use planner::Planner;
+
+/// Bytes of data for which a snapshot uses one more core.
+const SNAPSHOT_SHARE: u64 = 32 << 20;
+
+/// Reports the load, and begins a snapshot that has waited for its cores.
+pub(crate) const MODULE: Module = Module {
+    periodic: |core| {
+        if !core.balance.layout.uses(core.context.me()) && !core.is_needed() {
+            core.context
+                .process
+                .balance
+                .has_idle_core
+                .store(true, Ordering::Relaxed);
+        }
+    },
+    before_clients: |core| {
+        let context = &mut core.context;
+        if let Some(begin) = context
+            .tasks
+            .snapshot
+            .take_if(|_| !context.process.balance.is_snapshot_waiting())
+        {
+            begin(context);
+        }
+    },
+    before_flush: |core| core.balance.meter.report_if_due(&mut core.context),
+    ..Module::IDLE
+};
+
+/// State shared by all cores.
+pub struct Balance {
+    /// For tests that choose the core of each client: all cores are active, and nothing moves.
+    pub is_fixed: bool,
+    layout: Mutex<Layout>,
+    /// True while cores take no commands, so that they come to rest for a reassignment.
+    is_paused: AtomicBool,
+    /// True from the request for a snapshot's cores until the attempt to provide them has ended.
+    is_snapshot_waiting: AtomicBool,
+    /// True if a core could be parked.
+    has_idle_core: AtomicBool,
+    /// By serving core: number of clients that were dealt to it under the current layout.
+    dealt: Mutex<Vec<u64>>,
+    reports: Mutex<Reports>,
+    /// Number of processors, or the CPU quota if that is less.
+    processors: u16,
+    own_processors: OwnProcessors,
+}
+
+impl Balance {
+    /// Creates the state on a thread that is not pinned.
+    pub fn new(cores: u16) -> Self {
+        Balance {
+            is_fixed: false,
+            layout: Mutex::new(Layout::spread(cores)),
+            is_paused: AtomicBool::new(false),
+            is_snapshot_waiting: AtomicBool::new(false),
+            has_idle_core: AtomicBool::new(false),
+            dealt: Mutex::default(),
+            reports: Mutex::new(Reports::new(cores)),
+            processors: available_cores().try_into().unwrap_or(u16::MAX),
+            own_processors: OwnProcessors::of_thread(),
+        }
+    }
+
+    /// Chooses the first layout, before any core runs.
+    pub(crate) fn start(&self, process: &Process, settings: &Settings) {
+        if !self.is_fixed {
+            self.publish(process, Layout::first(process.partitioning(), settings));
+        }
+    }
+
+    fn publish(&self, process: &Process, layout: Layout) {
+        process.turns.expect_only(&layout.active);
+        process.append_only.horizon.expect_only(&layout.active);
+        let mut current = self.layout();
+        if current.round != layout.round {
+            self.dealt.lock().clear();
+        }
+        *current = layout;
+    }
+
+    /// The layout in force. Cores have copies.
+    pub(crate) fn layout(&self) -> MutexGuard<'_, Layout> {
+        self.layout.lock()
+    }
+
+    /// The core that holds a partition now. If that changes, the new one is woken.
+    pub(crate) fn holder(&self, partition: Partition) -> ShardId {
+        self.layout().placement.holder(partition)
+    }
+
+    #[inline]
+    pub(crate) fn is_paused(&self) -> bool {
+        self.is_paused.load(Ordering::Relaxed)
+    }
+
+    fn is_snapshot_waiting(&self) -> bool {
+        self.is_snapshot_waiting.load(Ordering::Acquire)
+    }
+
+    /// Chooses a client's core: the one with the fewest so far, unless its `present` one has hardly
+    /// more. The busiest clients ask first, so they are spread evenly, and few clients move.
+    pub(crate) fn deal(&self, layout: &Layout, present: Option<ShardId>) -> ShardId {
+        let mut dealt = self.dealt.lock();
+        dealt.resize(layout.serving.end.into(), 0);
+        let counts = layout
+            .serving
+            .clone()
+            .map(|core| (dealt[usize::from(core)], ShardId(core)));
+        let (least, emptiest) = counts.min().expect("a core serves");
+        let stays =
+            |core: &ShardId| layout.serves(*core) && dealt[core.index()] <= least + least / 4;
+        let chosen = present.filter(stays).unwrap_or(emptiest);
+        dealt[chosen.index()] += 1;
+        chosen
+    }
+
+    /// The work of each core, also of the parked ones.
+    pub(crate) fn totals(&self) -> Vec<CoreTotals> {
+        self.reports.lock().totals.clone()
+    }
+}
+
+/// The state of one core.
+pub(crate) struct CoreBalance {
+    pub(crate) layout: Layout,
+    pub(crate) meter: LoadMeter,
+    /// On core 0, unless the layout can't change.
+    pub(crate) planner: Option<Box<Planner>>,
+}
+
+impl CoreBalance {
+    pub(crate) fn new(context: &CoreContext) -> Self {
+        let process = &context.process;
+        let plans = context.me() == ShardId(0) && process.cores > 1 && !process.balance.is_fixed;
+        CoreBalance {
+            layout: process.balance.layout().clone(),
+            meter: LoadMeter::default(),
+            planner: plans.then(|| Box::new(Planner::new(process))),
+        }
+    }
+
+    /// Lets a changed configuration take effect in this tick.
+    pub(crate) fn reconsider(&mut self) {
+        self.planner
+            .iter_mut()
+            .for_each(|planner| planner.reconsider());
+    }
+}
+
+/// Number of cores that should save the data.
+fn cores_for_snapshot(process: &Process) -> u16 {
+    let most = process.cores.min(process.balance.processors);
+    (process.ledger.data_bytes() / SNAPSHOT_SHARE).clamp(1, most.into()) as u16
+}
+
+/// Spreads the data over enough cores for a snapshot, during which it can't move, and then calls `begin`.
+pub(crate) fn spread_for_snapshot(
+    context: &mut CoreContext,
+    begin: impl FnOnce(&mut CoreContext) + 'static,
+) {
+    let (process, holders) = (&context.process, context.engine.placement().shards());
+    let is_shuffled = context.settings.testing.shuffle_cores_us > 0 && holders < process.cores;
+    if holders >= cores_for_snapshot(process) && !is_shuffled {
+        return begin(context);
+    }
+    process
+        .balance
+        .is_snapshot_waiting
+        .store(true, Ordering::Release);
+    process.wake(ShardId(0));
+    context.tasks.snapshot = Some(Box::new(begin));
+}
+
+/// Resets the counters of all cores' work (CONFIG RESETSTAT). Each active core calls this.
+pub(crate) fn reset_totals(core: &mut ServerCore) {
+    core.balance.meter.skip_counters(&core.context);
+    let (me, mut reports) = (
+        core.context.me(),
+        core.context.process.balance.reports.lock(),
+    );
+    for (other, totals) in (0..).map(ShardId).zip(&mut reports.totals) {
+        if other == me || !core.balance.layout.active.contains(other) {
+            (totals.commands, totals.ticks) = (0, 0);
+        }
+    }
+}
