@@ -24,9 +24,6 @@ pub struct WriteEffect {
     pub removes: Removes,
     /// Check of the arguments, see [`super::syntax`]. None if it has neither options nor limits.
     pub check: Option<Check>,
-    /// True if the same arguments, data and time can give different results. A script may run any
-    /// other write twice: on a copy of the key, and later on the key itself.
-    pub is_random: bool,
 }
 
 /// The way to undo a write.

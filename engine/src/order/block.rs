@@ -130,9 +130,6 @@ pub enum OpKind {
         /// False if the command is known to name no key twice.
         may_repeat_keys: bool,
     },
-    /// Copy a key for a script that holds its lock. The word is the key. Answers with a payload and the time of the
-    /// copy in milliseconds since 1970 (8 bytes, little endian).
-    CopyKey,
     /// Look up the keys and fields in the words, for a command that holds all locks. Answers with a payload.
     LookUp(CommandId),
     /// Apply the coordinator's decision to a key; the payload holds the decision.
@@ -201,8 +198,6 @@ pub enum OpKind {
     ShardTask,
     /// Undo the uncommitted writes of this transaction's script.
     Undo(TransactionId),
-    /// Commit the writes of this transaction's script. Its later writes can't be undone.
-    Commit(TransactionId),
     /// Release the locks of this transaction.
     Unlock(TransactionId),
     /// Watch the keys in the words.

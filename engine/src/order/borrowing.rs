@@ -5,7 +5,7 @@
 //! ```
 //!
 //! A delivery is a flush whose blocks run at once, at a position among the core's own operations. So every protocol of this
-//! folder works as it does with messages, and a hop costs a function call. A script that holds all locks needs no hop at all: it
+//! folder works as it does with messages, and a hop costs a function call. A script that holds its locks needs no hop at all: it
 //! calls its commands on the borrowed shards.
 //!
 //! Invariants, of which the caller guarantees the first two:

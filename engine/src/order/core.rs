@@ -14,8 +14,7 @@ use hashbrown::HashMap;
 use super::CoreSet;
 use super::block::{Answer, Block, Client, OpKind, ReplyTo, TransactionId};
 use super::borrowing::{Intake, ScriptTimes};
-use super::hops::{APPLIED, GROUP, LENT, LOOKED_UP, TURN, UNLOCKED};
-use super::key_copies::KeyCopies;
+use super::hops::{APPLIED, GROUP, LOOKED_UP, TURN, UNLOCKED};
 use super::links::Linked;
 use super::participant::Participant;
 use super::plan::{Owners, Plan, first_key_at, plan_on};
@@ -578,7 +577,7 @@ impl Core {
             own: units.len(),
             units,
             linked: Linked::default(),
-            key_copies: KeyCopies::default(),
+
             ready: None,
             serving: None,
             stage: Stage::OneHop,
@@ -704,12 +703,6 @@ impl Core {
             let answer = integer(reply).unwrap_or_default();
             transaction.clean &= answer > 0;
             transaction.settles |= answer > 1;
-        } else if (LENT..APPLIED).contains(&part) {
-            let moment = reply.try_into().map(i64::from_le_bytes);
-            let moment = UnixMillis(moment.unwrap_or_default());
-            let key_copies = &mut transaction.key_copies;
-            self.participant
-                .receive(key_copies, (part - LENT) as usize, moment, payload);
         } else if part != UNLOCKED && part != APPLIED {
             let index = transaction.index(unit);
             let unit = &mut transaction.units[index];

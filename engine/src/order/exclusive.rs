@@ -16,7 +16,6 @@
 
 use super::block::{OpKind, ReplyTo, TransactionId};
 use super::core::{Core, Queued, Request, Watching};
-use super::key_copies::{KeyCopies, may_read_copies};
 use super::lock_table::Holder;
 use super::stamp::ShardId;
 use super::transaction::{Outcome, Stage, Transaction};
@@ -82,12 +81,7 @@ impl Core {
         transaction.is_undoable = true;
         let keys = self.keys_of_script(script, args).unwrap_or_default();
         let keys = keys.into_iter().map(|at| args.at(at));
-        transaction.linked.locks = keys.clone().map(|key| self.placed_lock(key)).collect();
-        if may_read_copies(self.shard_ref(), request.caller) {
-            let placed = keys.map(|key| (self.placement.of_key(key), key));
-            let elsewhere = placed.filter(|(home, _)| *home != self.me());
-            transaction.key_copies = KeyCopies::of(request.db, elsewhere);
-        }
+        transaction.linked.locks = keys.map(|key| self.placed_lock(key)).collect();
         let id = transaction.id;
         // The script runs on this core's shard, whether it has keys there or not.
         let mut shards = self.shards_of(&transaction, None);
@@ -133,7 +127,7 @@ impl Core {
             let block = &mut self.requests[*shard];
             block.push(kind, DbIndex(0), transaction.caller, ReplyTo::Nobody, words);
         }
-        self.forget_postponed(&mut transaction);
+
         transaction.is_refused = false;
         transaction.outcome = Some(Outcome::Undone(Exclusive(transaction.id)));
         self.unlock(transaction, true);
@@ -153,7 +147,7 @@ impl Core {
         transaction.own = units.len();
         transaction.units = units;
         self.requests.begin();
-        self.send_postponed(&mut transaction);
+
         transaction.stage = Stage::Running {
             next: 0,
             gathering: false,
@@ -201,8 +195,7 @@ impl Core {
             "only exclusive locks are released"
         );
         self.requests.begin();
-        self.commit_scripts(&transaction);
-        self.send_postponed(&mut transaction);
+
         for shard in &transaction.locked {
             let Some(task) = task(*shard) else {
                 continue;

@@ -27,11 +27,9 @@ pub(super) const TURN: u32 = u32::MAX - 2;
 pub(super) const APPLIED: u32 = u32::MAX - 3;
 /// First part number of lookups. Lower numbers are those of keys.
 pub(super) const LOOKED_UP: u32 = 1 << 31;
-/// First part number of key copies.
-pub(super) const LENT: u32 = 3 << 30;
 
 /// Parts are told apart by their numbers alone. There are fewer keys and shards than numbers below the first of these.
-const _: () = assert!(LOOKED_UP < LENT && LENT < APPLIED && APPLIED < TURN);
+const _: () = assert!(LOOKED_UP < APPLIED && APPLIED < TURN);
 const _: () = assert!(TURN < UNLOCKED && UNLOCKED < GROUP && LOOKED_UP > u16::MAX as u32);
 
 /// The common properties of a command's parts.
@@ -234,15 +232,6 @@ impl Core {
             if !transaction.is_exec {
                 self.send_gathers(transaction, 0, Some(*shard));
             }
-            let (id, key_copies) = (transaction.id, &transaction.key_copies);
-            transaction.remaining +=
-                key_copies.ask(&mut self.requests, *shard, transaction.caller, |number| {
-                    ReplyTo::Transaction {
-                        id,
-                        unit: 0,
-                        part: LENT + number,
-                    }
-                });
             self.requests[*shard].close_group(open);
         }
     }

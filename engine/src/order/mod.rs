@@ -14,7 +14,6 @@ mod core_set;
 pub mod exclusive;
 mod hops;
 pub mod inbox;
-mod key_copies;
 mod links;
 pub mod lock_table;
 mod logged;

@@ -23,7 +23,7 @@ use super::script::ScriptRunner;
 use super::serving::{Asker, Held};
 use super::snapshot_reservations::SnapshotReservation;
 use super::stamp::ShardId;
-use super::undo::{ScriptState, holder_of};
+use super::undo::{Uncommitted, holder_of};
 use crate::command::args::{Args, OwnedArgs};
 use crate::command::execute::{execute_in, key_positions, remember_read};
 use crate::command::look::look;
@@ -85,11 +85,9 @@ pub struct Participant {
     /// The script that is paused here.
     pub(super) paused: Option<Box<Paused>>,
     /// Writes of scripts that have locked only their own keys.
-    pub(super) script_states: HashMap<Holder, ScriptState, foldhash::fast::RandomState>,
+    pub(super) script_states: HashMap<Holder, Box<Uncommitted>, foldhash::fast::RandomState>,
     /// Keys that are reserved for the snapshot.
     pub(super) snapshot_reservations: Vec<SnapshotReservation>,
-    /// Copies of other shards' keys, see [`super::key_copies`]. Allocated when the first copy arrives.
-    pub(super) copies: Option<Box<Shard>>,
     pub(super) loan: LoanRole,
     pub(super) cold: ColdWaits,
     /// Kept between blocks for its memory.
@@ -115,7 +113,7 @@ impl Participant {
             paused: None,
             script_states: HashMap::default(),
             snapshot_reservations: Vec::new(),
-            copies: None,
+
             loan: LoanRole::None,
             cold: ColdWaits::default(),
             lookahead: None,
@@ -124,7 +122,6 @@ impl Participant {
 
     /// Frees reserve memory, and the room that a burst of waiting operations has left.
     pub(super) fn release_unused(&mut self) {
-        self.release_copies();
         self.cold.release_unused();
         self.locks.release_unused();
         self.parked.shrink_to(room_for(self.parked.len()));
@@ -338,7 +335,6 @@ impl Participant {
             // These belong to a transaction that holds its locks already.
             OpKind::RunHeld(_)
             | OpKind::Gather { .. }
-            | OpKind::CopyKey
             | OpKind::LookUp(_)
             | OpKind::Apply { .. }
             | OpKind::Enqueue { .. }
@@ -355,7 +351,6 @@ impl Participant {
             | OpKind::ServeBlocked(_)
             | OpKind::Served(_)
             | OpKind::Undo(_)
-            | OpKind::Commit(_)
             | OpKind::Ready(_) => self.run_ops(block, first, count, turn),
             OpKind::Run(_) if self.locks.is_empty() => self.run_ops(block, first, count, turn),
             OpKind::Run(_)
@@ -390,8 +385,7 @@ impl Participant {
         };
         let holder = Holder(transaction.0);
         if group.is_undoable {
-            let state = ScriptState::Uncommitted(Box::default());
-            let twice = self.script_states.insert(holder, state);
+            let twice = self.script_states.insert(holder, Box::default());
             debug_assert!(twice.is_none(), "a transaction locks a shard once");
         }
         if self.locks.request(holder, scope, self.message_position()) {
@@ -643,12 +637,6 @@ impl Participant {
                 block.set_payload(index, payload);
                 block.done_mut(index).took = self.shard.meter.step(command);
             }
-            OpKind::CopyKey => {
-                let key = block.args(&block.ops[index]).at(0).to_vec();
-                let payload = self.lend(db, caller, &key, now);
-                block.set_payload(index, payload);
-                block.replies.extend_from_slice(&now.0.to_le_bytes());
-            }
             OpKind::LookUp(command) => {
                 let mut context = ShardContext::new(&mut self.shard, db, now, caller);
                 let found = look(&mut context, &block.args(&block.ops[index]));
@@ -705,7 +693,6 @@ impl Participant {
                 }
             }
             OpKind::Undo(transaction) => self.end_script(Holder(transaction.0), false),
-            OpKind::Commit(transaction) => self.commit_script(Holder(transaction.0)),
             OpKind::Served(waiter) => {
                 let reply = block.args(&block.ops[index]).get(0).unwrap_or_default();
                 self.end_turn(waiter, reply.to_vec(), now);

@@ -23,12 +23,11 @@ use super::borrowing::{Borrowed, LoanRole};
 use super::cold::{Missed, needs_of};
 use super::core::Core;
 use super::exclusive::Exclusive;
-use super::key_copies::{Call, KeyCopies};
 use super::lock_table::{Holder, LockKey, LockTable, QueuePosition, Scope};
 use super::plan::{Plan, plan_on};
 use super::stamp::ShardId;
 use super::transaction::join_parts;
-use super::undo::{ScriptState, Uncommitted, meets_other_databases};
+use super::undo::{Uncommitted, meets_other_databases};
 use crate::command::args::Args;
 use crate::command::execute::{execute, key_positions};
 use crate::command::spec::{self, Command, Run};
@@ -112,21 +111,17 @@ pub enum Called {
 pub(super) enum Reach<'a> {
     /// Keys of this shard without earlier lock requests. The writes can be undone.
     Here(QueuePosition, &'a mut Uncommitted),
-    /// Keys that the script has locked. The writes can be undone. The other fields are the log position, the number of
-    /// commands run so far, and the copies of other shards' keys.
+    /// Keys that the script has locked. The writes can be undone. The other fields are the log position and the number of
+    /// commands run so far.
     Declared(
         Holder,
         &'a mut Uncommitted,
         Option<LogPosition>,
         &'a mut u32,
-        Visit<'a>,
     ),
     /// All keys, as the script holds all locks. The fields are the log position and the number of commands run so far.
     Everything(Option<LogPosition>, &'a mut u32),
 }
-
-/// Copies of other shards' keys and the shard that holds them. `None` if this core never received a copy.
-pub(super) type Visit<'a> = Option<(&'a mut KeyCopies, &'a mut Shard)>;
 
 /// A shard as a script accesses it.
 pub struct ScriptShard<'a> {
@@ -134,7 +129,7 @@ pub struct ScriptShard<'a> {
     locks: &'a LockTable,
     reach: Reach<'a>,
     now: UnixMillis,
-    /// Other shards on which a script with all locks can run commands.
+    /// Other shards on which a script that holds locks can run commands.
     borrowed: Option<&'a mut dyn Borrowed>,
     loan: LoanRole,
     /// The cold values for which the last command could not run.
@@ -206,13 +201,7 @@ impl<'a> ScriptShard<'a> {
             }
         };
         match plan {
-            Plan::One(shard) if shard == me && self.may_touch(row, args) => {
-                if self.misses(row, db, args) || !self.keep_former(row, db, args) {
-                    return Called::Elsewhere;
-                }
-                self.run(row, db, caller, args, out);
-                Called::Done
-            }
+            Plan::One(shard) if shard == me => self.run_here(row, db, caller, args, out),
             Plan::Everywhere if (me, shards) == (ShardId(0), 1) && self.may_touch(row, args) => {
                 if !self.keep_former(row, db, args) {
                     return Called::Elsewhere;
@@ -222,19 +211,8 @@ impl<'a> ScriptShard<'a> {
                 join_parts(row, &plan, &[part], caller, out);
                 Called::Done
             }
-            Plan::One(home) if home != me && self.is_everything() => {
-                self.run_borrowed(home, row, db, caller, args, out)
-            }
-            Plan::One(home) if home != me => {
-                let call = Call {
-                    command,
-                    row,
-                    db,
-                    caller,
-                    args,
-                    home,
-                };
-                self.run_on_copies(&call, out)
+            Plan::One(home) => {
+                self.run_borrowed(home, |there| there.run_here(row, db, caller, args, out))
             }
             _ => Called::Elsewhere,
         }
@@ -248,41 +226,61 @@ impl<'a> ScriptShard<'a> {
         !self.missed.is_empty()
     }
 
-    fn run_borrowed(
+    #[inline]
+    fn run_here(
         &mut self,
-        home: ShardId,
         row: &Command,
         db: DbIndex,
         caller: Caller,
         args: &Args<'_>,
         out: &mut Vec<u8>,
     ) -> Called {
-        let (Reach::Everything(place, ran), Some(borrowed)) = (&mut self.reach, &mut self.borrowed)
-        else {
+        if !self.may_touch(row, args)
+            || self.misses(row, db, args)
+            || !self.keep_former(row, db, args)
+        {
             return Called::Elsewhere;
-        };
-        let mut called = Called::Elsewhere;
-        let mut run = |lender: &mut Core| {
-            let (lender, reach) = (&mut lender.participant, Reach::Everything(*place, ran));
-            let now = lender.stopped_time(self.now);
-            let mut there = ScriptShard::new(&mut lender.shard, &lender.locks, reach, now);
-            if !there.misses(row, db, args) {
-                there.run(row, db, caller, args, out);
-                called = Called::Done;
-            }
-        };
-        borrowed.with(home, &mut run);
-        called
+        }
+        self.run(row, db, caller, args, out);
+        Called::Done
     }
 
-    fn run_on_copies(&mut self, call: &Call<'_>, out: &mut Vec<u8>) -> Called {
-        let Reach::Declared(_, _, _, ran, Some((key_copies, copies))) = &mut self.reach else {
-            return Called::Elsewhere;
+    /// Calls `run` with the shard `home`, if that is borrowed and the script holds locks there.
+    fn run_borrowed(
+        &mut self,
+        home: ShardId,
+        mut run: impl FnMut(&mut ScriptShard<'_>) -> Called,
+    ) -> Called {
+        let mut called = Called::Elsewhere;
+        let mut on_lender = |lender: &mut Core| {
+            let lender = &mut lender.participant;
+            let (now, reach) = match &mut self.reach {
+                Reach::Everything(place, ran) => (
+                    lender.stopped_time(self.now),
+                    Reach::Everything(*place, ran),
+                ),
+                Reach::Declared(holder, _, place, ran) => {
+                    match lender.script_states.get_mut(holder) {
+                        Some(writes) => (
+                            writes.time(self.now),
+                            Reach::Declared(*holder, writes, *place, ran),
+                        ),
+                        None => return,
+                    }
+                }
+                Reach::Here(..) => return,
+            };
+            called = run(&mut ScriptShard::new(
+                &mut lender.shard,
+                &lender.locks,
+                reach,
+                now,
+            ));
         };
-        match key_copies.run(copies, self.shard, call, ran, out) {
-            true => Called::Done,
-            false => Called::Elsewhere,
+        if let Some(borrowed) = &mut self.borrowed {
+            borrowed.with(home, &mut on_lender);
         }
+        called
     }
 
     fn run(
@@ -318,7 +316,7 @@ impl<'a> ScriptShard<'a> {
     fn set_position(&mut self) {
         match &mut self.reach {
             Reach::Here(..) => self.shard.log.begin_next_command(),
-            Reach::Declared(_, _, place, ran, _) | Reach::Everything(place, ran) => {
+            Reach::Declared(_, _, place, ran) | Reach::Everything(place, ran) => {
                 if let Some(place) = place {
                     self.shard.log.position = log_form::EntryPosition::Unit(*place, **ran);
                 }
@@ -381,11 +379,7 @@ impl Core {
         let holder = Holder(exclusive.id().0);
         let place = participant.locks.position_of(holder);
         let reach = match participant.script_states.get_mut(&holder) {
-            Some(ScriptState::Uncommitted(uncommitted)) => {
-                let copies = participant.copies.as_deref_mut();
-                let visit = copies.map(|copies| (&mut transaction.key_copies, copies));
-                Reach::Declared(holder, uncommitted, place, &mut transaction.ran, visit)
-            }
+            Some(uncommitted) => Reach::Declared(holder, uncommitted, place, &mut transaction.ran),
             _ => Reach::Everything(place, &mut transaction.ran),
         };
         let (shard, locks) = (&mut participant.shard, &participant.locks);

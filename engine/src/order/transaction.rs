@@ -15,7 +15,6 @@ use std::sync::Arc;
 use super::block::{Block, Client, OpKind, ReplyTo, TransactionId};
 use super::core::Queued;
 use super::exclusive::Exclusive;
-use super::key_copies::KeyCopies;
 use super::links::Linked;
 use super::lookups::Lookups;
 use super::plan::Plan;
@@ -341,8 +340,6 @@ pub(super) struct Transaction {
     /// serves.
     pub own: usize,
     pub linked: Linked,
-    /// Copies of other shards' keys.
-    pub key_copies: KeyCopies,
     /// The blocked client to be served next.
     pub ready: Option<WaiterId>,
     /// The blocked client that the last unit belongs to.

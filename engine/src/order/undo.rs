@@ -6,8 +6,6 @@
 //!                                                          └──> commit: notifies and logs     or undo: restores all keys
 //! ```
 //!
-//! After the commit the script may still apply postponed commands under its locks ([`ScriptState::Committed`]).
-//!
 //! Invariant: until commit or undo, no other operation accesses the keys that the script has changed. Either they are
 //! locked, or the script runs without interruption.
 
@@ -30,14 +28,6 @@ use crate::time::UnixMillis;
 /// The answer of an operation that could not be undone, because a key holds too much to be copied. No reply looks like
 /// it.
 pub(super) const REFUSED: &[u8] = b"!";
-
-/// State of a script's writes on this shard.
-pub(super) enum ScriptState {
-    /// They may still be undone.
-    Uncommitted(Box<Uncommitted>),
-    /// They are committed. Later writes run at the same time of the shard's clock.
-    Committed(Option<UnixMillis>),
-}
 
 /// A script's writes that may still be undone, and their effects that are held back.
 #[derive(Default)]
@@ -179,14 +169,8 @@ impl Participant {
         let Some(holder) = holder_of(op) else {
             return self.run_and_record(block, index, changes, now);
         };
-        let mut uncommitted = match self.script_states.remove(&holder) {
-            None => return self.run_and_record(block, index, changes, now),
-            Some(ScriptState::Committed(moment)) => {
-                self.script_states
-                    .insert(holder, ScriptState::Committed(moment));
-                return self.run_and_record(block, index, changes, moment.unwrap_or(now));
-            }
-            Some(ScriptState::Uncommitted(uncommitted)) => uncommitted,
+        let Some(mut uncommitted) = self.script_states.remove(&holder) else {
+            return self.run_and_record(block, index, changes, now);
         };
         let goes_on = match uncommitted.keep_for(&mut self.shard, block, op) {
             true => {
@@ -201,28 +185,16 @@ impl Participant {
                 true
             }
         };
-        self.script_states
-            .insert(holder, ScriptState::Uncommitted(uncommitted));
+        self.script_states.insert(holder, uncommitted);
         goes_on
-    }
-
-    /// Commits the writes of `holder`, which will run further operations.
-    pub(super) fn commit_script(&mut self, holder: Holder) {
-        if let Some(ScriptState::Uncommitted(uncommitted)) = self.script_states.remove(&holder) {
-            self.script_states
-                .insert(holder, ScriptState::Committed(uncommitted.now));
-            uncommitted.commit(&mut self.shard);
-        }
     }
 
     /// Commits or undoes the writes of `holder`, if there are any.
     pub(super) fn end_script(&mut self, holder: Holder, has_happened: bool) {
         match self.script_states.remove(&holder) {
-            Some(ScriptState::Uncommitted(uncommitted)) if has_happened => {
-                uncommitted.commit(&mut self.shard)
-            }
-            Some(ScriptState::Uncommitted(uncommitted)) => uncommitted.undo(&mut self.shard),
-            Some(ScriptState::Committed(_)) | None => {}
+            Some(uncommitted) if has_happened => uncommitted.commit(&mut self.shard),
+            Some(uncommitted) => uncommitted.undo(&mut self.shard),
+            None => {}
         }
     }
 }
@@ -231,7 +203,7 @@ impl Participant {
 pub(super) fn holder_of(op: &Op) -> Option<Holder> {
     let meets_keys = matches!(
         op.kind,
-        OpKind::RunHeld(_) | OpKind::Gather { .. } | OpKind::Apply { .. } | OpKind::CopyKey
+        OpKind::RunHeld(_) | OpKind::Gather { .. } | OpKind::Apply { .. }
     );
     match op.reply_to {
         ReplyTo::Transaction { id, .. } | ReplyTo::NobodyOf { id, .. } if meets_keys => {

@@ -31,7 +31,6 @@ const EFFECT: WriteEffect = WriteEffect {
     undo: Undo::Copy,
     removes: Removes::Anything,
     check: Some(check),
-    is_random: false,
 };
 
 const BUSY_KEY: CommandError = CommandError::new("BUSYKEY Target key name already exists.");

@@ -52,7 +52,6 @@ const CHANGE: Command = Command {
         undo: Undo::Copy,
         removes: Removes::Anything,
         check: None,
-        is_random: false,
     }),
     flags: Flags::WRITE.union(Flags::NOSCRIPT).union(Flags::PROTECTED),
     keys: &[KeySpec::at(
@@ -71,7 +70,6 @@ const STORE: Command = Command {
         undo: Undo::Copy,
         removes: Removes::Anything,
         check: None,
-        is_random: false,
     }),
     arity: Arity::AtLeast(3),
     flags: CHANGE.flags.union(Flags::DENYOOM),

@@ -25,7 +25,6 @@ pub(super) const MIGRATE: Command = Command {
             undo: Undo::Copy,
             removes: Removes::Anything,
             check: None,
-            is_random: false,
         })
         .known_as(Known::Migrate)
         .find_keys(find_keys)

@@ -21,7 +21,6 @@ pub(crate) const FLUSH: Command = Command {
         undo: Undo::Impossible,
         removes: Removes::Anything,
         check: None,
-        is_random: false,
     }),
     arity: Arity::Exactly(2),
     flags: Flags::WRITE

@@ -117,7 +117,6 @@ const EFFECT: WriteEffect = WriteEffect {
     undo: Undo::Copy,
     removes: Removes::Anything,
     check: None,
-    is_random: false,
 };
 
 /// Returns name and value of the first existing key to the client, and its number to the caller. Clears all `payloads`.

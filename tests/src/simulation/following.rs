@@ -20,7 +20,6 @@ pub(super) static FOLLOW: Command = Command {
         undo: Undo::Copy,
         removes: Removes::Anything,
         check: None,
-        is_random: false,
     }),
     arity: Arity::AtLeast(3),
     flags: Flags::WRITE,

@@ -47,7 +47,7 @@ fn eval(client: &mut Client, script: &str, keys: &[&str], args: &[&str]) -> Repl
 const LASTS: &str = "redis.call('SET', KEYS[1], 1) redis.call('SET', KEYS[2], 1, 'PX', 100000) \
     return redis.call('PEXPIRETIME', KEYS[2])";
 
-/// A script works on copies of other shards' keys. Its writes are repeated there afterwards, with the time that the script saw.
+/// A script sees one time on each shard, however long it runs.
 #[test]
 #[ignore = "starts the server"]
 fn a_key_expires_at_the_time_that_the_script_saw() {

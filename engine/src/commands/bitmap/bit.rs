@@ -17,7 +17,6 @@ pub(super) const SETBIT: Command = Command {
         undo: Undo::InPlace,
         removes: Removes::Nothing,
         check: Some(|args, limits| BitOffset::parse(args.at(2), limits).map(drop)),
-        is_random: false,
     }),
     arity: Arity::Exactly(4),
     flags: Flags::WRITE.union(Flags::DENYOOM),

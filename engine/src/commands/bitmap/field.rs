@@ -67,7 +67,6 @@ pub(super) const BITFIELD: Command = Command {
             undo: Undo::InPlace,
             removes: Removes::Nothing,
             check: Some(|args, limits| FieldOperation::parse_all(args, limits).map(drop)),
-            is_random: false,
         })
         .find_keys(find_keys),
     arity: Arity::AtLeast(2),

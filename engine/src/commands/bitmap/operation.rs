@@ -22,7 +22,6 @@ pub(super) const BITOP: Command = Command {
             undo: Undo::Copy,
             removes: Removes::Anything,
             check: Some(|args, _| Operation::parse(args).map(drop)),
-            is_random: false,
         })
         .requires(Requires::ForOptions(release_of_options)),
     arity: Arity::AtLeast(4),

@@ -32,7 +32,6 @@ pub(super) const LOADCHUNK: Command = row(
         undo: Undo::Copy,
         removes: Removes::Anything,
         check: None,
-        is_random: false,
     }),
     Arity::Exactly(4),
     WRITES,

@@ -25,7 +25,6 @@ pub(super) const COPY: Command = Command {
             undo: Undo::Copy,
             removes: Removes::Anything,
             check: Some(check),
-            is_random: false,
         })
         .databases(Databases::TargetOption(3)),
     arity: Arity::AtLeast(3),

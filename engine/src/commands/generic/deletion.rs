@@ -30,7 +30,6 @@ const EFFECT: WriteEffect = WriteEffect {
     undo: Undo::Deletion,
     removes: Removes::Anything,
     check: None,
-    is_random: false,
 };
 
 pub(super) const DEL: Command = Command {

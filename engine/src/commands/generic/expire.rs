@@ -27,7 +27,6 @@ const EFFECT: WriteEffect = WriteEffect {
     undo: Undo::InPlace,
     removes: Removes::Anything,
     check: Some(CHECK),
-    is_random: false,
 };
 
 pub(super) const EXPIRE: Command = row(

@@ -18,7 +18,6 @@ pub(super) const MOVE: Command = Command {
             undo: Undo::Copy,
             removes: Removes::Anything,
             check: Some(|args, limits| target_db(args.at(2), limits).map(drop)),
-            is_random: false,
         })
         .known_as(Known::Move)
         .databases(Databases::Target(2)),

@@ -28,7 +28,6 @@ const EFFECT: WriteEffect = WriteEffect {
     undo: Undo::Copy,
     removes: Removes::Anything,
     check: None,
-    is_random: false,
 };
 
 pub(super) const RENAME: Command = Command {

@@ -66,7 +66,6 @@ pub(super) const PERSIST: Command = Command {
             undo: Undo::InPlace,
             removes: Removes::Anything,
             check: None,
-            is_random: false,
         }),
         docs("2.2.0", "Removes the expiration of a key"),
         persist,

@@ -18,7 +18,6 @@ pub(super) const GEOADD: Command = Command {
         undo: Undo::InPlace,
         removes: Removes::Nothing,
         check: Some(|args, _| Places::parse(args).map(drop)),
-        is_random: false,
     }),
     arity: Arity::AtLeast(5),
     flags: Flags::WRITE.union(Flags::DENYOOM),

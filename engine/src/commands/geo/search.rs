@@ -59,7 +59,6 @@ pub(super) const GEOSEARCHSTORE: Command = Command {
             undo: Undo::Copy,
             removes: Removes::Anything,
             check: Some(super::query::CHECK_SEARCH),
-            is_random: false,
         })
         .requires(Requires::ForOptions(release_of_options)),
     arity: Arity::AtLeast(8),

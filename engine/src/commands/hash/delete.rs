@@ -22,7 +22,6 @@ pub(super) const HDEL: Command = Command {
             undo: Undo::InPlace,
             removes: Removes::OnePerArgument,
             check: None,
-            is_random: false,
         })
         .with(Traits::LOGS_EXPIRY),
     arity: Arity::AtLeast(3),

@@ -18,7 +18,6 @@ pub(super) const HGETDEL: Command = Command {
         undo: Undo::InPlace,
         removes: Removes::Anything,
         check: Some(super::persist::CHECK),
-        is_random: false,
     }),
     arity: Arity::AtLeast(5),
     flags: Flags::WRITE.union(Flags::FAST),

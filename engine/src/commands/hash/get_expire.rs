@@ -23,7 +23,6 @@ pub(super) const HGETEX: Command = Command {
         undo: Undo::InPlace,
         removes: Removes::Anything,
         check: Some(|args, _| parse(args, UnixMillis::default()).map(drop)),
-        is_random: false,
     }),
     arity: Arity::AtLeast(5),
     flags: Flags::WRITE.union(Flags::FAST),

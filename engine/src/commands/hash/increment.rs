@@ -18,7 +18,6 @@ pub(super) const HINCRBY: Command = Command {
         undo: Undo::InPlace,
         removes: Removes::Nothing,
         check: None,
-        is_random: false,
     }),
     arity: Arity::Exactly(4),
     flags: Flags::WRITE.union(Flags::DENYOOM).union(Flags::FAST),

@@ -21,7 +21,6 @@ pub(super) const HPERSIST: Command = Command {
         undo: Undo::InPlace,
         removes: Removes::Anything,
         check: Some(CHECK),
-        is_random: false,
     }),
     arity: Arity::AtLeast(5),
     flags: Flags::WRITE.union(Flags::FAST),

@@ -26,7 +26,6 @@ pub(super) const HSET: Command = Command {
         undo: Undo::InPlace,
         removes: Removes::Nothing,
         check: Some(key_and_pairs),
-        is_random: false,
     }),
     arity: Arity::AtLeast(4),
     flags: Flags::WRITE.union(Flags::DENYOOM).union(Flags::FAST),
@@ -54,7 +53,6 @@ pub(super) const HMSET: Command = Command {
         undo: Undo::InPlace,
         removes: Removes::Nothing,
         check: Some(key_and_pairs),
-        is_random: false,
     }),
     docs: Docs::new(
         "hash",
@@ -77,7 +75,6 @@ pub(super) const HSETNX: Command = Command {
         undo: Undo::InPlace,
         removes: Removes::Nothing,
         check: None,
-        is_random: false,
     }),
     arity: Arity::Exactly(4),
     keys: &[KeySpec::at(1, KeyFlags::RW.union(KeyFlags::INSERT))],

@@ -28,7 +28,6 @@ pub(super) const HSETEX: Command = Command {
             undo: Undo::InPlace,
             removes: Removes::Anything,
             check: Some(|args, _| Options::parse(args, UnixMillis::default()).map(drop)),
-            is_random: false,
         })
         .requires(Requires::ForOptions(release_of_options)),
     arity: Arity::AtLeast(6),

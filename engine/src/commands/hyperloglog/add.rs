@@ -17,7 +17,6 @@ pub(super) const PFADD: Command = Command {
         undo: Undo::Copy,
         removes: Removes::Nothing,
         check: None,
-        is_random: false,
     }),
     arity: Arity::AtLeast(2),
     flags: Flags::WRITE.union(Flags::DENYOOM).union(Flags::FAST),

@@ -16,7 +16,6 @@ pub(super) const PFDEBUG: Command = Command {
         undo: Undo::Copy,
         removes: Removes::Anything,
         check: None,
-        is_random: false,
     }),
     arity: Arity::Exactly(3),
     flags: Flags::WRITE.union(Flags::DENYOOM).union(Flags::ADMIN),

@@ -19,7 +19,6 @@ pub(super) const PFMERGE: Command = Command {
         undo: Undo::Copy,
         removes: Removes::Nothing,
         check: None,
-        is_random: false,
     }),
     arity: Arity::AtLeast(2),
     flags: Flags::WRITE.union(Flags::DENYOOM),

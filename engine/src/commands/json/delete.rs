@@ -21,7 +21,6 @@ const EFFECT: WriteEffect = WriteEffect {
     undo: Undo::Copy,
     removes: Removes::Anything,
     check: Some(|args, _| access::last_path(args, 2).map(drop)),
-    is_random: false,
 };
 
 pub(super) const DEL: Command = row(

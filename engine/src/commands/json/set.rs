@@ -26,7 +26,6 @@ pub(super) const SET: Command = row(
         undo: Undo::Copy,
         removes: Removes::Nothing,
         check: Some(|args, _| Request::parse(args).map(drop)),
-        is_random: false,
     }),
     Arity::AtLeast(4),
     GROWS,
@@ -51,7 +50,6 @@ pub(super) const MERGE: Command = row(
             undo: Undo::Copy,
             removes: Removes::Anything,
             check: Some(check_path),
-            is_random: false,
         })
         .known_as(Known::JsonMerge),
     Arity::Exactly(4),
@@ -68,7 +66,6 @@ pub(super) const MSET: Command = Command {
         undo: Undo::Copy,
         removes: Removes::Anything,
         check: Some(|args, _| check_triples(args)),
-        is_random: false,
     }),
     keys: &[KeySpec::range(1, -1, 3, WRITTEN_KEY)],
     docs: docs(

@@ -24,7 +24,6 @@ pub(super) const TRIM_SLOTS: Command = Command {
             undo: Undo::Impossible,
             removes: Removes::Anything,
             check: Some(|args, _| ranges(args).map(drop)),
-            is_random: false,
         })
         .known_as(Known::DebugTrimSlots),
     arity: Arity::AtLeast(4),

@@ -16,7 +16,6 @@ const EFFECT: WriteEffect = WriteEffect {
     undo: Undo::Impossible,
     removes: Removes::Anything,
     check: Some(CHECK),
-    is_random: false,
 };
 
 pub(super) const FLUSHDB: Command = row(

@@ -21,7 +21,6 @@ pub(super) const SWAPDB: Command = Command {
             undo: Undo::Impossible,
             removes: Removes::Anything,
             check: Some(|args, limits| databases(args, limits).map(drop)),
-            is_random: false,
         })
         .known_as(Known::SwapDb)
         .databases(Databases::Arguments),

@@ -32,7 +32,6 @@ const EFFECT: WriteEffect = WriteEffect {
     undo: Undo::InPlace,
     removes: Removes::Anything,
     check: None,
-    is_random: false,
 };
 
 const fn row(head: Head, summary: &'static str, waits: &'static Waits) -> Command {

@@ -41,7 +41,6 @@ pub(super) const LSET: Command = Command {
         undo: Undo::InPlace,
         removes: Removes::Nothing,
         check: None,
-        is_random: false,
     }),
     arity: Arity::Exactly(4),
     flags: Flags::WRITE.union(Flags::DENYOOM),

@@ -19,7 +19,6 @@ pub(super) const LINSERT: Command = Command {
             undo: Undo::InPlace,
             removes: Removes::Nothing,
             check: Some(|args, _| side(args).map(drop)),
-            is_random: false,
         },
     ),
     arity: Arity::Exactly(5),

@@ -32,7 +32,6 @@ const EFFECT: WriteEffect = WriteEffect {
     undo: Undo::InPlace,
     removes: Removes::OneWithoutCount,
     check: Some(key_and_count),
-    is_random: false,
 };
 
 const fn row(head: Head, summary: &'static str, handler: Handler) -> Command {

@@ -26,7 +26,6 @@ pub(super) const LMPOP: Command = Command {
             undo: Undo::InPlace,
             removes: Removes::Anything,
             check: Some(|args, _| PopMany::parse(args, 1).map(drop)),
-            is_random: false,
         },
     ),
     arity: Arity::AtLeast(4),

@@ -24,7 +24,6 @@ const EFFECT: WriteEffect = WriteEffect {
     undo: Undo::InPlace,
     removes: Removes::Nothing,
     check: None,
-    is_random: false,
 };
 
 const fn row(head: Head, docs: Docs, handler: Handler) -> Command {

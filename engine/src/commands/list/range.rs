@@ -44,7 +44,6 @@ pub(super) const LTRIM: Command = Command {
         undo: Undo::InPlace,
         removes: Removes::Anything,
         check: None,
-        is_random: false,
     }),
     arity: Arity::Exactly(4),
     flags: Flags::WRITE,

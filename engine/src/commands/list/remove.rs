@@ -18,7 +18,6 @@ pub(super) const LREM: Command = Command {
         undo: Undo::InPlace,
         removes: Removes::Anything,
         check: None,
-        is_random: false,
     }),
     arity: Arity::Exactly(4),
     flags: Flags::WRITE,

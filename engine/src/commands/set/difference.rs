@@ -34,7 +34,6 @@ pub(super) const SDIFFSTORE: Command = storing(
         undo: Undo::Copy,
         removes: Removes::Anything,
         check: None,
-        is_random: false,
     }),
     Docs::new(
         "set",

@@ -45,7 +45,6 @@ pub(super) const SINTERSTORE: Command = Command {
             undo: Undo::Copy,
             removes: Removes::Anything,
             check: None,
-            is_random: false,
         }),
         Docs::new(
             "set",

@@ -22,7 +22,6 @@ pub(super) const SMOVE: Command = Command {
         undo: Undo::InPlace,
         removes: Removes::Anything,
         check: None,
-        is_random: false,
     }),
     arity: Arity::Exactly(4),
     flags: Flags::WRITE.union(Flags::FAST),

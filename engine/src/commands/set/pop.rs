@@ -27,7 +27,6 @@ pub(super) const SPOP: Command = Command {
         undo: Undo::InPlace,
         removes: Removes::OneWithoutCount,
         check: Some(key_and_count),
-        is_random: true,
     }),
     arity: Arity::AtLeast(2),
     flags: Flags::WRITE.union(Flags::FAST),

@@ -28,7 +28,6 @@ pub(super) const SUNIONSTORE: Command = storing(
         undo: Undo::Copy,
         removes: Removes::Anything,
         check: None,
-        is_random: false,
     }),
     Docs::new(
         "set",

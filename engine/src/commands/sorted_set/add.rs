@@ -17,7 +17,6 @@ const EFFECT: WriteEffect = WriteEffect {
     undo: Undo::InPlace,
     removes: Removes::Nothing,
     check: Some(CHECK),
-    is_random: false,
 };
 
 pub(super) const ZADD: Command = Command {

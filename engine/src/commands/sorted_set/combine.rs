@@ -176,7 +176,6 @@ pub(super) const ZUNIONSTORE: Command = storing(
             undo: Undo::Copy,
             removes: Removes::Anything,
             check: Some(|args, _| check_store(Operation::Union, "zunionstore", args)),
-            is_random: false,
         })
         .requires(Requires::ForOptions(release_of_options)),
     Docs::new(
@@ -201,7 +200,6 @@ pub(super) const ZINTERSTORE: Command = storing(
             undo: Undo::Copy,
             removes: Removes::Anything,
             check: Some(CHECK_INTERSECTION),
-            is_random: false,
         })
         .requires(Requires::ForOptions(release_of_options)),
     Docs::new(
@@ -231,7 +229,6 @@ pub(super) const ZDIFFSTORE: Command = storing(
         undo: Undo::Copy,
         removes: Removes::Anything,
         check: Some(|args, _| check_store(Operation::Difference, "zdiffstore", args)),
-        is_random: false,
     }),
     Docs::new(
         "sorted-set",

@@ -32,7 +32,6 @@ const EFFECT: WriteEffect = WriteEffect {
     undo: Undo::InPlace,
     removes: Removes::OneWithoutCount,
     check: Some(key_and_count),
-    is_random: false,
 };
 
 /// Common parts of both command rows.

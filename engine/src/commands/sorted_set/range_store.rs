@@ -29,7 +29,6 @@ pub(super) const ZRANGESTORE: Command = Command {
         undo: Undo::Copy,
         removes: Removes::Anything,
         check: Some(|args, _| RangeQuery::parse(args, GRAMMAR).map(drop)),
-        is_random: false,
     }),
     arity: Arity::AtLeast(5),
     flags: Flags::WRITE.union(Flags::DENYOOM),

@@ -16,7 +16,6 @@ pub(super) const ZREM: Command = Command {
         undo: Undo::InPlace,
         removes: Removes::OnePerArgument,
         check: None,
-        is_random: false,
     }),
     arity: Arity::AtLeast(3),
     flags: Flags::WRITE.union(Flags::FAST),

@@ -21,7 +21,6 @@ const EFFECT: WriteEffect = WriteEffect {
     undo: Undo::InPlace,
     removes: Removes::Anything,
     check: None,
-    is_random: false,
 };
 
 /// Common parts of the command rows in this file.

@@ -17,7 +17,6 @@ pub(super) const XACK: Command = Command {
         undo: Undo::InPlace,
         removes: Removes::Nothing,
         check: Some(|args, _| check(args.skip(3).iter())),
-        is_random: false,
     }),
     arity: Arity::AtLeast(4),
     flags: Flags::WRITE.union(Flags::FAST),

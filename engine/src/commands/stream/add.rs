@@ -36,7 +36,6 @@ pub(super) const XADD: Command = Command {
             undo: Undo::InPlace,
             removes: Removes::Nothing,
             check: Some(|args, _| parse(args, true).map(drop)),
-            is_random: false,
         })
         .requires(Requires::ForOptions(release_of_options)),
     arity: Arity::AtLeast(5),

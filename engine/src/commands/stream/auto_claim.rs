@@ -36,7 +36,6 @@ pub(super) const XAUTOCLAIM: Command = Command {
             undo: Undo::InPlace,
             removes: Removes::Nothing,
             check: Some(|args, _| AutoClaim::parse(args, UnixMillis::default()).map(drop)),
-            is_random: false,
         },
     ),
     arity: Arity::AtLeast(6),

@@ -26,7 +26,6 @@ pub(super) const XCLAIM: Command = Command {
         undo: Undo::InPlace,
         removes: Removes::Nothing,
         check: Some(|args, _| Claim::parse(args, UnixMillis::default()).map(drop)),
-        is_random: false,
     }),
     arity: Arity::AtLeast(6),
     flags: Flags::WRITE.union(Flags::FAST),

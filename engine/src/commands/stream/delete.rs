@@ -18,7 +18,6 @@ pub(super) const XDEL: Command = Command {
         undo: Undo::InPlace,
         removes: Removes::Nothing,
         check: Some(|args, _| check(args.skip(2).iter())),
-        is_random: false,
     }),
     arity: Arity::AtLeast(3),
     flags: Flags::WRITE.union(Flags::FAST),

@@ -31,7 +31,6 @@ pub(super) const XDELEX: Command = Command {
         undo: Undo::InPlace,
         removes: Removes::Anything,
         check: Some(|args, _| parse(args, 2).map(drop)),
-        is_random: false,
     }),
     arity: Arity::AtLeast(5),
     docs: Docs::new(
@@ -51,7 +50,6 @@ pub(super) const XACKDEL: Command = Command {
             undo: Undo::InPlace,
             removes: Removes::Anything,
             check: Some(|args, _| parse(args, 3).map(drop)),
-            is_random: false,
         },
     ),
     arity: Arity::AtLeast(6),

@@ -91,7 +91,6 @@ pub(super) const XCFGSET: Command = Command {
         undo: Undo::InPlace,
         removes: Removes::Anything,
         check: Some(|args, _| parse_retention(args, Retention::default()).map(drop)),
-        is_random: false,
     }),
     arity: Arity::AtLeast(2),
     docs: Docs::new(
@@ -176,7 +175,6 @@ pub(super) const XIDMPRECORD: Command = Command {
             undo: Undo::InPlace,
             removes: Removes::Anything,
             check: Some(|args, _| parse_record(args).map(drop)),
-            is_random: false,
         },
     ),
     arity: Arity::Exactly(5),

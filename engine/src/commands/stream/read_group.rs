@@ -39,7 +39,6 @@ pub(super) const XREADGROUP: Command = Command {
         undo: Undo::InPlace,
         removes: Removes::Nothing,
         check: None,
-        is_random: false,
     })
     .with(Traits::BLOCK_OPTION),
     arity: Arity::AtLeast(7),

@@ -27,7 +27,6 @@ pub(super) const XNACK: Command = Command {
         undo: Undo::InPlace,
         removes: Removes::Anything,
         check: Some(|args, _| Release::parse(args).map(drop)),
-        is_random: false,
     }),
     arity: Arity::AtLeast(7),
     docs: Docs::new(

@@ -36,7 +36,6 @@ pub(super) const XSETID: Command = Command {
             undo: Undo::InPlace,
             removes: Removes::Anything,
             check: Some(|args, _| options(args, id(args.at(2))?).map(drop)),
-            is_random: false,
         })
         .requires(Requires::ForOptions(release_of_options)),
     arity: Arity::AtLeast(3),

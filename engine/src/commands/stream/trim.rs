@@ -21,7 +21,6 @@ pub(super) const XTRIM: Command = Command {
             undo: Undo::InPlace,
             removes: Removes::Nothing,
             check: Some(|args, _| Options::parse(args, Purpose::Trim, true).map(drop)),
-            is_random: false,
         })
         .requires(Requires::ForOptions(release_of_options)),
     arity: Arity::AtLeast(4),

@@ -17,7 +17,6 @@ pub(super) const APPEND: Command = Command {
         undo: Undo::InPlace,
         removes: Removes::Nothing,
         check: None,
-        is_random: false,
     }),
     arity: Arity::Exactly(3),
     flags: Flags::WRITE.union(Flags::DENYOOM).union(Flags::FAST),

@@ -28,7 +28,6 @@ pub(super) const INCREX: Command = Command {
         undo: Undo::Copy,
         removes: Removes::Anything,
         check: Some(|args, _| Options::parse(args).map(drop)),
-        is_random: false,
     }),
     arity: Arity::AtLeast(2),
     docs: Docs::new(

@@ -23,7 +23,6 @@ pub(super) const DELEX: Command = Command {
             undo: Undo::Deletion,
             removes: Removes::Anything,
             check: Some(CHECK),
-            is_random: false,
         })
         .find_keys(find_keys),
     arity: Arity::AtLeast(2),
@@ -59,7 +58,6 @@ pub(super) const DELIFEQ: Command = Command {
         undo: Undo::Deletion,
         removes: Removes::Anything,
         check: None,
-        is_random: false,
     }),
     arity: Arity::Exactly(3),
     keys: &[KeySpec::at(1, KeyFlags::RM.union(KeyFlags::DELETE))],

@@ -17,7 +17,6 @@ pub(super) const INCRBYFLOAT: Command = Command {
         undo: Undo::Copy,
         removes: Removes::Nothing,
         check: None,
-        is_random: false,
     }),
     arity: Arity::Exactly(3),
     flags: Flags::WRITE.union(Flags::DENYOOM).union(Flags::FAST),

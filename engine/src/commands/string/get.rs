@@ -66,7 +66,6 @@ pub(super) const GETDEL: Command = Command {
         undo: Undo::Deletion,
         removes: Removes::Anything,
         check: None,
-        is_random: false,
     }),
     arity: Arity::Exactly(2),
     flags: Flags::WRITE.union(Flags::FAST),

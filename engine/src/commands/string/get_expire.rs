@@ -20,7 +20,6 @@ pub(super) const GETEX: Command = Command {
         undo: Undo::InPlace,
         removes: Removes::Anything,
         check: Some(|args, _| parse(args).map(drop)),
-        is_random: false,
     }),
     arity: Arity::AtLeast(2),
     flags: Flags::WRITE.union(Flags::FAST),

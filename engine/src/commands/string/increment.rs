@@ -21,7 +21,6 @@ const EFFECT: WriteEffect = WriteEffect {
     undo: Undo::InPlace,
     removes: Removes::Nothing,
     check: None,
-    is_random: false,
 };
 
 const fn counter(head: Head, arity: usize, docs: Docs, handler: Handler) -> Command {

@@ -23,7 +23,6 @@ const EFFECT: WriteEffect = WriteEffect {
     undo: Undo::Copy,
     removes: Removes::Anything,
     check: Some(CHECK),
-    is_random: false,
 };
 
 pub(super) const MGET: Command = Command {

@@ -25,7 +25,6 @@ pub(super) const MSETEX: Command = Command {
         undo: Undo::Copy,
         removes: Removes::Anything,
         check: Some(|args, _| parse(args).map(drop)),
-        is_random: false,
     }),
     arity: Arity::AtLeast(4),
     flags: MSET.flags.union(Flags::MOVABLE_KEYS),

@@ -20,7 +20,6 @@ pub(super) const SETRANGE: Command = Command {
         undo: Undo::InPlace,
         removes: Removes::Nothing,
         check: Some(CHECK),
-        is_random: false,
     }),
     arity: Arity::Exactly(4),
     flags: Flags::WRITE.union(Flags::DENYOOM),

@@ -27,7 +27,6 @@ pub(super) const SET: Command = Command {
             undo: Undo::Copy,
             removes: Removes::Anything,
             check: Some(|args, _| SetOptions::parse(args, 3).map(drop)),
-            is_random: false,
         })
         .find_keys(find_keys)
         .requires(Requires::ForOptions(release_of_options)),
@@ -183,7 +182,6 @@ pub(super) const SETNX: Command = Command {
         undo: Undo::Copy,
         removes: Removes::Anything,
         check: None,
-        is_random: false,
     }),
     arity: Arity::Exactly(3),
     flags: Flags::WRITE.union(Flags::DENYOOM).union(Flags::FAST),
@@ -220,7 +218,6 @@ pub(super) const SETEX: Command = Command {
         undo: Undo::Copy,
         removes: Removes::Anything,
         check: None,
-        is_random: false,
     }),
     arity: Arity::Exactly(4),
     flags: Flags::WRITE.union(Flags::DENYOOM),
@@ -250,7 +247,6 @@ pub(super) const PSETEX: Command = Command {
         undo: Undo::Copy,
         removes: Removes::Anything,
         check: None,
-        is_random: false,
     }),
     docs: Docs::new(
         "string",
@@ -290,7 +286,6 @@ pub(super) const GETSET: Command = Command {
         undo: Undo::Copy,
         removes: Removes::Anything,
         check: None,
-        is_random: false,
     }),
     arity: Arity::Exactly(3),
     flags: Flags::WRITE.union(Flags::DENYOOM).union(Flags::FAST),

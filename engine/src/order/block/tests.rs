@@ -4,7 +4,7 @@ use super::*;
 fn kept(count: usize, len: usize) -> usize {
     let (mut block, word) = (Block::default(), vec![b'x'; len]);
     for _ in 0..count {
-        let (kind, words) = (OpKind::CopyKey, std::iter::once(word.as_slice()));
+        let (kind, words) = (OpKind::ShardTask, std::iter::once(word.as_slice()));
         block.push(kind, DbIndex(0), Caller::default(), ReplyTo::Nobody, words);
     }
     block.clear();
@@ -17,7 +17,7 @@ fn shared_words_stay_shared_in_a_split_block() {
     let [a, b] = [b"a", b"b"].map(|word| Arc::new(OwnedArgs::from_iter([&word[..]])));
     for words in [&a, &a, &a, &b, &b] {
         block.push_shared(
-            OpKind::CopyKey,
+            OpKind::ShardTask,
             DbIndex(0),
             Caller::default(),
             ReplyTo::Nobody,
@@ -40,7 +40,7 @@ fn words_and_replies_may_exceed_the_highest_offset() {
             block.add_words(&OwnedArgs::from_iter([&word[..]]).as_args());
         }
         block.push_words(
-            OpKind::CopyKey,
+            OpKind::ShardTask,
             DbIndex(0),
             Caller::default(),
             ReplyTo::Nobody,

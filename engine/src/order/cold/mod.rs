@@ -8,7 +8,7 @@
 //!
 //! Invariants:
 //! - A value stays in memory while its key is locked or requested by name, or pinned. So only the first step of a command on a
-//!   key can wait or fail, and never a decision, a postponed write or a rollback.
+//!   key can wait or fail, and never a decision or a rollback.
 //! - So do the loaded pieces of a list or stream, from the first step of a command to its last.
 //! - An operation that can't get a value changes nothing.
 

@@ -14,6 +14,7 @@ use crate::command::flags::Flags;
 use crate::command::keys::KeyFlags;
 use crate::command::spec::{Command, Reach};
 use crate::command::table::{CommandId, table};
+use crate::effect::event::EventClass;
 use crate::effect::notice::EventMask;
 use crate::keyspace::cold::Extent;
 use crate::keyspace::{DbIndex, Key};
@@ -21,7 +22,6 @@ use crate::limits::Limits;
 use crate::order::ShardId;
 use crate::order::block::{Block, OpKind, ReplyTo};
 use crate::order::core::{Core, Request};
-use crate::order::key_copies::may_read_copies;
 use crate::order::participant::{Participant, Turn};
 use crate::resp::args::Args;
 use crate::shard::Shard;
@@ -391,4 +391,9 @@ impl Participant {
         read.block.set_answer(0, 0);
         (read.block.done_mut(0).took, read.block.ended) = (took, shard.meter.ended());
     }
+}
+
+/// True if a read has no effect on its shard besides counters, so that it may run on copies of its keys.
+fn may_read_copies(shard: &Shard, caller: Caller) -> bool {
+    !caller.tracks && !shard.limits.notify.contains(EventClass::KeyMiss)
 }

@@ -24,7 +24,6 @@ const EFFECT: WriteEffect = WriteEffect {
     undo: Undo::Impossible,
     removes: Removes::Anything,
     check: None,
-    is_random: false,
 };
 
 pub(super) const TRIMSLOTS: Command = Command {

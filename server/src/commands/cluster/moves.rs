@@ -75,7 +75,6 @@ pub(super) const IMPORTSLOTS: Command = row(
         undo: Undo::Impossible,
         removes: Removes::Anything,
         check: None,
-        is_random: false,
     }),
     &Handler(import),
     Arity::Exactly(5),

@@ -18,7 +18,6 @@ const EFFECT: WriteEffect = WriteEffect {
     undo: Undo::Impossible,
     removes: Removes::Anything,
     check: None,
-    is_random: false,
 };
 
 const fn docs(complexity: &'static str, summary: &'static str) -> Docs {

@@ -121,7 +121,7 @@ impl ByteCount {
 
 impl Allocated for Database {
     /// Leaves out what no eviction could free: the stale positions that every wheel may have, and the list of chunks. Each
-/// core has such a list, and keys must not be evicted because partitions have moved.
+    /// core has such a list, and keys must not be evicted because partitions have moved.
     #[inline]
     fn allocated(&self) -> usize {
         if self.len == 0 {

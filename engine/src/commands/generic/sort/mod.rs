@@ -42,7 +42,6 @@ pub(super) const SORT: Command = Command {
             undo: Undo::Copy,
             removes: Removes::Anything,
             check: Some(|args, _| Options::parse(args, Storing::Allowed).map(drop)),
-            is_random: false,
         })
         .with(Traits::SORT_OPTIONS),
     arity: Arity::AtLeast(2),

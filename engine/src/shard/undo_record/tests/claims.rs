@@ -54,32 +54,6 @@ fn the_random_commands_include_every_write_with_keys() {
 }
 
 #[test]
-fn exactly_the_writes_marked_as_random_depend_on_the_seed() {
-    let (mut marked, mut differing) = (BTreeSet::new(), BTreeSet::new());
-    for seed in 0..10 {
-        let mut shards = [shard_with_low_limits(), shard_with_low_limits()];
-        *shards[1].random() = Random::new(100 + seed);
-        for (line, row, keys) in calls(seed) {
-            let keys = keys.join(" ");
-            let digest = format!("DEBUG DIGEST-VALUE {keys}");
-            let [one, other] = shards
-                .each_mut()
-                .map(|shard| (run(shard, &line), run(shard, &digest)));
-            if row.effect().is_some_and(|effect| effect.is_random) {
-                marked.insert(row.name().to_string());
-            }
-            if one != other {
-                differing.insert(row.name().to_string());
-                for shard in &mut shards {
-                    run(shard, &format!("DEL {keys}"));
-                }
-            }
-        }
-    }
-    assert_eq!(differing, marked);
-}
-
-#[test]
 fn no_write_removes_more_than_its_row_says() {
     let look = |shard: &mut Shard, key: &str| {
         let entry = shard
