@@ -146,6 +146,10 @@ impl Driver {
         }
         self.begun = true;
         self.read_times();
+        if self.core.context.connections.has_arriving() {
+            self.core
+                .adopt_arriving_clients(&mut |socket| ops.adopt(socket));
+        }
         let visible = self.port.collect();
         self.take_mail(ops, visible, |_| true);
         let Driver { core, port, .. } = self;

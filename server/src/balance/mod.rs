@@ -45,11 +45,7 @@ const SNAPSHOT_SHARE: u64 = 32 << 20;
 pub(crate) const MODULE: Module = Module {
     periodic: |core| {
         if !core.balance.layout.uses(core.context.me()) && !core.is_needed() {
-            core.context
-                .process
-                .balance
-                .has_idle_core
-                .store(true, Ordering::Relaxed);
+            request_reassignment(&core.context.process);
         }
     },
     before_clients: |core| {
@@ -75,8 +71,8 @@ pub struct Balance {
     is_paused: AtomicBool,
     /// True from the request for a snapshot's cores until the attempt to provide them has ended.
     is_snapshot_waiting: AtomicBool,
-    /// True if a core could be parked.
-    has_idle_core: AtomicBool,
+    /// True if a core needs a reassignment, even to the same layout.
+    is_requested: AtomicBool,
     /// By serving core: number of clients that were dealt to it under the current layout.
     dealt: Mutex<Vec<u64>>,
     reports: Mutex<Reports>,
@@ -93,7 +89,7 @@ impl Balance {
             layout: Mutex::new(Layout::spread(cores)),
             is_paused: AtomicBool::new(false),
             is_snapshot_waiting: AtomicBool::new(false),
-            has_idle_core: AtomicBool::new(false),
+            is_requested: AtomicBool::new(false),
             dealt: Mutex::default(),
             reports: Mutex::new(Reports::new(cores)),
             processors: available_cores().try_into().unwrap_or(u16::MAX),
@@ -185,6 +181,12 @@ impl CoreBalance {
             .iter_mut()
             .for_each(|planner| planner.reconsider());
     }
+}
+
+/// Asks core 0 for a reassignment, in which idle cores are parked and detached clients move.
+pub(crate) fn request_reassignment(process: &Process) {
+    process.balance.is_requested.store(true, Ordering::Relaxed);
+    process.wake(ShardId(0));
 }
 
 /// Number of cores that should save the data.

@@ -43,6 +43,7 @@ pub(crate) struct Planner {
     patience: Duration,
     /// Earliest time for the next attempt.
     not_before: Instant,
+    next_shuffle: Instant,
 }
 
 impl Planner {
@@ -58,6 +59,7 @@ impl Planner {
             is_for_snapshot: false,
             patience: PATIENCE[0],
             not_before: Instant::now(),
+            next_shuffle: Instant::now(),
         }
     }
 
@@ -72,8 +74,10 @@ impl Planner {
         context: &mut CoreContext,
         current: &Layout,
     ) -> Option<&Layout> {
-        let is_due =
-            context.steady >= self.next_plan || context.process.balance.is_snapshot_waiting();
+        let balance = &context.process.balance;
+        let is_due = context.steady >= self.next_plan
+            || balance.is_snapshot_waiting()
+            || balance.is_requested.load(Ordering::Relaxed);
         if is_due && self.attempt.is_none() {
             self.plan(context, current);
         }
@@ -90,10 +94,14 @@ impl Planner {
         self.next_plan = SteadyMillis(context.steady.0 + if is_shuffled { 0 } else { PERIOD });
         self.take_reports(context, current);
         let is_for_snapshot = balance.is_snapshot_waiting();
+        let is_requested = balance.is_requested.swap(false, Ordering::Relaxed);
         if now < self.not_before && !is_for_snapshot {
             return;
         }
         let mut layout = match is_shuffled {
+            true if now < self.next_shuffle => {
+                Layout::new(current.placement.clone(), current.serving.clone())
+            }
             true => shuffled(current, context.engine.shard().random()),
             false => self.choose(context, is_for_snapshot),
         };
@@ -104,7 +112,7 @@ impl Planner {
             .round
             .wrapping_add((layout.serving != current.serving).into());
         let is_new = layout.round != current.round || layout.placement != current.placement;
-        if is_new || is_for_snapshot || balance.has_idle_core.load(Ordering::Relaxed) {
+        if is_new || is_for_snapshot || is_requested {
             // A snapshot gets no second attempt.
             let patience = self
                 .patience
@@ -201,13 +209,12 @@ impl Planner {
             return true;
         }
         if has_succeeded {
-            self.not_before =
+            self.next_shuffle =
                 now + Duration::from_micros(context.settings.testing.shuffle_cores_us.into());
             self.patience = PATIENCE[0];
             self.next_decision = SteadyMillis(context.steady.0 + self.policy.window());
             self.loads.fill(Load::default());
             balance.reports.lock().loads.fill(Load::default());
-            balance.has_idle_core.store(false, Ordering::Relaxed);
         } else {
             self.not_before = now + BACK_OFF * self.patience;
             self.patience = (2 * self.patience).min(PATIENCE[1]);

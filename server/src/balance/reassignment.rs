@@ -5,6 +5,7 @@ use engine::order::ShardId;
 use super::layout::Layout;
 use crate::core::{ServerCore, modules};
 use crate::log::shipping::collect_log;
+use crate::sessions::relocation::relocate_clients;
 
 /// True if `core` allows a change to `layout` now.
 pub(crate) fn is_ready(core: &ServerCore, layout: &Layout) -> bool {
@@ -12,6 +13,7 @@ pub(crate) fn is_ready(core: &ServerCore, layout: &Layout) -> bool {
     let may_move = engine.shard_ref().may_move_partitions() && !core.snapshot.is_within_batch();
     engine.is_at_rest()
         && !context.has_mail()
+        && !context.connections.has_arriving()
         && (may_move || *engine.placement() == layout.placement)
 }
 
@@ -20,6 +22,7 @@ pub(crate) fn is_ready(core: &ServerCore, layout: &Layout) -> bool {
 /// Invariant: all are [ready](is_ready), have the same new logical time, and have no mail.
 pub(crate) fn reassign(cores: &mut [&mut ServerCore], mut layout: Layout) {
     let former = cores[0].balance.layout.clone();
+    relocate_clients(cores, &layout);
     for id in former.active.iter() {
         let core = &mut *cores[id.index()];
         core.balance.meter.count(&core.context);
@@ -43,11 +46,14 @@ pub(crate) fn reassign(cores: &mut [&mut ServerCore], mut layout: Layout) {
         }
     }
     first.context.statistics.counts.reassignments += 1;
-    let process = first.context.process.clone();
+    first
+        .context
+        .process
+        .balance
+        .publish(&first.context.process, layout.clone());
     for core in cores {
         core.balance.layout = layout.clone();
         core.balance.meter.restart(&core.context);
         modules::run(core, |module| module.reassigned);
     }
-    process.balance.publish(&process, layout);
 }

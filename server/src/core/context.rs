@@ -170,7 +170,7 @@ impl CoreContext {
     ) -> Option<T> {
         let connection = match served.filter(|served| served.conn == conn) {
             Some(served) => served,
-            None => self.connections.get_mut(conn)?,
+            None => self.connections.recipient(conn)?,
         };
         let result = work(connection);
         mark_dirty(&mut self.outgoing.dirty, connection);

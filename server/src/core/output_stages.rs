@@ -87,7 +87,12 @@ fn take_replies(
             continue;
         };
         connection.output.unlist();
-        if outgoing.coalescing.holds(connection, context.steady) || batching.holds(connection) {
+        // A busy subscriber's socket would never be idle enough to move.
+        let is_leaving = connection.hold == Hold::Handover && connection.is_addressed();
+        if is_leaving
+            || outgoing.coalescing.holds(connection, context.steady)
+            || batching.holds(connection)
+        {
             continue;
         }
         if let Some(codec) = &mut connection.memcached {

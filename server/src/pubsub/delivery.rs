@@ -5,6 +5,7 @@ use super::directory::Name;
 use super::{Kind, Scope};
 use crate::core::context::CoreContext;
 use crate::sessions::Connection;
+use engine::order::ShardId;
 use engine::resp::reply::{Protocol, ReplyWriter};
 use runtime::net::ConnId;
 use std::sync::Arc;
@@ -175,6 +176,34 @@ impl CorePubsub {
         for kind in Kind::ALL {
             for name in connection.pubsub.list(kind) {
                 self.unsubscribe(context, connection, kind, &name);
+            }
+        }
+    }
+
+    /// Lets publishers send a client's messages to the core `to`, which will take it over.
+    pub(crate) fn pass_on(
+        &mut self,
+        context: &CoreContext,
+        connection: &mut Connection,
+        to: ShardId,
+    ) {
+        connection.pubsub.end_delay();
+        for kind in Kind::ALL {
+            for name in connection.pubsub.list(kind) {
+                self.subscriptions.remove(kind, &name, connection.conn);
+                if to != context.me() {
+                    context.process.directory.add(to, kind, &name);
+                    context.process.directory.remove(context.me(), kind, &name);
+                }
+            }
+        }
+    }
+
+    /// Delivers the messages of a client that was [passed on](Self::pass_on) to this core.
+    pub(crate) fn take_over(&mut self, connection: &Connection) {
+        for kind in Kind::ALL {
+            for name in connection.pubsub.list(kind) {
+                self.subscriptions.add(kind, &name, connection.conn);
             }
         }
     }

@@ -6,14 +6,17 @@
 //! ```
 //!
 //! Invariants:
-//! - A client moves only while nothing refers to it by its core and [`ConnId`], and no command of it is unanswered.
+//! - A client moves only while no command of it is unanswered, and nothing refers to it by its core and [`ConnId`].
+//!   [`super::relocation`] takes care of subscriptions and tracking.
 //! - The move has one position in the global order. Until then the old core keeps a stand-in for the client, so a question to all
 //!   cores, such as CLIENT LIST or CLIENT KILL, finds it exactly once.
 //! - Commands after the move have later positions than those before it.
 
 use super::core_state::CoreSessions;
+use super::relocation::Detached;
 use super::users::update_user;
 use super::{Connection, Hold};
+use crate::balance::request_reassignment;
 use crate::core::ServerCore;
 use crate::core::context::CoreContext;
 use crate::core::mail::{Mail, Request};
@@ -21,8 +24,6 @@ use engine::order::ShardId;
 use engine::time::SteadyMillis;
 use runtime::net::{ConnId, Detachment, Stream};
 
-/// Time in milliseconds until the next attempt, for a client that did not read its replies in time.
-const AFTER_FAILURE: i64 = 100 * LONGEST_HOLD;
 /// Longest time in milliseconds for which input is held. A client may send everything before it reads a reply.
 const LONGEST_HOLD: i64 = 50;
 /// Largest number of clients that leave a core at the same time, so that moves delay the others only briefly.
@@ -37,6 +38,13 @@ pub(crate) enum Mobility {
     Undealt(SteadyMillis),
     /// It has got its core in this round of the layout.
     Dealt(u32),
+}
+
+impl Mobility {
+    /// The state of a client whose move was given up. Such attempts hold it for a hundredth of its time.
+    pub(super) fn after_failure(now: SteadyMillis) -> Self {
+        Mobility::Undealt(SteadyMillis(now.0 + 100 * LONGEST_HOLD))
+    }
 }
 
 /// Clients that are about to leave a core.
@@ -69,15 +77,15 @@ impl Departures {
 
 /// A client on its way to another core.
 pub struct Handover {
-    socket: Stream,
-    connection: Box<Connection>,
+    pub(super) socket: Stream,
+    pub(super) connection: Box<Connection>,
     /// Revision of the ACL users on the old core.
-    users: u64,
+    pub(super) users: u64,
 }
 
 impl Connection {
-    /// True if neither a core nor a shard keeps state for this client.
-    fn is_self_contained(&self) -> bool {
+    /// True if all state that cores and shards keep for this client can move with it.
+    fn is_movable(&self) -> bool {
         // All fields are named, so that the author of a new one has to decide.
         let Connection {
             blocked,
@@ -111,8 +119,8 @@ impl Connection {
         } = self;
         blocked.is_none()
             && transaction.is_idle()
-            && !pubsub.is_subscribed()
-            && tracked.is_none()
+            && !(pubsub.is_subscribed() && forwarding.takes_part())
+            && tracked.as_ref().is_none_or(|it| it.redirection() == 0)
             && !replication.is_link()
             && !monitoring.is_on()
             && !forwarding.has_leases()
@@ -149,6 +157,16 @@ impl CoreSessions {
         let Some(mut connection) = context.connections.take(conn) else {
             return;
         };
+        if connection.is_addressed() {
+            let until = SteadyMillis(context.steady.0 + LONGEST_HOLD);
+            context.connections.detached.push(Detached {
+                connection,
+                socket,
+                to,
+                until,
+            });
+            return request_reassignment(&context.process);
+        }
         self.forget_memory(context, &mut connection);
         connection.output.unlist();
         context.connections.add_stand_in(connection.stand_in());
@@ -181,31 +199,34 @@ impl ServerCore {
         self.deal_client(connection, None);
     }
 
-    /// Sends away the clients of a core that no longer serves, so that it can be parked.
-    pub(super) fn dismiss_idle_clients(&mut self) {
-        if self.balance.layout.serves(self.context.me()) {
-            return;
-        }
-        let free = self
-            .context
-            .connections
-            .iter()
-            .filter(|it| self.may_leave(it));
-        for conn in Vec::from_iter(free.map(|it| it.conn).take(MOST_LEAVING)) {
+    /// Deals the clients that may not send anything: subscribers that are getting messages, and all
+    /// clients of a core that no longer serves, so that it can be parked.
+    pub(super) fn deal_silent_clients(&mut self) {
+        let (context, layout) = (&self.context, &self.balance.layout);
+        let is_listening = |it: &Connection| {
+            it.is_addressed() && context.steady.0 - it.socket.last_active.0 < LONGEST_HOLD
+        };
+        let is_due = |it: &&Connection| {
+            it.mobility != Mobility::Dealt(layout.round)
+                && (!layout.serves(context.me()) || is_listening(it))
+                && self.may_leave(it)
+        };
+        for conn in Vec::from_iter(context.connections.iter().filter(is_due).map(|it| it.conn)) {
             if let Some(mut connection) = self.context.connections.take(conn) {
-                self.deal_client(&mut connection, None);
+                self.deal_client(&mut connection, Some(self.context.me()));
                 self.context.connections.put(connection);
             }
         }
     }
 
     fn may_leave(&self, connection: &Connection) -> bool {
-        connection.is_self_contained()
+        connection.is_movable()
             && !matches!(connection.mobility, Mobility::Undealt(from) if self.context.steady < from)
             && connection.hold == Hold::None
             && connection.output.unsent() == 0
             && !connection.input.ends_in_long_argument()
-            && self.sessions.departures.leaving.len() < MOST_LEAVING
+            && self.sessions.departures.leaving.len() + self.context.connections.detached.len()
+                < MOST_LEAVING
             && self.checks.hanging().is_none()
     }
 
@@ -239,6 +260,9 @@ impl ServerCore {
         if !self.sessions.departures.leaving.is_empty() {
             self.advance_departures(&mut detach);
         }
+        if !self.context.connections.detached.is_empty() {
+            self.recall_overdue_clients();
+        }
     }
 
     fn advance_departures(&mut self, detach: &mut dyn FnMut(ConnId) -> Detachment) {
@@ -260,11 +284,11 @@ impl ServerCore {
         let Some(connection) = connection.filter(|it| it.hold == Hold::Handover) else {
             return false;
         };
-        if !connection.is_self_contained() || !self.balance.layout.serves(leaving.to) {
-            context.release(conn, Hold::Handover);
-            return false;
+        if !connection.is_movable() || !self.balance.layout.serves(leaving.to) {
+            return give_up_departure(context, conn, Mobility::Undealt(context.steady));
         }
-        let is_answered = connection.pipeline.is_idle() && connection.out.is_empty();
+        let is_answered = connection.pipeline.is_idle()
+            && (connection.out.is_empty() || connection.is_addressed());
         if is_answered
             && !self.log.holds_for_disk(conn)
             && !self.replication.holds_for_replicas(conn)
@@ -285,10 +309,17 @@ impl ServerCore {
                     return true;
                 }
                 Detachment::Sending => {}
-                Detachment::Ending => return give_up_departure(context, conn),
+                Detachment::Ending => {
+                    return give_up_departure(
+                        context,
+                        conn,
+                        Mobility::after_failure(context.steady),
+                    );
+                }
             }
         }
-        context.steady < leaving.until || give_up_departure(context, conn)
+        context.steady < leaving.until
+            || give_up_departure(context, conn, Mobility::after_failure(context.steady))
     }
 
     /// Takes over a client of another core. `adopt` is [`runtime::net::NetOps::adopt`].
@@ -304,6 +335,9 @@ impl ServerCore {
         } = handover;
         let conn = adopt(socket);
         (connection.conn, connection.core) = (conn, self.context.me());
+        self.pubsub.take_over(&connection);
+        self.tracking.take_over(&self.context, &mut connection);
+        self.context.mark(&mut connection);
         let may_stay =
             users >= self.context.users.revision || update_user(&self.context, &mut connection);
         self.sessions.measure_memory(&self.context, &mut connection);
@@ -316,10 +350,12 @@ impl ServerCore {
 }
 
 /// Lets a client continue on this core. Returns false.
-fn give_up_departure(context: &mut CoreContext, conn: ConnId) -> bool {
-    if let Some(connection) = context.connections.get_mut(conn) {
-        connection.mobility = Mobility::Undealt(SteadyMillis(context.steady.0 + AFTER_FAILURE));
-    }
+fn give_up_departure(context: &mut CoreContext, conn: ConnId, mobility: Mobility) -> bool {
+    context.with_connection(conn, None, |it| {
+        if it.mobility != Mobility::Fixed {
+            it.mobility = mobility
+        }
+    });
     context.release(conn, Hold::Handover);
     false
 }

@@ -151,7 +151,11 @@ impl ServerCore {
 
     /// Removes all state of a connection that was closed by the client or the server.
     pub fn closed(&mut self, conn: ConnId) {
-        if let Some(mut connection) = self.context.connections.take(conn) {
+        let connections = &mut self.context.connections;
+        if let Some(mut connection) = connections
+            .take(conn)
+            .or_else(|| connections.close_detached(conn))
+        {
             modules::client_closed(self, &mut connection);
         }
     }

@@ -18,6 +18,7 @@ pub(crate) mod output;
 pub mod pause;
 pub(crate) mod pending;
 pub mod registry;
+pub(crate) mod relocation;
 pub(crate) mod reply_coalescing;
 pub(crate) mod socket;
 pub mod transaction;
@@ -64,19 +65,21 @@ pub(crate) const MODULE: Module = Module {
     periodic: |core| {
         core.sessions.run_client_tasks(&mut core.context);
         core.close_slow_readers();
-        core.dismiss_idle_clients();
+        core.deal_silent_clients();
     },
     before_clients: |core| core.end_waits_in_time(),
     after_clients: |core| core.limit_clients(),
     has_work: |core| {
         core.context.ready_count() > 0 && !core.context.is_paused()
             || core.sessions.departures.is_imminent()
+            || core.context.connections.has_arriving()
     },
     deadline: |core| {
         let deadlines = [
             core.sessions.pause.end(core.context.steady),
             core.sessions.deadlines.first(),
             core.sessions.departures.first_overdue(),
+            core.context.connections.detached.first().map(|it| it.until),
             core.context.outgoing.coalescing.first_overdue(),
         ];
         deadlines.into_iter().fold(None, earlier)
@@ -88,6 +91,7 @@ pub(crate) const MODULE: Module = Module {
         transaction::watch::end_watch(&mut core.context, client);
     },
     activate: |core, first| core.sessions.pause = first.sessions.pause,
+    reassigned: |core| core.deal_silent_clients(),
     ..Module::IDLE
 };
 

@@ -1,5 +1,7 @@
 //! The connections of one core, by [`ConnId`].
 
+use super::handover::Handover;
+use super::relocation::Detached;
 use crate::sessions::Connection;
 use runtime::net::ConnId;
 
@@ -12,12 +14,16 @@ pub struct Registry {
     places: Vec<Option<Box<Connection>>>,
     len: usize,
     stand_ins: Vec<Connection>,
+    /// Clients without a socket, which only collect messages.
+    pub(super) detached: Vec<Detached>,
+    /// Clients that the next tick takes over first.
+    pub(super) arriving: Vec<Handover>,
 }
 
 impl Registry {
     /// Number of connections, except for those being served.
     pub fn len(&self) -> usize {
-        self.len + self.stand_ins.len()
+        self.len + self.stand_ins.len() + self.detached.len() + self.arriving.len()
     }
 
     /// True if there are no connections, except for those being served.
@@ -69,10 +75,38 @@ impl Registry {
             .filter(|there| there.conn == conn)
     }
 
+    /// As [`Registry::get_mut`], but also finds a detached client.
+    #[inline]
+    pub(crate) fn recipient(&mut self, conn: ConnId) -> Option<&mut Connection> {
+        let placed = self
+            .places
+            .get_mut(conn.index())
+            .and_then(Option::as_deref_mut);
+        let mut detached = self.detached.iter_mut().map(|it| &mut *it.connection);
+        placed
+            .filter(|it| it.conn == conn)
+            .or_else(|| detached.find(|it| it.conn == conn))
+    }
+
+    /// Removes a detached client, and closes its socket.
+    pub(super) fn close_detached(&mut self, conn: ConnId) -> Option<Box<Connection>> {
+        let index = self
+            .detached
+            .iter()
+            .position(|it| it.connection.conn == conn)?;
+        Some(self.detached.remove(index).connection)
+    }
+
+    #[inline]
+    pub(crate) fn has_arriving(&self) -> bool {
+        !self.arriving.is_empty()
+    }
+
     /// Iterates over all connections, except for those being served.
     pub fn iter(&self) -> impl Iterator<Item = &Connection> {
         let here = self.places.iter().filter_map(Option::as_deref);
         here.chain(&self.stand_ins)
+            .chain(self.detached.iter().map(|it| &*it.connection))
     }
 
     /// Searches the connections of [`Registry::iter`] for the one with this client id.
@@ -84,6 +118,7 @@ impl Registry {
     pub fn iter_mut(&mut self) -> impl Iterator<Item = &mut Connection> {
         let here = self.places.iter_mut().filter_map(Option::as_deref_mut);
         here.chain(&mut self.stand_ins)
+            .chain(self.detached.iter_mut().map(|it| &mut *it.connection))
     }
 
     /// Adds the stand-in of a client that has left.

@@ -8,7 +8,7 @@ use crate::sessions::Connection;
 use engine::order::ShardId;
 use engine::shard::tracking::{Invalidation, Origin};
 use runtime::net::ConnId;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// An invalidation for clients of one core.
 #[derive(Clone)]
@@ -16,7 +16,7 @@ enum CoreInvalidation {
     /// A key that `readers`, clients of this core, have read.
     Key {
         stale: Stale,
-        readers: Vec<ConnId>,
+        readers: Vec<Origin>,
         writer: Option<Origin>,
     },
     /// A key that `reader`, a client of any core, has read; `to`, a client of this core, receives the message.
@@ -82,18 +82,23 @@ fn route_invalidation(
                 }
                 false
             });
-            debug_assert!(readers.is_sorted(), "readers are grouped by core");
-            for readers in readers.chunk_by(|one, next| one.core == next.core) {
-                let conns = readers
-                    .iter()
-                    .map(|reader| ConnId::from_bits(reader.connection));
-                let invalidation = CoreInvalidation::Key {
-                    stale: stale.clone(),
-                    readers: conns.collect(),
-                    writer,
-                };
-                let core = ShardId(readers[0].core);
-                invalidations.entry(core).or_default().push(invalidation);
+            let mut by_core = BTreeMap::<_, Vec<_>>::new();
+            for reader in readers {
+                by_core
+                    .entry(ShardId(context.process.tracking.moved.present(reader).core))
+                    .or_default()
+                    .push(reader);
+            }
+            for (core, readers) in by_core {
+                let stale = stale.clone();
+                invalidations
+                    .entry(core)
+                    .or_default()
+                    .push(CoreInvalidation::Key {
+                        stale,
+                        readers,
+                        writer,
+                    });
             }
         }
         // Every shard reports a flush at the same position in the global order; only the first one forwards it.
@@ -121,8 +126,15 @@ fn deliver_invalidations(
                 readers,
                 writer,
             } => {
-                for conn in readers {
-                    notify_reader(context, *conn, served.as_deref_mut(), stale, *writer);
+                // A client that has moved may have read the key under several origins.
+                let present = readers
+                    .iter()
+                    .map(|it| context.process.tracking.moved.present(*it));
+                let own = present
+                    .filter(|it| it.core == context.me().0)
+                    .map(|it| it.connection);
+                for conn in BTreeSet::from_iter(own).into_iter().map(ConnId::from_bits) {
+                    notify_reader(context, conn, served.as_deref_mut(), stale, *writer);
                 }
             }
             CoreInvalidation::Redirected { stale, reader, to } => {

@@ -20,11 +20,11 @@ impl Listeners {
             .map(|(prefix, conns)| (&**prefix, conns.as_slice()))
     }
 
-    fn add(&mut self, prefix: &[u8], conn: ConnId) {
+    pub(super) fn add(&mut self, prefix: &[u8], conn: ConnId) {
         self.0.entry(prefix.into()).or_default().push(conn);
     }
 
-    fn remove(&mut self, prefix: &[u8], conn: ConnId) {
+    pub(super) fn remove(&mut self, prefix: &[u8], conn: ConnId) {
         if let Some(conns) = self.0.get_mut(prefix) {
             conns.retain(|own| *own != conn);
             if conns.is_empty() {
@@ -41,9 +41,12 @@ impl CoreTracking {
         &mut self,
         context: &mut CoreContext,
         connection: &mut Connection,
-        options: Tracked,
+        mut options: Tracked,
         new: &[Box<[u8]>],
     ) {
+        if let Some(earlier) = &mut connection.tracked {
+            options.former = std::mem::take(&mut earlier.former);
+        }
         let listens = options.is_broadcast();
         let shared = &context.process.tracking;
         shared.redirections.set(connection.origin(), Some(&options));
@@ -62,6 +65,7 @@ impl CoreTracking {
         };
         let shared = &context.process.tracking;
         shared.redirections.set(connection.origin(), None);
+        shared.moved.set(&tracked.former, None);
         shared.remove(context.me(), tracked.is_broadcast());
         let prefixes: Vec<Box<[u8]>> = tracked.prefixes().map(Box::from).collect();
         if prefixes.is_empty() {

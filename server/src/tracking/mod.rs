@@ -17,6 +17,7 @@ pub mod delivery;
 pub mod invalidation;
 pub mod limit;
 pub mod listeners;
+mod moved;
 pub mod redirect;
 pub mod redirections;
 pub mod shared;

@@ -6,6 +6,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 
 use engine::order::ShardId;
 
+use super::moved::Moved;
 use super::redirections::Redirections;
 
 #[derive(Debug, Default)]
@@ -24,6 +25,7 @@ pub struct SharedTracking {
     keys: AtomicUsize,
     /// Clients that redirect their invalidations.
     pub(super) redirections: Redirections,
+    pub(super) moved: Moved,
 }
 
 impl SharedTracking {
@@ -33,6 +35,7 @@ impl SharedTracking {
             cores: (0..cores).map(|_| Counts::default()).collect(),
             keys: AtomicUsize::new(0),
             redirections: Redirections::default(),
+            moved: Moved::default(),
         }
     }
 

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use engine::order::ShardId;
 
+use engine::shard::tracking::Origin;
 use runtime::net::ConnId;
 
 /// Keys for which a client gets invalidations.
@@ -41,6 +42,8 @@ pub struct Redirect {
 /// Tracking options of a connection.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Tracked {
+    /// The origins under which it has read keys before it moved to this core.
+    pub(super) former: Vec<Origin>,
     /// Keys for which it gets invalidations.
     pub(super) mode: Mode,
     /// True to get no invalidations for its own writes (NOLOOP).
@@ -53,6 +56,7 @@ impl Tracked {
     /// Options of CLIENT TRACKING ON.
     pub fn new(mode: Mode, no_loop: bool, redirect: Option<Redirect>) -> Self {
         Tracked {
+            former: Vec::new(),
             mode,
             no_loop,
             redirect,

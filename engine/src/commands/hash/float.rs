@@ -14,7 +14,7 @@ use crate::shard::context::ShardContext;
 use crate::value::hash::{Hash, NewExpiry};
 
 pub(super) const HINCRBYFLOAT: Command = Command {
-    head: Head::write("hincrbyfloat", Needs::Value, Route::ByKey).effect(WriteEffect { undo: Undo::InPlace, removes: Removes::Nothing, check: None, is_random: false }),
+    head: Head::write("hincrbyfloat", Needs::Value, Route::ByKey).effect(WriteEffect { undo: Undo::InPlace, removes: Removes::Nothing, check: None }),
     docs: Docs::new(
         "hash",
         "2.6.0",

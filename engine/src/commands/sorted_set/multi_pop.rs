@@ -16,7 +16,7 @@ use crate::value::string::parse_int;
 const COUNT_AT: usize = 1;
 
 pub(super) const ZMPOP: Command = Command {
-    head: Head::write("zmpop", Needs::Value, Route::ByKey).effect(WriteEffect { undo: Undo::InPlace, removes: Removes::Anything, check: Some(|args, _| MultiPop::parse(args, COUNT_AT).map(drop)), is_random: false }),
+    head: Head::write("zmpop", Needs::Value, Route::ByKey).effect(WriteEffect { undo: Undo::InPlace, removes: Removes::Anything, check: Some(|args, _| MultiPop::parse(args, COUNT_AT).map(drop)) }),
     arity: Arity::AtLeast(4),
     flags: Flags::WRITE.union(Flags::MOVABLE_KEYS),
     acl: Acl::SORTEDSET,

@@ -25,6 +25,7 @@ use crate::order::core::{Core, Request};
 use crate::order::participant::{Participant, Turn};
 use crate::resp::args::Args;
 use crate::shard::Shard;
+use crate::shard::context::Caller;
 use crate::shard::parcel::Parcel;
 use crate::shard::tiering::tier_of;
 use crate::shard::undo_record::is_too_large;
