@@ -13,7 +13,7 @@ pub struct Activity {
     /// Messages between cores.
     pub messages: f64,
     /// Times that a core ran the messages for a sleeping core itself.
-    pub visits: f64,
+    pub loans: f64,
     /// Times that a thread went to sleep.
     pub sleeps: f64,
     /// Times that a core woke another one.
@@ -34,7 +34,7 @@ impl Activity {
             ticks: stat("eventloop_cycles")? as f64,
             // Earlier builds, which are measured for comparison, lack these two.
             messages: stat("total_core_messages").map_or(f64::NAN, |count| count as f64),
-            visits: stat("total_core_visits").map_or(f64::NAN, |count| count as f64),
+            loans: stat("total_core_visits").map_or(f64::NAN, |count| count as f64),
             sleeps: machine::sleeps(server.pid())? as f64,
             // Without persistence Darter calls `write` only on the eventfd of a sleeping core; sockets use `send`.
             wakes: machine::writes(server.pid())? as f64,
@@ -46,7 +46,7 @@ impl Activity {
         Activity {
             ticks: (self.ticks - before.ticks) / requests,
             messages: (self.messages - before.messages) / requests,
-            visits: (self.visits - before.visits) / requests,
+            loans: (self.loans - before.loans) / requests,
             sleeps: (self.sleeps - before.sleeps) / requests,
             wakes: (self.wakes - before.wakes) / requests,
         }

@@ -29,7 +29,7 @@ const TESTS: [Test; 5] = [
 
 pub(super) fn run(plan: &Plan) -> Result<Table, Failure> {
     let contestant = plan.darter()?;
-    let title = "cores: all shards and one client share processors 0 and 1; sleeps, wakes, visits and ticks per 1000 requests; \
+    let title = "cores: all shards and one client share processors 0 and 1; sleeps, wakes, loans and ticks per 1000 requests; \
                  x: against one shard";
     let columns = [
         "load",
@@ -40,7 +40,7 @@ pub(super) fn run(plan: &Plan) -> Result<Table, Failure> {
         "CPU x",
         "sleeps",
         "wakes",
-        "visits",
+        "loans",
         "ticks",
         "others %",
     ];
@@ -81,14 +81,14 @@ fn load(plan: &Plan, test: Test, pipeline: u32) -> Load {
     }
 }
 
-/// Medians of the samples, and of the sleeps, wakes, visits and ticks per request.
+/// Medians of the samples, and of the sleeps, wakes, loans and ticks per request.
 fn medians(rounds: &[(Sample, Activity)]) -> (Sample, [f64; 4]) {
     let samples: Vec<Sample> = rounds.iter().map(|(sample, _)| *sample).collect();
     let of = |count: fn(&Activity) -> f64| median(rounds.iter().map(|it| count(&it.1)).collect());
     let counts = [
         of(|it| it.sleeps),
         of(|it| it.wakes),
-        of(|it| it.visits),
+        of(|it| it.loans),
         of(|it| it.ticks),
     ];
     (Sample::median(&samples), counts)

@@ -69,7 +69,7 @@ pub struct Plan {
     pub io_threads: Option<usize>,
     /// Number of processors that are reserved for a server with remote clients; None if both share all processors.
     pub processors: Option<usize>,
-    /// File into which the scenarios `applications` and `sizing` draw their results.
+    /// File into which the scenarios `applications`, `light` and `sizing` draw their results.
     pub chart: Option<std::path::PathBuf>,
 }
 
@@ -97,6 +97,12 @@ pub enum Scenario {
     Memtier,
     /// Messages, wake-ups, instructions and shared cache lines per request on 1 to 64 shards, with remote clients.
     Counts,
+    /// Cost of a light load on 1 to 64 shards.
+    Light,
+    /// The work for a write that only core 0 can do.
+    Serial,
+    /// Latency of GET beside a long command.
+    Sort,
     /// One shard on processor 0, with the client on processor 1.
     Throughput,
     /// One client and one server that share two processors.
@@ -161,7 +167,7 @@ pub enum Scenario {
 
 impl Scenario {
     /// All scenarios in the order in which they run.
-    pub const ALL: [Scenario; 37] = [
+    pub const ALL: [Scenario; 40] = [
         Scenario::Applications,
         Scenario::Logged,
         Scenario::Scaling,
@@ -169,6 +175,9 @@ impl Scenario {
         Scenario::Tls,
         Scenario::Memtier,
         Scenario::Counts,
+        Scenario::Light,
+        Scenario::Serial,
+        Scenario::Sort,
         Scenario::Throughput,
         Scenario::Beside,
         Scenario::Defaults,
@@ -211,6 +220,9 @@ impl Scenario {
             Scenario::Tls => "tls",
             Scenario::Memtier => "memtier",
             Scenario::Counts => "counts",
+            Scenario::Light => "light",
+            Scenario::Serial => "serial",
+            Scenario::Sort => "sort",
             Scenario::Throughput => "throughput",
             Scenario::Beside => "beside",
             Scenario::Defaults => "defaults",
@@ -257,6 +269,9 @@ impl Scenario {
             Scenario::Tls => applications::run_tls(plan),
             Scenario::Memtier => applications::run_memtier(plan),
             Scenario::Counts => applications::run_counts(plan),
+            Scenario::Light => applications::run_light(plan),
+            Scenario::Serial => applications::run_serial(plan),
+            Scenario::Sort => applications::run_sort(plan),
             Scenario::Throughput => throughput::run(plan),
             Scenario::Beside => beside::run(plan),
             Scenario::Defaults => defaults::run(plan),

@@ -23,7 +23,7 @@ pub enum Point {
     BeforeFlush,
     /// After the messages have their stamp, and before a receiver gets its own.
     WithinFlush,
-    /// Before it tries to visit or borrow another core.
+    /// Before it tries to borrow another core.
     BeforeLoan,
     /// After a tick, before it may announce its sleep.
     AfterTick,

@@ -1,9 +1,9 @@
-//! Visits between real threads: core 0 hands numbered jobs to core 1, and runs them itself whenever it may.
+//! Loans between real threads: core 0 hands numbered jobs to core 1, and runs them itself whenever it may.
 
 use runtime::allocator::thread_allocated;
 use runtime::clock::Instant;
 use runtime::event_loop::{CoreId, CoreSpec, CoreTask, Next, run_cores};
-use runtime::lending::{Peers, Visit};
+use runtime::lending::{Peers, Taking};
 use runtime::net::{NetEvent, NetOps};
 use runtime::park::Waker;
 use std::sync::Arc;
@@ -17,7 +17,7 @@ const BLOCK: usize = 4096;
 struct Counts {
     sent: AtomicU64,
     done: AtomicU64,
-    visits: AtomicU64,
+    loans: AtomicU64,
     /// Growth of each core's memory from its first to its last tick.
     grown: [AtomicI64; 2],
 }
@@ -25,8 +25,8 @@ struct Counts {
 struct Worker {
     core: usize,
     jobs: u64,
-    /// Result of a visit. With [`Visit::WorkLeft`], only a tick of the owner reports the job as done.
-    visit: Visit,
+    /// Result of a loan. With [`Loan::WorkLeft`], only a tick of the owner reports the job as done.
+    loan: Loan,
     counts: Arc<Counts>,
     other: Waker,
     kept: Vec<Vec<u8>>,
@@ -43,6 +43,13 @@ impl Worker {
         self.counts.done.store(self.kept.len() as u64, SeqCst);
         self.other.wake();
     }
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Loan {
+    Complete,
+    WorkLeft,
+    Refused,
 }
 
 impl CoreTask for Worker {
@@ -62,26 +69,23 @@ impl CoreTask for Worker {
         if self.core == 0 && self.has_mail() {
             // Most jobs meet the other core at any point of its loop. Some are sure to find it asleep.
             let job = self.counts.sent.load(SeqCst);
-            while job.is_multiple_of(16) && !peers.is_asleep(CoreId(1)) {
+            while job.is_multiple_of(16) && !self.other.is_asleep() {
                 std::thread::sleep(Duration::from_micros(50));
             }
             self.counts.sent.store(job + 1, SeqCst);
-            if !peers.visit(CoreId(1)) {
-                self.other.wake();
+            match peers.borrow(CoreId(1), Taking::Resting) {
+                Some(mut lent) if self.loan != Loan::Refused => {
+                    self.counts.loans.fetch_add(1, SeqCst);
+                    lent.with(Worker::work);
+                    if self.loan == Loan::Complete {
+                        lent.with(|lender| lender.report());
+                    }
+                    lent.give_back(self.loan == Loan::WorkLeft);
+                }
+                _ => self.other.wake(),
             }
         }
         Next::Park(None)
-    }
-
-    fn visit(&mut self) -> Visit {
-        if self.visit != Visit::Refused {
-            self.counts.visits.fetch_add(1, SeqCst);
-            self.work();
-        }
-        if self.visit == Visit::Complete {
-            self.report();
-        }
-        self.visit
     }
 
     fn has_mail(&self) -> bool {
@@ -94,13 +98,13 @@ impl CoreTask for Worker {
 }
 
 /// Runs all jobs. No core has a deadline, so a lost wake-up would make this hang.
-fn run(jobs: u64, visit: Visit) -> Arc<Counts> {
+fn run(jobs: u64, loan: Loan) -> Arc<Counts> {
     let (spec, counts) = (CoreSpec::new(2).unwrap(), Arc::new(Counts::default()));
     let (wakers, shared) = (spec.wakers().to_vec(), counts.clone());
     let make = move |core: CoreId| Worker {
         core: core.0.into(),
         jobs,
-        visit,
+        loan,
         counts: shared.clone(),
         other: wakers[1 - usize::from(core.0)].clone(),
         kept: Vec::with_capacity(jobs as usize),
@@ -113,13 +117,13 @@ fn run(jobs: u64, visit: Visit) -> Arc<Counts> {
 #[test]
 fn no_job_is_lost_and_its_memory_counts_for_the_owner() {
     const JOBS: u64 = 5000;
-    for visit in [Visit::Complete, Visit::WorkLeft, Visit::Refused] {
-        let counts = run(JOBS, visit);
-        assert_eq!(counts.visits.load(SeqCst) > 0, visit != Visit::Refused);
+    for loan in [Loan::Complete, Loan::WorkLeft, Loan::Refused] {
+        let counts = run(JOBS, loan);
+        assert_eq!(counts.loans.load(SeqCst) > 0, loan != Loan::Refused);
         let blocks = counts
             .grown
             .each_ref()
             .map(|it| it.load(SeqCst) / BLOCK as i64);
-        assert_eq!(blocks, [0, JOBS as i64], "{visit:?}");
+        assert_eq!(blocks, [0, JOBS as i64], "{loan:?}");
     }
 }

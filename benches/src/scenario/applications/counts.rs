@@ -87,7 +87,7 @@ impl Load<'_> {
             ("messages", each.messages),
             ("wake-ups", each.wakes),
             ("sleeps", each.sleeps),
-            ("visits", each.visits),
+            ("loans", each.loans),
         ];
         counts.extend(calls.map(|calls| ("system calls", calls as f64 / requests)));
         Ok(counts)

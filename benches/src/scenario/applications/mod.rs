@@ -1,6 +1,7 @@
 //! Scenarios with remote clients: the loads of applications, synthetic and real, on Darter and its peers.
 
 mod counts;
+mod many_shards;
 mod neighbour;
 mod rows;
 mod testbed;
@@ -27,10 +28,7 @@ const SHARDS: [u16; 3] = [1, 2, 8];
 pub(super) fn run(plan: &Plan) -> Result<Table, Failure> {
     remotely(plan, "applications", |testbed| {
         let (table, chart) = costs(testbed, "applications", APPLICATIONS, Writes::InMemory)?;
-        if let Some(path) = &plan.chart {
-            std::fs::write(path, chart.svg())
-                .map_err(|why| format!("{}: {why}", path.display()))?;
-        }
+        draw(plan, &chart)?;
         Ok(table)
     })
 }
@@ -70,12 +68,34 @@ pub(super) fn run_counts(plan: &Plan) -> Result<Table, Failure> {
     remotely(plan, "counts", counts::run)
 }
 
+/// The scenario `light`.
+pub(super) fn run_light(plan: &Plan) -> Result<Table, Failure> {
+    remotely(plan, "light", many_shards::light)
+}
+
+/// The scenario `serial`.
+pub(super) fn run_serial(plan: &Plan) -> Result<Table, Failure> {
+    remotely(plan, "serial", many_shards::serial)
+}
+
+/// The scenario `sort`.
+pub(super) fn run_sort(plan: &Plan) -> Result<Table, Failure> {
+    remotely(plan, "sort", many_shards::beside_sort)
+}
+
+fn draw(plan: &Plan, chart: &Chart) -> Result<(), Failure> {
+    if let Some(path) = &plan.chart {
+        std::fs::write(path, chart.svg()).map_err(|why| format!("{}: {why}", path.display()))?;
+    }
+    Ok(())
+}
+
 /// Checks that `name` selects a row with remote clients.
 ///
 /// # Errors
 /// There is no such row.
 pub fn check_row(name: &str) -> Result<(), Failure> {
-    let rows = [APPLICATIONS, SCALING, MEMTIER, SEVERAL_KEYS]
+    let rows = [APPLICATIONS, SCALING, MEMTIER, SEVERAL_KEYS, rows::KINDS]
         .into_iter()
         .flatten();
     let names: Vec<&str> = rows.map(|row| row.name).collect();

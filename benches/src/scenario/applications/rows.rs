@@ -337,3 +337,108 @@ pub(super) const SEVERAL_KEYS: &[Row] = &[
         }),
     },
 ];
+
+pub(super) const SET_16: Work = Work::Commands(Commands {
+    lines: &["SET KEY VALUE"],
+    pipeline: 16,
+    keys: 100_000,
+    needs: Needs::Values(32),
+});
+
+const COMPUTED: &str =
+    "redis.call('INCR', 'a' .. ARGV[1]) return redis.call('INCR', 'b' .. ARGV[1])";
+const DECLARED: &str = "for _, key in ipairs(KEYS) do redis.call('INCR', key) end return 1";
+
+/// A command of each kind that needs other work on several shards than on one.
+pub(super) const KINDS: &[Row] = &[
+    Row {
+        name: "set16",
+        title: "SET, pipelines of 16",
+        work: SET_16,
+    },
+    Row {
+        name: "mget1",
+        title: "MGET of ten keys",
+        work: Work::Commands(Commands {
+            lines: &["MGET KEY KEY KEY KEY KEY KEY KEY KEY KEY KEY"],
+            pipeline: 1,
+            keys: 100_000,
+            needs: Needs::Values(32),
+        }),
+    },
+    Row {
+        name: "computed",
+        title: "script with two computed keys",
+        work: Work::Commands(Commands {
+            lines: &["EVALSHA SHA 0 __rand_int__"],
+            pipeline: 1,
+            keys: 100_000,
+            needs: Needs::Script(COMPUTED),
+        }),
+    },
+    Row {
+        name: "declared",
+        title: "script with three declared keys",
+        work: Work::Commands(Commands {
+            lines: &["EVALSHA SHA 3 a__rand_int__ b__rand_int__ c__rand_int__"],
+            pipeline: 1,
+            keys: 100_000,
+            needs: Needs::Script(DECLARED),
+        }),
+    },
+    Row {
+        name: "exec",
+        title: "MULTI with COPY and EXPIRE",
+        work: Work::Commands(Commands {
+            lines: &[
+                "MULTI",
+                "COPY KEY copy:__rand_int__ REPLACE",
+                "EXPIRE KEY 1000",
+                "EXEC",
+            ],
+            pipeline: 4,
+            keys: 100_000,
+            needs: Needs::Values(32),
+        }),
+    },
+    Row {
+        name: "scan",
+        title: "SCAN",
+        work: Work::Commands(Commands {
+            lines: &["SCAN 0"],
+            pipeline: 1,
+            keys: 100_000,
+            needs: Needs::Values(32),
+        }),
+    },
+    Row {
+        name: "dbsize",
+        title: "DBSIZE",
+        work: Work::Commands(Commands {
+            lines: &["DBSIZE"],
+            pipeline: 1,
+            keys: 100_000,
+            needs: Needs::Values(32),
+        }),
+    },
+    Row {
+        name: "info",
+        title: "INFO",
+        work: Work::Commands(Commands {
+            lines: &["INFO"],
+            pipeline: 1,
+            keys: 100_000,
+            needs: Needs::Values(32),
+        }),
+    },
+    Row {
+        name: "config",
+        title: "CONFIG SET",
+        work: Work::Commands(Commands {
+            lines: &["CONFIG SET timeout 0"],
+            pipeline: 1,
+            keys: 100_000,
+            needs: Needs::Nothing,
+        }),
+    },
+];

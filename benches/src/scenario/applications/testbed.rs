@@ -55,7 +55,7 @@ pub(super) struct Testbed<'a> {
 /// A measured server and its replica.
 pub(super) struct Group {
     pub(super) primary: Running,
-    replica: Option<Running>,
+    pub(super) replica: Option<Running>,
 }
 
 /// The clients of one server.
@@ -268,7 +268,7 @@ impl Group {
         Ok(())
     }
 
-    fn await_replica(&self) -> Result<(), Failure> {
+    pub(super) fn await_replica(&self) -> Result<(), Failure> {
         if let Some(replica) = &self.replica {
             catch_up(replica, &self.primary)?;
         }

@@ -23,8 +23,8 @@ topic! {
         /// Number of shards, each with a thread of its own; 0 uses one for each available core, or fewer in a container with
         /// little memory. Specific to Darter.
         shards: u16 = 0, "shards", Kind::Integer(0, 1024), [IMMUTABLE | OWN];
-        /// Number of shards whose threads serve the active clients, local and remote ones; 0 uses as few as the load allows. With that
-        /// of all shards, new clients stay where they were accepted. Specific to Darter.
+        /// Number of cores that serve clients, local and remote ones, and hold the keys; 0 uses as few as the load allows.
+        /// Specific to Darter.
         local_client_shards: u16 = 0, "local-client-shards", Kind::Integer(0, 1024), [OWN];
         /// Kernel interface for sockets: io_uring, epoll, or auto for io_uring with epoll on shards for which the kernel
         /// refuses it. Specific to Darter.

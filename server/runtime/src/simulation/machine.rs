@@ -312,7 +312,7 @@ impl Machine {
         }
     }
 
-    /// True if a visitor or borrower finds `core` busy.
+    /// True if a borrower finds `core` busy.
     pub(crate) fn is_busy(&self, core: CoreId) -> bool {
         let percent = self.conditions.busy_percent.get(usize::from(core.0));
         percent.is_some_and(|percent| self.draw(100) < *percent)

@@ -41,7 +41,7 @@ pub struct Conditions {
     pub stall_percent: u64,
     /// Length of the longest stall.
     pub max_stall: Duration,
-    /// By core, the chance in percent that a visitor or borrower finds it busy with other work.
+    /// By core, the chance in percent that a borrower finds it busy with other work.
     pub busy_percent: Vec<u64>,
     /// True if input arrives in pieces of any size.
     pub cuts_input: bool,
