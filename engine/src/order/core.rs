@@ -371,8 +371,7 @@ impl Core {
                     }
                 }
                 ReplyTo::Waiter(waiter) => {
-                    let time = (done.took, block.ended);
-                    self.take_wait_answer(waiter, op.kind, time, block.reply(index))
+                    self.take_wait_answer(waiter, op.kind, done.took, block.reply(index))
                 }
                 ReplyTo::Part { of, part } => self.gather(of, part, &mut block, index, reply),
                 ReplyTo::Transaction { id, unit, part } => {

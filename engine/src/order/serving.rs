@@ -408,8 +408,7 @@ impl Participant {
                 waiter: id,
             };
             let took = self.shard.meter.took();
-            let mut block = Block::of_answer(kind, ReplyTo::Waiter(id), reply, took);
-            block.ended = self.shard.meter.ended();
+            let block = Block::of_answer(kind, ReplyTo::Waiter(id), reply, took);
             self.late.push((id.home(), block));
         }
     }

@@ -101,8 +101,7 @@ pub(super) struct Wait {
     words: OwnedArgs,
     /// Duration so far in the meter's unit, without the time spent blocked.
     took: u64,
-    /// End of its last run, on the meter's clock.
-    ended: u64,
+
     /// The shards on which it is blocked.
     pub(super) shards: Vec<ShardId>,
     /// True if all its keys are on one shard, which serves it without asking.
@@ -131,7 +130,7 @@ impl Wait {
             args: OwnedArgs::new(),
             words: OwnedArgs::new(),
             took: 0,
-            ended: 0,
+
             shards,
             is_local,
             is_linked: false,
@@ -348,19 +347,13 @@ impl Core {
     }
 
     /// Processes an answer that concerns a blocked client.
-    pub(super) fn take_wait_answer(
-        &mut self,
-        id: WaiterId,
-        kind: OpKind,
-        (took, ended): (u64, u64),
-        reply: &[u8],
-    ) {
+    pub(super) fn take_wait_answer(&mut self, id: WaiterId, kind: OpKind, took: u64, reply: &[u8]) {
         let Some(wait) = self.waits.get_mut(&id) else {
             // The client is gone already, and the shard will learn so from an earlier message.
             return;
         };
         wait.took += took;
-        wait.ended = wait.ended.max(ended);
+
         match (kind, wait.state) {
             (OpKind::TryBlocking { .. }, _) if !reply.is_empty() => {
                 if !wait.is_local {
@@ -425,7 +418,7 @@ impl Core {
             return None;
         };
         wait.took += unit.took;
-        wait.ended = unit.ended;
+
         let shards = wait.shards.clone();
         let is_first = wait.state == State::Asked;
         match words {
@@ -619,7 +612,8 @@ impl Core {
             wait.command,
             Measured {
                 took: wait.took,
-                ended: wait.ended,
+                // The transaction that has served it ends on its own core, later than on the shard.
+                ended: self.shard_ref().meter.now(),
                 replied,
             },
             &words.as_args(),
@@ -628,7 +622,7 @@ impl Core {
 
     /// Replies to a client that is unblocked without being served.
     fn conclude(&mut self, id: WaiterId, why: UnblockReason) {
-        let Some(mut wait) = self.waits.remove(&id) else {
+        let Some(wait) = self.waits.remove(&id) else {
             return;
         };
         self.unlink(id, &wait);
@@ -646,7 +640,7 @@ impl Core {
                 return self.finished.push((wait.client, nothing));
             }
         }
-        wait.ended = self.shard_ref().meter.now();
+
         self.note_wait(&wait, bytes.len());
         self.finished.push((wait.client, Outcome::Reply(bytes)));
     }

@@ -20,13 +20,17 @@ fn begin(client: &mut Client, command: &str) {
 
 /// Waits until `count` clients are blocked.
 fn until_blocked(client: &mut Client, count: usize) {
+    until_clients_are(client, "blocked", count);
+}
+
+fn until_clients_are(client: &mut Client, state: &str, count: usize) {
     for _ in 0..10_000 {
         let info = ask(client, "INFO clients").to_string();
-        if info.contains(&format!("blocked_clients:{count}")) {
+        if info.contains(&format!("{state}_clients:{count}")) {
             return;
         }
     }
-    panic!("fewer than {count} clients are blocked");
+    panic!("not {count} clients are {state}");
 }
 
 #[test]
@@ -132,17 +136,20 @@ fn later_elements_are_not_given_to_clients_that_left() {
     let connect = || Client::connect(server.address()).expect("the server accepts connections");
     let mut client = connect();
     for round in 0..ROUNDS {
-        let mut gone = connect();
+        let (mut gone, mut moves, mut late) = (connect(), connect(), connect());
+        for known in [&mut gone, &mut moves] {
+            ask(known, "PING");
+        }
         begin(&mut gone, "BLPOP k1 k2 k3 k4 0");
-        let mut moves = connect();
         begin(&mut moves, "BLMOVE k1 k2 LEFT LEFT 0");
-        let mut late = connect();
         begin(&mut late, "BLPOP k1 k3 0.005");
         if round % 2 == 0 {
             until_blocked(&mut client, 2);
         }
         drop((gone, moves));
         assert!(late.flush().expect("the server answers")[0].is_null());
+        // Another core may not even have read their commands yet.
+        until_clients_are(&mut client, "connected", 2);
         until_blocked(&mut client, 0);
         for key in 1..=4 {
             assert_eq!(

@@ -211,7 +211,7 @@ mod tests {
         for count in COUNTS {
             let of_slots = of_slots(Partitioning::even(count));
             assert!(of_slots.is_sorted());
-            assert_eq!(of_slots.chunk_by(|a, b| a == b).count(), count.into());
+            assert_eq!(of_slots.chunk_by(|a, b| a == b).count(), usize::from(count));
             for run in of_slots.chunk_by(|a, b| a == b) {
                 assert!(run.len().abs_diff(usize::from(Slot::COUNT / count)) <= 1);
             }
