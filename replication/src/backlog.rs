@@ -115,8 +115,15 @@ impl Backlog {
         while !bytes.is_empty() {
             let room = piece_len.saturating_sub(self.tail.len());
             let (now, later) = bytes.split_at(room.min(bytes.len()));
-            self.tail.reserve_exact(room);
-            self.tail.extend_from_slice(now);
+            if now.len() == piece_len {
+                self.pieces.push_back(Piece {
+                    start: self.end(),
+                    bytes: now.into(),
+                });
+            } else {
+                self.tail.reserve_exact(room);
+                self.tail.extend_from_slice(now);
+            }
             self.len += now.len() as u64;
             if self.tail.len() >= piece_len {
                 self.end_piece();

@@ -20,8 +20,8 @@ use engine::effect::stream::LogStream;
 use engine::order::stamp::ShardId;
 use engine::shard::DbIndex;
 
-use super::merge::{Item, Writer};
-use super::shipped::Shipped;
+use super::merge::Writer;
+use super::run::{Run, merge};
 
 /// Log entries of one shard.
 #[derive(Debug)]
@@ -91,8 +91,7 @@ impl Batch {
 pub struct Keeper {
     /// For each shard, the position below which it has sent all entries. None for one that sends none.
     below: Vec<Option<LogPosition>>,
-    waiting: Vec<Item>,
-    shipped: Shipped,
+    waiting: Vec<Run>,
     writer: Writer,
     offset: u64,
 }
@@ -103,7 +102,7 @@ impl Keeper {
         Keeper {
             below: vec![Some(LogPosition::default()); usize::from(shards)],
             waiting: Vec::new(),
-            shipped: Shipped::default(),
+
             writer: Writer::default(),
             offset: 0,
         }
@@ -144,7 +143,10 @@ impl Keeper {
 
     /// Highest position among the entries that [`Keeper::take`] could not write yet. Only valid right after that call.
     pub fn last_left(&self) -> Option<LogPosition> {
-        self.waiting.iter().map(|item| item.place).max()
+        self.waiting
+            .iter()
+            .filter_map(|run| Some(run.entries().last()?.place))
+            .max()
     }
 
     /// True if there are entries that could not be written yet.
@@ -180,22 +182,11 @@ impl Keeper {
         let known = self.below[from.index()]
             .as_mut()
             .expect("only an expected shard ships");
-        let mut start = 0;
-        for entry in stream.entries() {
-            debug_assert!(entry.place >= *known, "{entry:?} comes after {known:?}");
-            self.waiting.push(Item {
-                place: entry.place,
-                part: entry.part,
-                from,
-                db: entry.db,
-                piece: self.shipped.next(),
-                start,
-                len: entry.len as usize,
-            });
-            start += entry.len as usize;
-        }
-        let count = stream.entries().len();
-        self.shipped.push(stream.into_bytes(), count);
+        debug_assert!(
+            stream.entries().iter().all(|entry| entry.place >= *known),
+            "an entry comes after {known:?}"
+        );
+        Run::split(from, stream, &mut self.waiting);
         *known = below.max(*known);
     }
 
@@ -206,21 +197,18 @@ impl Keeper {
             below,
             ..Batch::default()
         };
-        // A long transaction keeps its entries waiting through many calls.
-        if self.waiting.iter().any(|item| item.place < below) {
-            // The entries consist mostly of sorted runs, which this sort detects and merges quickly.
-            self.waiting.sort_by_key(Item::key);
-            let count = self.waiting.partition_point(|item| item.place < below);
-            let ready = &self.waiting[..count];
-            // Reserves room for the ready entries only, because a batch can stay in the queue of the disk for long.
-            batch.shipped_bytes = ready.iter().map(|item| item.len).sum();
-            batch
-                .bytes
-                .reserve(batch.shipped_bytes + batch.shipped_bytes / 8);
-            self.writer.write(ready, &self.shipped, &mut batch);
-            self.shipped.forget(ready);
-            self.waiting.drain(..count);
-        }
+        let mut ready: Vec<_> = self
+            .waiting
+            .iter_mut()
+            .filter_map(|run| run.take_below(below))
+            .collect();
+        // Reserves room for the ready entries only, because a batch can stay in the queue of the disk for long.
+        batch.shipped_bytes = ready.iter().map(|front| front.bytes.len()).sum();
+        batch
+            .bytes
+            .reserve(batch.shipped_bytes + batch.shipped_bytes / 8);
+        merge(&mut ready, |items| self.writer.write(items, &mut batch));
+        self.waiting.retain(|run| !run.entries().is_empty());
         self.offset += batch.bytes.len() as u64;
         batch.selected = self.selected();
         batch
@@ -228,7 +216,7 @@ impl Keeper {
 
     /// Size of the entries that could not be written yet, as [`LogStream::len`] counts them.
     pub fn waiting_bytes(&self) -> usize {
-        self.waiting.iter().map(|item| item.len).sum()
+        self.waiting.iter().map(Run::size).sum()
     }
 }
 

@@ -13,23 +13,18 @@ use engine::order::stamp::ShardId;
 use engine::shard::DbIndex;
 
 use super::keeper::{Batch, Partial};
-use super::shipped::Shipped;
 
 /// A command or a mark of one shard.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Item {
+pub(super) struct Item<'r> {
     pub place: LogPosition,
     pub part: Part,
     pub from: ShardId,
     pub db: DbIndex,
-    /// Number of the piece in [`Shipped`] that contains its bytes.
-    pub piece: u64,
-    /// Start of its bytes within the piece.
-    pub start: usize,
-    pub len: usize,
+    pub bytes: &'r [u8],
 }
 
-impl Item {
+impl Item<'_> {
     /// Sort key. Entries with the same key come from one shard, and keep their order.
     pub(super) fn key(&self) -> (LogPosition, Part, ShardId) {
         (self.place, self.part, self.from)
@@ -44,7 +39,7 @@ impl Item {
         }
     }
 
-    fn is_of_unit(&self, other: &Item) -> bool {
+    fn is_of_unit(&self, other: &Item<'_>) -> bool {
         match (self.part, other.part) {
             (Part::Unit { .. }, Part::Unit { .. }) => self.place == other.place,
             _ => self.key() == other.key(),
@@ -69,8 +64,9 @@ impl Writer {
         self.selected
     }
 
-    /// Appends the sorted `items`, whose bytes are in `shipped`, to `batch`.
-    pub(super) fn write(&mut self, items: &[Item], shipped: &Shipped, batch: &mut Batch) {
+    /// Appends the sorted `items` to `batch`.
+    #[inline(always)]
+    pub(super) fn write(&mut self, items: &[Item<'_>], batch: &mut Batch) {
         debug_assert!(
             items.is_sorted_by_key(Item::key),
             "entries are written in the order of their positions"
@@ -83,22 +79,23 @@ impl Writer {
                     // Readers that start at a mark do not know the selected database.
                     self.selected = None;
                 }
-                _ => self.unit(unit, shipped, batch),
+                _ if unit.len() == 1 => self.command(&unit[0], batch),
+                _ => self.unit(unit, batch),
             }
         }
     }
 
-    fn unit(&mut self, unit: &[Item], shipped: &Shipped, batch: &mut Batch) {
+    fn unit(&mut self, unit: &[Item<'_>], batch: &mut Batch) {
         let several;
         let unit = match unit.iter().all(|item| item.from == unit[0].from) {
             true => unit,
             false => {
-                several = without_repetitions(unit, shipped);
+                several = without_repetitions(unit);
                 &several
             }
         };
         if let [only] = unit {
-            return self.command(only, shipped, batch);
+            return self.command(only, batch);
         }
         self.select(unit[0].db, &mut batch.bytes);
         let gets_several = |reader: &Reader| {
@@ -108,17 +105,17 @@ impl Writer {
         let readers = [Reader::AppendOnlyFile, Reader::Replicas].into_iter();
         let readers: Readers = readers.filter(gets_several).collect();
         write_for(readers, true, batch, |out| word(b"MULTI", out));
-        unit.iter()
-            .for_each(|item| self.command(item, shipped, batch));
+        unit.iter().for_each(|item| self.command(item, batch));
         write_for(readers, true, batch, |out| word(b"EXEC", out));
     }
 
-    fn command(&mut self, item: &Item, shipped: &Shipped, batch: &mut Batch) {
+    #[inline(always)]
+    fn command(&mut self, item: &Item<'_>, batch: &mut Batch) {
         // For all readers: what follows relies on it.
         self.select(item.db, &mut batch.bytes);
         let changes_data = !matches!(item.part, Part::Message(_));
         write_for(item.readers(), changes_data, batch, |out| {
-            out.extend_from_slice(shipped.bytes_of(item));
+            out.extend_from_slice(item.bytes);
         });
     }
 
@@ -158,14 +155,14 @@ fn write_for(
 }
 
 /// Removes repetitions from a unit: commands that another shard has logged with the same words.
-fn without_repetitions(unit: &[Item], shipped: &Shipped) -> Vec<Item> {
+fn without_repetitions<'r>(unit: &[Item<'r>]) -> Vec<Item<'r>> {
     let mut kept = Vec::with_capacity(unit.len());
     for command in unit.chunk_by(|one, other| one.part == other.part) {
         let mut logged = HashSet::new();
         for shard in command.chunk_by(|one, other| one.from == other.from) {
-            let is_new = |item: &&Item| !logged.contains(shipped.bytes_of(item));
+            let is_new = |item: &&Item<'_>| !logged.contains(item.bytes);
             kept.extend(shard.iter().filter(is_new));
-            logged.extend(shard.iter().map(|item| shipped.bytes_of(item)));
+            logged.extend(shard.iter().map(|item| item.bytes));
         }
     }
     kept

@@ -2,7 +2,7 @@
 
 pub mod keeper;
 mod merge;
-mod shipped;
+mod run;
 
 pub use keeper::{Batch, Keeper, Partial, Shipment};
 pub(crate) use merge::encode_select;

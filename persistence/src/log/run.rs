@@ -1,0 +1,146 @@
+//! Sorted runs of entries, which are merged in the buffers in which shards have sent them.
+//!
+//! A shipment is one run, unless a command has waited for a lock. Its buffer is freed with its last
+//! run. It is not copied, as a command of many megabytes would then exist twice.
+
+use std::cmp::Reverse;
+use std::collections::binary_heap::{BinaryHeap, PeekMut};
+use std::ops::Range;
+use std::sync::Arc;
+
+use engine::effect::log_position::LogPosition;
+use engine::effect::stream::{Entry, LogStream};
+use engine::order::stamp::ShardId;
+
+use super::merge::Item;
+
+/// Entries of one shard in the order of their positions.
+#[derive(Debug)]
+pub(super) struct Run {
+    from: ShardId,
+    stream: Arc<LogStream>,
+    entries: Range<usize>,
+    bytes: Range<usize>,
+}
+
+impl Run {
+    /// Divides the entries of a shard into runs.
+    pub(super) fn split(from: ShardId, stream: LogStream, runs: &mut Vec<Run>) {
+        if stream.is_empty() {
+            return;
+        }
+        let (stream, mut entries, mut bytes) = (Arc::new(stream), 0..0, 0..0);
+        for run in stream.entries().chunk_by(|one, next| key(one) <= key(next)) {
+            entries = entries.end..entries.end + run.len();
+            bytes = bytes.end..bytes.end + size(run);
+            runs.push(Run {
+                from,
+                stream: stream.clone(),
+                entries: entries.clone(),
+                bytes: bytes.clone(),
+            });
+        }
+    }
+
+    pub(super) fn entries(&self) -> &[Entry] {
+        &self.stream.entries()[self.entries.clone()]
+    }
+
+    pub(super) fn size(&self) -> usize {
+        self.bytes.len()
+    }
+
+    /// Takes the entries below a position out of the run. None if there are none.
+    pub(super) fn take_below(&mut self, below: LogPosition) -> Option<Front<'_>> {
+        let all = &self.stream.entries()[self.entries.clone()];
+        if all.first()?.place >= below {
+            return None;
+        }
+        let (entries, rest) = all.split_at(all.partition_point(|entry| entry.place < below));
+        let bytes = &self.stream.bytes()[self.bytes.start..self.bytes.end - size(rest)];
+        self.entries.start += entries.len();
+        self.bytes.start += bytes.len();
+        Some(Front {
+            from: self.from,
+            entries,
+            bytes,
+        })
+    }
+}
+
+/// The part of a run that is being merged.
+pub(super) struct Front<'r> {
+    from: ShardId,
+    entries: &'r [Entry],
+    pub(super) bytes: &'r [u8],
+}
+
+impl<'r> Front<'r> {
+    #[inline]
+    fn pop(&mut self) -> Item<'r> {
+        let Entry {
+            place,
+            part,
+            db,
+            len,
+        } = self.entries[0];
+        let bytes;
+        (bytes, self.bytes) = self.bytes.split_at(len as usize);
+        self.entries = &self.entries[1..];
+        Item {
+            place,
+            part,
+            from: self.from,
+            db,
+            bytes,
+        }
+    }
+}
+
+/// Calls `write` with the sorted items of each position, in ascending order. The `fronts` are in the order of their arrival.
+#[inline]
+pub(super) fn merge(fronts: &mut [Front<'_>], mut write: impl FnMut(&[Item<'_>])) {
+    let heads = fronts
+        .iter()
+        .enumerate()
+        .map(|(at, front)| Reverse((key(&front.entries[0]), at)));
+    let (mut heads, mut tied): (BinaryHeap<_>, _) = (heads.collect(), Vec::new());
+    loop {
+        let Some(mut head) = heads.peek_mut() else {
+            return;
+        };
+        let Reverse((place, at)) = *head;
+        let item = fronts[at].pop();
+        match fronts[at].entries.first() {
+            Some(next) => {
+                *head = Reverse((key(next), at));
+                drop(head);
+            }
+            None => _ = PeekMut::pop(head),
+        }
+        if heads
+            .peek()
+            .is_some_and(|Reverse((next, _))| *next == place)
+        {
+            tied.push(item);
+        } else if tied.is_empty() {
+            write(&[item]);
+        } else {
+            tied.push(item);
+            tied.sort_by_key(Item::key);
+            write(&tied);
+            tied.clear();
+        }
+    }
+}
+
+/// The position of an entry as a number, which compares without a branch.
+#[inline]
+fn key(entry: &Entry) -> u128 {
+    let [high, low] = entry.place.to_words();
+    u128::from(high) << 64 | u128::from(low)
+}
+
+fn size(entries: &[Entry]) -> usize {
+    entries.iter().map(|entry| entry.len as usize).sum()
+}
