@@ -29,6 +29,7 @@ use config::load::Source;
 use engine::shard::eviction::Ledger;
 
 use crate::balance::Balance;
+use crate::info::usage::LastSample;
 use crate::migration::Links;
 use crate::monitoring::hot_keys::Searches;
 use crate::monitoring::latency::Latency;
@@ -54,6 +55,7 @@ pub struct Process {
     pub cores: u16,
     /// Number of cores that serve their sockets with epoll.
     pub on_epoll: AtomicUsize,
+    pub(crate) memory_sample: LastSample,
     /// Start time of the process.
     pub started: Instant,
     /// 40 random hexadecimal digits, new at every start.
@@ -147,6 +149,7 @@ impl Process {
             .unwrap_or_default();
         Process {
             on_epoll: AtomicUsize::new(0),
+            memory_sample: LastSample::default(),
             cores,
             started: Instant::now(),
             turns: Turns::new(cores),

@@ -59,19 +59,24 @@ impl Text {
 
     /// Adds `name:value`.
     pub(super) fn line<'a>(&'a mut self, name: &'a str, value: impl Display) -> Row<'a> {
-        self.line_before(name, value, "")
+        self.line_before(name, &value, None)
     }
 
     fn line_before<'a>(
         &'a mut self,
         name: &'a str,
-        value: impl Display,
-        next: impl Display,
+        value: &dyn Display,
+        next: Option<&dyn Display>,
     ) -> Row<'a> {
         let start = self.lines.len() + name.len() + 1;
-        let _ = write!(self.lines, "{name}:{value}");
+        self.lines.push_str(name);
+        self.lines.push(':');
+        let _ = write!(self.lines, "{value}");
         let end = self.lines.len();
-        let _ = write!(self.lines, "\r\n{next}");
+        self.lines.push_str("\r\n");
+        if let Some(next) = next {
+            let _ = write!(self.lines, "{next}");
+        }
         Row {
             name,
             value: &self.lines[start..end],
@@ -83,7 +88,11 @@ impl Text {
     /// Adds a number of bytes, and a second line with it in readable form.
     pub(super) fn bytes<'a>(&'a mut self, name: &'a str, bytes: usize) -> Row<'a> {
         let human = ratio::human(bytes as u64);
-        self.line_before(name, bytes, format_args!("{name}_human:{human}\r\n"))
+        self.line_before(
+            name,
+            &bytes,
+            Some(&format_args!("{name}_human:{human}\r\n")),
+        )
     }
 
     /// Adds a boolean as 1 or 0.

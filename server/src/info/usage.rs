@@ -2,8 +2,49 @@
 
 use super::metrics::Metrics;
 use super::ratio::part;
+use crate::core::clock::steady_now;
 use crate::core::process::Process;
+use engine::time::SteadyMillis;
+use parking_lot::Mutex;
 use runtime::allocator::{self, Figures};
+
+/// Time in milliseconds for which a sample is used, as in Redis.
+const SAMPLE_LIFE: i64 = 100;
+
+/// The last figures of the allocator and the kernel. Reading them takes 15 us for each core.
+#[derive(Default)]
+pub(crate) struct LastSample(Mutex<Option<Sample>>);
+
+#[derive(Clone, Copy)]
+struct Sample {
+    time: SteadyMillis,
+    used: usize,
+    figures: Figures,
+    rss: usize,
+    machine: u64,
+}
+
+impl LastSample {
+    /// A recent sample, whose ratios to `used` are right to about 1 %.
+    fn get(&self, used: usize) -> Sample {
+        let (mut last, time) = (self.0.lock(), steady_now());
+        last.take_if(|it| time.0 - it.time.0 >= SAMPLE_LIFE || it.used.abs_diff(used) > used / 100);
+        *last.get_or_insert_with(|| {
+            let system = rustix::system::sysinfo();
+            Sample {
+                time,
+                used,
+                figures: allocator::figures(),
+                rss: allocator::rss(),
+                machine: system.totalram as u64 * u64::from(system.mem_unit.max(1)),
+            }
+        })
+    }
+
+    pub(crate) fn forget(&self) {
+        *self.0.lock() = None;
+    }
+}
 
 /// Memory usage. All figures are in bytes.
 pub(crate) struct Usage {
@@ -30,17 +71,22 @@ impl Usage {
         let used = process.used_memory() as usize;
         process.memory.saw(used);
         let (start, peak) = process.memory.start_and_peak();
-        let system = rustix::system::sysinfo();
+        let Sample {
+            figures,
+            rss,
+            machine,
+            ..
+        } = process.memory_sample.get(used);
         Usage {
             used,
-            figures: allocator::figures(),
-            rss: allocator::rss(),
+            figures,
+            rss,
             start: start.max(process.ledger.reserve() as usize),
             peak,
             clients: sum.gauges.client_bytes as usize,
             bus: process.cluster.as_ref().map_or(0, |bus| bus.unsent()),
             tables: sum.all_databases().table_bytes as usize,
-            machine: system.totalram as u64 * u64::from(system.mem_unit.max(1)),
+            machine,
         }
     }
 

@@ -104,8 +104,9 @@ fn malloc_stats(_: &mut Call<'_>, _: &Args<'_>, reply: &mut ReplyWriter<'_>) -> 
     Ok(Answered::Now)
 }
 
-fn purge(_: &mut Call<'_>, _: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
+fn purge(call: &mut Call<'_>, _: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
     allocator::purge();
+    call.core.context.process.memory_sample.forget();
     reply.ok();
     Ok(Answered::Now)
 }
