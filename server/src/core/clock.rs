@@ -54,11 +54,13 @@ fn is_counter_even() -> bool {
         })
 }
 
-/// Length of the clock's unit. Both clocks are read at the start, and again for each calculation.
-#[derive(Clone, Copy, Debug)]
+/// Length of the clock's unit. Both clocks are read at the start, and again for each calculation of the
+/// first second. Then it is fixed, as exported totals of time must never fall.
+#[derive(Debug)]
 pub struct Rate {
     began: Instant,
     clock_began: u64,
+    fixed: OnceLock<f64>,
 }
 
 impl Rate {
@@ -67,13 +69,24 @@ impl Rate {
         Rate {
             began: Instant::now(),
             clock_began: clock()(),
+            fixed: OnceLock::new(),
         }
     }
 
     /// Nanoseconds per unit.
     pub fn nanos_per_unit(&self) -> f64 {
-        let units = clock()().wrapping_sub(self.clock_began).max(1);
-        self.began.elapsed().as_nanos() as f64 / units as f64
+        if let Some(fixed) = self.fixed.get() {
+            return *fixed;
+        }
+        let (units, elapsed) = (
+            clock()().wrapping_sub(self.clock_began).max(1),
+            self.began.elapsed(),
+        );
+        let rate = elapsed.as_nanos() as f64 / units as f64;
+        match elapsed.as_secs() {
+            0 => rate,
+            _ => *self.fixed.get_or_init(|| rate),
+        }
     }
 }
 
@@ -94,6 +107,15 @@ pub fn steady_now() -> SteadyMillis {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_rate_is_fixed_after_a_second() {
+        let mut rate = Rate::begin();
+        rate.began = rate.began - std::time::Duration::from_secs(1);
+        let first = rate.nanos_per_unit();
+        std::thread::yield_now();
+        assert_eq!(rate.nanos_per_unit().to_bits(), first.to_bits());
+    }
     use std::time::Duration;
 
     #[test]
