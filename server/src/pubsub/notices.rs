@@ -12,7 +12,7 @@ use engine::effect::notice::Notice;
 
 impl CorePubsub {
     /// Publishes the pending notifications of this shard.
-    pub(super) fn publish_notices(&mut self, context: &mut CoreContext) {
+    pub(crate) fn publish_notices(&mut self, context: &mut CoreContext) {
         if !context.engine.shard_ref().has_notices() {
             return;
         }

@@ -89,6 +89,11 @@ fn publish_in(
         payload: args.at(2).into(),
     };
     let connection = &mut *call.connection;
+    // Notifications of earlier writes come first. They could not reach this client while its command
+    // runs, and the writes of a script may still be undone.
+    if !connection.pubsub.is_subscribed() && !matches!(call.waiting, Waiting::Script(..)) {
+        call.core.pubsub.publish_notices(&mut call.core.context);
+    }
     let is_kept_from_replicas = matches!(
         call.waiting,
         Waiting::Script(_, readers) if !readers.has(Reader::Replicas)
