@@ -5,9 +5,9 @@
 pub struct CommandId(pub(super) u16);
 
 impl CommandId {
-    #[cfg(test)]
-    pub(crate) fn for_tests(number: u16) -> Self {
-        CommandId(number)
+    /// The inverse of [`CommandId::index`].
+    pub(crate) fn from_index(index: u16) -> Self {
+        CommandId(index)
     }
 
     /// Index for arrays with an element for each command.

@@ -22,6 +22,7 @@ use std::borrow::Cow;
 use std::num::NonZeroU32;
 use std::sync::Arc;
 
+use super::packed::Packable;
 use super::stamp::ShardId;
 use crate::command::args::{Args, OwnedArgs, SharedWords, Span};
 use crate::command::flags::Flags;
@@ -43,6 +44,9 @@ const ROOM_KEPT: usize = 64 << 10;
 /// Additional capacity in bytes for each operation that the block has room for. Buffers that many small operations have
 /// filled are needed again in the next tick, and new ones would cause page faults.
 const ROOM_PER_OP: usize = 512;
+/// Bytes from which an operation takes no more packed commands. Unpacked, they should still fit the cache.
+const MOST_PACKED: u32 = 8 << 10;
+
 /// Highest offset in the buffers for words and replies. Unit tests reach it with little memory.
 const MAX_OFFSET: usize = if cfg!(test) {
     1 << 20
@@ -118,6 +122,8 @@ pub enum OpKind {
     Script(CommandId),
     /// As `Run`, for a transaction that already holds the locks.
     RunHeld(CommandId),
+    /// Run the recorded commands in the word, see [`super::packed`].
+    Packed,
     /// Run the following operations of this group together, once their keys are unlocked.
     Group(GroupIndex),
     /// Read a key for a command that the coordinator decides. The words are the command's; `key` is the index of the
@@ -421,6 +427,40 @@ impl Block {
     ) {
         self.add_words(args);
         self.push_words(kind, db, caller, reply_to);
+    }
+
+    /// Appends a command to the last operation, or to a new one if that can't take it.
+    #[inline]
+    pub(super) fn push_packed(
+        &mut self,
+        db: DbIndex,
+        caller: Caller,
+        reply_to: ReplyTo,
+        packable: Packable,
+        encoded: &[u8],
+    ) {
+        let is_alike = |op: &Op| {
+            matches!(op.kind, OpKind::Packed)
+                && (op.db, op.caller, op.reply_to) == (db, caller, reply_to)
+        };
+        if !self.ops.last().is_some_and(is_alike)
+            || self.spans.last().is_none_or(|word| word.len >= MOST_PACKED)
+        {
+            self.offset_for(2 * MOST_PACKED as usize);
+            self.push(
+                OpKind::Packed,
+                db,
+                caller,
+                reply_to,
+                std::iter::once(&[][..]),
+            );
+        }
+        if let Some((op, word)) = self.ops.last().zip(self.spans.last_mut()) {
+            self.bytes
+                .extend_from_slice(&packable.header(self.submission - op.submission));
+            self.bytes.extend_from_slice(encoded);
+            word.len = self.bytes.len() as u32 - word.start;
+        }
     }
 
     /// Adds an operation without a copy of its words.

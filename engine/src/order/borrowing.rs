@@ -161,6 +161,8 @@ impl Core {
                 match op.kind {
                     // It may depend on the thread of its core.
                     OpKind::ShardTask => return None,
+                    // The thread of their reader is the bottleneck.
+                    OpKind::Packed if !is_own => return None,
                     OpKind::Script(_) if !is_own && self.script_times.are_long() => return None,
                     OpKind::Run(_) if !is_own => words += op.words(),
                     _ => {}

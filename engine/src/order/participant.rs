@@ -18,6 +18,7 @@ use super::links::Links;
 use super::lock_table::{Holder, LockKey, LockKeys, LockTable, Scope};
 use super::logged::Now;
 use super::lookahead::Lookahead;
+use super::packed::Unpacking;
 use super::paused_script::Paused;
 use super::script::ScriptRunner;
 use super::serving::{Asker, Held};
@@ -91,7 +92,8 @@ pub struct Participant {
     pub(super) loan: LoanRole,
     pub(super) cold: ColdWaits,
     /// Kept between blocks for its memory.
-    lookahead: Option<Box<Lookahead>>,
+    pub(super) lookahead: Option<Box<Lookahead>>,
+    pub(super) unpacking: Option<Box<Unpacking>>,
 }
 
 impl Participant {
@@ -117,12 +119,14 @@ impl Participant {
             loan: LoanRole::None,
             cold: ColdWaits::default(),
             lookahead: None,
+            unpacking: None,
         }
     }
 
     /// Frees reserve memory, and the room that a burst of waiting operations has left.
     pub(super) fn release_unused(&mut self) {
         self.cold.release_unused();
+        self.unpacking = None;
         self.locks.release_unused();
         self.parked.shrink_to(room_for(self.parked.len()));
         self.watched.shrink_to(room_for(self.watched.len()));
@@ -233,7 +237,7 @@ impl Participant {
 
     /// True if no command has to wait for a lock or a snapshot, and no write may have to be undone.
     #[inline]
-    fn is_unhindered(&self) -> bool {
+    pub(super) fn is_unhindered(&self) -> bool {
         self.locks.is_empty() && !self.shard.is_walking() && self.script_states.is_empty()
     }
 
@@ -332,6 +336,7 @@ impl Participant {
             OpKind::Group(group) if block.group(group).keep_for.is_some() => {
                 self.lock_for_group(block.group(group), block, first, count, turn)
             }
+            OpKind::Packed => self.run_packed(block, first, turn),
             // These belong to a transaction that holds its locks already.
             OpKind::RunHeld(_)
             | OpKind::Gather { .. }
@@ -716,7 +721,7 @@ impl Participant {
             }
             OpKind::Script(_) => {}
             OpKind::Ready(_) => unreachable!("`Ready` is only an answer"),
-            OpKind::Unlock(_) => unreachable!("an unlock is never part of a group"),
+            OpKind::Unlock(_) | OpKind::Packed => unreachable!("{kind:?} is never part of a group"),
         }
         true
     }

@@ -281,7 +281,7 @@ mod tests {
     #[test]
     fn replies_leave_in_the_order_of_their_commands() {
         let mut pipeline = Pipeline::default();
-        let (get, set) = (CommandId::for_tests(1), CommandId::for_tests(2));
+        let (get, set) = (CommandId::from_index(1), CommandId::from_index(2));
         let mut out = Outgoing::default();
         pipeline.answer_now(b"0".into(), &mut out);
         let one = pipeline.travel(Stamp(5), get, false);
@@ -304,7 +304,7 @@ mod tests {
     #[test]
     fn push_messages_are_sent_between_replies() {
         let mut pipeline = Pipeline::default();
-        let get = CommandId::for_tests(1);
+        let get = CommandId::from_index(1);
         let mut out = Outgoing::default();
         pipeline.send_before(pipeline.next_place(), b"a", &mut out);
         let one = pipeline.wait(get, false);
@@ -329,7 +329,7 @@ mod tests {
     #[test]
     fn large_replies_are_moved_not_copied() {
         let (mut pipeline, mut out) = (Pipeline::default(), Outgoing::default());
-        let get = CommandId::for_tests(1);
+        let get = CommandId::from_index(1);
         let slots: Vec<u32> = (0..3).map(|_| pipeline.wait(get, false)).collect();
         let large = vec![b'x'; LARGE];
         let at = large.as_ptr();
@@ -346,7 +346,7 @@ mod tests {
     #[test]
     fn replies_that_were_sent_use_no_memory() {
         let (mut pipeline, mut out) = (Pipeline::default(), Outgoing::default());
-        let get = CommandId::for_tests(1);
+        let get = CommandId::from_index(1);
         let mut first = pipeline.wait(get, false);
         for _ in 0..1000 {
             let next = pipeline.wait(get, false);

@@ -26,6 +26,9 @@ impl Core {
 /// Invariant: all are [at rest](Core::is_at_rest), and no message is on its way.
 pub fn reassign(cores: &mut [&mut Core], placement: &Placement, active: &CoreSet) {
     let former = cores[0].placement.clone();
+    if former == *placement && cores[0].active == *active {
+        return;
+    }
     for partition in placement.partitioning().all() {
         let ends = [&former, placement].map(|it| it.holder(partition).index());
         if let Ok([from, to]) = cores.get_disjoint_mut(ends) {

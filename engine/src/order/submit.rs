@@ -9,6 +9,7 @@ use super::stamp::ShardId;
 use super::transaction::Unit;
 use crate::command::args::{Args, OwnedArgs};
 use crate::command::execute::execute_in;
+use crate::command::flags::Flags;
 use crate::command::spec::{Command, Run};
 use crate::command::table::{CommandId, table};
 use crate::command::timeout::Timeout;
@@ -159,7 +160,14 @@ impl Core {
             args,
             out,
         );
-        self.participant.record(changes, db, args);
+        // As in Redis, the expired keys that SCAN happens to meet form no transaction.
+        match self.shard_ref().log.is_read
+            && row.keys.is_empty()
+            && row.flags.contains(Flags::READONLY)
+        {
+            true => self.participant.record_deletions(),
+            false => self.participant.record(changes, db, args),
+        }
         self.serve_after(now);
         self.answer_now_or_later(client, command, args, start, out)
     }

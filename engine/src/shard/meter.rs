@@ -373,7 +373,7 @@ mod tests {
 
     #[test]
     fn one_clock_reading_ends_a_command_and_starts_the_next() {
-        let (get, set) = (CommandId::for_tests(1), CommandId::for_tests(3));
+        let (get, set) = (CommandId::from_index(1), CommandId::from_index(3));
         let mut meter = Meter::new(|| TIME.get(), true);
         let at = |time| TIME.set(time);
         at(100);
@@ -402,7 +402,7 @@ mod tests {
 
     #[test]
     fn the_time_of_unblocked_commands_does_not_count() {
-        let (push, pop) = (CommandId::for_tests(1), CommandId::for_tests(2));
+        let (push, pop) = (CommandId::from_index(1), CommandId::from_index(2));
         let mut meter = Meter::new(|| TIME.get(), true);
         TIME.set(10);
         meter.start();
@@ -420,7 +420,7 @@ mod tests {
 
     #[test]
     fn notable_durations_are_measured_without_counting() {
-        let get = CommandId::for_tests(1);
+        let get = CommandId::from_index(1);
         let mut meter = Meter::new(|| TIME.get(), false);
         TIME.set(10);
         meter.start();

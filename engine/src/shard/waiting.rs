@@ -369,7 +369,7 @@ mod tests {
     fn waiter(id: u64, kind: BlockingKind, keys: &[&str]) -> Waiter {
         Waiter {
             id: WaiterId(id),
-            command: CommandId::for_tests(1),
+            command: CommandId::from_index(1),
             kind,
             ready: |_, _, _, _| true,
             is_timed: false,

@@ -250,15 +250,6 @@ struct Sweep {
 }
 
 impl ExpiryWheel {
-    /// Creates an empty wheel with the current time `time`.
-    #[cfg(test)]
-    pub(super) fn starting_at(time: UnixMillis) -> ExpiryWheel {
-        ExpiryWheel {
-            time: clamp(time),
-            ..ExpiryWheel::default()
-        }
-    }
-
     /// Number of positions, including stale ones.
     pub(super) fn len(&self) -> usize {
         self.len

@@ -55,6 +55,11 @@ impl<'a> ReplyWriter<'a> {
         self.out.len()
     }
 
+    /// The buffer, for replies that another writer appends.
+    pub fn buffer(&mut self) -> &mut Vec<u8> {
+        self.out
+    }
+
     /// Removes everything after `position`.
     pub fn truncate(&mut self, position: usize) {
         self.out.truncate(position);

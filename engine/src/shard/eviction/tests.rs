@@ -10,6 +10,7 @@ use crate::limits::{AccessPolicy, Limits};
 use crate::random::Random;
 use crate::shard::DbIndex;
 use crate::shard::context::{Caller, ShardContext, Ttl};
+use crate::shard::owned_slots::OwnedSlots;
 use crate::time::UnixMillis;
 use crate::value::NewValue;
 
@@ -42,6 +43,7 @@ impl Cache {
         let ledger = Arc::new(Ledger::new(shards, 0));
         let shard = |id: ShardId| {
             let mut shard = Shard::new(HashSeed(1), id.0.into(), limits);
+            shard.set_owned_slots(OwnedSlots::new(id, Placement::even(shards)));
             shard.join_ledger(ledger.clone(), id);
             shard
         };
