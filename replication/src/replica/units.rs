@@ -90,7 +90,8 @@ impl Units {
     }
 
     fn drop_taken(&mut self) {
-        if self.start > 0 {
+        // Moving a long backlog for each reception would take quadratic time.
+        if self.start >= self.waiting() {
             self.input.drain(..self.start);
             self.at -= self.start;
             self.start = 0;
@@ -146,6 +147,22 @@ impl Units {
             };
             return Ok(Some((unit, &self.input[start..end])));
         }
+    }
+
+    /// Offers the next commands outside a transaction to `take`, each with its bytes, until it declines
+    /// one. It must decline SELECT and MULTI. Returns the bytes of all that it has taken.
+    #[inline]
+    pub fn take_while(&mut self, mut take: impl FnMut(&Args<'_>, &[u8]) -> bool) -> &[u8] {
+        let first = self.start;
+        while self.at == self.start
+            && let rest = &self.input[self.at..]
+            && let Ok(Next::Command { consumed }) = self.reader.next(rest, &mut self.spans)
+            && take(&Args::new(rest, &self.spans), &rest[..consumed])
+        {
+            self.at += consumed;
+            self.start = self.at;
+        }
+        &self.input[first..self.start]
     }
 
     /// Number of empty lines that come next. A primary that reads old parts of the stream from files sends them in place of

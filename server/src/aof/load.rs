@@ -22,12 +22,14 @@ use runtime::clock::Instant;
 use super::repair::apply_or_postpone;
 use crate::core::process::Process;
 use crate::log::json_source;
-use crate::log::recorded::{Admitted, Refusal, admit};
+use crate::log::recorded::{Admitted, Refusal, admit, admit_packable};
 use crate::log::replay::{Step, is_session, queued, step};
 use crate::snapshot::load::load_front;
 use crate::snapshot::loading::{Began, Destination};
 use config::Settings;
 use config::topic::general::os_text;
+use engine::command::table::CommandId;
+use engine::effect::stream::encode;
 
 /// Number of steps that are passed to core 0 at once.
 const RUN: usize = 512;
@@ -240,6 +242,8 @@ impl FileLoader<'_> {
             limits: crate::core::limits::limits(self.settings),
             commands: Commands::default(),
             steps: Vec::new(),
+            count: 0,
+            last: None,
             bytes: 0,
             last_batches: [0; AHEAD],
             json_source: None,
@@ -388,10 +392,14 @@ struct Run<'p> {
     limits: Limits,
     commands: Commands,
     steps: Vec<Step>,
+    /// Their number, where each packed command counts.
+    count: usize,
     /// Size of their arguments.
     bytes: usize,
     /// Numbers of steps in the last batches, the newest first.
     last_batches: [u64; AHEAD],
+    /// The last command that was packed.
+    last: Option<CommandId>,
     /// The source that core 0 was last sent.
     json_source: Option<Source>,
 }
@@ -415,8 +423,11 @@ enum Taken {
 
 impl Run<'_> {
     fn take(&mut self, args: &Args<'_>) -> Result<Taken, String> {
-        match args.at(0).to_ascii_uppercase().as_slice() {
-            b"SELECT" => {
+        match ["select", "multi", "exec"]
+            .into_iter()
+            .find(|name| args.is(0, name))
+        {
+            Some("select") => {
                 let number = args
                     .get(1)
                     .and_then(|word| std::str::from_utf8(word).ok()?.parse().ok());
@@ -425,9 +436,9 @@ impl Run<'_> {
                     None => return Ok(Taken::Malformed),
                 }
             }
-            b"MULTI" if self.commands.queue.is_some() => return Ok(Taken::Malformed),
-            b"MULTI" => self.commands.queue = Some(Vec::new()),
-            b"EXEC" => {
+            Some("multi") if self.commands.queue.is_some() => return Ok(Taken::Malformed),
+            Some("multi") => self.commands.queue = Some(Vec::new()),
+            Some("exec") => {
                 let mut queue = self.commands.queue.take().unwrap_or_default();
                 // Commands that run on no shard cannot be part of a transaction. They run before it, which no client can
                 // observe.
@@ -440,6 +451,7 @@ impl Run<'_> {
                 }
                 self.push(Step::Exec(queue))?;
             }
+            _ if self.pack(args) => self.count_step()?,
             _ => return self.command(args),
         }
         Ok(Taken::Yes)
@@ -461,9 +473,39 @@ impl Run<'_> {
         Ok(Taken::Yes)
     }
 
+    /// Adds a command to those that travel unparsed. Returns false if it is not of that kind.
+    fn pack(&mut self, args: &Args<'_>) -> bool {
+        let len = args
+            .iter()
+            .map(|word| word.len() + "$0\r\n\r\n".len())
+            .sum();
+        let Some(packable) =
+            admit_packable(&mut self.last, args, len, self.commands.db, &self.limits)
+                .filter(|_| self.commands.queue.is_none())
+        else {
+            return false;
+        };
+        if !matches!(self.steps.last(), Some(Step::Packed(db, ..)) if *db == self.commands.db) {
+            self.steps
+                .push(Step::Packed(self.commands.db, Vec::new(), Vec::new()));
+        }
+        if let Some(Step::Packed(_, commands, bytes)) = self.steps.last_mut() {
+            let start = bytes.len();
+            encode(args, bytes);
+            commands.push((packable, (bytes.len() - start) as u32));
+        }
+        self.bytes += len;
+        true
+    }
+
     fn push(&mut self, step: Step) -> Result<(), String> {
         self.steps.push(step);
-        if self.steps.len() >= RUN || self.bytes >= RUN_BYTES {
+        self.count_step()
+    }
+
+    fn count_step(&mut self) -> Result<(), String> {
+        self.count += 1;
+        if self.count >= RUN || self.bytes >= RUN_BYTES {
             self.flush()
         } else {
             Ok(())
@@ -479,7 +521,7 @@ impl Run<'_> {
         let steps = std::mem::take(&mut self.steps);
         let most_left = self.last_batches.iter().sum();
         self.last_batches.rotate_right(1);
-        (self.last_batches[0], self.bytes) = (steps.len() as u64, 0);
+        (self.last_batches[0], self.bytes) = (std::mem::take(&mut self.count) as u64, 0);
         let is_wanted = self.process.append_only.replay.send(steps, most_left);
         self.process.wake(ShardId(0));
         self.process.allocations.note_thread();

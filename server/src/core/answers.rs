@@ -14,6 +14,7 @@ use crate::sessions::output::answer_shared;
 use crate::sessions::users::note_denied;
 use engine::order::Outcome;
 use engine::order::block::Client;
+use engine::order::packed::PACKED;
 use engine::resp::elements::is_error;
 use runtime::net::ConnId;
 use std::borrow::Cow;
@@ -43,8 +44,8 @@ impl ServerCore {
                 let (mut recorded, growth) = (Vec::new(), block.growth as usize);
                 engine.take_answers(block, &mut |client, reply| {
                     if is_stream(client) || is_replay(client) {
-                        let error = is_error(&reply).then(|| reply.to_vec());
-                        recorded.push((client, error));
+                        let is_needed = is_error(&reply) || client.place == PACKED;
+                        recorded.push((client, is_needed.then(|| reply.to_vec())));
                     }
                     if let Some(connection) =
                         connections.get_mut(ConnId::from_bits(client.connection))
@@ -61,8 +62,8 @@ impl ServerCore {
                         }
                     }
                 });
-                for (client, error) in recorded {
-                    self.answer(client, error.unwrap_or_default());
+                for (client, reply) in recorded {
+                    self.answer(client, reply.unwrap_or_default());
                 }
                 note_slow_on_shards(&mut self.context);
                 while let Some((conn, hold)) = self.context.outgoing.resumable.pop() {

@@ -12,7 +12,7 @@ use engine::command::error::CommandError;
 use engine::command::flags::Flags;
 use engine::command::id::Known;
 use engine::command::number::integer;
-use engine::command::spec::Run;
+use engine::command::spec::{Command, Run};
 use engine::command::table::{CommandId, table};
 use engine::command::traits::Traits;
 use engine::limits::Limits;
@@ -22,6 +22,7 @@ use persistence::snapshot::LoadFault;
 
 use crate::commands::cluster::deletion::{deletion_of, flushed_slot, trimmed_slots};
 use crate::scripting::library_change::LibraryChange;
+use engine::order::packed::Packable;
 
 /// Stands for the command in the refusal of a snapshot.
 const SNAPSHOT: &str = "(snapshot)";
@@ -153,6 +154,25 @@ pub fn admit(args: &Args<'_>, db: DbIndex, limits: &Limits) -> Result<Admitted, 
     admit_as(id, args, db, limits).map_err(|error| Refusal::new(args, Some(&error)))
 }
 
+/// As [`admit`], for a command of `len` bytes that can travel packed; None for others. It is often the same as the `last` one.
+#[inline(always)]
+pub(crate) fn admit_packable(
+    last: &mut Option<CommandId>,
+    args: &Args<'_>,
+    len: usize,
+    db: DbIndex,
+    limits: &Limits,
+) -> Option<Packable> {
+    let id = table().resolve_after(*last, args).ok()?;
+    let packable = Packable::of(id, args, len)?;
+    let row = table().row(id);
+    if row.flags.contains(Flags::PROTECTED) || check(row, args, db, limits).is_err() {
+        return None;
+    }
+    *last = Some(id);
+    Some(packable)
+}
+
 #[inline]
 fn admit_as(
     id: CommandId,
@@ -164,6 +184,11 @@ fn admit_as(
     if matches!(row.run, Run::Session(_)) || row.flags.contains(Flags::PROTECTED) {
         return admit_session(id, args);
     }
+    check(row, args, db, limits).map(|()| Admitted::Verbatim(id))
+}
+
+#[inline(always)]
+fn check(row: &Command, args: &Args<'_>, db: DbIndex, limits: &Limits) -> Result<(), CommandError> {
     if db.0 >= limits.databases {
         let (db, databases) = (db.0, limits.databases);
         return Err(CommandError::with(format!(
@@ -178,7 +203,7 @@ fn admit_as(
             }
         }
     }
-    Ok(Admitted::Verbatim(id))
+    Ok(())
 }
 
 fn admit_session(id: CommandId, args: &Args<'_>) -> Result<Admitted, CommandError> {

@@ -18,6 +18,7 @@ use engine::command::spec::Run;
 use engine::command::table::{CommandId, table};
 use engine::order::block::Client;
 use engine::order::core::{Queued, Request, Submitted};
+use engine::order::packed::{Packable, commands_answered};
 use engine::order::{ExecReply, ShardId};
 use engine::shard::DbIndex;
 use engine::shard::context::Caller;
@@ -49,12 +50,24 @@ const LOOK_AGAIN: Duration = Duration::from_millis(20);
 pub enum Step {
     /// A single command.
     Command(CommandId, DbIndex, OwnedArgs),
+    /// Commands with the lengths of their requests, and these requests.
+    Packed(DbIndex, Vec<(Packable, u32)>, Vec<u8>),
     /// Commands between MULTI and EXEC.
     Exec(Vec<Queued>),
     /// A command that runs on no shard, such as FUNCTION LOAD. It runs after all earlier steps have ended.
     Session(CommandId, OwnedArgs),
     /// The following JSON writes have the meaning of this source.
     JsonSource(Source),
+}
+
+impl Step {
+    /// Number of answers that it counts for.
+    fn count(&self) -> u64 {
+        match self {
+            Step::Packed(_, commands, _) => commands.len() as u64,
+            _ => 1,
+        }
+    }
 }
 
 /// State of a replay, shared by the loader thread and the cores.
@@ -95,7 +108,8 @@ impl Replay {
         let Some(mut queue) = self.wait_until(is_free) else {
             return false;
         };
-        self.sent.fetch_add(steps.len() as u64, Ordering::AcqRel);
+        self.sent
+            .fetch_add(steps.iter().map(Step::count).sum(), Ordering::AcqRel);
         queue.push_back(steps);
         true
     }
@@ -148,9 +162,9 @@ impl Replay {
         self.progress.notify_all();
     }
 
-    /// Counts a replayed step that has run.
-    fn answered(&self) {
-        self.answered.fetch_add(1, Ordering::AcqRel);
+    /// Counts replayed steps that have run.
+    fn answered(&self, count: u64) {
+        self.answered.fetch_add(count, Ordering::AcqRel);
     }
 }
 
@@ -217,9 +231,10 @@ impl CoreLog {
             let name = id.map(|id| table().full_name(id).to_string());
             replay_failed(context, &name.unwrap_or_default(), error);
         }
-        self.replaying.under_way -= 1;
+        let count = commands_answered(command, reply);
+        self.replaying.under_way -= count;
         let replay = &context.process.append_only.replay;
-        replay.answered();
+        replay.answered(count);
         replay.progress.notify_all();
     }
 }
@@ -247,7 +262,7 @@ pub(super) fn replay_some(core: &mut ServerCore) {
             core.log.replaying.steps = steps.into_iter().peekable();
             continue;
         };
-        core.log.replaying.under_way += 1;
+        core.log.replaying.under_way += step.count();
         replay_step(core, step);
     }
 }
@@ -256,7 +271,7 @@ fn replay_step(core: &mut ServerCore, step: Step) {
     let command = match &step {
         Step::Command(id, ..) | Step::Session(id, _) => Some(*id),
         Step::Exec(queue) => queue.first().and_then(|queued| queued.command),
-        Step::JsonSource(_) => None,
+        Step::Packed(..) | Step::JsonSource(_) => None,
     };
     let place = command.map_or(0, |id| id.index() as u32);
     let request = |db| Request {
@@ -289,6 +304,17 @@ fn replay_step(core: &mut ServerCore, step: Step) {
                     )
                 }
                 _ => {}
+            }
+        }
+        Step::Packed(db, commands, bytes) => {
+            let (request, mut start) = (request(db), 0);
+            for (packable, len) in commands {
+                core.context.engine.submit_packed(
+                    request,
+                    packable,
+                    &bytes[start..][..len as usize],
+                );
+                start += len as usize;
             }
         }
         Step::Exec(queue) => {

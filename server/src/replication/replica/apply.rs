@@ -18,7 +18,7 @@ use crate::core::ServerCore;
 use crate::core::context::CoreContext;
 use crate::core::waiting::Waiting;
 use crate::log::json_source::warn_of_rounding;
-use crate::log::recorded::{Admitted, Refusal, admit};
+use crate::log::recorded::{Admitted, Refusal, admit, admit_packable};
 use crate::replication::core_state::CoreReplication;
 use crate::replication::members::on_replica::learn_members;
 use crate::sessions::Connection;
@@ -32,6 +32,7 @@ use engine::command::table::{CommandId, table};
 use engine::order::ExecReply;
 use engine::order::block::Client;
 use engine::order::core::{Queued, Request, Submitted};
+use engine::order::packed::{PACKED, commands_answered};
 use engine::shard::DbIndex;
 use engine::shard::context::Caller;
 use engine::value::json::Source;
@@ -134,6 +135,12 @@ impl Applying {
 impl CoreReplication {
     /// Handles the reply to a unit of the stream. `place` is the [`Tag`] of its request.
     pub(crate) fn applied(&mut self, context: &mut CoreContext, place: u32, reply: &[u8]) {
+        if let (PACKED, Some(followed)) = (place, &mut self.followed) {
+            return followed
+                .applying
+                .under_way
+                .end_packed(commands_answered(place, reply));
+        }
         let refusal = check_applied(context, Tag::from_bits(place).command.into(), reply);
         self.end_unit(place, refusal);
     }
@@ -175,6 +182,7 @@ pub(super) fn apply_units(core: &mut ServerCore, applying: &mut Applying) -> Res
         if is_held || applying.refusal.is_some() {
             return Ok(());
         }
+        submit_packed(&mut core.context, applying);
         let Applying {
             units,
             waiting,
@@ -316,6 +324,35 @@ fn plan_exec(
     }
     waiting.extend(alone);
     Ok(())
+}
+
+/// Submits the next commands as long as they can travel packed, which most can.
+fn submit_packed(context: &mut CoreContext, applying: &mut Applying) {
+    let Applying {
+        units,
+        under_way,
+        last,
+        ..
+    } = applying;
+    let (db, source, limits) = (
+        units.db(),
+        json_source(context),
+        context.engine.shard_ref().limits,
+    );
+    let request = stream_request(context, Tag::from_bits(PACKED), db);
+    let taken = units.take_while(|words, bytes| {
+        let Some(packable) =
+            admit_packable(last, words, bytes.len(), db, &limits).filter(|_| !under_way.is_full())
+        else {
+            return false;
+        };
+        warn_of_rounding(source, words);
+        context.statistics.called(packable.command());
+        under_way.begin(Tag::new(packable.command(), 0));
+        context.engine.submit_packed(request, packable, bytes);
+        true
+    });
+    applying.sent.extend_from_slice(taken);
 }
 
 /// Submits a command that runs on shards. Returns its refusal if it ran at once, and failed at a limit of this server.

@@ -64,6 +64,11 @@ impl UnderWay {
         self.kib = self.kib.saturating_sub(tag.kib.into());
     }
 
+    /// Ends packed commands, which are too short to have a size.
+    pub(super) fn end_packed(&mut self, count: u64) {
+        self.units = self.units.saturating_sub(count);
+    }
+
     /// Adds the units of `other`.
     pub(super) fn add(&mut self, other: UnderWay) {
         self.units += other.units;
