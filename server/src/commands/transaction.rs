@@ -114,8 +114,8 @@ fn multi(call: &mut Call<'_>, _: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done
     Ok(Answered::Now)
 }
 
-fn exec(call: &mut Call<'_>, args: &Args<'_>, _: &mut ReplyWriter<'_>) -> Done {
-    call.core.run_transaction(call.connection, args)
+fn exec(call: &mut Call<'_>, args: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
+    call.core.run_transaction(call.connection, args, reply)
 }
 
 fn discard(call: &mut Call<'_>, _: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {

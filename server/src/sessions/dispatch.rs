@@ -302,6 +302,7 @@ impl ServerCore {
             Answered::Later => {
                 connection.pipeline.wait(id, muted);
                 connection.hold = Hold::Answer;
+                self.continue_local_exec(connection);
             }
             Answered::InTurn => {
                 connection.pipeline.travel(context.clock.logical, id, muted);

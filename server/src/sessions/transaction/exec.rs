@@ -8,6 +8,7 @@ use crate::commands::call::Answered;
 use crate::commands::connection::auth::login;
 use crate::core::ServerCore;
 use crate::core::context::CoreContext;
+
 use crate::sessions::Connection;
 use crate::sessions::database_number::database_number;
 use crate::sessions::users::admit_queued_as;
@@ -22,6 +23,9 @@ use engine::command::spec::Run;
 use engine::command::table::{CommandId, table};
 use engine::command::traits::Traits;
 use engine::order::core::{Queued, Request, Watching};
+
+use super::local;
+use engine::resp::reply::ReplyWriter;
 use engine::shard::DbIndex;
 use engine::shard::context::UserTicket;
 use std::sync::Arc;
@@ -32,6 +36,7 @@ impl ServerCore {
         &mut self,
         connection: &mut Connection,
         args: &Args<'_>,
+        reply: &mut ReplyWriter<'_>,
     ) -> Result<Answered, CommandError> {
         let mut queue = connection
             .end_queue()
@@ -50,10 +55,17 @@ impl ServerCore {
         let watching = connection.transaction.state().watching.take();
         check_again(context, connection, &mut queue.commands);
         count_calls(context, &queue.commands);
+        if watching.is_none()
+            && !connection.pubsub.is_subscribed()
+            && !self.monitoring.is_active
+            && let Some(exec) = local::begin(context, request, &queue.commands)
+        {
+            return Ok(local::run(context, connection, exec, queue.commands, reply));
+        }
         let users = scripts_run_as(&queue.commands);
         let databases = context.settings.general.databases;
         let (units, is_mixed) = plan(&queue.commands, connection.db, databases);
-        if queue.commands.iter().any(|it| is_script(it.command)) {
+        if !users.is_empty() {
             crate::scripting::client_state::note_script_under_way(connection);
         }
         let waits = watching.is_none() && begins_with_administration(&queue.commands);
@@ -72,6 +84,7 @@ impl ServerCore {
                 later: part.take_if(|_| waits),
                 queue: queue.commands,
                 shown: 0,
+                has_run_locally: false,
                 exec: OwnedArgs::copy(args),
             });
         }
@@ -92,16 +105,15 @@ impl ServerCore {
             units,
             users,
         } = part;
-        let has_scripts = units.iter().any(|unit| unit.command.is_some_and(is_script));
-        match has_scripts {
-            true => self.scripting.run_exec_under_all_locks(
+        match users.is_empty() {
+            false => self.scripting.run_exec_under_all_locks(
                 &mut self.context,
                 request,
                 units,
                 users,
                 watching,
             ),
-            false => self.context.engine.submit_exec(request, units, watching),
+            true => self.context.engine.submit_exec(request, units, watching),
         }
     }
 }
@@ -195,7 +207,7 @@ fn begins_with_administration(commands: &[QueuedCommand]) -> bool {
 }
 
 /// True if this core provides the reply, because it runs the command or the command was refused.
-fn is_answered_here(queued: &QueuedCommand) -> bool {
+pub(super) fn is_answered_here(queued: &QueuedCommand) -> bool {
     queued.refusal.is_some() || is_session(queued)
 }
 

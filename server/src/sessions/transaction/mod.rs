@@ -9,6 +9,7 @@
 
 mod assembly;
 mod exec;
+mod local;
 mod queue;
 mod replies;
 pub(crate) mod watch;

@@ -50,6 +50,17 @@ impl ServerCore {
         }
     }
 
+    /// Continues a [local](super::local) EXEC, for whose reply the connection has just begun to wait.
+    pub(in crate::sessions) fn continue_local_exec(&mut self, connection: &mut Connection) {
+        if connection
+            .transaction
+            .assembly()
+            .is_some_and(|it| it.has_run_locally)
+        {
+            self.fill_in(connection);
+        }
+    }
+
     /// Replies to an EXEC that did not run because a watched key had changed.
     pub(crate) fn abort_exec(&mut self, client: Client) {
         let conn = ConnId::from_bits(client.connection);
@@ -89,7 +100,7 @@ impl ServerCore {
 
     /// Runs the unanswered commands of this core in their order, until one has to wait for other cores. Sends the reply of EXEC
     /// when all are answered.
-    fn fill_in(&mut self, connection: &mut Box<Connection>) {
+    fn fill_in(&mut self, connection: &mut Connection) {
         while let Some(mut assembly) = connection.transaction.state().assembly.take() {
             let Some(missing) = assembly.next_missing() else {
                 let all = assembly.queue.len();
