@@ -6,7 +6,7 @@ SECTIONS {
         /* Ticks and clients */
         *(.text.*7runtime* .text.*6server6driver* .text.*server..driver* .text.*6server4core* .text.*6server8sessions*)
         *(.text.*6server8commands7context* .text.*10connection4ping* .text.*6server10monitoring* .text.*6server3log*)
-        *(.text.*6server6pubsub8batching* .text.*6server6pubsub8delivery*)
+        *(.text.*6server7balance* .text.*6server6pubsub8batching* .text.*6server6pubsub8delivery*)
         /* Commands on strings */
         *(.text.*6engine5order* .text.*6engine5shard* .text.*6engine7command* .text.*6engine8commands6string*)
         *(.text.*4data3key* .text.*4data4resp* .text.*4data5table* .text.*4data8keyspace* .text.*8ValueRef*)

@@ -526,5 +526,6 @@ impl CoreTask for Driver {
         self.port.has_mail()
             || self.core.replication.has_replica_events(&self.core.context)
             || self.core.has_output_to_release()
+            || crate::balance::has_news(&self.core)
     }
 }

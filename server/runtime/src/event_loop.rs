@@ -15,7 +15,7 @@ use super::thread::{self, Point};
 use crate::clock::Instant;
 use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::mpsc;
 use std::thread::JoinHandle;
 use std::time::Duration;
@@ -234,6 +234,7 @@ pub fn run_cores<T: CoreTask>(
     let mut processors = spec.processors.iter().copied().cycle();
     let peers = Arc::new(Peers::new(spec.wakers()));
     let (sender, news) = mpsc::channel();
+    let starting = Arc::new(AtomicUsize::new(spec.cores()));
     let stopper = Stopper {
         stop: Arc::new(AtomicBool::new(false)),
         wakers: spec.wakers.clone(),
@@ -253,6 +254,7 @@ pub fn run_cores<T: CoreTask>(
             spec: spec.clone(),
             stop: handles.stopper.stop.clone(),
             news: sender.clone(),
+            starting: starting.clone(),
         };
         let (make, peers) = (make.clone(), peers.clone());
         let run = move || core_thread.run_and_report(make, &peers);
@@ -361,6 +363,8 @@ struct CoreThread {
     spec: CoreSpec,
     stop: Arc<AtomicBool>,
     news: mpsc::Sender<News>,
+    /// Number of cores that have no task yet.
+    starting: Arc<AtomicUsize>,
 }
 
 impl CoreThread {
@@ -412,6 +416,7 @@ impl CoreThread {
         let mut task = make(self.core);
         task.on_start(net.ops());
         let _ = self.news.send(News::Running(sockets));
+        self.await_others();
         let (spin, now) = (self.spec.spin, Instant::now());
         EventLoop {
             gathers: !net.ops().is_on_epoll(),
@@ -430,6 +435,20 @@ impl CoreThread {
             gathering: Gathering::new(now, self.spec.cores(), self.sharing),
         }
         .drive()
+    }
+
+    /// Keeps core 0 from serving clients until all cores have started. Their figures would be missing.
+    fn await_others(&self) {
+        if crate::clock::is_simulated() {
+            return;
+        }
+        self.starting.fetch_sub(1, Ordering::Release);
+        while self.core.0 == 0
+            && self.starting.load(Ordering::Acquire) > 0
+            && !self.stop.load(Ordering::Relaxed)
+        {
+            thread::sleep(Duration::from_micros(200));
+        }
     }
 
     fn explain(&self, error: std::io::Error) -> std::io::Error {

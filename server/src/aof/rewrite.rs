@@ -12,7 +12,7 @@ use crate::core::ServerCore;
 use crate::core::context::CoreContext;
 use crate::core::process::Process;
 use crate::log::shipping::merge_log;
-use crate::snapshot::job::{Destination, Job, Outcome, Purpose, record_from};
+use crate::snapshot::job::{AtCut, Destination, Job, Outcome, Purpose, record_from};
 use crate::snapshot::save::begin_save;
 use engine::effect::readers::Reader;
 use engine::order::ShardId;
@@ -20,6 +20,7 @@ use persistence::aof::translation::translate;
 use replication::primary::SnapshotForm;
 use runtime::clock::Instant;
 use std::path::PathBuf;
+use std::sync::Arc;
 use std::sync::mpsc::channel;
 
 /// Result of a request for a rewrite.
@@ -148,6 +149,17 @@ fn open_and_begin(context: &mut CoreContext) {
     }
 }
 
+/// The AOF may be switched off while the snapshot waits for its cores or locks.
+fn record_while_on(process: &Arc<Process>, mark: u64) -> AtCut {
+    let (process, record) = (process.clone(), record_from(mark, Reader::AppendOnlyFile));
+    Arc::new(move |shard, me| {
+        record(shard, me);
+        if process.append_only.phase() == Phase::Off {
+            shard.log.set_reader(Reader::AppendOnlyFile, false);
+        }
+    })
+}
+
 fn begin_base(context: &mut CoreContext) {
     let increment = match context.process.append_only.phase() {
         Phase::Off => None,
@@ -165,7 +177,7 @@ fn begin_base(context: &mut CoreContext) {
         purpose: Purpose::Rewrite,
         destination: Destination::File(target),
         form: SnapshotForm::default(),
-        at_cut: increment.map(|_| record_from(mark, Reader::AppendOnlyFile)),
+        at_cut: increment.map(|_| record_while_on(&context.process, mark)),
     };
     {
         let mut report = state.report();

@@ -64,7 +64,8 @@ pub(crate) const MODULE: Module = Module {
 
 /// State shared by all cores.
 pub struct Balance {
-    /// For tests that choose the core of each client: all cores are active, and nothing moves.
+    /// For tests that choose the core of each client: all cores are active, and no partition moves.
+    /// Clients move only when `local-client-shards` is changed.
     pub is_fixed: bool,
     layout: Mutex<Layout>,
     /// True while cores take no commands, so that they come to rest for a reassignment.
@@ -73,6 +74,8 @@ pub struct Balance {
     is_snapshot_waiting: AtomicBool,
     /// True if a core needs a reassignment, even to the same layout.
     is_requested: AtomicBool,
+    /// True while no attempt is made, because the last one has failed.
+    is_backing_off: AtomicBool,
     /// By serving core: number of clients that were dealt to it under the current layout.
     dealt: Mutex<Vec<u64>>,
     reports: Mutex<Reports>,
@@ -90,6 +93,7 @@ impl Balance {
             is_paused: AtomicBool::new(false),
             is_snapshot_waiting: AtomicBool::new(false),
             is_requested: AtomicBool::new(false),
+            is_backing_off: AtomicBool::new(false),
             dealt: Mutex::default(),
             reports: Mutex::new(Reports::new(cores)),
             processors: available_cores().try_into().unwrap_or(u16::MAX),
@@ -127,6 +131,11 @@ impl Balance {
     #[inline]
     pub(crate) fn is_paused(&self) -> bool {
         self.is_paused.load(Ordering::Relaxed)
+    }
+
+    /// False if a request for a reassignment would be in vain.
+    pub(crate) fn takes_requests(&self) -> bool {
+        !self.is_fixed && !self.is_backing_off.load(Ordering::Relaxed)
     }
 
     fn is_snapshot_waiting(&self) -> bool {
@@ -176,11 +185,34 @@ impl CoreBalance {
     }
 
     /// Lets a changed configuration take effect in this tick.
-    pub(crate) fn reconsider(&mut self) {
+    pub(crate) fn reconsider(&mut self, context: &CoreContext) {
+        let serving = context
+            .settings
+            .threads
+            .local_client_shards
+            .min(context.process.cores);
+        if context.process.balance.is_fixed && serving > 0 {
+            (self.layout.serving, self.layout.round) = (0..serving, serving.into());
+        }
         self.planner
             .iter_mut()
             .for_each(|planner| planner.reconsider());
     }
+}
+
+/// True if a flag that this core waits for has changed during its tick. A wake-up reaches only a
+/// core that has announced its sleep, so it checks this afterwards.
+#[inline]
+pub(crate) fn has_news(core: &ServerCore) -> bool {
+    let (context, balance) = (&core.context, &core.context.process.balance);
+    context.is_paused() && !balance.is_paused()
+        || context.connections.has_detached() && !balance.takes_requests()
+        || context.tasks.snapshot.is_some() && !balance.is_snapshot_waiting()
+        || core
+            .balance
+            .planner
+            .as_ref()
+            .is_some_and(|it| it.has_request(balance))
 }
 
 /// Asks core 0 for a reassignment, in which idle cores are parked and detached clients move.

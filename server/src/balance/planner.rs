@@ -10,6 +10,7 @@ use engine::random::Random;
 use engine::time::SteadyMillis;
 use runtime::clock::Instant;
 
+use super::Balance;
 use super::cores_for_snapshot;
 use super::isolation::Isolation;
 use super::layout::Layout;
@@ -40,6 +41,8 @@ pub(crate) struct Planner {
     attempt: Option<(Layout, Instant)>,
     /// True if a snapshot waits for that attempt.
     is_for_snapshot: bool,
+    /// True if the attempt changes the tasks of the cores, so that their loads have to be measured anew.
+    is_new: bool,
     patience: Duration,
     /// Earliest time for the next attempt.
     not_before: Instant,
@@ -57,6 +60,7 @@ impl Planner {
             next_plan: SteadyMillis(0),
             attempt: None,
             is_for_snapshot: false,
+            is_new: false,
             patience: PATIENCE[0],
             not_before: Instant::now(),
             next_shuffle: Instant::now(),
@@ -67,6 +71,13 @@ impl Planner {
         self.next_plan = SteadyMillis(0);
     }
 
+    /// True if a core waits for an attempt that has not begun.
+    #[inline]
+    pub(super) fn has_request(&self, balance: &Balance) -> bool {
+        (balance.is_snapshot_waiting() || balance.is_requested.load(Ordering::Relaxed))
+            && self.attempt.is_none()
+    }
+
     /// The layout that should replace `current` as soon as all cores are at rest.
     #[inline]
     pub(crate) fn wanted(
@@ -74,11 +85,9 @@ impl Planner {
         context: &mut CoreContext,
         current: &Layout,
     ) -> Option<&Layout> {
-        let balance = &context.process.balance;
-        let is_due = context.steady >= self.next_plan
-            || balance.is_snapshot_waiting()
-            || balance.is_requested.load(Ordering::Relaxed);
-        if is_due && self.attempt.is_none() {
+        if context.steady >= self.next_plan && self.attempt.is_none()
+            || self.has_request(&context.process.balance)
+        {
             self.plan(context, current);
         }
         self.attempt.as_ref().map(|(layout, _)| layout)
@@ -95,6 +104,9 @@ impl Planner {
         self.take_reports(context, current);
         let is_for_snapshot = balance.is_snapshot_waiting();
         let is_requested = balance.is_requested.swap(false, Ordering::Relaxed);
+        balance
+            .is_backing_off
+            .store(now < self.not_before, Ordering::Relaxed);
         if now < self.not_before && !is_for_snapshot {
             return;
         }
@@ -118,7 +130,7 @@ impl Planner {
                 .patience
                 .max(8 * u32::from(is_for_snapshot) * PATIENCE[0]);
             self.attempt = Some((layout, now + patience));
-            self.is_for_snapshot = is_for_snapshot;
+            (self.is_new, self.is_for_snapshot) = (is_new, is_for_snapshot);
             balance.is_paused.store(true, Ordering::Relaxed);
         }
     }
@@ -212,11 +224,14 @@ impl Planner {
             self.next_shuffle =
                 now + Duration::from_micros(context.settings.testing.shuffle_cores_us.into());
             self.patience = PATIENCE[0];
-            self.next_decision = SteadyMillis(context.steady.0 + self.policy.window());
-            self.loads.fill(Load::default());
-            balance.reports.lock().loads.fill(Load::default());
+            if self.is_new {
+                self.next_decision = SteadyMillis(context.steady.0 + self.policy.window());
+                self.loads.fill(Load::default());
+                balance.reports.lock().loads.fill(Load::default());
+            }
         } else {
             self.not_before = now + BACK_OFF * self.patience;
+            balance.is_backing_off.store(true, Ordering::Relaxed);
             self.patience = (2 * self.patience).min(PATIENCE[1]);
         }
         if self.is_for_snapshot {

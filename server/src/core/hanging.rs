@@ -77,8 +77,11 @@ impl Turns {
         was_reported.then_some(SteadyMillis(before))
     }
 
-    /// Time of the last turn of any core.
+    /// Time of the last turn of any core. A parked one could have one at any time.
     pub(crate) fn latest(&self) -> SteadyMillis {
+        if self.times().count() < self.cores.len() {
+            return steady_now();
+        }
         SteadyMillis(self.times().max().unwrap_or_default().0)
     }
 

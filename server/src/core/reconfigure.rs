@@ -178,6 +178,7 @@ impl ServerCore {
         }
         let settings = context.settings.clone();
         self.scripting.pool.borrow_mut().set_settings(settings);
+        self.balance.reconsider(&self.context);
         if self.context.me() == ShardId(0) {
             let append_only = &self.context.process.append_only;
             append_only.set_settings(&self.context.settings);
@@ -186,8 +187,8 @@ impl ServerCore {
             // A new `min-replicas-max-lag` applies from the next command on.
             count_good_replicas(&self.context);
             configure_bus(&self.context);
-            self.balance.reconsider();
             crate::http::configure(&self.context);
+
             // The score depends on the role, which may have changed. A change of the score's own parameters was applied and
             // checked before.
             let _ = oom_score::apply(&self.context.settings);

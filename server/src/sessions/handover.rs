@@ -16,7 +16,7 @@ use super::core_state::CoreSessions;
 use super::relocation::Detached;
 use super::users::update_user;
 use super::{Connection, Hold};
-use crate::balance::request_reassignment;
+use crate::balance::{Balance, request_reassignment};
 use crate::core::ServerCore;
 use crate::core::context::CoreContext;
 use crate::core::mail::{Mail, Request};
@@ -85,7 +85,7 @@ pub struct Handover {
 
 impl Connection {
     /// True if all state that cores and shards keep for this client can move with it.
-    fn is_movable(&self) -> bool {
+    fn is_movable(&self, balance: &Balance) -> bool {
         // All fields are named, so that the author of a new one has to decide.
         let Connection {
             blocked,
@@ -125,6 +125,7 @@ impl Connection {
             && !monitoring.is_on()
             && !forwarding.has_leases()
             && *mobility != Mobility::Fixed
+            && (!self.is_addressed() || balance.takes_requests())
     }
 
     /// A copy of the fields that CLIENT LIST, CLIENT KILL and ACL changes read.
@@ -195,6 +196,10 @@ impl ServerCore {
 
     /// Sends a client that was just accepted to a serving core.
     pub(super) fn place_new_client(&mut self, connection: &mut Connection) {
+        if self.context.process.balance.is_fixed {
+            connection.mobility = Mobility::Dealt(self.balance.layout.round);
+            return;
+        }
         connection.mobility = Mobility::Undealt(self.context.steady);
         self.deal_client(connection, None);
     }
@@ -220,7 +225,7 @@ impl ServerCore {
     }
 
     fn may_leave(&self, connection: &Connection) -> bool {
-        connection.is_movable()
+        connection.is_movable(&self.context.process.balance)
             && !matches!(connection.mobility, Mobility::Undealt(from) if self.context.steady < from)
             && connection.hold == Hold::None
             && connection.output.unsent() == 0
@@ -260,7 +265,7 @@ impl ServerCore {
         if !self.sessions.departures.leaving.is_empty() {
             self.advance_departures(&mut detach);
         }
-        if !self.context.connections.detached.is_empty() {
+        if self.context.connections.has_detached() {
             self.recall_overdue_clients();
         }
     }
@@ -284,7 +289,9 @@ impl ServerCore {
         let Some(connection) = connection.filter(|it| it.hold == Hold::Handover) else {
             return false;
         };
-        if !connection.is_movable() || !self.balance.layout.serves(leaving.to) {
+        if !connection.is_movable(&context.process.balance)
+            || !self.balance.layout.serves(leaving.to)
+        {
             return give_up_departure(context, conn, Mobility::Undealt(context.steady));
         }
         let is_answered = connection.pipeline.is_idle()

@@ -132,7 +132,7 @@ impl ServerCore {
         connection.socket.descriptor = descriptor.unwrap_or(-1);
 
         self.sessions.measure_memory(context, &mut connection);
-        if descriptor.is_some() && !context.process.balance.is_fixed {
+        if descriptor.is_some() {
             self.place_new_client(&mut connection);
         }
         Ok(Box::new(connection))

@@ -91,7 +91,11 @@ pub(crate) const MODULE: Module = Module {
         transaction::watch::end_watch(&mut core.context, client);
     },
     activate: |core, first| core.sessions.pause = first.sessions.pause,
-    reassigned: |core| core.deal_silent_clients(),
+    reassigned: |core| {
+        // Each core ends a pause by its own clock, whatever it has just copied from core 0.
+        core.sessions.keep_expired(&mut core.context);
+        core.deal_silent_clients();
+    },
     ..Module::IDLE
 };
 

@@ -98,6 +98,11 @@ impl Registry {
     }
 
     #[inline]
+    pub(crate) fn has_detached(&self) -> bool {
+        !self.detached.is_empty()
+    }
+
+    #[inline]
     pub(crate) fn has_arriving(&self) -> bool {
         !self.arriving.is_empty()
     }

@@ -75,10 +75,13 @@ impl ServerCore {
         }
     }
 
-    /// Keeps the clients for which no reassignment has come in time. To be called just before the flush.
+    /// Keeps the clients for which no reassignment comes in time. To be called just before the flush.
     pub(super) fn recall_overdue_clients(&mut self) {
         let (detached, now) = (&mut self.context.connections.detached, self.context.steady);
-        for mut client in Vec::from_iter(detached.extract_if(.., |it| now >= it.until)) {
+        let is_in_vain = !self.context.process.balance.takes_requests();
+        for mut client in
+            Vec::from_iter(detached.extract_if(.., |it| is_in_vain || now >= it.until))
+        {
             client.connection.mobility = Mobility::after_failure(now);
             let handover = self.readdress(client, self.context.me());
             self.context.connections.arriving.push(handover);

@@ -42,7 +42,7 @@ pub(crate) const MODULE: Module = Module {
         false => core.snapshot.next_walk(&core.context),
     },
     short_deadline: |core| core.snapshot.walk_rests_until(),
-    is_needed: |core| !core.snapshot.saving.is_empty(),
+    is_needed: |core| !core.snapshot.saving.is_empty() || core.snapshot.has_more,
     reassigned: |core| save_points::publish_changes(&core.context),
     ..Module::IDLE
 };

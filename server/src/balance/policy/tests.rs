@@ -110,7 +110,11 @@ fn bursts_do_not_keep_moving_the_clients() {
         machine.offered = offered;
         changes += machine.steps(400).len() - 1;
     }
-    assert!(changes < 25, "{changes}");
+    // Three regrets lead to the longest one, and each round has at most three steps.
+    assert!(
+        changes as i64 <= 3 * (3 + 80_000 / LONGEST_REGRET),
+        "{changes}"
+    );
 }
 
 #[test]

@@ -102,6 +102,7 @@ fn send_snapshot(core: &mut ServerCore, name: JobName, slots: SlotSet, mark: u64
         return;
     };
     let (link, mut maker) = (running.link.clone(), CommandMaker::default());
+    let is_stopped = running.is_stopped.clone();
     let send = move |chunk: &Chunk| {
         let mut link = link.lock();
         if let Err(fault) = maker.take(chunk, &mut *link) {
@@ -114,7 +115,8 @@ fn send_snapshot(core: &mut ServerCore, name: JobName, slots: SlotSet, mark: u64
         destination: Destination::Slots(slots.clone(), Box::new(send)),
         form: Default::default(),
         at_cut: Some(Arc::new(move |shard: &mut Shard, me| {
-            shard.log.set_tapped(true);
+            // The move may have been stopped while the snapshot waited for its cores.
+            shard.log.set_tapped(!is_stopped.load(Ordering::Relaxed));
             if me == ShardId(0) {
                 shard.log.mark(mark);
             }
