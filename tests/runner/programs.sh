@@ -10,6 +10,16 @@ on_epoll() {
     with_options "--io-backend epoll" "$@"
 }
 
+# spread COMMAND..: all cores of its servers hold keys and serve, as under a high load. A test's own load needs only one.
+spread() {
+    with_options "--local-client-shards 64" "$@"
+}
+
+# shuffled COMMAND..: the keys and clients of its servers move between the cores all the time.
+shuffled() {
+    with_options "--shuffle-cores-us 2000" "$@"
+}
+
 # with_cold_values COMMAND..: its servers move all values to a tier.
 with_cold_values() {
     with_options "--tier-dir $TMPDIR --tier-always yes" "$@"

@@ -34,7 +34,7 @@ impl HandDriven {
     }
 
     /// Starts a server whose ticks overlap, and whose cores are always, at times or never busy, as
-    /// `seed` decides. So requests go by loans, visits and messages.
+    /// `seed` decides. So requests go by loans and messages.
     pub fn under_load(shards: u16, settings: Settings, seed: u64) -> Self {
         let mut dice = Random::new(seed);
         HandDriven::start(Setup {
@@ -59,8 +59,7 @@ impl HandDriven {
         }
     }
 
-    /// Connects a client to the next core, and settles. Like any client, it moves to a serving core
-    /// once it is active.
+    /// Connects a client to the next core, and settles.
     pub fn connect(&mut self) -> ClientId {
         let number = self.clients.len();
         let core = CoreId(number as u16 % self.server.process.cores);

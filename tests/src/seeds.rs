@@ -1,5 +1,6 @@
 //! Seeds of simulations, from environment variables. Runs many seeds on all processors.
 
+use engine::random::Random;
 use std::fmt::{Debug, Display};
 use std::ops::Range;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -89,4 +90,9 @@ pub fn detect_all<F: Copy + Debug + PartialEq, E: Display>(
         missed.is_empty(),
         "not detected in {most} seeds: {missed:?}"
     );
+}
+
+/// A random one of `choices`.
+pub(crate) fn one_of<T: Copy>(dice: &mut Random, choices: &[T]) -> T {
+    choices[dice.below(choices.len() as u64) as usize]
 }

@@ -45,10 +45,10 @@ impl Drop for SetOnPanic<'_> {
 pub type Kind<'a> = (usize, &'a (dyn Fn(&mut Client, u64) + Sync));
 
 /// Starts a server with `REAL_SHARDS` shards (default 4), runs the commands `prepare`, then all clients at the same time for
-/// `REAL_SECONDS` seconds (default 1), and for half as long while they move between the cores. Returns the server.
+/// `REAL_SECONDS` seconds (default 1), and for half as long while they and the keys move between the cores. Returns the server.
 pub fn at_once(prepare: &[&[&str]], kinds: &[Kind<'_>]) -> Server {
     let shards = number("REAL_SHARDS", 4) as u16;
-    let mut server = Server::start(shards);
+    let mut server = Server::spread(shards);
     let address = server.address();
     let mut client = connect(address);
     for words in prepare {
@@ -77,7 +77,7 @@ pub fn at_once(prepare: &[&[&str]], kinds: &[Kind<'_>]) -> Server {
     server
 }
 
-/// Changes the number of cores that serve active clients all the time, while `goes_on` returns true.
+/// Changes the number of cores that serve clients and hold keys all the time, while `goes_on` returns true.
 ///
 /// # Panics
 /// If the server refuses that.

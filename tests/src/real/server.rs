@@ -32,6 +32,14 @@ impl Server {
         Server::with_options(shards, &[])
     }
 
+    /// Starts a server whose cores all hold keys and serve clients, as under a high load.
+    ///
+    /// # Panics
+    /// As [`Server::start`].
+    pub fn spread(shards: u16) -> Self {
+        Server::with_options(shards, &["--local-client-shards", &shards.to_string()])
+    }
+
     /// As [`Server::start`], with additional options.
     ///
     /// # Panics

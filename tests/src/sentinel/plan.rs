@@ -8,6 +8,7 @@ use super::around::Naming;
 use super::ours::DiskState;
 use super::server::{Data, Mood};
 use super::settings::Settings;
+use crate::seeds::one_of;
 
 /// Longest pause between two disturbances in milliseconds.
 const PAUSE: u64 = 8000;
@@ -109,11 +110,6 @@ impl fmt::Display for Disturbance {
     }
 }
 
-/// Draws from a list.
-fn one_of<T: Copy>(choices: &[T], dice: &mut Random) -> T {
-    choices[dice.below(choices.len() as u64) as usize]
-}
-
 fn draw_who(settings: &Settings, dice: &mut Random) -> Who {
     let group = dice.below(settings.groups as u64) as usize;
     if dice.below(3) > 0 {
@@ -144,13 +140,13 @@ fn draw_server_trouble(settings: &Settings, dice: &mut Random) -> Trouble {
             Trouble::CrashServer {
                 who,
                 loses_host: dice.below(3) == 0,
-                data: one_of(&data, dice),
+                data: one_of(dice, &data),
                 moves: dice.below(5) == 0,
             }
         }
         7..9 => Trouble::PauseServer(who),
-        9 => Trouble::ChangePriority(who, one_of(&[0, 0, 50, 200], dice)),
-        _ => Trouble::ChangeMood(who, one_of(&moods, dice)),
+        9 => Trouble::ChangePriority(who, one_of(dice, &[0, 0, 50, 200])),
+        _ => Trouble::ChangeMood(who, one_of(dice, &moods)),
     }
 }
 
@@ -167,15 +163,15 @@ fn draw_sentinel_trouble(settings: &Settings, dice: &mut Random) -> Trouble {
                 sentinel,
                 during_save: dice.below(2) == 0,
                 file: match is_changed {
-                    true => one_of(&file, dice),
+                    true => one_of(dice, &file),
                     false => FileChange::None,
                 },
                 moves: dice.below(8) == 0,
             }
         }
         5..7 => Trouble::PauseSentinel(sentinel),
-        7 => Trouble::ChangeClock(sentinel, one_of(&[-3_600_000, 1500, 60_000], dice)),
-        8..10 => Trouble::ChangeDisk(sentinel, one_of(&[DiskState::Full, DiskState::Slow], dice)),
+        7 => Trouble::ChangeClock(sentinel, one_of(dice, &[-3_600_000, 1500, 60_000])),
+        8..10 => Trouble::ChangeDisk(sentinel, one_of(dice, &[DiskState::Full, DiskState::Slow])),
         10 if dice.below(3) == 0 => Trouble::Reset { sentinel, group },
         _ => {
             let other = Some(other).filter(|other| *other != sentinel);
@@ -208,7 +204,7 @@ fn draw_network_trouble(settings: &Settings, dice: &mut Random) -> Trouble {
             1 => Trouble::ChangeNames(Naming::Old),
             _ => Trouble::SlowNames,
         },
-        _ => Trouble::Slow(one, one_of(&[100, 600, 2500], dice)),
+        _ => Trouble::Slow(one, one_of(dice, &[100, 600, 2500])),
     }
 }
 
@@ -239,7 +235,7 @@ pub(super) fn draw(settings: &Settings, dice: &mut Random) -> Vec<Disturbance> {
         };
         let lasts = match trouble {
             Trouble::Switch { .. } | Trouble::Reset { .. } | Trouble::Cut { .. } => 1,
-            _ => one_of(&[300, 2000, 8000, 20_000], dice),
+            _ => one_of(dice, &[300, 2000, 8000, 20_000]),
         };
         plan.push(Disturbance {
             begins,
@@ -265,7 +261,7 @@ pub(super) fn draw_threats(settings: &Settings, dice: &mut Random) -> Vec<Distur
             data,
             moves: false,
         };
-        let lasts = one_of(&[300, 300, 2000, 20_000], dice);
+        let lasts = one_of(dice, &[300, 300, 2000, 20_000]);
         let mut ends = begins + 1 + dice.below(lasts) as i64;
         let kind = dice.below(5);
         let trouble = match kind {

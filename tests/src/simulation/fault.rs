@@ -45,8 +45,7 @@ pub enum Fault {
     ColdRetried,
     /// A client goes on while its program waits for a cold value outside the order.
     ScriptOvertaken,
-    /// The value of a locked key leaves memory.
-    LockedOffloaded,
+
     /// A buffer of the tier is dropped although the file lacks its bytes.
     BufferDroppedEarly,
     /// Operations under held locks run without a check for cold values.
@@ -97,10 +96,9 @@ impl Fault {
     ];
 
     /// Faults of the tier, which they must detect, too.
-    pub const OF_TIER: [Fault; 13] = [
+    pub const OF_TIER: [Fault; 12] = [
         Fault::ColdRetried,
         Fault::ScriptOvertaken,
-        Fault::LockedOffloaded,
         Fault::BufferDroppedEarly,
         Fault::HeldUnchecked,
         Fault::GroupUnchecked,

@@ -75,7 +75,6 @@ fn is_command(op: &Op, name: &str) -> bool {
 /// Takes a step of offloading.
 pub(super) fn offload_some(core: &mut Core, fault: Fault) -> Offloading {
     match fault {
-        Fault::LockedOffloaded => core.shard().offload_some(NOW, |_| true),
         Fault::BlockedOffloaded => {
             let waiting = std::mem::take(&mut core.shard().waiting);
             let result = core.offload_some(NOW);

@@ -3,10 +3,7 @@
 use config::Settings;
 use darter_tests::hand_driven::{ClientId, HandDriven};
 
-/// Number of requests that make a client active.
-const ACTIVE: usize = 16;
-
-/// Three cores, of which the first serves active clients. The mover, with the ID 2, is on the second core, and the observer
+/// Three cores, of which the first serves. The mover, with the ID 2, is on the second core, and the observer
 /// on the third.
 struct Scene {
     server: HandDriven,
@@ -15,15 +12,17 @@ struct Scene {
 }
 
 impl Scene {
-    /// The mover has sent `lines`, and is active: it leaves with its next request, if it can.
+    /// The mover has sent `lines`. It leaves with its next request, if it can.
     fn after(lines: &[&str]) -> Self {
         let mut server = HandDriven::new(3, Settings::default());
         server.connect();
         let (mover, observer) = (server.connect(), server.connect());
-        for line in lines.iter().chain(std::iter::repeat(&"PING")).take(ACTIVE) {
+        for line in lines {
             let reply = server.ask(mover, line);
             assert!(!reply.starts_with('-'), "{line}: {reply}");
         }
+        server.ask(observer, "WATCH to-stay");
+        server.ask(observer, "CONFIG SET local-client-shards 1");
         assert_eq!(server.core_of(mover), 1);
         Scene {
             server,
@@ -79,10 +78,9 @@ fn a_client_keeps_its_state_and_its_incomplete_request() {
 #[test]
 fn a_client_stays_while_its_core_keeps_state_for_it() {
     for (begin, end) in [
-        ("SUBSCRIBE c", "UNSUBSCRIBE"),
         ("WATCH k", "UNWATCH"),
         ("MULTI", "EXEC"),
-        ("CLIENT TRACKING ON", "CLIENT TRACKING OFF"),
+        ("CLIENT TRACKING ON REDIRECT 1", "CLIENT TRACKING OFF"),
         ("MONITOR", "RESET"),
     ] {
         let Scene {
@@ -225,10 +223,11 @@ fn held_input_runs_if_its_client_resets_the_connection() {
 fn no_client_moves_to_a_hanging_core() {
     let Scene {
         mut server, mover, ..
-    } = Scene::after(&[]);
+    } = Scene::after(&["MULTI"]);
     (0..20).for_each(|_| server.pass(100));
     server.hang(Some(0));
     (0..20).for_each(|_| server.pass(100));
+    server.ask(mover, "DISCARD");
     assert_eq!(server.ask(mover, "SET a 1"), "+OK\r\n");
 }
 

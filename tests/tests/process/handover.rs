@@ -7,12 +7,9 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
 
-use darter_tests::real::crowd::{SetOnPanic, ask, connect, flush, move_clients};
-use darter_tests::real::replicas::{count, until};
+use darter_tests::real::crowd::{SetOnPanic, ask, connect, move_clients};
+use darter_tests::real::replicas::{count, info, until};
 use darter_tests::real::{Client, Reply, Server};
-
-/// Number of requests that make a client active.
-const ACTIVE: usize = 16;
 
 /// Runs `work` while the clients of a server with four cores move all the time. `work` gets a function that tells whether there
 /// were enough moves.
@@ -141,32 +138,20 @@ fn clients_of_the_unix_socket_use_several_cores() {
     let server = Server::with_options(4, &["--unixsocket", path, "--local-client-shards", "3"]);
     // The port may accept connections before the file exists. A reply comes only after all listeners are open.
     ask(&mut connect(server.address()), "PING");
-    for _ in 0..3 {
-        let mut socket = UnixStream::connect(path).unwrap();
-        for _ in 0..2 * ACTIVE {
-            let mut reply = [0; 7];
-            socket.write_all(b"PING\r\n").unwrap();
-            socket.read_exact(&mut reply).unwrap();
-            assert_eq!(&reply, b"+PONG\r\n");
-        }
-    }
+    let _sockets = [(); 3].map(|()| {
+        let (mut socket, mut reply) = (UnixStream::connect(path).unwrap(), [0; 7]);
+        socket.write_all(b"PING\r\n").unwrap();
+        socket.read_exact(&mut reply).unwrap();
+        assert_eq!(&reply, b"+PONG\r\n");
+        socket
+    });
     let mut client = connect(server.address());
-    assert_eq!(count(&mut client, "stats", "total_client_handovers"), 2);
+    for core in ["core0", "core1", "core2"] {
+        assert!(
+            !info(&mut client, "cores", core).contains("clients=0"),
+            "{core}"
+        );
+    }
     assert_eq!(count(&mut client, "server", "darter_local_client_cores"), 3);
     std::fs::remove_file(path).unwrap();
-}
-
-#[test]
-#[ignore = "starts the server"]
-fn light_load_gathers_clients_on_one_core() {
-    let server = Server::start(4);
-    let mut clients: Vec<_> = (0..40).map(|_| connect(server.address())).collect();
-    let mut observer = connect(server.address());
-    until("most clients have moved to a single core", || {
-        for client in &mut clients {
-            assert!(flush(client.queue("SET k v"))[0].is_ok());
-        }
-        count(&mut observer, "stats", "total_client_handovers") >= 10
-            && count(&mut observer, "server", "darter_local_client_cores") == 1
-    });
 }

@@ -10,6 +10,7 @@ mod caching;
 mod cluster_node;
 mod cluster_peers;
 mod command_table;
+mod cores;
 mod crash;
 mod defrag;
 mod differential;

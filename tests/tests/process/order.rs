@@ -270,10 +270,10 @@ fn a_renamed_key_exists_exactly_once() {
 
 #[test]
 #[ignore = "starts the server"]
-fn a_single_client_visits_sleeping_cores() {
-    let server = Server::start(4);
+fn a_single_client_borrows_sleeping_cores() {
+    let server = Server::spread(4);
     let (mut client, mut value) = (connect(server.address()), 0);
-    until("a hundred visits", || {
+    until("a hundred loans", || {
         value += 1;
         for key in 0..100 {
             let reply = ask(&mut client, &format!("INCR k{key}"));
@@ -287,7 +287,7 @@ fn a_single_client_visits_sleeping_cores() {
 /// periodic work may get in the way of any single round.
 fn assert_few_messages(work: impl Fn(&mut Client)) {
     const REQUESTS: u64 = 20;
-    let server = Server::start(8);
+    let server = Server::spread(8);
     let mut client = connect(server.address());
     let messages = |client: &mut Client| count(client, "stats", "total_core_messages");
     until("a round without messages", || {
@@ -327,7 +327,7 @@ fn a_queue_on_several_shards_needs_no_messages() {
 #[ignore = "starts the server"]
 fn a_long_script_on_any_shard_takes_effect_once() {
     let script = "local count = redis.call('INCR', KEYS[1]) for _ = 1, 1e6 do end return count";
-    let server = Server::start(4);
+    let server = Server::spread(4);
     let mut client = connect(server.address());
     for key in (0..8).map(|key| format!("k{key}")) {
         // Short scripts in between make the core expect another one.
@@ -352,7 +352,7 @@ fn a_long_script_on_any_shard_takes_effect_once() {
 #[test]
 #[ignore = "starts the server"]
 fn a_command_on_a_borrowed_shard_overtakes_no_message() {
-    let server = Server::start(4);
+    let server = Server::spread(4);
     let listen = |command| {
         let mut listener = connect(server.address());
         ask(&mut listener, command);

@@ -3,7 +3,7 @@
 //! `DARTER` names the binary (default: the one beside this test). A command that was sent to the script's core before clients
 //! are told that it is busy waits for the script's end. So these tests use commands that every core answers by itself.
 
-use std::net::{SocketAddr, TcpStream};
+use std::net::TcpStream;
 use std::time::{Duration, Instant};
 
 use darter_tests::real::replicas::{info, until};
@@ -29,16 +29,16 @@ fn eval(client: &mut Client, script: &str) -> String {
     replies.expect("the server answers").remove(0).to_string()
 }
 
-/// Number of 16 new clients that are answered within `limit`.
-fn served_within(address: SocketAddr, limit: Duration) -> usize {
-    let served = |_| {
+/// Number of the clients that are answered within `limit`.
+fn served_within(clients: Vec<Client>, limit: Duration) -> usize {
+    let served = |mut client| {
         std::thread::spawn(move || {
             let began = Instant::now();
-            let mut client = Client::connect(address).expect("the server accepts connections");
+
             ask(&mut client, "PING") == "+PONG" && began.elapsed() < limit
         })
     };
-    let clients: Vec<_> = (0..16).map(served).collect();
+    let clients: Vec<_> = clients.into_iter().map(served).collect();
     let served = clients.into_iter().map(|client| client.join());
     served.filter(|served| matches!(served, Ok(true))).count()
 }
@@ -69,12 +69,21 @@ fn until_served(server: &Server) {
 #[ignore = "starts the server"]
 fn an_endless_script_can_be_killed_and_others_are_served() {
     let server = server();
+    assert_eq!(
+        ask(&mut connect(&server), "CONFIG SET local-client-shards 4"),
+        "+OK"
+    );
+    until("all cores serve", || {
+        info(&mut connect(&server), "server", "darter_active_cores") == "4"
+    });
     let caught =
         "while true do pcall(function() while true do redis.call('get', KEYS[1]) end end) end";
     let alone = "while true do end";
     let far = "while true do for i = 1, 50 do redis.call('get', 'k' .. i) end end";
     for (script, keys) in [(alone, "1 a"), (caught, "1 b"), (far, "0")] {
+        let clients = (0..16).map(|_| connect(&server)).collect();
         let mut runner = connect(&server);
+        ask(&mut runner, "PING");
         let words: Vec<&str> = ["EVAL", script]
             .into_iter()
             .chain(keys.split(' '))
@@ -82,7 +91,7 @@ fn an_endless_script_can_be_killed_and_others_are_served() {
         runner.queue_words(&words).send().expect("the server reads");
         std::thread::sleep(Duration::from_millis(200));
         // Only clients of the script's core have to wait.
-        let served = served_within(server.address(), Duration::from_millis(THRESHOLD / 2));
+        let served = served_within(clients, Duration::from_millis(THRESHOLD / 2));
         assert!(served >= 4, "{script}: {served} of 16 clients were served");
         let mut other = connect(&server);
         until_busy(&mut other);
@@ -132,7 +141,8 @@ fn a_script_that_needs_too_much_memory_fails() {
         assert!(reply.contains("not enough memory"), "{script}: {reply}");
         assert_eq!(eval(&mut client, "return 'fine'"), "\"fine\"");
     }
-    assert_eq!(served_within(server.address(), Duration::from_secs(5)), 16);
+    let clients = (0..16).map(|_| connect(&server)).collect();
+    assert_eq!(served_within(clients, Duration::from_secs(5)), 16);
     // The memory of the scripts is released.
     let end = Instant::now() + Duration::from_secs(30);
     while server.resident() > before + (200 << 20) {

@@ -61,7 +61,11 @@ fn the_start_fails_with_the_reason_if_io_uring_is_required() {
 #[ignore = "starts processes"]
 fn cores_with_io_uring_and_epoll_work_together() {
     let scene = Scene::new("few-rings");
-    let server = Server::by(with_few_rings(scene.folder()), 8, &[]);
+    let server = Server::by(
+        with_few_rings(scene.folder()),
+        8,
+        &["--local-client-shards", "8"],
+    );
     let mut client = connect(server.address());
     let cores = info(&mut client, "server", "darter_io_cores");
     assert_eq!(cores, "io_uring=4,epoll=4");

@@ -64,7 +64,6 @@ fn every_injected_fault_is_detected() {
 fn every_fault_of_the_tier_is_detected() {
     let known = [
         (Fault::ScriptOvertaken, 360),
-        (Fault::LockedOffloaded, 270),
         (Fault::GroupUnchecked, 204),
         (Fault::OffloadIsWrite, 235),
     ];

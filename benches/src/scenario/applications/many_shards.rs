@@ -1,7 +1,7 @@
 //! The effects of the number of shards: on the cost of a light load, on the work that only core 0
 //! can do, and on the latency beside a long command.
 
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use engine::key::partition::Partitioning;
 
@@ -19,6 +19,8 @@ use crate::{Failure, machine};
 const SHARDS: [u16; 3] = [2, 16, 64];
 /// Number of serving cores among which the additional work of core 0 is measured.
 const SERVING: u16 = 8;
+/// Longest time for which writes pile up for a replica, within the limit of its output buffer.
+const LONGEST_PAUSE: Duration = Duration::from_secs(1);
 /// Number of elements that the long command sorts.
 const SORTED: u64 = 200_000;
 
@@ -79,14 +81,22 @@ pub(super) fn serial(testbed: &Testbed<'_>) -> Result<Table, Failure> {
         let replica = group.replica.as_ref().ok_or("no replica")?;
         let mut clients = testbed.clients(&SET_16, &group.primary, plan.keys)?;
         group.await_replica()?;
-        let before = [serial_micros(&group.primary)?, serial_micros(replica)?];
-        let writes = clients.run(plan.length)?.requests;
-        group.await_replica()?;
-        Ok([
-            serial_micros(&group.primary)? - before[0],
-            serial_micros(replica)? - before[1],
-        ]
-        .map(|it| it * 1e3 / writes))
+        let mut nanos = [0.0; 2];
+        // After a pause the replica works at its full rate, as it does behind a primary with more processors.
+        for (nanos, (server, pause)) in nanos
+            .iter_mut()
+            .zip([(&group.primary, "0"), (replica, "600000")])
+        {
+            replica
+                .connect()?
+                .run(&["CLIENT", "PAUSE", pause, "WRITE"])?;
+            let before = serial_micros(server)?;
+            let writes = clients.run(plan.length.min(LONGEST_PAUSE))?.requests;
+            replica.connect()?.run(&["CLIENT", "UNPAUSE"])?;
+            group.await_replica()?;
+            *nanos = (serial_micros(server)? - before) * 1e3 / writes;
+        }
+        Ok(nanos)
     })?;
     let mut table = table_of(
         &columns,

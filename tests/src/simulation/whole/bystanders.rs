@@ -8,8 +8,8 @@ use std::rc::Rc;
 use engine::random::Random;
 
 use super::link::{Link, last_line, think};
-use super::plan::one_of;
 use super::scene::Scene;
+use crate::seeds::one_of;
 
 /// One client publishes numbers, directly and by scripts on any shard. All subscribers get them in order.
 pub(super) fn add_messages(scene: &mut Scene) {

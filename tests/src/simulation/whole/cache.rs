@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use super::link::{Link, last_line};
-use super::plan::one_of;
 use super::scene::Scene;
+use crate::seeds::one_of;
 
 const OLD_KEYS: usize = 200;
 const NEW_KEYS: usize = 40;

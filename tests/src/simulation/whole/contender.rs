@@ -9,7 +9,7 @@ use engine::random::Random;
 use runtime::simulation::steps;
 
 use super::link::{Link, think};
-use super::plan::one_of;
+use crate::seeds::one_of;
 use crate::simulation::command::{Command, KeyNumber, Mix, Operation};
 use crate::simulation::history::{Event, Moment};
 use crate::simulation::program::{Known, Program};

@@ -7,6 +7,7 @@ use config::catalogue;
 use engine::random::Random;
 use runtime::simulation::{Conditions, Defect};
 
+use crate::seeds::one_of;
 use crate::simulation::command::Mix;
 
 /// The values that move to a tier.
@@ -51,11 +52,6 @@ pub(super) enum Layout {
     Serving(u16),
     /// At random, after this many microseconds.
     Shuffled(u32),
-}
-
-/// One of `choices`, each with the same chance.
-pub(super) fn one_of<T: Copy>(dice: &mut Random, choices: &[T]) -> T {
-    choices[dice.below(choices.len() as u64) as usize]
 }
 
 fn at_times<T: Copy>(dice: &mut Random, choices: &[T]) -> Option<T> {
@@ -117,6 +113,8 @@ impl Plan {
     /// The defaults, and the features of the plan.
     pub(super) fn settings(&self) -> Settings {
         let mut settings = Settings::default();
+        // A longer delay of messages would look like a wait for periodic work.
+        settings.events.pubsub_gather_ms = 5;
         let mut set = |name: &str, value: &str| {
             let parameter = catalogue::find(name.as_bytes()).expect("the parameter exists");
             assert!(parameter.assign(&mut settings, &[value.as_bytes()]).is_ok());
