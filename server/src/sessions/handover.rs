@@ -7,7 +7,7 @@
 //!
 //! Invariants:
 //! - A client moves only while no command of it is unanswered, and nothing refers to it by its core and [`ConnId`].
-//!   [`super::relocation`] takes care of subscriptions and tracking.
+//!   `relocation.rs` takes care of subscriptions and tracking.
 //! - The move has one position in the global order. Until then the old core keeps a stand-in for the client, so a question to all
 //!   cores, such as CLIENT LIST or CLIENT KILL, finds it exactly once.
 //! - Commands after the move have later positions than those before it.
