@@ -6,6 +6,7 @@ use std::collections::VecDeque;
 use super::adaptive::{Learner, Worth};
 use crate::keyspace::entry::Entry;
 use crate::limits::{Limits, Policy};
+use crate::order::ShardId;
 use crate::shard::access;
 use crate::time::UnixMillis;
 
@@ -56,14 +57,17 @@ pub(super) struct Ranking {
     scores: VecDeque<u64>,
     /// The policy that has given these scores, and the time of the latest.
     origin: (Policy, UnixMillis),
+    /// The shard that has added the latest scores, and their number.
+    streak: Option<(ShardId, usize)>,
     pub learner: Learner,
 }
 
 impl Ranking {
-    /// Adds scores from a server with `candidates` keys. Returns the cutoff, unless more scores are needed to tell.
+    /// Adds scores of a `shard` that has `own` of the `candidates` keys. Returns the cutoff, unless more scores are needed to tell.
     pub(super) fn add(
         &mut self,
         scores: impl Iterator<Item = u64>,
+        (shard, own): (ShardId, u64),
         candidates: u64,
         limits: &Limits,
         now: UnixMillis,
@@ -71,8 +75,16 @@ impl Ranking {
         let (policy, latest) = std::mem::replace(&mut self.origin, (limits.eviction, now));
         if policy != limits.eviction || latest.0.abs_diff(now.0) > FRESH_FOR {
             self.scores.clear();
+            self.streak = None;
         }
-        self.scores.extend(scores);
+        // A shard may take all its turns before others take theirs. It must not rank its keys only
+        // against each other, unless it has nearly all.
+        let streak = self.streak.filter(|it| it.0 == shard).map_or(0, |it| it.1);
+        if streak as u64 * candidates <= own * WINDOW as u64 || 5 * own > 4 * candidates {
+            let before = self.scores.len();
+            self.scores.extend(scores);
+            self.streak = Some((shard, (streak + self.scores.len() - before).min(WINDOW)));
+        }
         // Among few keys, a long window would consist of those that were evicted already.
         let len = (2 * candidates as usize).clamp(1, WINDOW);
         self.scores.drain(..self.scores.len().checked_sub(len)?);
@@ -83,5 +95,34 @@ impl Ranking {
             .for_each(|(copy, score)| *copy = *score);
         let worst = len.div_ceil(samples_per_victim(limits) as usize);
         Some(*window[..len].select_nth_unstable(worst - 1).1)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::limits::Among;
+
+    #[test]
+    fn many_turns_in_a_row_of_a_shard_with_good_keys_do_not_raise_the_cutoff() {
+        let limits = Limits {
+            eviction: Policy::Recency(Among::All),
+            ..Limits::default()
+        };
+        let mut ranking = Ranking::default();
+        let mut turn = |shard, own, score| {
+            ranking.add(
+                [score; 16].into_iter(),
+                (ShardId(shard), own),
+                2600,
+                &limits,
+                UnixMillis(1),
+            )
+        };
+        (1..=16).for_each(|shard| _ = turn(shard, 100, 1));
+        for _ in 0..64 {
+            assert_eq!(turn(0, 1000, 9), Some(1));
+        }
+        assert_eq!((0..16).fold(None, |_, _| turn(0, 2600, 9)), Some(9));
     }
 }

@@ -199,7 +199,16 @@ impl Eviction {
             .iter()
             .skip(random.below(distance) as usize)
             .step_by(distance as usize);
-        self.cutoff = ranking.add(ranked.map(|(score, ..)| *score), candidates, limits, now);
+        self.cutoff = ranking.add(
+            ranked.map(|(score, ..)| *score),
+            (
+                self.me,
+                self.published.candidates[limits.eviction.among() as usize],
+            ),
+            candidates,
+            limits,
+            now,
+        );
         if is_learning {
             *self.worth = ranking
                 .learner
