@@ -157,6 +157,7 @@ impl ServerCore {
             self.reconfigured.keepalive = Some((seconds > 0).then(|| Duration::from_secs(seconds)));
         }
         self.reconfigured.revision = change.revision;
+        self.pubsub.set_notices_aside(context);
         let shard = context.engine.shard();
         let limits = crate::core::limits::limits(&change.settings);
         shard.limits = Limits {

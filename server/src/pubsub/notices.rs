@@ -13,11 +13,30 @@ use engine::effect::notice::Notice;
 impl CorePubsub {
     /// Publishes the pending notifications of this shard.
     pub(crate) fn publish_notices(&mut self, context: &mut CoreContext) {
-        if !context.engine.shard_ref().has_notices() {
-            return;
+        self.set_notices_aside(context);
+        while !self.set_aside.is_empty() {
+            let (classes, notices) = self.set_aside.remove(0);
+            self.announce_all(context, classes, notices);
         }
-        let classes = context.settings.events.notify_keyspace_events;
-        let notices = context.engine.shard().take_notices();
+    }
+
+    /// Keeps the present `notify-keyspace-events` in force for the pending notifications.
+    #[inline]
+    pub(crate) fn set_notices_aside(&mut self, context: &mut CoreContext) {
+        if context.engine.shard_ref().has_notices() {
+            self.set_aside.push((
+                context.settings.events.notify_keyspace_events,
+                context.engine.shard().take_notices(),
+            ));
+        }
+    }
+
+    fn announce_all(
+        &mut self,
+        context: &mut CoreContext,
+        classes: EventClasses,
+        notices: Vec<Notice>,
+    ) {
         if !context.process.directory.is_any(Scope::Global) {
             return;
         }
