@@ -222,7 +222,8 @@ impl Forwarder {
         }
         self.unwatch(id);
         self.clients.0[id.index()] = None;
-        // Until a link is closed, its blocked command may take an element that nobody gets.
+        // Close the links now. Otherwise the owner could still serve a BLPOP of this client, which
+        // has disconnected, and the popped element would be lost.
         self.links.flush_ended(out);
     }
 }

@@ -160,7 +160,7 @@ impl Core {
             args,
             out,
         );
-        // As in Redis, the expired keys that SCAN happens to meet form no transaction.
+        // As in Redis, expired keys that SCAN deletes are logged without MULTI and EXEC.
         match self.shard_ref().log.is_read
             && row.keys.is_empty()
             && row.flags.contains(Flags::READONLY)

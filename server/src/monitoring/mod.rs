@@ -166,7 +166,7 @@ pub(crate) fn to_micros(context: &CoreContext, units: u64) -> u64 {
 }
 
 /// Sets the duration and size from which the meter reports commands. Called repeatedly, because the length of the meter's
-/// unit is measured ever more exactly.
+/// unit is calibrated during the first second.
 pub(crate) fn set_slow_threshold(context: &mut CoreContext) {
     let slow_log = &context.settings.slow_log;
     let slow = u64::try_from(slow_log.log_slower_than).ok();

@@ -105,6 +105,7 @@ impl ServerCore {
             units,
             users,
         } = part;
+        // `users` has one entry for each queued script.
         match users.is_empty() {
             false => self.scripting.run_exec_under_all_locks(
                 &mut self.context,
