@@ -14,6 +14,7 @@ use crate::value::set::Set;
 use crate::value::sorted_set::Draft;
 use crate::value::stream::delivery::Delivery;
 use crate::value::stream::id::StreamId;
+use crate::value::string::shared::SharedBytes;
 
 /// The payload of an operation: the result of reading a key, or a decision about the key.
 #[derive(Debug, Default)]
@@ -25,6 +26,8 @@ pub enum Payload {
     Present,
     /// A copy of a string's bytes.
     Bytes(Vec<u8>),
+    /// The bytes of a large string, without a copy. A write to the key copies them while this exists.
+    Shared(SharedBytes),
     /// A copy of a string's bytes, with the memory limit for the command that reads it.
     Measured {
         /// The bytes.
@@ -74,6 +77,15 @@ pub enum Payload {
 }
 
 impl Payload {
+    /// The bytes of a string that was read.
+    pub fn bytes(&self) -> Option<&[u8]> {
+        match self {
+            Payload::Bytes(bytes) => Some(bytes),
+            Payload::Shared(bytes) => Some(bytes),
+            _ => None,
+        }
+    }
+
     /// Takes the payload and leaves [`Payload::Nothing`].
     pub fn take(&mut self) -> Payload {
         std::mem::take(self)

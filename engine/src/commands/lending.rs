@@ -7,7 +7,7 @@ use crate::command::payload::Payload;
 use crate::shard::context::ShardContext;
 use crate::shard::parcel::Loan;
 use crate::value::ValueRef;
-use std::collections::HashMap;
+use foldhash::HashMap;
 
 /// Lends the value at `key`, or returns [`Payload::WrongType`] if `accepts` rejects its type.
 pub(super) fn lend(
@@ -18,6 +18,18 @@ pub(super) fn lend(
     match context.lend(key, accepts) {
         Err(_) => Payload::WrongType,
         Ok(loan) => loan.map_or(Payload::Nothing, Payload::Lent),
+    }
+}
+
+/// Reads the string at `key` for [`Payload::bytes`]. It need not be given back.
+pub(super) fn gather_string(context: &mut ShardContext<'_>, key: &[u8]) -> Payload {
+    let Some(entry) = context.read(key) else {
+        return Payload::Nothing;
+    };
+    match (entry.shared_string(), entry.value()) {
+        (Some(shared), _) => Payload::Shared(shared.clone()),
+        (None, ValueRef::String(string)) => Payload::Bytes(string.to_vec()),
+        (None, _) => Payload::WrongType,
     }
 }
 
@@ -41,7 +53,7 @@ pub(super) fn lent<'c>(
     first: usize,
     payloads: &'c [Payload],
 ) -> Result<Vec<Option<ValueRef<'c>>>, CommandError> {
-    let mut taken: HashMap<&[u8], ValueRef<'c>> = HashMap::new();
+    let mut taken: HashMap<&[u8], ValueRef<'c>> = HashMap::default();
     let mut values = Vec::with_capacity(payloads.len());
     for (index, payload) in payloads.iter().enumerate() {
         values.push(match payload {

@@ -3,6 +3,7 @@
 //! elements.
 
 use super::REGISTERS;
+use crate::vector::Vectors;
 
 /// Number of hash bits that determine the rank. The highest rank is one more.
 const RANK_BITS: usize = 50;
@@ -24,20 +25,16 @@ impl Histogram {
         self.0[usize::from(rank & 63)] += registers as u32;
     }
 
-    /// Adds a register for each of `ranks`. Counts in four tables, so that consecutive equal ranks do not depend on
-    /// each other.
+    /// Adds a register for each of `ranks`. A sketch has about 20 different ranks, and one pass with
+    /// vectors for each is faster than counting the registers one by one.
     pub(super) fn add_all(&mut self, ranks: &[u8]) {
-        let mut tables = [[0_u32; 64]; 4];
-        let (fours, rest) = ranks.as_chunks::<4>();
-        for four in fours {
-            for (table, rank) in tables.iter_mut().zip(four) {
-                table[usize::from(rank & 63)] += 1;
-            }
-        }
-        rest.iter().for_each(|rank| self.add(*rank, 1));
-        for table in tables {
-            for (count, more) in self.0.iter_mut().zip(table) {
-                *count += more;
+        let mut left = ranks.len();
+        for rank in ranks.iter().fold(u8::MAX, |least, rank| least.min(*rank))..64 {
+            let count = Vectors::best().count_equal(ranks, rank);
+            self.add(rank, count);
+            left -= count;
+            if left == 0 {
+                break;
             }
         }
     }

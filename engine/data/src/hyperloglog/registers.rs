@@ -2,6 +2,7 @@
 
 use super::estimate::Histogram;
 use super::{Encoding, HEADER, Problem, REGISTERS, RegisterRank, dense, encoding, sparse};
+use crate::vector::Vectors;
 
 /// Rank of every register.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -60,7 +61,7 @@ impl Registers {
     /// Returns the first register that is not 0, starting at index `first`.
     pub(super) fn next_set(&self, first: usize) -> Option<RegisterRank> {
         let rest = self.0.get(first..)?;
-        let offset = rest.iter().position(|rank| *rank > 0)?;
+        let offset = Vectors::best().first_other_than(rest, 0)?;
         Some(RegisterRank {
             index: first + offset,
             rank: rest[offset],

@@ -10,6 +10,7 @@ use crate::command::number::integer;
 use crate::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Run};
 use crate::resp::reply::ReplyWriter;
 use crate::shard::context::ShardContext;
+use data::vector::Vectors;
 use std::ops::Range;
 
 pub(super) const BITCOUNT: Command = Command {
@@ -80,19 +81,6 @@ fn count_within(bytes: &[u8], bits: &Range<usize>) -> usize {
         return 0;
     }
     let edges = Edges::cut(bytes, bits, false);
-    (edges.first.count_ones() + edges.last.map_or(0, u8::count_ones)) as usize + count(edges.middle)
-}
-
-/// Counts the set bits of whole bytes, 64 bits at a time.
-fn count(bytes: &[u8]) -> usize {
-    let (words, rest) = bytes.as_chunks::<8>();
-    let in_words: usize = words
-        .iter()
-        .map(|word| u64::from_ne_bytes(*word).count_ones() as usize)
-        .sum();
-    in_words
-        + rest
-            .iter()
-            .map(|byte| byte.count_ones() as usize)
-            .sum::<usize>()
+    (edges.first.count_ones() + edges.last.map_or(0, u8::count_ones)) as usize
+        + Vectors::best().count_ones(edges.middle)
 }

@@ -8,6 +8,7 @@ use crate::command::keys::{KeyFlags, KeySpec};
 use crate::command::payload::Payload;
 use crate::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Run, Steps};
 use crate::command::traits::{Release, Requires};
+use crate::commands::lending::gather_string;
 use crate::commands::stored_result::log_result;
 use crate::effect::event::Event;
 use crate::resp::reply::ReplyWriter;
@@ -15,6 +16,7 @@ use crate::shard::context::ShardContext;
 use crate::shard::parcel::Parcel;
 use crate::value::Value;
 use crate::value::string::StringValue;
+use data::vector::Vectors;
 
 pub(super) const BITOP: Command = Command {
     head: Head::write("bitop", Needs::Value, Route::ByKey)
@@ -81,17 +83,17 @@ enum Operation {
 
 impl Operation {
     fn parse(args: &Args<'_>) -> Result<Self, CommandError> {
-        let words = [
-            ("and", Self::And),
-            ("or", Self::Or),
-            ("xor", Self::Xor),
-            ("not", Self::Not),
-            ("diff", Self::Diff),
-            ("diff1", Self::Diff1),
-            ("andor", Self::AndOr),
-            ("one", Self::One),
+        const WORDS: &[(&str, Operation)] = &[
+            ("and", Operation::And),
+            ("or", Operation::Or),
+            ("xor", Operation::Xor),
+            ("not", Operation::Not),
+            ("diff", Operation::Diff),
+            ("diff1", Operation::Diff1),
+            ("andor", Operation::AndOr),
+            ("one", Operation::One),
         ];
-        match words.into_iter().find(|(word, _)| args.is(1, word)) {
+        match WORDS.iter().copied().find(|(word, _)| args.is(1, word)) {
             Some((_, Self::Not)) if args.len() != 4 => Err(CommandError::new(
                 "ERR BITOP NOT must be called with a single source key.",
             )),
@@ -107,10 +109,10 @@ impl Operation {
     }
 
     /// Combines `others` into `result`.
-    fn run(self, mut result: Vec<u8>, others: &[Vec<u8>]) -> Vec<u8> {
+    fn run(self, mut result: Vec<u8>, others: &[&[u8]]) -> Vec<u8> {
         let longest = others
             .iter()
-            .map(Vec::len)
+            .map(|other| other.len())
             .max()
             .unwrap_or(0)
             .max(result.len());
@@ -118,25 +120,30 @@ impl Operation {
         match self {
             Self::And => {
                 combine(&mut result, others, |byte, other| byte & other);
-                let shortest = others.iter().map(Vec::len).min().unwrap_or(longest);
+                let shortest = others
+                    .iter()
+                    .map(|other| other.len())
+                    .min()
+                    .unwrap_or(longest);
                 result[shortest..].fill(0);
             }
             Self::Or => combine(&mut result, others, |byte, other| byte | other),
             Self::Xor => combine(&mut result, others, |byte, other| byte ^ other),
             Self::Not => result.iter_mut().for_each(|byte| *byte = !*byte),
             Self::Diff => combine(&mut result, others, |byte, other| byte & !other),
-            Self::Diff1 => return Self::Diff.run(Self::Or.run(Vec::new(), others), &[result]),
-            Self::AndOr => return Self::And.run(Self::Or.run(Vec::new(), others), &[result]),
+            Self::Diff1 => return Self::Diff.run(Self::Or.run(Vec::new(), others), &[&result]),
+            Self::AndOr => return Self::And.run(Self::Or.run(Vec::new(), others), &[&result]),
             Self::One => {
                 let mut repeated = vec![0; longest];
                 for other in others {
-                    for ((seen, repeated), other) in result.iter_mut().zip(&mut repeated).zip(other)
+                    for ((seen, repeated), other) in
+                        result.iter_mut().zip(&mut repeated).zip(*other)
                     {
                         *repeated |= *seen & other;
                         *seen |= other;
                     }
                 }
-                return Self::Diff.run(result, &[repeated]);
+                return Self::Diff.run(result, &[&repeated]);
             }
         }
         result
@@ -148,12 +155,10 @@ impl Operation {
     }
 }
 
-/// Joins each of `others` into the start of `result`. The loop runs over plain slices so that the compiler can vectorize it.
-fn combine(result: &mut [u8], others: &[Vec<u8>], join: impl Fn(u8, u8) -> u8) {
+/// Joins each of `others` into the start of `result`.
+fn combine(result: &mut [u8], others: &[&[u8]], join: impl Fn(u8, u8) -> u8) {
     for other in others {
-        for (byte, other) in result.iter_mut().zip(other) {
-            *byte = join(*byte, *other);
-        }
+        Vectors::best().combine(result, other, &join);
     }
 }
 
@@ -162,11 +167,7 @@ fn gather(context: &mut ShardContext<'_>, args: &Args<'_>, key: usize) -> Payloa
     if key == 2 || Operation::parse(args).is_err() {
         return Payload::Nothing;
     }
-    match context.read_string(args.at(key)) {
-        Ok(Some(string)) => Payload::Bytes(string.to_vec()),
-        Ok(None) => Payload::Nothing,
-        Err(_) => Payload::WrongType,
-    }
+    gather_string(context, args.at(key))
 }
 
 fn decide(
@@ -174,20 +175,24 @@ fn decide(
     payloads: &mut [Payload],
     reply: &mut ReplyWriter<'_>,
 ) -> Result<(), CommandError> {
-    let (mut strings, mut is_wrong) = (Vec::with_capacity(payloads.len()), false);
-    for payload in &mut payloads[1..] {
-        match payload.take() {
-            Payload::Bytes(bytes) => strings.push(bytes),
-            Payload::WrongType => is_wrong = true,
-            _ => strings.push(Vec::new()),
-        }
-    }
     let operation = Operation::parse(args)?;
-    if is_wrong {
+    if payloads
+        .iter()
+        .any(|payload| matches!(payload, Payload::WrongType))
+    {
         return Err(CommandError::WRONG_TYPE);
     }
-    let first = std::mem::take(&mut strings[0]);
-    let result = operation.run(first, &strings[1..]);
+    let first = match payloads[1].take() {
+        Payload::Bytes(bytes) => bytes,
+        other => other.bytes().unwrap_or_default().to_vec(),
+    };
+    let others = Vec::from_iter(
+        payloads[2..]
+            .iter()
+            .map(|it| it.bytes().unwrap_or_default()),
+    );
+    let result = operation.run(first, &others);
+    payloads.fill_with(Payload::default);
     reply.count(result.len());
     payloads[0] = if result.is_empty() {
         Payload::Present

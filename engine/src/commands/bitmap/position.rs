@@ -10,6 +10,7 @@ use crate::command::number::integer;
 use crate::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Run};
 use crate::resp::reply::ReplyWriter;
 use crate::shard::context::ShardContext;
+use data::vector::Vectors;
 use std::ops::Range;
 
 pub(super) const BITPOS: Command = Command {
@@ -112,16 +113,9 @@ fn find(bytes: &[u8], bits: &Range<usize>, wanted: bool) -> Option<usize> {
         .map(|at| first + 8 + edges.middle.len() * 8 + at)
 }
 
-/// Position of the first such bit in whole bytes, 64 bits at a time.
+/// Position of the first such bit in whole bytes.
 fn find_in_bytes(bytes: &[u8], wanted: bool) -> Option<usize> {
-    let flip = if wanted { 0 } else { u64::MAX };
-    let (words, rest) = bytes.as_chunks::<8>();
-    let at = words
-        .iter()
-        .position(|word| u64::from_be_bytes(*word) != flip);
-    if let Some(at) = at {
-        return Some(at * 64 + (u64::from_be_bytes(words[at]) ^ flip).leading_zeros() as usize);
-    }
-    let at = rest.iter().position(|byte| *byte != flip as u8)?;
-    Some(words.len() * 64 + at * 8 + (rest[at] ^ flip as u8).leading_zeros() as usize)
+    let unwanted = if wanted { 0 } else { u8::MAX };
+    let at = Vectors::best().first_other_than(bytes, unwanted)?;
+    Some(at * 8 + (bytes[at] ^ unwanted).leading_zeros() as usize)
 }

@@ -7,6 +7,7 @@ use crate::command::head::{Head, Needs, Route};
 use crate::command::keys::{KeyFlags, KeySpec};
 use crate::command::payload::Payload;
 use crate::command::spec::{Argument, Arity, Command, Docs, Run, Steps};
+use crate::commands::lending::gather_string;
 use crate::hyperloglog::{self, Registers};
 use crate::resp::reply::ReplyWriter;
 use crate::shard::context::ShardContext;
@@ -41,21 +42,23 @@ fn gather(context: &mut ShardContext<'_>, args: &Args<'_>, key: usize) -> Payloa
     let gathered = if args.len() == 2 {
         count_one(context, args.at(key)).map(Payload::Count)
     } else {
-        copy_of_sketch(context, args.at(key))
+        gather_sketch(context, args.at(key))
     };
     gathered.unwrap_or_else(Payload::Refused)
 }
 
-/// Copies the HyperLogLog at `key`, if it exists. Errors: another kind of value.
-pub(super) fn copy_of_sketch(
+/// Reads the HyperLogLog at `key`, if it exists. Errors: another kind of value.
+pub(super) fn gather_sketch(
     context: &mut ShardContext<'_>,
     key: &[u8],
 ) -> Result<Payload, CommandError> {
-    let Some(string) = context.read_string(key)? else {
-        return Ok(Payload::Nothing);
-    };
-    string.with_bytes(hyperloglog::encoding)?;
-    Ok(Payload::Bytes(string.to_vec()))
+    match gather_string(context, key) {
+        Payload::WrongType => Err(CommandError::WRONG_TYPE),
+        payload => {
+            payload.bytes().map(hyperloglog::encoding).transpose()?;
+            Ok(payload)
+        }
+    }
 }
 
 /// Estimate for a single key. It is computed on the key's shard and cached in the value's header.
@@ -90,9 +93,8 @@ fn decide(
     let mut registers = Registers::default();
     for payload in payloads {
         match payload.take() {
-            Payload::Bytes(sketch) => {
-                registers.merge(&sketch)?;
-            }
+            Payload::Bytes(sketch) => _ = registers.merge(&sketch)?,
+            Payload::Shared(sketch) => _ = registers.merge(&sketch)?,
             Payload::Refused(error) => return Err(error),
             _ => {}
         }

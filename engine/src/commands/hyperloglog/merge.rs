@@ -1,6 +1,6 @@
 //! PFMERGE: merges several HyperLogLogs.
 
-use super::count::copy_of_sketch;
+use super::count::gather_sketch;
 use super::event::EVENT;
 use crate::command::args::Args;
 use crate::command::error::CommandError;
@@ -54,7 +54,7 @@ pub(super) const PFMERGE: Command = Command {
 const TARGET: usize = 1;
 
 fn gather(context: &mut ShardContext<'_>, args: &Args<'_>, key: usize) -> Payload {
-    copy_of_sketch(context, args.at(key)).unwrap_or_else(Payload::Refused)
+    gather_sketch(context, args.at(key)).unwrap_or_else(Payload::Refused)
 }
 
 /// Merges the registers. The destination's shard stores them, because only it knows the size limit of the sparse encoding; it
@@ -68,6 +68,7 @@ fn decide(
     for payload in payloads.iter_mut() {
         match payload.take() {
             Payload::Bytes(sketch) => is_dense |= registers.merge(&sketch)? == Encoding::Dense,
+            Payload::Shared(sketch) => is_dense |= registers.merge(&sketch)? == Encoding::Dense,
             Payload::Refused(error) => {
                 payloads.iter_mut().for_each(|payload| drop(payload.take()));
                 return Err(error);
