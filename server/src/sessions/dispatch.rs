@@ -444,6 +444,12 @@ fn respond(connection: &mut Connection, muted: bool, write: impl FnOnce(&mut Rep
     if muted {
         return;
     }
+    if connection.pipeline.is_idle() {
+        return write(&mut ReplyWriter::new(
+            &mut connection.out.tail,
+            connection.protocol,
+        ));
+    }
     let mut bytes = Vec::new();
     write(&mut ReplyWriter::new(&mut bytes, connection.protocol));
     let reply = Cow::Owned(bytes);

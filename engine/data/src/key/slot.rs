@@ -112,10 +112,21 @@ fn crc16(bytes: &[u8]) -> u16 {
             ^ TABLES[1][group[6] as usize]
             ^ TABLES[0][group[7] as usize];
     }
-    for byte in rest {
-        sum = (sum << 8) ^ TABLES[0][((sum >> 8) as u8 ^ byte) as usize];
+    // The rest is a shorter group, so that its lookups need not wait for each other either.
+    let [high, low] = sum.to_be_bytes();
+    match rest {
+        [] => sum,
+        [only] => (sum << 8) ^ TABLES[0][usize::from(only ^ high)],
+        [first, second, others @ ..] => {
+            let start = TABLES[others.len() + 1][usize::from(first ^ high)]
+                ^ TABLES[others.len()][usize::from(second ^ low)];
+            others
+                .iter()
+                .rev()
+                .zip(&TABLES)
+                .fold(start, |sum, (byte, table)| sum ^ table[usize::from(*byte)])
+        }
     }
-    sum
 }
 
 #[cfg(test)]

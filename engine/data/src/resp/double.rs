@@ -5,6 +5,7 @@
 //! example `123000`, `12.5`, `0.00125` or `1.25e-7`. An exponent is used only where many zeros would be necessary
 //! otherwise.
 
+use std::fmt::Write;
 use zmij::Buffer;
 
 /// Maximum length of the text in bytes: sign, point, 17 digits, `e-308`, and some reserve.
@@ -52,7 +53,13 @@ impl DoubleText {
         } else if value == 0.0 {
             self.push(b"0");
         } else {
-            self.print_digits(&Digits::of(value.abs()));
+            let mut buffer = Buffer::new();
+            let shortest = buffer.format_finite(value.abs()).as_bytes();
+            // Both notations write such a fraction without an exponent.
+            match (0.001..10_000.0).contains(&value.abs()) {
+                true => self.push(shortest),
+                false => self.print_digits(&Digits::of(shortest)),
+            }
         }
     }
 
@@ -116,27 +123,31 @@ pub fn general_text(value: f64, precision: usize) -> String {
         let text = DoubleText::new(value);
         return String::from_utf8_lossy(text.as_bytes()).into_owned();
     }
-    let scientific = format!("{:.*e}", precision - 1, value.abs());
-    let (digits, power) = scientific.split_once('e').unwrap_or((&scientific, "0"));
-    let power: i32 = power.parse().unwrap_or(0);
-    let digits: String = digits.chars().filter(|char| *char != '.').collect();
-    let sign = if value < 0.0 { "-" } else { "" };
-    let without_zeros = |whole: &str, fraction: &str| match fraction.trim_end_matches('0') {
-        "" => format!("{sign}{whole}"),
-        fraction => format!("{sign}{whole}.{fraction}"),
-    };
-    if !(-4..precision as i32).contains(&power) {
-        let mantissa = without_zeros(&digits[..1], &digits[1..]);
-        let sign = if power < 0 { '-' } else { '+' };
-        return format!("{mantissa}e{sign}{:02}", power.abs());
+    let integer = whole(value).filter(|it| (it.abs().ilog10() as usize) < precision);
+    if let Some(integer) = integer {
+        return itoa::Buffer::new().format(integer).to_owned();
     }
-    if power < 0 {
-        let zeros = "0".repeat((-power - 1) as usize);
-        without_zeros("0", &format!("{zeros}{digits}"))
-    } else {
-        let (whole, fraction) = digits.split_at(power as usize + 1);
-        without_zeros(whole, fraction)
+    let mut text = String::with_capacity(LONGEST);
+    // Writing to a `String` can't fail.
+    let _ = write!(text, "{:.*e}", precision - 1, value.abs());
+    let digits = Digits::of(text.as_bytes());
+    let power = digits.exponent + digits.count as i32 - 1;
+    let has_exponent = !(-4..precision as i32).contains(&power);
+    // Index of the digit before the point. Those outside of `digits` are zeros.
+    let ones = if has_exponent { 0 } else { power };
+    text.clear();
+    text.extend((value < 0.0).then_some('-'));
+    for at in ones.min(0)..=ones.max(digits.count as i32 - 1) {
+        text.extend((at == ones + 1).then_some('.'));
+        let digit = usize::try_from(at)
+            .ok()
+            .and_then(|at| digits.bytes[..digits.count].get(at));
+        text.push(digit.map_or('0', |digit| char::from(*digit)));
     }
+    if has_exponent {
+        let _ = write!(text, "e{power:+03}");
+    }
+    text
 }
 
 /// Positive number as `digits * 10^exponent`, with the fewest digits.
@@ -147,9 +158,7 @@ struct Digits {
 }
 
 impl Digits {
-    fn of(value: f64) -> Digits {
-        let mut buffer = Buffer::new();
-        let text = buffer.format_finite(value).as_bytes();
+    fn of(text: &[u8]) -> Digits {
         let mut digits = Digits {
             bytes: [0; LONGEST],
             count: 0,

@@ -8,6 +8,10 @@
 
 use super::double::DoubleText;
 use super::reply_bound::ReplyBound;
+use crate::appender::{Appender, append};
+
+/// Length of a line with a type and the longest 64-bit integer.
+const MAX_HEADER_BYTES: usize = 23;
 
 /// Protocol version of a client, selected with HELLO.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -113,10 +117,11 @@ impl<'a> ReplyWriter<'a> {
         if self.is_full() {
             return;
         }
-        self.out.reserve(bytes.len() + 24);
-        self.header(b'$', bytes.len() as i64);
-        self.out.extend_from_slice(bytes);
-        self.out.extend_from_slice(b"\r\n");
+        append(self.out, MAX_HEADER_BYTES + bytes.len() + 2, |out| {
+            write_header(out, b'$', bytes.len() as i64);
+            out.bytes(bytes);
+            out.array(*b"\r\n");
+        });
     }
 
     /// Appends the header of a bulk string of `len` bytes. The caller then appends the bytes and the line end.
@@ -153,10 +158,15 @@ impl<'a> ReplyWriter<'a> {
     /// Inserts an array header at `position`, before `len` elements that are already written. For arrays whose length
     /// is known only afterwards.
     pub fn array_at(&mut self, position: usize, len: usize) {
+        self.insert_at(position, |reply| reply.array(len));
+    }
+
+    /// Inserts what `write` writes at `position`, before the elements that are already there.
+    pub fn insert_at(&mut self, position: usize, write: impl FnOnce(&mut ReplyWriter<'_>)) {
         let end = self.out.len();
-        self.array(len);
-        let header = self.out.len() - end;
-        self.out[position..].rotate_right(header);
+        write(&mut ReplyWriter::new(self.out, self.protocol));
+        let inserted = self.out.len() - end;
+        self.out[position..].rotate_right(inserted);
     }
 
     /// Appends the header of a map of `pairs` pairs. In RESP2 it is a flat array of twice as many elements.
@@ -251,13 +261,27 @@ impl<'a> ReplyWriter<'a> {
         self.out.extend_from_slice(b"\r\n");
     }
 
-    #[inline]
     fn header(&mut self, kind: u8, value: i64) {
-        if (0..10).contains(&value) && !self.is_full() {
-            self.out
-                .extend_from_slice(&[kind, b'0' + value as u8, b'\r', b'\n']);
-        } else {
-            self.line(kind, itoa::Buffer::new().format(value).as_bytes());
+        if !self.is_full() {
+            append(self.out, MAX_HEADER_BYTES, |out| {
+                write_header(out, kind, value)
+            });
+        }
+    }
+}
+
+/// Writes a line with a type and a number.
+#[inline(always)]
+fn write_header(out: &mut Appender<'_>, kind: u8, value: i64) {
+    let digit = |place: u16| b'0' + (value as u16 / place % 10) as u8;
+    match value {
+        0..10 => out.array([kind, digit(1), b'\r', b'\n']),
+        10..100 => out.array([kind, digit(10), digit(1), b'\r', b'\n']),
+        100..1000 => out.array([kind, digit(100), digit(10), digit(1), b'\r', b'\n']),
+        _ => {
+            out.array([kind]);
+            out.bytes(itoa::Buffer::new().format(value).as_bytes());
+            out.array(*b"\r\n");
         }
     }
 }

@@ -408,8 +408,22 @@ fn bulk_len(len: i64, limits: &RequestLimits) -> Result<u64, ProtocolError> {
 
 /// Parses the number after the type byte at `at`. Also returns the offset of the next line. Returns None if the line is
 /// incomplete or is not a number as Redis writes it: without `+`, leading zeros and `-0`.
-#[inline]
+#[inline(always)]
 fn number(input: &[u8], at: usize) -> Option<(i64, usize)> {
+    let digit = |byte: u8| i64::from(byte - b'0');
+    // Nearly all counts and lengths have one or two digits.
+    match input.get(at..)?.first_chunk() {
+        Some(&[_, ones @ b'0'..=b'9', b'\r', _, _]) => Some((digit(ones), at + 4)),
+        Some(&[_, tens @ b'1'..=b'9', ones @ b'0'..=b'9', b'\r', _]) => {
+            Some((10 * digit(tens) + digit(ones), at + 5))
+        }
+        _ => any_number(input, at),
+    }
+}
+
+/// As [`number`], with a sign and any number of digits.
+#[inline(never)]
+fn any_number(input: &[u8], at: usize) -> Option<(i64, usize)> {
     let negative = input.get(at + 1) == Some(&b'-');
     let first = at + 1 + usize::from(negative);
     let mut end = first;

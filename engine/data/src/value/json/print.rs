@@ -1,6 +1,14 @@
 //! Prints values as JSON text.
 
+use super::number::Number;
+use super::parts::{self, Leaf};
+use super::tree::Tree;
 use super::{Json, Kind, packed};
+use crate::appender::{Appender, append};
+use crate::vector::Vectors;
+
+/// Longest text for one packed byte: `false,` or `\u0000`.
+const MAX_TEXT_PER_BYTE: usize = 6;
 
 /// The white space of a text. The default is none.
 #[derive(Clone, Copy, Debug, Default)]
@@ -11,6 +19,12 @@ pub struct Style<'s> {
     pub newline: &'s [u8],
     /// Follows the colon after a name.
     pub space: &'s [u8],
+}
+
+impl Style<'_> {
+    fn is_compact(&self) -> bool {
+        self.indent.is_empty() && self.newline.is_empty() && self.space.is_empty()
+    }
 }
 
 /// A text under construction.
@@ -109,6 +123,16 @@ impl<'s> Printer<'s> {
     pub fn value(&mut self, value: Json<'_>) {
         match (value.kind(), value) {
             _ if self.is_full() => {}
+            (kind @ (Kind::Array | Kind::Object), Json::Packed(bytes))
+                if self.style.is_compact() =>
+            {
+                self.begin(kind);
+                self.compact_run(kind, packed::content(bytes));
+                self.end(kind);
+            }
+            (kind @ (Kind::Array | Kind::Object), Json::Tree(tree)) if self.style.is_compact() => {
+                self.compact_tree(kind, tree)
+            }
             (kind @ (Kind::Array | Kind::Object), _) => {
                 self.begin(kind);
                 for (name, child) in value.children() {
@@ -135,6 +159,35 @@ impl<'s> Printer<'s> {
         }
     }
 
+    /// Prints a large array or object without white space, run by run.
+    fn compact_tree(&mut self, kind: Kind, tree: &Tree) {
+        self.begin(kind);
+        let mut position = 0;
+        while position < tree.items && !self.is_full() {
+            position += match parts::leaf(&tree.parts, kind, position) {
+                Leaf::Run(run) => self.compact_run(kind, run),
+                Leaf::Large(name, node) => {
+                    self.item(kind, name);
+                    self.value(node.view());
+                    1
+                }
+            };
+        }
+        self.end(kind);
+    }
+
+    /// Prints the items of a run without white space. Returns their number.
+    fn compact_run(&mut self, kind: Kind, run: &[u8]) -> usize {
+        if !std::mem::take(&mut self.is_first) {
+            self.text.push(b',');
+        }
+        let mut items = 0;
+        append(&mut self.text, MAX_TEXT_PER_BYTE * run.len(), |out| {
+            items = write_run(out, kind, run)
+        });
+        items
+    }
+
     /// Prints a string, which is UTF-8.
     pub fn string(&mut self, string: &[u8]) {
         self.text.push(b'"');
@@ -144,29 +197,111 @@ impl<'s> Printer<'s> {
 
     /// Prints a part of a string.
     pub(super) fn escape(&mut self, bytes: &[u8]) {
-        const HEX: &[u8; 16] = b"0123456789abcdef";
-        let is_special = |byte: u8| (byte < b' ') | (byte == b'"') | (byte == b'\\');
-        // Without an early exit the compiler checks many bytes at once.
-        if !bytes
-            .iter()
-            .fold(false, |any, byte| any | is_special(*byte))
-        {
-            return self.text.extend_from_slice(bytes);
+        for part in bytes.chunks(packed::MOST_BYTES) {
+            append(&mut self.text, MAX_TEXT_PER_BYTE * part.len(), |out| {
+                write_escaped(out, part)
+            });
         }
-        for &byte in bytes {
-            match byte {
-                b'"' | b'\\' => self.text.extend([b'\\', byte]),
-                b' '.. => self.text.push(byte),
-                0x08 => self.text.extend(b"\\b"),
-                0x0c => self.text.extend(b"\\f"),
-                b'\n' => self.text.extend(b"\\n"),
-                b'\r' => self.text.extend(b"\\r"),
-                b'\t' => self.text.extend(b"\\t"),
-                _ => {
-                    self.text.extend(b"\\u00");
-                    self.text
-                        .extend([byte >> 4, byte & 15].map(|digit| HEX[usize::from(digit)]));
+    }
+}
+
+/// Writes the items of a run with commas between them. Returns their number.
+fn write_run(out: &mut Appender<'_>, kind: Kind, mut run: &[u8]) -> usize {
+    let mut items = 0;
+    while !run.is_empty() {
+        let mut value;
+        if items > 0 {
+            out.array(*b",");
+        }
+        if kind == Kind::Object {
+            (value, run) = run.split_at(packed::size(run));
+            out.array(*b"\"");
+            write_escaped(out, packed::content(value));
+            out.array(*b"\":");
+        }
+        (value, run) = run.split_at(packed::size(run));
+        match packed::kind(value) {
+            Kind::String => {
+                out.array(*b"\"");
+                write_escaped(out, packed::content(value));
+                out.array(*b"\"");
+            }
+            Kind::Float => out.bytes(packed::content(value)),
+            Kind::Integer => match packed::number(value) {
+                Some(Number::Signed(number)) => {
+                    out.bytes(itoa::Buffer::new().format(number).as_bytes())
                 }
+                Some(Number::Unsigned(number)) => {
+                    out.bytes(itoa::Buffer::new().format(number).as_bytes())
+                }
+                _ => unreachable!("the value is an integer"),
+            },
+            Kind::Null => out.array(*b"null"),
+            Kind::Boolean if value[0] == packed::TRUE => out.array(*b"true"),
+            Kind::Boolean => out.array(*b"false"),
+            inner @ (Kind::Array | Kind::Object) => {
+                let [open, close] = *delimiters(inner);
+                out.array([open]);
+                write_run(out, inner, packed::content(value));
+                out.array([close]);
+            }
+        }
+        items += 1;
+    }
+    items
+}
+
+#[inline(always)]
+fn write_escaped(out: &mut Appender<'_>, bytes: &[u8]) {
+    match has_special(bytes) {
+        false => out.bytes(bytes),
+        true => write_each_escaped(out, bytes),
+    }
+}
+
+/// True if JSON has to escape one of the bytes. Most strings are shorter than a vector, so they are
+/// checked in overlapping words.
+#[inline(always)]
+fn has_special(bytes: &[u8]) -> bool {
+    const ONES: u64 = u64::MAX / 255;
+    let in_word = |word: [u8; 8]| {
+        // Subtracting a limit sets the high bit of the first byte below that limit.
+        let word = u64::from_le_bytes(word);
+        let below = |word: u64, limit: u8| word.wrapping_sub(ONES * u64::from(limit));
+        let equal = |byte: u8| below(word ^ (ONES * u64::from(byte)), 1);
+        (below(word, b' ') | equal(b'"') | equal(b'\\')) & !word & (ONES << 7) != 0
+    };
+    if bytes.len() >= 64 {
+        Vectors::best().has_json_special(bytes)
+    } else if let Some(last) = bytes.last_chunk() {
+        in_word(*last) || bytes.as_chunks().0.iter().any(|word| in_word(*word))
+    } else if let (Some(first), Some(last)) = (bytes.first_chunk(), bytes.last_chunk()) {
+        in_word(
+            (u64::from(u32::from_le_bytes(*first)) << 32 | u64::from(u32::from_le_bytes(*last)))
+                .to_le_bytes(),
+        )
+    } else {
+        bytes
+            .iter()
+            .any(|byte| matches!(byte, ..b' ' | b'"' | b'\\'))
+    }
+}
+
+#[inline(never)]
+fn write_each_escaped(out: &mut Appender<'_>, bytes: &[u8]) {
+    const HEX: &[u8; 16] = b"0123456789abcdef";
+    for &byte in bytes {
+        match byte {
+            b'"' | b'\\' => out.array([b'\\', byte]),
+            b' '.. => out.array([byte]),
+            0x08 => out.array(*b"\\b"),
+            0x0c => out.array(*b"\\f"),
+            b'\n' => out.array(*b"\\n"),
+            b'\r' => out.array(*b"\\r"),
+            b'\t' => out.array(*b"\\t"),
+            _ => {
+                out.array(*b"\\u00");
+                out.array([byte >> 4, byte & 15].map(|digit| HEX[usize::from(digit)]));
             }
         }
     }
@@ -177,5 +312,25 @@ fn delimiters(kind: Kind) -> &'static [u8; 2] {
         Kind::Array => b"[]",
         Kind::Object => b"{}",
         _ => b"\"\"",
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_byte_is_judged_at_each_place() {
+        for (len, filler) in (1..20).zip([b'a', 0xc3, b' '].into_iter().cycle()) {
+            for (at, byte) in (0..len).flat_map(|at| (0..=255).map(move |byte| (at, byte))) {
+                let mut bytes = vec![filler; len];
+                bytes[at] = byte;
+                assert_eq!(
+                    has_special(&bytes),
+                    matches!(byte, ..32 | b'"' | b'\\'),
+                    "{bytes:?}"
+                );
+            }
+        }
     }
 }
