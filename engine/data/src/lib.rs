@@ -18,6 +18,7 @@ pub mod ranked;
 pub mod resp;
 pub mod spares;
 pub mod table;
+mod thin;
 pub mod time;
 pub mod value;
 pub mod vector;

@@ -36,7 +36,7 @@ pub struct Guard<'s, T: Collection> {
     db: DbIndex,
     key: Key<'s>,
     due_by: UnixMillis,
-    /// Invariant: points into a box that an entry of `shard` owns. `shard` is borrowed, and no method here changes the
+    /// Invariant: points into an entry of `shard`, or into its box. `shard` is borrowed, and no method here changes the
     /// keyspace before the last access to the collection.
     value: NonNull<T>,
     state: State,

@@ -224,7 +224,14 @@ impl Shard {
         let all = || keys.clone();
         all().for_each(|(db, key)| self.database(db).prefetch_table(key.slot()));
         all().for_each(|(db, key)| self.database(db).prefetch_bucket(key.slot(), key.hash()));
-        all().for_each(|(db, key)| self.database(db).prefetch_entry(key.slot(), key.hash()));
+        let mut entries = [None; 16];
+        for (entry, (db, key)) in entries.iter_mut().zip(all()) {
+            *entry = self.database(db).prefetch_entry(key.slot(), key.hash());
+        }
+        entries
+            .iter()
+            .flatten()
+            .for_each(|entry| entry.prefetch_value());
     }
 
     /// Records a write. This is the only place that informs watchers, blocked clients and client-side caches, counts

@@ -79,6 +79,14 @@ impl<'s> StringGuard<'s> {
         self.entry_mut().into_bytes_mut(some)
     }
 
+    /// A range of the bytes for changes. Zeros are appended if the string is too short for it.
+    pub fn part_mut(&mut self, part: Range<usize>) -> &mut [u8] {
+        if self.shard.is_recording() {
+            self.keep_bytes(part.clone());
+        }
+        self.entry_mut().into_part_mut(part)
+    }
+
     /// Saves the length and the bytes of this range in the undo record.
     fn keep_bytes(&mut self, some: Range<usize>) {
         let (db, key, len) = (self.db, self.key, self.get().len());

@@ -185,12 +185,11 @@ impl Database {
         }
     }
 
-    /// Prefetches the key's entry, see [`Database::prefetch_table`].
+    /// Prefetches the key's entry, see [`Database::prefetch_table`]. Returns that entry, or rarely
+    /// another one, for [`Entry::prefetch_value`].
     #[inline(always)]
-    pub fn prefetch_entry(&self, slot: Slot, hash: u64) {
-        if let Some(table) = self.slot(slot.index()) {
-            table.prefetch_item(hash);
-        }
+    pub fn prefetch_entry(&self, slot: Slot, hash: u64) -> Option<Entry<'_>> {
+        self.slot(slot.index())?.prefetch_item(hash)
     }
 
     /// Returns the entry of a key.

@@ -7,6 +7,7 @@
 //! +--------+--------------+---------------+---------------+-----+------------------------------------------+
 //!
 //! lengths: one byte if below 255, else 255 and four bytes. All numbers little-endian.
+//! boxed: the address of a box; or a list, hash, set or sorted set itself, which is a thin pointer.
 //! cold.rs has the form of a value that is on a disk.
 //! ```
 //!
@@ -36,7 +37,7 @@ use crate::time::UnixMillis;
 use crate::value::string::long::LongString;
 use crate::value::string::shared::SharedBytes;
 use crate::value::{NewValue, Value, ValueRef};
-use body::{Body, LONG, Writer, length_len};
+use body::{Body, LONG, Writer, fits_word, length_len};
 use header::Header;
 use kind::Kind;
 use std::marker::PhantomData;
@@ -419,7 +420,8 @@ impl<'a> Entry<'a> {
             (Some(length), _) => Body::Embedded(self.bytes_at(at, length)),
             (None, Kind::InlineRaw) => Body::Raw(self.inline_at(at)),
             (None, Kind::Cold) => Body::Cold(self.cold_bytes()),
-            (None, kind) => Body::Word(kind, self.read_u64(at).to_le_bytes()),
+            // SAFETY: the entry ends with a word.
+            (None, kind) => Body::Word(kind, unsafe { self.0.add(at).cast().read() }),
         }
     }
 
@@ -458,10 +460,34 @@ impl<'a> Entry<'a> {
     /// The entry's kind is boxed, its box is of type `T`, and the value is not changed during `'a`.
     #[inline]
     unsafe fn boxed_at<T>(&self, at: usize) -> &'a T {
+        // SAFETY: the caller guarantees it.
+        unsafe { &*self.boxed_pointer(at) }
+    }
+
+    /// Address of the value of a boxed kind, which has the type `T`, and its word at offset `at`.
+    #[inline]
+    fn boxed_pointer<T>(&self, at: usize) -> *mut T {
         debug_assert!(self.header().kind().is_boxed());
-        let address = self.read_u64(at) as usize;
-        // SAFETY: `Body::boxed` exposed the address. The caller guarantees the rest.
-        unsafe { &*ptr::with_exposed_provenance::<T>(address) }
+        match fits_word::<T>() {
+            true => self.0.as_ptr().wrapping_add(at).cast(),
+            // `Body::boxed` has exposed the address.
+            false => ptr::with_exposed_provenance_mut(self.read_u64(at) as usize),
+        }
+    }
+
+    /// Takes ownership of the value of a boxed kind.
+    ///
+    /// # Safety
+    /// The value has the type `T`. The caller owns the entry, and does not use its word again.
+    unsafe fn reboxed<T>(&self) -> Box<T> {
+        let value = self.boxed_pointer::<T>(self.value_at());
+        // SAFETY: `Body::boxed` has stored the value or its box, which only this entry owns.
+        unsafe {
+            match fits_word::<T>() {
+                true => Box::new(value.read()),
+                false => Box::from_raw(value),
+            }
+        }
     }
 
     #[inline]
@@ -477,14 +503,6 @@ impl<'a> Entry<'a> {
         // 'a.
         unsafe { slice::from_raw_parts(self.0.as_ptr().add(at), length) }
     }
-}
-
-/// # Safety
-/// `address` is the exposed address of a `Box<T>` that was given up with `Box::into_raw` and is converted back only
-/// once.
-unsafe fn reboxed<T>(address: usize) -> Box<T> {
-    // SAFETY: the caller guarantees it.
-    unsafe { Box::from_raw(ptr::with_exposed_provenance_mut(address)) }
 }
 
 /// Contents of a removed key.

@@ -11,15 +11,15 @@
 //! - The members are strictly increasing. The header holds their number.
 //! - The width never shrinks, so it fits every member that was ever added.
 
-use super::room_for;
 use crate::defrag::Mover;
+use crate::thin::ThinBytes;
 
 const HEADER: usize = 8;
 
 /// Sorted set of integers.
-#[derive(Clone, PartialEq, Eq)]
 pub struct Intset {
-    bytes: Vec<u8>,
+    /// The intset, followed by unused capacity.
+    block: ThinBytes,
 }
 
 /// Bytes per member.
@@ -45,9 +45,9 @@ impl Width {
 impl Intset {
     /// Creates an empty set.
     pub fn new() -> Intset {
-        let mut bytes = Vec::with_capacity(room_for(HEADER));
-        bytes.extend_from_slice(&[Width::Two as u8, 0, 0, 0, 0, 0, 0, 0]);
-        Intset { bytes }
+        Intset {
+            block: ThinBytes::new(&[Width::Two as u8], HEADER),
+        }
     }
 
     /// Accepts `bytes` only if they are a valid intset: width, total size and order of the members are checked.
@@ -57,25 +57,33 @@ impl Intset {
         if !matches!(width, 2 | 4 | 8) || len.checked_mul(width)? != bytes.len() - HEADER {
             return None;
         }
-        let set = Intset { bytes };
+        let set = Intset {
+            block: bytes.into(),
+        };
         let rises = (1..len).all(|index| set.at(index - 1) < set.at(index));
         rises.then_some(set)
     }
 
     /// Returns the bytes in Redis's layout.
     pub fn bytes(&self) -> &[u8] {
-        &self.bytes
+        &self.block[..HEADER + self.len() * self.width() as usize]
+    }
+
+    /// Address of the bytes, for prefetching.
+    #[inline]
+    pub(crate) fn address(&self) -> *const u8 {
+        self.block.as_ptr()
     }
 
     /// Heap memory in bytes, including the allocator's rounding.
     pub fn allocated(&self) -> usize {
-        room_for(self.bytes.capacity())
+        self.block.len()
     }
 
     /// Number of members.
     #[inline]
     pub fn len(&self) -> usize {
-        u32::from_le_bytes([self.bytes[4], self.bytes[5], self.bytes[6], self.bytes[7]]) as usize
+        u32::from_le_bytes([self.block[4], self.block[5], self.block[6], self.block[7]]) as usize
     }
 
     /// True if there are no members.
@@ -115,10 +123,11 @@ impl Intset {
             return false;
         };
         let width = self.width() as usize;
-        let (at, len) = (HEADER + index * width, self.bytes.len());
-        self.reserve(width);
-        self.bytes.resize(len + width, 0);
-        self.bytes.copy_within(at..len, at + width);
+        let (at, len) = (HEADER + index * width, self.bytes().len());
+        if len + width > self.block.len() {
+            self.block.resize(len + width);
+        }
+        self.block.copy_within(at..len, at + width);
         self.put(index, number);
         self.set_len(self.len() + 1);
         true
@@ -133,19 +142,18 @@ impl Intset {
             return false;
         };
         let width = self.width() as usize;
-        let at = HEADER + index * width;
-        self.bytes.copy_within(at + width.., at);
-        self.bytes.truncate(self.bytes.len() - width);
+        let (at, len) = (HEADER + index * width, self.bytes().len());
+        self.block.copy_within(at + width..len, at);
         self.set_len(self.len() - 1);
-        if self.bytes.len() * 2 <= self.bytes.capacity() {
-            self.bytes.shrink_to(room_for(self.bytes.len()));
+        if (len - width) * 2 <= self.block.len() {
+            self.block.resize(len - width);
         }
         true
     }
 
     #[inline]
     fn width(&self) -> Width {
-        match self.bytes[0] {
+        match self.block[0] {
             2 => Width::Two,
             4 => Width::Four,
             _ => Width::Eight,
@@ -155,7 +163,7 @@ impl Intset {
     /// Returns the member at `index`, which must be less than the number of members.
     #[inline]
     fn at(&self, index: usize) -> i64 {
-        let members = &self.bytes[HEADER..];
+        let members = &self.block[HEADER..];
         debug_assert!(index < self.len(), "index of a member");
         let width = self.width() as usize;
         let bytes = &members[index * width..][..width];
@@ -169,57 +177,72 @@ impl Intset {
 
     fn put(&mut self, index: usize, number: i64) {
         let width = self.width() as usize;
-        self.bytes[HEADER + index * width..][..width]
+        self.block[HEADER + index * width..][..width]
             .copy_from_slice(&number.to_le_bytes()[..width]);
     }
 
     fn set_len(&mut self, len: usize) {
-        self.bytes[4..HEADER].copy_from_slice(&(len as u32).to_le_bytes());
-    }
-
-    fn reserve(&mut self, more: usize) {
-        let (len, total) = (self.bytes.len(), self.bytes.len() + more);
-        if total > self.bytes.capacity() {
-            self.bytes.reserve_exact(room_for(total) - len);
-        }
+        self.block[4..HEADER].copy_from_slice(&(len as u32).to_le_bytes());
     }
 
     /// Binary search for `number`: `Ok` with its index, or `Err` with the index where it belongs. A number greater than
     /// all members takes no search, so adding numbers in increasing order is fast.
     fn search(&self, number: i64) -> Result<usize, usize> {
-        let (mut low, mut high) = (0, self.len());
         match self.last() {
             None => return Err(0),
-            Some(last) if number > last => return Err(high),
+            Some(last) if number > last => return Err(self.len()),
             Some(_) => {}
         }
-        while low < high {
-            let middle = (low + high) / 2;
-            match self.at(middle).cmp(&number) {
-                std::cmp::Ordering::Equal => return Ok(middle),
-                std::cmp::Ordering::Less => low = middle + 1,
-                std::cmp::Ordering::Greater => high = middle,
-            }
+        // With a constant width each step is a load and a conditional move.
+        let members = &self.bytes()[HEADER..];
+        match self.width() {
+            Width::Two => members
+                .as_chunks()
+                .0
+                .binary_search_by_key(&number, |it| i16::from_le_bytes(*it).into()),
+            Width::Four => members
+                .as_chunks()
+                .0
+                .binary_search_by_key(&number, |it| i32::from_le_bytes(*it).into()),
+            Width::Eight => members
+                .as_chunks()
+                .0
+                .binary_search_by_key(&number, |it| i64::from_le_bytes(*it)),
         }
-        Err(low)
     }
 
     fn widen(&mut self, width: Width) {
-        let mut wide = Vec::with_capacity(room_for(HEADER + (self.len() + 1) * width as usize));
+        let mut wide = Vec::with_capacity(HEADER + self.len() * width as usize);
         wide.extend_from_slice(&(width as u32).to_le_bytes());
-        wide.extend_from_slice(&self.bytes[4..HEADER]);
+        wide.extend_from_slice(&self.block[4..HEADER]);
         for number in self.iter() {
             wide.extend_from_slice(&number.to_le_bytes()[..width as usize]);
         }
-        self.bytes = wide;
+        self.block = wide.into();
     }
 
     /// Moves the bytes; see [`crate::defrag`]. Returns the cursor of the end.
     pub(crate) fn defrag(&mut self, mover: &mut Mover<'_>) -> u64 {
-        mover.vec(&mut self.bytes);
+        self.block.defrag(mover);
         0
     }
 }
+
+impl Clone for Intset {
+    fn clone(&self) -> Self {
+        Intset {
+            block: ThinBytes::new(self.bytes(), 0),
+        }
+    }
+}
+
+impl PartialEq for Intset {
+    fn eq(&self, other: &Self) -> bool {
+        self.bytes() == other.bytes()
+    }
+}
+
+impl Eq for Intset {}
 
 impl Default for Intset {
     fn default() -> Self {

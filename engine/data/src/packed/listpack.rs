@@ -20,17 +20,17 @@ mod edit;
 mod validate;
 
 use super::element::{self, Element, Wanted, backlen_size, unpack_backlen};
-use super::room_for;
 use crate::defrag::Mover;
+use crate::thin::ThinBytes;
 
 const HEADER: usize = 6;
 const END: u8 = 0xff;
 const UNKNOWN: u16 = u16::MAX;
 
 /// Sequence of strings and integers.
-#[derive(Clone, PartialEq, Eq)]
 pub struct Listpack {
-    bytes: Vec<u8>,
+    /// The listpack, followed by unused capacity.
+    block: ThinBytes,
 }
 
 /// Byte offset of an element. Offsets increase from the first element to the last.
@@ -62,26 +62,38 @@ impl Listpack {
 
     /// Creates an empty listpack with capacity for elements of `bytes` encoded bytes in total.
     pub fn with_capacity(bytes: usize) -> Listpack {
-        let mut own = Vec::with_capacity(room_for(Listpack::EMPTY_BYTES + bytes));
-        own.extend_from_slice(&(Listpack::EMPTY_BYTES as u32).to_le_bytes());
-        own.extend_from_slice(&[0, 0, END]);
-        Listpack { bytes: own }
+        let empty = [Listpack::EMPTY_BYTES as u8, 0, 0, 0, 0, 0, END];
+        Listpack {
+            block: ThinBytes::new(&empty, empty.len() + bytes),
+        }
     }
 
     /// Returns the bytes in Redis's layout.
     #[inline]
     pub fn bytes(&self) -> &[u8] {
-        &self.bytes
+        &self.block[..self.size()]
+    }
+
+    /// Length in bytes.
+    #[inline]
+    fn size(&self) -> usize {
+        u32::from_le_bytes(*self.block.first_chunk().expect("it has a header")) as usize
+    }
+
+    /// Address of the bytes, for prefetching.
+    #[inline]
+    pub(crate) fn address(&self) -> *const u8 {
+        self.block.as_ptr()
     }
 
     /// Heap memory in bytes, including the allocator's rounding.
     pub fn allocated(&self) -> usize {
-        room_for(self.bytes.capacity())
+        self.block.len()
     }
 
     /// True if elements of `more` encoded bytes in total fit without exceeding [`Listpack::MAX_BYTES`].
     pub fn would_fit(&self, more: usize) -> bool {
-        self.bytes.len() + more <= Listpack::MAX_BYTES
+        self.size() + more <= Listpack::MAX_BYTES
     }
 
     /// Number of elements. Walks over all of them if there were ever 65535 or more.
@@ -96,19 +108,19 @@ impl Listpack {
     /// True if there are no elements.
     #[inline]
     pub fn is_empty(&self) -> bool {
-        self.bytes.len() == Listpack::EMPTY_BYTES
+        self.size() == Listpack::EMPTY_BYTES
     }
 
     /// Element count in the header; [`UNKNOWN`] means that the elements must be counted.
     #[inline]
     fn counted(&self) -> u16 {
-        u16::from_le_bytes([self.bytes[4], self.bytes[5]])
+        u16::from_le_bytes([self.block[4], self.block[5]])
     }
 
     /// Offset of the end byte, which follows the last element.
     #[inline]
     fn end(&self) -> usize {
-        self.bytes.len() - 1
+        self.size() - 1
     }
 
     /// Returns the element at `cursor`.
@@ -119,21 +131,19 @@ impl Listpack {
 
     #[inline]
     fn unpack(&self, at: usize) -> (Element<'_>, usize) {
-        Element::unpack(&self.bytes[at..]).expect("a cursor points to an element")
+        unpack(&self.block, at)
     }
 
     /// Total length in bytes of the element at offset `at`.
     #[inline]
     fn span(&self, at: usize) -> usize {
-        element::span(&self.bytes[at..]).expect("a cursor points to an element")
+        span(&self.block, at)
     }
 
     /// Offset of the element that precedes offset `at`.
     #[inline]
     fn before(&self, at: usize) -> usize {
-        let data = unpack_backlen(&self.bytes[HEADER..at])
-            .expect("an element ends with its backward length");
-        at - data - backlen_size(data)
+        before(&self.block, at)
     }
 
     /// Returns the cursor of the first element.
@@ -195,7 +205,7 @@ impl Listpack {
         let wanted = Wanted::new(bytes);
         let (mut at, end) = (cursor.at(), self.end());
         while at < end {
-            let (is_wanted, span) = element::compare(&self.bytes[at..], &wanted)
+            let (is_wanted, span) = element::compare(&self.block[at..], &wanted)
                 .expect("a cursor points to an element");
             if is_wanted {
                 return Some(Cursor::new(at));
@@ -214,7 +224,7 @@ impl Listpack {
     #[inline]
     pub fn iter(&self) -> Iter<'_> {
         Iter {
-            pack: self,
+            bytes: &self.block,
             front: HEADER,
             back: self.end(),
         }
@@ -224,7 +234,7 @@ impl Listpack {
     #[inline]
     pub fn iter_from(&self, cursor: Cursor) -> Iter<'_> {
         Iter {
-            pack: self,
+            bytes: &self.block,
             front: cursor.at(),
             back: self.end(),
         }
@@ -235,7 +245,7 @@ impl Listpack {
     #[inline]
     pub fn iter_to(&self, cursor: Cursor) -> Iter<'_> {
         Iter {
-            pack: self,
+            bytes: &self.block,
             front: HEADER,
             back: cursor.at() + self.span(cursor.at()),
         }
@@ -243,10 +253,47 @@ impl Listpack {
 
     /// Moves the bytes; see [`crate::defrag`]. Returns the cursor of the end.
     pub(crate) fn defrag(&mut self, mover: &mut Mover<'_>) -> u64 {
-        mover.vec(&mut self.bytes);
+        self.block.defrag(mover);
         0
     }
 }
+
+/// The element at offset `at`, and its length without the backward length.
+#[inline(always)]
+fn unpack(bytes: &[u8], at: usize) -> (Element<'_>, usize) {
+    Element::unpack(&bytes[at..]).expect("a cursor points to an element")
+}
+
+#[inline(always)]
+fn span(bytes: &[u8], at: usize) -> usize {
+    element::span(&bytes[at..]).expect("a cursor points to an element")
+}
+
+#[inline(always)]
+fn before(bytes: &[u8], at: usize) -> usize {
+    if let short @ 0..=0x7f = bytes[at - 1] {
+        return at - 1 - usize::from(short);
+    }
+    let data =
+        unpack_backlen(&bytes[HEADER..at]).expect("an element ends with its backward length");
+    at - data - backlen_size(data)
+}
+
+impl Clone for Listpack {
+    fn clone(&self) -> Self {
+        Listpack {
+            block: ThinBytes::new(self.bytes(), 0),
+        }
+    }
+}
+
+impl PartialEq for Listpack {
+    fn eq(&self, other: &Self) -> bool {
+        self.bytes() == other.bytes()
+    }
+}
+
+impl Eq for Listpack {}
 
 impl Default for Listpack {
     fn default() -> Self {
@@ -272,7 +319,7 @@ impl<'a> IntoIterator for &'a Listpack {
 /// Double-ended iterator over elements.
 #[derive(Clone)]
 pub struct Iter<'a> {
-    pack: &'a Listpack,
+    bytes: &'a [u8],
     front: usize,
     back: usize,
 }
@@ -292,7 +339,7 @@ impl<'a> Iterator for Iter<'a> {
         if self.front >= self.back {
             return None;
         }
-        let (element, data) = self.pack.unpack(self.front);
+        let (element, data) = unpack(self.bytes, self.front);
         self.front += data + backlen_size(data);
         Some(element)
     }
@@ -304,8 +351,8 @@ impl DoubleEndedIterator for Iter<'_> {
         if self.front >= self.back {
             return None;
         }
-        self.back = self.pack.before(self.back);
-        Some(self.pack.unpack(self.back).0)
+        self.back = before(self.bytes, self.back);
+        Some(unpack(self.bytes, self.back).0)
     }
 }
 

@@ -63,8 +63,8 @@ impl<I: Item> BareTable<I> {
     }
 
     #[inline]
-    pub(crate) fn prefetch_item(&self, hash: u64) {
-        self.segment(hash).prefetch_item(hash);
+    pub(crate) fn prefetch_item(&self, hash: u64) -> Option<I::Ref<'_>> {
+        self.segment(hash).prefetch_item(hash)
     }
 
     #[inline]

@@ -316,12 +316,13 @@ impl<I: Item> Segment<I> {
         prefetch(buckets.wrapping_add(self.bucket_after(home, 1)).cast());
     }
 
-    /// Prefetches the item that `find` will compare first. It is the one with this hash, unless another has the same tag.
+    /// Prefetches and returns the item that `find` will compare first. It is the one with this hash, unless another has the same tag.
     #[inline]
-    pub(crate) fn prefetch_item(&self, hash: u64) {
-        if let Some(cell) = self.first_with_tag(hash) {
-            cell.prefetch_start();
-        }
+    pub(crate) fn prefetch_item(&self, hash: u64) -> Option<I::Ref<'_>> {
+        let cell = self.first_with_tag(hash)?;
+        cell.prefetch_start();
+        // SAFETY: a cell in use owns a live item, and `self` is borrowed.
+        Some(unsafe { I::view(cell) })
     }
 
     #[inline(always)]

@@ -6,7 +6,8 @@ use crate::table::past::PastReads;
 use crate::time::UnixMillis;
 use std::fmt::Debug;
 
-/// Value with many elements. Its key stores it in a box at an address that does not change while the key exists.
+/// Value with many elements. The entry of its key contains it if it is only a thin pointer, and
+/// the address of its box otherwise.
 pub trait Collection: Variant + Clone + Default + Debug {
     /// Number of elements, fields, members or stream entries.
     fn len(&self) -> usize;
@@ -25,8 +26,14 @@ pub trait Collection: Variant + Clone + Default + Debug {
     /// Encoding as OBJECT ENCODING reports it.
     fn encoding(&self) -> &'static str;
 
-    /// Memory in bytes, including the box of `self` but not the key's entry.
+    /// Memory in bytes outside of the key's entry.
     fn allocated(&self) -> usize;
+
+    /// Address of the first memory outside of the entry that a command reads, for prefetching.
+    #[inline]
+    fn first_address(&self) -> *const u8 {
+        std::ptr::from_ref(self).cast()
+    }
 
     /// Returns the time at which the database must check for expired fields, if it is earlier than the time that was
     /// returned last.

@@ -8,6 +8,7 @@
 //! memory until [`Hash::expire_some`] removes them. Meanwhile they are hidden, and setting such a field counts as
 //! adding a new one.
 
+mod expiries;
 mod field;
 mod field_table;
 #[cfg(test)]
@@ -27,6 +28,7 @@ use crate::table::HashSeed;
 use crate::table::iter;
 use crate::table::past::PastReads;
 use crate::table::size_class::size_class;
+use crate::thin::ThinBox;
 use crate::time::UnixMillis;
 use field::{Field, FieldRef};
 use field_table::FieldTable;
@@ -42,8 +44,8 @@ pub struct Hash {
 #[derive(Clone, Debug)]
 enum Form {
     Packed(Listpack),
-    Timed(Box<Timed>),
-    Table(Box<FieldTable>),
+    Timed(ThinBox<Timed>),
+    Table(ThinBox<FieldTable>),
 }
 
 impl Default for Form {
@@ -303,7 +305,7 @@ impl Hash {
         match &self.form {
             Form::Packed(_) => None,
             Form::Timed(timed) => timed.alarm,
-            Form::Table(table) => table.alarm,
+            Form::Table(table) => table.alarm(),
         }
     }
 
@@ -311,7 +313,7 @@ impl Hash {
         match &mut self.form {
             Form::Packed(_) => {}
             Form::Timed(timed) => timed.alarm = alarm,
-            Form::Table(table) => table.alarm = alarm,
+            Form::Table(table) => table.set_alarm(alarm),
         }
     }
 
@@ -326,7 +328,7 @@ impl Hash {
 
     fn make_timed(&mut self) {
         if let Form::Packed(pack) = &self.form {
-            self.form = Form::Timed(Box::new(Timed::from_pairs(pack)));
+            self.form = Form::Timed(ThinBox::new(Timed::from_pairs(pack)));
         }
     }
 
@@ -339,7 +341,7 @@ impl Hash {
                 name.with_bytes(|name| value.with_bytes(|value| table.add(name, value, None)));
             }),
             Form::Timed(timed) => {
-                table.alarm = timed.alarm;
+                table.set_alarm(timed.alarm);
                 timed.iter().for_each(|(name, value, expiry)| {
                     name.with_bytes(|name| {
                         value.with_bytes(|value| table.add(name, value, expiry));
@@ -348,7 +350,7 @@ impl Hash {
             }
             Form::Table(_) => return,
         }
-        self.form = Form::Table(Box::new(table));
+        self.form = Form::Table(ThinBox::new(table));
     }
 }
 
@@ -388,12 +390,20 @@ impl Collection for Hash {
     }
 
     fn allocated(&self) -> usize {
-        let heap = match &self.form {
+        match &self.form {
             Form::Packed(pack) => pack.allocated(),
             Form::Timed(timed) => size_class(size_of::<Timed>()) + timed.pack.allocated(),
             Form::Table(table) => size_class(size_of::<FieldTable>()) + table.allocated(),
-        };
-        size_of::<Hash>() + heap
+        }
+    }
+
+    #[inline]
+    fn first_address(&self) -> *const u8 {
+        match &self.form {
+            Form::Packed(pack) => pack.address(),
+            Form::Timed(timed) => timed.pointer().cast(),
+            Form::Table(table) => table.pointer().cast(),
+        }
     }
 
     fn release_some(&mut self, elements: usize) -> bool {
@@ -407,12 +417,12 @@ impl Collection for Hash {
         match &mut self.form {
             Form::Packed(pack) => pack.defrag(mover),
             Form::Timed(timed) => {
-                mover.boxed(timed);
+                timed.defrag_box(mover);
                 timed.pack.defrag(mover)
             }
             Form::Table(table) => {
                 if cursor == 0 {
-                    mover.boxed(table);
+                    table.defrag_box(mover);
                 }
                 table.defrag(cursor, mover)
             }

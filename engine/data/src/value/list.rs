@@ -19,6 +19,7 @@ use crate::defrag::Mover;
 use crate::packed::element::{Element, Wanted};
 use crate::packed::listpack::Listpack;
 use crate::table::past::PastReads;
+use crate::thin::ThinBox;
 pub use excerpt::{Chain, Excerpt};
 pub use iter::Iter;
 use node::Node;
@@ -60,7 +61,7 @@ pub struct List(Encoding);
 #[derive(Debug, Clone)]
 enum Encoding {
     Packed(Listpack),
-    Quick(Box<Quicklist>),
+    Quick(ThinBox<Quicklist>),
 }
 
 impl Default for Encoding {
@@ -95,7 +96,7 @@ impl List {
     /// Chooses the encoding of a list that was built of nodes.
     pub fn finish(self, limit: NodeLimit) -> List {
         match self.0 {
-            Encoding::Quick(quick) => List::of_quick(*quick, |pack| limit.admits(pack)),
+            Encoding::Quick(quick) => List::of_quick(quick.into_inner(), |pack| limit.admits(pack)),
             Encoding::Packed(_) => self,
         }
     }
@@ -104,7 +105,7 @@ impl List {
         if let Encoding::Packed(pack) = &mut self.0 {
             let mut quick = Quicklist::default();
             quick.push_pack(std::mem::take(pack));
-            self.0 = Encoding::Quick(Box::new(quick));
+            self.0 = Encoding::Quick(ThinBox::new(quick));
         }
         match &mut self.0 {
             Encoding::Quick(quick) => quick,
@@ -115,7 +116,7 @@ impl List {
     fn of_quick(quick: Quicklist, is_packed: impl Fn(&Listpack) -> bool) -> List {
         match quick.into_listpack(is_packed) {
             Ok(pack) => List(Encoding::Packed(pack)),
-            Err(quick) => List(Encoding::Quick(Box::new(quick))),
+            Err(quick) => List(Encoding::Quick(ThinBox::new(quick))),
         }
     }
 
@@ -323,11 +324,18 @@ impl Collection for List {
     }
 
     fn allocated(&self) -> usize {
-        let content = match &self.0 {
+        match &self.0 {
             Encoding::Packed(pack) => pack.allocated(),
             Encoding::Quick(quick) => quick.allocated(),
-        };
-        size_of::<List>() + content
+        }
+    }
+
+    #[inline]
+    fn first_address(&self) -> *const u8 {
+        match &self.0 {
+            Encoding::Packed(pack) => pack.address(),
+            Encoding::Quick(quick) => quick.pointer().cast(),
+        }
     }
 
     fn release_some(&mut self, elements: usize) -> bool {
@@ -342,7 +350,7 @@ impl Collection for List {
             Encoding::Packed(pack) => pack.defrag(mover),
             Encoding::Quick(quick) => {
                 if cursor == 0 {
-                    mover.boxed(quick);
+                    quick.defrag_box(mover);
                 }
                 quick.nodes.defrag(cursor, mover)
             }

@@ -27,6 +27,7 @@ use crate::packed::listpack::Listpack;
 use crate::random::Random;
 use crate::table::HashSeed;
 use crate::table::past::PastReads;
+use crate::thin::ThinBox;
 use indexed::Indexed;
 use packed::Packed;
 use std::fmt;
@@ -44,7 +45,7 @@ pub struct SortedSet(Form);
 #[derive(Clone)]
 enum Form {
     Packed(Packed),
-    Indexed(Box<Indexed>),
+    Indexed(ThinBox<Indexed>),
 }
 
 impl SortedSet {
@@ -220,7 +221,7 @@ impl SortedSet {
         if let Form::Packed(packed) = &self.0 {
             let seed = HashSeed(random.next_u64());
             let members = packed.walk(0..packed.len());
-            self.0 = Form::Indexed(Box::new(Indexed::from_sorted(members, seed)));
+            self.0 = Form::Indexed(ThinBox::new(Indexed::from_sorted(members, seed)));
         }
     }
 }
@@ -248,11 +249,18 @@ impl Collection for SortedSet {
     }
 
     fn allocated(&self) -> usize {
-        let behind = match &self.0 {
+        match &self.0 {
             Form::Packed(packed) => packed.listpack().allocated(),
             Form::Indexed(indexed) => indexed.allocated(),
-        };
-        size_of::<Self>() + behind
+        }
+    }
+
+    #[inline]
+    fn first_address(&self) -> *const u8 {
+        match &self.0 {
+            Form::Packed(packed) => packed.listpack().address(),
+            Form::Indexed(indexed) => indexed.pointer().cast(),
+        }
     }
 
     fn release_some(&mut self, elements: usize) -> bool {
@@ -267,7 +275,7 @@ impl Collection for SortedSet {
             Form::Packed(packed) => packed.defrag(mover),
             Form::Indexed(indexed) => {
                 if cursor == 0 {
-                    mover.boxed(indexed);
+                    indexed.defrag_box(mover);
                 }
                 indexed.defrag(cursor, mover)
             }

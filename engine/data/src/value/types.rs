@@ -1,6 +1,6 @@
 //! The list of value types, and the enums that have a variant for each.
 //!
-//! Strings are written out, because an entry stores them in several ways. Every other type is a [`Collection`] in a box.
+//! Strings are written out, because an entry stores them in several ways. Every other type is a [`Collection`].
 
 use super::collection::{Collection, Variant};
 use super::string::long::LongString;

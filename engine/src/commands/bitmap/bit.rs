@@ -60,31 +60,26 @@ fn setbit(
         }
     };
     if let Some(mut string) = context.edit_string(key)? {
-        let bytes = string.bytes_mut_in(offset.byte()..offset.byte() + 1);
-        let old = bytes
-            .get(offset.byte())
-            .map(|byte| byte & offset.mask() != 0);
+        let exists = offset.byte() < string.get().len();
+        let byte = &mut string.part_mut(offset.byte()..offset.byte() + 1)[0];
+        let old = exists.then_some(*byte & offset.mask() != 0);
         if old == Some(on) {
             string.leave();
         } else {
-            write(bytes, offset, on);
+            write(byte, offset, on);
             string.commit(EVENT);
         }
         reply.integer(old.unwrap_or(false).into());
         return Ok(());
     }
-    let mut bytes = Vec::new();
-    write(&mut bytes, offset, on);
+    let mut bytes = vec![0; offset.byte() + 1];
+    write(&mut bytes[offset.byte()], offset, on);
     context.put(key, raw(bytes), Ttl::Clear, EVENT);
     reply.integer(0);
     Ok(())
 }
 
-fn write(bytes: &mut Vec<u8>, offset: BitOffset, on: bool) {
-    if bytes.len() <= offset.byte() {
-        bytes.resize(offset.byte() + 1, 0);
-    }
-    let byte = &mut bytes[offset.byte()];
+fn write(byte: &mut u8, offset: BitOffset, on: bool) {
     *byte = if on {
         *byte | offset.mask()
     } else {

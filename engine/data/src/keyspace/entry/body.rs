@@ -1,10 +1,14 @@
 //! Stored form of an entry's value, and the writer of an entry's fields.
 
-use std::mem;
+use std::mem::{self, MaybeUninit};
 use std::ptr::NonNull;
 
 use super::header::Header;
 use super::kind::Kind;
+use crate::value::hash::Hash;
+use crate::value::list::List;
+use crate::value::set::Set;
+use crate::value::sorted_set::SortedSet;
 use crate::value::string::StringValue;
 use crate::value::string::long::LongString;
 use crate::value::{NewValue, Value};
@@ -16,10 +20,23 @@ const INLINE_MAX: usize = 1024;
 pub(super) const LONG: u8 = u8::MAX;
 const _: () = assert!(NewValue::EMBEDDED_MAX <= Header::LONGEST_EMBEDDED);
 
+/// An integer, the address of a box, or a collection for which [`fits_word`] is true. Such a
+/// collection may have padding.
+pub(super) type Word = MaybeUninit<[u8; 8]>;
+
+/// True if an entry contains a value of this type instead of the address of its box.
+pub(super) const fn fits_word<T>() -> bool {
+    size_of::<T>() <= size_of::<Word>() && align_of::<T>() == 1
+}
+
+const _: () = assert!(
+    fits_word::<List>() && fits_word::<Hash>() && fits_word::<Set>() && fits_word::<SortedSet>()
+);
+
 /// Value in the form in which an entry stores it.
 #[derive(Clone, Copy)]
 pub(super) enum Body<'a> {
-    Word(Kind, [u8; 8]),
+    Word(Kind, Word),
     /// Invariant: the header can hold the length.
     Embedded(&'a [u8]),
     Raw(&'a [u8]),
@@ -53,7 +70,7 @@ impl<'a> Body<'a> {
     }
 
     pub(super) fn int(number: i64) -> Body<'a> {
-        Body::Word(Kind::Int, number.to_le_bytes())
+        Body::Word(Kind::Int, Word::new(number.to_le_bytes()))
     }
 
     pub(super) fn heap(bytes: impl Into<LongString>) -> Body<'a> {
@@ -61,8 +78,14 @@ impl<'a> Body<'a> {
     }
 
     pub(super) fn boxed<T>(kind: Kind, value: Box<T>) -> Body<'a> {
+        if fits_word::<T>() {
+            let mut word = Word::uninit();
+            // SAFETY: the value fits, and needs no alignment.
+            unsafe { word.as_mut_ptr().cast::<T>().write(*value) };
+            return Body::Word(kind, word);
+        }
         let address = Box::into_raw(value).expose_provenance() as u64;
-        Body::Word(kind, address.to_le_bytes())
+        Body::Word(kind, Word::new(address.to_le_bytes()))
     }
 
     #[inline]
@@ -140,7 +163,11 @@ impl Writer {
     #[inline]
     pub(super) fn body(&mut self, body: Body<'_>) {
         match body {
-            Body::Word(_, word) => self.bytes(&word),
+            // SAFETY: the caller of `at` guarantees the room.
+            Body::Word(_, word) => unsafe {
+                self.0.cast().write(word);
+                self.0 = self.0.add(size_of::<Word>());
+            },
             Body::Embedded(bytes) | Body::Cold(bytes) => self.bytes(bytes),
             Body::Raw(bytes) => {
                 self.length(bytes.len());

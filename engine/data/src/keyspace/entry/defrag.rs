@@ -2,7 +2,8 @@
 
 use std::mem::ManuallyDrop;
 
-use super::{EntryMut, reboxed};
+use super::EntryMut;
+use super::body::fits_word;
 use crate::defrag::Mover;
 use crate::keyspace::slabs::{self, Slabs};
 
@@ -31,10 +32,12 @@ impl EntryMut<'_> {
     /// # Safety
     /// The entry's kind is boxed and its box is of type `T`.
     pub(super) unsafe fn move_box<T>(&mut self, mover: &mut Mover<'_>) {
+        if fits_word::<T>() {
+            return;
+        }
         let at = self.entry().value_at();
-        let address = self.entry().read_u64(at) as usize;
         // SAFETY: the entry owns the box. `ManuallyDrop` keeps it alive until the entry has its address again.
-        let mut value = ManuallyDrop::new(unsafe { reboxed::<T>(address) });
+        let mut value = ManuallyDrop::new(unsafe { self.entry().reboxed::<T>() });
         mover.boxed(&mut value);
         let address = Box::into_raw(ManuallyDrop::into_inner(value)).expose_provenance() as u64;
         // SAFETY: an address has eight bytes.

@@ -2,7 +2,7 @@
 
 use std::mem;
 use std::ops::Range;
-use std::ptr::{self, NonNull};
+use std::ptr::NonNull;
 
 use super::body::{Body, Writer};
 use super::header::{Header, WheelMark};
@@ -140,6 +140,23 @@ impl<'a> EntryMut<'a> {
         is_int
     }
 
+    /// Returns a range of the string's bytes for changes, after appending zeros if it is too short.
+    /// Afterwards the string has the encoding "raw". A short one stays in its entry unless it grows.
+    pub fn into_part_mut(self, part: Range<usize>) -> &'a mut [u8] {
+        let entry = self.entry();
+        if entry.header().kind() == Kind::InlineRaw
+            && let (start, len) = entry.run_at(entry.value_at())
+            && part.end <= len
+        {
+            // SAFETY: these are the bytes of the value, and `self` borrows the entry exclusively for 'a.
+            let bytes = unsafe { std::slice::from_raw_parts_mut(entry.0.add(start).as_ptr(), len) };
+            return &mut bytes[part];
+        }
+        let bytes = self.into_bytes_mut(part.clone());
+        bytes.resize(bytes.len().max(part.end), 0);
+        &mut bytes[part]
+    }
+
     /// Returns the string's bytes for changes. The caller may change those in the range `some` and append others at the
     /// end. Afterwards the string has the encoding "raw". Long strings are edited in place.
     pub fn into_bytes_mut(mut self, some: Range<usize>) -> &'a mut Vec<u8> {
@@ -160,10 +177,8 @@ impl<'a> EntryMut<'a> {
     #[inline]
     pub(super) unsafe fn into_boxed_mut<T>(self) -> &'a mut T {
         let entry = self.entry();
-        debug_assert!(entry.header().kind().is_boxed());
-        let address = entry.read_u64(entry.value_at()) as usize;
-        // SAFETY: the entry owns the box at this exposed address, and `self` borrows the entry exclusively for 'a.
-        unsafe { &mut *ptr::with_exposed_provenance_mut::<T>(address) }
+        // SAFETY: the entry owns the value, and `self` borrows the entry exclusively for 'a.
+        unsafe { &mut *entry.boxed_pointer(entry.value_at()) }
     }
 
     /// Takes the value out of the entry and leaves the integer 0 in its place.

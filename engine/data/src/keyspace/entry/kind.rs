@@ -2,8 +2,10 @@
 //! list of collections in `value/types.rs`.
 
 use super::body::Body;
-use super::{Entry, EntryMut, reboxed};
+use super::{Entry, EntryMut};
 use crate::defrag::Mover;
+use crate::table::cell::prefetch;
+use crate::value::collection::Collection;
 use crate::value::string::StringRef;
 use crate::value::string::long::LongString;
 use crate::value::{Value, ValueMut, ValueRef, with_collections};
@@ -38,7 +40,7 @@ macro_rules! kinds {
                 }
             }
 
-            /// True if the entry stores the address of a box, which contains a long string or a collection.
+            /// True if the entry owns further memory: a long string or a collection.
             #[inline]
             pub(super) fn is_boxed(self) -> bool {
                 match self {
@@ -81,20 +83,35 @@ macro_rules! kinds {
                 }
             }
 
+            /// Prefetches the start of the value, as far as the entry's own bytes tell its address.
+            #[inline]
+            pub fn prefetch_value(&self) {
+                let at = self.value_at();
+                let (start, len) = match self.header().kind() {
+                    Kind::Int | Kind::Cold => return,
+                    Kind::Embedded | Kind::InlineRaw => (self.0.as_ptr().cast_const(), self.len()),
+                    Kind::HeapRaw => (self.boxed_pointer::<LongString>(at).cast_const().cast(), 1),
+                    // SAFETY: the kind determines the type.
+                    $(Kind::$variant => (unsafe { self.boxed_at::<$type>(at) }.first_address(), 64),)*
+                };
+                for offset in [0, 64, 128, 192] {
+                    prefetch(start.wrapping_add(offset.min(len - 1)));
+                }
+            }
+
             /// Takes ownership of the value of a boxed kind.
             ///
             /// # Safety
             /// The caller owns the entry and frees it without freeing the box again.
             pub(super) unsafe fn take_boxed(&self) -> Value {
-                let address = self.read_u64(self.value_at()) as usize;
-                // SAFETY: `Body::boxed` exposed the address of a box of this type, which only this entry owns.
+                // SAFETY: the kind determines the type. The caller guarantees the rest.
                 unsafe {
                     match self.header().kind() {
                         Kind::HeapRaw => {
-                            let string: Box<LongString> = reboxed(address);
+                            let string: Box<LongString> = self.reboxed();
                             Value::String(string.into_value())
                         }
-                        $(Kind::$variant => Value::$variant(reboxed(address)),)*
+                        $(Kind::$variant => Value::$variant(self.reboxed()),)*
                         Kind::Int | Kind::InlineRaw | Kind::Cold | Kind::Embedded => unreachable!("the value has no box"),
                     }
                 }

@@ -2,7 +2,6 @@
 
 use super::{Cursor, END, HEADER, Listpack, UNKNOWN};
 use crate::packed::element::Element;
-use crate::packed::room_for;
 
 impl Listpack {
     /// Appends an element.
@@ -39,7 +38,7 @@ impl Listpack {
         if old != new {
             self.resize_gap(at, old, new);
         }
-        element.pack(&mut self.bytes[at..at + new]);
+        element.pack(&mut self.block[at..at + new]);
     }
 
     /// Removes the element at `cursor`. Returns the cursor of the next element.
@@ -67,7 +66,7 @@ impl Listpack {
             let span = self.span(from);
             if keep(self.unpack(from).0) {
                 if from != to {
-                    self.bytes.copy_within(from..from + span, to);
+                    self.block.copy_within(from..from + span, to);
                 }
                 to += span;
             } else {
@@ -92,7 +91,7 @@ impl Listpack {
     /// Moves the element at `cursor` and all later ones into a new listpack.
     pub fn split_off(&mut self, cursor: Cursor) -> Listpack {
         let mut rest = Listpack::with_capacity(self.end() - cursor.at());
-        rest.append_elements(&self.bytes[cursor.at()..self.end()]);
+        rest.append_elements(&self.block[cursor.at()..self.end()]);
         let moved = self.iter_from(cursor).count();
         rest.count_more(moved);
         self.resize_gap(cursor.at(), self.end() - cursor.at(), 0);
@@ -102,7 +101,7 @@ impl Listpack {
 
     /// Appends all elements of `other`.
     pub fn append(&mut self, other: &Listpack) {
-        self.append_elements(&other.bytes[HEADER..other.end()]);
+        self.append_elements(&other.block[HEADER..other.end()]);
         self.count_more(other.len());
     }
 
@@ -110,59 +109,55 @@ impl Listpack {
     fn append_elements(&mut self, elements: &[u8]) {
         let end = self.end();
         self.resize_gap(end, 0, elements.len());
-        self.bytes[end..end + elements.len()].copy_from_slice(elements);
+        self.block[end..end + elements.len()].copy_from_slice(elements);
     }
 
     /// Reserves capacity for elements of `more` encoded bytes in total.
     #[inline]
     pub fn reserve(&mut self, more: usize) {
-        let (len, total) = (self.bytes.len(), self.bytes.len() + more);
-        if total > self.bytes.capacity() {
-            self.bytes.reserve_exact(room_for(total) - len);
+        let total = self.size() + more;
+        if total > self.block.len() {
+            self.block.resize(total);
         }
     }
 
     /// Frees capacity beyond the size class of the current length.
     pub fn shrink(&mut self) {
-        self.bytes.shrink_to(room_for(self.bytes.len()));
+        self.block.resize(self.size());
     }
 
     #[inline]
     fn insert_at(&mut self, at: usize, element: Element<'_>) {
         let size = element.packed_len();
         self.resize_gap(at, 0, size);
-        element.pack(&mut self.bytes[at..at + size]);
+        element.pack(&mut self.block[at..at + size]);
         self.count_more(1);
     }
 
     /// Resizes the range of `old` bytes at offset `at` to `new` bytes and moves the bytes after it. The content of the
     /// resized range is unspecified.
     fn resize_gap(&mut self, at: usize, old: usize, new: usize) {
-        let len = self.bytes.len();
+        let len = self.size();
         let total = len - old + new;
         debug_assert!(
             u32::try_from(total).is_ok(),
             "the caller checks would_fit first"
         );
-        if new > old {
-            self.reserve(new - old);
-            if at + old + 1 == len {
-                // Only the end byte follows the range: `resize` writes it anew, which is cheaper than a move.
-                self.bytes.resize(total, END);
-            } else {
-                self.bytes.resize(total, 0);
-                self.bytes.copy_within(at + old..len, at + new);
-            }
-        } else {
-            self.bytes.copy_within(at + old.., at + new);
-            self.bytes.truncate(total);
-            // Shrinks only when at most half of the capacity is used. Earlier reallocations would be wasted if the
-            // listpack grew again.
-            if total * 2 <= self.bytes.capacity() {
-                self.shrink();
-            }
+        if total > self.block.len() {
+            self.block.resize(total);
         }
-        self.bytes[..4].copy_from_slice(&(total as u32).to_le_bytes());
+        let bytes = &mut *self.block;
+        match at + old + 1 == len {
+            // Only the end byte follows the range. Writing it is cheaper than a move.
+            true => bytes[total - 1] = END,
+            false => bytes.copy_within(at + old..len, at + new),
+        }
+        bytes[..4].copy_from_slice(&(total as u32).to_le_bytes());
+        // Shrinks only when at most half of the capacity is used. Earlier reallocations would be wasted if the
+        // listpack grew again.
+        if new <= old && total * 2 <= bytes.len() {
+            self.shrink();
+        }
     }
 
     #[inline]
@@ -186,6 +181,6 @@ impl Listpack {
 
     #[inline]
     fn set_counted(&mut self, count: u16) {
-        self.bytes[4..HEADER].copy_from_slice(&count.to_le_bytes());
+        self.block[4..HEADER].copy_from_slice(&count.to_le_bytes());
     }
 }

@@ -13,7 +13,9 @@ impl Listpack {
         }
         let counted = u16::from_le_bytes([bytes[4], bytes[5]]);
         let count = count(&bytes[HEADER..total - 1])?;
-        (counted == UNKNOWN || usize::from(counted) == count).then_some(Listpack { bytes })
+        (counted == UNKNOWN || usize::from(counted) == count).then(|| Listpack {
+            block: bytes.into(),
+        })
     }
 
     /// True if the elements 0, `step`, `2 * step` .. all have different texts. A number packed as an integer equals the

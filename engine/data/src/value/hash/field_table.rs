@@ -4,6 +4,7 @@
 //! same hash would share an entry. With a secret 64-bit hash this is practically impossible. If it happened, one of
 //! them would be hidden when it expires, but its memory would not be freed.
 
+use super::expiries::{Expiries, Expiry};
 use super::field::{Field, FieldRef};
 use super::{NewExpiry, is_alive};
 use crate::defrag::Mover;
@@ -12,28 +13,32 @@ use crate::table::hash::hash;
 use crate::table::item::Item;
 use crate::table::iter::Iter;
 use crate::table::past::PastReads;
+use crate::table::size_class::size_class;
 use crate::table::{HashSeed, Table};
 use crate::time::UnixMillis;
-use std::collections::BTreeSet;
 
 /// Table of fields.
 #[derive(Clone)]
 pub(super) struct FieldTable {
     fields: Table<Field>,
-    due: BTreeSet<(UnixMillis, u64)>,
+    /// None until a field gets an expiry.
+    times: Option<Box<Times>>,
+}
+
+#[derive(Clone, Default)]
+struct Times {
+    due: Expiries,
     /// Earliest field expiry at the moment of the point-in-time read, see [`PastReads::begin_past_read`].
     past_expiry: Option<UnixMillis>,
     /// Scheduled check for expired fields, see [`super::Hash::alarm`].
-    pub(super) alarm: Option<UnixMillis>,
+    alarm: Option<UnixMillis>,
 }
 
 impl FieldTable {
     pub(super) fn new(seed: HashSeed) -> FieldTable {
         FieldTable {
             fields: Table::new(seed),
-            due: BTreeSet::new(),
-            past_expiry: None,
-            alarm: None,
+            times: None,
         }
     }
 
@@ -59,11 +64,12 @@ impl FieldTable {
             return;
         }
         let hash = self.hash(name);
+        let due = &mut self.times.get_or_insert_default().due;
         if let Some(old) = old {
-            self.due.remove(&(old, hash));
+            due.remove((old, hash));
         }
         if let Some(new) = new {
-            self.due.insert((new, hash));
+            due.insert((new, hash));
         }
     }
 
@@ -121,12 +127,28 @@ impl FieldTable {
 
     /// Earliest expiry of all fields.
     pub(super) fn next_expiry(&self) -> Option<UnixMillis> {
-        self.due.first().map(|(at, _)| *at)
+        self.times.as_ref()?.due.first().map(|(at, _)| at)
+    }
+
+    fn expired(&self, now: UnixMillis) -> impl Iterator<Item = Expiry> {
+        self.times
+            .iter()
+            .flat_map(move |times| times.due.until(now))
+    }
+
+    pub(super) fn alarm(&self) -> Option<UnixMillis> {
+        self.times.as_ref()?.alarm
+    }
+
+    pub(super) fn set_alarm(&mut self, alarm: Option<UnixMillis>) {
+        if alarm != self.alarm() {
+            self.times.get_or_insert_default().alarm = alarm;
+        }
     }
 
     /// Number of fields that have expired at `now`.
     pub(super) fn due(&self, now: UnixMillis) -> usize {
-        self.due.range(..=(now, u64::MAX)).count()
+        self.expired(now).count()
     }
 
     /// Removes up to `most` expired fields and passes their names to `gone`. Returns how many it removed.
@@ -137,9 +159,12 @@ impl FieldTable {
         gone: &mut dyn FnMut(&[u8]),
     ) -> usize {
         for count in 0..most {
-            match self.due.first() {
-                Some(&(at, hash)) if at <= now => {
-                    self.due.pop_first();
+            let Some(times) = &mut self.times else {
+                return count;
+            };
+            match times.due.first() {
+                Some((at, hash)) if at <= now => {
+                    times.due.remove_first();
                     self.remove_by_hash(at, hash, gone);
                 }
                 _ => return count,
@@ -150,8 +175,8 @@ impl FieldTable {
 
     /// Visits the names of the first `most` expired fields.
     pub(super) fn for_each_due(&self, now: UnixMillis, most: usize, visit: &mut dyn FnMut(&[u8])) {
-        for (at, hash) in self.due.range(..=(now, u64::MAX)).take(most) {
-            self.find_by_hash(*at, *hash, visit);
+        for (at, hash) in self.expired(now).take(most) {
+            self.find_by_hash(at, hash, visit);
         }
     }
 
@@ -188,7 +213,7 @@ impl FieldTable {
     }
 
     pub(super) fn past_expiry(&self) -> Option<UnixMillis> {
-        self.past_expiry
+        self.times.as_ref()?.past_expiry
     }
 
     /// Continues the point-in-time read, see [`Table::read_past`].
@@ -201,17 +226,18 @@ impl FieldTable {
     }
 
     pub(super) fn release_some(&mut self, fields: usize) -> bool {
-        for _ in 0..fields {
-            self.due.pop_first();
+        if let Some(times) = &mut self.times {
+            (0..fields).for_each(|_| times.due.remove_first());
         }
-        self.fields.release_some(fields) && self.due.is_empty()
+        self.fields.release_some(fields) && self.next_expiry().is_none()
     }
 
     /// Heap memory in bytes, without `self`.
     pub(super) fn allocated(&self) -> usize {
-        // A B-tree node of the expiry index has room for 11 keys of 16 bytes, is about half full, and has a header of
-        // 16 bytes.
-        self.fields.allocated() + self.due.len() * 32
+        self.fields.allocated()
+            + self.times.as_ref().map_or(0, |times| {
+                size_class(size_of::<Times>()) + times.due.allocated()
+            })
     }
 
     /// Adds a field with a new name.
@@ -223,6 +249,12 @@ impl FieldTable {
 
     /// Takes a step of defragmentation; see [`crate::defrag`].
     pub(super) fn defrag(&mut self, cursor: u64, mover: &mut Mover<'_>) -> u64 {
+        if let Some(times) = self.times.as_mut().filter(|_| cursor == 0) {
+            mover.boxed(times);
+            if let Expiries::Few(few) = &mut times.due {
+                mover.vec(few);
+            }
+        }
         self.fields.defrag(cursor, mover, &mut |_| true)
     }
 }
@@ -230,7 +262,9 @@ impl FieldTable {
 impl PastReads for FieldTable {
     fn begin_past_read(&mut self) {
         if self.past_read_left().is_none() {
-            self.past_expiry = self.next_expiry();
+            if let Some(times) = &mut self.times {
+                times.past_expiry = times.due.first().map(|(at, _)| at);
+            }
             self.fields.begin_past_read();
         }
     }

@@ -4,6 +4,7 @@ use super::timed::Timed;
 use super::{Form, Hash, Rules};
 use crate::packed::listpack::Listpack;
 use crate::table::hash::HashSeed;
+use crate::thin::ThinBox;
 
 impl Hash {
     /// Prepares for adding `fields` fields. Converts the hash to a table if they are too many for a listpack, even if
@@ -47,7 +48,7 @@ impl Hash {
         let timed = Timed { pack, alarm: None };
         let fields = timed.len();
         let mut hash = Hash {
-            form: Form::Timed(Box::new(timed)),
+            form: Form::Timed(ThinBox::new(timed)),
         };
         hash.expect(fields, rules);
         Some(hash)

@@ -143,7 +143,7 @@ enum Body {
     Cold(ColdNode),
 }
 
-const _: () = assert!(size_of::<Body>() == size_of::<Listpack>());
+const _: () = assert!(size_of::<Body>() <= 24);
 
 impl Sheddable for Node {
     fn cold(&self) -> Option<&ColdNode> {

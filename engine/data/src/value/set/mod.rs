@@ -32,6 +32,7 @@ use crate::packed::listpack::Listpack;
 use crate::table::member::Member;
 use crate::table::past::PastReads;
 use crate::table::{HashSeed, Table};
+use crate::thin::ThinBox;
 
 /// Maximum number of members of an intset, as in Redis. Its header counts them in 32 bits.
 const INTSET_MAX: u64 = 1 << 30;
@@ -51,7 +52,7 @@ enum Form {
     Empty,
     Intset(Intset),
     Listpack(Listpack),
-    Table(Box<Table<Member>>),
+    Table(ThinBox<Table<Member>>),
 }
 
 impl Set {
@@ -156,7 +157,7 @@ impl Set {
             for member in self.iter() {
                 member.with_bytes(|member| table.insert(member, Member::new(member)));
             }
-            self.form = Form::Table(Box::new(table));
+            self.form = Form::Table(ThinBox::new(table));
         }
         match &mut self.form {
             Form::Table(table) => table,
@@ -280,7 +281,7 @@ impl Set {
                 .iter()
                 .for_each(|member| table.insert(member, Member::new(member)));
             return Set {
-                form: Form::Table(Box::new(table)),
+                form: Form::Table(ThinBox::new(table)),
             };
         }
         let mut set = Set::empty_listpack();
@@ -321,13 +322,22 @@ impl Collection for Set {
     }
 
     fn allocated(&self) -> usize {
-        size_of::<Self>()
-            + match &self.form {
-                Form::Empty => 0,
-                Form::Intset(ints) => ints.allocated(),
-                Form::Listpack(pack) => pack.allocated(),
-                Form::Table(table) => size_of::<Table<Member>>() + table.allocated(),
-            }
+        match &self.form {
+            Form::Empty => 0,
+            Form::Intset(ints) => ints.allocated(),
+            Form::Listpack(pack) => pack.allocated(),
+            Form::Table(table) => size_of::<Table<Member>>() + table.allocated(),
+        }
+    }
+
+    #[inline]
+    fn first_address(&self) -> *const u8 {
+        match &self.form {
+            Form::Empty => std::ptr::null(),
+            Form::Intset(ints) => ints.address(),
+            Form::Listpack(pack) => pack.address(),
+            Form::Table(table) => table.pointer().cast(),
+        }
     }
 
     fn release_some(&mut self, elements: usize) -> bool {
@@ -344,7 +354,7 @@ impl Collection for Set {
             Form::Listpack(pack) => pack.defrag(mover),
             Form::Table(table) => {
                 if cursor == 0 {
-                    mover.boxed(table);
+                    table.defrag_box(mover);
                 }
                 table.defrag(cursor, mover, &mut |_| true)
             }

@@ -188,7 +188,7 @@ fn all_members_are_equally_likely() {
 #[test]
 fn memory_is_counted_and_freed_in_steps() {
     let (limits, mut set) = (Limits::default(), Set::default());
-    assert_eq!(set.allocated(), size_of::<Set>());
+    assert_eq!(set.allocated(), 0);
     for number in 0..10_000 {
         set.add(format!("member:{number:09}").as_bytes(), &limits, SEED);
     }

@@ -11,6 +11,7 @@ use crate::packed::element::Element;
 use crate::packed::listpack::Listpack;
 use crate::random::Random;
 use crate::table::HashSeed;
+use crate::thin::ThinBox;
 use std::cmp::Ordering;
 
 /// Buffer of members with scores.
@@ -146,7 +147,7 @@ impl Draft {
             .iter()
             .map(|(score, bytes)| (Element::Bytes(bytes), score));
         let indexed = Indexed::from_distinct(members, HashSeed(random.next_u64()))?;
-        Some(SortedSet(Form::Indexed(Box::new(indexed))))
+        Some(SortedSet(Form::Indexed(ThinBox::new(indexed))))
     }
 
     fn is_distinct(&self) -> bool {

@@ -38,7 +38,7 @@ enum Body {
     Cold(ColdNode),
 }
 
-const _: () = assert!(size_of::<Node>() == size_of::<Listpack>());
+const _: () = assert!(size_of::<Node>() <= 24);
 
 impl From<ColdNode> for Node {
     fn from(cold: ColdNode) -> Node {
