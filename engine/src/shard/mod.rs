@@ -218,7 +218,7 @@ impl Shard {
         &mut self.databases[db.0 as usize]
     }
 
-    /// Prefetches the memory of several keys, so that the accesses overlap.
+    /// Prefetches the memory of up to 16 keys, so that the accesses overlap.
     #[inline]
     pub fn prefetch<'k>(&self, keys: impl Iterator<Item = (DbIndex, Key<'k>)> + Clone) {
         let all = || keys.clone();

@@ -59,9 +59,10 @@ fn setrange(
         }
         check_length(&limits, offset, patch.len() as u64)?;
         let offset = offset as usize;
-        let bytes = string.bytes_mut_in(offset..offset + patch.len());
-        overwrite(bytes, offset, patch);
-        reply.count(bytes.len());
+        string
+            .part_mut(offset..offset + patch.len())
+            .copy_from_slice(patch);
+        reply.count(string.get().len());
         string.commit(SET_EVENT);
         return Ok(());
     }
@@ -70,19 +71,11 @@ fn setrange(
         return Ok(());
     }
     check_length(&limits, offset, patch.len() as u64)?;
-    let mut bytes = Vec::new();
-    overwrite(&mut bytes, offset as usize, patch);
+    let mut bytes = vec![0; offset as usize + patch.len()];
+    bytes[offset as usize..].copy_from_slice(patch);
     reply.count(bytes.len());
     context.put(key, raw(bytes), Ttl::Clear, SET_EVENT);
     Ok(())
-}
-
-fn overwrite(bytes: &mut Vec<u8>, offset: usize, patch: &[u8]) {
-    let end = offset + patch.len();
-    if bytes.len() < end {
-        bytes.resize(end, 0);
-    }
-    bytes[offset..end].copy_from_slice(patch);
 }
 
 pub(super) const GETRANGE: Command = Command {
