@@ -163,6 +163,9 @@ pub(super) fn steps(
     placement: &Placement,
     here: ShardId,
 ) -> Plan {
+    if placement.shards() == 1 && here == ShardId(0) {
+        return Plan::One(here);
+    }
     let keys = placed_keys(command, args, placement);
     match keys.first() {
         None => Plan::One(here),

@@ -14,14 +14,25 @@
 //! lengths 16383 and 2097151 already take one byte more than they need, as in Redis.
 
 use crate::value::string::{IntBuffer, int_len, parse_int};
+use std::hash::{Hash, Hasher};
 
 /// Decoded element of a listpack.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Element<'a> {
     /// Integer. It stands for the one decimal text that such a number prints as.
     Int(i64),
     /// String that is not an integer.
     Bytes(&'a [u8]),
+}
+
+impl Hash for Element<'_> {
+    #[inline]
+    fn hash<H: Hasher>(&self, state: &mut H) {
+        match *self {
+            Element::Int(number) => state.write_i64(number),
+            Element::Bytes(bytes) => state.write(bytes),
+        }
+    }
 }
 
 /// Text to compare with many elements. It is parsed as an integer only once.
@@ -35,6 +46,11 @@ impl<'a> Wanted<'a> {
     /// The text that is wanted.
     pub fn bytes(&self) -> &'a [u8] {
         self.bytes
+    }
+
+    /// True if the text is that of an integer, which is packed without its digits.
+    pub(super) fn is_int(&self) -> bool {
+        self.number.is_some()
     }
 
     /// Prepares `bytes` for comparisons.
@@ -126,7 +142,22 @@ impl<'a> Element<'a> {
     pub fn matches(&self, wanted: &Wanted<'_>) -> bool {
         match *self {
             Element::Int(number) => wanted.number == Some(number),
-            Element::Bytes(own) => own == wanted.bytes,
+            // Texts of equal length often begin alike. Their last byte saves most calls of `memcmp`.
+            Element::Bytes(own) => {
+                own.len() == wanted.bytes.len()
+                    && own.last() == wanted.bytes.last()
+                    && own == wanted.bytes
+            }
+        }
+    }
+
+    /// The same element in the form that makes equal texts equal. Tables store integers as text, and
+    /// so may the listpacks of other programs.
+    #[inline]
+    pub fn normalized(self) -> Element<'a> {
+        match self {
+            Element::Int(_) => self,
+            Element::Bytes(bytes) => Element::from(bytes),
         }
     }
 
@@ -163,7 +194,7 @@ impl<'a> Element<'a> {
 
     /// Decodes the element at the start of `bytes`. Also returns its length in bytes without the backward length.
     /// Returns None if the first byte is no valid encoding or `bytes` end too early.
-    #[inline]
+    #[inline(always)]
     pub(super) fn unpack(bytes: &'a [u8]) -> Option<(Element<'a>, usize)> {
         let (&first, rest) = bytes.split_first()?;
         Some(match first {
@@ -206,18 +237,25 @@ impl<'a> Element<'a> {
 }
 
 /// Returns the total length of the element at the start of `bytes`, including its backward length.
-#[inline]
+#[inline(always)]
 pub(super) fn span(bytes: &[u8]) -> Option<usize> {
     let first = *bytes.first()?;
     Some(match first {
         0..=0x7f => 2,
         0x80..=0xbf => usize::from(first & 0x3f) + 2,
         0xc0..=0xdf => 3,
-        _ => {
-            let data = Element::unpack(bytes)?.1;
-            data + backlen_size(data)
-        }
+        0xf1 => 4,
+        0xf2 => 5,
+        0xf3 => 6,
+        0xf4 => 10,
+        _ => return long_span(bytes),
     })
+}
+
+#[inline(never)]
+fn long_span(bytes: &[u8]) -> Option<usize> {
+    let data = Element::unpack(bytes)?.1;
+    Some(data + backlen_size(data))
 }
 
 /// Returns whether the element at the start of `bytes` equals `wanted`, and its [`span`]. Short strings, which most searches
@@ -226,7 +264,7 @@ pub(super) fn span(bytes: &[u8]) -> Option<usize> {
 pub(super) fn compare(bytes: &[u8], wanted: &Wanted<'_>) -> Option<(bool, usize)> {
     if let first @ 0x80..=0xbf = *bytes.first()? {
         let len = usize::from(first & 0x3f);
-        let is_wanted = len == wanted.bytes.len() && bytes.get(1..=len)? == wanted.bytes;
+        let is_wanted = Element::Bytes(bytes.get(1..=len)?).matches(wanted);
         return Some((is_wanted, len + 2));
     }
     let (element, data) = Element::unpack(bytes)?;

@@ -17,9 +17,13 @@
 //! - The capacity is a size class of the allocator, so no memory is lost to the allocator's rounding.
 
 mod edit;
+mod search;
 mod validate;
 
-use super::element::{self, Element, Wanted, backlen_size, unpack_backlen};
+pub use search::Finder;
+pub(crate) use search::MANY_SEARCHES;
+
+use super::element::{self, Element, backlen_size, unpack_backlen};
 use crate::defrag::Mover;
 use crate::thin::ThinBytes;
 
@@ -181,43 +185,14 @@ impl Listpack {
             return None;
         }
         if len == usize::MAX || index <= len / 2 {
-            let mut cursor = self.first()?;
-            for _ in 0..index {
-                cursor = self.next(cursor)?;
-            }
-            return Some(cursor);
+            let mut elements = self.iter();
+            elements.advance(index);
+            return elements.cursor();
         }
-        let mut cursor = self.last()?;
-        for _ in 0..len - 1 - index {
-            cursor = self.prev(cursor)?;
-        }
-        Some(cursor)
-    }
-
-    /// Finds the first element whose text is `bytes`. Skips `skip` elements after each one that it compares; with 1, it
-    /// searches only the fields of alternating fields and values.
-    pub fn find(&self, bytes: &[u8], skip: usize) -> Option<Cursor> {
-        self.find_from(self.first()?, bytes, skip)
-    }
-
-    /// Like [`Listpack::find`], but starts with the element at `cursor`.
-    pub fn find_from(&self, cursor: Cursor, bytes: &[u8], skip: usize) -> Option<Cursor> {
-        let wanted = Wanted::new(bytes);
-        let (mut at, end) = (cursor.at(), self.end());
-        while at < end {
-            let (is_wanted, span) = element::compare(&self.block[at..], &wanted)
-                .expect("a cursor points to an element");
-            if is_wanted {
-                return Some(Cursor::new(at));
-            }
-            at += span;
-            for _ in 0..skip {
-                if at < end {
-                    at += self.span(at);
-                }
-            }
-        }
-        None
+        let bytes = self.bytes();
+        Some(Cursor::new(
+            (index..len).fold(self.end(), |at, _| before(bytes, at)),
+        ))
     }
 
     /// Iterates over all elements.
@@ -325,6 +300,17 @@ pub struct Iter<'a> {
 }
 
 impl Iter<'_> {
+    /// Skips up to `count` elements without decoding them.
+    #[inline]
+    fn advance(&mut self, count: usize) {
+        for _ in 0..count {
+            if self.front >= self.back {
+                break;
+            }
+            self.front += span(self.bytes, self.front);
+        }
+    }
+
     /// Returns the cursor of the element that `next` would return.
     pub fn cursor(&self) -> Option<Cursor> {
         (self.front < self.back).then_some(Cursor::new(self.front))
@@ -333,6 +319,12 @@ impl Iter<'_> {
 
 impl<'a> Iterator for Iter<'a> {
     type Item = Element<'a>;
+
+    #[inline]
+    fn nth(&mut self, skipped: usize) -> Option<Element<'a>> {
+        self.advance(skipped);
+        self.next()
+    }
 
     #[inline]
     fn next(&mut self) -> Option<Element<'a>> {

@@ -129,9 +129,19 @@ impl<'a> Args<'a> {
     }
 
     /// Iterates over all arguments.
-    pub fn iter(&self) -> impl Iterator<Item = &'a [u8]> + use<'a> {
+    pub fn iter(&self) -> impl ExactSizeIterator<Item = &'a [u8]> + use<'a> {
         let this = *self;
         (0..this.len()).map(move |index| this.at(index))
+    }
+
+    /// Iterates over the arguments two at a time. An odd last one is left out.
+    pub fn pairs(&self) -> impl ExactSizeIterator<Item = (&'a [u8], &'a [u8])> + Clone + use<'a> {
+        let this = *self;
+        this.spans
+            .as_chunks()
+            .0
+            .iter()
+            .map(move |[first, second]| (this.word(*first), this.word(*second)))
     }
 
     /// The part of the buffer from the first to the last argument, and the spans relative to it. `None` if arguments

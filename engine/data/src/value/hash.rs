@@ -11,6 +11,7 @@
 mod expiries;
 mod field;
 mod field_table;
+mod many;
 #[cfg(test)]
 mod model;
 mod packed;
@@ -32,8 +33,12 @@ use crate::thin::ThinBox;
 use crate::time::UnixMillis;
 use field::{Field, FieldRef};
 use field_table::FieldTable;
+pub use many::{Fate, Found};
 use packed::Pairs;
 use timed::{Timed, Triples};
+
+/// A packed field has up to three elements, and each takes at most ten bytes more than its text.
+const FIELD_FRAME_BYTES: usize = 30;
 
 /// Hash value.
 #[derive(Clone, Debug, Default)]
@@ -156,8 +161,8 @@ impl Hash {
             Form::Table(_) => return,
         };
         let longest = name.len().max(value.len()) as u64;
-        // An element takes at most ten bytes more than its text.
-        let fits = pack.would_fit(name.len() + value.len() + 30);
+
+        let fits = pack.would_fit(name.len() + value.len() + FIELD_FRAME_BYTES);
         if longest > rules.limits.hash_max_listpack_value || !fits {
             self.grow(rules);
         } else if matches!(expiry, NewExpiry::At(_)) {

@@ -233,7 +233,16 @@ impl List {
                 distance += quick.nodes[number].len();
                 continue;
             }
-            let mut inside = iter::Inside::whole(self.node(number).expect("it is in range"));
+            let node = self.node(number).expect("it is in range");
+            // Matches are often at the very end, where looking at the whole node would only cost time.
+            if let NodeRef::Packed(pack) = node
+                && distance > 0
+                && pack.is_known_to_lack(&wanted)
+            {
+                distance += pack.len();
+                continue;
+            }
+            let mut inside = iter::Inside::whole(node);
             while distance < most
                 && let Some(element) = inside.take(from)
             {

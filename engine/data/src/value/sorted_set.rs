@@ -87,6 +87,15 @@ impl SortedSet {
         }
     }
 
+    /// As [`SortedSet::score`], prepared for this number of members.
+    pub fn lookup(&self, searches: usize) -> impl FnMut(&[u8]) -> Option<f64> {
+        let mut finder = self.listpack().map(|pack| pack.finder(searches, 1));
+        move |member| match &mut finder {
+            Some(finder) => finder.after(member)?.next().map(packed::stored_score),
+            None => self.score(member),
+        }
+    }
+
     /// Prepares for adding `members` members. Converts the set to the large form if they are too many for a listpack.
     pub fn expect(&mut self, members: usize, limits: &Limits, random: &mut Random) {
         if members as u64 > limits.zset_max_listpack_entries {

@@ -19,7 +19,7 @@ use crate::resp::reply::ReplyWriter;
 use crate::shard::context::ShardContext;
 use crate::shard::guard::Guard;
 use crate::time::UnixMillis;
-use crate::value::hash::Hash;
+use crate::value::hash::{Fate, Hash};
 
 const KEYS: &[KeySpec] = &[KeySpec::at(1, KeyFlags::RW.union(KeyFlags::UPDATE))];
 pub(super) const EVENT: Event = Event::hash("hexpire");
@@ -185,37 +185,22 @@ fn expire(
         return Ok(());
     };
     hash.keep_fields(names.iter());
-    let mut done = Vec::new();
-    for name in names.iter() {
-        let outcome = expire_field(&mut hash, name, at, condition);
-        if matches!(outcome, Outcome::Set | Outcome::Deleted) {
+    let (mut done, now) = (Vec::with_capacity(names.len()), hash.due_by());
+    hash.change_all(names.iter(), now, |name, found| {
+        let (outcome, fate) = match found {
+            None => (Outcome::Missing, Fate::Stays),
+            Some((_, present)) if !condition.allows(present, at) => (Outcome::Refused, Fate::Stays),
+            Some(_) if at <= now => (Outcome::Deleted, Fate::Removed),
+            Some(_) => (Outcome::Set, Fate::Expires(Some(at))),
+        };
+        if fate != Fate::Stays {
             done.push(name);
         }
         reply.integer(outcome as i64);
-    }
+        fate
+    });
     settle(hash, key, &done, at);
     Ok(())
-}
-
-fn expire_field(
-    hash: &mut Guard<'_, Hash>,
-    name: &[u8],
-    at: UnixMillis,
-    condition: Condition,
-) -> Outcome {
-    let now = hash.due_by();
-    let Some((_, present)) = hash.get_timed(name, now) else {
-        return Outcome::Missing;
-    };
-    if !condition.allows(present, at) {
-        Outcome::Refused
-    } else if at <= now {
-        hash.remove(name, now);
-        Outcome::Deleted
-    } else {
-        hash.set_expiry(name, Some(at), now);
-        Outcome::Set
-    }
 }
 
 /// Logs and commits the change of a hash whose fields `done` got the expiry `at`, or were deleted because `at` has passed.

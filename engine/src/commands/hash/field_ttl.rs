@@ -80,8 +80,9 @@ fn reply_expiries(
     let now = context.due_by();
     let hash = context.read_as::<Hash>(args.at(1))?;
     reply.array(names.len());
+    let mut lookup = hash.map(|hash| hash.lookup(names.len(), now));
     for name in names.iter() {
-        let field = hash.and_then(|hash| hash.get_timed(name, now));
+        let field = lookup.as_mut().and_then(|get| get(name));
         reply.integer(match field {
             None => MISSING,
             Some((_, None)) => NO_EXPIRY,

@@ -98,8 +98,10 @@ fn hmget(
     let now = context.due_by();
     let hash = context.read_as::<Hash>(args.at(1))?;
     reply.array(args.len() - 2);
+    let mut lookup = hash.map(|hash| hash.lookup(args.len() - 2, now));
     for name in args.skip(2).iter() {
-        reply_value(reply, hash.and_then(|hash| hash.get(name, now)));
+        let field = lookup.as_mut().and_then(|get| get(name));
+        reply_value(reply, field.map(|(value, _)| value));
     }
     Ok(())
 }

@@ -14,9 +14,9 @@ use crate::commands::element::reply_value;
 use crate::commands::generic::expiration::EXPIRES_OR_PERSISTS;
 use crate::resp::reply::ReplyWriter;
 use crate::shard::context::ShardContext;
-use crate::shard::guard::Guard;
+
 use crate::time::UnixMillis;
-use crate::value::hash::Hash;
+use crate::value::hash::{Fate, Hash};
 
 pub(super) const HGETEX: Command = Command {
     head: Head::write("hgetex", Needs::Value, Route::ByKey).effect(WriteEffect {
@@ -86,13 +86,18 @@ fn hgetex(
     };
     reply.array(names.len());
     hash.keep_fields(names.iter());
-    let mut done = Vec::new();
-    for name in names.iter() {
-        reply_value(reply, hash.get(name, hash.due_by()));
-        if apply(&mut hash, name, change) {
-            done.push(name);
-        }
-    }
+    let (mut done, now) = (Vec::with_capacity(names.len()), hash.due_by());
+    hash.change_all(names.iter(), now, |name, found| {
+        reply_value(reply, found.map(|(value, _)| value));
+        let fate = match (change, found) {
+            (Change::Persist, Some((_, Some(_)))) => Fate::Expires(None),
+            (Change::At(at), Some(_)) if at <= now => Fate::Removed,
+            (Change::At(at), Some(_)) => Fate::Expires(Some(at)),
+            _ => return Fate::Stays,
+        };
+        done.push(name);
+        fate
+    });
     match change {
         Change::None => hash.leave(),
         Change::At(at) => settle(hash, key, &done, at),
@@ -106,15 +111,4 @@ fn hgetex(
         }
     }
     Ok(())
-}
-
-/// Changes a field's expiry. Returns true if that had an effect.
-fn apply(hash: &mut Guard<'_, Hash>, name: &[u8], change: Change) -> bool {
-    let now = hash.due_by();
-    match change {
-        Change::None => false,
-        Change::Persist => persist::persist(hash, name),
-        Change::At(at) if at <= now => hash.remove(name, now),
-        Change::At(at) => hash.set_expiry(name, Some(at), now),
-    }
 }

@@ -11,8 +11,8 @@ use crate::command::syntax::Check;
 use crate::effect::event::Event;
 use crate::resp::reply::ReplyWriter;
 use crate::shard::context::ShardContext;
-use crate::shard::guard::Guard;
-use crate::value::hash::Hash;
+
+use crate::value::hash::{Fate, Hash};
 
 pub(super) const EVENT: Event = Event::hash("hpersist");
 
@@ -54,36 +54,25 @@ fn hpersist(
         return Ok(());
     };
     hash.keep_fields(names.iter());
-    let mut changed = Vec::new();
-    for name in names.iter() {
-        reply.integer(match hash.get_timed(name, hash.due_by()) {
-            None => MISSING,
-            Some((_, None)) => HAD_NONE,
+    let (mut changed, now) = (Vec::new(), hash.due_by());
+    hash.change_all(names.iter(), now, |name, found| {
+        let (outcome, fate) = match found {
+            None => (MISSING, Fate::Stays),
+            Some((_, None)) => (HAD_NONE, Fate::Stays),
             Some((_, Some(_))) => {
-                persist(&mut hash, name);
                 changed.push(name);
-                PERSISTED
+                (PERSISTED, Fate::Expires(None))
             }
-        });
-    }
+        };
+        reply.integer(outcome);
+        fate
+    });
     if changed.is_empty() {
         hash.leave();
     } else {
         hash.commit_fields(EVENT, || changed);
     }
     Ok(())
-}
-
-/// Removes the expiry of a field. Returns true if the field had one.
-pub(super) fn persist(hash: &mut Guard<'_, Hash>, name: &[u8]) -> bool {
-    let now = hash.due_by();
-    let expires = hash
-        .get_timed(name, now)
-        .is_some_and(|(_, expiry)| expiry.is_some());
-    if expires {
-        hash.set_expiry(name, None, now);
-    }
-    expires
 }
 
 pub(super) const CHECK: Check = |args, _| names(args, 2).map(drop);

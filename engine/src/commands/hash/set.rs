@@ -100,11 +100,7 @@ fn set_pairs(context: &mut ShardContext<'_>, args: &Args<'_>) -> Result<usize, C
     hash.keep_fields(args.skip(2).iter().step_by(2));
     let (fields, mut rules) = with_rules(&mut hash);
     fields.expect(args.len() / 2 - 1, &mut rules);
-    let mut new = 0;
-    for at in (2..args.len()).step_by(2) {
-        let (name, value) = (args.at(at), args.at(at + 1));
-        new += usize::from(set_field(&mut hash, name, value, NewExpiry::Clear));
-    }
+    let new = fields.set_all(args.skip(2).pairs(), NewExpiry::Clear, &mut rules);
     hash.counts(args.len() / 2 - 1);
     hash.commit_fields(EVENT, || args.skip(2).iter().step_by(2));
     Ok(new)

@@ -4,7 +4,7 @@ use super::delete;
 use super::expire;
 use super::fields::{among_options, count_for};
 use super::lifetime::{Unit, log_text};
-use super::rules::set_field;
+use super::rules::with_rules;
 use crate::command::args::Args;
 use crate::command::error::CommandError;
 use crate::command::flags::{Acl, Flags};
@@ -133,13 +133,16 @@ impl<'a> Options<'a> {
     }
 
     fn are_met(&self, hash: &Guard<'_, Hash>) -> bool {
-        let now = hash.due_by();
+        let mut get = hash.lookup(
+            self.condition.map_or(0, |_| self.pairs.len() / 2),
+            hash.due_by(),
+        );
         let mut names = self.pairs.iter().step_by(2);
         match self.condition {
             _ if self.key_exists == Some(hash.is_empty()) => false,
             None => true,
-            Some(Condition::None) => names.all(|name| hash.get(name, now).is_none()),
-            Some(Condition::All) => names.all(|name| hash.get(name, now).is_some()),
+            Some(Condition::None) => names.all(|name| get(name).is_none()),
+            Some(Condition::All) => names.all(|name| get(name).is_some()),
         }
     }
 }
@@ -165,10 +168,8 @@ fn hsetex(
             return Ok(());
         }
         expiry => {
-            for at in (0..options.pairs.len()).step_by(2) {
-                let (name, value) = (options.pairs.at(at), options.pairs.at(at + 1));
-                set_field(&mut hash, name, value, expiry);
-            }
+            let (fields, mut rules) = with_rules(&mut hash);
+            fields.set_all(options.pairs.pairs(), expiry, &mut rules);
         }
     }
     log(&mut hash, key, &options);

@@ -7,6 +7,7 @@ use crate::command::head::{Head, Needs, Route};
 use crate::command::keys::{KeyFlags, KeySpec};
 use crate::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Run};
 use crate::commands::element::reply_element;
+use crate::packed::element::Element;
 use crate::resp::reply::ReplyWriter;
 use crate::shard::context::ShardContext;
 use crate::value::collection::Collection;
@@ -99,8 +100,14 @@ fn has_each(
     let set = context.read_as::<Set>(args.at(1))?;
     let members = args.skip(2);
     reply.array(members.len());
-    for member in members.iter() {
-        reply.count(set.is_some_and(|set| set.contains(member)).into());
+    let mut lookup = set.map(|set| set.lookup(members.len()));
+    for member in members.iter().map(Element::Bytes) {
+        reply.count(
+            lookup
+                .as_mut()
+                .is_some_and(|contains| contains(member))
+                .into(),
+        );
     }
     Ok(())
 }

@@ -194,7 +194,13 @@ impl Combination {
 
     fn union(&self, sources: &[(Source<'_>, f64)]) -> Draft {
         let hasher = RandomState::default();
-        let most = sources.last().map_or(0, |(source, _)| source.len());
+        // Room for all sources would be far too much if many of them have the same members.
+        let most = sources
+            .iter()
+            .rev()
+            .take(2)
+            .map(|(source, _)| source.len())
+            .sum();
         let mut draft = Draft::with_capacity(most);
         let mut places: HashTable<usize> = HashTable::with_capacity(most);
         for (source, weight) in sources {
@@ -225,10 +231,15 @@ impl Combination {
         let Some(((smallest, weight), others)) = sources.split_first() else {
             return;
         };
+        let mut others = Vec::from_iter(
+            others
+                .iter()
+                .map(|(other, weight)| (other.lookup(smallest.len()), *weight)),
+        );
         smallest.each(|member, score| {
             let mut score = number_or_zero(self.aggregate.weigh(score, *weight));
-            for (other, weight) in others {
-                let Some(value) = other.score(member) else {
+            for (score_of, weight) in &mut others {
+                let Some(value) = score_of(member) else {
                     return true;
                 };
                 score = self
@@ -250,8 +261,9 @@ fn difference(sources: &[Source<'_>]) -> Draft {
     let lookups_in_others = first.len() * others.len() / 2;
     let lookups_in_first: usize = others.iter().map(|other| other.len()).sum();
     if lookups_in_others <= lookups_in_first {
+        let mut others = Vec::from_iter(others.iter().map(|other| other.lookup(first.len())));
         first.each(|member, score| {
-            if others.iter().all(|other| other.score(member).is_none()) {
+            if others.iter_mut().all(|score_of| score_of(member).is_none()) {
                 draft.push(score, member);
             }
             true
@@ -259,9 +271,10 @@ fn difference(sources: &[Source<'_>]) -> Draft {
         return draft;
     }
     let mut shared: HashSet<Vec<u8>, RandomState> = HashSet::default();
+    let mut score_in_first = first.lookup(lookups_in_first);
     for other in others {
         other.each(|member, _| {
-            if first.score(member).is_some() {
+            if score_in_first(member).is_some() {
                 shared.insert(member.to_vec());
             }
             true

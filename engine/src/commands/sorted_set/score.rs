@@ -70,8 +70,9 @@ fn zmscore(
     let set = context.read_as::<SortedSet>(args.at(1))?;
     let members = args.skip(2);
     reply.array(members.len());
+    let mut lookup = set.map(|set| set.lookup(members.len()));
     for member in members.iter() {
-        write_score(reply, set.and_then(|set| set.score(member)));
+        write_score(reply, lookup.as_mut().and_then(|score| score(member)));
     }
     Ok(())
 }

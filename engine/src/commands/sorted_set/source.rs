@@ -6,6 +6,7 @@ use crate::command::error::CommandError;
 use crate::command::payload::Payload;
 use crate::commands::lending::{lend, lent};
 use crate::effect::event::Event;
+use crate::packed::element::Element;
 use crate::shard::context::ShardContext;
 use crate::shard::parcel::Parcel;
 use crate::value::ValueRef;
@@ -49,12 +50,16 @@ impl<'a> Source<'a> {
         }
     }
 
-    #[inline]
-    pub(super) fn score(self, member: &[u8]) -> Option<f64> {
-        match self {
-            Source::Missing => None,
-            Source::Scored(set) => set.score(member),
-            Source::Plain(set) => set.contains(member).then_some(1.0),
+    /// Prepares this number of lookups of a member's score.
+    pub(super) fn lookup(self, searches: usize) -> impl FnMut(&[u8]) -> Option<f64> {
+        let (mut scored, mut plain) = match self {
+            Source::Missing => (None, None),
+            Source::Scored(set) => (Some(set.lookup(searches)), None),
+            Source::Plain(set) => (None, Some(set.lookup(searches))),
+        };
+        move |member| match &mut scored {
+            Some(score) => score(member),
+            None => plain.as_mut()?(Element::Bytes(member)).then_some(1.0),
         }
     }
 

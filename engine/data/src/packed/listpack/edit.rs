@@ -4,6 +4,21 @@ use super::{Cursor, END, HEADER, Listpack, UNKNOWN};
 use crate::packed::element::Element;
 
 impl Listpack {
+    /// Creates a listpack with one allocation.
+    pub fn of<'e>(elements: impl Iterator<Item = Element<'e>> + Clone) -> Listpack {
+        let size = elements.clone().map(|element| element.packed_len()).sum();
+        let mut pack = Listpack::with_capacity(size);
+        pack.resize_gap(HEADER, 0, size);
+        let (bytes, mut at, mut count) = (&mut *pack.block, HEADER, 0);
+        elements.for_each(|element| {
+            let end = at + element.packed_len();
+            element.pack(&mut bytes[at..end]);
+            (at, count) = (end, count + 1);
+        });
+        pack.count_more(count);
+        pack
+    }
+
     /// Appends an element.
     #[inline]
     pub fn push_back<'e>(&mut self, element: impl Into<Element<'e>>) {

@@ -29,11 +29,7 @@ impl Listpack {
 
 /// Sort key that is equal for elements of the same text. Other programs may have packed a number as a string.
 fn sort_key(element: Element<'_>) -> (bool, i64, &[u8]) {
-    let element = match element {
-        Element::Bytes(bytes) => Element::from(bytes),
-        int => int,
-    };
-    match element {
+    match element.normalized() {
         Element::Int(number) => (false, number, b""),
         Element::Bytes(bytes) => (true, 0, bytes),
     }

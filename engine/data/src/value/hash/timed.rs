@@ -183,7 +183,7 @@ impl Timed {
     }
 }
 
-fn as_expiry(element: Element<'_>) -> Option<UnixMillis> {
+pub(super) fn as_expiry(element: Element<'_>) -> Option<UnixMillis> {
     element.as_int().filter(|at| *at != 0).map(UnixMillis)
 }
 

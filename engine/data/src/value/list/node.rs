@@ -416,6 +416,9 @@ pub(super) fn remove_equal(
     max: usize,
 ) -> usize {
     let is_wanted = |element: &Element<'_>| element.matches(wanted);
+    if pack.is_known_to_lack(wanted) {
+        return 0;
+    }
     if max == 1 {
         let (mut cursor, step): (_, fn(&Listpack, Cursor) -> _) = match from {
             End::Front => (pack.first(), Listpack::next),

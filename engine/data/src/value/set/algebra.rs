@@ -3,7 +3,7 @@
 use super::Set;
 use crate::packed::element::Element;
 use crate::value::collection::Collection;
-use std::collections::HashSet;
+use foldhash::{HashSet, HashSetExt};
 
 /// Returns the members that all sets contain. Iterates over the smallest set and looks each member up in the others,
 /// smaller sets first, because they reject most members. Without sets the result is empty.
@@ -11,10 +11,12 @@ pub fn intersection<'a>(mut sets: Vec<&'a Set>) -> impl Iterator<Item = Element<
     sets.sort_by_key(|set| set.len());
     let smallest = sets.first().copied();
     sets.retain(|set| smallest.is_some_and(|smallest| !std::ptr::eq(smallest, *set)));
+    let searches = smallest.map_or(0, Set::len);
+    let mut others = Vec::from_iter(sets.into_iter().map(|set| set.lookup(searches)));
     smallest
         .into_iter()
         .flat_map(Set::iter)
-        .filter(move |member| sets.iter().all(|other| other.shares(*member)))
+        .filter(move |member| others.iter_mut().all(|contains| contains(*member)))
 }
 
 /// Returns the members that at least one set contains. They are in increasing order if all sets are intsets, else in
@@ -29,7 +31,7 @@ pub fn union<'a>(sets: &[&'a Set]) -> Vec<Element<'a>> {
     let mut seen = HashSet::with_capacity(sets.iter().map(|set| set.len()).sum());
     sets.iter()
         .flat_map(|set| set.iter())
-        .filter(|member| seen.insert(name(*member)))
+        .filter(|member| seen.insert(member.normalized()))
         .collect()
 }
 
@@ -59,34 +61,26 @@ pub fn difference<'a>(first: &'a Set, others: &[&Set]) -> Vec<Element<'a>> {
 fn ask_others<'a>(first: &'a Set, others: &[&Set]) -> Vec<Element<'a>> {
     let mut others = others.to_vec();
     others.sort_by_key(|other| std::cmp::Reverse(other.len()));
+    let mut others = Vec::from_iter(others.into_iter().map(|set| set.lookup(first.len())));
     first
         .iter()
-        .filter(|member| !others.iter().any(|other| other.shares(*member)))
+        .filter(|member| !others.iter_mut().any(|contains| contains(*member)))
         .collect()
 }
 
 /// Copies all members to a hash set and removes those of each other set, until nothing is left.
 fn walk_over_others<'a>(first: &'a Set, others: &[&Set]) -> Vec<Element<'a>> {
-    let mut left: HashSet<Element<'_>> = first.iter().map(name).collect();
+    let mut left: HashSet<Element<'_>> = first.iter().map(Element::normalized).collect();
     for other in others {
         if left.is_empty() {
             return Vec::new();
         }
         for member in other.iter() {
-            left.remove(&name(member));
+            left.remove(&member.normalized());
         }
     }
     first
         .iter()
-        .filter(|member| left.contains(&name(*member)))
+        .filter(|member| left.contains(&member.normalized()))
         .collect()
-}
-
-/// Normalizes a member so that equal members compare as equal. Tables store integers as text.
-#[inline]
-fn name(member: Element<'_>) -> Element<'_> {
-    match member {
-        Element::Int(_) => member,
-        Element::Bytes(bytes) => Element::from(bytes),
-    }
 }

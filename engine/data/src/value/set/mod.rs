@@ -192,10 +192,12 @@ impl Set {
         }
     }
 
-    /// True if the set contains this member of another set.
-    fn shares(&self, member: Element<'_>) -> bool {
-        match (&self.form, member) {
-            (Form::Intset(ints), Element::Int(number)) => ints.contains(number),
+    /// Prepares this number of tests whether the set contains a member.
+    pub fn lookup(&self, searches: usize) -> impl FnMut(Element<'_>) -> bool {
+        let mut finder = self.listpack().map(|pack| pack.finder(searches, 0));
+        move |member| match (&mut finder, &self.form, member) {
+            (Some(finder), ..) => member.with_bytes(|member| finder.after(member).is_some()),
+            (_, Form::Intset(ints), Element::Int(number)) => ints.contains(number),
             _ => member.with_bytes(|member| self.contains(member)),
         }
     }

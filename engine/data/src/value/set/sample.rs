@@ -117,7 +117,9 @@ impl Set {
                 for member in self.sample(stay, random) {
                     member.with_bytes(|member| staying.add(member, limits, seed));
                 }
-                let going = self.iter().filter(|member| !staying.shares(*member));
+                let going = self
+                    .iter()
+                    .filter(|member| !member.with_bytes(|bytes| staying.contains(bytes)));
                 taken = going.collect();
                 *self = staying;
             }

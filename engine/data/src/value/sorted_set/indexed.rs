@@ -42,7 +42,7 @@ impl Indexed {
         members: impl ExactSizeIterator<Item = (Element<'a>, f64)>,
         seed: HashSeed,
     ) -> Option<Indexed> {
-        let mut table = Table::new(seed);
+        let mut table = Table::with_capacity(members.len(), seed);
         let mut ranked: Vec<Ranked> = Vec::with_capacity(members.len());
         for (member, score) in members {
             let member = member.with_bytes(|bytes| add_to(&mut table, score, bytes))?;

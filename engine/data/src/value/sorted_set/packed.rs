@@ -310,7 +310,7 @@ impl<'a> Iterator for Pairs<'a> {
 impl ExactSizeIterator for Pairs<'_> {}
 
 #[inline]
-fn stored_score(element: Element<'_>) -> f64 {
+pub(super) fn stored_score(element: Element<'_>) -> f64 {
     read_score(element).expect("every other element is a score")
 }
 
