@@ -592,22 +592,39 @@ impl Database {
     /// left below slot `until`, the next cursor is `until << 48`, or 0 if `until` is [`Slot::COUNT`]. A key that exists
     /// during the whole scan is visited at least once.
     pub fn scan(&self, cursor: u64, until: u16, visit: &mut dyn FnMut(Entry<'_>)) -> u64 {
+        self.scan_many(cursor, until, 1, visit)
+    }
+
+    /// As [`Database::scan`], until at least `wanted` keys are visited.
+    pub fn scan_many(
+        &self,
+        cursor: u64,
+        until: u16,
+        mut wanted: usize,
+        visit: &mut dyn FnMut(Entry<'_>),
+    ) -> u64 {
         let until = usize::from(until.min(Slot::COUNT));
         let mut slot = (cursor >> 48) as usize;
         let mut from = cursor << 16;
-        let mut visited = false;
-        while slot < until && !visited {
+        while slot < until && wanted > 0 {
             let (chunk, _) = split(slot);
             if self.chunks.get(chunk).is_none_or(|chunk| chunk.keys() == 0) {
                 (slot, from) = ((chunk + 1) * chunk::SLOTS, 0);
                 continue;
             }
+            if from == 0 && wanted > 1 {
+                // A small table is visited before its own prefetching has an effect.
+                self.slot(slot + 4)
+                    .inspect(|table| table.prefetch_bucket(0));
+                self.slot(slot + 2)
+                    .inspect(|table| table.prefetch_first_items());
+            }
             let step = self
                 .slot(slot)
                 .filter(|table| table.len() > 0)
                 .and_then(|table| {
-                    table.scan_step(from, self.seed, &mut |entry| {
-                        visited = true;
+                    table.scan_step(from, wanted, self.seed, &mut |entry| {
+                        wanted = wanted.saturating_sub(1);
                         visit(entry);
                     })
                 });

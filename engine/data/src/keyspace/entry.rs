@@ -290,6 +290,13 @@ impl<'a> Entry<'a> {
             .map_or_else(|| Outline::of(self.value()), |cold| cold.outline())
     }
 
+    /// Name of the value's type. Unlike [`Entry::outline`], it reads no collection.
+    #[inline]
+    pub fn type_name(&self) -> &'static str {
+        self.hot_value()
+            .map_or_else(|| self.outline().type_name, |value| value.type_name())
+    }
+
     #[cold]
     fn cold_bytes(&self) -> &'a [u8] {
         let at = self.value_at();

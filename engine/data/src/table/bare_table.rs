@@ -67,6 +67,11 @@ impl<I: Item> BareTable<I> {
         self.segment(hash).prefetch_item(hash)
     }
 
+    /// Prefetches the items with which a scan begins.
+    pub(crate) fn prefetch_first_items(&self) {
+        self.segment(0).prefetch_ahead(0);
+    }
+
     #[inline]
     pub(crate) fn get(&self, probe: Probe<'_>) -> Option<I::Ref<'_>> {
         let segment = self.segment(probe.hash());
@@ -146,25 +151,21 @@ impl<I: Item> BareTable<I> {
         Some(item)
     }
 
-    /// Visits the items of the home bucket of `from`, except those whose hash precedes `from` in hash order. Returns
-    /// the position of the next home bucket, or None at the end.
+    /// Visits the items of the home bucket of `from`, except those whose hash precedes `from` in hash order, and
+    /// those of following buckets if more items are wanted. Returns the position of the next home bucket, or None
+    /// at the end.
     pub(crate) fn scan_step(
         &self,
         from: u64,
+        wanted: usize,
         seed: HashSeed,
         visit: &mut dyn FnMut(I::Ref<'_>),
     ) -> Option<u64> {
         let segment = self.segment(from);
-        let home = segment.home(from);
-        segment.of_home(home, seed, &mut |item, hash| {
-            if order(hash) >= from {
-                visit(item);
-            }
-        });
-        segment.end_of_home(from, home)
+        segment.end_of_home(from, segment.scan(from, wanted, seed, visit))
     }
 
-    /// Like [`BareTable::scan_step`], with mutable access.
+    /// Like [`BareTable::scan_step`] for one bucket, with mutable access.
     pub(crate) fn scan_step_mut(
         &mut self,
         from: u64,

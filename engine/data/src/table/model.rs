@@ -198,3 +198,22 @@ fn release_frees_items_in_batches() {
     assert!((8..=17).contains(&slices), "{slices}");
     assert!(table.is_empty());
 }
+
+#[test]
+fn a_scan_of_any_step_size_meets_each_item_once() {
+    for (len, count) in [7, 60, 480, 3000]
+        .into_iter()
+        .flat_map(|len| [1, 20, 100, 600, u64::MAX].map(|count| (len, count)))
+    {
+        let (table, mut met, mut cursor) = (filled(len), HashSet::new(), 0);
+        loop {
+            cursor = table.scan(cursor, count, |item| {
+                assert!(met.insert(item.bytes().to_vec()))
+            });
+            if cursor == 0 {
+                break;
+            }
+        }
+        assert_eq!(met.len(), table.len());
+    }
+}

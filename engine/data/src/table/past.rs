@@ -120,7 +120,7 @@ impl<I: Item + Clone> Past<I> {
         self.left -= self.former.read_some(reader);
         if let Some(at) = self.at {
             let (left, former) = (&mut self.left, &mut self.former);
-            self.at = table.scan_step(at, seed, &mut |item| {
+            self.at = table.scan_step(at, 1, seed, &mut |item| {
                 if former.pass(I::key(&item)) {
                     *left -= 1;
                     reader(item);

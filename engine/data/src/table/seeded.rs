@@ -155,7 +155,24 @@ impl<I: Item + Clone> Table<I> {
         if cursor >> 48 != 0 {
             return 0;
         }
-        let next = self.bare.scan_step(cursor << 16, self.seed, visit);
+        let next = self.bare.scan_step(cursor << 16, 1, self.seed, visit);
+        next.map_or(0, |next| next >> 16)
+    }
+
+    /// As [`Table::scan_step`], until at least `count` items are visited.
+    pub fn scan(&self, cursor: u64, count: u64, mut visit: impl FnMut(I::Ref<'_>)) -> u64 {
+        /// Bounds the work if most buckets are empty.
+        const STEPS_PER_ITEM: u64 = 10;
+        let (mut next, mut left) = ((cursor >> 48 == 0).then_some(cursor << 16), count as usize);
+        for _ in 0..count.saturating_mul(STEPS_PER_ITEM) {
+            let Some(from) = next.filter(|_| left > 0) else {
+                break;
+            };
+            next = self.bare.scan_step(from, left, self.seed, &mut |item| {
+                left = left.saturating_sub(1);
+                visit(item);
+            });
+        }
         next.map_or(0, |next| next >> 16)
     }
 

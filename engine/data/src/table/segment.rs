@@ -525,7 +525,7 @@ impl<I: Item> Segment<I> {
 
     /// Prefetches items for a loop over all buckets. With 0, at the start, it prefetches the first two buckets;
     /// otherwise the bucket after `bucket`.
-    fn prefetch_ahead(&self, bucket: usize) {
+    pub(super) fn prefetch_ahead(&self, bucket: usize) {
         const AHEAD: usize = 2;
         let first = if bucket == 0 { 0 } else { bucket + AHEAD - 1 };
         for bucket in first..(bucket + AHEAD).min(self.shape.buckets() as usize) {
@@ -597,29 +597,38 @@ impl<I: Item> Segment<I> {
         self.for_each_cell(visit);
     }
 
-    /// Visits the items of one home bucket with their hashes. Prefetches the items of the next home buckets for callers
-    /// that continue there.
-    pub(crate) fn of_home(
+    /// Visits the items of enough home buckets for about `wanted` items, beginning at the position
+    /// `from`. Returns the last of these buckets.
+    pub(crate) fn scan(
         &self,
-        home: usize,
+        from: u64,
+        wanted: usize,
         seed: HashSeed,
-        visit: &mut dyn FnMut(I::Ref<'_>, u64),
-    ) {
-        self.prefetch_for(home);
-        for distance in 0..=self.reach(home) {
-            let bucket = self.bucket_after(home, distance);
+        visit: &mut dyn FnMut(I::Ref<'_>),
+    ) -> usize {
+        let (first, buckets) = (self.home(from), self.shape.buckets() as usize);
+        let homes = first..buckets.min(first + (wanted / BUCKET_CELLS).max(1));
+        // Only a part of a segment needs the hashes of its items.
+        let is_whole = homes.len() == buckets && from << self.depth == 0;
+        let end = homes
+            .clone()
+            .fold(first, |end, home| end.max(home + self.reach(home) + 1));
+        for distance in 0..buckets.min(end - first) {
+            let bucket = self.bucket_after(first, distance);
+            self.prefetch_for(bucket);
             for cell in self.used(bucket).1 {
                 // SAFETY: a cell in use owns a live item, and `self` is borrowed.
                 let item = unsafe { I::view(*cell) };
-                let hash = I::hash(&item, seed);
-                if self.home(hash) == home {
-                    visit(item, hash);
+                let is_within = |hash| homes.contains(&self.home(hash)) && order(hash) >= from;
+                if is_whole || is_within(I::hash(&item, seed)) {
+                    visit(item);
                 }
             }
         }
+        homes.end - 1
     }
 
-    /// Like [`Segment::of_home`], with mutable access. `visit` must not change keys.
+    /// Visits the items of one home bucket with their hashes. `visit` must not change keys.
     pub(crate) fn of_home_mut(
         &mut self,
         home: usize,

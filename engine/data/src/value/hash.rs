@@ -223,11 +223,12 @@ impl Hash {
         }
     }
 
-    /// Visits some fields and returns the next cursor: all fields of a small hash, or those of about one bucket of a
+    /// Visits some fields and returns the next cursor: all fields of a small hash, or about `count` fields of a
     /// table. A scan starts and ends with cursor 0. A field that exists during the whole scan is visited at least once.
-    pub fn scan_step(
+    pub fn scan(
         &self,
         cursor: u64,
+        count: u64,
         now: UnixMillis,
         visit: &mut dyn FnMut(Element<'_>, Element<'_>),
     ) -> u64 {
@@ -235,7 +236,7 @@ impl Hash {
             self.iter(now).for_each(|(name, value)| visit(name, value));
             return 0;
         };
-        table.scan_step(cursor, &mut |field| {
+        table.scan(cursor, count, |field| {
             if is_alive(field.expiry(), now) {
                 let (name, value) = pair(field);
                 visit(name, value);

@@ -208,15 +208,15 @@ impl SortedSet {
         }
     }
 
-    /// Visits some members and returns the next cursor, as SCAN does. A scan starts and ends with cursor 0. A small set
+    /// Visits about `count` members and returns the next cursor, as SCAN does. A scan starts and ends with cursor 0. A small set
     /// is visited in one step.
-    pub fn scan_step(&self, cursor: u64, visit: &mut dyn FnMut(Element<'_>, f64)) -> u64 {
+    pub fn scan(&self, cursor: u64, count: u64, visit: &mut dyn FnMut(Element<'_>, f64)) -> u64 {
         match &self.0 {
             Form::Packed(_) => {
                 self.iter().for_each(|(member, score)| visit(member, score));
                 0
             }
-            Form::Indexed(indexed) => indexed.scan_step(cursor, visit),
+            Form::Indexed(indexed) => indexed.scan(cursor, count, visit),
         }
     }
 

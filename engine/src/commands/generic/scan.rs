@@ -4,7 +4,7 @@
 //! leaves its shard: at a partition of another one it returns that partition's first slot, where [`crate::order`] may continue for
 //! the same call.
 
-use super::scan_options::{COUNT, CURSOR, MATCH, ScanOptions, cursor, open_step};
+use super::scan_options::{COUNT, CURSOR, MATCH, ScanOptions, cursor, write_step};
 use crate::command::args::Args;
 use crate::command::error::CommandError;
 use crate::command::flags::{Acl, Flags};
@@ -62,37 +62,48 @@ fn scan(
     let from = cursor(args.at(1))?;
     let options = ScanOptions::parse(args, 2, true)?;
     let mut found = Found::default();
-    let next = match u16::try_from(from >> 48).ok().and_then(Slot::new) {
-        Some(slot) => walk(context, slot, from, &options, &mut found),
-        None => 0,
-    };
+    write_step(reply, |reply| {
+        let slot = u16::try_from(from >> 48).ok().and_then(Slot::new);
+        let add = &mut |entry: Entry<'_>| found.add(context, &options, entry, reply);
+        (
+            slot.map_or(0, |slot| {
+                walk(context, slot, from, options.count as usize, add)
+            }),
+            found.written,
+        )
+    });
     for key in &found.expired {
         context.exists(key);
     }
-    open_step(next, found.keys.len(), reply);
-    found.keys.iter().for_each(|key| reply.bulk(key));
     Ok(())
 }
 
 /// Keys that a call has visited.
 #[derive(Default)]
 struct Found {
-    keys: Vec<Box<[u8]>>,
+    /// Number of keys in the reply.
+    written: usize,
     expired: Vec<Box<[u8]>>,
-    /// Number of visited keys, including those that do not match or have expired.
-    seen: u64,
 }
 
 impl Found {
-    fn add(&mut self, context: &ShardContext<'_>, options: &ScanOptions<'_>, entry: Entry<'_>) {
-        self.seen += 1;
+    fn add(
+        &mut self,
+        context: &ShardContext<'_>,
+        options: &ScanOptions<'_>,
+        entry: Entry<'_>,
+        reply: &mut ReplyWriter<'_>,
+    ) {
         if context.hidden().hides(entry.key()) {
             return;
         }
         if entry.expiry().is_some_and(|at| at <= context.now()) {
             self.expired.push(entry.key().into());
-        } else if options.matches(entry.key()) && options.matches_type(entry.outline().type_name) {
-            self.keys.push(entry.key().into());
+        } else if options.matches(entry.key())
+            && (options.type_name.is_none() || options.matches_type(entry.type_name()))
+        {
+            reply.bulk(entry.key());
+            self.written += 1;
         }
     }
 }
@@ -103,8 +114,8 @@ fn walk(
     context: &ShardContext<'_>,
     slot: Slot,
     mut from: u64,
-    options: &ScanOptions<'_>,
-    found: &mut Found,
+    mut wanted: usize,
+    visit: &mut impl FnMut(Entry<'_>),
 ) -> u64 {
     let (database, own) = (context.database(), context.owned_slots());
     let partitioning = own.placement().partitioning();
@@ -120,11 +131,12 @@ fn walk(
                 break;
             }
             loop {
-                if found.seen >= options.count {
+                if wanted == 0 {
                     return next;
                 }
-                next = database.scan(next, run.end, &mut |entry| {
-                    found.add(context, options, entry)
+                next = database.scan_many(next, run.end, wanted, &mut |entry| {
+                    wanted = wanted.saturating_sub(1);
+                    visit(entry);
                 });
                 if next == 0 || next >> 48 == u64::from(run.end) {
                     break;

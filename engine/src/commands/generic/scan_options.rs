@@ -48,6 +48,16 @@ pub fn open_step(next: u64, elements: usize, reply: &mut ReplyWriter<'_>) {
     reply.array(elements);
 }
 
+/// Writes a reply. `elements` writes the elements, and returns the next cursor and their number.
+pub fn write_step(
+    reply: &mut ReplyWriter<'_>,
+    elements: impl FnOnce(&mut ReplyWriter<'_>) -> (u64, usize),
+) {
+    let start = reply.position();
+    let (next, count) = elements(reply);
+    reply.insert_at(start, |reply| open_step(next, count, reply));
+}
+
 /// Parsed options.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ScanOptions<'a> {

@@ -8,12 +8,13 @@ use crate::command::error::CommandError;
 use crate::command::flags::Acl;
 use crate::command::head::{Head, Needs, Route};
 use crate::command::spec::{Argument, Command, Docs};
+use crate::commands::element::reply_element;
 use crate::commands::generic::scan_options::{
-    COUNT, CURSOR, MATCH, ScanOptions, cursor, open_step, walk,
+    COUNT, CURSOR, MATCH, ScanOptions, cursor, open_step, walk, write_step,
 };
 use crate::resp::reply::ReplyWriter;
 use crate::shard::context::ShardContext;
-use crate::value::set::{PackedMembers, Set};
+use crate::value::set::Set;
 
 pub(super) const SSCAN: Command = walk(
     Head::read("sscan", Needs::Value, Route::Cursor),
@@ -34,17 +35,21 @@ fn scan(
     reply: &mut ReplyWriter<'_>,
 ) -> Result<(), CommandError> {
     let from = cursor(args.at(2))?;
-    let (mut next, mut found) = (0, PackedMembers::default());
     // As Redis does, a missing key is answered before the options are parsed.
-    if let Some(set) = context.read_as::<Set>(args.at(1))? {
-        let options = ScanOptions::parse(args, 3, false)?;
-        next = set.scan(from, options.count, &mut |member| {
+    let Some(set) = context.read_as::<Set>(args.at(1))? else {
+        open_step(0, 0, reply);
+        return Ok(());
+    };
+    let options = ScanOptions::parse(args, 3, false)?;
+    write_step(reply, |reply| {
+        let mut elements = 0;
+        let next = set.scan(from, options.count, &mut |member| {
             if member.with_bytes(|member| options.matches(member)) {
-                found.push(member);
+                reply_element(reply, member);
+                elements += 1;
             }
         });
-    }
-    open_step(next, found.len(), reply);
-    found.iter().for_each(|member| reply.bulk(member));
+        (next, elements)
+    });
     Ok(())
 }

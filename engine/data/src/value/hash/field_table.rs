@@ -207,9 +207,9 @@ impl FieldTable {
         self.fields.iter()
     }
 
-    /// Scans the fields, see [`Table::scan_step`].
-    pub(super) fn scan_step(&self, cursor: u64, visit: &mut dyn FnMut(FieldRef<'_>)) -> u64 {
-        self.fields.scan_step(cursor, visit)
+    /// Scans the fields, see [`Table::scan`].
+    pub(super) fn scan(&self, cursor: u64, count: u64, visit: impl FnMut(FieldRef<'_>)) -> u64 {
+        self.fields.scan(cursor, count, visit)
     }
 
     pub(super) fn past_expiry(&self) -> Option<UnixMillis> {

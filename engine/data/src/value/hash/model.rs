@@ -268,7 +268,7 @@ fn a_scan_finds_all_fields_while_the_table_grows() {
     let (mut hash, mut random) = (filled(300, &limits, |_| NewExpiry::Clear), Random::new(5));
     let (mut cursor, mut seen, mut added) = (0, std::collections::HashSet::new(), 0);
     loop {
-        cursor = hash.scan_step(cursor, UnixMillis(0), &mut |name, _| {
+        cursor = hash.scan(cursor, 30, UnixMillis(0), &mut |name, _| {
             seen.insert(name.to_vec());
         });
         if cursor == 0 {

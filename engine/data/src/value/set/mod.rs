@@ -224,23 +224,13 @@ impl Set {
     /// Visits about `count` members of a table, or all members of a smaller set, and returns the next cursor. A scan
     /// starts and ends with cursor 0. A member that exists during the whole scan is visited at least once.
     pub fn scan(&self, cursor: u64, count: u64, visit: &mut dyn FnMut(Element<'_>)) -> u64 {
-        /// Maximum number of buckets to visit per requested member, in case many buckets are empty.
-        const STEPS_PER_MEMBER: u64 = 10;
         let Form::Table(table) = &self.form else {
             self.iter().for_each(visit);
             return 0;
         };
-        let (mut next, mut seen) = (cursor, 0);
-        for _ in 0..count.saturating_mul(STEPS_PER_MEMBER) {
-            next = table.scan_step(next, &mut |member| {
-                seen += 1;
-                visit(Element::Bytes(member.bytes()));
-            });
-            if next == 0 || seen >= count {
-                break;
-            }
-        }
-        next
+        table.scan(cursor, count, |member| {
+            visit(Element::Bytes(member.bytes()))
+        })
     }
 
     /// True if the set is a table.

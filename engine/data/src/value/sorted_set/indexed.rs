@@ -180,8 +180,13 @@ impl Indexed {
         has_more
     }
 
-    pub(super) fn scan_step(&self, cursor: u64, visit: &mut dyn FnMut(Element<'_>, f64)) -> u64 {
-        self.table.scan_step(cursor, &mut |member| {
+    pub(super) fn scan(
+        &self,
+        cursor: u64,
+        count: u64,
+        visit: &mut dyn FnMut(Element<'_>, f64),
+    ) -> u64 {
+        self.table.scan(cursor, count, |member| {
             visit(Element::Bytes(member.bytes()), member.score())
         })
     }

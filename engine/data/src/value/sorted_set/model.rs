@@ -219,7 +219,7 @@ impl Both {
         let mut seen = BTreeMap::new();
         let mut cursor = 0;
         loop {
-            cursor = self.set.scan_step(cursor, &mut |member, score| {
+            cursor = self.set.scan(cursor, 30, &mut |member, score| {
                 seen.insert(member.to_vec(), score);
             });
             if cursor == 0 {
