@@ -16,11 +16,21 @@ use super::names::Name;
 use super::running::new_stack;
 use super::stack::{Kind, Stack};
 use crate::lua_ref::LuaRef;
+use std::cell::Cell;
 
 /// Chunk name of libraries in error messages.
 const FUNCTION: &CStr = c"@user_function";
 /// Maximum time in which a library has to load.
 const TIMEOUT: Duration = Duration::from_millis(500);
+
+/// Memory in bytes from which the machine for reading libraries is not kept.
+const MAX_READER_BYTES: usize = 512 << 10;
+
+thread_local! {
+    /// The machine on which this thread has last read a library. Creating one takes far longer than
+    /// reading a usual library, which can reach nothing there that the next one would see.
+    static READER: Cell<Option<Machine>> = const { Cell::new(None) };
+}
 
 /// Functions that a machine has loaded, by their lower-case names.
 #[derive(Default)]
@@ -34,8 +44,14 @@ impl Machine {
     /// Lua's message.
     pub(super) fn load_library(&mut self, code: &[u8]) -> Result<Vec<Registered>, String> {
         // The stack of the current thread may be too small for the calls that Lua can nest.
-        let stack = new_stack().ok_or("not enough memory")?;
-        corosensei::on_stack(stack, || self.run_library(code))
+        let mut stack = self
+            .call_stack
+            .take()
+            .or_else(new_stack)
+            .ok_or("not enough memory")?;
+        let registered = corosensei::on_stack(&mut stack, || self.run_library(code));
+        self.call_stack = Some(stack);
+        registered
     }
 
     fn run_library(&mut self, code: &[u8]) -> Result<Vec<Registered>, String> {
@@ -143,16 +159,24 @@ impl Machine {
 }
 
 impl Library {
-    /// Compiles `source` on a new machine, so that its code can't change those that run scripts.
+    /// Compiles `source` on a separate machine, so that its code can't change those that run scripts.
     ///
     /// # Errors
     /// The error reply of FUNCTION LOAD.
     pub fn read(source: &[u8], environment: Environment) -> Result<Arc<Library>, CommandError> {
-        let mut machine =
-            Machine::new(0, environment).ok_or(CommandError::new("ERR not enough memory"))?;
         let named = Named::of(source)?;
+        let mut machine = match READER.take() {
+            Some(mut machine) => {
+                machine.context().environment = environment;
+                machine
+            }
+            None => {
+                Machine::new(0, environment).ok_or(CommandError::new("ERR not enough memory"))?
+            }
+        };
         let functions = machine.try_library(named.code(source));
         let functions = functions.map_err(|why| CommandError::with(format!("ERR {why}")))?;
+        READER.set(Some(machine).filter(|it| it.used_memory() < MAX_READER_BYTES));
         if functions.is_empty() {
             return Err(CommandError::new("ERR No functions registered"));
         }
