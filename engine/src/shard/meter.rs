@@ -276,17 +276,12 @@ const STEPS: usize = 1 << STEPS_BITS;
 const DOUBLINGS: usize = 44 - STEPS_BITS as usize;
 
 /// A histogram with buckets that grow with the values.
-#[derive(Clone, PartialEq, Eq)]
+#[derive(Clone, Default, PartialEq, Eq)]
 pub struct Spread {
-    counts: [u32; STEPS * (DOUBLINGS + 1)],
-}
-
-impl Default for Spread {
-    fn default() -> Self {
-        Spread {
-            counts: [0; STEPS * (DOUBLINGS + 1)],
-        }
-    }
+    /// Number of the first bucket in `counts`.
+    first: usize,
+    /// The buckets from the lowest used one to the highest. INFO copies and searches them for each command.
+    counts: Vec<u32>,
 }
 
 impl std::fmt::Debug for Spread {
@@ -303,13 +298,42 @@ impl Spread {
             value <= greatest(place(value)) || value >> (DOUBLINGS + STEPS_BITS as usize) > 0,
             "a value is in its step"
         );
-        let count = &mut self.counts[place(value)];
+        let count = self.bucket(place(value));
         *count = count.saturating_add(1);
+    }
+
+    #[inline]
+    fn bucket(&mut self, place: usize) -> &mut u32 {
+        if place.wrapping_sub(self.first) >= self.counts.len() {
+            self.widen(place);
+        }
+        &mut self.counts[place - self.first]
+    }
+
+    /// Adds empty buckets up to the one with this number.
+    #[cold]
+    fn widen(&mut self, place: usize) {
+        if self.counts.is_empty() {
+            self.first = place;
+        }
+        let below = self.first.saturating_sub(place);
+        self.counts.splice(..0, std::iter::repeat_n(0, below));
+        self.first -= below;
+        self.counts
+            .resize(self.counts.len().max(place - self.first + 1), 0);
     }
 
     /// Adds the values of another histogram.
     pub fn merge(&mut self, other: &Spread) {
-        for (count, more) in self.counts.iter_mut().zip(&other.counts) {
+        if other.counts.is_empty() {
+            return;
+        }
+        self.widen(other.first);
+        self.widen(other.first + other.counts.len() - 1);
+        for (count, more) in self.counts[other.first - self.first..]
+            .iter_mut()
+            .zip(&other.counts)
+        {
             *count = count.saturating_add(*more);
         }
     }
@@ -326,7 +350,7 @@ impl Spread {
             .iter()
             .enumerate()
             .filter(|(_, count)| **count > 0);
-        held.map(|(place, count)| (greatest(place), *count))
+        held.map(|(place, count)| (greatest(self.first + place), *count))
     }
 
     /// The value that `percent` of all values do not exceed, to the precision of a bucket; 0 without values.
@@ -334,11 +358,11 @@ impl Spread {
         let all = self.count();
         let wanted = ((all as f64 * percent / 100.0).ceil() as u64).max(1);
         let mut seen = 0;
-        let mut found = self.values().filter_map(|(value, count)| {
-            seen += u64::from(count);
-            (seen >= wanted).then_some(value)
+        let found = self.counts.iter().position(|count| {
+            seen += u64::from(*count);
+            seen >= wanted
         });
-        found.next().unwrap_or(0)
+        found.map_or(0, |index| greatest(self.first + index))
     }
 }
 

@@ -108,7 +108,7 @@ fn tier(report: &Report) -> Value {
 }
 
 fn costly_commands(report: &Report) -> Value {
-    let mut commands = report.used_commands();
+    let mut commands = Vec::from_iter(report.used_commands());
     commands.retain(|(_, it)| it.count.calls > 0);
     commands.sort_by_key(|(_, it)| std::cmp::Reverse((it.time.total, it.count.calls)));
     commands.truncate(MOST_COSTLY_COMMANDS);

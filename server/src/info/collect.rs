@@ -2,7 +2,6 @@
 
 use super::Report;
 use super::metrics::{CommandMetrics, CoreFigures, DatabaseMetrics, Gauges, Metrics};
-use super::statistics::CommandCount;
 use super::usage::Usage;
 use crate::core::ServerCore;
 use crate::core::context::CoreContext;
@@ -10,16 +9,20 @@ use crate::listeners;
 use crate::sessions::Connection;
 use crate::sessions::budgets::{Buffer, BufferSizes};
 use crate::sessions::pause::blocked_clients;
+use engine::command::flags::Flags;
+use engine::command::table::CommandId;
 use engine::command::table::table;
 use engine::random::Random;
 use engine::shard::{DbIndex, Shard};
+use std::collections::BTreeMap;
 
 /// Number of random keys examined for the mean time to live.
 const TTL_SAMPLES: usize = 64;
 
 /// Creates a report from the figures of all cores.
 pub(crate) fn info_report(core: &ServerCore, cores: Vec<Metrics>) -> Report {
-    let sum = Metrics::sum(&cores);
+    let clients = Vec::from_iter(cores.iter().map(|it| (it.core, it.gauges.clients)));
+    let sum = Metrics::sum(cores);
     let context = &core.context;
     let usage = Usage::measure(&context.process, &sum);
     Report {
@@ -28,7 +31,7 @@ pub(crate) fn info_report(core: &ServerCore, cores: Vec<Metrics>) -> Report {
         now: context.now,
         steady: context.steady,
         listeners: listeners::describe(&context.settings),
-        cores: core_figures(context, &cores, &sum),
+        cores: core_figures(context, &clients, &sum),
         sum,
         usage,
         key_sizes: Default::default(),
@@ -36,7 +39,7 @@ pub(crate) fn info_report(core: &ServerCore, cores: Vec<Metrics>) -> Report {
     }
 }
 
-fn core_figures(context: &CoreContext, active: &[Metrics], sum: &Metrics) -> Vec<CoreFigures> {
+fn core_figures(context: &CoreContext, clients: &[(u16, u64)], sum: &Metrics) -> Vec<CoreFigures> {
     let placement = context.engine.placement();
     let pairs = placement
         .partitioning()
@@ -54,8 +57,8 @@ fn core_figures(context: &CoreContext, active: &[Metrics], sum: &Metrics) -> Vec
             totals,
         }
     }));
-    for core in active {
-        all[usize::from(core.core)].clients = core.gauges.clients;
+    for (core, count) in clients {
+        all[usize::from(*core)].clients = *count;
     }
     all
 }
@@ -88,7 +91,7 @@ pub(crate) fn core_metrics(core: &mut ServerCore, with_commands: bool) -> Metric
         databases,
         commands: match with_commands {
             true => command_metrics(&core.context),
-            false => Vec::new(),
+            false => BTreeMap::new(),
         },
         errors: statistics.errors.clone(),
         shard: shard.stats,
@@ -152,14 +155,29 @@ fn core_gauges(core: &ServerCore) -> Gauges {
     }
 }
 
-fn command_metrics(context: &CoreContext) -> Vec<CommandMetrics> {
+/// A subcommand that is hidden from command lists is counted for its container command.
+fn command_metrics(context: &CoreContext) -> BTreeMap<CommandId, CommandMetrics> {
     let times = context.engine.shard_ref().meter.times();
-    let metrics = |(index, count): (usize, &CommandCount)| CommandMetrics {
-        count: *count,
-        time: times.get(index).cloned().unwrap_or_default(),
-    };
-    let counts = context.statistics.by_command.iter().enumerate();
-    counts.take(table().len()).map(metrics).collect()
+    let mut used = BTreeMap::<_, CommandMetrics>::new();
+    for (id, count) in table().ids().zip(context.statistics.by_command.iter()) {
+        let time = times
+            .get(id.index())
+            .filter(|time| time.total > 0 || time.spread.is_some());
+        if time.is_none() && count.calls + count.rejected + count.failed == 0 {
+            continue;
+        }
+        let container = table()
+            .parent(id)
+            .filter(|_| table().row(id).flags.contains(Flags::UNLISTED));
+        let metrics = CommandMetrics {
+            count: *count,
+            time: time.cloned().unwrap_or_default(),
+        };
+        used.entry(container.unwrap_or(id))
+            .and_modify(|sum| sum.add(&metrics))
+            .or_insert(metrics);
+    }
+    used
 }
 
 fn database_metrics(context: &mut CoreContext, db: DbIndex) -> DatabaseMetrics {

@@ -3,13 +3,12 @@
 //! A command that runs on several shards counts as one call; its time is the sum over all shards. Commands are not timed while
 //! `latency-tracking` is off.
 
-use engine::command::flags::Flags;
-use engine::command::table::{CommandId, table};
+use engine::command::table::table;
 
 use super::families::{Family, Kind, Labels, counter};
-use super::metrics::CommandMetrics;
 use super::{Report, Text};
-use config::topic::slow_log::short;
+use engine::resp::fixed_point::FixedPoint;
+use std::fmt::Write;
 
 const CALLS: Family = counter("redis_commands_total", "Calls that ran.");
 const TIME: Family = counter(
@@ -27,7 +26,7 @@ const PERCENTILES: Family = Family::new(
 
 pub(super) fn write_counts(report: &Report, text: &mut Text) {
     let nanos = report.process.rate.nanos_per_unit();
-    for (id, metrics) in used(report) {
+    for (id, metrics) in report.used_commands() {
         let count = metrics.count;
         let micros = metrics.time.total as f64 * nanos / 1000.0;
         let mean = if count.calls > 0 {
@@ -35,11 +34,15 @@ pub(super) fn write_counts(report: &Report, text: &mut Text) {
         } else {
             0.0
         };
-        text.line(
-            &format!("cmdstat_{}", table().full_name(id)),
+        text.plain_line(
+            format_args!("cmdstat_{}", table().full_name(id)),
             format_args!(
-                "calls={},usec={},usec_per_call={mean:.2},rejected_calls={},failed_calls={}",
-                count.calls, micros as u64, count.rejected, count.failed
+                "calls={},usec={},usec_per_call={},rejected_calls={},failed_calls={}",
+                count.calls,
+                micros as u64,
+                FixedPoint::new(mean, 2),
+                count.rejected,
+                count.failed
             ),
         );
         let labels: Labels = &[("cmd", &table().full_name(id))];
@@ -63,41 +66,29 @@ pub(super) fn write_latencies(report: &Report, text: &mut Text) {
     }
     let nanos = report.process.rate.nanos_per_unit();
     let percentiles = &report.settings.slow_log.latency_tracking_info_percentiles.0;
-    for (id, metrics) in used(report) {
+    let names = Vec::from_iter(
+        percentiles
+            .iter()
+            .map(|percent| FixedPoint::trimmed(*percent, 6).to_string()),
+    );
+    let mut values = String::new();
+    for (id, metrics) in report.used_commands() {
         let Some(spread) = &metrics.time.spread else {
             continue;
         };
         let command: Labels = &[("cmd", &table().full_name(id))];
-        let values = percentiles.iter().map(|percent| {
-            let micros = spread.percentile(*percent) as f64 * nanos / 1000.0;
-            let (percent, micros) = (short(*percent), format!("{micros:.3}"));
-            text.sample(PERCENTILES, &[command[0], ("quantile", &percent)], &micros);
-            format!("p{percent}={micros}")
-        });
-        let values: Vec<String> = values.collect();
-        text.line(
-            &format!("latency_percentiles_usec_{}", table().full_name(id)),
-            values.join(","),
+        values.clear();
+        for (percent, name) in percentiles.iter().zip(&names) {
+            let micros = FixedPoint::new(spread.percentile(*percent) as f64 * nanos / 1000.0, 3);
+            text.sample(PERCENTILES, &[command[0], ("quantile", name)], &micros);
+            let _ = write!(values, "p{name}={micros},");
+        }
+        text.plain_line(
+            format_args!("latency_percentiles_usec_{}", table().full_name(id)),
+            values.trim_end_matches(','),
         );
         let micros = report.micros(metrics.time.total);
         text.sample(PERCENTILES.part("_sum"), command, micros);
         text.sample(PERCENTILES.part("_count"), command, metrics.count.calls);
     }
-}
-
-/// Commands that were called or refused. A subcommand hidden from command lists is counted for its container command.
-pub(super) fn used(report: &Report) -> Vec<(CommandId, CommandMetrics)> {
-    let mut shown: Vec<(CommandId, CommandMetrics)> = Vec::new();
-    for (id, metrics) in table().ids().zip(&report.sum.commands) {
-        match (
-            table().row(id).flags.contains(Flags::UNLISTED),
-            shown.last_mut(),
-        ) {
-            // A container command comes right before its subcommands.
-            (true, Some((_, container))) => container.add(metrics),
-            _ => shown.push((id, metrics.clone())),
-        }
-    }
-    shown.retain(|(_, metrics)| metrics.is_used());
-    shown
 }

@@ -1,6 +1,7 @@
 //! `# CPU`: processor time of the process and of its cores.
 
 use super::{Report, Text};
+use engine::resp::fixed_point::FixedPoint;
 use std::time::Duration;
 
 /// Processor time.
@@ -62,12 +63,12 @@ pub(super) fn write(report: &Report, text: &mut Text) {
     for (whose, time) in times {
         text.line(
             &format!("used_cpu_sys{whose}"),
-            format_args!("{:.6}", time.system.as_secs_f64()),
+            FixedPoint::new(time.system.as_secs_f64(), 6),
         )
         .counter(format_args!("redis_cpu_sys{whose}_seconds_total"));
         text.line(
             &format!("used_cpu_user{whose}"),
-            format_args!("{:.6}", time.user.as_secs_f64()),
+            FixedPoint::new(time.user.as_secs_f64(), 6),
         )
         .counter(format_args!("redis_cpu_user{whose}_seconds_total"));
     }

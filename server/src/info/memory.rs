@@ -5,6 +5,7 @@ use super::families::{Family, Kind};
 use super::ratio::{human, part};
 use super::{Report, Text};
 use config::value::Value;
+use engine::resp::fixed_point::FixedPoint;
 
 pub(super) fn write(report: &Report, text: &mut Text) {
     let usage = &report.usage;
@@ -16,7 +17,7 @@ pub(super) fn write(report: &Report, text: &mut Text) {
         .gauge("redis_memory_used_peak_bytes");
     text.line(
         "used_memory_peak_perc",
-        format_args!("{:.2}%", usage.peak_percent()),
+        format_args!("{}%", FixedPoint::new(usage.peak_percent(), 2)),
     );
     text.line("used_memory_overhead", usage.overhead())
         .gauge("redis_memory_used_overhead_bytes");
@@ -26,7 +27,7 @@ pub(super) fn write(report: &Report, text: &mut Text) {
         .gauge("redis_memory_used_dataset_bytes");
     text.line(
         "used_memory_dataset_perc",
-        format_args!("{:.2}%", usage.dataset_percent()),
+        format_args!("{}%", FixedPoint::new(usage.dataset_percent(), 2)),
     );
     text.line("used_memory_data", report.process.ledger.data_bytes())
         .gauge("darter_memory_used_data_bytes");
@@ -148,7 +149,7 @@ fn ratios(report: &Report, text: &mut Text) {
         } else {
             "redis"
         };
-        let ratio = format_args!("{:.2}", part(more, less));
+        let ratio = FixedPoint::new(part(more, less), 2);
         text.line(&format!("{name}_ratio"), ratio)
             .gauge(format_args!("{prefix}_{name}_ratio"));
         text.line(&format!("{name}_bytes"), more as i64 - less as i64)

@@ -10,6 +10,7 @@ use engine::shard::tiering::TierFigures;
 use super::statistics::{CommandCount, OverLimit};
 use super::stats::Counts;
 use crate::balance::CoreTotals;
+use engine::command::table::CommandId;
 
 counters! {
     /// Figures of one database, on one core or on all.
@@ -116,8 +117,8 @@ counters! {
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Metrics {
     pub(crate) databases: Vec<DatabaseMetrics>,
-    /// By command number; empty if no selected section needs them.
-    pub(crate) commands: Vec<CommandMetrics>,
+    /// Commands that were called, refused or timed; empty if no selected section needs them.
+    pub(crate) commands: BTreeMap<CommandId, CommandMetrics>,
     /// Number of error replies by error code.
     pub(crate) errors: BTreeMap<String, u64>,
     pub(crate) shard: ShardStats,
@@ -133,7 +134,7 @@ pub(crate) struct Metrics {
     /// The memory limit applies to all cores together.
     pub(crate) over_limit: OverLimit,
 
-    /// The core, unless this is a sum.
+    /// The core; any of them if this is a sum.
     pub(crate) core: u16,
     /// Number of keys by partition. Empty if there are none.
     pub(crate) partition_keys: Vec<u64>,
@@ -141,8 +142,8 @@ pub(crate) struct Metrics {
 
 impl Metrics {
     /// Sums the figures of all cores.
-    pub(crate) fn sum(cores: &[Metrics]) -> Self {
-        let mut sum = Metrics::default();
+    pub(crate) fn sum(mut cores: Vec<Metrics>) -> Self {
+        let mut sum = cores.pop().unwrap_or_default();
         cores.iter().for_each(|core| sum.add(core));
         sum
     }
@@ -153,10 +154,8 @@ impl Metrics {
         for (sum, more) in self.databases.iter_mut().zip(&other.databases) {
             sum.add(*more);
         }
-        let commands = self.commands.len().max(other.commands.len());
-        self.commands.resize_with(commands, CommandMetrics::default);
-        for (sum, more) in self.commands.iter_mut().zip(&other.commands) {
-            sum.add(more);
+        for (id, more) in &other.commands {
+            self.commands.entry(*id).or_default().add(more);
         }
         for (code, count) in &other.errors {
             *self.errors.entry(code.clone()).or_default() += count;

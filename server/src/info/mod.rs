@@ -62,8 +62,12 @@ pub(crate) struct Report {
 
 impl Report {
     /// Commands that were called or refused, with the counts and times of all cores.
-    pub(crate) fn used_commands(&self) -> Vec<(CommandId, CommandMetrics)> {
-        commands::used(self)
+    pub(crate) fn used_commands(&self) -> impl Iterator<Item = (CommandId, &CommandMetrics)> {
+        self.sum
+            .commands
+            .iter()
+            .map(|(id, metrics)| (*id, metrics))
+            .filter(|(_, metrics)| metrics.is_used())
     }
 
     /// Nanoseconds per unit of the meter's clock, in which times are recorded.

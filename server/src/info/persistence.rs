@@ -8,6 +8,7 @@ use crate::core::process::Process;
 use crate::monitoring::progress::Progress;
 use crate::snapshot::job::Purpose;
 use crate::snapshot::saves::Running;
+use engine::resp::fixed_point::FixedPoint;
 
 pub(super) fn write(report: &Report, text: &mut Text) {
     let loading = &report.process.loading;
@@ -24,7 +25,7 @@ pub(super) fn write(report: &Report, text: &mut Text) {
     let snapshot = Progress::of_snapshot(&report.process);
     text.line(
         "current_fork_perc",
-        format_args!("{:.2}", snapshot.map_or(0.0, Progress::percent)),
+        FixedPoint::new(snapshot.map_or(0.0, Progress::percent), 2),
     );
     if let Some(seconds) = snapshot.and_then(Progress::seconds_left) {
         text.line("current_save_eta_seconds", seconds);

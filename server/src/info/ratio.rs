@@ -1,5 +1,6 @@
 //! Formatting of byte counts and ratios.
 
+use engine::resp::fixed_point::FixedPoint;
 /// Formats a number of bytes with two decimals and a unit of 1024: `943.18K`.
 pub(crate) fn human(bytes: u64) -> String {
     const UNITS: [char; 5] = ['K', 'M', 'G', 'T', 'P'];
@@ -8,8 +9,8 @@ pub(crate) fn human(bytes: u64) -> String {
     }
     let power = (bytes.ilog2() / 10).min(UNITS.len() as u32);
     format!(
-        "{:.2}{}",
-        bytes as f64 / (1_u64 << (10 * power)) as f64,
+        "{}{}",
+        FixedPoint::new(bytes as f64 / (1_u64 << (10 * power)) as f64, 2),
         UNITS[power as usize - 1]
     )
 }

@@ -15,6 +15,7 @@
 
 use super::{Report, Text};
 use crate::pubsub::Kind;
+use engine::resp::fixed_point::FixedPoint;
 
 /// Declares the counters and the function that writes the section.
 macro_rules! stats {
@@ -63,7 +64,7 @@ stats! {
     "sync_partial_err" = report.process.replication.primary().counts.refused => gauge "redis_replica_partial_resync_denied",
     "expired_keys" = report.sum.shard.expired => counter "redis_expired_keys_total",
     "expired_subkeys" = report.sum.shard.expired_fields => counter "redis_expired_subkeys_total",
-    "expired_stale_perc" = format_args!("{:.2}", report.sum.overdue_percent()) => gauge "redis_expired_stale_percentage",
+    "expired_stale_perc" = FixedPoint::new(report.sum.overdue_percent(), 2) => gauge "redis_expired_stale_percentage",
     "expired_time_cap_reached_count" = report.sum.shard.expire_budget_reached
         => gauge "redis_expired_time_cap_reached_total",
     /// Time spent on active expiry, in nanoseconds.
@@ -162,6 +163,6 @@ fn input(counts: &Counts) -> u64 {
 }
 
 /// Formats a number of bytes in KiB.
-fn kib(bytes: u64) -> String {
-    format!("{:.2}", bytes as f64 / 1024.0)
+fn kib(bytes: u64) -> FixedPoint {
+    FixedPoint::new(bytes as f64 / 1024.0, 2)
 }

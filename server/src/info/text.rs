@@ -29,7 +29,7 @@ pub(super) struct Row<'a> {
 impl Text {
     pub(super) fn for_info() -> Self {
         Text {
-            lines: String::with_capacity(8 << 10),
+            lines: String::with_capacity(12 << 10),
             families: None,
         }
     }
@@ -60,6 +60,11 @@ impl Text {
     /// Adds `name:value`.
     pub(super) fn line<'a>(&'a mut self, name: &'a str, value: impl Display) -> Row<'a> {
         self.line_before(name, &value, None)
+    }
+
+    /// Adds a line that has no metric.
+    pub(super) fn plain_line(&mut self, name: impl Display, value: impl Display) {
+        let _ = write!(self.lines, "{name}:{value}\r\n");
     }
 
     fn line_before<'a>(
@@ -103,7 +108,8 @@ impl Text {
     /// Adds each name with the value 0, for features that the server does not have.
     pub(super) fn zeros(&mut self, names: &[&str]) {
         for name in names {
-            self.line(name, 0);
+            self.lines.push_str(name);
+            self.lines.push_str(":0\r\n");
         }
     }
 

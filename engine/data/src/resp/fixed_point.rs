@@ -86,6 +86,12 @@ impl FixedPoint {
     }
 }
 
+impl std::fmt::Display for FixedPoint {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str(str::from_utf8(self.as_bytes()).expect("a number is ASCII"))
+    }
+}
+
 /// Returns the whole part, and the decimals as an integer. Returns None if either does not fit into 64 bits.
 fn scaled(size: f64, decimals: u32) -> Option<(u64, u64)> {
     let bits = size.to_bits();

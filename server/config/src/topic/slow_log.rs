@@ -80,7 +80,7 @@ impl Value for Percentiles {
 }
 
 /// Formats a number with at most six decimals, without trailing zeros.
-pub fn short(number: f64) -> String {
+fn short(number: f64) -> String {
     let digits = format!("{number:.6}");
     digits
         .trim_end_matches('0')

@@ -32,6 +32,14 @@ impl PeerAddr {
         Ok(Self::from_any(rustix::net::getsockname(fd)?))
     }
 
+    /// Reads an address as it is displayed.
+    pub fn parse(text: &str) -> Option<Self> {
+        match text.parse() {
+            Ok(address) => Some(PeerAddr::Inet(address)),
+            Err(_) => Some(PeerAddr::Unix(Path::new(text.strip_suffix(":0")?).into())),
+        }
+    }
+
     /// The IP address; None for a unix socket.
     pub fn ip(&self) -> Option<IpAddr> {
         match self {
@@ -50,6 +58,11 @@ impl PeerAddr {
 
     fn from_any(any: rustix::net::SocketAddrAny) -> Self {
         match SocketAddr::try_from(any.clone()) {
+            // The flow label is no part of the address that clients name.
+            Ok(SocketAddr::V6(mut addr)) => {
+                addr.set_flowinfo(0);
+                PeerAddr::Inet(addr.into())
+            }
             Ok(addr) => PeerAddr::Inet(addr),
             Err(_) => PeerAddr::Unix(unix_path(any)),
         }

@@ -1,6 +1,7 @@
 //! Describes a client as a line of `field=value` pairs, with the names and order of Redis 7.2. Later fields follow at the end.
 
-use std::fmt::Write;
+use std::io::Write;
+use std::net::SocketAddr;
 
 use engine::command::error::printed;
 use engine::command::table::table;
@@ -11,10 +12,73 @@ use super::caching::redirection;
 use crate::pubsub::Kind;
 use crate::sessions::socket::Traffic;
 use crate::sessions::{Connection, Hold};
+use engine::value::string::IntBuffer;
 use runtime::net::PeerAddr;
 
 /// Formats the line of a client, without a line break. `running` is true for the client whose command this is.
 pub(crate) fn describe(client: &Connection, now: SteadyMillis, running: bool) -> Vec<u8> {
+    let mut line = Line(Vec::with_capacity(USUAL_LINE_BYTES));
+    add_session(client, now, &mut line);
+    add_buffers(client, running, &mut line);
+    add_options(client, &mut line);
+    if crate::identity::reports_redis_8() {
+        add_newer_fields(client, &mut line);
+    }
+    line.0
+}
+
+const USUAL_LINE_BYTES: usize = 448;
+
+/// The fields of a client so far. `write!` would take most of the time of CLIENT LIST.
+struct Line(Vec<u8>);
+
+impl Line {
+    #[inline]
+    fn text(&mut self, label: &str, text: &[u8]) {
+        self.0.extend_from_slice(label.as_bytes());
+        self.0.extend_from_slice(text);
+    }
+
+    #[inline]
+    fn number(&mut self, label: &str, number: impl TryInto<i64>) {
+        self.text(
+            label,
+            IntBuffer::new().format(number.try_into().unwrap_or(i64::MAX)),
+        );
+    }
+
+    fn address(&mut self, label: &str, address: &PeerAddr) {
+        let PeerAddr::Inet(SocketAddr::V4(address)) = address else {
+            // Writing to a vector can't fail.
+            let _ = write!(self.0, "{label}{address}");
+            return;
+        };
+        for (label, octet) in [label, ".", ".", "."]
+            .into_iter()
+            .zip(address.ip().octets())
+        {
+            self.number(label, octet);
+        }
+        self.number(":", address.port());
+    }
+}
+
+fn add_session(client: &Connection, now: SteadyMillis, line: &mut Line) {
+    line.number("id=", client.id);
+    line.address(" addr=", &client.socket.peer);
+    line.address(" laddr=", &client.socket.local);
+    line.number(" fd=", client.socket.descriptor);
+    line.text(" name=", &client.options.name);
+    line.number(" age=", now.since(client.socket.since).as_secs());
+    line.number(" idle=", client.idle(now).as_secs());
+    line.text(" flags=", flags(client).as_bytes());
+    line.number(" db=", client.db.0);
+    line.number(" sub=", client.pubsub.len(Kind::Channel));
+    line.number(" psub=", client.pubsub.len(Kind::Pattern));
+    line.number(" ssub=", client.pubsub.len(Kind::ShardChannel));
+}
+
+fn add_buffers(client: &Connection, running: bool, line: &mut Line) {
     // While a command waits for other cores, its request still counts as unprocessed input.
     let request = if running || client.hold == Hold::Answer {
         client.input.request_len()
@@ -29,71 +93,43 @@ pub(crate) fn describe(client: &Connection, now: SteadyMillis, running: bool) ->
     // Redis's reply buffer has between 1 and 16 KiB; the rest of longer replies is in a list.
     let reply_room = client.out.tail.capacity().clamp(1 << 10, 16 << 10);
     let queue = client.transaction.queue();
-    let mut line = String::with_capacity(320);
-    // Writing to a `String` can't fail.
-    let _ = write!(
-        line,
-        "id={} addr={} laddr={} fd={} name={} age={} idle={} flags={} db={} sub={} psub={} ssub={} multi={} qbuf={} \
-         qbuf-free={} argv-mem={arguments} multi-mem={}",
-        client.id,
-        client.socket.peer,
-        client.socket.local,
-        client.socket.descriptor,
-        text(&client.options.name),
-        now.since(client.socket.since).as_secs(),
-        client.idle(now).as_secs(),
-        flags(client),
-        client.db.0,
-        client.pubsub.len(Kind::Channel),
-        client.pubsub.len(Kind::Pattern),
-        client.pubsub.len(Kind::ShardChannel),
+    let (unparsed, unsent) = (client.input.unparsed(), client.output.unsent());
+    line.number(
+        " multi=",
         queue.map_or(-1, |queue| queue.commands.len() as i64),
-        request + client.input.unparsed(),
-        client
-            .input
-            .capacity()
-            .saturating_sub(client.input.unparsed()),
-        queue.map_or(0, |queue| queue.memory()),
     );
-    let _ = write!(
-        line,
-        " rbs={} rbp={} obl={} oll={} omem={} tot-mem={} events={} cmd={} user={} redir={} resp={} lib-name={} \
-         lib-ver={}",
-        reply_room,
-        reply_room,
-        client.out.len(),
-        usize::from(client.output.unsent() > 0),
-        client.output.unsent(),
-        client.memory() + request,
-        if client.output.unsent() > 0 {
-            "rw"
-        } else {
-            "r"
-        },
-        client.last_command.map_or_else(
-            || "NULL".to_owned(),
-            |command| table().full_name(command).to_string()
-        ),
-        match client.replication.is_primary() {
-            true => "(superuser)".into(),
-            false => printed(client.login.user().name()),
-        },
-        redirection(client.tracked.as_deref()),
-        if client.protocol == Protocol::Resp3 {
-            3
-        } else {
-            2
-        },
-        text(&client.options.lib_name),
-        text(&client.options.lib_version),
+    line.number(" qbuf=", request + unparsed);
+    line.number(
+        " qbuf-free=",
+        client.input.capacity().saturating_sub(unparsed),
     );
-    if crate::identity::reports_redis_8() {
-        add_newer_fields(client, &mut line);
-    }
-    line.into_bytes()
+    line.number(" argv-mem=", arguments);
+    line.number(" multi-mem=", queue.map_or(0, |queue| queue.memory()));
+    line.number(" rbs=", reply_room);
+    line.number(" rbp=", reply_room);
+    line.number(" obl=", client.out.len());
+    line.number(" oll=", unsent > 0);
+    line.number(" omem=", unsent);
+    line.number(" tot-mem=", client.memory() + request);
+    line.text(" events=", if unsent > 0 { b"rw" } else { b"r" });
 }
 
-fn add_newer_fields(client: &Connection, line: &mut String) {
+fn add_options(client: &Connection, line: &mut Line) {
+    match client.last_command {
+        Some(command) => _ = write!(line.0, " cmd={}", table().full_name(command)),
+        None => line.text(" cmd=", b"NULL"),
+    }
+    match client.replication.is_primary() {
+        true => line.text(" user=", b"(superuser)"),
+        false => line.text(" user=", printed(client.login.user().name()).as_bytes()),
+    }
+    line.number(" redir=", redirection(client.tracked.as_deref()));
+    line.number(" resp=", 2 + u8::from(client.protocol == Protocol::Resp3));
+    line.text(" lib-name=", &client.options.lib_name);
+    line.text(" lib-ver=", &client.options.lib_version);
+}
+
+fn add_newer_fields(client: &Connection, line: &mut Line) {
     let Traffic {
         received,
         sent,
@@ -105,15 +141,12 @@ fn add_newer_fields(client: &Connection, line: &mut String) {
     } else {
         ""
     };
-    let _ = write!(
-        line,
-        " watch={watched} capa={capa} io-thread=0 tot-net-in={received} tot-net-out={sent} tot-cmds={commands}"
-    );
-}
-
-/// Names consist of printable ASCII, so this conversion always succeeds.
-fn text(name: &[u8]) -> &str {
-    std::str::from_utf8(name).unwrap_or_default()
+    line.number(" watch=", watched);
+    line.text(" capa=", capa.as_bytes());
+    line.number(" io-thread=", 0);
+    line.number(" tot-net-in=", received);
+    line.number(" tot-net-out=", sent);
+    line.number(" tot-cmds=", commands);
 }
 
 pub(super) fn flags(client: &Connection) -> String {

@@ -10,6 +10,7 @@ use std::collections::BTreeMap;
 use super::describe::flags;
 use crate::sessions::Connection;
 use acl::users::Users;
+use std::net::IpAddr;
 
 /// Type of a client.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -58,9 +59,10 @@ enum Condition {
     Id(Vec<u64>),
     User(Vec<u8>),
     Type(ClientType),
-    Peer(String),
-    Local(String),
-    Ip(String),
+    /// None is a text that is no address, and matches no client.
+    Peer(Option<PeerAddr>),
+    Local(Option<PeerAddr>),
+    Ip(Option<IpAddr>),
     Name(Box<[u8]>),
     Library(Box<[u8]>),
     LibraryVersion(Box<[u8]>),
@@ -89,9 +91,9 @@ impl Condition {
         Ok(match name {
             b"id" => Condition::Id(vec![client_id(value)?]),
             b"type" => Condition::Type(ClientType::read(value)?),
-            b"addr" => Condition::Peer(text),
-            b"laddr" => Condition::Local(text),
-            b"ip" => Condition::Ip(text),
+            b"addr" => Condition::Peer(PeerAddr::parse(&text)),
+            b"laddr" => Condition::Local(PeerAddr::parse(&text)),
+            b"ip" => Condition::Ip(text.parse().ok()),
             b"user" => Condition::User(known(value, users)?),
             b"name" => Condition::Name(value.into()),
             b"lib-name" => Condition::Library(value.into()),
@@ -118,11 +120,9 @@ impl Condition {
                 !client.replication.is_primary() && **name == *client.login.user().name()
             }
             Condition::Type(kind) => *kind == ClientType::of(client),
-            Condition::Peer(address) => *address == socket.peer.to_string(),
-            Condition::Local(address) => *address == socket.local.to_string(),
-            Condition::Ip(ip) => {
-                matches!(socket.peer, PeerAddr::Inet(peer) if ip.parse() == Ok(peer.ip()))
-            }
+            Condition::Peer(address) => address.as_ref() == Some(&socket.peer),
+            Condition::Local(address) => address.as_ref() == Some(&socket.local),
+            Condition::Ip(ip) => ip.is_some() && *ip == socket.peer.ip(),
             Condition::Name(name) => *name == options.name,
             Condition::Library(name) => *name == options.lib_name,
             Condition::LibraryVersion(version) => *version == options.lib_version,
@@ -153,7 +153,7 @@ const NOT: &[u8] = b"not-";
 impl Filter {
     /// Selects the client with this address.
     pub(super) fn of_peer(address: &[u8]) -> Self {
-        let peer = Condition::Peer(String::from_utf8_lossy(address).into_owned());
+        let peer = Condition::Peer(PeerAddr::parse(&String::from_utf8_lossy(address)));
         Filter {
             conditions: [(b"addr".to_vec(), peer)].into(),
             skip_me: false,

@@ -117,10 +117,11 @@ pub(super) fn list(call: &mut Call<'_>, args: &Args<'_>, _: &mut ReplyWriter<'_>
                     .collect(),
                 _ => lines.values().collect(),
             };
-            let text: Vec<u8> = ordered
-                .into_iter()
-                .flat_map(|line| line.iter().copied().chain([b'\n']))
-                .collect();
+            let mut text = Vec::with_capacity(ordered.iter().map(|line| line.len() + 1).sum());
+            for line in ordered {
+                text.extend_from_slice(line);
+                text.push(b'\n');
+            }
             reply.verbatim("txt", &text);
             Ok(())
         },

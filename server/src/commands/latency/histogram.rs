@@ -42,8 +42,7 @@ fn show(report: &Report, wanted: &Wanted, reply: &mut ReplyWriter<'_>) {
     let nanos = report.nanos_per_unit();
     let used = report.used_commands();
     let timed: Vec<_> = used
-        .iter()
-        .filter_map(|(id, command)| Some((*id, command.count.calls, command.time.spread.as_ref()?)))
+        .filter_map(|(id, command)| Some((id, command.count.calls, command.time.spread.as_ref()?)))
         .collect();
     let shown: Vec<_> = match wanted {
         None => timed,

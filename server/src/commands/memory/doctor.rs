@@ -20,7 +20,7 @@ pub(super) fn doctor(call: &mut Call<'_>, _: &Args<'_>, _: &mut ReplyWriter<'_>)
     Ok(call.ask_all(
         |core| core_metrics(core, false),
         |core, cores, reply| {
-            let sum = Metrics::sum(&cores);
+            let sum = Metrics::sum(cores);
             let findings = findings(
                 &Usage::measure(&core.context.process, &sum),
                 sum.gauges.clients as usize,
