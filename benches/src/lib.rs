@@ -11,6 +11,7 @@ pub mod job_queue;
 pub mod machine;
 pub mod memtier;
 pub mod network;
+pub mod open_loop;
 pub mod paced;
 pub mod pipelines;
 pub mod processors;

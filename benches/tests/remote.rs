@@ -67,6 +67,24 @@ fn requests_with_tls_are_compared_with_the_peer() {
 }
 
 #[test]
+#[ignore = "starts servers"]
+fn the_common_path_has_a_limit_and_latencies() {
+    let text = output(&mut load(
+        "--scenario limit --scenario latency --seconds 0.02",
+    ))
+    .replace(" / ", " ");
+    assert_eq!(
+        figures(&text, "GET and SET, no pipelines").len(),
+        6,
+        "{text}"
+    );
+    let [.., p50, p99, _] = figures(&text, "1000/s on 20")[..] else {
+        panic!("{text}");
+    };
+    assert!(0.0 < p50 && p50 <= p99, "{text}");
+}
+
+#[test]
 #[ignore = "creates network namespaces"]
 fn scenarios_without_their_tools_are_counted() {
     let text =

@@ -69,7 +69,7 @@ pub struct Plan {
     pub io_threads: Option<usize>,
     /// Number of processors that are reserved for a server with remote clients; None if both share all processors.
     pub processors: Option<usize>,
-    /// File into which the scenarios `applications`, `light` and `sizing` draw their results.
+    /// File into which the scenarios `applications`, `light`, `latency` and `sizing` draw their results.
     pub chart: Option<std::path::PathBuf>,
 }
 
@@ -103,6 +103,10 @@ pub enum Scenario {
     Serial,
     /// Latency of GET beside a long command.
     Sort,
+    /// Cost of GET and SET against a server that only replies.
+    Limit,
+    /// Latency against the rate of requests that arrive at random.
+    Latency,
     /// One shard on processor 0, with the client on processor 1.
     Throughput,
     /// One client and one server that share two processors.
@@ -167,7 +171,7 @@ pub enum Scenario {
 
 impl Scenario {
     /// All scenarios in the order in which they run.
-    pub const ALL: [Scenario; 40] = [
+    pub const ALL: [Scenario; 42] = [
         Scenario::Applications,
         Scenario::Logged,
         Scenario::Scaling,
@@ -178,6 +182,8 @@ impl Scenario {
         Scenario::Light,
         Scenario::Serial,
         Scenario::Sort,
+        Scenario::Limit,
+        Scenario::Latency,
         Scenario::Throughput,
         Scenario::Beside,
         Scenario::Defaults,
@@ -223,6 +229,8 @@ impl Scenario {
             Scenario::Light => "light",
             Scenario::Serial => "serial",
             Scenario::Sort => "sort",
+            Scenario::Limit => "limit",
+            Scenario::Latency => "latency",
             Scenario::Throughput => "throughput",
             Scenario::Beside => "beside",
             Scenario::Defaults => "defaults",
@@ -272,6 +280,8 @@ impl Scenario {
             Scenario::Light => applications::run_light(plan),
             Scenario::Serial => applications::run_serial(plan),
             Scenario::Sort => applications::run_sort(plan),
+            Scenario::Limit => applications::run_limit(plan),
+            Scenario::Latency => applications::run_latency(plan),
             Scenario::Throughput => throughput::run(plan),
             Scenario::Beside => beside::run(plan),
             Scenario::Defaults => defaults::run(plan),

@@ -65,7 +65,7 @@ pub(super) fn light(testbed: &Testbed<'_>) -> Result<Table, Failure> {
             chart.groups.push((title, ratios.collect()));
         }
     }
-    super::draw(plan, &chart)?;
+    super::draw(plan, &chart.svg())?;
     table.note(conditions.describe(testbed)?);
     Ok(table)
 }

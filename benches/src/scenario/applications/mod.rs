@@ -1,5 +1,6 @@
 //! Scenarios with remote clients: the loads of applications, synthetic and real, on Darter and its peers.
 
+mod common_path;
 mod counts;
 mod many_shards;
 mod neighbour;
@@ -28,7 +29,7 @@ const SHARDS: [u16; 3] = [1, 2, 8];
 pub(super) fn run(plan: &Plan) -> Result<Table, Failure> {
     remotely(plan, "applications", |testbed| {
         let (table, chart) = costs(testbed, "applications", APPLICATIONS, Writes::InMemory)?;
-        draw(plan, &chart)?;
+        draw(plan, &chart.svg())?;
         Ok(table)
     })
 }
@@ -83,9 +84,19 @@ pub(super) fn run_sort(plan: &Plan) -> Result<Table, Failure> {
     remotely(plan, "sort", many_shards::beside_sort)
 }
 
-fn draw(plan: &Plan, chart: &Chart) -> Result<(), Failure> {
+/// The scenario `limit`.
+pub(super) fn run_limit(plan: &Plan) -> Result<Table, Failure> {
+    remotely(plan, "limit", common_path::limit)
+}
+
+/// The scenario `latency`.
+pub(super) fn run_latency(plan: &Plan) -> Result<Table, Failure> {
+    remotely(plan, "latency", common_path::latency)
+}
+
+fn draw(plan: &Plan, svg: &str) -> Result<(), Failure> {
     if let Some(path) = &plan.chart {
-        std::fs::write(path, chart.svg()).map_err(|why| format!("{}: {why}", path.display()))?;
+        std::fs::write(path, svg).map_err(|why| format!("{}: {why}", path.display()))?;
     }
     Ok(())
 }
