@@ -106,7 +106,12 @@ fn take_replies(
             subscribers += usize::from(connection.pubsub.note_sent());
             let len = connection.out.len();
             let full = connection.out.take_full();
-            let bytes = std::mem::replace(&mut connection.out.tail, outgoing.buffers.take());
+            // Other clients take their next buffer with their next request.
+            let next = match connection.gets_pushes() || !connection.pipeline.is_idle() {
+                true => outgoing.buffers.take(),
+                false => Vec::new(),
+            };
+            let bytes = std::mem::replace(&mut connection.out.tail, next);
             connection.output.note_sending(len);
             counts.bytes_sent += len as u64;
             connection.socket.traffic.sent += len as u64;

@@ -135,7 +135,7 @@ impl CoreBuffers {
 impl Connection {
     /// True if the output grows without commands of this client, so that holding them is no use.
     #[inline]
-    pub(super) fn gets_pushes(&self) -> bool {
+    pub(crate) fn gets_pushes(&self) -> bool {
         self.pubsub.is_subscribed() || self.monitoring.is_on() || self.is_replica()
     }
 

@@ -85,9 +85,14 @@ impl SharedClientSizes {
 
     fn publish(&self, core: ShardId, by_size: &ClientsBySize) {
         let share = &self.shares[core.index()];
-        share.total.store(by_size.total, Ordering::SeqCst);
+        // Most ticks change neither, and these stores are fences.
+        if share.total.load(Ordering::Relaxed) != by_size.total {
+            share.total.store(by_size.total, Ordering::SeqCst);
+        }
         let largest = by_size.largest().map_or(0, |(class, _)| class);
-        share.largest.store(largest, Ordering::SeqCst);
+        if share.largest.load(Ordering::Relaxed) != largest {
+            share.largest.store(largest, Ordering::SeqCst);
+        }
     }
 
     fn total(&self) -> usize {

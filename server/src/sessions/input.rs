@@ -15,6 +15,7 @@ use crate::log::journaling::Journaling;
 use crate::monitoring::note_requests;
 use crate::peers::links::link_received;
 use buffer::InputBuffer;
+use data::table::cell::prefetch_whole;
 use engine::command::args::{Args, Span};
 use engine::command::table::table;
 use engine::order::borrowing::Intake;
@@ -368,6 +369,7 @@ impl ServerCore {
             link_received(self, conn, bytes);
             return Awaited::Anything;
         };
+        prefetch_whole(&*connection);
         if connection.hold == Hold::Closing {
             self.context.connections.put(connection);
             return Awaited::Anything;
@@ -453,6 +455,10 @@ impl ServerCore {
         if Journaling::must_wait(log, &connection.pipeline, now) {
             connection.hold = Hold::Earlier;
             return Served { used: 0, need: 0 };
+        }
+        if connection.out.tail.capacity() == 0 {
+            // The buffer that was sent last is still in the cache, and an idle client holds none.
+            connection.out.tail = self.context.outgoing.buffers.take();
         }
         let mut batch = std::mem::take(&mut self.sessions.batch);
         std::mem::swap(&mut batch.parsing, &mut connection.input.partial);

@@ -73,6 +73,14 @@ pub fn prefetch(memory: *const u8) {
     let _ = memory;
 }
 
+/// Prefetches all cache lines of a value, so that their misses overlap.
+#[inline]
+pub fn prefetch_whole<T>(value: &T) {
+    for offset in (0..size_of::<T>()).step_by(64) {
+        prefetch(ptr::from_ref(value).cast::<u8>().wrapping_add(offset));
+    }
+}
+
 /// Prefetches a cache line for writing, which also removes it from the caches of other cores.
 #[inline]
 pub fn prefetch_to_write(memory: *const u8) {
