@@ -178,7 +178,7 @@ loom_tests() {
 
 # Tests packed data and tables, which contain the engine's unsafe code.
 miri_tests() {
-    [ $# != 0 ] || set -- packed:: table:: ranked:: keyspace::slabs keyspace::model::entries keyspace::chunk value::hash value::set
+    [ $# != 0 ] || set -- thin:: appender:: packed:: table:: ranked:: keyspace::slabs keyspace::model::entries keyspace::chunk value::hash value::set
     cargo +nightly miri --version >/dev/null 2>&1 || skip "no Miri: rustup toolchain install nightly --component miri,rust-src"
     # Tables store exposed addresses, so Miri must not require strict provenance. Property tests read seeds of earlier failures
     # from files, so it must not isolate them. Tests take about a thousand times as long under Miri.
