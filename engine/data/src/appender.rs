@@ -4,7 +4,7 @@
 use std::mem::MaybeUninit;
 
 /// Writes into the spare capacity of a vector. Its methods panic at the end of that capacity.
-pub(crate) struct Appender<'a> {
+pub struct Appender<'a> {
     spare: &'a mut [MaybeUninit<u8>],
     /// Invariant: this many bytes at the start of `spare` are initialized.
     len: usize,
@@ -12,7 +12,7 @@ pub(crate) struct Appender<'a> {
 
 /// Lets `write` append up to `max_bytes` bytes to `out`.
 #[inline(always)]
-pub(crate) fn append(out: &mut Vec<u8>, max_bytes: usize, write: impl FnOnce(&mut Appender<'_>)) {
+pub fn append(out: &mut Vec<u8>, max_bytes: usize, write: impl FnOnce(&mut Appender<'_>)) {
     out.reserve(max_bytes);
     let mut appender = Appender {
         spare: out.spare_capacity_mut(),
@@ -27,14 +27,14 @@ pub(crate) fn append(out: &mut Vec<u8>, max_bytes: usize, write: impl FnOnce(&mu
 impl Appender<'_> {
     /// Appends a fixed number of bytes.
     #[inline(always)]
-    pub(crate) fn array<const N: usize>(&mut self, bytes: [u8; N]) {
+    pub fn array<const N: usize>(&mut self, bytes: [u8; N]) {
         copy(&mut self.spare[self.len..][..N], &bytes);
         self.len += N;
     }
 
     /// Appends any number of bytes.
     #[inline(always)]
-    pub(crate) fn bytes(&mut self, bytes: &[u8]) {
+    pub fn bytes(&mut self, bytes: &[u8]) {
         let target = &mut self.spare[self.len..][..bytes.len()];
         match bytes.len() {
             33.. => copy(target, bytes),

@@ -1,7 +1,7 @@
 //! The data of a shard: keys, values, the tables that store them, and the protocol RESP. This crate knows neither commands
 //! nor the order among cores. Like the crates above it, it has no I/O, no clocks and no threads.
 
-mod appender;
+pub mod appender;
 #[cfg(test)]
 mod cases;
 pub mod defrag;

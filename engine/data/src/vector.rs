@@ -5,7 +5,7 @@
 //! `Simd` argument are always inlined, and use loops instead of closures.
 
 use fearless_simd::prelude::*;
-use fearless_simd::{Level, dispatch, u8x16, u8x64, u32x4, u64x8};
+use fearless_simd::{Level, dispatch, u8x64, u64x8};
 
 /// An instruction set that this processor has.
 #[derive(Clone, Copy, Debug)]
@@ -40,7 +40,7 @@ impl Vectors {
     }
 
     /// Raises each of `numbers` to the same one of the 6-bit numbers in `packed`. Invariant:
-    /// `packed` has 12 bytes for each 16 numbers.
+    /// `packed` has 48 bytes for each 64 numbers.
     pub(crate) fn raise_to_sextets(self, numbers: &mut [u8], packed: &[u8]) {
         dispatch!(self.0, simd => raise_to_sextets(simd, numbers, packed))
     }
@@ -119,37 +119,37 @@ fn count_equal<S: Simd>(simd: S, bytes: &[u8], wanted: u8) -> usize {
 
 #[inline(always)]
 fn raise_to_sextets<S: Simd>(simd: S, numbers: &mut [u8], packed: &[u8]) {
-    /// Gives each three bytes, which hold four numbers, a word of their own.
-    const TO_WORDS: [u8; 16] = [0, 1, 2, 2, 3, 4, 5, 5, 6, 7, 8, 8, 9, 10, 11, 11];
-    for (index, sixteen) in numbers.as_chunks_mut::<16>().0.iter_mut().enumerate() {
-        let rest = &packed[12 * index..];
-        let bytes = match rest.first_chunk::<16>() {
-            Some(bytes) => u8x16::from_slice(simd, bytes),
-            None => u8x16::from_fn(simd, |at| rest.get(at).copied().unwrap_or(0)),
+    let lanes = S::u8s::LEN;
+    // Gives each three bytes, which hold four numbers, a word of their own.
+    let to_words = S::u8s::from_fn(simd, |at| (at / 4 * 3 + at % 4) as u8);
+    for (index, numbers) in numbers.chunks_exact_mut(lanes).enumerate() {
+        let rest = &packed[index * (lanes / 4 * 3)..];
+        let bytes = match rest.get(..lanes) {
+            Some(bytes) => S::u8s::from_slice(simd, bytes),
+            None => S::u8s::from_fn(simd, |at| rest.get(at).copied().unwrap_or(0)),
         };
-        let words: u32x4<S> = bytes.swizzle_dyn(TO_WORDS).bitcast();
+        let words: S::u32s = bytes.swizzle_dyn(to_words).bitcast();
         let halves = (words & 0xfff) | ((words << 4) & 0x0fff_0000);
         let spread = (halves & 0x003f_003f) | ((halves << 2) & 0x3f00_3f00);
-        u8x16::from_slice(simd, sixteen)
+        S::u8s::from_slice(simd, numbers)
             .max(spread.to_bytes())
-            .store_slice(sixteen);
+            .store_slice(numbers);
     }
 }
 
 #[inline(always)]
 fn pack_sextets<S: Simd>(simd: S, numbers: &[u8], packed: &mut [u8]) {
-    /// Drops the highest byte of each word.
-    const FROM_WORDS: [u8; 16] = [0, 1, 2, 4, 5, 6, 8, 9, 10, 12, 13, 14, 0, 0, 0, 0];
-    for (sixteen, twelve) in numbers
-        .as_chunks::<16>()
-        .0
-        .iter()
-        .zip(packed.as_chunks_mut::<12>().0)
+    let (lanes, packed_len) = (S::u8s::LEN, S::u8s::LEN / 4 * 3);
+    // Drops the highest byte of each word.
+    let from_words = S::u8s::from_fn(simd, |at| ((at / 3 * 4 + at % 3) % lanes) as u8);
+    for (numbers, packed) in numbers
+        .chunks_exact(lanes)
+        .zip(packed.chunks_exact_mut(packed_len))
     {
-        let spread: u32x4<S> = u8x16::from_slice(simd, sixteen).bitcast();
+        let spread: S::u32s = S::u8s::from_slice(simd, numbers).bitcast();
         let halves = (spread & 0x003f_003f) | ((spread & 0x3f00_3f00) >> 2);
         let words = (halves & 0xfff) | ((halves & 0x0fff_0000) >> 4);
-        twelve.copy_from_slice(&words.to_bytes().swizzle_dyn(FROM_WORDS).to_array()[..12]);
+        packed.copy_from_slice(&words.to_bytes().swizzle_dyn(from_words).as_slice()[..packed_len]);
     }
 }
 
@@ -254,13 +254,13 @@ mod tests {
         }
 
         #[test]
-        fn sextets_agree_with_single_bits(packed in vec(any::<u8>(), 48), before in vec(0..64_u8, 64)) {
+        fn sextets_agree_with_single_bits(packed in vec(any::<u8>(), 96), before in vec(0..64_u8, 128)) {
             let bit = |at: usize| packed[at / 8] >> (at % 8) & 1;
-            let numbers: Vec<u8> = (0..64).map(|index| (0..6).map(|at| bit(6 * index + at) << at).sum()).collect();
+            let numbers: Vec<u8> = (0..128).map(|index| (0..6).map(|at| bit(6 * index + at) << at).sum()).collect();
             for vectors in all() {
-                let (mut raised, mut repacked) = (before.clone(), vec![0; 48]);
+                let (mut raised, mut repacked) = (before.clone(), vec![0; 96]);
                 vectors.raise_to_sextets(&mut raised, &packed);
-                prop_assert!((0..64).all(|at| raised[at] == before[at].max(numbers[at])));
+                prop_assert!((0..128).all(|at| raised[at] == before[at].max(numbers[at])));
                 vectors.pack_sextets(&numbers, &mut repacked);
                 prop_assert_eq!(&repacked, &packed);
             }

@@ -236,6 +236,19 @@ impl<'a> Element<'a> {
     }
 }
 
+/// Decodes a short string or a tiny integer, which most elements are, and returns its [`span`].
+#[inline(always)]
+pub(super) fn unpack_short(bytes: &[u8]) -> Option<(Element<'_>, usize)> {
+    match *bytes.first()? {
+        number @ 0..=0x7f => Some((Element::Int(number.into()), 2)),
+        first @ 0x80..=0xbf => {
+            let len = usize::from(first & 0x3f);
+            Some((Element::Bytes(bytes.get(1..1 + len)?), len + 2))
+        }
+        _ => None,
+    }
+}
+
 /// Returns the total length of the element at the start of `bytes`, including its backward length.
 #[inline(always)]
 pub(super) fn span(bytes: &[u8]) -> Option<usize> {

@@ -239,6 +239,12 @@ fn unpack(bytes: &[u8], at: usize) -> (Element<'_>, usize) {
     Element::unpack(&bytes[at..]).expect("a cursor points to an element")
 }
 
+#[inline(never)]
+fn unpack_with_span(bytes: &[u8], at: usize) -> (Element<'_>, usize) {
+    let (element, data) = unpack(bytes, at);
+    (element, data + backlen_size(data))
+}
+
 #[inline(always)]
 fn span(bytes: &[u8], at: usize) -> usize {
     element::span(&bytes[at..]).expect("a cursor points to an element")
@@ -326,13 +332,14 @@ impl<'a> Iterator for Iter<'a> {
         self.next()
     }
 
-    #[inline]
+    #[inline(always)]
     fn next(&mut self) -> Option<Element<'a>> {
         if self.front >= self.back {
             return None;
         }
-        let (element, data) = unpack(self.bytes, self.front);
-        self.front += data + backlen_size(data);
+        let (element, span) = element::unpack_short(&self.bytes[self.front..])
+            .unwrap_or_else(|| unpack_with_span(self.bytes, self.front));
+        self.front += span;
         Some(element)
     }
 }

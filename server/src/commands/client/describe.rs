@@ -12,6 +12,7 @@ use super::caching::redirection;
 use crate::pubsub::Kind;
 use crate::sessions::socket::Traffic;
 use crate::sessions::{Connection, Hold};
+use data::appender::append;
 use engine::value::string::IntBuffer;
 use runtime::net::PeerAddr;
 
@@ -35,8 +36,10 @@ struct Line(Vec<u8>);
 impl Line {
     #[inline]
     fn text(&mut self, label: &str, text: &[u8]) {
-        self.0.extend_from_slice(label.as_bytes());
-        self.0.extend_from_slice(text);
+        append(&mut self.0, label.len() + text.len(), |out| {
+            out.bytes(label.as_bytes());
+            out.bytes(text);
+        });
     }
 
     #[inline]

@@ -99,8 +99,19 @@ impl<'a> Inside<'a> {
 impl<'a> Iterator for Iter<'a> {
     type Item = Element<'a>;
 
-    #[inline]
+    #[inline(always)]
     fn next(&mut self) -> Option<Element<'a>> {
+        if let (Inside::Packed(elements), End::Front) = (&mut self.inside, self.from)
+            && let Some(element) = elements.next()
+        {
+            return Some(element);
+        }
+        self.next_in_any_node()
+    }
+}
+
+impl<'a> Iter<'a> {
+    fn next_in_any_node(&mut self) -> Option<Element<'a>> {
         loop {
             if let Some(element) = self.inside.take(self.from) {
                 return Some(element);
