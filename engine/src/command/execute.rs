@@ -62,8 +62,9 @@ pub(crate) fn execute_in(
         Run::OneShard(handler) => handler(context, args, &mut reply),
         Run::Walk(walk) => (walk.step)(context, args, &mut reply),
         Run::PerKey { part, width, .. } => {
-            context.ask_for(args, first_key_word(command), width);
-            part(context, args, &mut reply)
+            context.with_prefetched(args, (first_key_word(command), width), |context| {
+                part(context, args, &mut reply)
+            })
         }
         Run::EveryShard { part, .. } => part(context, args, &mut reply),
         Run::ReadThenWrite(steps) => {

@@ -40,6 +40,7 @@ use crate::profile::Profile;
 use crate::resp::elements::integer;
 use crate::resp::reply::{Protocol, ReplyWriter};
 use crate::shard::context::Caller;
+use crate::shard::known_key::KnownKey;
 use crate::shard::owned_slots::OwnedSlots;
 use crate::shard::waiting::WaiterId;
 use crate::shard::watch::WatcherId;
@@ -139,6 +140,8 @@ pub struct Request {
 
 /// A shard, its requests to other cores, and the transactions that it coordinates.
 pub struct Core {
+    /// See [`Core::set_known_key`].
+    pub(super) known_key: Option<KnownKey>,
     me: ShardId,
     pub(super) placement: Placement,
     /// The cores that hold partitions or may have clients. The others are parked, and get no requests.
@@ -173,6 +176,7 @@ impl Core {
         shard.set_owned_slots(OwnedSlots::new(me, placement.clone()));
         let cores = placement.partitioning().count();
         Core {
+            known_key: None,
             me,
             active: ShardId::first(placement.shards()).collect(),
             placement,

@@ -16,6 +16,7 @@ use crate::command::timeout::Timeout;
 use crate::key::slot::Slot;
 use crate::resp::reply::{Protocol, ReplyWriter};
 use crate::shard::context::ShardContext;
+use crate::shard::known_key::KnownKey;
 use crate::value::string::shared::SharedBytes;
 
 impl Core {
@@ -30,6 +31,13 @@ impl Core {
         let submitted = self.submit_sharing(request, command, args, out);
         self.copy_shared_reply(out);
         submitted
+    }
+
+    /// Announces the first key of the next command, which was hashed for prefetching. It has to be
+    /// withdrawn before the command's words change.
+    #[inline]
+    pub fn set_known_key(&mut self, key: Option<KnownKey>) {
+        self.known_key = key;
     }
 
     /// Takes the bulk string that is the reply of the command that [`Core::submit_sharing`] has just run, if it was not
@@ -130,7 +138,7 @@ impl Core {
             ..
         } = request;
         let row = table().row(command);
-        let mut known = None;
+        let mut known = self.known_key;
         let must_send = self.must_send(shard, request, row, args);
         if must_send
             || self.shard_ref().tier.is_some()

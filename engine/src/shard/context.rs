@@ -6,7 +6,10 @@
 //! - The values that a command needs are in memory, see [`crate::command::value_use`].
 //! - All keys of a command belong to this shard, as the planner has checked.
 
+use std::cell::Cell;
 use std::ptr::NonNull;
+
+use smallvec::SmallVec;
 
 use super::access;
 pub use super::caller::{Caller, UserTicket};
@@ -51,6 +54,8 @@ pub struct ShardContext<'a> {
     caller: Caller,
     /// Keys of the command that are hashed and prefetched already.
     known: &'a [KnownKey],
+    /// Index of the known key that was used last. Handlers take their keys in order.
+    last_known: Cell<usize>,
     /// True if the handler may leave its reply in [`Shard::shared_reply`].
     may_share_reply: bool,
     /// False if the command is known to name no key twice.
@@ -77,6 +82,7 @@ impl<'a> ShardContext<'a> {
             due_by,
             caller,
             known: &[],
+            last_known: Cell::new(0),
             may_share_reply: false,
             may_repeat_keys: true,
         }
@@ -200,7 +206,13 @@ impl<'a> ShardContext<'a> {
     #[inline(never)]
     fn known_key<'k>(&self, bytes: &'k [u8]) -> Key<'k> {
         let hashed = || Key::new(bytes, self.shard.seed);
-        let known = self.known.iter().find_map(|known| known.of(bytes));
+        let at = |index: usize| {
+            self.known
+                .get(index)?
+                .of(bytes)
+                .inspect(|_| self.last_known.set(index))
+        };
+        let known = at(self.last_known.get()).or_else(|| at(self.last_known.get() + 1));
         debug_assert!(known.is_none_or(|key| key.hash() == hashed().hash()));
         known.unwrap_or_else(hashed)
     }
@@ -209,7 +221,7 @@ impl<'a> ShardContext<'a> {
     pub fn prefetch<'k>(&self, keys: impl Iterator<Item = &'k [u8]>) {
         let mut next = [None; 16];
         for (item, key) in next.iter_mut().zip(keys) {
-            *item = Some((self.db, self.key(key)));
+            *item = Some(KnownKey::new(self.key(key), self.db, 0));
         }
         self.shard.prefetch(next.iter().flatten().copied());
     }
@@ -354,27 +366,33 @@ impl<'a> ShardContext<'a> {
         }
     }
 
-    /// Prefetches the keys of a command whose handler reads them one after the other. The first key is the word
-    /// `first`, and each further key follows `width` words later. Only the first 128 keys are prefetched, as more would
-    /// evict each other from the cache.
-    #[inline]
-    pub(crate) fn ask_for(&self, args: &Args<'_>, first: usize, width: usize) {
-        const MOST: usize = 128;
+    /// Prefetches the keys of a command, and runs its handler, which reads them one after the other. The first key is
+    /// the word `first`, and each further key follows `width` words later. Only the first 128 keys are prefetched, as
+    /// more would evict each other from the cache.
+    pub(crate) fn with_prefetched<T>(
+        &mut self,
+        args: &Args<'_>,
+        (first, width): (usize, usize),
+        handler: impl FnOnce(&mut ShardContext<'_>) -> T,
+    ) -> T {
+        const MAX_KEYS: usize = 128;
         const TOGETHER: usize = 16;
-        let words = first..args.len().min(first + MOST * width);
-        if words.len() <= width || !self.known.is_empty() {
-            return;
+        let words = (first..args.len()).step_by(width).take(MAX_KEYS);
+        if words.len() <= self.known.len().max(1) {
+            return handler(self);
         }
-        let (db, seed) = (self.db, self.shard.seed());
-        for start in words.clone().step_by(TOGETHER * width) {
-            let mut keys = [None; TOGETHER];
-            let (here, mut count) = ((start..words.end).step_by(width), 0);
-            for (key, at) in keys.iter_mut().zip(here) {
-                *key = Some((db, Key::new(args.at(at), seed)));
-                count += 1;
-            }
-            self.shard.prefetch(keys[..count].iter().flatten().copied());
-        }
+        let known: SmallVec<[KnownKey; TOGETHER]> = words
+            .map(|at| KnownKey::new(Key::new(args.at(at), self.shard.seed), self.db, 0))
+            .collect();
+        known
+            .chunks(TOGETHER)
+            .for_each(|keys| self.shard.prefetch(keys.iter().copied()));
+        handler(&mut ShardContext {
+            shard: self.shard,
+            known: &known,
+            last_known: Cell::new(0),
+            ..*self
+        })
     }
 
     /// The string at `key` for a command that reads it. Errors: WRONGTYPE.

@@ -8,7 +8,7 @@ use crate::keyspace::key::Key;
 ///
 /// Invariant: the word's memory stays unchanged while this value is in use.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct KnownKey {
+pub struct KnownKey {
     address: usize,
     len: u32,
     pub(crate) hash: u64,
@@ -21,7 +21,7 @@ pub(crate) struct KnownKey {
 impl KnownKey {
     /// Records a key of the command with index `op`.
     #[inline]
-    pub(crate) fn new(key: Key<'_>, db: DbIndex, op: usize) -> Self {
+    pub fn new(key: Key<'_>, db: DbIndex, op: usize) -> Self {
         KnownKey {
             address: key.bytes().as_ptr().addr(),
             len: key.bytes().len() as u32,

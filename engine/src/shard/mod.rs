@@ -9,7 +9,7 @@ pub mod eviction;
 pub mod expiry;
 pub mod guard;
 pub mod hidden;
-pub(crate) mod known_key;
+pub mod known_key;
 pub mod load;
 pub mod meter;
 pub mod own_expiries;
@@ -43,6 +43,7 @@ use crate::shard::tiering::{Tier, tier_of};
 use crate::time::UnixMillis;
 use crate::value::string::shared::SharedBytes;
 use eviction::{Eviction, Ledger};
+use known_key::KnownKey;
 use meter::Meter;
 use own_expiries::OwnExpiries;
 use owned_slots::OwnedSlots;
@@ -220,13 +221,14 @@ impl Shard {
 
     /// Prefetches the memory of up to 16 keys, so that the accesses overlap.
     #[inline]
-    pub fn prefetch<'k>(&self, keys: impl Iterator<Item = (DbIndex, Key<'k>)> + Clone) {
-        let all = || keys.clone();
-        all().for_each(|(db, key)| self.database(db).prefetch_table(key.slot()));
-        all().for_each(|(db, key)| self.database(db).prefetch_bucket(key.slot(), key.hash()));
+    pub fn prefetch(&self, keys: impl Iterator<Item = KnownKey> + Clone) {
+        keys.clone()
+            .for_each(|key| self.database(key.db).prefetch_table(key.slot));
+        keys.clone()
+            .for_each(|key| self.database(key.db).prefetch_bucket(key.slot, key.hash));
         let mut entries = [None; 16];
-        for (entry, (db, key)) in entries.iter_mut().zip(all()) {
-            *entry = self.database(db).prefetch_entry(key.slot(), key.hash());
+        for (entry, key) in entries.iter_mut().zip(keys) {
+            *entry = self.database(key.db).prefetch_entry(key.slot, key.hash);
         }
         entries
             .iter()

@@ -8,6 +8,7 @@ use std::cell::Cell;
 use engine::command::args::{Args, SharedWords, Span};
 use engine::command::table::CommandId;
 use engine::key::slot::Slot;
+use engine::shard::known_key::KnownKey;
 use engine::value::string::shared::SharedBytes;
 
 /// Maximum number of requests parsed in advance. With more of them, prefetched keys would evict each other from the CPU cache.
@@ -19,6 +20,7 @@ pub(super) struct Known {
     pub(super) command: Option<CommandId>,
     /// Slot of its first key.
     pub(super) slot: Option<Slot>,
+    pub(super) key: Option<KnownKey>,
 }
 
 /// Position of a request: the index of its first span in the batch, and its start and end in the input.

@@ -23,6 +23,7 @@ use engine::order::core::FirstKey;
 use engine::resp::outgoing::LARGE;
 use engine::resp::reply::{Protocol, ReplyWriter};
 use engine::resp::request::{Parsed, ProtocolError, RequestLimits, RequestParser, Sender};
+use engine::shard::known_key::KnownKey;
 use engine::value::string::shared::SHARED_FROM;
 use large::LargeArguments;
 use runtime::allocator;
@@ -545,7 +546,10 @@ impl ServerCore {
         for index in 0..batch.len() {
             let (args, end) = batch.request(index, input);
             connection.input.request_len = (end - done) as u32;
-            self.dispatch(connection, &args, batch.known(index).get());
+            let known = batch.known(index).get();
+            self.context.engine.set_known_key(known.key);
+            self.dispatch(connection, &args, known);
+            self.context.engine.set_known_key(None);
             done = end;
             if must_wait(&mut self.context, connection, input.len() - done) {
                 return (done, Some(index + 1));
@@ -676,8 +680,7 @@ fn prefetch(context: &CoreContext, connection: &Connection, batch: &Batch, input
         return;
     }
     let mut last = connection.last_command;
-    let mut keys = [None; batch::MOST];
-    for (index, key) in keys.iter_mut().enumerate().take(batch.len()) {
+    for index in 0..batch.len() {
         let (args, _) = batch.request(index, input);
         if args.is_empty() {
             continue;
@@ -686,21 +689,19 @@ fn prefetch(context: &CoreContext, connection: &Connection, batch: &Batch, input
             continue;
         };
         last = Some(id);
-        let slot = match context.engine.first_key(table().row(id), &args) {
-            FirstKey::Here(here) => {
-                *key = Some((connection.db, here));
-                Some(here.slot())
-            }
+        let key = match context.engine.first_key(table().row(id), &args) {
+            FirstKey::Here(here) => Some(here),
             FirstKey::Elsewhere => break,
             FirstKey::Unknown => None,
         };
         batch.known(index).set(Known {
             command: last,
-            slot,
+            slot: key.map(|key| key.slot()),
+            key: key.map(|key| KnownKey::new(key, connection.db, index)),
         });
     }
     let shard = context.engine.shard_ref();
-    shard.prefetch(keys.iter().flatten().copied());
+    shard.prefetch((0..batch.len()).filter_map(|index| batch.known(index).get().key));
 }
 
 fn refuse_bytes(context: &mut CoreContext, connection: &mut Connection, error: &ProtocolError) {
