@@ -88,6 +88,8 @@ impl Consumers {
         let slot = match self.slots.iter().position(Option::is_none) {
             Some(free) if self.order.len() < self.slots.len() => free,
             _ => {
+                // Many groups have one consumer, and a vector would begin with room for four.
+                self.slots.reserve_exact(usize::from(self.slots.is_empty()));
                 self.slots.push(None);
                 self.slots.len() - 1
             }

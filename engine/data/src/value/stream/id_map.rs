@@ -251,6 +251,9 @@ impl<V: Allocated> IdMap<V> {
     }
 
     fn push_chunk(&mut self, id: StreamId, value: V) {
+        // Most maps have one chunk, and the deque would begin with room for four.
+        self.chunks
+            .reserve_exact(usize::from(self.chunks.is_empty()));
         self.chunks.push_back(Chunk {
             floor: id,
             pairs: vec![(id, value)],
