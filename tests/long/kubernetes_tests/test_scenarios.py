@@ -176,5 +176,11 @@ class Rebalance(Installed):
             for pod in [pod for pod in release.pods() if release.address(pod) in (source, target)]:
                 release.kubectl("delete", "pod", pod)
                 release.settle()
+            self.assertEqual(self.open_ends(), {"[0->-", "[0-<-"})
             release.apply()
-        self.assertEqual(release.owner(0), release.owner(16000))
+        self.assertEqual(self.open_ends(), set())
+
+    def open_ends(self) -> set[str]:
+        """The marks with which nodes show that they migrate or import slot 0."""
+        views = "".join(self.release.ask(pod, "CLUSTER", "NODES") for pod in self.release.pods())
+        return {mark for mark in ("[0->-", "[0-<-") if mark in views}
