@@ -34,7 +34,7 @@ use bursts::Bursts;
 use engine::order::ShardId;
 use engine::time::SteadyMillis;
 use runtime::clock::Instant;
-use runtime::event_loop::{CoreTask, Demand, Next};
+use runtime::event_loop::{CoreTask, Next};
 use runtime::lending::Peers;
 use runtime::mesh::{Mail as MeshMail, MonotonicClock, Port, Visible};
 use runtime::net::{CloseReason, ConnId, ListenerId, NetEvent, NetOps, PeerAddr};
@@ -88,8 +88,6 @@ pub struct Driver {
     has_delivered: bool,
     /// Number of deliveries for transactions in the last loan.
     recent_hops: usize,
-    /// True if a block was sent to another core, and no answer has arrived since.
-    awaits_answer: bool,
     bursts: Bursts,
     /// TLS clients that the next tick takes over.
     arrivals: Vec<Arrival>,
@@ -120,7 +118,6 @@ impl Driver {
 
             has_delivered: false,
             recent_hops: 0,
-            awaits_answer: false,
             bursts: Bursts::default(),
             arrivals: Vec::new(),
             tier: None,
@@ -173,7 +170,6 @@ impl Driver {
             port,
             busy,
             since_wake,
-            awaits_answer,
             ..
         } = self;
         let before = *since_wake;
@@ -184,10 +180,7 @@ impl Driver {
                 MeshMail::Message(tag, request) => {
                     core.take_request(tag, request, &mut |socket| ops.adopt(socket))
                 }
-                MeshMail::Reply(_, answer) => {
-                    *awaits_answer = false;
-                    core.take_answer(answer);
-                }
+                MeshMail::Reply(_, answer) => core.take_answer(answer),
             }
         });
         core.continue_tick(logical, *since_wake != before);
@@ -235,8 +228,6 @@ impl Driver {
         let mut to_others = 0;
         core.take_mail(|to, mail| {
             to_others += u64::from(to != port.id());
-            self.awaits_answer |= to != port.id()
-                && matches!(mail, Mail::Request(Request::Block(_) | Request::TellLog));
             match mail {
                 Mail::Request(request) => port.send(to, request),
                 Mail::Answer(answer) => port.reply(to, answer),
@@ -398,13 +389,13 @@ impl Driver {
         let wake = now + Duration::from_millis(wait as u64);
         let until = self.core.next_short_wake().map_or(wake, |at| at.min(wake));
         if self.tier.as_ref().is_some_and(|tier| tier.is_busy()) {
-            return Next::Listen(until);
+            return Next::Park(Some(until));
         }
         // Other clients' commands keep the core busy while the disk writes.
         if waits_for_disk(&self.core.context)
             && self.bursts.are_usual(&self.core.context.statistics.counts)
         {
-            return Next::Listen(until);
+            return Next::Park(Some(until));
         }
         // Clients that wait for the same sync return together, so their next commands can share a tick.
         if let Some((clients, back)) = self.core.log.awaited_clients(now) {
@@ -413,8 +404,6 @@ impl Driver {
         match self.core.log.awaits_disk(&self.core.context) {
             // New commands would not be answered before those that already wait.
             true => Next::Doze(until.min(now + LONGEST_DOZE)),
-            // A client has waited for the other core already.
-            false if self.awaits_answer => Next::Await(until),
             false => Next::Park(Some(until)),
         }
     }
@@ -503,7 +492,7 @@ impl CoreTask for Driver {
         let is_reassigning = reassignment::attempt(self, peers);
         let next = match self.next(now) {
             next @ (Next::Again | Next::Stop) => next,
-            _ if is_reassigning => Next::Listen(Instant::now() + LOOK_FOR_REST),
+            _ if is_reassigning => Next::Park(Some(Instant::now() + LOOK_FOR_REST)),
             next => next,
         };
         if next == Next::Stop {
@@ -514,13 +503,6 @@ impl CoreTask for Driver {
 
     fn is_settled(&self) -> bool {
         !self.begun
-    }
-
-    fn demand(&self) -> Demand {
-        self.core
-            .balance
-            .meter
-            .demand(&self.core.context, &self.core.balance.layout)
     }
 
     fn has_mail(&self) -> bool {

@@ -11,7 +11,7 @@ use std::sync::Arc;
 use darter_benches::Failure;
 use engine::resp::request::{Parsed, RequestLimits, RequestParser, Span};
 use runtime::clock::Instant;
-use runtime::event_loop::{CoreSpec, CoreTask, Demand, Next, run_cores};
+use runtime::event_loop::{CoreSpec, CoreTask, Next, run_cores};
 use runtime::lending::Peers;
 use runtime::net::{ConnId, ListenerKind, NetEvent, NetOps, socket};
 
@@ -101,10 +101,6 @@ impl CoreTask for FixedReplies {
 
     fn tick(&mut self, _: &mut NetOps, _: Instant, _: &Peers<Self>) -> Next {
         Next::Park(None)
-    }
-
-    fn demand(&self) -> Demand {
-        Demand::Matched
     }
 
     fn has_mail(&self) -> bool {

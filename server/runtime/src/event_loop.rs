@@ -4,11 +4,9 @@
 //! parks sleeps until an event of a socket, a message of another core, or the task's deadline.
 
 use super::allocator;
-use super::gathering::Gathering;
 use super::lending::{Owner, Peers};
 use super::net::{Net, NetConfig, NetDriver, NetEvent, NetOps, Wait};
 use super::park::Waker;
-use super::polling::Polling;
 use super::probe::{self, SHORT_RING, StartError};
 use super::processors;
 use super::thread::{self, Point};
@@ -27,7 +25,7 @@ const RELEASE_PERIOD: Duration = Duration::from_millis(500);
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct CoreId(pub u16);
 
-/// Work of a core. All methods  run on the core's own thread.
+/// Work of a core. All methods run on the core's own thread.
 pub trait CoreTask: Send + Sized + 'static {
     /// Called before the first turn, to open listeners.
     fn on_start(&mut self, ops: &mut NetOps) {
@@ -41,15 +39,9 @@ pub trait CoreTask: Send + Sized + 'static {
     fn tick(&mut self, ops: &mut NetOps, now: Instant, peers: &Peers<Self>) -> Next;
 
     /// True if the events since the last tick changed nothing that a tick would handle. After a tick that returned
-    /// [`Next::Park`], [`Next::Listen`] or [`Next::Await`], the core then skips ticks until the deadline, as if it slept.
+    /// [`Next::Park`], the core then skips ticks until the deadline, as if it slept.
     fn is_settled(&self) -> bool {
         false
-    }
-
-    /// Compares the number of cores that have active clients with the number of processors. It decides whether this core polls
-    /// before it sleeps, and how long it waits for several events.
-    fn demand(&self) -> Demand {
-        Demand::Unknown
     }
 
     /// True if another core has sent something. The core calls this between announcing that it sleeps and sleeping, so it must
@@ -57,41 +49,19 @@ pub trait CoreTask: Send + Sized + 'static {
     fn has_mail(&self) -> bool;
 }
 
-/// Demand for the processors of this machine.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Demand {
-    /// All cores may have active clients.
-    Unknown,
-    /// No more cores have active clients than there are processors.
-    Matched,
-    /// Fewer cores do, and no other program waits for the processor of this one. It may poll.
-    Low,
-}
-
 /// Action of a core after a tick.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Next {
     /// Continue without waiting: there is more to do.
     Again,
-    /// Sleep until an event or the deadline. If events arrive in quick succession, the core may wait for several of them.
+    /// Sleep until an event or the deadline.
     Park(Option<Instant>),
-    /// As `Park`, but wake up for the first event.
-    Listen(Instant),
-    /// An answer of another core is due: as `Listen`, or as `Park` if cores share processors, where a wake-up interrupts one.
-    Await(Instant),
     /// Sleep until another core or thread wakes this one, or until the deadline. Events of sockets don't wake it.
     Doze(Instant),
     /// Sleep until this number of socket events, or until the deadline. All messages of other cores count as one event.
     Gather(u32, Instant),
     /// End the core. Buffers passed to `send` are submitted once more, but not waited for.
     Stop,
-}
-
-impl Next {
-    /// True if the task has nothing to do until an event, a message or its deadline.
-    fn is_rest(self) -> bool {
-        matches!(self, Next::Park(_) | Next::Listen(_) | Next::Await(_))
-    }
 }
 
 /// System interface for the sockets of all cores.
@@ -139,15 +109,6 @@ impl CoreSpec {
     /// Number of cores.
     pub fn cores(&self) -> usize {
         self.wakers.len()
-    }
-
-    /// Number of cores that share a processor, rounded down; at least 1.
-    fn cores_per_processor(&self) -> usize {
-        let processors = match self.processors.len() {
-            0 => available_cores(),
-            pinned => pinned,
-        };
-        (self.cores() / processors).max(1)
     }
 
     /// Wakers of all cores by core ID, for the mesh, which is built before the cores run.
@@ -230,7 +191,6 @@ pub fn run_cores<T: CoreTask>(
     let (entries, mut refused) = find_room(&spec)?;
     spec.net.driver = entries.map_or(NetDriver::Epoll, |_| NetDriver::IoUring);
     spec.net.entries = entries.unwrap_or(spec.net.entries);
-    let sharing = spec.cores_per_processor();
     let mut processors = spec.processors.iter().copied().cycle();
     let peers = Arc::new(Peers::new(spec.wakers()));
     let (sender, news) = mpsc::channel();
@@ -250,7 +210,6 @@ pub fn run_cores<T: CoreTask>(
         let core_thread = CoreThread {
             core: CoreId(index as u16),
             processor: processors.next(),
-            sharing,
             spec: spec.clone(),
             stop: handles.stopper.stop.clone(),
             news: sender.clone(),
@@ -358,8 +317,6 @@ impl<T> CoreHandles<T> {
 struct CoreThread {
     core: CoreId,
     processor: Option<usize>,
-    /// Number of cores on each processor.
-    sharing: usize,
     spec: CoreSpec,
     stop: Arc<AtomicBool>,
     news: mpsc::Sender<News>,
@@ -419,7 +376,6 @@ impl CoreThread {
         self.await_others();
         let (spin, now) = (self.spec.spin, Instant::now());
         EventLoop {
-            gathers: !net.ops().is_on_epoll(),
             net,
             owner: Owner::new(peers, self.core, task),
             peers,
@@ -430,9 +386,6 @@ impl CoreThread {
             idle: 0,
             now,
             rest: None,
-            demand: Demand::Unknown,
-            polling: Polling::default(),
-            gathering: Gathering::new(now, self.spec.cores(), self.sharing),
         }
         .drive()
     }
@@ -477,8 +430,6 @@ struct EventLoop<'a, T> {
     peers: &'a Peers<T>,
     /// True if there are other cores that could borrow the task, or a simulation that looks at the task.
     lends: bool,
-    /// False on epoll, which returns with the first event. A window would only make each sleep program a timer.
-    gathers: bool,
     waker: Waker,
     stop: &'a AtomicBool,
     spin: u32,
@@ -488,10 +439,6 @@ struct EventLoop<'a, T> {
     now: Instant,
     /// Result of the last tick if the core may sleep after it.
     rest: Option<Next>,
-    gathering: Gathering,
-    /// Result of [`CoreTask::demand`] before the last tick.
-    demand: Demand,
-    polling: Polling,
 }
 
 impl<T: CoreTask> EventLoop<'_, T> {
@@ -515,26 +462,16 @@ impl<T: CoreTask> EventLoop<'_, T> {
                 Some(rest) => rest,
                 None => {
                     self.waker.begin_tick();
-                    self.polling.end();
-                    let task = self.owner.task();
-                    self.demand = task.demand();
-                    self.gathering.set_alone(self.demand != Demand::Unknown);
-                    task.tick(self.net.ops(), now, self.peers)
+                    self.owner.task().tick(self.net.ops(), now, self.peers)
                 }
             };
-            let next = match next {
-                Next::Await(until) if self.gathering.is_shared() => Next::Park(Some(until)),
-                next => next,
-            };
             thread::may_interrupt(Point::AfterTick);
-            self.rest = next.is_rest().then_some(next);
+            self.rest = matches!(next, Next::Park(_)).then_some(next);
             wait = match next {
                 Next::Stop => break,
                 Next::Again => Wait::No,
-                _ if next.is_rest() && self.idle < self.spin => Wait::No,
-                Next::Park(_) if self.polls() => Wait::No,
-                Next::Park(until) => self.sleep(until),
-                Next::Listen(until) | Next::Await(until) => Wait::Until(Some(until)),
+                Next::Park(_) if self.idle < self.spin => Wait::No,
+                Next::Park(until) => Wait::Until(until),
                 Next::Doze(until) => self.doze(until)?,
                 Next::Gather(least, until) => {
                     Wait::Gather(least, until.saturating_duration_since(now))
@@ -544,23 +481,11 @@ impl<T: CoreTask> EventLoop<'_, T> {
         self.turn(Wait::No).map(drop)
     }
 
-    /// True if the core looks for events again instead of sleeping, as many clients send in quick succession.
-    #[inline]
-    fn polls(&mut self) -> bool {
-        let goes_on = self.demand == Demand::Low
-            && self.idle == self.spin
-            && self.gathering.awaited(self.now).is_some()
-            && self.polling.goes_on(self.now);
-        // The next sleep is still the first one after an event.
-        self.idle = self.idle.saturating_sub(goes_on.into());
-        goes_on
-    }
-
     /// True if a tick would find nothing new: no event that concerns it, no message, and the deadline is not reached.
     fn is_resting(&mut self, rest: Next) -> bool {
         let is_early = match rest {
             Next::Park(until) => until.is_none_or(|until| self.now < until),
-            Next::Listen(until) | Next::Await(until) => self.now < until,
+
             _ => false,
         };
         let task = self.owner.task();
@@ -580,26 +505,12 @@ impl<T: CoreTask> EventLoop<'_, T> {
         Ok(Wait::No)
     }
 
-    /// Chooses the number of events to wait for. After a wait for several events without any, the first event ends the next
-    /// sleep.
-    fn sleep(&self, until: Option<Instant>) -> Wait {
-        let has_time = |window| until.is_none_or(|until| until > self.now + window);
-        match self.gathering.awaited(self.now) {
-            Some((least, window)) if self.gathers && has_time(window) && self.idle <= self.spin => {
-                Wait::Gather(least, window)
-            }
-            _ => Wait::Until(until),
-        }
-    }
-
     fn turn(&mut self, wait: Wait) -> std::io::Result<usize> {
         let EventLoop {
             net,
             owner,
             waker,
             stop,
-            now,
-            gathering,
             ..
         } = self;
         let asleep = match wait {
@@ -615,15 +526,7 @@ impl<T: CoreTask> EventLoop<'_, T> {
         let mut asleep = asleep;
         net.turn(wait, &mut |ops, event| {
             asleep = None;
-            let sender = match event {
-                NetEvent::Received { conn, .. } => Some(conn),
-                _ => None,
-            };
             owner.task().on_event(ops, event);
-            // The pieces of one large request would look like the requests of a single client.
-            if let Some(conn) = sender.filter(|_| !ops.is_within_run()) {
-                gathering.count_reception(conn, *now);
-            }
         })
     }
 }

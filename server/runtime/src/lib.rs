@@ -4,8 +4,6 @@
 //! - [`net`]: the sockets of a core.
 //! - [`tls`]: the TLS session of a connection.
 //! - [`mesh`]: ordered messages between cores.
-//! - `gathering`: number of events for which a sleeping core waits.
-//! - `polling`: looks for events a little longer before sleep.
 //! - [`lending`]: a core runs the messages for a sleeping core instead of waking it.
 //! - [`park`]: sleeping and waking.
 //! - [`probe`]: checks before the start whether this machine allows io_uring.
@@ -32,13 +30,11 @@ pub mod allocator;
 pub mod clock;
 pub mod code;
 pub mod event_loop;
-mod gathering;
 pub mod lending;
 pub mod load;
 pub mod mesh;
 pub mod net;
 pub mod park;
-mod polling;
 pub mod probe;
 pub mod processors;
 pub mod run_delay;

@@ -1,6 +1,5 @@
 //! Processor time: what a thread uses, and what other programs leave to this process.
 
-use std::cell::Cell;
 use std::time::Duration;
 
 use rustix::thread::CpuSet;
@@ -8,22 +7,11 @@ use rustix::time::{ClockId, clock_gettime};
 
 use super::run_delay;
 
-thread_local! {
-    static POLLED: Cell<Duration> = const { Cell::new(Duration::ZERO) };
-}
-
-/// Notes that the calling thread has polled for this long.
-pub(super) fn count_polling(time: Duration) {
-    POLLED.set(POLLED.get() + time);
-}
-
 /// Times of a thread since its start. It has slept for the rest.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct ThreadTimes {
     /// Time on a processor.
     pub running: Duration,
-    /// The part of it in which a core had no work, and polled instead of sleeping.
-    pub polling: Duration,
     /// Time spent waiting for a processor, if the kernel tells it.
     pub waiting: Option<Duration>,
 }
@@ -37,7 +25,7 @@ impl ThreadTimes {
         });
         ThreadTimes {
             running: read_clock(ClockId::ThreadCPUTime),
-            polling: POLLED.get(),
+
             waiting: run_delay::total(),
         }
     }

@@ -9,10 +9,8 @@ use engine::command::table::table;
 use engine::key::partition::Partition;
 use engine::time::SteadyMillis;
 use runtime::clock::Instant;
-use runtime::event_loop::Demand;
 use runtime::load::ThreadTimes;
 
-use super::layout::Layout;
 use super::policy::Load;
 use crate::core::context::CoreContext;
 use crate::info::cpu::CpuTime;
@@ -20,8 +18,6 @@ use crate::monitoring::to_micros;
 
 /// Time between two reports of a busy core, in milliseconds.
 pub(super) const PERIOD: i64 = 20;
-/// Share of its time from which a waiting core competes for its processor. Wake-ups alone cause less.
-const CONTENDED: f64 = 0.2;
 
 /// The reports of all cores.
 pub(super) struct Reports {
@@ -62,7 +58,6 @@ pub(crate) struct LoadMeter {
     counters: [u64; 3],
     /// Time and partition of the last sampled command.
     sample: (SteadyMillis, Option<Partition>),
-    is_contended: bool,
 }
 
 impl LoadMeter {
@@ -92,19 +87,6 @@ impl LoadMeter {
         self.sample = (context.steady, partition);
     }
 
-    /// Demand for processors, as this core sees it.
-    #[inline]
-    pub(crate) fn demand(&self, context: &CoreContext, layout: &Layout) -> Demand {
-        let (serving, processors) = (layout.serving.end, context.process.balance.processors);
-        if !layout.serves(context.me()) || serving > processors {
-            Demand::Unknown
-        } else if serving == processors || self.is_contended {
-            Demand::Matched
-        } else {
-            Demand::Low
-        }
-    }
-
     #[inline]
     pub(super) fn report_if_due(&mut self, context: &mut CoreContext) {
         if context.steady >= self.next_report && !context.is_parked() {
@@ -128,7 +110,7 @@ impl LoadMeter {
         let micros = |of: fn(&ThreadTimes) -> Duration| {
             of(&times).saturating_sub(of(&before)).as_micros() as u64
         };
-        load.running = micros(|it| it.running).saturating_sub(micros(|it| it.polling));
+        load.running = micros(|it| it.running);
         load.waiting = micros(|it| it.waiting.unwrap_or_default());
         let partitioning = context.engine.placement().partitioning();
         for (slot, took) in long {
@@ -140,7 +122,6 @@ impl LoadMeter {
         }
         if let Some(since) = self.reported.replace(now) {
             load.elapsed = (now - since).as_micros() as u64;
-            self.is_contended = load.waiting as f64 > CONTENDED * load.elapsed as f64;
             reports.loads[me].add(load);
         }
     }

@@ -114,7 +114,7 @@ fn load(old: &CoreTotals, new: &CoreTotals, seconds: f64) -> Load {
     };
     Load {
         commands: new.commands.saturating_sub(old.commands) as f64 / seconds,
-        working: share(|times| times.running.saturating_sub(times.polling)),
+        working: share(|times| times.running),
         waiting: share(|times| times.waiting.unwrap_or_default()),
     }
 }

@@ -70,17 +70,10 @@ impl Receptions {
 }
 
 impl NetOps {
-    /// True if the owner has called [`NetOps::receive_into`] for the current `Received` event, whose bytes thus end no request.
-    #[inline]
-    pub(crate) fn is_within_run(&self) -> bool {
-        self.is_within_run
-    }
-
     /// Appends at most `most` bytes that have arrived after those of the current `Received` event to `into`, within its capacity.
     /// Appends nothing outside such an event of `conn`, or if further bytes may be in receive buffers already. All other bytes
     /// arrive by later events.
     pub fn receive_into(&mut self, conn: ConnId, into: &mut Vec<u8>, most: usize) {
-        self.is_within_run = true;
         let is_receiving = |it: &&mut Connection| it.is_open() && it.receive == Receive::Armed;
         let Some(connection) = self.conns.get_mut(conn).filter(is_receiving) else {
             return;

@@ -32,8 +32,6 @@ pub struct NetOps {
     pub(super) in_haste: bool,
     /// Connection of the current `Received` event, if all its later bytes are still in its socket.
     pub(super) readable: Option<ConnId>,
-    /// See [`NetOps::is_within_run`].
-    pub(super) is_within_run: bool,
     /// Descriptor that other threads write to in order to wake this core.
     eventfd: Option<EventFd>,
     keepalive: Option<Duration>,
@@ -101,7 +99,6 @@ impl NetOps {
             prompt: VecDeque::new(),
             in_haste: false,
             readable: None,
-            is_within_run: false,
             eventfd: None,
             keepalive,
         }

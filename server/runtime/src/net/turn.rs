@@ -304,7 +304,6 @@ impl Net {
         };
         let bytes = self.buffers.bytes(buffer, completion.result as usize);
         self.ops.traffic.received += bytes.len() as u64;
-        self.ops.is_within_run = false;
         // The operation that follows an ended one is submitted with the next turn.
         self.ops.readable = (!completion.more()).then_some(conn);
         match connection.tls {
