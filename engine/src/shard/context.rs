@@ -202,7 +202,7 @@ impl<'a> ShardContext<'a> {
         }
     }
 
-    /// Hashes the key only if it is not among the known ones. Not inlined, to keep handlers small.
+    /// Hashes the key unless it is the current or the next known one. Not inlined, to keep handlers small.
     #[inline(never)]
     fn known_key<'k>(&self, bytes: &'k [u8]) -> Key<'k> {
         let hashed = || Key::new(bytes, self.shard.seed);

@@ -159,6 +159,11 @@ impl Machine {
 }
 
 impl Library {
+    /// Frees the machine that [`Library::read`] has kept on this thread.
+    pub fn release_reader() {
+        READER.set(None);
+    }
+
     /// Compiles `source` on a separate machine, so that its code can't change those that run scripts.
     ///
     /// # Errors

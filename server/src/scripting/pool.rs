@@ -177,6 +177,7 @@ impl Pool {
     /// not dropped faster, because creating one takes as long as running many scripts, and each script that waits for other
     /// shards needs its own.
     pub fn release_unused(&mut self) {
+        Library::release_reader();
         if self.least_idle > KEPT {
             self.idle.remove(0);
         }

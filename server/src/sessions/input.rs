@@ -458,7 +458,7 @@ impl ServerCore {
             return Served { used: 0, need: 0 };
         }
         if connection.out.tail.capacity() == 0 {
-            // The buffer that was sent last is still in the cache, and an idle client holds none.
+            // The buffer that was sent last is still in the cache.
             connection.out.tail = self.context.outgoing.buffers.take();
         }
         let mut batch = std::mem::take(&mut self.sessions.batch);

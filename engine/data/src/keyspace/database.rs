@@ -47,9 +47,9 @@ const SWEEP_EVERY: u32 = 32;
 /// Number of keys in a partition from which new entries go into slabs. With fewer, partly used slabs would waste more than they save.
 const SLABS_FROM: usize = if cfg!(test) { 4 } else { 4096 };
 
-/// A value of up to this many elements is freed when it is overwritten, and not in the background. A
+/// A value of up to this size is freed when it is overwritten, and not in the background. A
 /// command that stores its result again and again then reuses memory that is still in the cache.
-const MAX_OVERWRITTEN_ELEMENTS: usize = if cfg!(test) { 64 } else { 2048 };
+const MAX_OVERWRITTEN_BYTES: usize = if cfg!(test) { 64 } else { 128 << 10 };
 
 /// Result of [`Database::look`].
 pub enum Look<'a> {
@@ -304,7 +304,9 @@ impl Database {
             let mark = reschedule(&mut self.wheel, &key, entry.entry(), expiry);
             if entry.entry().is_cold() {
                 self.cold.discard(entry.entry(), &mut self.discarded);
-            } else if entry.value().elements() > MAX_OVERWRITTEN_ELEMENTS {
+            } else if entry.value().is_large()
+                && entry.value().collection_bytes() > MAX_OVERWRITTEN_BYTES
+            {
                 bytes.remove(key.slot(), entry.entry());
                 self.discarded.push(Discarded::Value(entry.take_value()));
                 bytes.add(key.slot(), entry.entry());

@@ -464,7 +464,7 @@ impl<'a> Entry<'a> {
     }
 
     /// # Safety
-    /// The entry's kind is boxed, its box is of type `T`, and the value is not changed during `'a`.
+    /// The entry's kind is boxed, its value is of type `T`, and the entry neither changes nor moves during `'a`.
     #[inline]
     unsafe fn boxed_at<T>(&self, at: usize) -> &'a T {
         // SAFETY: the caller guarantees it.

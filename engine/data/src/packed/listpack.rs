@@ -20,8 +20,8 @@ mod edit;
 mod search;
 mod validate;
 
-pub use search::Finder;
 pub(crate) use search::MANY_SEARCHES;
+pub use search::{Finder, searches_to_prepare};
 
 use super::element::{self, Element, backlen_size, unpack_backlen};
 use crate::defrag::Mover;

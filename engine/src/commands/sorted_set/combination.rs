@@ -5,6 +5,7 @@ use crate::command::args::Args;
 use crate::command::bounded_number::non_negative;
 use crate::command::error::CommandError;
 use crate::command::number::integer;
+use crate::packed::listpack::searches_to_prepare;
 use crate::value::sorted_set::Draft;
 use crate::value::string::float::parse_float;
 use foldhash::fast::RandomState;
@@ -231,10 +232,11 @@ impl Combination {
         let Some(((smallest, weight), others)) = sources.split_first() else {
             return;
         };
+        let searches = searches_to_prepare(smallest.len(), others.len());
         let mut others = Vec::from_iter(
             others
                 .iter()
-                .map(|(other, weight)| (other.lookup(smallest.len()), *weight)),
+                .map(|(other, weight)| (other.lookup(searches), *weight)),
         );
         smallest.each(|member, score| {
             let mut score = number_or_zero(self.aggregate.weigh(score, *weight));
@@ -261,7 +263,8 @@ fn difference(sources: &[Source<'_>]) -> Draft {
     let lookups_in_others = first.len() * others.len() / 2;
     let lookups_in_first: usize = others.iter().map(|other| other.len()).sum();
     if lookups_in_others <= lookups_in_first {
-        let mut others = Vec::from_iter(others.iter().map(|other| other.lookup(first.len())));
+        let searches = searches_to_prepare(first.len(), others.len());
+        let mut others = Vec::from_iter(others.iter().map(|other| other.lookup(searches)));
         first.each(|member, score| {
             if others.iter_mut().all(|score_of| score_of(member).is_none()) {
                 draft.push(score, member);

@@ -30,7 +30,7 @@ impl EntryMut<'_> {
     }
 
     /// # Safety
-    /// The entry's kind is boxed and its box is of type `T`.
+    /// The entry's kind is boxed and its value is of type `T`.
     pub(super) unsafe fn move_box<T>(&mut self, mover: &mut Mover<'_>) {
         if fits_word::<T>() {
             return;

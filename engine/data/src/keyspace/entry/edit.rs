@@ -173,7 +173,7 @@ impl<'a> EntryMut<'a> {
     }
 
     /// # Safety
-    /// The entry's kind is boxed and its box is of type `T`.
+    /// The entry's kind is boxed and its value is of type `T`.
     #[inline]
     pub(super) unsafe fn into_boxed_mut<T>(self) -> &'a mut T {
         let entry = self.entry();

@@ -1,4 +1,4 @@
-//! The ways in which an entry stores its value, and all conversions between a kind and the type of its box. They follow from the
+//! The ways in which an entry stores its value, and all conversions between a kind and the type of its value. They follow from the
 //! list of collections in `value/types.rs`.
 
 use super::body::Body;
@@ -67,7 +67,7 @@ macro_rules! kinds {
                 if let Some(length) = self.header().embedded_len() {
                     return ValueRef::String(StringRef::Embedded(self.bytes_at(at, length)));
                 }
-                // SAFETY: the kind determines the type of the box. The entry owns the box and is not changed during 'a.
+                // SAFETY: the kind determines the type of the value. The entry owns the value and is not changed during 'a.
                 unsafe {
                     match self.header().kind() {
                         Kind::Int => ValueRef::String(StringRef::Int(self.read_u64(at) as i64)),
@@ -123,7 +123,7 @@ macro_rules! kinds {
             /// stored inside the entry, and for a cold value.
             #[inline]
             pub fn into_value_mut(self) -> Option<ValueMut<'a>> {
-                // SAFETY: the kind determines the type of the box.
+                // SAFETY: the kind determines the type of the value.
                 unsafe {
                     Some(match self.entry().header().kind() {
                         Kind::Int | Kind::Embedded | Kind::InlineRaw | Kind::Cold => return None,
@@ -135,7 +135,7 @@ macro_rules! kinds {
 
             /// Moves the box of the value, if there is one.
             pub(super) fn defrag_box(&mut self, mover: &mut Mover<'_>) {
-                // SAFETY: the kind determines the type of the box.
+                // SAFETY: the kind determines the type of the value.
                 unsafe {
                     match self.entry().header().kind() {
                         Kind::Int | Kind::Embedded | Kind::InlineRaw | Kind::Cold => {}

@@ -15,6 +15,17 @@ pub(crate) const MANY_SEARCHES: usize = 8;
 /// Number of elements up to which a plain search is as fast as any other.
 const FEW_ELEMENTS: u16 = 16;
 
+/// The number of searches to prepare in each of several values. None are prepared for very many
+/// values, whose hash tables would take far more memory than the request.
+pub fn searches_to_prepare(searches: usize, values: usize) -> usize {
+    const MAX_INDEXED_VALUES: usize = 64;
+    if values <= MAX_INDEXED_VALUES {
+        searches
+    } else {
+        0
+    }
+}
+
 impl Listpack {
     /// Finds the first element whose text is `bytes`. Skips `skip` elements after each one that it compares; with 1, it
     /// searches only the fields of alternating fields and values.

@@ -2,6 +2,7 @@
 
 use super::Set;
 use crate::packed::element::Element;
+use crate::packed::listpack::searches_to_prepare;
 use crate::value::collection::Collection;
 use foldhash::{HashSet, HashSetExt};
 
@@ -11,7 +12,7 @@ pub fn intersection<'a>(mut sets: Vec<&'a Set>) -> impl Iterator<Item = Element<
     sets.sort_by_key(|set| set.len());
     let smallest = sets.first().copied();
     sets.retain(|set| smallest.is_some_and(|smallest| !std::ptr::eq(smallest, *set)));
-    let searches = smallest.map_or(0, Set::len);
+    let searches = searches_to_prepare(smallest.map_or(0, Set::len), sets.len());
     let mut others = Vec::from_iter(sets.into_iter().map(|set| set.lookup(searches)));
     smallest
         .into_iter()
@@ -61,7 +62,8 @@ pub fn difference<'a>(first: &'a Set, others: &[&Set]) -> Vec<Element<'a>> {
 fn ask_others<'a>(first: &'a Set, others: &[&Set]) -> Vec<Element<'a>> {
     let mut others = others.to_vec();
     others.sort_by_key(|other| std::cmp::Reverse(other.len()));
-    let mut others = Vec::from_iter(others.into_iter().map(|set| set.lookup(first.len())));
+    let searches = searches_to_prepare(first.len(), others.len());
+    let mut others = Vec::from_iter(others.into_iter().map(|set| set.lookup(searches)));
     first
         .iter()
         .filter(|member| !others.iter_mut().any(|contains| contains(*member)))
