@@ -15,7 +15,7 @@ use runtime::net::ConnId;
 const SOME: usize = 2;
 
 /// After a batch, messages are delayed until `PARTS` times its sending time has passed since its start.
-const PARTS: u32 = 24;
+const PARTS: u32 = 2;
 
 /// Idle time that counts in advance, so that a burst after a pause is sent at once.
 const CREDIT: Duration = Duration::from_millis(20);
@@ -120,13 +120,13 @@ mod tests {
         assert_eq!(rest_after(&mut batching, start, took), Duration::ZERO);
         let mut now = start + took;
         let mut rests = Vec::new();
-        for _ in 0..6 {
+        for _ in 0..50 {
             let rest = rest_after(&mut batching, now, took);
             now += took + rest;
             rests.push(rest);
         }
         assert_eq!(
-            rests[5],
+            rests[49],
             (PARTS - 1) * took,
             "all credit is used up: {rests:?}"
         );
