@@ -155,10 +155,7 @@ impl Stream {
         if bytes > LARGEST_NODE {
             return Err(AddError::TooLarge);
         }
-        // Redis counts only the text. With short names its nodes end just beyond the limit, where
-        // the next size class of the allocator wastes a fifth of their memory.
-        let packed = Node::usual_entry_bytes(pairs.clone().map(|(_, value)| value));
-        match self.open_node(bytes.max(packed as u64), limits) {
+        match self.open_node(bytes, limits) {
             Some(place) => {
                 let first = self.nodes.at(place).0;
                 self.note_node(first);

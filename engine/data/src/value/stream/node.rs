@@ -251,16 +251,6 @@ impl Node {
         self.push_entry(first, id, same, pairs);
     }
 
-    /// Size of an entry that has the fields of the master entry, and an ID near the first one.
-    pub(super) fn usual_entry_bytes<'a>(values: impl Iterator<Item = &'a [u8]>) -> usize {
-        /// Flags, both parts of the ID, and `lp-count`.
-        const FRAME_BYTES: usize = 9;
-        FRAME_BYTES
-            + values
-                .map(|value| Element::from(value).packed_len())
-                .sum::<usize>()
-    }
-
     fn has_fields<'a>(&self, mut fields: impl ExactSizeIterator<Item = &'a [u8]>) -> bool {
         let mut master = self.pack().iter().skip(2);
         let count = master.next().and_then(|count| count.as_int());
