@@ -485,7 +485,6 @@ impl<T: CoreTask> EventLoop<'_, T> {
     fn is_resting(&mut self, rest: Next) -> bool {
         let is_early = match rest {
             Next::Park(until) => until.is_none_or(|until| self.now < until),
-
             _ => false,
         };
         let task = self.owner.task();

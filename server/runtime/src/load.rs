@@ -25,7 +25,6 @@ impl ThreadTimes {
         });
         ThreadTimes {
             running: read_clock(ClockId::ThreadCPUTime),
-
             waiting: run_delay::total(),
         }
     }

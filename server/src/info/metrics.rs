@@ -134,7 +134,7 @@ pub(crate) struct Metrics {
     /// The memory limit applies to all cores together.
     pub(crate) over_limit: OverLimit,
 
-    /// The core; any of them if this is a sum.
+    /// ID of the core that reported these figures. It has no meaning in a sum.
     pub(crate) core: u16,
     /// Number of keys by partition. Empty if there are none.
     pub(crate) partition_keys: Vec<u64>,

@@ -1,5 +1,5 @@
-//! What every request costs: processor time against a server that only replies, and latency against
-//! the offered rate.
+//! The scenarios `limit` and `latency`: CPU per request compared with a server that sends fixed
+//! replies, and latency at several request rates.
 
 use super::rows::{APPLICATIONS, GET_LOOP};
 use super::testbed::{Column, Group, Testbed, Writes};

@@ -16,14 +16,14 @@ use crate::value::collection::Collection;
 /// The value and the expiry of a field, if it exists.
 pub type Found<'a> = Option<(Element<'a>, Option<UnixMillis>)>;
 
-/// What happens to an existing field.
+/// The change that a command makes to an existing hash field.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Fate {
-    /// Nothing.
+    /// The field is unchanged.
     Stays,
-    /// It is removed.
+    /// The field is removed.
     Removed,
-    /// It gets this expiry, or none.
+    /// The field gets this expiry, or none.
     Expires(Option<UnixMillis>),
 }
 
