@@ -46,6 +46,8 @@ pub struct View {
     pub migrating: BTreeMap<Slot, Target>,
     /// Slots whose keys are being moved to this node.
     pub importing: BTreeMap<Slot, Target>,
+    /// All nodes that have not failed, with true for the primaries.
+    pub members: Vec<(Target, bool)>,
     /// Owners with slots.
     targets: Vec<Target>,
     /// For each slot the index of its owner in `targets`, or [`UNOWNED`].
@@ -70,6 +72,7 @@ impl View {
             leaving: SlotSet::default(),
             migrating: BTreeMap::new(),
             importing: BTreeMap::new(),
+            members: Vec::new(),
             targets: Vec::new(),
             owners: vec![UNOWNED; usize::from(Slot::COUNT)],
         }
@@ -88,6 +91,17 @@ impl View {
     /// True if subscribers of a slot's channels may stay on this node.
     pub fn is_served(&self, slot: Slot) -> bool {
         self.mine.contains(slot) || self.copied.contains(slot) || self.claiming.contains(slot)
+    }
+
+    /// True if this node has the same slots, in the same states, in both views.
+    pub fn has_same_slots(&self, other: &View) -> bool {
+        (&self.mine, &self.claiming, &self.migrating, &self.importing)
+            == (
+                &other.mine,
+                &other.claiming,
+                &other.migrating,
+                &other.importing,
+            )
     }
 
     /// Owner of a slot.

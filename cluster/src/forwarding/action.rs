@@ -22,21 +22,27 @@ pub enum Action {
     Close(LinkId),
     /// Put a reply at this place of the client's pipeline. Its [`Load`](super::Load) has changed.
     Reply(ClientId, u32, Frame),
-    /// Pass on the message of a sharded channel, which is in RESP2.
-    Message(ClientId, Frame),
+    /// Pass a message, which is in RESP2, to these subscribers.
+    Message(Vec<ClientId>, Frame),
+    /// Pass on an owner's invalidation, which is in RESP3. Without one, invalidate all keys.
+    Invalidate(ClientId, Option<Frame>),
+    /// The answer to [`Event::Confirm`](super::Event::Confirm), with its place.
+    Confirmed(ClientId, u32),
     /// Try the client's held command again, if it has one. Its [`Load`](super::Load) may have
     /// changed.
     Resume(ClientId),
     /// Close a client at once. The machine has forgotten it.
     Disconnect(ClientId),
-    /// Close a client when it has got its output.
-    Dismiss(ClientId),
+    /// Send this error to a client that would miss messages, and close it.
+    Dismiss(ClientId, String),
     /// Answer with `Covered` once this core's reads see all that the replica has applied by now.
     Cover(Coverage),
     /// Add one to a counter.
     Count(Counter),
     /// Log the reason why a link could not be opened.
     LogFailure(String),
+    /// Log the reason why subscribers may miss messages.
+    LogLostFeed(String),
 }
 
 /// A counter of INFO.

@@ -8,7 +8,7 @@ use engine::resp::reply::Protocol;
 use engine::shard::DbIndex;
 use engine::time::SteadyMillis;
 
-use super::feeds::Feeds;
+use super::caching::{Cache, Tracking};
 use super::jobs::Jobs;
 use super::links::Origin;
 use super::parts::Parts;
@@ -21,6 +21,9 @@ use super::{Action, Forwarder};
 pub struct ClientId(pub u64);
 
 impl ClientId {
+    /// Stands for all subscribers where a client has to be named.
+    pub(super) const NOBODY: ClientId = ClientId(u64::MAX);
+
     fn index(self) -> usize {
         self.0 as u32 as usize
     }
@@ -49,6 +52,8 @@ pub struct Identity {
     pub db: DbIndex,
     /// True if its reads don't count for eviction.
     pub no_touch: bool,
+    /// Set if it caches replies. It then shares no link.
+    pub tracking: Option<Arc<Tracking>>,
 }
 
 impl Identity {
@@ -103,8 +108,8 @@ pub struct Load {
     pub bytes: usize,
     /// True if it watches keys.
     pub watches: bool,
-    /// True if it has sharded channels, or asks for some.
-    pub has_feeds: bool,
+    /// True if it caches replies.
+    pub tracks: bool,
 }
 
 impl Load {
@@ -127,7 +132,7 @@ pub(super) struct Client {
     /// Set while the jobs are the parts of one command.
     pub(super) parts: Option<Box<Parts>>,
     pub(super) watch: Option<Box<Watch>>,
-    pub(super) feeds: Option<Box<Feeds>>,
+    pub(super) cache: Option<Box<Cache>>,
     /// Set if the blocked command is to end.
     pub(super) cancelled: Option<UnblockReason>,
     /// True if the timeout of the blocked command has passed.
@@ -149,7 +154,7 @@ impl Client {
         Load {
             bytes: self.jobs.memory(),
             watches: self.watch.is_some(),
-            has_feeds: self.feeds.is_some(),
+            tracks: self.cache.is_some(),
         }
     }
 }
@@ -194,6 +199,10 @@ impl Clients {
     pub(super) fn iter(&self) -> impl Iterator<Item = &Client> {
         self.0.iter().filter_map(Option::as_deref)
     }
+
+    pub(super) fn iter_mut(&mut self) -> impl Iterator<Item = &mut Client> {
+        self.0.iter_mut().filter_map(Option::as_deref_mut)
+    }
 }
 
 impl Forwarder {
@@ -209,15 +218,14 @@ impl Forwarder {
         Some(&self.clients.get(client)?.writes)
     }
 
-    /// Closes the links of a client, which ends its waits and subscriptions. Replies on shared
+    /// Closes the links of a client, which ends its waits. Replies on shared
     /// links are dropped later.
     pub(super) fn forget_client(&mut self, id: ClientId, out: &mut Vec<Action>) {
         let Some(client) = self.clients.get(id) else {
             return;
         };
         let leases = client.jobs.iter().filter(|job| job.kind.needs_lease());
-        let feeds = client.feeds.iter().flat_map(|feeds| feeds.links());
-        for link in leases.filter_map(|job| job.link).chain(feeds) {
+        for link in leases.filter_map(|job| job.link) {
             self.links.close(link);
         }
         self.unwatch(id);

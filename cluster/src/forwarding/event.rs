@@ -1,8 +1,5 @@
 //! Inputs of the [`Forwarder`](super::Forwarder).
 
-use std::sync::Arc;
-
-use engine::command::args::Args;
 use engine::command::route::Merge;
 use engine::order::UnblockReason;
 use engine::time::SteadyMillis;
@@ -11,6 +8,7 @@ use replication::{ReplicationId, ReplicationOffset};
 use super::{
     ClientId, Command, Coverage, Goal, Identity, LinkId, Owners, Sender, Split, Tls, Writes,
 };
+use super::{Reach, Topic};
 
 /// Input of the machine. An event about a client's command causes no action for any client, so it
 /// may be passed while that client is being served.
@@ -25,10 +23,10 @@ pub enum Event<'a> {
     Forward(Sender<'a>, Command),
     /// A command that was blocked on this server, which no longer owns its data.
     Displaced(Sender<'a>, Command),
-    /// A command that runs in a part for each slot. The client has no jobs.
+    /// A command or transaction that runs in a part for each slot. The client has no jobs.
     Split(Sender<'a>, Split<'a>),
-    /// A command for all primaries. The client has no jobs.
-    Everywhere(Sender<'a>, Command, Merge),
+    /// A command for several servers. The client has no jobs.
+    Everywhere(Sender<'a>, Command, Merge, Reach),
     /// A command that waits for these numbers of copies of the client's writes. The client has no
     /// jobs.
     Wait(Sender<'a>, Command, Vec<i64>),
@@ -42,11 +40,16 @@ pub enum Event<'a> {
     Watch(ClientId, Goal),
     /// The client watches no keys any more.
     Unwatch(ClientId),
-    /// The client asks for these sharded channels, and was treated as
-    /// [`subscription`](super::Forwarder::subscription) says.
-    Subscribe(ClientId, &'a Args<'a>),
-    /// The client may have fewer sharded channels at the next [`Event::Flush`].
-    Unsubscribe(ClientId),
+    /// The client has a new subscription.
+    Subscribed(Sender<'a>, Topic),
+    /// A subscription has ended, perhaps with its client.
+    Unsubscribed(ClientId, Topic),
+    /// The client has changed [`Identity::tracking`].
+    Track(Sender<'a>),
+    /// The client's replies after this place wait until the other servers know its subscriptions and prefixes.
+    Confirm(ClientId, u32),
+    /// File descriptors are running out, so unused links are to be closed.
+    Crowded,
     /// A read has got [`LocalRead::TooEarly`](super::LocalRead::TooEarly).
     ReadTooEarly(Sender<'a>, &'a dyn Facts),
     /// The answer to [`Action::Cover`](super::Action::Cover).
@@ -76,6 +79,8 @@ pub struct Settings {
     pub disconnects_uncertain: bool,
     /// The use of TLS between servers.
     pub tls: Tls,
+    /// True if owners delay the replies to writes, as with `replicas-before-reply`.
+    pub delays_writes: bool,
 }
 
 impl Settings {
@@ -98,10 +103,4 @@ pub trait Facts {
     fn position(&self) -> (ReplicationId, ReplicationOffset);
     /// Appends FORWARD SCRIPTS with the cached scripts that `requests` name.
     fn write_scripts(&self, requests: &[u8], out: &mut Vec<u8>);
-    /// The current login of a subscriber, which may be newer than its last job.
-    fn identity(&self, client: ClientId) -> Option<&Arc<Identity>>;
-    /// The sharded channels of a client.
-    fn channels(&self, client: ClientId) -> Vec<Box<[u8]>>;
-    /// True if the client has this sharded channel.
-    fn has_channel(&self, client: ClientId, channel: &[u8]) -> bool;
 }

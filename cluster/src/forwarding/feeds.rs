@@ -1,245 +1,403 @@
-//! Sharded channels. The client is a subscriber of this node. Where the bus does not bring a
-//! channel's messages here, a link of the client subscribes at the owner, and follows the slot when
-//! it moves.
+//! Subscriptions. A client subscribes on its own server. For each login, a core reports the numbers
+//! of its subscribers to the other servers, on links called feeds.
+//!
+//! So those servers can count them for PUBLISH and PUBSUB. They also send the messages that neither
+//! replication nor the bus brings here: keyspace notifications, and a cluster's sharded channels.
+//! Every node knows every subscription, so none has to follow a slot.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use engine::command::args::Args;
-use engine::resp::elements::{array_elements, bulk, is_error};
+use engine::resp::elements::{array_elements, bulk};
 use engine::time::SteadyMillis;
 
-use super::links::Usage;
-use super::sending::{not_admitted, unavailable};
-use super::wire::{text_of, write_words};
-use super::{Action, ClientId, Facts, Forwarder, Identity, LinkId, Node, Owners, Sender};
+use super::links::{Link, Usage};
+use super::receiving::{Outcome, UNUSED_KEPT};
+use super::sending::not_admitted;
+use super::topology::Topology;
+use super::wire::{PONG, Refusal, text_of, write_words};
+use super::{Action, ClientId, Facts, Forwarder, Identity, LinkId, Node, Sender};
 use crate::slots::Slot;
 
-/// Pause before a subscription is tried again, in milliseconds.
-const PAUSE: i64 = 20;
+/// Milliseconds after which subscribers no longer wait for a silent server.
+const PATIENCE: i64 = 2000;
 
-/// The subscriptions of a client at other nodes.
-#[derive(Debug, Default)]
+/// Pause in milliseconds after a server has refused a feed's login.
+const REFUSED_PAUSE: i64 = 5000;
+
+/// Kind of a subscription.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum TopicKind {
+    /// A channel.
+    Channel,
+    /// A glob pattern for channels.
+    Pattern,
+    /// A shard channel. Shard channels have a namespace of their own.
+    ShardChannel,
+}
+
+impl TopicKind {
+    /// All kinds.
+    pub const ALL: [Self; 3] = [Self::Channel, Self::Pattern, Self::ShardChannel];
+
+    /// The kind whose form of `stem` is `word`, as `pmessage` is a form of `message`.
+    pub fn of(word: &[u8], stem: &str) -> Option<Self> {
+        let prefix = word.strip_suffix(stem.as_bytes())?;
+        Self::ALL
+            .into_iter()
+            .find(|kind| kind.prefix().as_bytes() == prefix)
+    }
+
+    fn prefix(self) -> &'static str {
+        match self {
+            Self::Channel => "",
+            Self::Pattern => "p",
+            Self::ShardChannel => "s",
+        }
+    }
+}
+
+/// A channel or a pattern.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Topic(pub TopicKind, pub Box<[u8]>);
+
+impl Topic {
+    /// True if its subscribers get the messages of this server only by a feed.
+    fn depends_on(&self, node: &Node, topology: &Topology) -> bool {
+        match self {
+            Topic(TopicKind::ShardChannel, name) => topology.owner(Slot::of(name)) == Ok(node),
+            Topic(_, name) => {
+                (name.starts_with(b"__key") || name.starts_with(b"__subkey"))
+                    && topology.is_owner(node)
+            }
+        }
+    }
+
+    /// Reports the number of its subscribers. A server of revision 1 gets ordinary subscriptions.
+    fn report(&self, count: usize, link: &mut Link, topology: &Topology) {
+        let stem = if link.is_legacy && count == 0 {
+            "unsubscribe"
+        } else {
+            "subscribe"
+        };
+        let command = [self.0.prefix(), stem].concat().into_bytes();
+        if !link.is_legacy {
+            write_words(
+                &mut link.out,
+                &[
+                    b"FORWARD",
+                    b"LISTEN",
+                    &command,
+                    &self.1,
+                    count.to_string().as_bytes(),
+                ],
+            );
+        } else if self.depends_on(&link.origin.node, topology) {
+            write_words(&mut link.out, &[&command, &self.1]);
+        }
+    }
+}
+
+/// The subscriptions of a core's clients.
+#[derive(Default)]
 pub(super) struct Feeds {
-    links: BTreeMap<Node, LinkId>,
-    sources: BTreeMap<Box<[u8]>, Source>,
-    /// The channels of an SSUBSCRIBE that waits for their owners, and its start.
-    pending: Option<(Vec<Box<[u8]>>, SteadyMillis)>,
-    /// The error with which an owner has refused the user.
-    denial: Option<String>,
+    by_login: BTreeMap<Arc<Identity>, Audience>,
+    confirming: BTreeMap<(ClientId, u32), Confirmation>,
+    has_changed: bool,
 }
 
-#[derive(Clone, Copy, Debug)]
-struct Source {
-    link: LinkId,
-    is_confirmed: bool,
+/// An unanswered [`Event::Confirm`](super::Event::Confirm).
+struct Confirmation {
+    since: SteadyMillis,
+    /// It waits for the changes up to this time.
+    changed_at: SteadyMillis,
 }
 
-/// Decision about a request for sharded channels.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Subscription {
-    /// It runs: the owners have confirmed, so no later message is missed.
-    Ready,
-    /// It waits for [`Action::Resume`].
-    Pending,
-    /// It gets this error.
-    Failed(String),
+/// The subscribers with one login.
+#[derive(Default)]
+struct Audience {
+    subscribers: BTreeMap<Topic, BTreeSet<ClientId>>,
+    /// Topics whose numbers the open feeds have not got yet.
+    unreported: BTreeSet<Topic>,
+    feeds: BTreeMap<Node, Feed>,
+    changed_at: SteadyMillis,
+}
+
+#[derive(Clone, Copy)]
+enum Feed {
+    /// With the start of the attempt.
+    Opening(SteadyMillis),
+    Open(LinkId),
+    /// With the time of the next attempt.
+    Failed(SteadyMillis),
 }
 
 impl Feeds {
-    pub(super) fn links(&self) -> impl Iterator<Item = LinkId> {
-        self.links.values().copied()
+    pub(super) fn is_empty(&self) -> bool {
+        self.by_login.is_empty() && self.confirming.is_empty()
     }
 
-    fn receives(&self, owners: &Owners, channel: &[u8]) -> bool {
-        is_local(owners, channel) || self.sources.get(channel).is_some_and(|it| it.is_confirmed)
+    /// Lets the next flush look at all feeds.
+    pub(super) fn touch(&mut self) {
+        self.has_changed = true;
     }
-}
 
-/// True if the messages of a channel reach this node anyway.
-fn is_local(owners: &Owners, channel: &[u8]) -> bool {
-    let view = owners.view();
-    view.is_some_and(|view| view.is_served(Slot::of(channel)))
+    pub(super) fn subscribe(&mut self, sender: Sender<'_>, topic: Topic) {
+        let (user, password) = (
+            sender.identity.user.clone(),
+            sender.identity.password.clone(),
+        );
+        let login = Arc::new(Identity {
+            user,
+            password,
+            ..Identity::default()
+        });
+        let audience = self.by_login.entry(login).or_default();
+        audience.unreported.insert(topic.clone());
+        audience
+            .subscribers
+            .entry(topic)
+            .or_default()
+            .insert(sender.client);
+        self.touch();
+    }
+
+    pub(super) fn unsubscribe(&mut self, client: ClientId, topic: &Topic) {
+        for audience in self.by_login.values_mut() {
+            if let Some(clients) = audience.subscribers.get_mut(topic)
+                && clients.remove(&client)
+            {
+                if clients.is_empty() {
+                    audience.subscribers.remove(topic);
+                }
+                audience.unreported.insert(topic.clone());
+            }
+        }
+        self.touch();
+    }
+
+    pub(super) fn confirm(&mut self, client: ClientId, place: u32, now: SteadyMillis) {
+        self.confirming.insert(
+            (client, place),
+            Confirmation {
+                since: now,
+                changed_at: now,
+            },
+        );
+        self.touch();
+    }
+
+    pub(super) fn is_confirming(&self, client: ClientId) -> bool {
+        self.confirming
+            .range((client, 0)..=(client, u32::MAX))
+            .next()
+            .is_some()
+    }
 }
 
 impl Forwarder {
-    /// Decides about a request for sharded channels by a client without jobs.
-    pub fn subscription(
-        &self,
-        now: SteadyMillis,
-        client: ClientId,
-        channels: &Args<'_>,
-    ) -> Subscription {
-        let none = Feeds::default();
-        let feeds = self.clients.get(client).and_then(|it| it.feeds.as_deref());
-        self.judge(now, feeds.unwrap_or(&none), channels.iter())
+    /// True if other servers have to learn of subscriptions.
+    pub fn has_feeds(&self) -> bool {
+        self.topology.other_servers().next().is_some()
     }
 
-    fn judge<'c>(
-        &self,
-        now: SteadyMillis,
-        feeds: &Feeds,
-        mut channels: impl Iterator<Item = &'c [u8]>,
-    ) -> Subscription {
-        match (&feeds.denial, &feeds.pending) {
-            _ if channels.all(|it| feeds.receives(&self.owners, it)) => Subscription::Ready,
-            (Some(denial), _) => Subscription::Failed(denial.clone()),
-            (_, Some((_, since))) if self.settings.is_overdue(*since, now) => {
-                Subscription::Failed(unavailable(""))
-            }
-            _ => Subscription::Pending,
+    /// Opens and closes feeds, reports changes, and confirms those that all servers have.
+    pub(super) fn update_feeds(&mut self, out: &mut Vec<Action>) {
+        if !std::mem::take(&mut self.feeds.has_changed) || self.feeds.is_empty() {
+            return;
         }
-    }
-
-    pub(super) fn subscribe(&mut self, id: ClientId, channels: &Args<'_>) {
-        let decision = self.subscription(self.now, id, channels);
-        let Some(client) = self.clients.get_mut(id) else {
-            return;
-        };
-        self.agenda.add(id, self.now);
-        let feeds = client.feeds.get_or_insert_default();
-        let since = feeds.pending.take().map_or(self.now, |(_, since)| since);
-        match decision {
-            Subscription::Ready => {}
-            Subscription::Pending => {
-                feeds.pending = Some((channels.iter().map(Box::from).collect(), since))
-            }
-            Subscription::Failed(_) => feeds.denial = None,
-        }
-    }
-
-    /// Brings the subscriptions at the owners in line with those of the client.
-    pub(super) fn update_feeds(&mut self, id: ClientId, facts: &dyn Facts, out: &mut Vec<Action>) {
-        let Some(login) = facts.identity(id) else {
-            return;
-        };
-        let Some(mut feeds) = self.clients.get_mut(id).and_then(|it| it.feeds.take()) else {
-            return;
-        };
-        let mut wanted = BTreeSet::from_iter(facts.channels(id));
-        wanted.extend(feeds.pending.iter().flat_map(|it| it.0.clone()));
-        let identity = &Arc::new(Identity {
-            user: login.user.clone(),
-            password: login.password.clone(),
-            ..Identity::default()
+        let mut by_login = std::mem::take(&mut self.feeds.by_login);
+        by_login.retain(|login, audience| self.update_audience(login, audience, out));
+        let is_recent = |time: &SteadyMillis| self.now.0 - time.0 < PATIENCE;
+        let feeds = by_login.values().flat_map(|it| it.feeds.values());
+        let unconfirmed = feeds.filter_map(|feed| match feed {
+            Feed::Opening(since) => Some(*since),
+            Feed::Open(link) => self.links.all.get(link)?.pings.front().copied(),
+            Feed::Failed(_) => None,
         });
-        self.update_sources(
-            &mut feeds,
-            &wanted,
-            Sender {
-                client: id,
-                identity,
-            },
-        );
-        if !wanted.iter().all(|it| feeds.receives(&self.owners, it)) {
-            self.agenda.add(id, SteadyMillis(self.now.0 + PAUSE));
-        }
-        let is_decided = feeds.pending.as_ref().is_some_and(|(channels, _)| {
-            self.judge(self.now, &feeds, channels.iter().map(|it| &**it)) != Subscription::Pending
-        });
-        if feeds.pending.is_none() && feeds.denial.take().is_some() {
-            // As after ACL SETUSER: the client must not wait for messages that never come.
-            out.push(Action::Dismiss(id));
-        }
-        if let Some(client) = self.clients.get_mut(id) {
-            client.feeds = (!wanted.is_empty()).then_some(feeds);
-            if is_decided || client.feeds.is_none() && client.jobs.is_empty() {
-                out.push(Action::Resume(id));
+        let oldest = unconfirmed.filter(is_recent).min();
+        self.feeds.by_login = by_login;
+        self.feeds.confirming.retain(|(client, place), it| {
+            let is_open = oldest.is_some_and(|oldest| oldest <= it.changed_at)
+                || self
+                    .clients
+                    .get(*client)
+                    .is_some_and(|it| it.awaits_tracking());
+            let waits = is_open && is_recent(&it.since);
+            if !waits {
+                out.push(Action::Confirmed(*client, *place));
             }
-        }
+            waits
+        });
     }
 
-    fn update_sources(
+    /// Returns false if the audience has been empty for long.
+    fn update_audience(
         &mut self,
-        feeds: &mut Feeds,
-        wanted: &BTreeSet<Box<[u8]>>,
-        sender: Sender<'_>,
-    ) {
-        feeds.links.retain(|_, it| self.links.all.contains_key(it));
-        let mut former = std::mem::take(&mut feeds.sources);
-        for channel in wanted {
-            if !is_local(&self.owners, channel)
-                && let Some(link) = self.feed_for(feeds, channel, sender)
-            {
-                let source = former.remove(channel).filter(|source| source.link == link);
-                let source = source.unwrap_or_else(|| {
-                    self.send_on_feed(link, b"SSUBSCRIBE", channel);
-                    Source {
-                        link,
-                        is_confirmed: false,
-                    }
-                });
-                feeds.sources.insert(channel.clone(), source);
+        login: &Arc<Identity>,
+        audience: &mut Audience,
+        out: &mut Vec<Action>,
+    ) -> bool {
+        if !audience.unreported.is_empty() {
+            audience.changed_at = self.now;
+        }
+        let is_used =
+            !audience.subscribers.is_empty() || self.now.0 - audience.changed_at.0 < UNUSED_KEPT;
+        let mut former = std::mem::take(&mut audience.feeds);
+        for node in Vec::from_iter(self.topology.other_servers().filter(|_| is_used).cloned()) {
+            let feed = match former.remove(&node) {
+                Some(Feed::Open(link)) if self.links.all.contains_key(&link) => {
+                    self.report(link, audience, audience.unreported.iter(), self.now)
+                }
+                _ if audience.subscribers.is_empty() => continue,
+                Some(Feed::Failed(until)) if self.now < until && audience.unreported.is_empty() => {
+                    Feed::Failed(until)
+                }
+                Some(Feed::Opening(since)) => self.open_feed(&node, login, audience, since, out),
+                _ => self.open_feed(&node, login, audience, self.now, out),
+            };
+            audience.feeds.insert(node, feed);
+        }
+        for feed in former.into_values() {
+            if let Feed::Open(link) = feed {
+                self.links.close(link);
             }
         }
-        for (channel, source) in former.iter().filter(|it| !wanted.contains(it.0)) {
-            self.send_on_feed(source.link, b"SUNSUBSCRIBE", channel);
+        audience.unreported.clear();
+        is_used
+    }
+
+    fn open_feed(
+        &mut self,
+        node: &Node,
+        login: &Arc<Identity>,
+        audience: &Audience,
+        since: SteadyMillis,
+        out: &mut Vec<Action>,
+    ) -> Feed {
+        match self.links.acquire(
+            (node.clone(), login.clone()),
+            Usage::Feed,
+            ClientId::NOBODY,
+            self.now,
+        ) {
+            Ok(Some(link)) => self.report(link, audience, audience.subscribers.keys(), since),
+            Ok(None) => Feed::Opening(since),
+            Err(failure) if failure.is_final => {
+                let cut_off = audience
+                    .subscribers
+                    .iter()
+                    .filter(|it| it.0.depends_on(node, &self.topology));
+                let clients = BTreeSet::from_iter(cut_off.flat_map(|it| it.1));
+                out.extend(
+                    clients
+                        .into_iter()
+                        .map(|it| Action::Dismiss(*it, not_admitted(&failure.why))),
+                );
+                Feed::Failed(SteadyMillis(self.now.0 + REFUSED_PAUSE))
+            }
+            Err(_) => Feed::Failed(self.now),
         }
-        let used = BTreeSet::from_iter(feeds.sources.values().map(|source| source.link));
-        for link in feeds.links().filter(|link| !used.contains(link)) {
+    }
+
+    /// Reports topics that have changed at the time `since` or later.
+    fn report<'a>(
+        &mut self,
+        id: LinkId,
+        audience: &Audience,
+        topics: impl ExactSizeIterator<Item = &'a Topic>,
+        since: SteadyMillis,
+    ) -> Feed {
+        if topics.len() > 0
+            && let Some(link) = self.links.writable(id)
+        {
+            for topic in topics {
+                topic.report(
+                    audience.subscribers.get(topic).map_or(0, BTreeSet::len),
+                    link,
+                    &self.topology,
+                );
+            }
+            if link.pings.is_empty() {
+                link.active_at = self.now;
+            }
+            if !link.is_legacy || self.topology.is_owner(&link.origin.node) {
+                link.ping(since);
+            }
+        }
+        Feed::Open(id)
+    }
+
+    /// Servers of revision 1 know only the topics that they owned, so new owners need new feeds.
+    pub(super) fn reopen_legacy_feeds(&mut self) {
+        let legacy = self
+            .links
+            .all
+            .iter()
+            .filter(|(_, it)| it.is_legacy && it.usage == Usage::Feed);
+        for link in Vec::from_iter(legacy.map(|it| *it.0)) {
             self.links.close(link);
         }
     }
 
-    /// The link to the owner of a channel, if it is ready.
-    fn feed_for(
-        &mut self,
-        feeds: &mut Feeds,
-        channel: &[u8],
-        sender: Sender<'_>,
-    ) -> Option<LinkId> {
-        let node = self.topology.owner(Slot::of(channel)).ok()?;
-        if !feeds.links.contains_key(node) {
-            let (key, id) = ((node.clone(), sender.identity.clone()), sender.client);
-            match self.links.acquire(key, Usage::Feed(id), id, self.now) {
-                Ok(link) => _ = feeds.links.insert(node.clone(), link?),
-                Err(failure) if failure.is_final => feeds.denial = Some(not_admitted(&failure.why)),
-                Err(_) => {}
-            }
-        }
-        feeds.links.get(node).copied()
-    }
-
-    fn send_on_feed(&mut self, link: LinkId, request: &[u8], channel: &[u8]) {
-        if let Some(link) = self.links.writable(link) {
-            write_words(&mut link.out, &[request, channel]);
-        }
-    }
-
-    /// Handles a message or a confirmation from an owner. Returns true if the client gets it.
+    /// Handles what a server sends on a feed.
     pub(super) fn take_from_feed(
         &mut self,
-        id: ClientId,
-        link: LinkId,
-        frame: &[u8],
+        id: LinkId,
+        outcome: Outcome<'_>,
         facts: &dyn Facts,
-    ) -> bool {
-        let Some(feeds) = self.clients.get_mut(id).and_then(|it| it.feeds.as_mut()) else {
-            return false;
+        out: &mut Vec<Action>,
+    ) {
+        let Some(link) = self.links.all.get_mut(&id) else {
+            return;
         };
-        let after_pause = SteadyMillis(self.now.0 + PAUSE);
+        let (frame, audience) = (outcome.bytes(), self.feeds.by_login.get(&link.identity));
+        let subscribers = |word, stem, name: &[u8]| {
+            audience?
+                .subscribers
+                .get_key_value(&Topic(TopicKind::of(word, stem)?, name.into()))
+        };
         let words: Vec<_> = array_elements(frame).into_iter().filter_map(bulk).collect();
-        let [kind, channel, ..] = words[..] else {
-            feeds.denial = is_error(frame).then(|| text_of(frame));
-            self.agenda.add(id, after_pause);
-            self.links.close(link);
-            return false;
-        };
-        let Some(source) = feeds.sources.get_mut(channel).filter(|it| it.link == link) else {
-            return false;
-        };
-        match kind {
-            b"ssubscribe" => {
-                source.is_confirmed = true;
-                self.agenda.add(id, self.now);
+        match words[..] {
+            _ if matches!(frame, PONG | b"+PONG\r\n") || matches!(words[..], [b"pong", _]) => {
+                link.pings.pop_front();
+                self.feeds.touch();
             }
-            // The slot has left. A new topology ends the pause early.
-            b"sunsubscribe" if source.is_confirmed => {
-                feeds.sources.remove(channel);
-                self.agenda.add(id, after_pause);
+            [b"denied", command, name] => {
+                let node = &link.origin.node;
+                let cut_off = subscribers(command, "subscribe", name)
+                    .filter(|it| it.0.depends_on(node, &self.topology));
+                let error = format!("NOPERM No permissions to access a channel on {node}");
+                out.extend(
+                    cut_off
+                        .iter()
+                        .flat_map(|it| it.1)
+                        .map(|it| Action::Dismiss(*it, error.clone())),
+                );
             }
-            _ => {}
+            [word, name, ..] => {
+                if let Some((_, clients)) = subscribers(word, "message", name) {
+                    out.push(Action::Message(
+                        clients.iter().copied().collect(),
+                        outcome.frame,
+                    ));
+                }
+            }
+            _ if frame.starts_with(b"?") => {
+                self.links.close_with_idle(id);
+                if let (Refusal::Elsewhere(primary), None) =
+                    (Refusal::parse(frame), self.owners.view())
+                    && self.topology.primary != Some(Node::Here)
+                {
+                    self.take_shortcut(primary.node(), facts);
+                    // The subscribers wait on, now for the top of the chain.
+                    self.feeds
+                        .confirming
+                        .values_mut()
+                        .for_each(|it| it.changed_at = self.now);
+                }
+            }
+            _ => self.break_link(id, &text_of(frame), out),
         }
-        kind == b"smessage" && facts.has_channel(id, channel) && !is_local(&self.owners, channel)
     }
 }

@@ -6,6 +6,7 @@ use engine::resp::elements::is_error;
 use replication::ReplicationId;
 
 use super::links::{Failure, Usage};
+use super::wire::is_legacy;
 use super::wire::{text_of, write_words};
 use super::{Action, Facts, Forwarder, LinkId, Node};
 
@@ -34,6 +35,10 @@ impl Forwarder {
         let mut words: Vec<&[u8]> = vec![b"FORWARD", b"OPEN", &identity.user];
         words.extend(numbers.iter().chain(&credentials).map(Vec::as_slice));
         write_words(&mut link.out, &words);
+        if let (Some(tracking), Usage::Opening(missing)) = (&identity.tracking, &mut link.usage) {
+            tracking.write_request(&mut link.out);
+            *missing += 1;
+        }
     }
 
     /// Handles the first of `missing` replies to the greeting.
@@ -53,6 +58,7 @@ impl Forwarder {
             why: format!("{}: {why}", link.origin.node),
             is_final,
         };
+        let tracks = link.identity.tracking.is_some();
         let result = match reply {
             // The rest of this error repeats the greeting, with its password.
             _ if reply.starts_with(b"-ERR unknown command") => Err(fail(
@@ -67,11 +73,22 @@ impl Forwarder {
                 &text_of(reply),
                 !reply.starts_with(b"-ERR max number"),
             )),
-            _ if missing > 1 => return link.usage = Usage::Opening(missing - 1),
-            _ => read_welcome(facts, &link.origin.node, reply)
-                .ok_or_else(|| fail("another server has this address", false)),
+            _ if reply.starts_with(b"?") => Err(fail(&text_of(reply), false)),
+            _ if missing != 1 + u8::from(tracks) => Ok(()),
+            _ => match read_welcome(facts, &link.origin.node, reply) {
+                None => Err(fail("another server has this address", false)),
+                Some(_) if tracks && is_legacy(reply) => {
+                    Err(fail("it is too old for client-side caching", true))
+                }
+                Some(process) => {
+                    (link.origin.process, link.is_legacy) = (process, is_legacy(reply));
+                    Ok(())
+                }
+            },
         };
-        let result = result.map(|process| link.origin.process = process);
+        if result.is_ok() && missing > 1 {
+            return link.usage = Usage::Opening(missing - 1);
+        }
         self.end_opening(id, result, out);
     }
 
@@ -85,6 +102,7 @@ impl Forwarder {
             out.push(Action::LogFailure(failure.why.clone()));
             self.end_shortcut();
         }
+        self.feeds.touch();
         for client in self.links.end_opening(id, result, self.now) {
             self.agenda.add(client, self.now);
         }

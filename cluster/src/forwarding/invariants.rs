@@ -14,7 +14,7 @@ impl Forwarder {
     pub fn assert_invariants(&self) {
         let (mut expected, mut leased) = (BTreeMap::new(), BTreeSet::new());
         for (id, link) in &self.links.all {
-            let takes_jobs = matches!(link.usage, Usage::Shared | Usage::Retries | Usage::Leased);
+            let takes_jobs = matches!(link.usage, Usage::Shared(_) | Usage::Leased);
             assert!(takes_jobs || !link.expects_replies(), "4: {id:?} has jobs");
             let bytes: usize = link.expected().map(|it| it.bytes).sum();
             assert_eq!(link.bytes, bytes, "5: the bytes of {id:?}");
@@ -24,7 +24,7 @@ impl Forwarder {
                     assert_eq!(other, None, "3: {it:?} is under way twice");
                 }
             }
-            if matches!(link.usage, Usage::Leased | Usage::Feed(_)) {
+            if link.usage == Usage::Leased {
                 leased.insert(*id);
             }
         }
@@ -38,7 +38,7 @@ impl Forwarder {
             let jobs = client.jobs.iter().filter(|job| job.kind.needs_lease());
             let mut leases: BTreeSet<_> = jobs.filter_map(|job| job.link).collect();
             leases.extend(client.watching_link());
-            leases.extend(client.feeds.iter().flat_map(|feeds| feeds.links()));
+
             for link in leases.iter().filter(|it| self.links.all.contains_key(it)) {
                 assert!(leased.remove(link), "5: {link:?} is not leased to {id:?}");
             }

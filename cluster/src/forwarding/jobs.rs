@@ -8,6 +8,7 @@ use std::collections::VecDeque;
 use engine::time::SteadyMillis;
 
 use super::LinkId;
+use super::Settings;
 use super::topology::{Goal, Node};
 use super::wire::Redirection;
 
@@ -19,6 +20,8 @@ const MOST_BYTES: usize = 1 << 20;
 pub enum JobKind {
     /// A command with one reply, which comes at once.
     Ordinary,
+    /// FORWARD SCAN, whose cursor has to be shortened for the client.
+    Scan,
     /// A transaction.
     Exec {
         /// Number of its commands.
@@ -42,6 +45,7 @@ impl JobKind {
         !matches!(
             self,
             JobKind::Ordinary
+                | JobKind::Scan
                 | JobKind::Exec {
                     is_watched: false,
                     ..
@@ -179,14 +183,22 @@ impl Jobs {
         self.bytes
     }
 
-    /// True if a command may go to `node` now. Without `is_ordered` only the order on each node is kept.
-    pub(super) fn admits(&self, node: &Node, writes: bool, version: u64, is_ordered: bool) -> bool {
+    /// True if a command may go to `node` now. Without `plain-ordered` only the order on each node is kept.
+    pub(super) fn admits(
+        &self,
+        node: &Node,
+        writes: bool,
+        version: u64,
+        settings: &Settings,
+    ) -> bool {
         match &self.lane {
             Lane::Empty => true,
             Lane::Closed => false,
             _ if version != self.version || self.bytes >= MOST_BYTES => false,
+            // The write needs another link than the reads before it.
+            _ if settings.delays_writes && writes && !self.has_write => false,
             Lane::One(own, _) if own == node => true,
-            _ => !is_ordered || !(writes || self.has_write),
+            _ => !settings.is_ordered || !(writes || self.has_write),
         }
     }
 

@@ -1,7 +1,7 @@
 //! The links of a core, in a pool for each server and identity.
 //!
 //! ```text
-//!   Opening ─> Idle ─> Shared, Retries: for all clients of the pool
+//!   Opening ─> Idle ─> Shared: for all clients of the pool
 //!               ^ └──> Leased, Feed, Probe: for one purpose
 //!               └──────┘
 //! ```
@@ -11,7 +11,9 @@ use std::sync::Arc;
 
 use engine::time::SteadyMillis;
 
+use super::Tracking;
 use super::jobs::Job;
+use super::wire::write_words;
 use super::wire::{Frames, write_control};
 use super::{Action, ClientId, Facts, Identity, JobKind, Node};
 
@@ -53,15 +55,22 @@ pub(super) enum Usage {
     /// This number of replies to the greeting is missing.
     Opening(u8),
     Idle,
-    Shared,
-    /// Shared by the clients whose commands were refused. Each further refusal holds up all commands of its link.
-    Retries,
+    Shared(Traffic),
     /// For a blocking command or the watched keys of one client.
     Leased,
-    /// For the sharded channels of this client.
-    Feed(ClientId),
+    /// For the subscriptions of all clients of the pool.
+    Feed,
     /// For the question about the replication offset.
     Probe,
+}
+
+/// The commands that share a link. Kinds that hold up all commands behind them get their own.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(super) struct Traffic {
+    /// They were refused before, and may be again.
+    pub(super) is_retry: bool,
+    /// Their replies wait for replicas.
+    pub(super) is_delayed: bool,
 }
 
 /// A job whose reply is missing.
@@ -93,6 +102,10 @@ pub(super) struct Link {
     pub(super) owner_at: Option<SteadyMillis>,
     /// Time of the last reply, or of the first request after it.
     pub(super) active_at: SteadyMillis,
+    /// True if its server is of an earlier release, which knows only revision 1 of the protocol.
+    pub(super) is_legacy: bool,
+    /// For each unanswered ping, the time of the first change that it confirms.
+    pub(super) pings: VecDeque<SteadyMillis>,
 }
 
 impl Link {
@@ -107,6 +120,22 @@ impl Link {
 
     pub(super) fn expects_replies(&self) -> bool {
         !self.expected.is_empty()
+    }
+
+    /// True if the owner sends messages on it unasked, so that only pings show whether it works.
+    pub(super) fn gets_pushes(&self) -> bool {
+        match self.usage {
+            Usage::Opening(_) => false,
+            usage => usage == Usage::Feed || self.identity.tracking.is_some(),
+        }
+    }
+
+    pub(super) fn ping(&mut self, since: SteadyMillis) {
+        match self.is_legacy {
+            true => write_words(&mut self.out, &[b"PING"]),
+            false => write_control(&mut self.out, "PING"),
+        }
+        self.pings.push_back(since);
     }
 
     pub(super) fn expected(&self) -> impl Iterator<Item = &Expected> {
@@ -206,6 +235,8 @@ pub(super) struct Links {
     wanted: Vec<PoolKey>,
     /// Links to close at the end of this tick.
     ended: Vec<LinkId>,
+    /// The clients for which a closed link has tracked keys.
+    pub(super) untracked: Vec<Arc<Tracking>>,
     /// Number of links that were opened so far.
     opened: u64,
 }
@@ -230,14 +261,14 @@ impl Links {
             && let Some(link) = self.all.get_mut(&id)
         {
             (link.usage, link.active_at) = (usage, now);
-            if matches!(usage, Usage::Shared | Usage::Retries) {
+            if matches!(usage, Usage::Shared(_)) {
                 pool.shared.push((usage, id));
             }
             return Ok(Some(id));
         }
         let most = match &pool.failure {
             Some((failure, at)) if now.0 - at.0 < RECONNECT_AFTER => return Err(failure.clone()),
-            None if matches!(usage, Usage::Leased | Usage::Feed(_)) => MOST_OPENING,
+            None if usage == Usage::Leased => MOST_OPENING,
             _ => 1,
         };
         pool.waiters.insert(client);
@@ -262,7 +293,7 @@ impl Links {
                 out.push(Action::Send {
                     link: id,
                     bytes: std::mem::take(&mut link.out),
-                    wants_buffer: link.usage == Usage::Shared,
+                    wants_buffer: matches!(link.usage, Usage::Shared(_)) && !link.gets_pushes(),
                 });
             }
         }
@@ -296,6 +327,8 @@ impl Links {
             may_block: false,
             owner_at: None,
             active_at: now,
+            is_legacy: false,
+            pings: VecDeque::new(),
         };
         self.all.insert(id, link);
     }
@@ -364,6 +397,9 @@ impl Links {
             pool.idle.retain(|idle| *idle != id);
         }
         self.ended.push(id);
+        if link.gets_pushes() {
+            self.untracked.extend(link.identity.tracking.clone());
+        }
         Some(link)
     }
 
@@ -374,6 +410,17 @@ impl Links {
             .map(|it| std::mem::take(&mut it.idle))
             .unwrap_or_default()
         {
+            self.close(idle);
+        }
+    }
+
+    /// Removes the idle links that track no keys.
+    pub(super) fn close_idle(&mut self) {
+        let pools = self
+            .pools
+            .iter_mut()
+            .filter(|((_, identity), _)| identity.tracking.is_none());
+        for idle in Vec::from_iter(pools.flat_map(|(_, pool)| std::mem::take(&mut pool.idle))) {
             self.close(idle);
         }
     }

@@ -57,7 +57,7 @@ impl Forwarder {
         let is_copied = self.owners.view().is_none_or(|view| match goal {
             Goal::Slot(slot) => view.copied.contains(*slot) && !view.leaving.contains(*slot),
             Goal::Slots(slots) => slots.is_subset(&view.copied) && slots.is_disjoint(&view.leaving),
-            Goal::Primary | Goal::Node(_) => false,
+            Goal::Primary | Goal::Node(_) | Goal::EmptyPrimary(_) | Goal::Server(_) => false,
         });
         let client = self.clients.get(client);
         let Some(client) = client.filter(|it| is_copied && !it.jobs.has_write()) else {

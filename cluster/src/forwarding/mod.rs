@@ -10,6 +10,7 @@
 //!
 //! Invariants:
 //! 1. A write is sent again only after a refusal, which no command can imitate (see [`wire`]).
+//!    Only a flush of a cluster is repeated, if keys have moved meanwhile.
 //! 2. No command overtakes an earlier one of its client, if one of them writes: they are under way
 //!    together only on one link, and after a refusal the owner skips the rest of that link.
 //!    Without `plain-ordered` this holds for each server. A write that got UNCERTAIN may run late.
@@ -24,8 +25,10 @@
 
 mod action;
 mod agenda;
+mod caching;
 mod clients;
 mod event;
+mod everywhere;
 mod feeds;
 mod greeting;
 mod invariants;
@@ -36,6 +39,7 @@ pub mod owner;
 mod parts;
 mod receiving;
 mod sending;
+mod split;
 mod topology;
 mod watch;
 pub mod wire;
@@ -45,10 +49,13 @@ use replication::ReplicationId;
 
 pub use action::{Action, Counter, Frame};
 use agenda::Agenda;
+pub use caching::Tracking;
 use clients::Clients;
 pub use clients::{ClientId, Identity, Load, Password, Sender, Writes};
 pub use event::{Event, Facts, Settings};
-pub use feeds::Subscription;
+pub use everywhere::Reach;
+use feeds::Feeds;
+pub use feeds::{Topic, TopicKind};
 pub use greeting::OPENING;
 use jobs::Job;
 pub use jobs::{Command, JobKind};
@@ -56,8 +63,8 @@ pub use links::{LinkId, MAX_LINK_BYTES};
 use links::{Links, Origin};
 use local_reads::Freshness;
 pub use local_reads::{Coverage, LocalRead};
-pub use parts::Split;
 pub use sending::{Decision, SEVERAL_NODES};
+pub use split::{Division, Split};
 use topology::Topology;
 pub use topology::{Address, Goal, Node, Owners, Tls};
 pub use watch::{WatchError, WatchRoute};
@@ -79,6 +86,7 @@ pub struct Forwarder {
     links: Links,
     agenda: Agenda,
     freshness: Freshness,
+    feeds: Feeds,
 }
 
 impl Forwarder {
@@ -89,6 +97,7 @@ impl Forwarder {
         self.now = now;
         match event {
             Event::Configured(settings, owners) => {
+                self.version += u64::from(settings.delays_writes != self.settings.delays_writes);
                 (self.settings, self.owners) = (settings, owners);
                 self.update_topology();
             }
@@ -101,7 +110,9 @@ impl Forwarder {
                 self.submit(sender, job);
             }
             Event::Split(sender, split) => self.split(sender, &split),
-            Event::Everywhere(sender, command, merge) => self.everywhere(sender, &command, merge),
+            Event::Everywhere(sender, command, merge, reach) => {
+                self.everywhere(sender, command, merge, reach)
+            }
             Event::Wait(sender, command, wanted) => self.wait(sender, &command, wanted),
             Event::WroteHere(client) => {
                 if let Some(client) = self.clients.get_mut(client) {
@@ -112,8 +123,11 @@ impl Forwarder {
             Event::Cancelled(client, why) => self.cancel_wait(client, Some(why)),
             Event::Watch(client, goal) => self.watch(client, goal),
             Event::Unwatch(client) => self.unwatch(client),
-            Event::Subscribe(client, channels) => self.subscribe(client, channels),
-            Event::Unsubscribe(client) => self.agenda.add(client, now),
+            Event::Subscribed(sender, topic) => self.feeds.subscribe(sender, topic),
+            Event::Unsubscribed(client, topic) => self.feeds.unsubscribe(client, &topic),
+            Event::Track(sender) => self.track(sender),
+            Event::Confirm(client, place) => self.feeds.confirm(client, place, now),
+            Event::Crowded => self.links.close_idle(),
             Event::ReadTooEarly(sender, facts) => self.refresh(sender, facts, out),
             Event::Covered(coverage) => self.take_coverage(coverage),
             Event::Connected(link, facts) => self.greet(link, facts),
@@ -124,6 +138,7 @@ impl Forwarder {
             Event::Periodic(facts) => {
                 self.check_shortcut(facts);
                 self.check_links(out);
+                self.feeds.touch();
                 if cfg!(debug_assertions) {
                     self.assert_invariants();
                 }
@@ -144,20 +159,26 @@ impl Forwarder {
 
     /// True if nothing is left of any client or link.
     pub fn is_empty(&self) -> bool {
-        self.clients.iter().next().is_none() && self.links.is_empty() && self.deadline().is_none()
+        self.clients.iter().next().is_none()
+            && self.links.is_empty()
+            && self.feeds.is_empty()
+            && self.deadline().is_none()
     }
 
     /// Derives the topology from the owners, and schedules the clients that may profit.
     #[cold]
     fn update_topology(&mut self) {
         let topology = Topology::of(&self.owners, self.settings.tls);
-        if topology == self.topology {
+        let former = std::mem::replace(&mut self.topology, topology);
+        self.feeds.touch();
+        if self.topology.has_same_owners(&former) {
             return;
         }
-        self.topology = topology;
+        self.reopen_legacy_feeds();
         self.version += 1;
         self.freshness = Freshness::default();
-        for client in self.clients.iter() {
+        for client in self.clients.iter_mut() {
+            client.note_new_owners();
             if client.load() != Load::default() {
                 self.agenda.add(client.id, self.now);
             }
@@ -169,6 +190,7 @@ impl Forwarder {
     fn take_shortcut(&mut self, primary: Node, facts: &dyn Facts) {
         self.shortcut = Some(facts.position().0);
         self.topology.primary = Some(primary);
+        self.feeds.touch();
         self.version += 1;
         self.freshness = Freshness::default();
     }

@@ -1,25 +1,24 @@
 //! Commands that need several servers. Each part is a job, and their replies are merged.
 
-use std::collections::{BTreeMap, BTreeSet};
-
-use engine::command::args::Args;
 use engine::command::route::Merge;
+use engine::random::Random;
 use engine::resp::elements::{array_elements, bulk, integer, is_error};
-use engine::resp::reply::{Protocol, ReplyWriter};
+use engine::time::SteadyMillis;
 
 use super::clients::Client;
+use super::everywhere::Everywhere;
 use super::jobs::Job;
 use super::receiving::Outcome;
-use super::wire::{error_reply, write_words};
-use super::{Command, Forwarder, Goal, JobKind, Node, Sender};
-use crate::slots::Slot;
+use super::split::Assembly;
+use super::topology::Topology;
+use super::{Command, Forwarder, Goal, JobKind, Sender};
 
-const NODE_MISSED: &str = "UNCERTAIN Slots have moved, and the command has not reached all nodes";
+/// The reply of a part whose server does not count.
+pub(super) const LEFT_OUT: &[u8] = b"";
 
 /// A command whose parts are under way.
 #[derive(Debug)]
 pub(super) struct Parts {
-    merge: Merge,
     /// Number of the first job.
     first: u64,
     replies: Vec<Vec<u8>>,
@@ -28,68 +27,32 @@ pub(super) struct Parts {
 
 /// The kind of a command's parts.
 #[derive(Debug)]
-enum Scope {
-    /// One for each slot. For each key, the index of its part.
-    Keys(Vec<usize>),
-    /// One for each primary, with those that have answered.
-    Primaries(BTreeSet<Node>),
+pub(super) enum Scope {
+    /// One for each slot.
+    Split(Assembly),
+    /// One for each server.
+    Everywhere(Box<Everywhere>),
     /// One for each server with writes of the client, with the numbers of copies that it waits for.
     Writes(Vec<i64>),
 }
 
-/// A command that treats each of its keys alone.
-#[derive(Clone, Copy)]
-pub struct Split<'a> {
-    /// Place of its reply in the client's pipeline.
-    pub place: u32,
-    /// Its name, and then its keys.
-    pub args: &'a Args<'a>,
-    /// Number of arguments for each key, with the key.
-    pub width: usize,
-    /// True if it must not run twice.
-    pub writes: bool,
-    /// The way to make its reply.
-    pub merge: Merge,
+/// The step after all parts are answered.
+pub(super) enum Next {
+    Reply(Vec<u8>),
+    Parts(Vec<Command>),
+}
+
+impl Parts {
+    /// The earliest time at which they are sent.
+    pub(super) fn start(&self) -> Option<SteadyMillis> {
+        match &self.scope {
+            Scope::Everywhere(all) => Some(all.since),
+            Scope::Split(_) | Scope::Writes(_) => None,
+        }
+    }
 }
 
 impl Forwarder {
-    /// Number of servers that get a command for all primaries.
-    pub fn primaries(&self) -> usize {
-        self.topology.all_primaries().len()
-    }
-
-    /// Splits a command by slot, so that no move can divide a part.
-    pub(super) fn split(&mut self, sender: Sender<'_>, split: &Split<'_>) {
-        let (args, width) = (split.args, split.width);
-        let (mut of_slots, mut parts, mut of_keys) = (BTreeMap::new(), Vec::new(), Vec::new());
-        for at in (1..args.len()).step_by(width) {
-            let slot = Slot::of(args.at(at));
-            let part = *of_slots.entry(slot).or_insert_with(|| {
-                parts.push((slot, vec![args.at(0)]));
-                parts.len() - 1
-            });
-            parts[part].1.extend(args.skip(at).iter().take(width));
-            of_keys.push(part);
-        }
-        let parts = parts.into_iter().map(|(slot, words)| {
-            let mut request = Vec::new();
-            write_words(&mut request, &words);
-            Command {
-                place: split.place,
-                request,
-                goal: Goal::Slot(slot),
-                kind: JobKind::Ordinary,
-                writes: split.writes,
-            }
-        });
-        self.begin_parts(sender, parts, split.merge, Scope::Keys(of_keys));
-    }
-
-    pub(super) fn everywhere(&mut self, sender: Sender<'_>, command: &Command, merge: Merge) {
-        let parts = copies(command, self.topology.all_primaries());
-        self.begin_parts(sender, parts, merge, Scope::Primaries(BTreeSet::new()));
-    }
-
     /// Asks the very servers that have accepted the client's writes: a successor may lack them.
     pub(super) fn wait(&mut self, sender: Sender<'_>, command: &Command, wanted: Vec<i64>) {
         let servers = self
@@ -100,58 +63,66 @@ impl Forwarder {
         if goals.is_empty() {
             goals = self.topology.all_primaries();
         }
-        let parts = copies(command, goals);
-        self.begin_parts(sender, parts, Merge::Least, Scope::Writes(wanted));
+        self.begin_parts(sender, copies(command, &goals), Scope::Writes(wanted));
     }
 
-    fn begin_parts(
-        &mut self,
-        sender: Sender<'_>,
-        parts: impl ExactSizeIterator<Item = Command>,
-        merge: Merge,
-        scope: Scope,
-    ) {
-        let Some(client) = self.clients.of_sender(sender) else {
-            return;
-        };
-        debug_assert!(client.jobs.is_empty(), "2: parts have no order");
-        client.parts = Some(Box::new(Parts {
-            merge,
-            first: client.jobs.numbers().end,
-            replies: vec![Vec::new(); parts.len()],
-            scope,
-        }));
-        parts.for_each(|part| client.jobs.push_waiting(Job::new(part, self.now)));
-        self.agenda.add(client.id, self.now);
+    pub(super) fn begin_parts(&mut self, sender: Sender<'_>, parts: Vec<Command>, scope: Scope) {
+        if let Some(client) = self.clients.of_sender(sender) {
+            client.begin_parts(parts, scope, self.now);
+            self.agenda.add(client.id, self.now);
+        }
     }
 }
 
 /// The whole command for each goal.
-fn copies(command: &Command, goals: Vec<Goal>) -> impl ExactSizeIterator<Item = Command> {
-    goals.into_iter().map(|goal| Command {
-        goal,
-        ..command.clone()
-    })
+pub(super) fn copies(command: &Command, goals: &[Goal]) -> Vec<Command> {
+    goals
+        .iter()
+        .cloned()
+        .map(|goal| Command {
+            goal,
+            ..command.clone()
+        })
+        .collect()
 }
 
-/// The numbers in a reply of WAIT or WAITAOF.
-fn counts(reply: &[u8]) -> Vec<i64> {
+/// The numbers in a reply that is a number or an array of them.
+pub(super) fn counts(reply: &[u8]) -> Vec<i64> {
     let elements = array_elements(reply).into_iter().chain([reply]);
     elements.filter_map(integer).collect()
 }
 
 impl Client {
+    fn begin_parts(&mut self, parts: Vec<Command>, scope: Scope, now: SteadyMillis) {
+        debug_assert!(self.jobs.is_empty(), "2: parts have no order");
+        self.parts = Some(Box::new(Parts {
+            first: self.jobs.numbers().end,
+            replies: vec![Vec::new(); parts.len()],
+            scope,
+        }));
+        for part in parts {
+            self.jobs.push_waiting(Job::new(part, now));
+        }
+    }
+
     /// Stores the reply of a part. Returns that of the command after its last part.
     pub(super) fn take_part(
         &mut self,
         job: &Job,
         number: u64,
         outcome: &Outcome<'_>,
+        (topology, now): (&Topology, SteadyMillis),
     ) -> Option<Vec<u8>> {
         let (mut reply, origin) = (outcome.bytes(), outcome.origin);
         let parts = self.parts.as_mut()?;
         match (&mut parts.scope, &job.goal, job.kind) {
-            (Scope::Primaries(nodes), ..) => nodes.extend(origin.map(|origin| origin.node.clone())),
+            // A new node need not have the library that is being deleted.
+            (_, Goal::EmptyPrimary(_), _) if reply.starts_with(b"-ERR Library not found") => {
+                reply = LEFT_OUT
+            }
+            (Scope::Everywhere(all), ..) => {
+                all.nodes.extend(origin.map(|origin| origin.node.clone()))
+            }
             (Scope::Writes(wanted), Goal::Node(node), JobKind::Wait(nothing))
                 if !is_error(reply) =>
             {
@@ -171,79 +142,87 @@ impl Client {
             _ => {}
         }
         parts.replies[(number - parts.first) as usize] = reply.to_vec();
-        let parts = self.parts.take_if(|_| self.jobs.is_empty())?;
-        Some(parts.merged(job.writes))
+        let mut parts = self.parts.take_if(|_| self.jobs.is_empty())?;
+        let mut replies = Vec::from_iter(
+            parts
+                .replies
+                .iter()
+                .map(Vec::as_slice)
+                .filter(|it| *it != LEFT_OUT),
+        );
+        let next = match &mut parts.scope {
+            Scope::Split(assembly) => Next::Reply(assembly.reply(&replies, job.writes)),
+            Scope::Everywhere(all) => {
+                // RANDOMKEY takes the first key.
+                let start = Random::new(number ^ now.0 as u64).below(replies.len().max(1) as u64);
+                replies.rotate_left(start as usize);
+                all.take(&replies, topology, now)
+            }
+            Scope::Writes(_) if replies.is_empty() => Next::Reply(Vec::new()),
+            Scope::Writes(_) => Next::Reply(merged(Merge::Least, &replies, job.writes)),
+        };
+        match next {
+            Next::Reply(reply) => Some(reply),
+            Next::Parts(more) => {
+                self.begin_parts(more, parts.scope, now);
+                None
+            }
+        }
     }
 }
 
-impl Parts {
-    fn merged(mut self, writes: bool) -> Vec<u8> {
-        if self.merge == Merge::Success {
-            let rank = |reply: &Vec<u8>| (is_error(reply), reply.starts_with(b"-NOTBUSY"));
-            return self
-                .replies
-                .into_iter()
-                .min_by_key(rank)
-                .unwrap_or_default();
-        }
-        if let Some(failed) = self.replies.iter().find(|reply| is_error(reply)) {
-            return match writes && self.replies.iter().any(|reply| reply != failed) {
-                true => [
-                    b"-UNCERTAIN Only some parts of the command have run: ",
-                    &failed[1..],
-                ]
-                .concat(),
-                false => failed.clone(),
+/// The reply of a command if one of its parts has failed.
+pub(super) fn failure_of(replies: &[&[u8]], writes: bool) -> Option<Vec<u8>> {
+    let failed = replies.iter().find(|reply| is_error(reply))?;
+    Some(
+        match writes && replies.iter().any(|reply| reply != failed) {
+            true => [
+                b"-UNCERTAIN Only some parts of the command have run: ",
+                &failed[1..],
+            ]
+            .concat(),
+            false => failed.to_vec(),
+        },
+    )
+}
+
+/// Makes one reply of those of several parts.
+pub(super) fn merged(merge: Merge, replies: &[&[u8]], writes: bool) -> Vec<u8> {
+    if merge != Merge::Success
+        && let Some(failure) = failure_of(replies, writes)
+    {
+        return failure;
+    }
+    let (number, mut replies) = (
+        |n: i64| format!(":{n}\r\n").into_bytes(),
+        replies.iter().copied(),
+    );
+    let chosen = match merge {
+        Merge::Sum => return number(replies.filter_map(integer).fold(0, i64::saturating_add)),
+        Merge::Concat | Merge::ByKey => return array_of(replies.flat_map(array_elements)),
+        Merge::Least => {
+            let least =
+                |one: Vec<i64>, other| one.into_iter().zip(other).map(|(a, b)| a.min(b)).collect();
+            return match &replies.map(counts).reduce(least).unwrap_or_default()[..] {
+                [count] => number(*count),
+                counts => array_of(counts.iter().copied().map(number)),
             };
         }
-        if matches!(&self.scope, Scope::Primaries(nodes) if nodes.len() < self.replies.len()) {
-            return error_reply(NODE_MISSED);
+        Merge::Any => replies.min_by_key(|reply| bulk(reply).is_none()),
+        Merge::Success => {
+            replies.min_by_key(|reply| (is_error(reply), reply.starts_with(b"-NOTBUSY")))
         }
-        let mut merged = Vec::new();
-        let mut writer = ReplyWriter::new(&mut merged, Protocol::Resp2);
-        let replies = self.replies.iter().map(Vec::as_slice);
-        match (self.merge, &self.scope) {
-            (Merge::Sum, _) => {
-                writer.integer(replies.filter_map(integer).fold(0, i64::saturating_add))
-            }
-            (Merge::ByKey, Scope::Keys(of_keys)) => {
-                let mut parts: Vec<_> = replies.map(|it| array_elements(it).into_iter()).collect();
-                write_array(
-                    &mut writer,
-                    of_keys.iter().filter_map(|part| parts[*part].next()),
-                );
-            }
-            (Merge::Concat | Merge::ByKey, _) => {
-                write_array(&mut writer, replies.flat_map(array_elements))
-            }
-            (Merge::Least, _) => {
-                let least = |one: Vec<i64>, other| {
-                    one.into_iter().zip(other).map(|(a, b)| a.min(b)).collect()
-                };
-                let least: Vec<i64> = replies.map(counts).reduce(least).unwrap_or_default();
-                if least.len() != 1 {
-                    writer.array(least.len());
-                }
-                least.into_iter().for_each(|count| writer.integer(count));
-            }
-            (Merge::Any, _) => {
-                let keys: Vec<_> = replies.filter(|reply| bulk(reply).is_some()).collect();
-                let chosen =
-                    engine::random::Random::new(self.first).below(keys.len().max(1) as u64);
-                writer.raw(
-                    keys.get(chosen as usize)
-                        .copied()
-                        .unwrap_or(&self.replies[0]),
-                );
-            }
-            (Merge::First | Merge::Success, _) => return self.replies.swap_remove(0),
-        }
-        merged
-    }
+        Merge::First => replies.next(),
+    };
+    chosen.unwrap_or_default().to_vec()
 }
 
-fn write_array<'a>(writer: &mut ReplyWriter<'_>, elements: impl Iterator<Item = &'a [u8]>) {
-    let elements: Vec<_> = elements.collect();
-    writer.array(elements.len());
-    elements.into_iter().for_each(|element| writer.raw(element));
+/// An array of encoded elements.
+pub(super) fn array_of(elements: impl IntoIterator<Item: AsRef<[u8]>>) -> Vec<u8> {
+    let elements = Vec::from_iter(elements);
+    let mut array = format!("*{}\r\n", elements.len()).into_bytes();
+    elements
+        .iter()
+        .for_each(|it| array.extend_from_slice(it.as_ref()));
+    array
 }

@@ -6,6 +6,7 @@ use engine::time::SteadyMillis;
 
 use super::jobs::Setback;
 use super::links::{Expected, Failure, Link, Origin, Usage};
+use super::wire::with_short_cursor;
 use super::wire::{RESUMED, Refusal, error_reply, write_control};
 use super::{
     Action, ClientId, Counter, Facts, Forwarder, Frame, Goal, JobKind, LinkId, Node, OPENING,
@@ -16,7 +17,10 @@ use super::{
 /// commands at once.
 const FORMER_OWNER_SILENCE: i64 = 1000;
 /// Time in milliseconds after which an unused link is closed.
-const UNUSED_KEPT: i64 = 30_000;
+pub(super) const UNUSED_KEPT: i64 = 30_000;
+
+/// Silence in milliseconds after which a link that gets pushes is pinged.
+const PING_AFTER: i64 = 1000;
 
 /// The reply with which a job ends.
 pub(super) struct Outcome<'a> {
@@ -83,13 +87,10 @@ impl Forwarder {
         };
         let reply = outcome.bytes();
         match link.usage {
+            Usage::Feed => self.take_from_feed(id, outcome, facts, out),
+            _ if reply.starts_with(b">") && link.gets_pushes() => self.take_push(id, outcome, out),
             _ if link.is_resuming => link.is_resuming = reply != RESUMED,
             Usage::Opening(missing) => self.take_greeting(id, missing, reply, facts, out),
-            Usage::Feed(client) => {
-                if self.take_from_feed(client, id, reply, facts) {
-                    out.push(Action::Message(client, outcome.frame));
-                }
-            }
             Usage::Probe => self.take_offset(id, reply, facts, out),
             _ if !link.expects_replies() => {
                 self.break_link(id, "it has sent a reply to no command", out)
@@ -137,10 +138,18 @@ impl Forwarder {
             (kind, _, Some(link)) if kind.needs_lease() => self.links.release(link),
             _ => {}
         }
-        if client.parts.is_none() {
+        if client.parts.is_some() {
+            if let Some(merged) =
+                client.take_part(&job, number, &outcome, (&self.topology, self.now))
+            {
+                out.push(Action::Reply(id, job.place, Frame::Made(merged)));
+            }
+        } else if job.kind == JobKind::Scan
+            && let Some(reply) = with_short_cursor(outcome.bytes())
+        {
+            out.push(Action::Reply(id, job.place, Frame::Made(reply)));
+        } else {
             out.push(Action::Reply(id, job.place, outcome.frame));
-        } else if let Some(merged) = client.take_part(&job, number, &outcome) {
-            out.push(Action::Reply(id, job.place, Frame::Made(merged)));
         }
         if client.jobs.is_empty() {
             (client.cancelled, client.is_late) = (None, false);
@@ -164,6 +173,7 @@ impl Forwarder {
             return;
         };
         link.out.clear();
+        link.pings.clear();
         write_control(&mut link.out, "RESUME");
         link.is_resuming = true;
         let (mut jobs, is_leased) = (link.take_expected(), link.usage == Usage::Leased);
@@ -259,7 +269,7 @@ impl Forwarder {
         let (why, jobs) = (format!("{}: {why}", link.origin.node), link.take_expected());
         match link.usage {
             Usage::Opening(_) => return self.end_opening(id, Err(Failure::passing(why)), out),
-            Usage::Feed(client) => self.agenda.add(client, self.now),
+            Usage::Feed => out.push(Action::LogLostFeed(why.clone())),
             _ => {}
         }
         self.links.close(id);
@@ -300,17 +310,38 @@ impl Forwarder {
         }
     }
 
-    /// Ends the links that are silent or unused.
+    /// Ends the links that are silent or unused, and pings those that get pushes.
     pub(super) fn check_links(&mut self, out: &mut Vec<Action>) {
         self.links.drop_empty_pools(self.now);
-        let expired = self.links.all.iter_mut().filter_map(|(id, link)| {
+        let (mut expired, mut quiet) = (Vec::new(), Vec::new());
+        for (id, link) in &mut self.links.all {
             if self.topology.is_owner(&link.origin.node) {
                 link.owner_at = Some(self.now);
             }
-            Some((*id, expiry(link, &self.settings, self.now)?))
-        });
-        for (id, why) in expired.collect::<Vec<_>>() {
+            let is_at_rest = link.gets_pushes() && !link.expects_replies() && !link.is_resuming;
+            let is_former = link.owner_at.is_some_and(|at| at < self.now);
+            if let Some(why) = expiry(link, &self.settings, self.now) {
+                expired.push((*id, why));
+            } else if is_at_rest
+                && let Some(tracking) = &link.identity.tracking
+                && (is_former || !self.clients.track_by(tracking))
+            {
+                expired.push((*id, "it is not used"));
+            } else if is_at_rest
+                && link.pings.is_empty()
+                && self.now.0 - link.active_at.0 >= PING_AFTER
+            {
+                quiet.push(*id);
+            }
+        }
+        for (id, why) in expired {
             self.break_link(id, why, out);
+        }
+        for id in quiet {
+            if let Some(link) = self.links.writable(id) {
+                link.active_at = self.now;
+                link.ping(self.now);
+            }
         }
     }
 }
@@ -326,13 +357,11 @@ fn expiry(link: &Link, settings: &Settings, now: SteadyMillis) -> Option<&'stati
         Usage::Opening(_) | Usage::Probe => {
             (silence >= OPENING.as_millis() as i64).then_some("it does not answer")
         }
-        _ if is_replaced => Some("it is silent, and has been replaced"),
-        _ if link.expects_replies() => (!link.may_block
+        usage if is_replaced && usage != Usage::Feed => Some("it is silent, and has been replaced"),
+        _ if link.expects_replies() || !link.pings.is_empty() => (!link.may_block
             && settings.is_overdue(link.active_at, now))
         .then_some("it was silent for plain-timeout"),
-        Usage::Idle | Usage::Shared | Usage::Retries => {
-            (silence >= UNUSED_KEPT).then_some("it is not used")
-        }
-        Usage::Leased | Usage::Feed(_) => None,
+        Usage::Idle | Usage::Shared(_) => (silence >= UNUSED_KEPT).then_some("it is not used"),
+        Usage::Leased | Usage::Feed => None,
     }
 }

@@ -5,7 +5,9 @@ use engine::order::UnblockReason;
 use engine::resp::reply::Protocol;
 
 use super::jobs::Job;
+use super::links::Traffic;
 use super::links::{Failure, Usage};
+use super::parts::LEFT_OUT;
 use super::receiving::Outcome;
 use super::topology::NoOwner;
 use super::wire::{Redirection, error_reply, null_array, write_control};
@@ -54,9 +56,7 @@ impl Forwarder {
             Err(NoOwner::Unknown) => return Decision::Forward,
         };
         match node {
-            _ if !jobs.admits(node, writes, self.version, self.settings.is_ordered) => {
-                Decision::Hold
-            }
+            _ if !jobs.admits(node, writes, self.version, &self.settings) => Decision::Hold,
             Node::Here => Decision::Here,
             Node::At(_) => Decision::Forward,
         }
@@ -76,7 +76,18 @@ impl Forwarder {
             && let Ok(node @ Node::At(_)) = self.topology.resolve(&job.goal)
             && let Some(link_id) = jobs.link_to(node).or_else(|| {
                 let key = (node.clone(), sender.identity.clone());
-                self.links.acquire(key, Usage::Shared, id, now).ok()?
+                let is_delayed = self.settings.delays_writes && (job.writes || jobs.has_write());
+                self.links
+                    .acquire(
+                        key,
+                        Usage::Shared(Traffic {
+                            is_retry: false,
+                            is_delayed,
+                        }),
+                        id,
+                        now,
+                    )
+                    .ok()?
             })
             && let Some(link) = self.links.with_room(link_id, now)
         {
@@ -90,9 +101,11 @@ impl Forwarder {
     /// Sends the jobs that are due, and passes on what this tick has requested of the links.
     pub(super) fn flush(&mut self, facts: &dyn Facts, out: &mut Vec<Action>) {
         while let Some(client) = self.agenda.take_due(self.now) {
-            self.update_feeds(client, facts, out);
+            self.update_cache(client, out);
             self.send_waiting(client, facts, out);
         }
+        self.update_feeds(out);
+        self.note_untracked(out);
         self.links.flush(self.now, out);
     }
 
@@ -102,6 +115,11 @@ impl Forwarder {
         let Some(client) = self.clients.get(id) else {
             return;
         };
+        if let Some(start) = client.parts.as_ref().and_then(|it| it.start())
+            && self.now < start
+        {
+            return self.agenda.add(id, start);
+        }
         let (is_ordered, mut lane, mut ended) = (client.parts.is_none(), None, Vec::new());
         if is_ordered && client.jobs.has_sent() {
             return;
@@ -142,6 +160,10 @@ impl Forwarder {
     ) -> Option<Attempt> {
         let client = self.clients.get_mut(id)?;
         let (end_of_wait, lease) = (client.end_of_wait(), client.watching_link());
+        let traffic = Traffic {
+            is_retry: !client.obstacle.is_empty(),
+            is_delayed: self.settings.delays_writes && client.jobs.has_write(),
+        };
         let (job, protocol) = (client.jobs.get(number)?, client.identity.protocol());
         let end = |reply: &[u8]| Some(Attempt::Ended(reply.to_vec()));
         let fail = |error: &str| Some(Attempt::Ended(error_reply(error)));
@@ -162,12 +184,12 @@ impl Forwarder {
                 };
             }
             (None, Err(NoOwner::Several)) => return fail(SEVERAL_NODES.line()),
+            (None, Err(NoOwner::Unknown)) if job.goal.is_optional() => return end(LEFT_OUT),
             (None, Err(NoOwner::Unknown)) => Err(Failure::passing("no owner is known".to_owned())),
             (None, Ok(node)) => {
                 let usage = match job.kind.needs_lease() {
                     true => Usage::Leased,
-                    false if client.obstacle.is_empty() => Usage::Shared,
-                    false => Usage::Retries,
+                    false => Usage::Shared(traffic),
                 };
                 let key = (node, client.identity.clone());
                 self.links.acquire(key, usage, id, self.now)
@@ -183,6 +205,7 @@ impl Forwarder {
                     return Some(Attempt::Sent);
                 }
             }
+            (Err(_), _) if job.goal.is_optional() && !job.writes => return end(LEFT_OUT),
             (Err(failure), _) if failure.is_final => return fail(&not_admitted(&failure.why)),
             (Err(_), JobKind::Wait(nothing)) if matches!(job.goal, Goal::Node(_)) => {
                 return end(nothing);

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use crate::nodes::{Endpoint, NodeId};
 use crate::slots::{Slot, SlotSet};
 use crate::view::{Target, View};
+use std::collections::BTreeMap;
 
 /// A server's knowledge of the owners.
 #[derive(Clone, Debug, Default)]
@@ -99,16 +100,27 @@ pub enum Goal {
     Slots(SlotSet),
     /// The writes that this server has accepted.
     Node(Node),
+    /// A primary without slots, for as long as it is a primary and has not failed.
+    EmptyPrimary(Node),
+    /// A server in any role, for as long as it has not failed.
+    Server(Node),
 }
 
 impl Goal {
+    /// True if a command may leave this goal out when its server is gone.
+    pub(super) fn is_optional(&self) -> bool {
+        matches!(self, Goal::EmptyPrimary(_) | Goal::Server(_))
+    }
+
     /// Adds the slot of a key.
     pub fn add(&mut self, slot: Slot) {
         match self {
             Goal::Slot(own) if *own == slot => {}
             Goal::Slot(own) => *self = Goal::Slots([*own, slot].into_iter().collect()),
             Goal::Slots(slots) => _ = slots.insert(slot),
-            Goal::Primary | Goal::Node(_) => *self = Goal::Slot(slot),
+            Goal::Primary | Goal::Node(_) | Goal::EmptyPrimary(_) | Goal::Server(_) => {
+                *self = Goal::Slot(slot)
+            }
         }
     }
 }
@@ -131,6 +143,10 @@ pub(super) struct Topology {
     nodes: Vec<(Node, Slot)>,
     /// In a cluster: for each slot the index of its owner in `nodes`.
     owners: Vec<Option<u16>>,
+    /// The known servers that have not failed, with true for a cluster's primaries. In a group that is only this one.
+    members: BTreeMap<Node, bool>,
+    /// Number of slots that have an owner, or that this node is claiming.
+    pub(super) owned_slots: usize,
 }
 
 impl Topology {
@@ -142,13 +158,25 @@ impl Topology {
         };
         Topology {
             primary: Some(primary),
+            members: [(Node::Here, false)].into(),
             ..Topology::default()
         }
     }
 
     fn of_cluster(view: &View, tls: Tls) -> Topology {
         let (mut topology, mut ids, mut last) = (Topology::default(), Vec::new(), 0);
+        let node_of = |target: &Target| match view.me == Some(target.id) {
+            true => Node::Here,
+            false => Node::At(Address::of_node(target, tls)),
+        };
+        topology.members = view
+            .members
+            .iter()
+            .map(|(it, is_primary)| (node_of(it), *is_primary))
+            .collect();
         for slot in SlotSet::all().iter() {
+            topology.owned_slots +=
+                usize::from(view.owner(slot).is_some() || view.claiming.contains(slot));
             let Some(owner) = view.owner(slot) else {
                 topology.owners.push(None);
                 continue;
@@ -160,10 +188,7 @@ impl Topology {
                     .unwrap_or(ids.len());
             }
             if last == ids.len() {
-                let node = match view.me == Some(owner.id) {
-                    true => Node::Here,
-                    false => Node::At(Address::of_node(owner, tls)),
-                };
+                let node = node_of(owner);
                 if last == 0 || view.replica_of.or(view.me) == Some(owner.id) {
                     topology.primary = Some(node.clone());
                 }
@@ -190,6 +215,12 @@ impl Topology {
                 })
             }
             Goal::Node(node) => self.find(node).ok_or(NoOwner::Unknown),
+            Goal::EmptyPrimary(node) | Goal::Server(node) => {
+                match (self.members.get_key_value(node), goal) {
+                    (Some((node, true)), _) | (Some((node, _)), Goal::Server(_)) => Ok(node),
+                    _ => Err(NoOwner::Unknown),
+                }
+            }
         }
     }
 
@@ -203,11 +234,36 @@ impl Topology {
     }
 
     fn find(&self, node: &Node) -> Option<&Node> {
-        let nodes = self.nodes.iter().map(|(node, _)| node);
-        self.primary.iter().chain(nodes).find(|it| *it == node)
+        self.all_owners().find(|it| *it == node)
     }
 
-    /// A goal for each primary, which leads to its successor after a failover.
+    pub(super) fn all_owners(&self) -> impl Iterator<Item = &Node> {
+        let of_group = self.primary.iter().filter(|_| self.nodes.is_empty());
+        of_group.chain(self.nodes.iter().map(|(node, _)| node))
+    }
+
+    pub(super) fn has_same_owners(&self, other: &Topology) -> bool {
+        (&self.primary, &self.nodes, &self.owners) == (&other.primary, &other.nodes, &other.owners)
+    }
+
+    /// The servers that have to know this one's subscribers: its primary in a group, and all others in a cluster.
+    pub(super) fn other_servers(&self) -> impl Iterator<Item = &Node> {
+        let of_group = self.primary.iter().filter(|_| self.nodes.is_empty());
+        of_group
+            .chain(self.members.keys())
+            .filter(|it| **it != Node::Here)
+    }
+
+    /// A goal for each primary without slots, or else for each server that is no owner.
+    pub(super) fn besides_owners(&self, only_primaries: bool) -> impl Iterator<Item = Goal> {
+        let others = self.members.iter().filter(|it| !self.is_owner(it.0));
+        others.filter_map(move |(node, is_primary)| match only_primaries {
+            true => is_primary.then(|| Goal::EmptyPrimary(node.clone())),
+            false => Some(Goal::Server(node.clone())),
+        })
+    }
+
+    /// A goal for each primary with data, which leads to its successor after a failover.
     pub(super) fn all_primaries(&self) -> Vec<Goal> {
         match self.nodes.is_empty() {
             true => vec![Goal::Primary],

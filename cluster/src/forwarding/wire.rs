@@ -2,13 +2,22 @@
 //!
 //! | Request | Reply | Meaning |
 //! |---|---|---|
-//! | `FORWARD OPEN user protocol db no-touch [hash ..] [PASSWORD password]` | `+run-id history [node]` | the connection is a link for such clients |
+//! | `FORWARD OPEN user protocol db no-touch [hash ..] [PASSWORD password]` | `+run-id/revision history [node]` | the connection is a link for such clients |
 //! | `FORWARD RESUME` | `?RESUMED` | commands run again after a refusal |
 //! | `FORWARD MULTI`, `UNWATCH`, `ASKING` | none | as these commands, but they can't fail |
 //! | `FORWARD SCRIPTS [text ..]` | none | all that the sender has of the scripts which the next command names |
 //! | `FORWARD CANCEL` | none | the blocked command before it is to be refused |
 //! | `FORWARD OFFSET` | `+history offset` | a position of the replication stream after all acknowledged writes |
 //! | `FORWARD SCAN cursor ..` | that of SCAN | SCAN with a cursor that is valid on every server |
+//!
+//! Revision 2 has added these. A server of revision 1 names none in its greeting.
+//!
+//! | Request | Reply | Meaning |
+//! |---|---|---|
+//! | `FORWARD LISTEN command name count` | none, or `[denied, command, name]` | the sender has this number of such subscribers |
+//! | `FORWARD PING` | the push `[pong]` | all earlier requests have had their effect |
+//! | `FORWARD CACHING` | none | as CLIENT CACHING YES |
+//! | `FORWARD SLOTS` | `[count, age, open]` | the node's slots, the milliseconds since they changed, and how many move by MIGRATE |
 //!
 //! A refusal is a line that begins with `?`. An error would not do: a script can write, and then return any error.
 
@@ -21,9 +30,13 @@ use replication::ReplicationId;
 
 use super::{Address, Frame, Node};
 use crate::nodes::NodeId;
+use engine::resp::elements::{array_elements, bulk};
 
 /// The reply to FORWARD RESUME.
 pub const RESUMED: &[u8] = b"?RESUMED\r\n";
+
+/// The reply to FORWARD PING.
+pub const PONG: &[u8] = b">1\r\n$4\r\npong\r\n";
 
 /// Reason why the owner has not run a command.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -118,9 +131,36 @@ pub fn write_control(out: &mut Vec<u8>, word: &str) {
 /// The text of the reply to FORWARD OPEN.
 pub fn welcome(run_id: impl Display, history: ReplicationId, node: Option<NodeId>) -> String {
     match node {
-        Some(node) => format!("{run_id} {history} {}", node.as_str()),
-        None => format!("{run_id} {history}"),
+        Some(node) => format!("{run_id}/2 {history} {}", node.as_str()),
+        None => format!("{run_id}/2 {history}"),
     }
+}
+
+/// True if a reply to FORWARD OPEN names no revision.
+pub(super) fn is_legacy(welcome: &[u8]) -> bool {
+    !welcome.contains(&b'/')
+}
+
+/// The cursor of FORWARD SCAN for that of a client. It has 16 more bits of position before those
+/// of the process, as servers of revision 1 expect.
+pub fn long_cursor(cursor: u64) -> u64 {
+    cursor >> 16 << 32 | cursor & 0xffff
+}
+
+/// The reply to FORWARD SCAN with the cursor for the client. None for an error.
+pub(super) fn with_short_cursor(reply: &[u8]) -> Option<Vec<u8>> {
+    let [cursor, keys] = array_elements(reply).try_into().ok()?;
+    let cursor: u64 = str::from_utf8(bulk(cursor)?).ok()?.parse().ok()?;
+    let mut changed = Vec::with_capacity(reply.len());
+    let mut writer = ReplyWriter::new(&mut changed, Protocol::Resp2);
+    writer.array(2);
+    writer.bulk(
+        (cursor >> 32 << 16 | cursor & 0xffff)
+            .to_string()
+            .as_bytes(),
+    );
+    writer.raw(keys);
+    Some(changed)
 }
 
 /// An encoded error reply.

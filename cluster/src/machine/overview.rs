@@ -165,6 +165,13 @@ impl Machine {
             view.mine = view.mine.difference(paused);
             view.claiming = view.claiming.union(&view.paused);
         }
+        for (key, node) in self.table.iter() {
+            let flags = node.flags();
+            if key == NodeKey::ME || !flags.intersects(NodeFlags::FAILED | NodeFlags::NO_ADDRESS) {
+                view.members
+                    .push((target(&key), flags.contains(NodeFlags::PRIMARY)));
+            }
+        }
         view.hidden = self.hidden_slots();
         view.migrating = open(&self.open.migrating);
         view.importing = open(&self.open.importing);

@@ -32,6 +32,8 @@ pub enum Known {
     ClusterReplicate,
     /// CLUSTERSCAN.
     ClusterScan,
+    /// CONFIG SET.
+    ConfigSet,
     /// DEBUG.
     Debug,
     /// DEBUG SLEEP.

@@ -3,6 +3,7 @@
 
 pub mod blocking_kind;
 pub mod bounded_number;
+pub mod cursor;
 pub mod error;
 pub mod execute;
 pub mod flags;

@@ -15,7 +15,7 @@ pub enum Route {
     Local,
     /// Runs at all primaries.
     Everywhere(Merge),
-    /// Runs here in a cluster, and otherwise at the primary.
+    /// Runs where all subscribers are known: here in a cluster, and otherwise at the primary.
     Publish,
     /// Runs at the owner of the slot in its cursor.
     Scan,
@@ -25,10 +25,8 @@ pub enum Route {
     Watch,
     /// Asks the servers that have accepted the client's writes.
     Wait,
-    /// Runs here, and subscribes at the owner of its channels.
-    ShardSubscribe,
-    /// Runs here, and ends subscriptions at the owners of channels.
-    ShardUnsubscribe,
+    /// Runs here. Its reply waits until the other servers know the client's subscriptions.
+    Subscription,
     /// Gets the reply of a primary without replicas.
     Role,
     /// Is refused as on a server without cluster support.

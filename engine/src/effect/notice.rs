@@ -33,4 +33,18 @@ pub struct Notice {
     pub event: Event,
     /// The fields of a hash that it concerns, if [`EventClass::Fields`] is enabled.
     pub fields: Box<[Box<[u8]>]>,
+    /// The subscribers that get it.
+    pub notified: Notified,
+}
+
+/// The subscribers that get a notification. A key that moves to another node has not changed for
+/// clients of `plain-port`, who see one server.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Notified {
+    /// Those of all ports.
+    All,
+    /// Those of the main port, as Redis reports MIGRATE.
+    MainPort,
+    /// None.
+    Nobody,
 }

@@ -4,6 +4,7 @@ use smallvec::SmallVec;
 
 use super::stamp::ShardId;
 use crate::command::args::Args;
+use crate::command::cursor;
 use crate::command::error::CommandError;
 use crate::command::execute::{first_key_word, key_positions};
 use crate::command::keys::Begin;
@@ -185,12 +186,12 @@ pub(super) fn placed_keys(
         .collect()
 }
 
-/// The partition that a SCAN cursor points to; the upper 16 bits are the slot. The handler rejects invalid cursors, so any
+/// The partition that a SCAN cursor points to. The handler rejects invalid cursors, so any
 /// partition will do for them.
 pub(super) fn cursor_partition(word: Option<&[u8]>, placement: &Placement) -> Partition {
     let cursor = word
         .and_then(|word| std::str::from_utf8(word).ok()?.parse::<u64>().ok())
         .unwrap_or(0);
-    let slot = u16::try_from(cursor >> 48).ok().and_then(Slot::new);
+    let slot = cursor::slot(cursor);
     slot.map_or(Partition(0), |slot| placement.partitioning().of_slot(slot))
 }

@@ -15,11 +15,11 @@ use super::core::{Core, Request, Submitted};
 use super::plan::{Plan, cursor_partition};
 use super::transaction::{Stage, Transaction, Unit};
 use crate::command::args::{Args, OwnedArgs};
+use crate::command::cursor;
 use crate::command::spec::{Command, Walk};
 use crate::command::table::CommandId;
 use crate::key::partition::Partition;
 use crate::key::placement::Placement;
-use crate::key::slot::Slot;
 use crate::resp::elements::{array_elements, bulk};
 use crate::resp::reply::{Protocol, ReplyWriter};
 
@@ -81,7 +81,9 @@ impl Core {
         for border in self.placement.borders_after(first) {
             let mut number = itoa::Buffer::new();
             let cursor = number
-                .format(u64::from(self.placement.partitioning().first_slot(border)) << 48)
+                .format(cursor::start_of(
+                    self.placement.partitioning().first_slot(border),
+                ))
                 .as_bytes();
             let word = |(at, word)| if at == walk.cursor { cursor } else { word };
             let reply_to = ReplyTo::Transaction {
@@ -122,7 +124,7 @@ impl<'a> Step<'a> {
 
     /// True if the step has reached the next shard and found fewer keys than requested.
     fn goes_on(&self, from: Partition, wanted: u64, placement: &Placement) -> bool {
-        let slot = u16::try_from(self.cursor >> 48).ok().and_then(Slot::new);
+        let slot = cursor::slot(self.cursor);
         let has_left = slot.is_some_and(|slot| placement.of_slot(slot) != placement.holder(from));
         has_left && (self.keys.len() as u64) < wanted
     }
@@ -182,7 +184,7 @@ mod tests {
 
     #[test]
     fn steps_are_joined_until_enough_keys_are_found() {
-        let (two, three) = (8192 << 48, 12288 << 48);
+        let (two, three) = (8192 << 32, 12288 << 32);
         let parts = [part(two, &["a"]), part(three, &[]), part(0, &["b", "c"])];
         assert_eq!(joined(&parts, 10), (0, 3));
         assert_eq!(joined(&parts, 2), (0, 3));

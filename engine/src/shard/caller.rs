@@ -3,6 +3,7 @@
 use std::num::NonZeroU16;
 
 use super::tracking::Origin;
+use crate::effect::notice::Notified;
 use crate::effect::readers::{Reader, Readers};
 use crate::resp::reply::Protocol;
 use crate::resp::reply_bound::ReplyBound;
@@ -26,10 +27,10 @@ pub struct Caller {
     /// The ACL user that provides the permissions for commands of its scripts; `None` means all permissions.
     pub user: Option<UserTicket>,
     /// The bits of [`CORE`] hold the core of the connection, or [`NO_CORE`] or [`THE_PRIMARY`] if there is no
-    /// connection. The other bits are [`CROSS_SLOT`], [`SCRIPT`], [`UNFILED`] and [`UNREPLICATED`]. All share one number to keep the type
+    /// connection. The other bits are [`PLAIN_PORT`], [`SCRIPT`], [`UNFILED`] and [`UNREPLICATED`]. All share one number to keep the type
     /// small, as each operation between cores contains it.
     pub(crate) core: u16,
-    /// The number of the connection; with [`THE_PRIMARY`] that of a [`Source`].
+    /// The number of the connection; with [`THE_PRIMARY`] that of a [`Source`], and with [`NO_CORE`] that of [`Notified`].
     pub(crate) connection: u64,
 }
 
@@ -39,8 +40,8 @@ const CORE: u16 = (1 << 12) - 1;
 const NO_CORE: u16 = CORE;
 /// Marks a caller that applies the stream of a primary.
 const THE_PRIMARY: u16 = CORE - 1;
-/// Marks a client that may combine the slots of a cluster node.
-const CROSS_SLOT: u16 = 1 << 12;
+/// Marks a client of `plain-port`, on this server or another.
+const PLAIN_PORT: u16 = 1 << 12;
 /// Marks a command that a script calls.
 const SCRIPT: u16 = 1 << 13;
 /// Marks a command whose changes do not go to the append-only file.
@@ -49,7 +50,7 @@ const UNFILED: u16 = 1 << 14;
 const UNREPLICATED: u16 = 1 << 15;
 
 const _: () = assert!(size_of::<Caller>() <= 16);
-const _: () = assert!(CORE & (CROSS_SLOT | SCRIPT | UNFILED | UNREPLICATED) == 0);
+const _: () = assert!(CORE & (PLAIN_PORT | SCRIPT | UNFILED | UNREPLICATED) == 0);
 
 impl Default for Caller {
     fn default() -> Caller {
@@ -104,6 +105,23 @@ impl Caller {
         self.core & CORE == THE_PRIMARY
     }
 
+    /// A caller without a connection, which deletes keys that have moved to another node.
+    pub fn notifying(notified: Notified) -> Caller {
+        Caller {
+            connection: notified as u64,
+            ..Caller::default()
+        }
+    }
+
+    /// The subscribers that are notified of the caller's deletions.
+    #[inline]
+    pub fn notified(&self) -> Notified {
+        let mut limited = [Notified::MainPort, Notified::Nobody].into_iter();
+        limited
+            .find(|it| (self.core, self.connection) == (NO_CORE, *it as u64))
+            .unwrap_or(Notified::All)
+    }
+
     /// The caller for commands of its script, whose changes go to `readers`.
     #[inline]
     pub fn from_script(self, readers: Readers) -> Caller {
@@ -116,18 +134,18 @@ impl Caller {
         }
     }
 
-    /// The same caller, whose scripts may combine the slots of a cluster node if `is_allowed`.
+    /// The same caller, as a client of `plain-port` if `is_so`.
     #[inline]
-    pub fn crossing_slots(self, is_allowed: bool) -> Caller {
+    pub fn of_plain_port(self, is_so: bool) -> Caller {
         Caller {
-            core: self.core | if is_allowed { CROSS_SLOT } else { 0 },
+            core: self.core | if is_so { PLAIN_PORT } else { 0 },
             ..self
         }
     }
 
-    /// True if the caller's scripts may combine the slots of a cluster node.
-    pub fn crosses_slots(&self) -> bool {
-        self.core & CROSS_SLOT != 0
+    /// True for a client of `plain-port`, on this server or another.
+    pub fn is_of_plain_port(&self) -> bool {
+        self.core & PLAIN_PORT != 0
     }
 
     /// True if a script calls the command.

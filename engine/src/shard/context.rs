@@ -23,6 +23,7 @@ use crate::command::args::Args;
 use crate::command::error::CommandError;
 use crate::effect::event::{Event, EventClass};
 use crate::effect::log_form::ShardLog;
+use crate::effect::notice::Notified;
 use crate::keyspace::database::{Database, Look};
 use crate::keyspace::entry::{Entry, EntryHandle, EntryMut};
 use crate::keyspace::key::{HashSeed, Key};
@@ -133,6 +134,19 @@ impl<'a> ShardContext<'a> {
     /// The caller.
     pub fn caller(&self) -> Caller {
         self.caller
+    }
+
+    /// Runs `work`, and limits its notifications to `notified`, except for those of expiries.
+    #[inline]
+    pub fn notifying<T>(&mut self, notified: Notified, work: impl FnOnce(&mut Self) -> T) -> T {
+        let before = self.shard.notices.len();
+        let result = work(self);
+        for notice in self.shard.notices.iter_mut().skip(before) {
+            if notice.notified == Notified::All && notice.event.class != EventClass::Expired {
+                notice.notified = notified;
+            }
+        }
+        result
     }
 
     /// Records a key that the caller has read, if the caller uses client-side caching.

@@ -30,6 +30,7 @@ pub mod watch;
 use crate::effect::event::{Event, EventClass};
 use crate::effect::log_form::ShardLog;
 use crate::effect::notice::Notice;
+use crate::effect::notice::Notified;
 pub use crate::keyspace::DbIndex;
 use crate::keyspace::database::Database;
 use crate::keyspace::database::Discarded;
@@ -327,6 +328,11 @@ impl Shard {
             key: key.into(),
             event,
             fields: Box::default(),
+            notified: if self.hidden.hides(key) {
+                Notified::Nobody
+            } else {
+                Notified::All
+            },
         });
     }
 

@@ -17,6 +17,7 @@ use engine::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Run};
 use engine::command::traits::Requires;
 use engine::effect::event::Event;
 use engine::effect::log_form::deletion;
+use engine::effect::notice::Notified;
 use engine::limits::{AccessPolicy, Limits};
 use engine::random::Random;
 use engine::resp::reply::ReplyWriter;
@@ -102,6 +103,9 @@ pub(super) const RESTORE_ASKING: Command = Command {
     .history(HISTORY)
     .arguments(ARGUMENTS)
     .internal(),
+    run: Run::OneShard(|context, args, reply| {
+        context.notifying(Notified::MainPort, |it| restore(it, args, reply))
+    }),
     ..RESTORE
 };
 

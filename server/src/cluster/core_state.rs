@@ -10,6 +10,7 @@ use super::transfer::{Export, Import, begin_task, continue_transfer};
 use crate::core::ServerCore;
 use crate::core::context::CoreContext;
 use crate::core::waiting::Waiting;
+use crate::pubsub::Ports;
 use crate::pubsub::delivery::Message;
 use crate::pubsub::{Kind, Scope};
 use crate::replication::replica::link::{kill_link, take_verdict};
@@ -33,6 +34,8 @@ use std::sync::Arc;
 pub(crate) struct CoreCluster {
     /// The view by which this core admits commands.
     pub(crate) view: LocalView,
+    /// Time of the last view that has changed this node's slots.
+    pub(crate) slots_changed_at: SteadyMillis,
     /// Turns of commands on slots that are being moved.
     pub(super) open_slots: OpenSlots,
     /// True if publishers wait until the bus thread has taken earlier messages.
@@ -65,6 +68,7 @@ impl CoreCluster {
     fn new() -> Self {
         CoreCluster {
             view: Rc::new(Arc::new(View::unserved())),
+            slots_changed_at: SteadyMillis(0),
             open_slots: OpenSlots::default(),
             has_held_publishers: false,
             spreading: 0,
@@ -237,6 +241,7 @@ fn take_bus_messages(core: &mut ServerCore) {
                     },
                     channel: publication.channel.into(),
                     payload: publication.message.into(),
+                    ports: if is_sharded { Ports::Main } else { Ports::All },
                 };
                 core.pubsub.publish(&mut core.context, None, message);
             }
@@ -264,6 +269,9 @@ fn take_view(core: &mut ServerCore, view: Arc<View>) {
         view.me.map(|id| id.as_bytes().to_vec());
     let view = Rc::new(view);
     let former = std::mem::replace(&mut node(&mut core.cluster).view, view.clone());
+    if !view.has_same_slots(&former) {
+        node(&mut core.cluster).slots_changed_at = core.context.steady;
+    }
     if view.paused != former.paused {
         node(&mut core.cluster).has_script_grace = !view.paused.is_disjoint(&former.mine);
     }
@@ -286,6 +294,7 @@ pub(super) fn copy_view(core: &mut ServerCore, first: &ServerCore) {
     if let (Some(own), Some(first)) = (&mut core.cluster, &first.cluster) {
         // Each core needs an `Rc` of its own.
         own.view = Rc::new(Arc::clone(&first.view));
+        own.slots_changed_at = first.slots_changed_at;
         own.has_script_grace = first.has_script_grace;
         set_script_view(core);
     }

@@ -6,6 +6,7 @@ use super::slot_keys::keys_in;
 use crate::core::ServerCore;
 use crate::core::own_units::own_command;
 use cluster::slots::{Slot, SlotSet};
+use engine::effect::notice::Notified;
 use engine::shard::DbIndex;
 use engine::time::SteadyMillis;
 
@@ -89,8 +90,9 @@ fn delete_found(core: &mut ServerCore, searched: &SlotSet, found: &[Found]) {
     if !keys.is_empty() {
         node(&mut core.cluster).is_deleting = true;
         let unlink = own_command("unlink", DbIndex(0), &keys);
-        core.context.run_as_one(vec![unlink], None, |core, _| {
-            node(&mut core.cluster).is_deleting = false
-        });
+        core.context
+            .delete_moved(unlink, Notified::Nobody, None, |core, _| {
+                node(&mut core.cluster).is_deleting = false
+            });
     }
 }

@@ -62,7 +62,7 @@ fn kind(command: CommandId) -> Kind {
         _ if row.has(Traits::ENDS_MULTI) => Kind::EndOfMulti,
         _ if row.has(Traits::SORT_OPTIONS) => Kind::Sort,
         _ if row.has(Traits::STARTS_SYNC) => Kind::Sync,
-        _ if row.route() == Route::Publish => Kind::Publish,
+        _ if row.route() == Route::Publish && row.channels().is_some() => Kind::Publish,
         _ if row.channels() == Some(Channels::Published) => Kind::ShardPublish,
         _ if row.flags.contains(Flags::PUBSUB) && !row.keys.is_empty() => Kind::ShardSubscription,
         _ if command.is_within(Known::Debug) => Kind::Debug,
@@ -148,11 +148,11 @@ pub(crate) fn each_key(command: CommandId, args: &Args<'_>, mut visit: impl FnMu
 
 /// The slots of some keys.
 #[derive(Clone, Copy, Debug, Default)]
-pub(super) struct Spread {
+pub(crate) struct Spread {
     /// Slot of the first key.
-    pub(super) first: Option<Slot>,
+    pub(crate) first: Option<Slot>,
     /// True if another key has another slot.
-    pub(super) is_mixed: bool,
+    pub(crate) is_mixed: bool,
 }
 
 impl Spread {
@@ -164,7 +164,7 @@ impl Spread {
         });
     }
 
-    pub(super) fn of(command: CommandId, args: &Args<'_>) -> Spread {
+    pub(crate) fn of(command: CommandId, args: &Args<'_>) -> Spread {
         let mut spread = Spread::default();
         spread.add(command, args);
         spread

@@ -60,7 +60,7 @@ impl ScriptSlots {
             each_key(command, args, |key| present.push(key.into()));
         }
         // The gate has admitted the script by the same rule. A stricter one would stop it halfway.
-        let mixes = settings.cluster.cross_slot || caller.crosses_slots();
+        let mixes = settings.cluster.cross_slot || caller.is_of_plain_port();
         ScriptSlots {
             service: service(view.is_ok, settings),
             view,

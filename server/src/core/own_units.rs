@@ -4,6 +4,7 @@ use super::ServerCore;
 use super::context::CoreContext;
 use engine::command::args::Args;
 use engine::command::table::table;
+use engine::effect::notice::Notified;
 use engine::order::block::Client;
 use engine::order::core::{Queued, Request, Watching};
 use engine::order::{ExecReply, Outcome};
@@ -53,6 +54,19 @@ impl CoreContext {
     ) {
         let request = self.begin_own_unit(Box::new(then));
         self.engine.submit_exec(request, commands, watching);
+    }
+
+    /// As [`CoreContext::run_as_one`], for the DEL or UNLINK of keys that another server has taken.
+    pub(crate) fn delete_moved(
+        &mut self,
+        deletion: Queued,
+        notified: Notified,
+        watching: Option<Watching>,
+        then: impl FnOnce(&mut ServerCore, Option<Vec<Vec<u8>>>) + 'static,
+    ) {
+        let mut request = self.begin_own_unit(Box::new(then));
+        request.caller = Caller::notifying(notified);
+        self.engine.submit_exec(request, vec![deletion], watching);
     }
 
     /// As [`CoreContext::run_as_one`], but as for the stream of a primary: no key counts as expired.

@@ -80,6 +80,8 @@ pub struct Process {
     pub(crate) http: OnceLock<Arc<crate::http::Exchange>>,
     /// Number of subscribers of each channel and pattern, by core.
     pub directory: Directory,
+    /// The same for clients of `plain-port` on other servers, by the core of their feed.
+    pub(crate) remote_directory: Directory,
     /// Shared state of client tracking (CLIENT TRACKING).
     pub tracking: SharedTracking,
     /// Memory use of all cores and threads.
@@ -131,6 +133,8 @@ pub struct Process {
     pub(crate) delayed_flush: Mutex<Option<UnixMillis>>,
     /// Number of links by which other servers forward commands to this one.
     pub(crate) incoming_links: AtomicUsize,
+    /// Number of links by which this server forwards commands.
+    pub(crate) outgoing_links: AtomicUsize,
     latency: Mutex<Latency>,
     next_client: AtomicU64,
     clients: AtomicUsize,
@@ -163,6 +167,7 @@ impl Process {
             cluster: None,
             http: OnceLock::new(),
             directory: Directory::default(),
+            remote_directory: Directory::default(),
             tracking: SharedTracking::new(cores),
             allocations: Allocations::new(cores),
             ledger: Arc::new(Ledger::new(cores, super::eviction::reserve(cores))),
@@ -191,6 +196,7 @@ impl Process {
             hot_keys: Mutex::default(),
             delayed_flush: Mutex::default(),
             incoming_links: AtomicUsize::new(0),
+            outgoing_links: AtomicUsize::new(0),
             latency: Mutex::default(),
             next_client: AtomicU64::new(1),
             clients: AtomicUsize::new(0),

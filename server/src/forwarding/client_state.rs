@@ -12,6 +12,7 @@ use super::core_state::{CoreForwarding, current};
 use super::login::Grant;
 use crate::core::context::CoreContext;
 use crate::sessions::Connection;
+use cluster::forwarding::Tracking;
 
 /// The part that a connection has in forwarding; none for a client of the main port.
 #[derive(Debug, Default)]
@@ -22,8 +23,17 @@ enum Role {
     Plain(Plain),
     /// A link of this server to itself before FORWARD OPEN, which then needs no login.
     OwnLink,
-    /// A link of this server to itself has no grant.
-    Link(IncomingLink, Option<Grant>),
+    Link(Link),
+}
+
+/// State of a link at the owner's end.
+#[derive(Clone, Debug, Default)]
+struct Link {
+    state: IncomingLink,
+    /// None for a link of this server to itself.
+    grant: Option<Grant>,
+    /// Set for a feed: the revision of the users that allows all its subscriptions.
+    feed: Option<u64>,
 }
 
 /// State of a client of `plain-port`, besides that in the machine.
@@ -37,6 +47,10 @@ struct Plain {
     arrival: Option<Writes>,
     /// True until the machine knows that the watch has ended.
     has_unwatched: bool,
+    /// True until the machine knows its options of CLIENT TRACKING.
+    has_new_tracking: bool,
+    /// Number of its replies that wait until other servers know its subscriptions.
+    unconfirmed: usize,
 }
 
 impl ClientForwarding {
@@ -52,12 +66,15 @@ impl ClientForwarding {
     }
 
     pub(super) fn begin_link(&mut self, grant: Option<Grant>) {
-        self.0 = Some(Box::new(Role::Link(IncomingLink::default(), grant)));
+        self.0 = Some(Box::new(Role::Link(Link {
+            grant,
+            ..Link::default()
+        })));
     }
 
     pub(super) fn grant(&mut self) -> Option<&mut Grant> {
         match self.0.as_deref_mut()? {
-            Role::Link(_, grant) => grant.as_mut(),
+            Role::Link(link) => link.grant.as_mut(),
             Role::Plain(_) | Role::OwnLink => None,
         }
     }
@@ -78,6 +95,31 @@ impl ClientForwarding {
         matches!(self.0.as_deref(), Some(Role::OwnLink | Role::Link(..)))
     }
 
+    /// True for a link that reports subscribers.
+    #[inline]
+    pub(crate) fn is_feed(&self) -> bool {
+        matches!(self.0.as_deref(), Some(Role::Link(link)) if link.feed.is_some())
+    }
+
+    /// Makes a link a feed, which was checked with this revision of the users. Returns the former one.
+    pub(super) fn check_feed(&mut self, revision: u64) -> Option<u64> {
+        match self.0.as_deref_mut()? {
+            Role::Link(link) => link.feed.replace(revision),
+            Role::Plain(_) | Role::OwnLink => None,
+        }
+    }
+
+    /// The state of a client of `plain-port`, as of its last command.
+    pub(crate) fn identity(&self) -> Option<&Arc<Identity>> {
+        Some(&self.as_plain()?.identity)
+    }
+
+    /// Number of replies that wait until other servers know the client's subscriptions.
+    #[inline]
+    pub(super) fn unconfirmed(&mut self) -> &mut usize {
+        &mut self.plain().unconfirmed
+    }
+
     /// True while forwarded commands are unanswered.
     pub(crate) fn has_jobs(&self) -> bool {
         self.as_plain().is_some_and(|plain| plain.load.has_jobs())
@@ -86,7 +128,7 @@ impl ClientForwarding {
     /// True if the client keeps links of its core between commands.
     pub(crate) fn has_leases(&self) -> bool {
         self.as_plain()
-            .is_some_and(|plain| plain.load.watches || plain.load.has_feeds)
+            .is_some_and(|plain| plain.load.watches || plain.load.tracks || plain.has_new_tracking)
     }
 
     /// True if the client has sent WATCH, for keys of any server.
@@ -100,7 +142,7 @@ impl ClientForwarding {
         ClientForwarding(self.0.as_deref().map(|role| match role {
             Role::Plain(_) => Box::new(Role::Plain(Plain::default())),
             Role::OwnLink => Box::new(Role::OwnLink),
-            Role::Link(link, grant) => Box::new(Role::Link(*link, grant.clone())),
+            Role::Link(link) => Box::new(Role::Link(link.clone())),
         }))
     }
 
@@ -129,7 +171,7 @@ impl ClientForwarding {
 
     pub(super) fn link(&mut self) -> Option<&mut IncomingLink> {
         match self.0.as_deref_mut()? {
-            Role::Link(link, _) => Some(link),
+            Role::Link(link) => Some(&mut link.state),
             Role::Plain(_) | Role::OwnLink => None,
         }
     }
@@ -143,6 +185,16 @@ impl CoreForwarding {
         let (id, plain) = (client_id(client.conn), client.forwarding.plain());
         if let Some(writes) = plain.arrival.take() {
             self.handle(context, Event::Joined(id, writes));
+        }
+        if std::mem::take(&mut plain.has_new_tracking) {
+            self.handle(
+                context,
+                Event::Track(Sender {
+                    client: id,
+                    identity: &plain.identity,
+                }),
+            );
+            plain.load = self.machine.load(id);
         }
         if std::mem::take(&mut plain.has_unwatched) {
             self.tell(context, client, Event::Unwatch(id));
@@ -216,7 +268,26 @@ pub(crate) fn end_remote_watch(context: &mut CoreContext, client: &mut Connectio
         return;
     }
     client.forwarding.plain().has_unwatched = true;
-    let conn = client.conn;
+    catch_up_soon(context, client.conn);
+}
+
+/// Lets the owners track keys for a client of `plain-port` as its own server does.
+pub(crate) fn note_tracking(context: &mut CoreContext, client: &mut Connection) {
+    if !client.forwarding.is_plain() {
+        return;
+    }
+    let tracking = client.tracked.as_ref().map(|tracked| Tracking {
+        client: client_id(client.conn),
+        prefixes: tracked.prefixes().map(Box::from).collect(),
+        no_loop: tracked.no_loop,
+    });
+    let plain = client.forwarding.plain();
+    Arc::make_mut(&mut plain.identity).tracking = tracking.map(Arc::new);
+    plain.has_new_tracking = true;
+    catch_up_soon(context, client.conn);
+}
+
+fn catch_up_soon(context: &mut CoreContext, conn: ConnId) {
     context.tell_one(context.me(), move |core| {
         let (state, context) = current(core);
         if let Some(mut client) = context.connections.take(conn) {
@@ -254,6 +325,7 @@ fn update_identity(client: &mut Connection) {
         *known = Arc::new(Identity {
             user,
             password: known.password.clone(),
+            tracking: known.tracking.clone(),
             is_resp3,
             db,
             no_touch,

@@ -14,13 +14,20 @@ use engine::resp::reply::Protocol;
 use runtime::net::ConnId;
 
 use super::client_state::{client_id, conn_of};
+use super::subscribers;
 use crate::cluster::settings::tls_between_servers;
 use crate::core::ServerCore;
 use crate::core::context::CoreContext;
 use crate::core::output::Output;
+use crate::launch::open_files::room_for_links;
 use crate::peers::links::{Links, Owner, PeerEvent, PeerId, Route};
 use crate::sessions::Hold;
+use crate::tracking::delivery::pass_on_invalidation;
+use std::cell::LazyCell;
+use std::sync::atomic::Ordering::Relaxed;
+
 use config::Settings;
+use engine::resp::reply::ReplyWriter;
 
 /// Number of actions for which room is kept between events.
 const ACTIONS_KEPT: usize = 4096;
@@ -33,6 +40,8 @@ pub(crate) struct CoreForwarding {
     actions: Vec<Action>,
     /// The links of the machine, with their connections once these are established.
     links: BTreeMap<LinkId, (PeerId, Option<ConnId>)>,
+    /// Places in pipelines that hold back a reply, until the machine is told of them.
+    pub(super) delayed: Vec<(ConnId, u32)>,
     /// The sources of the machine's configuration.
     settings: Option<Arc<Settings>>,
     view: Option<Arc<View>>,
@@ -70,12 +79,33 @@ impl CoreForwarding {
             is_ordered: all.plain.ordered,
             disconnects_uncertain: all.plain.disconnect_uncertain,
             tls: tls_between_servers(all),
+            delays_writes: all.replication.replicas_before_reply > 0,
         };
         let owners = match view {
             Some(view) => Owners::Cluster(view.clone()),
             None => address_of_primary(all).map_or(Owners::Myself, Owners::Primary),
         };
         self.handle(context, Event::Configured(settings, owners));
+    }
+
+    fn open(&mut self, peers: &mut Links, context: &mut CoreContext, link: LinkId, node: &Node) {
+        let room = room_for_links(&context.settings, context.process.cores);
+        let take = |used| (used < room).then_some(used + 1);
+        match context
+            .process
+            .outgoing_links
+            .fetch_update(Relaxed, Relaxed, take)
+        {
+            Ok(_) => {
+                _ = self
+                    .links
+                    .insert(link, (open_link(peers, context, link, node), None))
+            }
+            Err(_) => self.handle(
+                context,
+                Event::Closed(link, "the limit of open files allows no more links"),
+            ),
+        }
     }
 
     fn send(
@@ -127,6 +157,7 @@ pub(super) fn current(core: &mut ServerCore) -> (&mut CoreForwarding, &mut CoreC
 
 /// Handles an event of a link.
 pub(crate) fn link_event(core: &mut ServerCore, link: LinkId, event: PeerEvent<'_>) {
+    subscribers::pass_changes(core);
     let ((state, context), mut received) = (current(core), &[][..]);
     match event {
         PeerEvent::Opened { .. } => {}
@@ -179,23 +210,24 @@ fn perform(core: &mut ServerCore, received: &[u8]) {
                 bytes,
                 wants_buffer,
             } => state.send(context, link, bytes, wants_buffer),
-            Action::Open(link, node) => {
-                let peer = open_link(&mut core.peers, context, link, &node);
-                state.links.insert(link, (peer, None));
-            }
+            Action::Open(link, node) => state.open(&mut core.peers, context, link, &node),
             Action::Close(link) => {
                 if let Some((peer, _)) = state.links.remove(&link) {
                     core.peers.hang_up(context, peer);
+                    context.process.outgoing_links.fetch_sub(1, Relaxed);
                 }
             }
-            Action::Message(client, frame) => push_message(context, client, frame.bytes(received)),
+            Action::Message(clients, frame) => {
+                push_message(context, &clients, frame.bytes(received))
+            }
+            Action::Invalidate(client, frame) => pass_on_invalidation(
+                context,
+                conn_of(client),
+                frame.as_ref().map(|it| it.bytes(received)),
+            ),
+            Action::Confirmed(client, place) => subscribers::confirm(core, conn_of(client), place),
             Action::Disconnect(client) => core.kill(conn_of(client)),
-            Action::Dismiss(client) => {
-                if let Some(mut connection) = context.connections.take(conn_of(client)) {
-                    context.close_when_sent(&mut connection);
-                    context.connections.put(connection);
-                }
-            }
+            Action::Dismiss(client, error) => dismiss(context, client, &error),
             // This tick may precede the last applied writes in the order of the cores. A message
             // follows them.
             Action::Cover(coverage) => context.tell_one(context.me(), move |core| {
@@ -204,6 +236,9 @@ fn perform(core: &mut ServerCore, received: &[u8]) {
             Action::Count(Counter::Retries) => counts.forwarding_retries += 1,
             Action::Count(Counter::Timeouts) => counts.forwarding_timeouts += 1,
             Action::Count(Counter::Uncertain) => counts.forwarding_uncertain += 1,
+            Action::LogLostFeed(why) => {
+                tracing::warn!("Subscribers of plain-port may miss messages from {why}")
+            }
             Action::LogFailure(why) => tracing::debug!("Can't forward to {why}"),
         }
     }
@@ -213,11 +248,36 @@ fn perform(core: &mut ServerCore, received: &[u8]) {
     state.actions = actions;
 }
 
-fn push_message(context: &mut CoreContext, client: ClientId, frame: &[u8]) {
-    context.with_connection(conn_of(client), None, |client| match client.protocol {
-        Protocol::Resp2 => client.push_message(frame),
-        Protocol::Resp3 => client.push_message(&[b">", &frame[1..]].concat()),
-    });
+fn push_message(context: &mut CoreContext, clients: &[ClientId], frame: &[u8]) {
+    let push = LazyCell::new(|| [b">", &frame[1..]].concat());
+    for client in clients {
+        context.with_connection(conn_of(*client), None, |client| match client.protocol {
+            Protocol::Resp2 => client.push_message(frame),
+            Protocol::Resp3 => client.push_message(&push),
+        });
+    }
+}
+
+/// Closes a client after an error. That overtakes a waiting confirmation, which would be untrue.
+fn dismiss(context: &mut CoreContext, client: ClientId, error: &str) {
+    if let Some(mut connection) = context.connections.take(conn_of(client)) {
+        if connection.hold != Hold::Closing {
+            ReplyWriter::new(&mut connection.out.tail, connection.protocol).error(error);
+            context.close_when_sent(&mut connection);
+        }
+        context.connections.put(connection);
+    }
+}
+
+/// Closes idle links if few descriptors are left. Another core or user may need them.
+pub(super) fn free_descriptors(core: &mut ServerCore) {
+    let (context, used) = (
+        &core.context,
+        core.context.process.outgoing_links.load(Relaxed),
+    );
+    if used > 0 && used >= room_for_links(&context.settings, context.process.cores) / 8 * 7 {
+        step(core, |_| Event::Crowded);
+    }
 }
 
 fn open_link(peers: &mut Links, context: &mut CoreContext, link: LinkId, node: &Node) -> PeerId {

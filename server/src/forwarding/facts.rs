@@ -1,17 +1,14 @@
 //! The state of the server that the machine may read.
 
 use std::collections::BTreeSet;
-use std::sync::Arc;
 
 use cluster::forwarding::wire::write_words;
-use cluster::forwarding::{ClientId, Facts, Identity};
+use cluster::forwarding::{Facts, Identity};
 use engine::resp::elements::{array_elements, bulk, element_len};
 use replication::{ReplicationId, ReplicationOffset};
 
-use super::client_state::{conn_of, sender};
 use super::login::credentials;
 use crate::core::context::CoreContext;
-use crate::pubsub::Kind;
 use lua::Sha;
 
 impl Facts for CoreContext {
@@ -51,19 +48,5 @@ impl Facts for CoreContext {
         let mut words: Vec<&[u8]> = vec![b"FORWARD", b"SCRIPTS"];
         words.extend(scripts.iter().map(|script| &*script.text));
         write_words(out, &words);
-    }
-
-    fn identity(&self, client: ClientId) -> Option<&Arc<Identity>> {
-        Some(sender(self.connections.get(conn_of(client))?).identity)
-    }
-
-    fn channels(&self, client: ClientId) -> Vec<Box<[u8]>> {
-        let client = self.connections.get(conn_of(client));
-        client.map_or_else(Vec::new, |it| it.pubsub.list(Kind::ShardChannel))
-    }
-
-    fn has_channel(&self, client: ClientId, channel: &[u8]) -> bool {
-        let client = self.connections.get(conn_of(client));
-        client.is_some_and(|it| it.pubsub.has(Kind::ShardChannel, channel))
     }
 }

@@ -1,27 +1,26 @@
 //! Gate of `plain-port`: decides whether a command runs here, becomes a job, or waits for earlier jobs.
 
 use cluster::forwarding::owner::is_transient;
-use cluster::forwarding::wire::{write_args, write_control, write_words};
-use cluster::forwarding::{
-    Command, Decision, Event, Goal, JobKind, LocalRead, Sender, Subscription,
-};
+use cluster::forwarding::wire::{long_cursor, write_args, write_control, write_words};
+use cluster::forwarding::{Command, Decision, Event, Goal, JobKind, LocalRead, Sender};
 use cluster::slots::Slot;
 use engine::command::args::Args;
+use engine::command::cursor;
 use engine::command::error::CommandError;
 use engine::command::flags::Flags;
 use engine::command::head::{Known, ScriptBy};
 use engine::command::spec::Run;
 use engine::command::table::{CommandId, table};
 use engine::command::timeout::Timeout;
-use engine::resp::reply::{Protocol, ReplyWriter};
+use engine::commands::generic::scan_options;
 use runtime::net::ConnId;
 
 use super::class::Class;
 use super::client_state::{client_id, sender};
 use super::core_state::current;
-use super::{owner, parts, transaction};
+use super::{owner, parts, subscribers, transaction};
 use crate::cluster::routing::{Kind, each_key};
-use crate::commands::cluster::scan::slot_of_cursor;
+
 use crate::core::ServerCore;
 use crate::replication::replica::following::ReplicationRole;
 use crate::scripting::cache::Retention;
@@ -51,6 +50,10 @@ fn check(candidate: &mut Candidate<'_>) -> Result<(), Stop> {
     }
     let (state, context) = current(candidate.core);
     state.catch_up(context, candidate.connection);
+    let may_follow = class == Class::Subscription && candidate.row().flags.contains(Flags::PUBSUB);
+    if !may_follow && *candidate.connection.forwarding.unconfirmed() > 0 {
+        return Err(Stop::Hold(Hold::Forwarding));
+    }
     match class {
         Class::Cluster => Err(NO_CLUSTER.into()),
         Class::Refused => Err(only_on_main_port(candidate.command, "").into()),
@@ -67,8 +70,13 @@ fn check(candidate: &mut Candidate<'_>) -> Result<(), Stop> {
                 Class::Scan => Err(scan(candidate)),
                 Class::Wait => parts::wait(candidate),
                 Class::Everywhere(merge) => parts::everywhere(candidate, merge),
-                Class::ShardSubscribe if is_cluster => subscribe(candidate),
-                Class::ShardUnsubscribe if is_cluster => unsubscribe(candidate),
+                // Every node serves every sharded channel.
+                Class::Subscription if is_cluster && !candidate.row().keys.is_empty() => {
+                    Err(Stop::Admitted)
+                }
+                Class::Local if candidate.command.is(Known::ConfigSet) => {
+                    parts::configure(candidate)
+                }
                 _ => Ok(()),
             }
         }
@@ -143,33 +151,6 @@ fn may_read_here(candidate: &mut Candidate<'_>, goal: &Goal) -> bool {
     decision == LocalRead::Allowed
 }
 
-/// Holds SSUBSCRIBE until the owners have confirmed.
-fn subscribe(candidate: &mut Candidate<'_>) -> Result<(), Stop> {
-    let (state, context) = current(candidate.core);
-    let (id, channels) = (client_id(candidate.connection.conn), candidate.args.skip(1));
-    let decision = state.machine.subscription(context.steady, id, &channels);
-    state.tell(
-        context,
-        candidate.connection,
-        Event::Subscribe(id, &channels),
-    );
-    Err(match decision {
-        Subscription::Ready => Stop::Admitted,
-        Subscription::Pending => Stop::Hold(Hold::Forwarding),
-        Subscription::Failed(error) => CommandError::with(error).into(),
-    })
-}
-
-/// Admits a command that ends subscriptions. The owners learn of it at the end of the tick.
-fn unsubscribe(candidate: &mut Candidate<'_>) -> Result<(), Stop> {
-    let (state, context) = current(candidate.core);
-    state.handle(
-        context,
-        Event::Unsubscribe(client_id(candidate.connection.conn)),
-    );
-    Err(Stop::Admitted)
-}
-
 /// The timeout of a command that may block on keys.
 fn timeout_of(command: CommandId, args: &Args<'_>) -> Option<Timeout> {
     let Run::Blocking(waits) = table().row(command).run else {
@@ -191,6 +172,21 @@ pub(super) fn job_for(candidate: &Candidate<'_>, request: Vec<u8>, goal: Goal) -
     }
 }
 
+/// The start of a request, which lets the owner track its keys if the client caches the reply.
+#[inline]
+pub(super) fn preface(candidate: &Candidate<'_>) -> Vec<u8> {
+    let mut request = Vec::new();
+    if candidate
+        .connection
+        .tracked
+        .as_ref()
+        .is_some_and(|it| it.remembers())
+    {
+        write_control(&mut request, "CACHING");
+    }
+    request
+}
+
 /// Passes the command to the machine, as this event.
 #[inline]
 pub(super) fn submit<'a>(
@@ -204,7 +200,7 @@ pub(super) fn submit<'a>(
 
 /// Makes a job of a command or a transaction.
 pub(super) fn forward(candidate: &mut Candidate<'_>, goal: Goal) -> Stop {
-    let (class, mut request) = (Class::of(candidate.command), Vec::new());
+    let (class, mut request) = (Class::of(candidate.command), preface(candidate));
     if class == Class::Exec {
         write_control(&mut request, "MULTI");
     }
@@ -247,22 +243,21 @@ pub(super) fn keep_script(core: &ServerCore, command: CommandId, args: &Args<'_>
 }
 
 fn scan(candidate: &mut Candidate<'_>) -> Stop {
-    let goal = match slot_of_cursor(candidate.args.at(1)) {
-        Err(error) => return error.into(),
-        Ok(slot) if candidate.core.cluster.is_some() => Goal::Slot(slot),
-        Ok(_) => Goal::Primary,
+    let (number, goal) = match scan_options::cursor(candidate.args.at(1))
+        .map(|it| (it, cursor::slot(it)))
+    {
+        Ok((number, Some(slot))) if candidate.core.cluster.is_some() => (number, Goal::Slot(slot)),
+        Ok((number, Some(_))) => (number, Goal::Primary),
+        _ => return CommandError::new("ERR invalid cursor").into(),
     };
-    let mut request = Vec::new();
-    let mut writer = ReplyWriter::new(&mut request, Protocol::Resp2);
-    writer.array(1 + candidate.args.len());
-    writer.bulk(b"FORWARD");
-    writer.bulk(b"SCAN");
-    candidate
-        .args
-        .skip(1)
-        .iter()
-        .for_each(|arg| writer.bulk(arg));
-    let job = job_for(candidate, request, goal);
+    let (number, mut request) = (long_cursor(number).to_string(), Vec::new());
+    let mut words: Vec<&[u8]> = vec![b"FORWARD", b"SCAN", number.as_bytes()];
+    words.extend(candidate.args.iter().skip(2));
+    write_words(&mut request, &words);
+    let job = Command {
+        kind: JobKind::Scan,
+        ..job_for(candidate, request, goal)
+    };
     submit(candidate, |sender| Event::Forward(sender, job))
 }
 
@@ -276,6 +271,12 @@ pub(crate) fn revise(
         candidate.connection.forwarding.is_link(),
     );
     let error = match &decision {
+        Ok(()) | Err(Stop::Admitted)
+            if class == Class::Subscription && !is_link && !candidate.is_queued() =>
+        {
+            subscribers::delay_reply(candidate);
+            return Ok(());
+        }
         Err(Stop::Admitted) => return Ok(()),
         // On a link the hold would delay other slots, and for a client it would ignore `plain-timeout`.
         Err(Stop::Hold(Hold::Cluster)) => &CHANGING_OWNER,

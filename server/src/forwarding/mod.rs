@@ -11,6 +11,7 @@ pub(crate) mod gates;
 mod login;
 pub(crate) mod owner;
 mod parts;
+mod subscribers;
 pub(crate) mod transaction;
 
 use cluster::forwarding::Event;
@@ -25,21 +26,26 @@ use core_state::step;
 pub(crate) const MODULE: Module = Module {
     periodic: |core| {
         owner::cancel_waits(core);
+        subscribers::check_permissions(core);
         if core.forwarding.is_some() {
             step(core, |context| Event::Periodic(context));
+            core_state::free_descriptors(core);
         }
     },
     before_flush: |core| {
         if core.forwarding.is_some() {
+            subscribers::pass_changes(core);
             step(core, |context| Event::Flush(context));
         }
     },
+    has_work: |core| !core.pubsub.plain_changes.is_empty(),
     deadline: |core| core.forwarding.as_ref()?.machine.deadline(),
     client_closed: |core, client| {
         if core.forwarding.is_some() && client.forwarding.is_plain() {
             step(core, |_| Event::Left(client_id(client.conn)));
         }
         owner::forget_link(&core.context, client);
+        core.pubsub.remote.remove(&core.context, client.conn);
     },
     is_needed: |core| {
         core.forwarding
@@ -67,6 +73,9 @@ pub(crate) fn accept(
     {
         client.forwarding.begin_plain(core.context.steady);
         client.update_gates();
+        // Behind a load balancer an ID may be used at another server, as by CLIENT TRACKING
+        // REDIRECT. It must not name a stranger there, and has to fit a double.
+        client.id += u64::from_str_radix(&core.context.process.run_id[..4], 16).unwrap_or(0) << 36;
     }
 }
 

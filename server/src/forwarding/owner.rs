@@ -21,6 +21,7 @@ use runtime::net::{ConnId, PeerAddr};
 use super::class::Class;
 use super::core_state::address_of_primary;
 use super::login::{Grant, may_run};
+use super::subscribers;
 use crate::cluster::routing::each_key;
 use crate::cluster::settings::tls_between_servers;
 use crate::commands::call::{Answered, Call, Handler};
@@ -77,7 +78,7 @@ pub(crate) const LINK: Gate = Gate {
     check,
 };
 
-const NO_REPLY: Stop = Stop::Answered(b"");
+pub(super) const NO_REPLY: Stop = Stop::Answered(b"");
 
 /// Accepts the other end of a link of this server to itself.
 pub(crate) fn accept_own(core: &mut ServerCore, conn: ConnId, address: PeerAddr) {
@@ -89,9 +90,9 @@ pub(crate) fn accept_own(core: &mut ServerCore, conn: ConnId, address: PeerAddr)
     }
 }
 
-/// True for a link that [`accept_own`] has not accepted: that reports no descriptor.
+/// True for a link with commands that [`accept_own`] has not accepted: that reports no descriptor.
 fn is_from_other_server(client: &Connection) -> bool {
-    client.forwarding.is_link() && client.socket.descriptor >= 0
+    client.forwarding.is_link() && !client.forwarding.is_feed() && client.socket.descriptor >= 0
 }
 
 /// Counts the end of a link.
@@ -125,6 +126,18 @@ fn forward(
             let (scan, args) = (listed(b"scan").ok_or(CommandError::SYNTAX)?, args.skip(1));
             admit_command(&mut call.core.context, call.connection, scan, &args)?;
             scan_by_slots(call, &args)
+        }
+        (Some(_), 2) if args.is(1, "slots") => {
+            let cluster = call.core.cluster.as_ref().ok_or(CommandError::SYNTAX)?;
+            let (view, age) = (
+                &cluster.view,
+                call.core.context.steady.0 - cluster.slots_changed_at.0,
+            );
+            reply.array(3);
+            reply.count(view.mine.len());
+            reply.integer(if view.claiming.is_empty() { age } else { 0 });
+            reply.count(view.migrating.len() + view.importing.len());
+            Ok(Answered::Now)
         }
         (Some(_), 2) if args.is(1, "offset") => {
             ask_all_and_merge_log(
@@ -217,6 +230,7 @@ fn check(candidate: &mut Candidate<'_>) -> Result<(), Stop> {
         Verdict::Refuse(refusal) => return Err(refuse(candidate, &refusal)),
         // The grant was for one login. After AUTH, HELLO or RESET this is an ordinary client.
         _ if changes_login => {
+            candidate.core.pubsub.remote.remove(context, client.conn);
             forget_link(context, client);
             client.forwarding = Default::default();
             client.update_gates();
@@ -229,6 +243,14 @@ fn check(candidate: &mut Candidate<'_>) -> Result<(), Stop> {
     if Class::of(candidate.command) == Class::Wait {
         // The client's writes have come by other links.
         candidate.connection.replication.note_write();
+    }
+    if matches!(
+        Class::of(candidate.command),
+        Class::Local | Class::Subscription
+    ) && candidate.row().keys.is_empty()
+    {
+        // It is meant for this very server, in any role.
+        return Ok(());
     }
     let no_script = || (!has_scripts && candidate.any(lacks_script)).then_some(Refusal::NoScript);
     match obstacle(candidate).or_else(no_script) {
@@ -250,6 +272,9 @@ fn control(candidate: &mut Candidate<'_>) -> Stop {
         b"UNWATCH" => end_watch(&mut core.context, client),
         // It has had its effect by waiting behind a blocked command.
         b"CANCEL" => {}
+        b"CACHING" => _ = client.tracked.as_mut().map(|it| it.set_caching(true)),
+        b"PING" => return subscribers::ping(candidate),
+        b"LISTEN" => return subscribers::listen(candidate).unwrap_or(CommandError::SYNTAX.into()),
         b"SCRIPTS" => {
             let runs_scripts = [&b"evalsha"[..], b"evalsha_ro"]
                 .into_iter()

@@ -11,9 +11,14 @@ use engine::command::timeout::Timeout;
 
 use super::class::Merge;
 use super::core_state::current;
+use super::gates::preface;
 use super::gates::{job_for, keep_script, route, submit};
+use crate::cluster::routing::Spread;
 use crate::sessions::gates::flags::WRITES;
 use crate::sessions::gates::{Candidate, Stop};
+use cluster::forwarding::{Division, Reach};
+use cluster::slots::Slot;
+use engine::command::args::Args;
 
 const NOT_SPLIT: CommandError = CommandError::new(
     "CROSSSLOT Keys in request are on several nodes, so it can't be atomic. With plain-split it runs in parts",
@@ -29,40 +34,77 @@ fn whole(candidate: &Candidate<'_>, kind: JobKind) -> Command {
     }
 }
 
-/// Decides about a command whose keys are on several nodes.
+/// The way to run a command in parts, if there is one. One without keys runs on any node.
+fn division(command: CommandId, args: &Args<'_>) -> Option<Division> {
+    if let Run::PerKey {
+        validate,
+        width,
+        join,
+        ..
+    } = table().row(command).run
+    {
+        match join {
+            // Any owner reports the error.
+            _ if validate(args).is_err() => return Some(Division::Whole(Slot::of(args.at(1)))),
+            Join::Sum => return Some(Division::ByKey(width, Merge::Sum)),
+            Join::First => return Some(Division::ByKey(width, Merge::First)),
+            Join::ByKey => return Some(Division::ByKey(width, Merge::ByKey)),
+            Join::Concat | Join::With(_) => {}
+        }
+    }
+    let spread = Spread::of(command, args);
+    (!spread.is_mixed).then_some(Division::Whole(spread.first.unwrap_or(Slot::of(b""))))
+}
+
+/// Decides about a command or a transaction whose keys are on several nodes.
 pub(super) fn split(candidate: &mut Candidate<'_>) -> Stop {
-    let (
-        args,
-        Run::PerKey {
-            validate,
-            width,
-            join,
-            ..
-        },
-    ) = (candidate.args, candidate.row().run)
-    else {
-        return Stop::Redirect(SEVERAL_NODES);
-    };
-    let merge = match join {
-        Join::Sum => Merge::Sum,
-        Join::First => Merge::First,
-        Join::ByKey => Merge::ByKey,
-        Join::Concat | Join::With(_) => return Stop::Redirect(SEVERAL_NODES),
-    };
-    if let Err(error) = validate(args) {
+    if let Run::PerKey { validate, .. } = candidate.row().run
+        && let Err(error) = validate(candidate.args)
+    {
         return error.into();
     }
+    let mut divisions = Vec::new();
+    candidate.for_each(|command, args| divisions.push(division(command, args)));
+    let Some(divisions) = Option::<Vec<_>>::from_iter(divisions) else {
+        return Stop::Redirect(SEVERAL_NODES);
+    };
     if !candidate.core.context.settings.plain.split {
-        return NOT_SPLIT.into();
+        return Stop::Redirect(NOT_SPLIT);
     }
+    candidate.for_each(|command, args| keep_script(candidate.core, command, args));
+    let (writes, queue) = (candidate.has_any(WRITES), candidate.connection.end_queue());
+    let commands = match &queue {
+        Some(queue) => queue
+            .commands
+            .iter()
+            .map(|it| it.args.as_args())
+            .zip(divisions)
+            .collect(),
+        None => vec![(candidate.args.skip(0), divisions[0])],
+    };
     let split = Split {
         place: candidate.connection.pipeline.next_place(),
-        args,
-        width,
-        writes: candidate.has_any(WRITES),
-        merge,
+        commands: &commands,
+        is_transaction: queue.is_some(),
+        writes,
+        preface: &preface(candidate),
     };
     submit(candidate, |sender| Event::Split(sender, split))
+}
+
+/// Decides about CONFIG SET. Libraries turn on keyspace notifications by it, which arise elsewhere.
+pub(super) fn configure(candidate: &mut Candidate<'_>) -> Result<(), Stop> {
+    let args = candidate.args;
+    if args.len() != 4
+        || !args.is(2, "notify-keyspace-events")
+        || !current(candidate.core).0.machine.has_feeds()
+    {
+        return Ok(());
+    }
+    let job = whole(candidate, JobKind::Ordinary);
+    Err(submit(candidate, |it| {
+        Event::Everywhere(it, job, Merge::First, Reach::Servers)
+    }))
 }
 
 /// Decides about a command for all primaries.
@@ -83,7 +125,14 @@ pub(super) fn everywhere(candidate: &mut Candidate<'_>, merge: Merge) -> Result<
     }
     keep_script(candidate.core, candidate.command, candidate.args);
     let job = whole(candidate, kind);
-    Err(submit(candidate, |it| Event::Everywhere(it, job, merge)))
+    let reach = match (kind, row.run) {
+        (JobKind::Kill, _) => Reach::Owners,
+        (_, Run::Session(_)) => Reach::Primaries,
+        _ => Reach::Keys,
+    };
+    Err(submit(candidate, |it| {
+        Event::Everywhere(it, job, merge, reach)
+    }))
 }
 
 /// The reply of WAIT or WAITAOF for writes whose server is no primary any more.

@@ -18,6 +18,12 @@ const OF_THE_BUS: u64 = 2000;
 /// Descriptors for connections whose TLS handshake is not over.
 const OF_HANDSHAKES: u64 = 16 << 10;
 
+/// Descriptors that are reserved for the links which clients of `plain-port` share.
+const SHARED_LINKS: u64 = 32;
+
+/// Descriptors for the links of many cores, users or tracking clients.
+const FURTHER_LINKS: u64 = 64 << 10;
+
 /// The limit of open files is too low for `maxclients`.
 #[derive(Debug)]
 pub struct TooFewFiles {
@@ -50,10 +56,11 @@ fn beside_clients(settings: &Settings, cores: u16) -> u64 {
 /// The system refuses it. The limit is as high as allowed.
 pub fn make_room(settings: &Settings, cores: u16) -> Result<(), TooFewFiles> {
     let beside = beside_clients(settings, cores);
-    let needed = u64::from(settings.network.maxclients) + beside;
-    // Each client of `plain-port` may block on a link of its own.
-    let forwards = settings.plain.port != 0 || settings.tls.plain_port != 0;
-    let optional = u64::from(forwards) * u64::from(settings.network.maxclients)
+    // Each client of `plain-port` may block on a link of its own, and a tracking one has more.
+    let forwards = u64::from(settings.plain.port != 0 || settings.tls.plain_port != 0);
+    let (beside, each) = (beside + forwards * SHARED_LINKS, 1 + forwards);
+    let needed = each * u64::from(settings.network.maxclients) + beside;
+    let optional = forwards * FURTHER_LINKS
         + u64::from(settings.cluster.enabled) * OF_THE_BUS
         + u64::from(settings.tls.is_used()) * OF_HANDSHAKES;
     if optional > 0 {
@@ -64,11 +71,18 @@ pub fn make_room(settings: &Settings, cores: u16) -> Result<(), TooFewFiles> {
         return Ok(());
     };
     Err(TooFewFiles {
-        clients: u32::try_from(limit.saturating_sub(beside)).unwrap_or(u32::MAX),
+        clients: u32::try_from(limit.saturating_sub(beside) / each).unwrap_or(u32::MAX),
         needed,
         limit,
         error,
     })
+}
+
+/// Number of links that `plain-port` may open without taking the descriptors of clients or files.
+pub(crate) fn room_for_links(settings: &Settings, cores: u16) -> usize {
+    let limit = getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX);
+    let others = beside_clients(settings, cores) + u64::from(settings.network.maxclients);
+    limit.saturating_sub(others).max(SHARED_LINKS) as usize
 }
 
 /// Number of TLS handshakes that may wait. They leave a quarter of the free descriptors to files, links and new clients.

@@ -12,6 +12,7 @@ use crate::core::process::Process;
 use crate::core::waiting::Waiting;
 use engine::command::args::OwnedArgs;
 use engine::command::error::CommandError;
+use engine::effect::notice::Notified;
 use engine::key::slot::Slot;
 use engine::order::core::Watching;
 use engine::resp::elements::{bulk, integer};
@@ -234,8 +235,13 @@ fn delete_moved(core: &mut ServerCore, mut moving: Moving, watching: Watching, d
     let taken = delivery.taken.iter();
     let keys: Vec<&[u8]> = taken.map(|number| &*moving.options.keys[*number]).collect();
     let unit = own_command("del", moving.db, &keys);
+    let notified = if core.cluster.is_some() {
+        Notified::MainPort
+    } else {
+        Notified::All
+    };
     core.context
-        .run_as_one(vec![unit], Some(watching), move |core, replies| {
+        .delete_moved(unit, notified, Some(watching), move |core, replies| {
             if replies.is_some() {
                 return end_moving(core, &moving, None, result(&delivery));
             }

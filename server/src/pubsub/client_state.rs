@@ -26,13 +26,6 @@ impl ClientPubsub {
         self.subscribed.as_ref().map_or(0, |own| own.len(kind))
     }
 
-    /// True if the client has this subscription.
-    pub(crate) fn has(&self, kind: Kind, name: &[u8]) -> bool {
-        self.subscribed
-            .as_ref()
-            .is_some_and(|own| own.names(kind).contains(name))
-    }
-
     /// Channels or patterns of this kind.
     pub(crate) fn list(&self, kind: Kind) -> Vec<Box<[u8]>> {
         let subscribed = self.subscribed.as_ref();

@@ -1,10 +1,13 @@
 //! Delivers published messages to subscribers.
 
 use super::core_state::CorePubsub;
+use super::directory::Audience;
 use super::directory::Name;
-use super::{Kind, Scope};
+use super::subscriptions::Subscriptions;
+use super::{Kind, Ports, Scope};
 use crate::core::context::CoreContext;
 use crate::sessions::Connection;
+use cluster::forwarding::Topic;
 use engine::order::ShardId;
 use engine::resp::reply::{Protocol, ReplyWriter};
 use runtime::net::ConnId;
@@ -19,6 +22,8 @@ pub struct Message {
     pub channel: Box<[u8]>,
     /// Content.
     pub payload: Box<[u8]>,
+    /// The subscribers that get it.
+    pub ports: Ports,
 }
 
 /// A message encoded for each RESP version at its first use.
@@ -81,45 +86,48 @@ impl CorePubsub {
         served: Option<&mut Connection>,
         message: Message,
     ) -> usize {
-        let directory = &context.process.directory;
-        let audience = directory.audience(message.scope, &message.channel);
-        let me = context.me();
-        let elsewhere = audience.cores.iter().filter(|core| *core != me);
-        let addressed = Arc::new((message, audience.patterns));
-        if audience.cores.contains(me) {
-            self.deliver(context, served, &addressed.0, &addressed.1);
-        }
-        context.tell(elsewhere, move |core| {
-            core.pubsub
-                .deliver(&mut core.context, None, &addressed.0, &addressed.1);
-        });
-        audience.count
-    }
-
-    /// Delivers a message to this core's subscribers of its channel and of `patterns`.
-    fn deliver(
-        &mut self,
-        context: &mut CoreContext,
-        mut served: Option<&mut Connection>,
-        message: &Message,
-        patterns: &[Name],
-    ) {
-        let kind = match message.scope {
-            Scope::Global => Kind::Channel,
-            Scope::Shard => Kind::ShardChannel,
-        };
-        let subscriptions = std::mem::take(&mut self.subscriptions);
-        let mut plain = Encoded::new(message, None);
-        for conn in subscriptions.subscribers(kind, &message.channel) {
-            deliver_to(context, conn, served.as_deref_mut(), &mut plain);
-        }
-        for pattern in patterns {
-            let mut encoded = Encoded::new(message, Some(pattern));
-            for conn in subscriptions.subscribers(Kind::Pattern, pattern) {
-                deliver_to(context, conn, served.as_deref_mut(), &mut encoded);
+        let (process, message) = (&context.process, Arc::new(message));
+        let audience = process.directory.audience(message.scope, &message.channel);
+        let mut count = audience.count;
+        let counts_remote = served.as_ref().is_some_and(|it| it.forwarding.takes_part());
+        if counts_remote || message.ports == Ports::WithFeeds {
+            let remote = process
+                .remote_directory
+                .audience(message.scope, &message.channel);
+            count += usize::from(counts_remote) * remote.count;
+            if message.ports == Ports::WithFeeds {
+                self.send(context, None, message.clone(), remote, |it| {
+                    &it.remote.feeds
+                });
             }
         }
-        self.subscriptions = subscriptions;
+        self.send(context, served, message, audience, |it| &it.subscriptions);
+        count
+    }
+
+    /// Lets the cores of `audience` deliver a message to the connections in their `table`.
+    fn send(
+        &self,
+        context: &mut CoreContext,
+        served: Option<&mut Connection>,
+        message: Arc<Message>,
+        audience: Audience,
+        table: fn(&CorePubsub) -> &Subscriptions,
+    ) {
+        let (me, patterns) = (context.me(), audience.patterns);
+        if audience.cores.contains(me) {
+            deliver(context, served, table(self), &message, &patterns);
+        }
+        let elsewhere = audience.cores.iter().filter(|core| *core != me);
+        context.tell(elsewhere, move |core| {
+            deliver(
+                &mut core.context,
+                None,
+                table(&core.pubsub),
+                &message,
+                &patterns,
+            );
+        });
     }
 
     /// Subscribes `connection`. Returns the number of subscriptions for the confirmation.
@@ -139,6 +147,13 @@ impl CorePubsub {
             self.subscriptions.add(kind, name, connection.conn);
             let directory = &context.process.directory;
             directory.add(context.engine.me(), kind, name);
+            if let identity @ Some(_) = connection.forwarding.identity() {
+                self.plain_changes.push((
+                    connection.conn,
+                    Topic(kind, name.into()),
+                    identity.cloned(),
+                ));
+            }
         }
         subscribed.confirmed_count(kind)
     }
@@ -158,6 +173,10 @@ impl CorePubsub {
             self.subscriptions.remove(kind, name, connection.conn);
             let directory = &context.process.directory;
             directory.remove(context.engine.me(), kind, name);
+            if connection.forwarding.is_plain() {
+                self.plain_changes
+                    .push((connection.conn, Topic(kind, name.into()), None));
+            }
         }
         let count = subscribed.confirmed_count(kind);
         if subscribed.is_empty() {
@@ -209,6 +228,30 @@ impl CorePubsub {
     }
 }
 
+/// Delivers a message to this core's subscribers of its channel and of `patterns`.
+fn deliver(
+    context: &mut CoreContext,
+    mut served: Option<&mut Connection>,
+    subscriptions: &Subscriptions,
+    message: &Message,
+    patterns: &[Name],
+) {
+    let kind = match message.scope {
+        Scope::Global => Kind::Channel,
+        Scope::Shard => Kind::ShardChannel,
+    };
+    let mut plain = Encoded::new(message, None);
+    for conn in subscriptions.subscribers(kind, &message.channel) {
+        deliver_to(context, conn, served.as_deref_mut(), &mut plain);
+    }
+    for pattern in patterns {
+        let mut encoded = Encoded::new(message, Some(pattern));
+        for conn in subscriptions.subscribers(Kind::Pattern, pattern) {
+            deliver_to(context, conn, served.as_deref_mut(), &mut encoded);
+        }
+    }
+}
+
 fn deliver_to(
     context: &mut CoreContext,
     conn: ConnId,
@@ -225,6 +268,9 @@ fn deliver_to(
         return;
     }
     context.with_connection(conn, None, |connection| {
+        if encoded.message.ports == Ports::Main && connection.forwarding.is_plain() {
+            return;
+        }
         let before = connection.out.len();
         connection.push_message(encoded.bytes(connection.protocol));
         connection.pubsub.messages += connection.out.len() - before;
@@ -282,6 +328,7 @@ mod tests {
             context.connections.put(client);
         }
         let message = Message {
+            ports: Ports::All,
             scope: Scope::Global,
             channel: (*b"ab").into(),
             payload: (*b"x").into(),

@@ -21,22 +21,15 @@ pub type Name = Arc<[u8]>;
 struct Listeners(Vec<(ShardId, usize)>);
 
 impl Listeners {
-    fn add(&mut self, core: ShardId) {
-        match self.0.iter_mut().find(|(of, _)| *of == core) {
-            Some((_, count)) => *count += 1,
-            None => self.0.push((core, 1)),
-        }
-    }
-
-    fn remove(&mut self, core: ShardId) {
+    fn change(&mut self, core: ShardId, by: isize) {
+        let at = self.0.iter().position(|(of, _)| *of == core);
+        let before = at.map_or(0, |at| self.0.swap_remove(at).1);
         debug_assert!(
-            self.0.iter().any(|(of, _)| *of == core),
+            before as isize + by >= 0,
             "the subscription was entered before"
         );
-        self.0.retain_mut(|(of, count)| {
-            *count -= usize::from(*of == core);
-            *count > 0
-        });
+        self.0
+            .extend(Some((core, before.saturating_add_signed(by))).filter(|it| it.1 > 0));
     }
 
     fn count(&self) -> usize {
@@ -77,20 +70,22 @@ impl Audience {
 impl Directory {
     /// Adds a subscription of a client of `core`.
     pub(super) fn add(&self, core: ShardId, kind: Kind, name: &[u8]) {
-        let mut names = self.write(kind);
-        match names.get_mut(name) {
-            Some(listeners) => listeners.add(core),
-            None => names.entry(name.into()).or_default().add(core),
-        }
+        self.change(core, kind, name, 1);
     }
 
     /// Removes a subscription of a client of `core`.
     pub(super) fn remove(&self, core: ShardId, kind: Kind, name: &[u8]) {
+        self.change(core, kind, name, -1);
+    }
+
+    /// Adds to the number of subscribers on `core`.
+    pub(super) fn change(&self, core: ShardId, kind: Kind, name: &[u8], by: isize) {
         let mut names = self.write(kind);
-        let Some(listeners) = names.get_mut(name) else {
-            return;
+        let listeners = match names.get_mut(name) {
+            Some(listeners) => listeners,
+            None => names.entry(name.into()).or_default(),
         };
-        listeners.remove(core);
+        listeners.change(core, by);
         if listeners.0.is_empty() {
             names.remove(name);
         }

@@ -15,7 +15,10 @@ pub mod delivery;
 pub mod directory;
 pub(crate) mod gates;
 mod notices;
+pub(crate) mod remote;
 pub mod subscriptions;
+
+pub use cluster::forwarding::TopicKind as Kind;
 
 use crate::core::modules::Module;
 
@@ -28,19 +31,16 @@ pub(crate) const MODULE: Module = Module {
     ..Module::IDLE
 };
 
-/// Kind of a subscription.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub enum Kind {
-    /// A channel.
-    Channel,
-    /// A glob pattern for channels.
-    Pattern,
-    /// A shard channel. Shard channels have a namespace of their own.
-    ShardChannel,
-}
-
-impl Kind {
-    pub(crate) const ALL: [Kind; 3] = [Kind::Channel, Kind::Pattern, Kind::ShardChannel];
+/// The subscribers that get a message. Clients of `plain-port` get keyspace notifications, and the
+/// sharded messages of a cluster, only from the server where these arise.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Ports {
+    /// All of this server. Replication or the bus takes the message to the others.
+    All,
+    /// Those of this server, and of `plain-port` on the others.
+    WithFeeds,
+    /// Those of this server, except on `plain-port`.
+    Main,
 }
 
 /// Namespace in which a message is published.

@@ -3,12 +3,14 @@
 //! A core publishes the notifications of its shard at the end of each tick, in the order of the changes. They are sent together
 //! with the replies, so no subscriber learns of a change before it is visible.
 
+use super::Ports;
 use super::Scope;
 use super::core_state::CorePubsub;
 use super::delivery::Message;
 use crate::core::context::CoreContext;
 use config::topic::events::EventClasses;
 use engine::effect::notice::Notice;
+use engine::effect::notice::Notified;
 
 impl CorePubsub {
     /// Publishes the pending notifications of this shard.
@@ -37,26 +39,36 @@ impl CorePubsub {
         classes: EventClasses,
         notices: Vec<Notice>,
     ) {
-        if !context.process.directory.is_any(Scope::Global) {
+        let process = &context.process;
+        if !process.directory.is_any(Scope::Global)
+            && !process.remote_directory.is_any(Scope::Global)
+        {
             return;
         }
+        let is_replica = process.replication.following.is_replica();
         for notice in notices {
             let Notice {
                 db,
                 key,
                 event,
                 fields,
+                notified,
             } = &notice;
+            let ports = match notified {
+                Notified::Nobody => continue,
+                Notified::All if !is_replica => Ports::WithFeeds,
+                Notified::All | Notified::MainPort => Ports::Main,
+            };
             if classes.has(EventClasses::KEYSPACE) {
                 let channel = channel("keyspace", db.0, key);
-                self.announce(context, channel, event.name.as_bytes());
+                self.announce(context, ports, channel, event.name.as_bytes());
             }
             if classes.has(EventClasses::KEYEVENT) {
                 let channel = channel("keyevent", db.0, event.name.as_bytes());
-                self.announce(context, channel, key);
+                self.announce(context, ports, channel, key);
             }
             if !fields.is_empty() {
-                self.announce_fields(context, classes, &notice);
+                self.announce_fields(context, ports, classes, &notice);
             }
         }
     }
@@ -65,6 +77,7 @@ impl CorePubsub {
     fn announce_fields(
         &mut self,
         context: &mut CoreContext,
+        ports: Ports,
         classes: EventClasses,
         notice: &Notice,
     ) {
@@ -75,30 +88,37 @@ impl CorePubsub {
         let fields = fields.join(&b',');
         if classes.has(EventClasses::SUBKEYSPACE) {
             let channel = channel("subkeyspace", db, key);
-            self.announce(context, channel, &pair(event, &fields));
+            self.announce(context, ports, channel, &pair(event, &fields));
         }
         if classes.has(EventClasses::SUBKEYEVENT) {
             let channel = channel("subkeyevent", db, event);
-            self.announce(context, channel, &pair(&measured(key), &fields));
+            self.announce(context, ports, channel, &pair(&measured(key), &fields));
         }
         // A line feed ends the key in this channel's name, so a key that contains one has no such channel.
         if classes.has(EventClasses::SUBKEYSPACE_ITEM) && !key.contains(&b'\n') {
             for field in &notice.fields {
                 let channel = channel("subkeyspaceitem", db, &[key, field].join(&b'\n'));
-                self.announce(context, channel, event);
+                self.announce(context, ports, channel, event);
             }
         }
         if classes.has(EventClasses::SUBKEYSPACE_EVENT) {
             let channel = channel("subkeyspaceevent", db, &pair(event, key));
-            self.announce(context, channel, &fields);
+            self.announce(context, ports, channel, &fields);
         }
     }
 
-    fn announce(&mut self, context: &mut CoreContext, channel: Vec<u8>, payload: &[u8]) {
+    fn announce(
+        &mut self,
+        context: &mut CoreContext,
+        ports: Ports,
+        channel: Vec<u8>,
+        payload: &[u8],
+    ) {
         let message = Message {
             scope: Scope::Global,
             channel: channel.into(),
             payload: payload.into(),
+            ports,
         };
         self.publish(context, None, message);
     }

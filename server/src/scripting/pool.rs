@@ -156,7 +156,7 @@ impl Pool {
         };
         Restrictions {
             slots: self.view.clone().map(slots),
-            ..Restrictions::now(&self.process, &self.settings)
+            ..Restrictions::now(&self.process, &self.settings, start.caller)
         }
     }
 

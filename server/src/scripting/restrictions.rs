@@ -10,6 +10,7 @@ use crate::replication::refusals::{
 };
 use crate::snapshot::refusal::{CANNOT_SAVE, cannot_save};
 use config::Settings;
+use engine::shard::caller::Caller;
 use lua::ScriptFlags;
 
 /// The restrictions of one script; none by default.
@@ -29,11 +30,11 @@ pub struct Restrictions {
 
 impl Restrictions {
     /// Determines the current restrictions, except for memory and slots.
-    pub(super) fn now(process: &Process, settings: &Settings) -> Restrictions {
+    pub(super) fn now(process: &Process, settings: &Settings, caller: Caller) -> Restrictions {
         Restrictions {
             is_on_replica: is_read_only(process, settings),
             is_stale: is_stale(process, settings),
-            no_writes: refusal_of_writes(process, settings),
+            no_writes: refusal_of_writes(process, settings, caller),
             is_out_of_memory: false,
             slots: None,
         }
@@ -83,10 +84,17 @@ const NOT_WHEN_STALE: CommandError = CommandError::new(
 );
 
 /// Error for writes while they are refused: the last snapshot or log write failed, or too few replicas are connected.
-fn refusal_of_writes(process: &Process, settings: &Settings) -> Option<CommandError> {
+fn refusal_of_writes(
+    process: &Process,
+    settings: &Settings,
+    caller: Caller,
+) -> Option<CommandError> {
     if cannot_save(process, settings) {
         return Some(CANNOT_SAVE);
     }
     let log = process.append_only.refusal();
-    log.or_else(|| lacks_replicas(process, settings).then_some(NO_REPLICAS))
+    // For `plain-port` the gate has decided about replicas.
+    log.or_else(|| {
+        (!caller.is_of_plain_port() && lacks_replicas(process, settings)).then_some(NO_REPLICAS)
+    })
 }

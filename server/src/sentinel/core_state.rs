@@ -15,6 +15,7 @@ use crate::core::output::Output;
 use crate::core::waiting::Waiting;
 use crate::peers::links::{Owner, PeerEvent, PeerId, Route};
 use crate::peers::resolve::resolve;
+use crate::pubsub::Ports;
 use crate::pubsub::Scope;
 use crate::pubsub::delivery::Message;
 use cluster::sentinel::{
@@ -174,6 +175,7 @@ impl CoreSentinel {
             Action::Save { save, lines } => self.next_save = Some((save, lines)),
             Action::Publish { channel, message } => {
                 let message = Message {
+                    ports: Ports::All,
                     scope: Scope::Global,
                     channel: channel.into_bytes().into(),
                     payload: message.into_bytes().into(),

@@ -136,7 +136,10 @@ impl Connection {
     /// True if the output grows without commands of this client, so that holding them is no use.
     #[inline]
     pub(crate) fn gets_pushes(&self) -> bool {
-        self.pubsub.is_subscribed() || self.monitoring.is_on() || self.is_replica()
+        self.pubsub.is_subscribed()
+            || self.monitoring.is_on()
+            || self.forwarding.is_feed()
+            || self.is_replica()
     }
 
     /// True if the client has to be closed while [`Buffer::Pushes`] exceeds its `budget`.

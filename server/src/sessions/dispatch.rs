@@ -361,6 +361,7 @@ fn stop_command(
         Stop::Hold(reason) => hold_back(connection, id, args, muted, reason),
         Stop::Answered(reply) => respond(connection, muted, |writer| writer.raw(reply)),
         Stop::Forwarded => {
+            end_caching(connection);
             connection.last_command = Some(id);
             connection.pipeline.wait(id, muted);
         }

@@ -15,6 +15,7 @@ use crate::log::journaling::Journaling;
 use crate::monitoring::note_requests;
 use crate::peers::links::link_received;
 use buffer::InputBuffer;
+use cluster::forwarding::MAX_LINK_BYTES;
 use data::table::cell::prefetch_whole;
 use engine::command::args::{Args, Span};
 use engine::command::table::table;
@@ -728,7 +729,10 @@ fn request_limits(context: &CoreContext, connection: &Connection) -> RequestLimi
 /// sends too fast.
 fn check_query_buffer(context: &mut CoreContext, connection: &mut Connection) {
     let waiting = connection.input.waiting();
-    if waiting as u64 > context.settings.memory.client_query_buffer_limit {
+    // A link carries the requests of many clients.
+    let of_others = usize::from(connection.forwarding.is_link()) * MAX_LINK_BYTES;
+    if waiting.saturating_sub(of_others) as u64 > context.settings.memory.client_query_buffer_limit
+    {
         tracing::warn!(
             "Closing client that reached max query buffer length: id={} qbuf={waiting}",
             connection.id

@@ -157,8 +157,16 @@ impl Connection {
         if self.is_replica() {
             // Most output of a replica is buffered elsewhere, and limited there.
             OutputBufferLimit::default()
-        } else if self.pubsub.is_subscribed() {
+        } else if self.pubsub.is_subscribed() || self.forwarding.is_feed() {
             limits.pubsub
+        } else if self.forwarding.is_link() {
+            // A link carries the replies of many clients, whose own server applies their limits. Its
+            // commands wait while it has `MAX_ROOM` unsent, so this only stops a runaway reply.
+            let hard = limits.normal.hard;
+            OutputBufferLimit {
+                hard: hard.saturating_add(u64::from(hard > 0) * 16 * MAX_ROOM as u64),
+                ..OutputBufferLimit::default()
+            }
         } else {
             limits.normal
         }

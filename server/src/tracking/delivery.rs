@@ -5,6 +5,7 @@ use super::redirect::send_redirected;
 use super::tracked::Tracked;
 use crate::core::context::CoreContext;
 use crate::sessions::Connection;
+use engine::resp::elements::{array_elements, bulk};
 use engine::resp::reply::{Protocol, ReplyWriter};
 use engine::shard::tracking::{Broadcast, Origin};
 use runtime::net::ConnId;
@@ -155,12 +156,34 @@ pub(super) fn notify_all(context: &mut CoreContext, mut served: Option<&mut Conn
     }
 }
 
+/// Passes an owner's invalidation to a client of `plain-port`. Without one, all keys are invalid.
+pub(crate) fn pass_on_invalidation(context: &mut CoreContext, conn: ConnId, push: Option<&[u8]>) {
+    let keys = push
+        .and_then(|push| array_elements(push).pop())
+        .map(array_elements);
+    let stale = match keys.filter(|keys| !keys.is_empty()) {
+        Some(keys) => Stale::Keys(keys.into_iter().filter_map(bulk).map(Box::from).collect()),
+        None => Stale::Everything,
+    };
+    invalidate(context, conn, None, &stale, Cause::Foreign, |_| true);
+}
+
 fn notify_listener(
     context: &mut CoreContext,
     conn: ConnId,
     below: &[(&[u8], Option<Origin>)],
     all: &Stale,
 ) {
+    // Such a client hears from the primary, and reads nothing here.
+    if context
+        .connections
+        .get(conn)
+        .is_some_and(|it| it.forwarding.is_plain())
+        && context.process.replication.following.is_replica()
+        && !context.settings.plain.local_reads
+    {
+        return;
+    }
     let is_own = |writer: &Option<Origin>| cause_of(context, conn, *writer) == Cause::Own;
     let others: Vec<Box<[u8]>> = below
         .iter()
@@ -193,7 +216,9 @@ fn invalidate(
     let redirection = context.with_connection(conn, served.as_deref_mut(), |connection| {
         let tracked = connection.tracked.as_ref().filter(|own| wants(own))?;
         let redirect = tracked.redirect;
-        if redirect.is_none() && connection.protocol == Protocol::Resp3 {
+        if redirect.is_none()
+            && (connection.protocol == Protocol::Resp3 || connection.forwarding.is_link())
+        {
             connection.push_stale(stale, cause);
         }
         redirect
@@ -206,7 +231,13 @@ fn invalidate(
 impl Connection {
     /// Queues an invalidation message.
     pub(super) fn push_stale(&mut self, stale: &Stale, cause: Cause) {
-        self.push_behind(&stale.encode(self.protocol), cause);
+        // The other end of a link tells pushes from replies in both protocols.
+        let protocol = if self.forwarding.is_link() {
+            Protocol::Resp3
+        } else {
+            self.protocol
+        };
+        self.push_behind(&stale.encode(protocol), cause);
     }
 
     /// Queues a message after the replies to all requests received so far. The reply to a blocked command is waited for only if

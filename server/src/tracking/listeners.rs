@@ -4,6 +4,7 @@ use super::core_state::CoreTracking;
 use super::tracked::Tracked;
 use crate::core::ServerCore;
 use crate::core::context::CoreContext;
+use crate::forwarding::client_state::note_tracking;
 use crate::sessions::Connection;
 use runtime::net::ConnId;
 use std::collections::BTreeMap;
@@ -56,6 +57,7 @@ impl CoreTracking {
         for prefix in new {
             self.listeners.add(prefix, connection.conn);
         }
+        note_tracking(context, connection);
     }
 
     /// Ends tracking for `connection`.
@@ -63,6 +65,7 @@ impl CoreTracking {
         let Some(tracked) = connection.tracked.take() else {
             return;
         };
+        note_tracking(context, connection);
         let shared = &context.process.tracking;
         shared.redirections.set(connection.origin(), None);
         shared.moved.set(&tracked.former, None);

@@ -47,7 +47,7 @@ pub struct Tracked {
     /// Keys for which it gets invalidations.
     pub(super) mode: Mode,
     /// True to get no invalidations for its own writes (NOLOOP).
-    pub(super) no_loop: bool,
+    pub(crate) no_loop: bool,
     /// The client that receives its invalidations, if not itself.
     pub(super) redirect: Option<Redirect>,
 }

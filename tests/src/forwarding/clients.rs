@@ -19,6 +19,7 @@ use super::ledger::Kind;
 use super::owner::{Call, Progress};
 use super::world::World;
 use super::{Fault, Figure, Violation};
+use cluster::forwarding::{Division, Reach};
 
 /// A connection to `plain-port`. The number of a command is also the place of its reply.
 #[derive(Default)]
@@ -229,7 +230,9 @@ impl World {
             }
             _ if self.load(client).has_jobs() => return false,
             Kind::Pop(_) => return self.route(sender, call, &goal),
-            Kind::Everywhere => Event::Everywhere(sender, self.make_job(&call), Merge::Sum),
+            Kind::Everywhere => {
+                Event::Everywhere(sender, self.make_job(&call), Merge::Sum, Reach::Keys)
+            }
             Kind::Wait => Event::Wait(sender, self.make_job(&call), vec![1]),
             Kind::Watch => {
                 self.handle(server, Event::Watch(sender.client, goal));
@@ -282,10 +285,10 @@ impl World {
                 let args = args_of(&call);
                 let split = Split {
                     place: call.command as u32,
-                    args: &args.as_args(),
-                    width: 1,
+                    commands: &[(args.as_args(), Division::ByKey(1, Merge::ByKey))],
+                    is_transaction: false,
                     writes,
-                    merge: Merge::ByKey,
+                    preface: &[],
                 };
                 self.handle(server, Event::Split(sender, split));
             }

@@ -152,6 +152,14 @@ impl World {
                     None => status(&format!("{} {}", history(), self.ledger.offset())),
                 };
             }
+            b"SLOTS" => {
+                let age = if self.one_in(4) {
+                    0
+                } else {
+                    self.now.0 + 60_000
+                };
+                return Progress::Done(format!("*3\r\n:16384\r\n:{age}\r\n:0\r\n").into_bytes());
+            }
             b"CANCEL" | b"SCRIPTS" => {}
             _ => panic!("FORWARD {} is out of place", word.escape_ascii()),
         }

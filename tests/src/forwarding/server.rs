@@ -1,11 +1,9 @@
 //! A server: its forwarder, its knowledge of the owners, and its copy of the data.
 
-use std::sync::Arc;
-
 use cluster::forwarding::owner::{Owner, Role};
 use cluster::forwarding::wire::write_words;
 use cluster::forwarding::{
-    Action, ClientId, Counter, Coverage, Event, Facts, Forwarder, Identity, Owners, Tls,
+    Action, Counter, Coverage, Event, Facts, Forwarder, Identity, Owners, Tls,
 };
 use engine::time::SteadyMillis;
 use replication::{ReplicationId, ReplicationOffset};
@@ -67,19 +65,6 @@ impl Facts for Replica {
 
     fn write_scripts(&self, _: &[u8], out: &mut Vec<u8>) {
         write_words(out, &[b"FORWARD", b"SCRIPTS"]);
-    }
-
-    // No client subscribes.
-    fn identity(&self, _: ClientId) -> Option<&Arc<Identity>> {
-        None
-    }
-
-    fn channels(&self, _: ClientId) -> Vec<Box<[u8]>> {
-        Vec::new()
-    }
-
-    fn has_channel(&self, _: ClientId, _: &[u8]) -> bool {
-        false
     }
 }
 
@@ -182,7 +167,11 @@ impl World {
                 Action::Count(Counter::Timeouts) => self.figures.count(Figure::Timeout),
                 Action::Count(Counter::Uncertain) => self.figures.count(Figure::Uncertain),
                 Action::LogFailure(why) => self.trace(format_args!("server {server}: {why}")),
-                Action::Message(..) | Action::Dismiss(_) => unreachable!("no client subscribes"),
+                Action::Message(..)
+                | Action::Dismiss(..)
+                | Action::Invalidate(..)
+                | Action::Confirmed(..)
+                | Action::LogLostFeed(_) => unreachable!("no client subscribes"),
             }
         }
     }

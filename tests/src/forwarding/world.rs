@@ -53,6 +53,7 @@ impl World {
                 timeout: if is_patient { 60_000 } else { 700 },
                 is_ordered: ledger.is_ordered && fault != Fault::NoOrder,
                 disconnects_uncertain: dice.below(5) == 0,
+                delays_writes: dice.below(3) == 0,
                 ..Settings::default()
             },
             reads_locally: dice.below(2) == 0,

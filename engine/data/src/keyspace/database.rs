@@ -1,7 +1,7 @@
 //! One numbered database of one shard: its keys and their expiry times.
 //!
 //! Keys are ordered by (slot, first 48 bits of the hash). Growing and shrinking never change this order. A SCAN cursor
-//! is a position in it: `slot << 48 | hash >> 16`. It is below 2^62, and 0 at the start and at the end.
+//! is a position in it: `slot << 48 | hash >> 32 << 16`. It is below 2^62, and 0 at the start and at the end.
 //!
 //! Invariants:
 //! - `expiring` is the number of entries with an expiry.

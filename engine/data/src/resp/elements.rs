@@ -41,7 +41,8 @@ fn line_len(encoded: &[u8]) -> Option<usize> {
 
 /// Returns the elements of an encoded array or set, or nothing for any other reply.
 pub fn array_elements(encoded: &[u8]) -> Vec<&[u8]> {
-    let Some(header) = line_len(encoded).filter(|_| matches!(encoded.first(), Some(b'*' | b'~')))
+    let Some(header) =
+        line_len(encoded).filter(|_| matches!(encoded.first(), Some(b'*' | b'~' | b'>')))
     else {
         return Vec::new();
     };

@@ -34,7 +34,7 @@ impl<'a> Probe<'a> {
         self.bytes
     }
 
-    /// Returns the hash. Its top 48 bits determine the position in scan order.
+    /// Returns the hash. Its top 32 bits determine the position in scan order.
     #[inline]
     pub fn hash(self) -> u64 {
         self.hash

@@ -751,8 +751,9 @@ impl<I: Item> Drop for Segment<I> {
     }
 }
 
-/// Bits of a hash that determine the item's position in scan order.
-const ORDER: u64 = !0xFFFF;
+/// Bits of a hash that determine the item's position in scan order. With more, a slot and a position
+/// would not fit a cursor of 14 digits.
+const ORDER: u64 = !0xFFFF_FFFF;
 
 /// Position of a hash in scan order.
 #[inline]

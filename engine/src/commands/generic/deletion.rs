@@ -77,11 +77,10 @@ fn delete(
     args: &Args<'_>,
     reply: &mut ReplyWriter<'_>,
 ) -> Result<(), CommandError> {
-    let gone = args
-        .iter()
-        .skip(1)
-        .filter(|key| context.delete(key, Event::DEL))
-        .count();
+    let gone = context.notifying(context.caller().notified(), |context| {
+        let keys = args.iter().skip(1);
+        keys.filter(|key| context.delete(key, Event::DEL)).count()
+    });
     reply.count(gone);
     Ok(())
 }

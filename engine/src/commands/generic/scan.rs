@@ -1,11 +1,12 @@
 //! SCAN: iterates over the keys of a database, one batch per call, in the order of (partition, slot, hash).
 //!
-//! A cursor is a position in that order. Its upper 16 bits are a slot, which determines the shard that continues. A call never
+//! A cursor is a position in that order. It begins with a slot, which determines the shard that continues. A call never
 //! leaves its shard: at a partition of another one it returns that partition's first slot, where [`crate::order`] may continue for
 //! the same call.
 
 use super::scan_options::{COUNT, CURSOR, MATCH, ScanOptions, cursor, write_step};
 use crate::command::args::Args;
+use crate::command::cursor;
 use crate::command::error::CommandError;
 use crate::command::flags::{Acl, Flags};
 use crate::command::head::{Head, Needs, Route};
@@ -63,14 +64,17 @@ fn scan(
     let options = ScanOptions::parse(args, 2, true)?;
     let mut found = Found::default();
     write_step(reply, |reply| {
-        let slot = u16::try_from(from >> 48).ok().and_then(Slot::new);
         let add = &mut |entry: Entry<'_>| found.add(context, &options, entry, reply);
-        (
-            slot.map_or(0, |slot| {
-                walk(context, slot, from, options.count as usize, add)
-            }),
-            found.written,
-        )
+        let next = cursor::slot(from).map_or(0, |slot| {
+            walk(
+                context,
+                slot,
+                cursor::position(from),
+                options.count as usize,
+                add,
+            )
+        });
+        (cursor::of_position(next), found.written)
     });
     for key in &found.expired {
         context.exists(key);
@@ -108,8 +112,8 @@ impl Found {
     }
 }
 
-/// Visits keys from the cursor `from`, which is in `slot`, until `COUNT` or a partition of another
-/// shard is reached. Returns the next cursor.
+/// Visits keys from the position `from`, which is in `slot`, until `COUNT` or a partition of another
+/// shard is reached. Returns the next position.
 fn walk(
     context: &ShardContext<'_>,
     slot: Slot,
@@ -214,21 +218,52 @@ mod tests {
         let mut shard = shard();
         shard.set_owned_slots(OwnedSlots::new(ShardId(1), Placement::even(4)));
         assert_eq!(
-            step(&mut shard, NOW, &format!("SCAN {}", 5000_u64 << 48)),
-            (8192 << 48, vec![])
+            step(&mut shard, NOW, &format!("SCAN {}", 5000_u64 << 32)),
+            (8192 << 32, vec![])
         );
         shard.set_owned_slots(OwnedSlots::new(ShardId(3), Placement::even(4)));
         assert_eq!(
-            step(&mut shard, NOW, &format!("SCAN {}", 16383_u64 << 48)),
+            step(&mut shard, NOW, &format!("SCAN {}", 16383_u64 << 32)),
             (0, vec![])
         );
+    }
+
+    #[test]
+    fn cursors_have_at_most_14_digits_and_repeat_nothing() {
+        let mut shard = shard();
+        for n in 0..3000 {
+            for command in [
+                "SET {a}# 1",
+                "SET # 1",
+                "SADD s m#",
+                "HSET h m# m#",
+                "ZADD z # m#",
+            ] {
+                run(&mut shard, &command.replace('#', &n.to_string()));
+            }
+        }
+        for (scan, words) in [
+            ("SCAN", 6003),
+            ("SSCAN s", 3000),
+            ("HSCAN h", 6000),
+            ("ZSCAN z", 6000),
+        ] {
+            let (mut cursor, mut found) = (None, 0);
+            while cursor != Some(0) {
+                let (next, more) =
+                    step(&mut shard, NOW, &format!("{scan} {}", cursor.unwrap_or(0)));
+                assert!(next.to_string().len() <= 14, "{scan}: {next}");
+                (cursor, found) = (Some(next), found + more.len());
+            }
+            assert_eq!(found, words, "{scan}");
+        }
     }
 
     #[test]
     fn any_cursor_is_safe() {
         let mut shard = shard();
         run(&mut shard, "SET a 1");
-        for cursor in ["-1", "18446744073709551615", &(16384_u64 << 48).to_string()] {
+        for cursor in ["-1", "18446744073709551615", &(16384_u64 << 32).to_string()] {
             assert_eq!(
                 step(&mut shard, NOW, &format!("SCAN {cursor}")),
                 (0, vec![])

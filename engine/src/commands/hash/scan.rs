@@ -10,6 +10,7 @@ use crate::commands::generic::scan_options::{
     COUNT, CURSOR, MATCH, ScanOptions, cursor, open_step, walk, write_step,
 };
 
+use crate::command::cursor::ElementCursors;
 use crate::resp::reply::ReplyWriter;
 use crate::shard::context::ShardContext;
 use crate::value::hash::Hash;
@@ -38,7 +39,8 @@ fn hscan(
     args: &Args<'_>,
     reply: &mut ReplyWriter<'_>,
 ) -> Result<(), CommandError> {
-    let from = cursor(args.at(2))?;
+    let cursors = ElementCursors::of(context);
+    let from = cursors.position(cursor(args.at(2))?);
     let now = context.due_by();
     let Some(hash) = context.read_as::<Hash>(args.at(1))? else {
         open_step(0, 0, reply);
@@ -56,7 +58,7 @@ fn hscan(
                 elements += 1 + usize::from(with_values);
             }
         });
-        (next, elements)
+        (cursors.cursor(next), elements)
     });
     Ok(())
 }

@@ -4,6 +4,7 @@
 //! is returned in one call.
 
 use crate::command::args::Args;
+use crate::command::cursor::ElementCursors;
 use crate::command::error::CommandError;
 use crate::command::flags::Acl;
 use crate::command::head::{Head, Needs, Route};
@@ -34,7 +35,8 @@ fn scan(
     args: &Args<'_>,
     reply: &mut ReplyWriter<'_>,
 ) -> Result<(), CommandError> {
-    let from = cursor(args.at(2))?;
+    let cursors = ElementCursors::of(context);
+    let from = cursors.position(cursor(args.at(2))?);
     // As Redis does, a missing key is answered before the options are parsed.
     let Some(set) = context.read_as::<Set>(args.at(1))? else {
         open_step(0, 0, reply);
@@ -49,7 +51,7 @@ fn scan(
                 elements += 1;
             }
         });
-        (next, elements)
+        (cursors.cursor(next), elements)
     });
     Ok(())
 }

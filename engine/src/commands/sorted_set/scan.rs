@@ -1,6 +1,7 @@
 //! ZSCAN: iterates over the members of a sorted set, one batch per call.
 
 use crate::command::args::Args;
+use crate::command::cursor::ElementCursors;
 use crate::command::error::CommandError;
 use crate::command::flags::Acl;
 use crate::command::head::{Head, Needs, Route};
@@ -38,7 +39,8 @@ fn zscan(
     args: &Args<'_>,
     reply: &mut ReplyWriter<'_>,
 ) -> Result<(), CommandError> {
-    let from = cursor(args.at(2))?;
+    let cursors = ElementCursors::of(context);
+    let from = cursors.position(cursor(args.at(2))?);
     // As Redis does, a missing key is answered before the options are parsed.
     let Some(set) = context.read_as::<SortedSet>(args.at(1))? else {
         open_step(0, 0, reply);
@@ -60,7 +62,7 @@ fn zscan(
             }
             elements += 1 + usize::from(with_scores);
         });
-        (next, elements)
+        (cursors.cursor(next), elements)
     });
     Ok(())
 }

@@ -13,7 +13,7 @@ use crate::tracking::tracked::Tracked;
 
 /// CLIENT CACHING YES | NO
 pub(super) const CACHING: Command = row(
-    Head::server("caching", Route::Local).with(Traits::CHANGES_TRACKING),
+    Head::server("caching", Route::Independent).with(Traits::CHANGES_TRACKING),
     &Handler(caching),
     Arity::Exactly(3),
     OWN,

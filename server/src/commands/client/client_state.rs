@@ -48,6 +48,8 @@ impl ClientOptions {
     pub(crate) fn serve_as_link(&mut self, no_touch: bool) {
         self.set_name(b"plain-port");
         self.no_touch = no_touch;
+        // Evicting it would leave the writes of many clients in doubt.
+        self.no_evict = true;
     }
 
     /// True if commands do not update the access times of keys.

@@ -19,7 +19,7 @@ use std::collections::BTreeSet;
 
 /// `CLIENT TRACKING ON | OFF [REDIRECT id] [PREFIX prefix ..] [BCAST] [OPTIN] [OPTOUT] [NOLOOP]`
 pub(super) const TRACKING: Command = row(
-    Head::server("tracking", Route::Refused).with(Traits::CHANGES_TRACKING),
+    Head::server("tracking", Route::Subscription).with(Traits::CHANGES_TRACKING),
     &Handler(tracking),
     Arity::AtLeast(3),
     OWN,

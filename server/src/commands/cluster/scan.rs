@@ -3,7 +3,8 @@
 //! A cursor is `process-{tag}-position`. It is routed like a key, so its tag leads to the owner of the slot. A position has a meaning
 //! only in the process that returned it. Any other begins the slot again.
 //!
-//! SCAN on `plain-port` works in the same way. Its cursor has to be a number: 16 bits of slot, 32 of position, 16 of process.
+//! FORWARD SCAN works in the same way. Its cursor is a number: 16 bits of slot, 32 of position, 16 of process. The client of
+//! `plain-port` gets only the upper half of that position, so a call ends where the lower half is 0.
 
 use std::sync::{Arc, LazyLock};
 
@@ -24,6 +25,7 @@ use crate::commands::row::row;
 use crate::core::ServerCore;
 use crate::core::context::CoreContext;
 use crate::core::waiting::Waiting;
+use engine::table::hash::hash;
 
 pub(super) const CLUSTERSCAN: Command = Command {
     acl: Acl::KEYSPACE,
@@ -64,6 +66,9 @@ const WITHIN_SLOT: u32 = 48;
 /// The bits of a numeric cursor that name the process.
 const PROCESS_BITS: u64 = 0xffff;
 
+/// FORWARD SCAN ends at multiples of this position.
+const NUMERIC_STEP: u64 = 1 << 32;
+
 /// For each slot, a number that belongs to it as a hash tag.
 static TAGS: LazyLock<Vec<u32>> = LazyLock::new(|| {
     let (mut tags, mut missing) = (vec![0; Slot::COUNT.into()], Slot::COUNT);
@@ -84,18 +89,16 @@ struct Request {
     options: OwnedArgs,
     /// The option SLOT.
     only: Option<Slot>,
-    /// The slots that this call may visit.
-    slots: SlotSet,
     db: DbIndex,
-    /// Set if cursors are numbers: the position at which the call has begun.
-    numeric_from: Option<u64>,
+    /// True for FORWARD SCAN.
+    is_numeric: bool,
 }
 
 /// The progress of a call.
 #[derive(Clone, Copy)]
 struct Progress {
     position: u64,
-    /// Number of keys that it may still visit.
+    /// Number of keys that it may still visit; 0 if it is over.
     left: u64,
 }
 
@@ -137,19 +140,11 @@ fn scan(call: &mut Call<'_>, args: &Args<'_>, _: &mut ReplyWriter<'_>) -> Done {
             "ERR Cursor slot mismatch with SLOT argument",
         ));
     }
-    let mut slots = served_slots(call.core);
-    if only.is_some() {
-        slots = only
-            .into_iter()
-            .filter(|slot| slots.contains(*slot))
-            .collect();
-    }
     let request = Arc::new(Request {
         options,
         only,
-        slots,
         db: call.connection.db,
-        numeric_from: None,
+        is_numeric: false,
     });
     continue_scan(
         &mut call.core.context,
@@ -161,13 +156,14 @@ fn scan(call: &mut Call<'_>, args: &Args<'_>, _: &mut ReplyWriter<'_>) -> Done {
     Ok(Answered::Later)
 }
 
-/// The slot in which SCAN on `plain-port` continues.
+/// The slot in which FORWARD SCAN continues.
 pub(crate) fn slot_of_cursor(word: &[u8]) -> Result<Slot, CommandError> {
     Slot::new((cursor(word)? >> WITHIN_SLOT) as u16).ok_or(CommandError::new("ERR invalid cursor"))
 }
 
+/// Never 0, as the cursor 0 ends a scan.
 fn process_bits(context: &CoreContext) -> u64 {
-    u64::from_str_radix(process_name(context), 16).unwrap_or(0) & PROCESS_BITS
+    u64::from_str_radix(process_name(context), 16).unwrap_or(0) % PROCESS_BITS + 1
 }
 
 /// SCAN for a client of `plain-port`. It stops before a slot of which some keys have left.
@@ -178,17 +174,12 @@ pub(crate) fn scan_by_slots(call: &mut Call<'_>, args: &Args<'_>) -> Done {
         false => start_of(slot.index()),
     };
     let left = ScanOptions::parse(args, 2, true)?.count;
-    let moving = call
-        .core
-        .cluster
-        .iter()
-        .flat_map(|it| it.view.migrating.keys().copied());
     let request = Arc::new(Request {
         options: OwnedArgs::copy(&args.skip(2)),
         only: None,
-        slots: served_slots(call.core).difference(&moving.collect()),
+
         db: call.connection.db,
-        numeric_from: Some(position),
+        is_numeric: true,
     });
     let (context, progress) = (&mut call.core.context, Progress { position, left });
     continue_scan(context, request, progress, Vec::new(), call.waiting);
@@ -214,21 +205,19 @@ fn continue_scan(
         context.engine.placement().of_slot(slot)
     });
     let shared = request.clone();
-    let task = move |core: &mut ServerCore| visit(&core.context, &shared, progress);
+    let task = move |core: &mut ServerCore| visit(core, &shared, progress);
     context.ask_one(home, task, move |core, (progress, found)| {
         keys.extend(found);
-        if request.next_slot(progress).is_some() {
+        if progress.left > 0 {
             return continue_scan(&mut core.context, request, progress, keys, waiting);
         }
         let next = progress
             .slot()
             .filter(|slot| request.only.is_none_or(|only| only == *slot));
         let (process, within) = (process_name(&core.context), progress.position % start_of(1));
-        let cursor = next.map_or("0".to_owned(), |slot| match request.numeric_from {
-            Some(_) => {
-                (progress.position & !PROCESS_BITS | process_bits(&core.context)).to_string()
-            }
-            None => format!("{process}-{{{}}}-{within}", TAGS[slot.index()]),
+        let cursor = next.map_or("0".to_owned(), |slot| match request.is_numeric {
+            true => (progress.position & !PROCESS_BITS | process_bits(&core.context)).to_string(),
+            false => format!("{process}-{{{}}}-{within}", TAGS[slot.index()]),
         });
         core.reply_to(waiting, |_, reply| {
             reply.array(2);
@@ -241,42 +230,68 @@ fn continue_scan(
 }
 
 impl Request {
-    /// The slot in which this call continues; None if it is over.
-    fn next_slot(&self, progress: Progress) -> Option<Slot> {
-        // A numeric cursor is rounded down, which must not undo the whole call.
-        let is_stuck = self.numeric_from == Some(progress.position & !PROCESS_BITS);
-        progress
-            .slot()
-            .filter(|slot| (progress.left > 0 || is_stuck) && self.slots.contains(*slot))
+    /// The slots that this call may visit now. Each core decides that anew, as a slot may have left
+    /// since the call began.
+    fn slots(&self, core: &ServerCore) -> SlotSet {
+        let mut slots = served_slots(core);
+        if self.is_numeric {
+            if core.context.process.replication.following.is_replica() {
+                return SlotSet::default();
+            }
+            let moving = core.cluster.iter().flat_map(|it| it.view.migrating.keys());
+            moving.for_each(|slot| _ = slots.remove(*slot));
+        }
+        match self.only {
+            Some(only) => slots.intersection(&SlotSet::range(only, only)),
+            None => slots,
+        }
+    }
+
+    /// The first position from `position` on that a cursor can name.
+    fn round_up(&self, position: u64) -> u64 {
+        position.next_multiple_of(if self.is_numeric { NUMERIC_STEP } else { 1 })
     }
 }
 
 /// Visits keys while their slots belong to this core.
 fn visit(
-    context: &CoreContext,
+    core: &ServerCore,
     request: &Request,
     mut progress: Progress,
 ) -> (Progress, Vec<Box<[u8]>>) {
+    let (context, slots) = (&core.context, request.slots(core));
     let options = ScanOptions::parse(&request.options.as_args(), 0, true).unwrap_or_default();
-    let (database, mut keys) = (context.engine.shard_ref().database(request.db), Vec::new());
-    while let Some(slot) = request.next_slot(progress)
-        && context.engine.placement().of_slot(slot) == context.me()
-    {
+    let (shard, mut keys) = (context.engine.shard_ref(), Vec::new());
+    while let Some(slot) = progress.slot().filter(|slot| slots.contains(*slot)) {
+        let last_step = (progress.left == 0).then(|| request.round_up(progress.position));
+        if last_step == Some(progress.position)
+            || context.engine.placement().of_slot(slot) != context.me()
+        {
+            return (progress, keys);
+        }
         let end = slot.index() + 1;
-        let next = database.scan(progress.position, end as u16, &mut |entry| {
-            progress.left = progress.left.saturating_sub(1);
-            if entry.expiry().is_none_or(|at| at > context.now)
-                && options.matches(entry.key())
-                && options.matches_type(entry.outline().type_name)
-            {
-                keys.push(entry.key().into());
-            }
-        });
-        progress.position = if next == 0 {
-            start_of(end)
-        } else {
-            next.min(start_of(end))
-        };
+        let position_of =
+            |key: &[u8]| start_of(slot.index()) | hash(key, shard.seed()) >> (64 - WITHIN_SLOT);
+        let next = shard
+            .database(request.db)
+            .scan(progress.position, end as u16, &mut |entry| {
+                progress.left = progress.left.saturating_sub(1);
+                if last_step.is_none_or(|until| position_of(entry.key()) < until)
+                    && entry.expiry().is_none_or(|at| at > context.now)
+                    && options.matches(entry.key())
+                    && options.matches_type(entry.outline().type_name)
+                {
+                    keys.push(entry.key().into());
+                }
+            });
+        let until = last_step.unwrap_or(start_of(end));
+        progress.position = if next == 0 { until } else { next.min(until) };
     }
-    (progress, keys)
+    (
+        Progress {
+            left: 0,
+            ..progress
+        },
+        keys,
+    )
 }

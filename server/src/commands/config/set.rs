@@ -13,12 +13,15 @@ use crate::commands::call::{Answered, Call, Handler};
 use crate::core::ServerCore;
 use crate::monitoring::secrets;
 use config::change::Access;
+use engine::command::head::Known;
 
 /// CONFIG SET parameter value ..
 pub(super) const SET: Command = Command {
     tips: &["request_policy:all_nodes", "response_policy:all_succeeded"],
     ..row(
-        Head::server("set", Route::Local).secrets(Secrets::InOptions(2, secrets::parameter)),
+        Head::server("set", Route::Local)
+            .known_as(Known::ConfigSet)
+            .secrets(Secrets::InOptions(2, secrets::parameter)),
         &Handler(set),
         Arity::AtLeast(4),
         ADMIN,

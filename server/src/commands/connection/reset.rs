@@ -14,7 +14,7 @@ use engine::shard::DbIndex;
 
 /// RESET
 pub(super) const RESET: Command = row(
-    Head::server("reset", Route::ShardUnsubscribe)
+    Head::server("reset", Route::Subscription)
         .with(Traits::ENDS_MULTI)
         .with(Traits::WHILE_SUBSCRIBED),
     &Handler(reset),

@@ -12,6 +12,8 @@ use super::{BASE, row};
 use crate::commands::call::{Answered, Call, Handler};
 use crate::commands::row::container;
 use crate::pubsub::Kind;
+use crate::pubsub::directory::{Directory, Name};
+use std::collections::BTreeSet;
 
 /// PUBSUB
 pub(super) const PUBSUB: Command = container(
@@ -35,7 +37,7 @@ pub(super) const PUBSUB: Command = container(
 const PATTERN: Argument = Argument::new("pattern", ArgumentKind::Pattern).optional();
 
 const CHANNELS: Command = row(
-    Head::server("channels", Route::Local),
+    Head::server("channels", Route::Publish),
     &Handler(channels),
     Arity::AtLeast(2),
     BASE,
@@ -49,7 +51,7 @@ const CHANNELS: Command = row(
 );
 
 const SHARDCHANNELS: Command = row(
-    Head::server("shardchannels", Route::Local),
+    Head::server("shardchannels", Route::Publish),
     &Handler(shard_channels),
     Arity::AtLeast(2),
     BASE,
@@ -63,7 +65,7 @@ const SHARDCHANNELS: Command = row(
 );
 
 const NUMSUB: Command = row(
-    Head::server("numsub", Route::Local),
+    Head::server("numsub", Route::Publish),
     &Handler(numsub),
     Arity::AtLeast(2),
     BASE,
@@ -79,7 +81,7 @@ const NUMSUB: Command = row(
 );
 
 const SHARDNUMSUB: Command = row(
-    Head::server("shardnumsub", Route::Local),
+    Head::server("shardnumsub", Route::Publish),
     &Handler(shard_numsub),
     Arity::AtLeast(2),
     BASE,
@@ -95,7 +97,7 @@ const SHARDNUMSUB: Command = row(
 );
 
 const NUMPAT: Command = row(
-    Head::server("numpat", Route::Local),
+    Head::server("numpat", Route::Publish),
     &Handler(numpat),
     Arity::Exactly(2),
     BASE,
@@ -152,7 +154,10 @@ fn shard_numsub(call: &mut Call<'_>, args: &Args<'_>, reply: &mut ReplyWriter<'_
 }
 
 fn numpat(call: &mut Call<'_>, _: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Outcome {
-    reply.count(call.core.context.process.directory.len(Kind::Pattern));
+    reply.count(match call.connection.forwarding.takes_part() {
+        true => names(call, Kind::Pattern, None).len(),
+        false => call.core.context.process.directory.len(Kind::Pattern),
+    });
     Ok(Answered::Now)
 }
 
@@ -160,7 +165,7 @@ fn list(call: &mut Call<'_>, args: &Args<'_>, reply: &mut ReplyWriter<'_>, kind:
     if args.len() > 3 {
         return Err(CommandError::subcommand_syntax("PUBSUB", args.at(1)));
     }
-    let names = call.core.context.process.directory.list(kind, args.get(2));
+    let names = names(call, kind, args.get(2));
     reply.array(names.len());
     names.iter().for_each(|name| reply.bulk(name));
     Ok(Answered::Now)
@@ -170,7 +175,24 @@ fn count(call: &mut Call<'_>, args: &Args<'_>, reply: &mut ReplyWriter<'_>, kind
     reply.array((args.len() - 2) * 2);
     for name in args.iter().skip(2) {
         reply.bulk(name);
-        reply.count(call.core.context.process.directory.count(kind, name));
+        reply.count(directories(call).map(|it| it.count(kind, name)).sum());
     }
     Ok(Answered::Now)
+}
+
+/// The subscribers that count for the client. On `plain-port` they include those of other servers.
+fn directories<'a>(call: &'a Call<'_>) -> impl Iterator<Item = &'a Directory> {
+    let process = &call.core.context.process;
+    let remote = call
+        .connection
+        .forwarding
+        .takes_part()
+        .then_some(&process.remote_directory);
+    remote.into_iter().chain([&process.directory])
+}
+
+fn names(call: &Call<'_>, kind: Kind, pattern: Option<&[u8]>) -> BTreeSet<Name> {
+    directories(call)
+        .flat_map(|it| it.list(kind, pattern))
+        .collect()
 }

@@ -14,6 +14,7 @@ use super::{BASE, row};
 use crate::commands::call::{Answered, Call, Handler};
 use crate::commands::sentinel;
 use crate::core::waiting::Waiting;
+use crate::pubsub::Ports;
 use crate::pubsub::Scope;
 use crate::pubsub::delivery::Message;
 
@@ -87,6 +88,10 @@ fn publish_in(
         scope,
         channel: args.at(1).into(),
         payload: args.at(2).into(),
+        ports: match (scope, &call.core.cluster) {
+            (Scope::Shard, Some(_)) => Ports::WithFeeds,
+            _ => Ports::All,
+        },
     };
     let connection = &mut *call.connection;
     // Notifications of earlier writes come first. They could not reach this client while its command

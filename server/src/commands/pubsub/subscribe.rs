@@ -22,7 +22,7 @@ const NAMES: &[KeySpec] = &[KeySpec::range(1, -1, 1, KeyFlags::NOT_KEY)];
 
 /// SUBSCRIBE channel [channel ..]
 pub(super) const SUBSCRIBE: Command = row(
-    Head::server("subscribe", Route::Local)
+    Head::server("subscribe", Route::Subscription)
         .with(Traits::WHILE_SUBSCRIBED)
         .channels(Channels::Subscribed),
     &Handler(|call, args, reply| begin(call, args, reply, Kind::Channel, b"subscribe")),
@@ -39,7 +39,7 @@ pub(super) const SUBSCRIBE: Command = row(
 
 /// UNSUBSCRIBE [channel ..]
 pub(super) const UNSUBSCRIBE: Command = row(
-    Head::server("unsubscribe", Route::Local).with(Traits::WHILE_SUBSCRIBED),
+    Head::server("unsubscribe", Route::Subscription).with(Traits::WHILE_SUBSCRIBED),
     &Handler(|call, args, reply| end(call, args, reply, Kind::Channel, b"unsubscribe")),
     Arity::AtLeast(1),
     FLAGS,
@@ -54,7 +54,7 @@ pub(super) const UNSUBSCRIBE: Command = row(
 
 /// PSUBSCRIBE pattern [pattern ..]
 pub(super) const PSUBSCRIBE: Command = row(
-    Head::server("psubscribe", Route::Local)
+    Head::server("psubscribe", Route::Subscription)
         .with(Traits::WHILE_SUBSCRIBED)
         .channels(Channels::Patterns),
     &Handler(|call, args, reply| begin(call, args, reply, Kind::Pattern, b"psubscribe")),
@@ -71,7 +71,7 @@ pub(super) const PSUBSCRIBE: Command = row(
 
 /// PUNSUBSCRIBE [pattern ..]
 pub(super) const PUNSUBSCRIBE: Command = row(
-    Head::server("punsubscribe", Route::Local).with(Traits::WHILE_SUBSCRIBED),
+    Head::server("punsubscribe", Route::Subscription).with(Traits::WHILE_SUBSCRIBED),
     &Handler(|call, args, reply| end(call, args, reply, Kind::Pattern, b"punsubscribe")),
     Arity::AtLeast(1),
     FLAGS,
@@ -88,7 +88,7 @@ pub(super) const PUNSUBSCRIBE: Command = row(
 pub(super) const SSUBSCRIBE: Command = Command {
     keys: NAMES,
     ..row(
-        Head::server("ssubscribe", Route::ShardSubscribe)
+        Head::server("ssubscribe", Route::Subscription)
             .with(Traits::WHILE_SUBSCRIBED)
             .channels(Channels::Subscribed),
         &Handler(|call, args, reply| begin(call, args, reply, Kind::ShardChannel, b"ssubscribe")),
@@ -108,7 +108,7 @@ pub(super) const SSUBSCRIBE: Command = Command {
 pub(super) const SUNSUBSCRIBE: Command = Command {
     keys: NAMES,
     ..row(
-        Head::server("sunsubscribe", Route::ShardUnsubscribe).with(Traits::WHILE_SUBSCRIBED),
+        Head::server("sunsubscribe", Route::Subscription).with(Traits::WHILE_SUBSCRIBED),
         &Handler(|call, args, reply| end(call, args, reply, Kind::ShardChannel, b"sunsubscribe")),
         Arity::AtLeast(1),
         SHARD_FLAGS,

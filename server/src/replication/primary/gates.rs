@@ -7,8 +7,10 @@ use engine::command::table::table;
 use crate::core::output::Output;
 use crate::replication::refusals::{NO_REPLICAS, lacks_replicas};
 use crate::sessions::gates::flags::KEYSPACE;
+use crate::sessions::gates::flags::may_write;
 use crate::sessions::gates::{Candidate, Gate, Stop, When};
 use crate::sessions::{Connection, Hold};
+use engine::command::spec::Run;
 
 /// Closes the connection of a replica that sends anything but REPLCONF.
 pub(crate) const FROM_REPLICA: Gate = Gate {
@@ -25,9 +27,17 @@ pub(crate) const FROM_REPLICA: Gate = Gate {
 /// Refuses writes while fewer replicas than `min-replicas-to-write` are connected and up to date.
 pub(crate) const TOO_FEW_REPLICAS: Gate = Gate {
     when: When::Server(lacks_replicas),
-    check: |candidate| match candidate.has_any(Flags::WRITE) {
-        true => Err(NO_REPLICAS.into()),
-        false => Ok(()),
+    check: |candidate| {
+        // A script of `plain-port` has to wait before it begins, as it can't at its first write.
+        let may_write_later = candidate.connection.forwarding.takes_part()
+            && candidate.any(|core, command, args| {
+                matches!(table().row(command).run, Run::Script)
+                    && may_write(&core.context.process, command, args)
+            });
+        match candidate.has_any(Flags::WRITE) || may_write_later {
+            true => Err(NO_REPLICAS.into()),
+            false => Ok(()),
+        }
     },
 };
 
