@@ -17,6 +17,32 @@ crate::counters! {
         expire_budget_reached,
         /// Values that were freed after the command that deleted them.
         lazy_freed,
+        /// memcached: deletions that found their item.
+        delete_hits,
+        /// memcached: deletions of missing items.
+        delete_misses,
+        /// memcached: increments that found their item.
+        incr_hits,
+        /// memcached: increments of missing items.
+        incr_misses,
+        /// memcached: decrements that found their item.
+        decr_hits,
+        /// memcached: decrements of missing items.
+        decr_misses,
+        /// memcached: changes of a lifetime that found their item.
+        touch_hits,
+        /// memcached: changes of a lifetime of missing items.
+        touch_misses,
+        /// memcached: writes with a token that found their item.
+        cas_hits,
+        /// memcached: writes with a token of missing items.
+        cas_misses,
+        /// memcached: writes with an outdated token.
+        cas_badval,
+        /// memcached: storage commands.
+        cmd_set,
+        /// memcached: stored items.
+        total_items,
     }
 }
 

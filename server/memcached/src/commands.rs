@@ -19,9 +19,9 @@ use super::request::{BAD_LINE, BAD_TIME, Operation, Request, number};
 /// The rows of the commands that run on shards.
 pub const FAMILY: &[&Command] = &[&READ, &CHANGE, &STORE];
 
-const READ_NAME: &str = "mc.read";
-const CHANGE_NAME: &str = "mc.change";
-const STORE_NAME: &str = "mc.store";
+pub(super) const READ_NAME: &str = "mc.read";
+pub(super) const CHANGE_NAME: &str = "mc.change";
+pub(super) const STORE_NAME: &str = "mc.store";
 
 const LINE: Argument = Argument::new("line", ArgumentKind::String);
 

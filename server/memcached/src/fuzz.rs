@@ -95,7 +95,39 @@ fn translate(input: &[u8], cuts: &[usize], needs_login: bool) -> Vec<String> {
     names
 }
 
+/// A binary request with a value that is a request to flush. Its lengths may not suit its opcode.
+fn packet() -> impl Strategy<Value = Vec<u8>> {
+    let lengths = (
+        select(vec![0, 0, 4, 8, 20]),
+        select(vec![0, 1, 1, 1, 251]),
+        select(vec![0, 0, 0, 1, 3]),
+    );
+    let opcode = (0..0x26_u8).prop_filter("no flush", |it| it % 16 != 8);
+    (opcode, lengths, any::<u8>()).prop_map(|(opcode, (extras, key, traps), fill)| {
+        let trap = [&[0x80, 8][..], &[0; 22]].concat();
+        let body = [vec![fill; extras + key], trap.repeat(traps)].concat();
+        let head = [0x80, opcode, 0, key as u8, extras as u8, 0, 0, 0];
+        [
+            &head[..],
+            &(body.len() as u32).to_be_bytes(),
+            &[fill % 2; 12],
+            &body,
+        ]
+        .concat()
+    })
+}
+
 proptest! {
+    #[test]
+    fn no_binary_value_runs(packets in vec(packet(), 1..6), damage: Option<(Index, u8)>, cuts in vec(1..80_usize, 1..5), needs_login: bool) {
+        let mut input = packets.concat();
+        if let Some((at, byte)) = damage {
+            *at.get_mut(&mut input) = byte;
+        }
+        let names = translate(&input, &cuts, needs_login);
+        prop_assert!(damage.is_some() || names.iter().all(|name| name != "mc.flush"));
+    }
+
     #[test]
     fn a_refused_value_is_skipped(requests in vec(storage("k|k|k|LONG"), 1..6), cuts in vec(1..80_usize, 1..5), needs_login: bool) {
         let mut names = translate(requests.concat().as_bytes(), &cuts, needs_login);

@@ -1,4 +1,4 @@
-//! The text and meta commands of memcached, on the keys of database 0.
+//! The text, meta and binary commands of memcached, on the keys of database 0.
 //!
 //! A [`Codec`] translates a client's requests into RESP commands, and their replies back. The
 //! commands of [`FAMILY`] run the requests on a shard.
@@ -6,6 +6,7 @@
 //! This crate knows no cores, users, sockets or clocks. The server accepts the clients, and runs
 //! the codec's other commands, such as AUTH, INFO and MC.FLUSH.
 
+mod binary;
 mod codec;
 mod commands;
 #[cfg(test)]
@@ -14,6 +15,7 @@ mod item;
 mod operations;
 mod request;
 mod stats;
+mod text;
 
 pub use codec::Codec;
 pub use commands::{FAMILY, flush_time};

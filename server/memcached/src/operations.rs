@@ -10,8 +10,9 @@ use engine::time::UnixMillis;
 
 use super::item::{self, Item};
 use super::request::{Mode, Operation, Request, number};
+use engine::shard::stats::ShardStats;
 
-const NO_NUMBER: &str = "CLIENT_ERROR cannot increment or decrement non-numeric value";
+pub(super) const NO_NUMBER: &str = "CLIENT_ERROR cannot increment or decrement non-numeric value";
 
 /// Reason why nothing was changed: the classic reply, and that of a meta command.
 type Unchanged = [&'static str; 2];
@@ -57,6 +58,7 @@ fn write(reply: &mut ReplyWriter<'_>, line: &[u8], data: Option<Element<'_>>) {
 impl Execution<'_, '_, '_> {
     /// `data` is that of a storage command, and `largest` the size to which it may make an item grow.
     pub(super) fn run(&mut self, data: &[u8], largest: usize) -> Done {
+        self.count_request();
         match self.request.operation {
             Operation::Get if self.request.is_meta => self.meta_get(),
             Operation::Get => self.get(),
@@ -66,6 +68,43 @@ impl Execution<'_, '_, '_> {
             Operation::Increment | Operation::Decrement => self.count(),
             Operation::Inspect => self.inspect(),
         }
+    }
+
+    /// Counts the request for `stats`. Plain reads count like those of Redis's clients.
+    fn count_request(&mut self) {
+        let Request {
+            operation,
+            lifetime,
+            compare,
+            ..
+        } = *self.request;
+        let counters: fn(&mut ShardStats) -> [&mut u64; 2] = match operation {
+            Operation::Delete => |it| [&mut it.delete_misses, &mut it.delete_hits],
+            Operation::Increment => |it| [&mut it.incr_misses, &mut it.incr_hits],
+            Operation::Decrement => |it| [&mut it.decr_misses, &mut it.decr_hits],
+            Operation::Get | Operation::Touch if lifetime.is_some() => {
+                |it| [&mut it.touch_misses, &mut it.touch_hits]
+            }
+            Operation::Store(mode) => {
+                self.context.shard().stats.cmd_set += 1;
+                let (Mode::Set | Mode::Replace, Some(number)) = (mode, compare) else {
+                    return;
+                };
+                match self
+                    .context
+                    .shard()
+                    .watch
+                    .token(self.key)
+                    .is_some_and(|it| it.number == number)
+                {
+                    true => |it| [&mut it.cas_misses, &mut it.cas_hits],
+                    false => |it| [&mut it.cas_misses, &mut it.cas_badval],
+                }
+            }
+            Operation::Get | Operation::Touch | Operation::Inspect => return,
+        };
+        let is_hit = self.context.peek(self.key).is_some();
+        *counters(&mut self.context.shard().stats)[usize::from(is_hit)] += 1;
     }
 
     fn get(&mut self) -> Done {
@@ -201,6 +240,7 @@ impl Execution<'_, '_, '_> {
                 item::expiry(lifetime.unwrap_or(0), now),
             ),
         };
+        self.context.shard().stats.total_items += 1;
         self.confirm("STORED", b"cs", facts)
     }
 

@@ -1,10 +1,10 @@
 //! The reply to `stats`, made from that to INFO. The figures are those of the whole server.
 
 use std::collections::HashMap;
-use std::io::Write;
+use std::fmt::Display;
 
 /// The command that returns all fields.
-pub(super) const INFO: &[&[u8]] = &[b"INFO", b"default", b"commandstats"];
+pub(super) const INFO: &[&[u8]] = &[b"INFO", b"default", b"commandstats", b"memcached"];
 
 /// Each figure, and the fields of INFO whose first numbers add up to it.
 const FIGURES: &[(&str, &[&str])] = &[
@@ -17,7 +17,10 @@ const FIGURES: &[(&str, &[&str])] = &[
     ("total_connections", &["total_connections_received"]),
     ("rejected_connections", &["rejected_connections"]),
     ("cmd_get", &["keyspace_hits", "keyspace_misses"]),
-    ("cmd_set", &["cmdstat_mc.store"]),
+    (
+        "cmd_touch",
+        &["memcached_touch_hits", "memcached_touch_misses"],
+    ),
     ("cmd_flush", &["cmdstat_mc.flush"]),
     ("get_hits", &["keyspace_hits"]),
     ("get_misses", &["keyspace_misses"]),
@@ -30,7 +33,15 @@ const FIGURES: &[(&str, &[&str])] = &[
     ("reclaimed", &["expired_keys"]),
 ];
 
-pub(super) fn write(info: &[u8], out: &mut Vec<u8>) {
+/// The argument of `stats`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Group {
+    General,
+    Settings,
+}
+
+/// Calls `stat` with the name and the value of each figure.
+pub(super) fn each(group: Group, info: &[u8], mut stat: impl FnMut(&str, &dyn Display)) {
     let info = String::from_utf8_lossy(info);
     let fields: HashMap<&str, &str> = info
         .lines()
@@ -43,9 +54,14 @@ pub(super) fn write(info: &[u8], out: &mut Vec<u8>) {
             .find_map(|word| word.parse::<u64>().ok())
             .unwrap_or(0)
     };
-    // Writing to a vector can't fail.
-    let mut stat =
-        |name: &str, value: &dyn std::fmt::Display| _ = write!(out, "STAT {name} {value}\r\n");
+    if group == Group::Settings {
+        let evicts = text("maxmemory_policy") != "noeviction";
+        stat("maxbytes", &text("maxmemory"));
+        stat("maxconns", &text("maxclients"));
+        stat("evictions", &if evicts { "on" } else { "off" });
+        stat("num_threads", &text("darter_cores"));
+        return stat("item_size_max", &text("item_size_max"));
+    }
     for (name, fields) in FIGURES {
         stat(name, &fields.iter().map(number).sum::<u64>());
     }
@@ -53,5 +69,14 @@ pub(super) fn write(info: &[u8], out: &mut Vec<u8>) {
     stat("version", &super::VERSION);
     stat("rusage_user", &text("used_cpu_user"));
     stat("rusage_system", &text("used_cpu_sys"));
-    out.extend_from_slice(b"END\r\n");
+    stat(
+        "accepting_conns",
+        &u8::from(number(&"connected_clients") < number(&"maxclients")),
+    );
+    for (name, value) in info
+        .lines()
+        .filter_map(|line| line.strip_prefix("memcached_")?.split_once(':'))
+    {
+        stat(name, &value);
+    }
 }

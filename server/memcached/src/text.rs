@@ -1,4 +1,4 @@
-//! Translates memcached's requests into RESP, and the replies back. It has no I/O.
+//! Translates memcached's text and meta commands into RESP, and the replies back. It has no I/O.
 //!
 //! Invariant: `expected` has an entry for each command without a reply yet. So a request that needs no command sends a PING, which
 //! gives its reply a place among the others, and lets the limits of buffers apply.
@@ -7,25 +7,23 @@
 //! connection is closed if the end of a value is in doubt.
 
 use std::collections::VecDeque;
-use std::sync::Once;
 
 use engine::resp::elements::{bulk, element_len};
 use engine::resp::reply::{Protocol, ReplyWriter};
 
+use super::VERSION;
 use super::commands::command_for;
 use super::request::{
     BAD_LINE, Data, LONGEST_KEY, Mode, Operation, Refusal, Request, UNKNOWN, number, words,
 };
-use super::{VERSION, stats};
+use super::stats::{self, Group};
 
 /// Longest line, and longest data before the login.
 const LONGEST_LINE: usize = 2048;
 /// Longest line of a command with several keys.
 const LONGEST_GET: usize = 4 << 20;
 /// Capacity of a buffer that is kept between requests.
-const KEPT: usize = 16 << 10;
-/// First byte of a request in the binary protocol, which has no line end to wait for.
-const BINARY_MAGIC: &[u8] = &[0x80];
+pub(super) const KEPT: usize = 16 << 10;
 const UNAUTHENTICATED: Refusal = "CLIENT_ERROR unauthenticated";
 
 /// The use of a reply.
@@ -46,7 +44,7 @@ enum Expected {
     Login,
     /// A login with `noreply`, which only reports a failure.
     QuietLogin,
-    Stats,
+    Stats(Group),
     Version,
 }
 
@@ -65,12 +63,11 @@ enum Awaited {
 
 /// The state of one connection.
 #[derive(Debug, Default)]
-pub struct Codec {
+pub(super) struct TextCodec {
     /// The beginning of a request.
     partial: Vec<u8>,
     awaited: Awaited,
     expected: VecDeque<Expected>,
-    has_begun: bool,
     needs_login: bool,
     /// True if an error has ended the reply to the current `get`.
     has_failed: bool,
@@ -78,27 +75,27 @@ pub struct Codec {
 
 /// A codec with the buffer for its commands.
 struct Translation<'a> {
-    codec: &'a mut Codec,
+    codec: &'a mut TextCodec,
     out: ReplyWriter<'a>,
     largest_item: usize,
 }
 
-impl Codec {
+impl TextCodec {
     /// Creates the codec of a new connection. With `needs_login`, the client must log in first.
-    pub fn new(needs_login: bool) -> Self {
-        Codec {
+    pub(super) fn new(needs_login: bool) -> Self {
+        TextCodec {
             needs_login,
-            ..Codec::default()
+            ..TextCodec::default()
         }
     }
 
     /// Memory of the buffers in bytes.
-    pub fn memory(&self) -> usize {
+    pub(super) fn memory(&self) -> usize {
         self.partial.capacity() + self.expected.capacity() * size_of::<Expected>()
     }
 
     /// Returns whole commands for the requests that these bytes complete.
-    pub fn translate_requests(&mut self, bytes: &[u8], largest_item: usize) -> Vec<u8> {
+    pub(super) fn translate_requests(&mut self, bytes: &[u8], largest_item: usize) -> Vec<u8> {
         let mut partial = std::mem::take(&mut self.partial);
         if !partial.is_empty() {
             partial.extend_from_slice(bytes);
@@ -129,7 +126,7 @@ impl Codec {
     }
 
     /// Appends memcached's form of whole replies to `out`.
-    pub fn translate_replies(&mut self, mut replies: &[u8], out: &mut Vec<u8>) {
+    pub(super) fn translate_replies(&mut self, mut replies: &[u8], out: &mut Vec<u8>) {
         while let Some((reply, rest)) =
             element_len(replies).and_then(|length| replies.split_at_checked(length))
         {
@@ -167,7 +164,12 @@ impl Codec {
                 b"OOM" => line(&[b"SERVER_ERROR out of memory storing object"]),
                 _ => line(&[b"SERVER_ERROR ", error]),
             },
-            (Expected::Stats, None) => stats::write(bulk(reply).unwrap_or_default(), out),
+            (Expected::Stats(group), None) => {
+                stats::each(group, bulk(reply).unwrap_or_default(), |name, value| {
+                    line(&[format!("STAT {name} {value}").as_bytes()])
+                });
+                line(&[b"END"]);
+            }
             (Expected::Reply | Expected::Item { .. }, None) => {
                 out.extend_from_slice(bulk(reply).unwrap_or_default());
                 if expected == (Expected::Item { is_last: true }) {
@@ -226,17 +228,6 @@ impl Translation<'_> {
     /// Translates the first request. Returns its length, or None if it is incomplete.
     fn request(&mut self, input: &[u8]) -> Option<usize> {
         self.codec.awaited = Awaited::Line;
-        if input.starts_with(BINARY_MAGIC) && !self.codec.has_begun {
-            static WARNING: Once = Once::new();
-            WARNING.call_once(|| {
-                tracing::warn!(
-                    "A client of memcached-port uses the binary protocol: set it to text or meta"
-                )
-            });
-            self.close();
-            return Some(input.len());
-        }
-        self.codec.has_begun = true;
         let end = input.iter().position(|byte| *byte == b'\n');
         let is_get = has_many_keys(&input[..end.unwrap_or(input.len()).min(LONGEST_LINE)])
             && !self.codec.needs_login;
@@ -332,8 +323,11 @@ impl Translation<'_> {
                 number::<u32>(level, BAD_LINE)?;
                 self.say("OK");
             }
-            (b"stats", None) => self.send(stats::INFO, Expected::Stats),
-            (b"stats", Some(b"items" | b"slabs" | b"cachedump" | b"settings")) => self.say("END"),
+            (b"stats", None) => self.send(stats::INFO, Expected::Stats(Group::General)),
+            (b"stats", Some(b"settings")) => {
+                self.send(stats::INFO, Expected::Stats(Group::Settings))
+            }
+            (b"stats", Some(b"items" | b"slabs" | b"cachedump")) => self.say("END"),
             (b"stats", Some(b"reset")) => {
                 self.send(&[b"CONFIG", b"RESETSTAT"], Expected::Success("RESET"))
             }
@@ -436,7 +430,7 @@ mod tests {
             piece in 1..300_usize,
             needs_login: bool,
         ) {
-            let (mut whole, mut cut) = (Codec::new(needs_login), Codec::new(needs_login));
+            let (mut whole, mut cut) = (TextCodec::new(needs_login), TextCodec::new(needs_login));
             let pieces: Vec<u8> = text.as_bytes().chunks(piece).flat_map(|bytes| cut.translate_requests(bytes, 50)).collect();
             prop_assert_eq!(pieces, whole.translate_requests(text.as_bytes(), 50));
             prop_assert_eq!(cut.expected, whole.expected);
@@ -445,7 +439,7 @@ mod tests {
 
     #[test]
     fn a_get_of_several_keys_has_one_error() {
-        let (mut codec, mut out) = (Codec::new(false), Vec::new());
+        let (mut codec, mut out) = (TextCodec::new(false), Vec::new());
         codec.translate_requests(b"get a b c\r\nget d\r\n", 50);
         codec.translate_replies(
             b"$1\r\nA\r\n-LOADING 1\r\n-LOADING 2\r\n$1\r\nD\r\n",

@@ -18,6 +18,7 @@ pub(crate) mod cpu;
 pub(crate) mod families;
 pub(crate) mod key_sizes;
 mod keyspace;
+mod memcached;
 mod memory;
 mod modules;
 mod other_sources;

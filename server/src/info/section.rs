@@ -18,7 +18,7 @@ enum Shown {
     All,
     /// Only `everything`.
     Everything,
-    /// None of them, as the section is expensive.
+    /// None of them, as the section is expensive or seldom used.
     ByName,
 }
 
@@ -102,6 +102,12 @@ pub(super) const SECTIONS: &[Section] = &[
     }),
     section("Keyspace", &["keyspace"], Shown::Default, keyspace::write),
     section("Keysizes", &["keysizes"], Shown::ByName, key_sizes::write),
+    section(
+        "Memcached",
+        &["memcached"],
+        Shown::ByName,
+        super::memcached::write,
+    ),
     section("Cores", &["cores"], Shown::Everything, cores::write),
 ];
 

@@ -1,4 +1,4 @@
-//! `memcached-port`: the text and meta commands of memcached, on the keys of database 0.
+//! `memcached-port`: the text, meta and binary commands of memcached, on the keys of database 0.
 //!
 //! ```text
 //!   socket ──> codec ──> MC.READ key line ──> gates, shards, log ──> a bulk string with the reply ──> codec ──> socket
