@@ -27,6 +27,7 @@ use crate::listeners::{Accept, LISTENERS};
 use crate::log::shipping::waits_for_disk;
 use crate::peers::links::{link_closed, link_connected, open_links};
 use crate::sessions::input::Awaited;
+use crate::sessions::users::log_in_by_certificate;
 use crate::tier::Storage;
 use crate::tier::io::TierIo;
 use crate::tls::handshakes::{self, Arrival, Destination};
@@ -295,15 +296,27 @@ impl Driver {
         let later = context.process.tls.arrivals.take(context.me());
         for arrival in std::mem::replace(&mut self.arrivals, later) {
             let (has_ended, descriptor) = (arrival.has_ended(), arrival.stream.socket.as_raw_fd());
+            let settings = &self.core.context.settings.tls;
+            let certificate = arrival
+                .stream
+                .session
+                .as_ref()
+                .and_then(|it| it.peer_certificate());
+            let names = certificate.map_or_else(Vec::new, |it| {
+                tls::user_names(it, settings.auth_clients_user)
+            });
             let conn = ops.adopt(arrival.stream);
             let (peer, local) = (PeerAddr::Inet(arrival.peer), PeerAddr::Inet(arrival.local));
-            let accept = match arrival.local.port() == self.core.context.settings.tls.plain_port {
-                true => crate::forwarding::accept,
-                false => ServerCore::accept,
+            let accept = match arrival.local.port() {
+                port if port == settings.plain_port => crate::forwarding::accept,
+                port if port == settings.memcached_port => crate::memcached::accept,
+                _ => ServerCore::accept,
             };
             accept(&mut self.core, conn, peer, local, Some(descriptor));
-            if let Some(client) = self.core.context.connections.get_mut(conn) {
+            if let Some(mut client) = self.core.context.connections.take(conn) {
                 client.socket.is_tls = true;
+                log_in_by_certificate(&mut self.core.context, &mut client, &names);
+                self.core.context.connections.put(client);
             }
             if !arrival.input.is_empty() {
                 self.core.receive(conn, &arrival.input);

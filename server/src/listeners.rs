@@ -68,6 +68,12 @@ pub const LISTENERS: &[Listener] = &[
         address: |settings| Address::of_port(settings.tls.plain_port),
         accept: None,
     },
+    Listener {
+        name: "memcached-tls",
+        parameter: "memcached-tls-port",
+        address: |settings| Address::of_port(settings.tls.memcached_port),
+        accept: None,
+    },
 ];
 
 /// Opens the sockets of all listeners.
@@ -126,7 +132,11 @@ fn open_some(
             "memcached-port must differ from port and tls-port.".to_owned(),
         ));
     }
-    for port in [settings.plain.port, settings.tls.plain_port] {
+    for port in [
+        settings.plain.port,
+        settings.tls.plain_port,
+        settings.tls.memcached_port,
+    ] {
         let is_there = |it: &&Listener| (it.address)(settings) == Some(Address::Port(port));
         if let [one, other, ..] = LISTENERS.iter().filter(is_there).collect::<Vec<_>>()[..] {
             let (one, other) = (one.parameter, other.parameter);

@@ -17,6 +17,8 @@ pub enum Reason {
     Channel,
     /// A database that is not allowed.
     Database,
+    /// Login: a certificate names no enabled user.
+    Certificate,
 }
 
 impl Reason {
@@ -24,6 +26,7 @@ impl Reason {
     pub fn name(self) -> &'static str {
         match self {
             Reason::Auth => "auth",
+            Reason::Certificate => "tls-cert",
             Reason::Command => "command",
             Reason::Key => "key",
             Reason::Database => "database",

@@ -7,6 +7,8 @@
 //! - The session keeps no whole record. No further event would come for it.
 //! - Records are numbered, so all that [`Session::seal`] appends must be sent, in that order.
 
+pub mod server_name;
+
 use std::fmt;
 use std::sync::Arc;
 
@@ -92,6 +94,11 @@ impl Session {
         !self.state().is_handshaking()
     }
 
+    /// The certificate that the peer has proven to own.
+    pub fn peer_certificate(&self) -> Option<&[u8]> {
+        Some(self.state().peer_certificates()?.first()?)
+    }
+
     /// True if the peer has sent close_notify.
     pub fn has_peer_closed(&self) -> bool {
         self.progress.has_peer_closed
@@ -169,6 +176,9 @@ impl Session {
     fn run(&mut self, bytes: &mut [u8], mut work: Work<'_>) -> Result<usize, Error> {
         if let Some(failure) = self.failure() {
             return Err(failure.clone());
+        }
+        if matches!(&self.side, Side::Server(server) if server.is_handshaking()) {
+            server_name::hide(bytes);
         }
         let mut used = 0;
         loop {

@@ -158,6 +158,7 @@ impl Statistics {
     /// Counts requests that ACL rules denied.
     pub fn denied(&mut self, reason: Reason, times: u64) {
         *match reason {
+            Reason::Certificate => &mut self.counts.denied_certificates,
             Reason::Auth => &mut self.counts.denied_logins,
             Reason::Command => &mut self.counts.denied_commands,
             Reason::Key => &mut self.counts.denied_keys,

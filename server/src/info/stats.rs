@@ -155,6 +155,8 @@ stats! {
     denied_channels: "acl_access_denied_channel" => counter "redis_acl_access_denied_channel_total",
     /// Requests for a database that is not allowed.
     denied_databases: "acl_access_denied_db",
+    /// Certificates that have named no enabled user.
+    denied_certificates: "acl_access_denied_tls_cert",
 }
 
 /// Bytes received from clients and from the primary.

@@ -42,6 +42,7 @@ fn beside_clients(settings: &Settings, cores: u16) -> u64 {
     let further = [
         settings.tls.port,
         settings.network.memcached_port,
+        settings.tls.memcached_port,
         settings.plain.port,
         settings.tls.plain_port,
     ];

@@ -210,6 +210,32 @@ pub(crate) fn note_wrong_password(
     note_denied(context, connection, what, 1);
 }
 
+/// Logs a new client in as the first enabled user among the `names` in its certificate. Without
+/// one it stays the default user, and may use AUTH.
+pub(crate) fn log_in_by_certificate(
+    context: &mut CoreContext,
+    connection: &mut Connection,
+    names: &[Vec<u8>],
+) {
+    let mut users = names
+        .iter()
+        .filter_map(|name| context.users.users.find(name));
+    if let Some(user) = users.find(|user| user.is_enabled()) {
+        connection.set_user(user.clone(), true);
+        if let Some(codec) = &mut connection.memcached {
+            **codec = memcached::Codec::new(false);
+        }
+    } else if let Some(name) = names.first() {
+        let what = Denied {
+            reason: Reason::Certificate,
+            context: Context::TopLevel,
+            object: name.clone(),
+            user: name.clone(),
+        };
+        note_denied(context, connection, what, 1);
+    }
+}
+
 /// Counts and logs `times` equal refusals of a request of `connection`.
 pub(crate) fn note_denied(
     context: &mut CoreContext,

@@ -1,7 +1,5 @@
 //! Versions and cipher suites, from the names that OpenSSL has for them.
 
-use std::sync::LazyLock;
-
 use rustls::crypto::aws_lc_rs::{cipher_suite, default_provider, kx_group};
 use rustls::crypto::{CipherSuiteCommon, CryptoProvider};
 use rustls::version::{TLS12, TLS13};
@@ -9,6 +7,9 @@ use rustls::{SupportedCipherSuite, SupportedProtocolVersion, Tls12CipherSuite};
 
 use config::topic::tls::Tls;
 use config::value::Text;
+use runtime::tls::server_name;
+use rustls::crypto::aws_lc_rs::ALL_CIPHER_SUITES;
+use std::sync::LazyLock;
 
 /// The suites of TLS 1.3, in OpenSSL's order.
 static SUITES_13: [(&str, &SupportedCipherSuite); 3] = [
@@ -130,8 +131,20 @@ pub(super) fn provider(
         ));
     }
     cipher_suites.extend(chosen.iter().map(|(_, suite)| suite));
+    static RESTORING: LazyLock<Vec<SupportedCipherSuite>> = LazyLock::new(|| {
+        ALL_CIPHER_SUITES
+            .iter()
+            .map(server_name::restoring)
+            .collect()
+    });
+    let restoring = |suite: SupportedCipherSuite| {
+        RESTORING
+            .iter()
+            .copied()
+            .find(|it| it.suite() == suite.suite())
+    };
     Ok(CryptoProvider {
-        cipher_suites,
+        cipher_suites: cipher_suites.into_iter().filter_map(restoring).collect(),
         // ML-KEM would make each handshake slower and larger.
         kx_groups: vec![kx_group::X25519, kx_group::SECP256R1, kx_group::SECP384R1],
         ..default_provider()

@@ -12,6 +12,7 @@ mod identity;
 mod openssl_rules;
 mod resumption;
 mod trust;
+mod user_names;
 mod verifiers;
 mod x509;
 
@@ -19,6 +20,7 @@ use engine::time::{SteadyMillis, UnixMillis};
 
 pub use contexts::{Connector, Contexts};
 pub use explanation::{explain, io_error};
+pub use user_names::user_names;
 
 /// The caller's clocks. They are functions, because rustls resumes sessions in callbacks.
 #[derive(Clone, Copy, Debug)]

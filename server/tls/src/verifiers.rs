@@ -12,6 +12,7 @@ use webpki::RawPublicKeyEntity;
 use super::resumption::Resumable;
 use super::trust::Trust;
 use super::x509::{Certificate, Role};
+use runtime::tls::server_name;
 
 fn parse(der: &[u8]) -> Result<Certificate, CertificateError> {
     Certificate::from_der(der).ok_or(CertificateError::BadEncoding)
@@ -37,7 +38,7 @@ fn verify_tls12_signature_with_raw_key(
     let schemes = supported.mapping.iter().filter(|it| it.0 == signed.scheme);
     let mut algorithms = schemes.flat_map(|it| it.1);
     match algorithms.any(|it| {
-        key.verify_signature(*it, message, signed.signature())
+        key.verify_signature(*it, &server_name::original(message), signed.signature())
             .is_ok()
     }) {
         true => Ok(HandshakeSignatureValid::assertion()),

@@ -116,6 +116,11 @@ impl Settings {
                 "not allowed in cluster mode, as its clients follow no redirections",
             ),
             (
+                self.tls.memcached_port != 0,
+                "memcached-tls-port",
+                "not allowed in cluster mode, as its clients follow no redirections",
+            ),
+            (
                 self.cluster.emulated,
                 "cluster-emulated",
                 "not allowed with cluster-enabled",

@@ -38,8 +38,6 @@ macro_rules! unread {
                 rdma_port: Off = Off("0"), "rdma-port", Kind::Text, [HIDDEN], ignored MISSING;
                 /// Addresses for RDMA.
                 rdma_bind: Addresses = Addresses(Vec::new()), "rdma-bind", Kind::Text, [HIDDEN | MULTI], ignored MISSING;
-                /// Field of a client's certificate that names its user.
-                tls_auth_clients_user: Off = Off("off"), "tls-auth-clients-user", Kind::Text, [HIDDEN], ignored MISSING;
                 $($(
                     /// A parameter of Redis 8 or Valkey 9.
                     $field: Text = Text::from($default), $name, Kind::Text, [HIDDEN], ignored $why;

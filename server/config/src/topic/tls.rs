@@ -16,6 +16,18 @@ choice! {
     }
 }
 
+choice! {
+    /// The field of a client's certificate that names its ACL user.
+    pub enum UserField {
+        /// None.
+        Off = "off",
+        /// The common name of the subject.
+        CommonName = "CN",
+        /// A URI among the alternative names.
+        Uri = "URI",
+    }
+}
+
 topic! {
     /// Encrypted connections.
     pub struct Tls in tls {
@@ -23,6 +35,8 @@ topic! {
         port: u16 = 0, "tls-port", PORT;
         /// Like plain-port, for clients with TLS. Specific to Darter.
         plain_port: u16 = 0, "plain-tls-port", PORT, [IMMUTABLE | OWN];
+        /// Like memcached-port, for clients with TLS. Specific to Darter.
+        memcached_port: u16 = 0, "memcached-tls-port", PORT, [IMMUTABLE | OWN];
         /// Certificate file in PEM format.
         cert_file: Option<Text> = None, "tls-cert-file", Kind::Text, [VOLATILE];
         /// Private key file of the certificate in PEM format.
@@ -43,6 +57,8 @@ topic! {
         ca_cert_dir: Option<Text> = None, "tls-ca-cert-dir", Kind::Text, [VOLATILE];
         /// Requirement of client certificates: yes, no, or optional to verify only those that clients send.
         auth_clients: AuthClients = AuthClients::Yes, "tls-auth-clients", Kind::Choice(AuthClients::WORDS);
+        /// Logs a client in as the user that this field of its certificate names: CN, URI, or off.
+        auth_clients_user: UserField = UserField::Off, "tls-auth-clients-user", Kind::Choice(UserField::WORDS), [OWN];
         /// Encrypts the connections to the primary and to Sentinels, and all that a Sentinel opens.
         replication: bool = false, "tls-replication", Kind::Switch;
         /// Encrypts the cluster bus and MIGRATE.
@@ -75,7 +91,12 @@ topic! {
 impl Tls {
     /// True if some connections are encrypted.
     pub fn is_used(&self) -> bool {
-        self.port != 0 || self.plain_port != 0 || self.replication || self.cluster || self.http
+        self.port != 0
+            || self.plain_port != 0
+            || self.memcached_port != 0
+            || self.replication
+            || self.cluster
+            || self.http
     }
 }
 
