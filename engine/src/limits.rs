@@ -61,7 +61,7 @@ impl Policy {
 }
 
 /// Values of the parameters; see the Redis parameters of the same names.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq)]
 pub struct Limits {
     /// `databases`: number of databases.
     pub databases: u32,
@@ -82,6 +82,10 @@ pub struct Limits {
     pub lazy_server_del: bool,
     /// `lazyfree-lazy-user-flush`: FLUSHALL and FLUSHDB without a mode free memory in the background.
     pub lazy_user_flush: bool,
+    /// True with `redis-version 7.2.4`: commands that Redis 8 has changed answer as before.
+    pub answers_as_redis_7: bool,
+    /// The `bf-*` parameters.
+    pub bloom: BloomDefaults,
     /// True if OBJECT REFCOUNT reports small integers as shared. False if `maxmemory` is set with a policy that tracks
     /// the accesses of each key.
     pub shared_integers: bool,
@@ -106,6 +110,17 @@ pub struct Limits {
     pub turnover_clock: u16,
 }
 
+/// Properties of a new Bloom filter whose command names none.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub struct BloomDefaults {
+    /// Share of false positives.
+    pub error_rate: f64,
+    /// Number of items.
+    pub capacity: i64,
+    /// Factor by which a full filter grows; 0 if it does not.
+    pub expansion: i64,
+}
+
 impl Default for Limits {
     fn default() -> Self {
         Limits {
@@ -118,6 +133,12 @@ impl Default for Limits {
             lazy_eviction: false,
             lazy_server_del: false,
             lazy_user_flush: false,
+            answers_as_redis_7: false,
+            bloom: BloomDefaults {
+                error_rate: 0.01,
+                capacity: 100,
+                expansion: 2,
+            },
             shared_integers: true,
             notify: EventMask::default(),
             max_memory: 0,

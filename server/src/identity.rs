@@ -14,7 +14,7 @@ pub(crate) fn report_version(version: RedisVersion) {
     REPORTED.get_or_init(|| version);
 }
 
-/// True if lines of INFO and CLIENT LIST have the fields that came after Redis 7.2. Old parsers count the fields.
+/// False with `redis-version 7.2.4`, with which commands that Redis 8 has changed answer as before.
 pub(crate) fn reports_redis_8() -> bool {
     REPORTED.get() != Some(&RedisVersion::V7)
 }

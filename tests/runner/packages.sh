@@ -14,8 +14,8 @@ unpacked=(memcached libmemcached-tools python3-pylibmc python3-pymemcache python
 programs=(memcached memccapable nft ps pgrep kill sysctl podman runc conmon)
 
 add_long_packages() {
-    installed+=(ruby-sidekiq ruby-redis-namespace valgrind pkg-config mmdebstrap debian-archive-keyring qemu-user binutils-aarch64-linux-gnu)
-    unpacked+=(prometheus prometheus-redis-exporter nutcracker)
+    installed+=(ruby-sidekiq ruby-redis-namespace ruby-dalli libsasl2-modules valgrind pkg-config mmdebstrap debian-archive-keyring qemu-user binutils-aarch64-linux-gnu)
+    unpacked+=(prometheus prometheus-redis-exporter nutcracker php-cli php-memcached)
     programs+=(prometheus promtool prometheus-redis-exporter nutcracker)
     # Ubuntu has Chromium only as a snap.
     if grep -qx ID=debian /etc/os-release; then unpacked+=(chromium) programs+=(chromium); fi

@@ -21,7 +21,7 @@ class PlainNode(Node):
         return self.port + PLAIN_OFFSET
 
     def ports(self) -> list[str]:
-        return [*super().ports(), "--plain-port", str(self.plain)]
+        return super().ports() + ["--plain-port", str(self.plain)] * (not self.program.endswith("redis-server"))
 
     def figure(self, name: str) -> int:
         """A field of INFO."""

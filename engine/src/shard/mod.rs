@@ -36,6 +36,7 @@ use crate::keyspace::database::Database;
 use crate::keyspace::database::Discarded;
 use crate::keyspace::key::{HashSeed, Key};
 use crate::keyspace::retired::Retired;
+use crate::keyspace::sizes::SizeCounts;
 use crate::limits::{AccessPolicy, Limits};
 use crate::memory::Summed;
 use crate::order::ShardId;
@@ -204,9 +205,9 @@ impl Shard {
         self.databases.iter_mut().any(Database::has_expiring_fields)
     }
 
-    /// See [`Database::hashes_with_expiring_fields`].
-    pub fn hashes_with_expiring_fields(&mut self, db: DbIndex) -> usize {
-        self.database_mut(db).hashes_with_expiring_fields()
+    /// See [`Database::sizes`].
+    pub fn sizes(&mut self, db: DbIndex) -> &SizeCounts {
+        self.database_mut(db).sizes()
     }
 
     /// A database. Invariant: numbers were checked against `limits.databases` when they were received.

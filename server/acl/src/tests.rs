@@ -91,11 +91,14 @@ fn the_default_user_stays() {
     assert!(!users.remove(b"default") && users.find(b"default").is_some());
     set(&mut users, "u", "on").expect("the rules are valid");
     let before = users.find(b"u").expect("the user exists").clone();
-    users.replace(&{
-        let mut others = Users::new(Some(b"x"));
-        set(&mut others, "u", "on").expect("the rules are valid");
-        others
-    });
+    users.replace(
+        &{
+            let mut others = Users::new(Some(b"x"));
+            set(&mut others, "u", "on").expect("the rules are valid");
+            others
+        },
+        false,
+    );
     assert!(users.default_user().admits(b"x") && !users.default_user().is_open());
     assert!(
         !users

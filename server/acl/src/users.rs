@@ -186,17 +186,18 @@ impl Users {
         self.put(user);
     }
 
-    /// Replaces all users. Users that keep their names count as new ones, except `default`.
-    pub fn replace(&mut self, users: &Users) {
-        self.by_name.clear();
-        let default = self.default.clone();
-        self.by_ticket
-            .retain(|ticket, _| default.ticket() == Some(*ticket));
+    /// Replaces all users. `default` stays the same user for its clients, and with `keeps_logins` so do all that keep their names.
+    pub fn replace(&mut self, users: &Users, keeps_logins: bool) {
+        let stays = |user: &User| {
+            (keeps_logins || user.name() == users.default.name())
+                && users.find(user.name()).is_some()
+        };
+        self.by_name.retain(|_, user| stays(user));
+        self.by_ticket.retain(|_, user| stays(user));
         for user in users.iter() {
-            let (number, ticket) = match user.name() == default.name() {
-                true => (default.number(), default.ticket()),
-                false => (self.next_number, None),
-            };
+            let (number, ticket) = self
+                .find(user.name())
+                .map_or((self.next_number, None), |it| (it.number(), it.ticket()));
             self.put(User::clone(user).numbered(number).with_ticket(ticket));
         }
     }

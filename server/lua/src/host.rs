@@ -45,6 +45,8 @@ pub enum Answer {
 pub struct Environment {
     /// Value of `redis.REDIS_VERSION`: three numbers with dots between them.
     pub redis_version: &'static str,
+    /// True if scripts get `getfenv`, `setfenv` and `newproxy`.
+    pub has_deprecated_api: bool,
     /// Monotonic clock that ends time slices, and the loading of a library that takes too long.
     pub now: fn() -> Duration,
     /// Clock behind `os.clock`.

@@ -114,6 +114,43 @@ local environment = setmetatable({}, seen)
 original[environment] = globals
 globals._G = environment
 
+-- The functions of `lua-enable-deprecated-api`. They must not reach this file's own environment, which has all of Lua's libraries.
+local function add_deprecated_api()
+    local hidden = _G
+    local function function_at(level)
+        if type(level) == 'function' then return level end
+        local info = getinfo((level or 1) + 2, 'f')
+        return info and info.func or error('invalid level', 3)
+    end
+
+    function globals.getfenv(level)
+        -- After `return getfenv()` the caller is gone.
+        local info = type(level) ~= 'function' and getinfo((level or 1) + 1, 'S')
+        if info and info.what == 'tail' then return environment end
+        local found = raw.getfenv(function_at(level))
+        return found == hidden and environment or found
+    end
+
+    function globals.setfenv(level, table)
+        local target = function_at(level)
+        if raw.getfenv(target) == hidden then error(REFUSED, 2) end
+        return raw.setfenv(target, table)
+    end
+
+    -- A finalizer would run within another client's script, so the metatable is reached through a filter.
+    function globals.newproxy(model)
+        local proxy = raw.newproxy(model)
+        if model ~= true then return proxy end
+        local metatable = getmetatable(proxy)
+        metatable.__metatable = setmetatable({}, {__index = metatable, __metatable = false, __newindex = function(_, name, value)
+            if name == '__gc' or name == '__metatable' then error(name .. ' is not supported for proxies', 2) end
+            metatable[name] = value
+        end})
+        return proxy
+    end
+end
+if natives.has_deprecated_api then add_deprecated_api() end
+
 -- Where an error came from: the innermost function that a client wrote.
 local function handler(why)
     if type(why) ~= 'table' then why = {err = 'ERR ' .. tostring(why)} end

@@ -46,6 +46,7 @@ fn now() -> Duration {
 fn environment() -> Environment {
     Environment {
         redis_version: "1.2.3",
+        has_deprecated_api: true,
         now,
         cpu_time: || HOUR,
         random: Default::default(),

@@ -18,6 +18,7 @@ use engine::command::traits::{Channels, Traits};
 
 use config::Settings;
 use engine::command::key_arguments::found_at_all;
+use engine::key::slot::hash_tag;
 
 /// A view within one core. Each script takes a reference, which must not touch a counter that all cores share.
 pub(crate) type LocalView = Rc<Arc<View>>;
@@ -109,23 +110,38 @@ impl Kind {
 fn check_sort(args: &Args<'_>) -> Result<(), CommandError> {
     let mut at = 2;
     while let Some(value) = args.get(at + 1) {
-        if args.is(at, "get") {
-            return Err(CommandError::new(
-                "ERR GET option of SORT denied in Cluster mode.",
-            ));
-        }
-        if args.is(at, "by") && value.contains(&b'*') {
-            return Err(CommandError::new(
-                "ERR BY option of SORT denied in Cluster mode.",
-            ));
+        let option = match () {
+            () if args.is(at, "get") => Some("GET"),
+            () => Some("BY").filter(|_| args.is(at, "by") && value.contains(&b'*')),
+        };
+        match (option, crate::identity::reports_redis_8()) {
+            (Some(option), false) => {
+                return Err(CommandError::with(format!(
+                    "ERR {option} option of SORT denied in Cluster mode."
+                )));
+            }
+            (Some(option), true)
+                if value != b"#" && slot_of_pattern(value) != Some(Slot::of(args.at(1))) =>
+            {
+                return Err(CommandError::with(format!(
+                    "ERR {option} option of SORT denied in Cluster mode when keys formed by the pattern may be in different slots."
+                )));
+            }
+            _ => {}
         }
         at += match () {
             () if args.is(at, "limit") => 3,
-            () if args.is(at, "by") || args.is(at, "store") => 2,
+            () if args.is(at, "by") || args.is(at, "get") || args.is(at, "store") => 2,
             () => 1,
         };
     }
     Ok(())
+}
+
+/// The slot of all keys that a pattern of SORT can name, if they have one.
+fn slot_of_pattern(pattern: &[u8]) -> Option<Slot> {
+    let fixed = pattern.split(|byte| *byte == b'*').next()?;
+    (fixed == pattern || hash_tag(fixed).len() < fixed.len()).then(|| Slot::of(fixed))
 }
 
 /// Calls `visit` for each key and each sharded channel of a command.

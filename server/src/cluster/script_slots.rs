@@ -85,7 +85,13 @@ impl ScriptSlots {
         let kind = Kind::of(command);
         let spread = Spread::of(command, args);
         if spread.is_mixed && !self.mixes {
-            return Err(NOT_LOCAL);
+            let name = table().full_name(command);
+            return Err(match crate::identity::reports_redis_8() {
+                true => CommandError::with(format!(
+                    "ERR Command '{name}' in script attempted to access keys that don't hash to the same slot"
+                )),
+                false => NOT_LOCAL,
+            });
         }
         let access = Access {
             writes: table().row(command).flags.contains(Flags::WRITE),

@@ -2,6 +2,7 @@
 
 use config::Settings;
 use config::topic::memory::EvictionPolicy;
+use engine::limits::BloomDefaults;
 use engine::limits::{AccessPolicy, Limits};
 use engine::shard::eviction::{Among, Policy};
 use engine::value::stream::producers::Retention;
@@ -30,6 +31,12 @@ pub(crate) fn limits(settings: &Settings) -> Limits {
         lazy_eviction: settings.lazy_free.eviction,
         lazy_server_del: settings.lazy_free.server_del,
         lazy_user_flush: settings.lazy_free.user_flush,
+        answers_as_redis_7: !crate::identity::reports_redis_8(),
+        bloom: BloomDefaults {
+            error_rate: sizes.bf_error_rate.0,
+            capacity: sizes.bf_initial_size,
+            expansion: sizes.bf_expansion_factor,
+        },
         shared_integers: settings.memory.maxmemory.bytes() == 0 || !policy.looks_at_use(),
         max_memory: match is_spared {
             true => 0,

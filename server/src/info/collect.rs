@@ -34,7 +34,7 @@ pub(crate) fn info_report(core: &ServerCore, cores: Vec<Metrics>) -> Report {
         cores: core_figures(context, &clients, &sum),
         sum,
         usage,
-        key_sizes: Default::default(),
+
         sentinel: core.sentinel.as_ref().map(|sentinel| sentinel.info()),
     }
 }
@@ -81,7 +81,20 @@ pub(crate) fn core_metrics(core: &mut ServerCore, with_commands: bool) -> Metric
     core.context.process.allocations.note(core.context.me());
     let databases = 0..core.context.settings.general.databases;
     let databases = databases.map(|db| database_metrics(&mut core.context, DbIndex(db)));
-    let databases = databases.collect();
+    let databases: Vec<_> = databases.collect();
+    let used = (0..databases.len()).filter(|db| databases[*db].keys > 0);
+    let key_sizes = used
+        .map(|db| {
+            (
+                db,
+                core.context
+                    .engine
+                    .shard()
+                    .sizes(DbIndex(db as u32))
+                    .clone(),
+            )
+        })
+        .collect();
     let statistics = &core.context.statistics;
     let shard = core.context.engine.shard_ref();
     let connections = core.context.connections.iter();
@@ -89,6 +102,7 @@ pub(crate) fn core_metrics(core: &mut ServerCore, with_commands: bool) -> Metric
     let (largest_input, largest_output) = core.sessions.peaks.recent(core.context.steady);
     Metrics {
         databases,
+        key_sizes,
         commands: match with_commands {
             true => command_metrics(&core.context),
             false => BTreeMap::new(),
@@ -192,7 +206,7 @@ fn database_metrics(context: &mut CoreContext, db: DbIndex) -> DatabaseMetrics {
         table_bytes: database.table_bytes() as u64,
         ..DatabaseMetrics::default()
     };
-    metrics.with_expiring_fields = shard.hashes_with_expiring_fields(db) as u64;
+
     if metrics.expiring > 0 {
         // The samples are random keys of any kind. If few keys have an expiry, there may be no sample.
         let mut random = Random::new(now.0 as u64);

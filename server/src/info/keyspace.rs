@@ -2,6 +2,7 @@
 
 use super::families::{Family, Labels, gauge};
 use super::{Report, Text};
+use engine::keyspace::sizes::SizedType;
 
 const KEYS: Family = gauge("redis_db_keys", "Keys of the database.");
 const EXPIRING: Family = gauge("redis_db_keys_expiring", "Keys with an expiry.");
@@ -22,7 +23,11 @@ pub(super) fn write(report: &Report, text: &mut Text) {
         if keys > 0 {
             let mut fields = format!("keys={keys},expires={expiring},avg_ttl={ttl}");
             if crate::identity::reports_redis_8() {
-                fields += &format!(",subexpiry={}", database.with_expiring_fields);
+                let sizes = report.sum.key_sizes.get(&number).into_iter();
+                let hashes: isize = sizes
+                    .flat_map(|it| it.histogram(&[SizedType::ExpiringHash]))
+                    .sum();
+                fields += &format!(",subexpiry={hashes}");
             }
             text.line(&name.to_string(), fields);
             text.sample(MEAN_TTL, labels, ttl as f64 / 1e3);

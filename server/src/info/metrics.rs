@@ -11,6 +11,7 @@ use super::statistics::{CommandCount, OverLimit};
 use super::stats::Counts;
 use crate::balance::CoreTotals;
 use engine::command::table::CommandId;
+use engine::keyspace::sizes::SizeCounts;
 
 counters! {
     /// Figures of one database, on one core or on all.
@@ -19,8 +20,6 @@ counters! {
         keys,
         /// Number of keys with an expiry.
         expiring,
-        /// Upper bound of the number of hashes with expiring fields.
-        with_expiring_fields,
         /// Memory of the hash table without its entries, in bytes.
         table_bytes,
         /// Sum of the sampled times to live, in milliseconds.
@@ -117,6 +116,8 @@ counters! {
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Metrics {
     pub(crate) databases: Vec<DatabaseMetrics>,
+    /// For the databases that are not empty.
+    pub(crate) key_sizes: BTreeMap<usize, SizeCounts>,
     /// Commands that were called, refused or timed; empty if no selected section needs them.
     pub(crate) commands: BTreeMap<CommandId, CommandMetrics>,
     /// Number of error replies by error code.
@@ -159,6 +160,9 @@ impl Metrics {
         }
         for (code, count) in &other.errors {
             *self.errors.entry(code.clone()).or_default() += count;
+        }
+        for (db, more) in &other.key_sizes {
+            self.key_sizes.entry(*db).or_default().add(more, 1);
         }
         self.shard.add(other.shard);
         self.tier.add(other.tier);

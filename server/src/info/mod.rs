@@ -16,7 +16,7 @@ mod commands;
 mod cores;
 pub(crate) mod cpu;
 pub(crate) mod families;
-pub(crate) mod key_sizes;
+mod key_sizes;
 mod keyspace;
 mod memcached;
 mod memory;
@@ -55,8 +55,6 @@ pub(crate) struct Report {
     /// Sum of all cores.
     pub(crate) sum: Metrics,
     pub(crate) usage: Usage,
-    /// Empty unless their section is selected.
-    pub(crate) key_sizes: key_sizes::KeySizes,
     /// Set in Sentinel mode.
     pub(crate) sentinel: Option<crate::sentinel::core_state::SentinelInfo>,
 }

@@ -14,11 +14,13 @@ type Write = fn(&Report, &mut Text);
 enum Shown {
     /// None, `default`, `all` and `everything`.
     Default,
+    /// As `Default`, but with `redis-version 7.2.4` as `ByName`.
+    SinceRedis8,
     /// `all` and `everything`.
     All,
     /// Only `everything`.
     Everything,
-    /// None of them, as the section is expensive or seldom used.
+    /// None of them.
     ByName,
 }
 
@@ -101,7 +103,12 @@ pub(super) const SECTIONS: &[Section] = &[
         .gauge("redis_cluster_enabled");
     }),
     section("Keyspace", &["keyspace"], Shown::Default, keyspace::write),
-    section("Keysizes", &["keysizes"], Shown::ByName, key_sizes::write),
+    section(
+        "Keysizes",
+        &["keysizes"],
+        Shown::SinceRedis8,
+        key_sizes::write,
+    ),
     section(
         "Memcached",
         &["memcached"],
@@ -154,7 +161,10 @@ impl Wanted {
 
     pub(super) fn holds(&self, section: &Section) -> bool {
         let shown = match section.shown {
-            Shown::Default => self.has("default") || self.has("all") || self.has("everything"),
+            Shown::SinceRedis8 if !crate::identity::reports_redis_8() => false,
+            Shown::Default | Shown::SinceRedis8 => {
+                self.has("default") || self.has("all") || self.has("everything")
+            }
             Shown::All => self.has("all") || self.has("everything"),
             Shown::Everything => self.has("everything"),
             Shown::ByName => false,
@@ -165,11 +175,6 @@ impl Wanted {
     /// True if section Replication is selected.
     pub(crate) fn holds_replication(&self) -> bool {
         self.holds_any(&["Replication"])
-    }
-
-    /// True if section Keysizes is selected.
-    pub(crate) fn holds_key_sizes(&self) -> bool {
-        self.holds_any(&["Keysizes"])
     }
 
     /// True if statistics by command are selected. They are copied from the cores only then.
@@ -200,12 +205,12 @@ mod tests {
 
     #[test]
     fn sections_are_chosen_by_name_or_group() {
-        assert_eq!(titles("info").len(), 12);
+        assert_eq!(titles("info").len(), 13);
         assert_eq!(titles("info"), titles("info DEFAULT"));
-        assert_eq!(titles("info all").len(), 14);
-        assert_eq!(titles("info everything").len(), 15);
+        assert_eq!(titles("info all").len(), 15);
+        assert_eq!(titles("info everything").len(), 16);
         assert_eq!(titles("info keyspace CPU nope"), ["CPU", "Keyspace"]);
-        assert_eq!(titles("info default cores").len(), 13);
+        assert_eq!(titles("info default cores").len(), 14);
         assert!(titles("info nope").is_empty());
     }
 }

@@ -64,10 +64,13 @@ pub(crate) fn callable(call: &ScriptCall<'_, '_>) -> Result<(), Box<Refusal>> {
     }
 }
 
-/// Refuses XREAD and XREADGROUP with the option BLOCK.
+/// Refuses XREAD and XREADGROUP with the option BLOCK, as Redis 7.2 does. In Redis 8 they don't wait.
 #[inline]
 pub(crate) fn without_block(call: &ScriptCall<'_, '_>) -> Result<(), Box<Refusal>> {
-    if !call.row.has(Traits::BLOCK_OPTION) || !has_block(&call.args) {
+    if !call.row.has(Traits::BLOCK_OPTION)
+        || crate::identity::reports_redis_8()
+        || !has_block(&call.args)
+    {
         return Ok(());
     }
     let name = String::from_utf8_lossy(call.args.at(0));

@@ -36,6 +36,7 @@ pub(super) fn uptime() -> Duration {
 pub(super) fn environment(random: Arc<ScriptRandom>) -> Environment {
     Environment {
         redis_version: redis_version(),
+        has_deprecated_api: false,
         now: uptime,
         cpu_time: || CpuTime::of_thread().total(),
         random,

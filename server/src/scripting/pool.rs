@@ -375,7 +375,9 @@ impl Pool {
         if let Some(idle) = idle {
             return Ok(idle);
         }
-        let machine = Machine::new(generation, environment(self.process.script_random.clone()));
+        let mut environment = environment(self.process.script_random.clone());
+        environment.has_deprecated_api = self.settings.scripting.deprecated_api;
+        let machine = Machine::new(generation, environment);
         Ok((machine.ok_or(NO_MEMORY)?, Traces::default()))
     }
 

@@ -58,7 +58,7 @@ class Anywhere:
         self.assertEqual(client("HELLO")[8:12], ["mode", "standalone", "role", "master"])
         self.assertEqual(client("ROLE")[0], "master")
         self.assertIn("cluster support disabled", client("CLUSTER SLOTS"))
-        for line in ("MONITOR", "CLIENT TRACKING ON", "SYNC", "FORWARD RESUME", "REPLICAOF NO ONE"):
+        for line in ("MONITOR", "SYNC", "FORWARD RESUME", "REPLICAOF NO ONE"):
             self.assertIn("Use the main port", client(line))
         self.assertRegex(client("MULTI", f"SET {A} 1", "CLIENT REPLY OFF", "EXEC"), "EXECABORT.*main port")
         client.send("CLIENT REPLY SKIP", f"INCR {A}")
@@ -235,8 +235,8 @@ class InCluster(Anywhere, PlainTest):
 
     def test_what_cannot_be_atomic_is_refused(self) -> None:
         lines = [f"MSETNX {A} 1 {B} 2", f"RENAME {A} {C}", f"BLPOP {A} {B} 0", f"WATCH {A} {C}", f"EVAL return 2 {A} {B}"]
-        lines += [f"MULTI;SET {A} 1;SET {B} 1;EXEC", f"WATCH {A};MULTI;SET {B} 1;EXEC"]
-        for split, more in (("no", [f"MSET {A} 1 {B} 2", f"MGET {A} {B}", f"DEL {A} {B}", "FLUSHALL"]), ("yes", [])):
+        lines += [f"MULTI;SET {A} 1;RENAME {A} {B};EXEC", f"WATCH {A};MULTI;SET {B} 1;EXEC"]
+        for split, more in (("no", [f"MSET {A} 1 {B} 2", f"MGET {A} {B}", f"DEL {A} {B}", f"MULTI;DEL {A};DEL {B};EXEC", "FLUSHALL"]), ("yes", [])):
             self.configure(self.front, "plain-split", split)
             for line in lines + more:
                 self.assertRegex(self.client(*line.split(";")), "^-CROSSSLOT", line)

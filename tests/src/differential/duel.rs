@@ -6,6 +6,7 @@ use std::process::Command;
 
 use super::call::Call;
 use super::episode::Episode;
+use super::known_newer::STRICTER;
 use super::mismatch::Mismatch;
 use super::promise::{Both, Promise, Verdict, is_queued, judge};
 use super::reference::Reference;
@@ -100,12 +101,20 @@ impl Duel {
             "--repl-diskless-sync-delay",
             "0",
         ];
-        let ours = Side::new(Server::with_options(options.shards, &debug));
         let mut theirs = Side::new(reference_server(
             options,
             &[&debug[..], &["--appendonly", "no"]].concat(),
         ));
         let reference = Reference::of(&mut theirs.client);
+        let version: &[&str] = if reference.is_newer() {
+            &[]
+        } else {
+            &["--redis-version", "7.2.4"]
+        };
+        let ours = Side::new(Server::with_options(
+            options.shards,
+            &[&debug, version].concat(),
+        ));
         Duel {
             ours,
             theirs,
@@ -233,6 +242,10 @@ impl Duel {
                 };
                 match judge(self.reference, &batch[index], both, at(index + 1), &queued) {
                     Verdict::Same => {}
+                    Verdict::Known(STRICTER) => {
+                        played.known.push(STRICTER);
+                        return Ok(());
+                    }
                     Verdict::Known(reason) => played.known.push(reason),
                     Verdict::Different => {
                         played

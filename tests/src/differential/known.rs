@@ -18,7 +18,8 @@ pub(super) fn expected(
 ) -> Option<(&'static str, Reply)> {
     if reference.is_newer() {
         return super::known_newer::reason(reference, call, both)
-            .map(|reason| (reason, both.ours.clone()));
+            .map(|reason| (reason, both.ours.clone()))
+            .or_else(|| of_scores(call, both, next));
     }
     if is_later_syntax(call, both) {
         return Some((
@@ -28,7 +29,13 @@ pub(super) fn expected(
     }
     match reference.is_before_72() {
         true => as_72(call, both),
-        false if call.name() == "ZSCAN" => scanned_scores(both.theirs),
+        false => of_scores(call, both, next),
+    }
+}
+
+fn of_scores(call: &Call, both: Both<'_>, next: Option<Both<'_>>) -> Option<(&'static str, Reply)> {
+    match call.name() == "ZSCAN" {
+        true => scanned_scores(both.theirs),
         false => signed_scores(call, both, next?.theirs),
     }
 }

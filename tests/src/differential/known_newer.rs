@@ -17,6 +17,9 @@ const OF_PRODUCERS: [(&str, i64); 6] = [
     ("iids-duplicates", 0),
 ];
 
+/// The reason for a command that has run only here, so that the data may differ afterwards.
+pub(super) const STRICTER: &str = "Redis 8 refuses what worked before: the least integer in LREM, weights such as the empty string in SORT";
+
 /// The reason why the replies may differ as they do, if there is one.
 pub(super) fn reason(reference: Reference, call: &Call, both: Both<'_>) -> Option<&'static str> {
     let are_errors = matches!((both.ours, both.theirs), (Reply::Error(_), Reply::Error(_)));
@@ -26,6 +29,7 @@ pub(super) fn reason(reference: Reference, call: &Call, both: Both<'_>) -> Optio
         replies[0] == replies[1]
     };
     let name = call.name();
+    let is_refused_with = |part| matches!(both.theirs, Reply::Error(text) if text.contains(part));
     match name.as_str() {
         _ if are_errors && reference.is_valkey && (name.starts_with('H') || name == "MSETEX") => {
             Some("Valkey words these errors otherwise than Redis")
@@ -35,6 +39,16 @@ pub(super) fn reason(reference: Reference, call: &Call, both: Both<'_>) -> Optio
                 && matches!((both.ours, both.theirs), (Reply::Error(text), Reply::Integer(0)) if text.contains("expire time") || text.contains("not an integer")) =>
         {
             Some("Valkey checks NX and XX before the time")
+        }
+        "BITCOUNT" if call.words.len() == 3 && is_refused_with("syntax error") => {
+            Some("Valkey takes BITCOUNT without an end")
+        }
+        "LREM" if is_refused_with("value must between") => Some(STRICTER),
+        "SORT" | "SORT_RO" if !are_errors && is_refused_with("converted into double") => {
+            Some(STRICTER)
+        }
+        "OBJECT" if (both.ours, both.theirs) == (&text("embstr"), &text("raw")) => {
+            Some("in Redis 8 the longest embstr depends on the length of its key")
         }
         "XINFO"
             if equal_after(&|reply| {
@@ -55,7 +69,6 @@ pub(super) fn drop_fields(reply: &mut Reply, names: &[&str]) {
     let (Reply::Array(Some(elements)) | Reply::Map(elements)) = reply else {
         return;
     };
-    let text = |text: &str| Reply::Bulk(Some(text.into()));
     for unused in [&OF_PRODUCERS[..], &[("nacked-count", 0)]] {
         let unused: Vec<Reply> = unused
             .iter()
@@ -78,4 +91,8 @@ pub(super) fn drop_fields(reply: &mut Reply, names: &[&str]) {
     elements
         .iter_mut()
         .for_each(|element| drop_fields(element, names));
+}
+
+fn text(text: &str) -> Reply {
+    Reply::Bulk(Some(text.into()))
 }

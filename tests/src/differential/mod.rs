@@ -6,9 +6,9 @@
 //!
 //! - `repertoire` lists the commands with all their options, and the comparison of their replies.
 //! - [`Duel`] runs them and compares the replies.
-//! - The redis-server is the one that the variable `REDIS_SERVER` names, or else the installed one: 7.2, or 7.0, whose replies
-//!   `known` converts to those of 7.2.
-//! - Redis 8 and Valkey 9 get the commands of `repertoire::newer`.
+//! - The reference is Redis 8.8. With an older one, Darter runs with `redis-version 7.2.4`, and `known` converts the replies of 7.0
+//!   to those of 7.2.
+//! - Redis 8 and Valkey 9 also get the commands of `repertoire::newer`.
 //! - `known` and `known_newer` list all intended differences with their reasons.
 //! - After a mismatch the commands are run again with fewer and fewer of them, until a short sequence remains.
 
@@ -50,6 +50,8 @@ pub struct Options {
     pub mismatches: usize,
     /// Runs only this episode.
     pub episode: Option<u64>,
+    /// True for the commands and options that came after Redis 7.2, instead of the others.
+    pub only_newer: bool,
     /// Names of command groups to test; all if empty.
     pub groups: Vec<String>,
     /// Names of commands to leave out.
@@ -68,6 +70,7 @@ impl Default for Options {
             shards: 3,
             mismatches: 1,
             episode: None,
+            only_newer: false,
             groups: Vec::new(),
             without: Vec::new(),
             program: None,

@@ -4,6 +4,7 @@
 
 use super::call::Call;
 use super::known;
+use super::known_newer::STRICTER;
 use super::reference::Reference;
 use crate::real::Reply;
 
@@ -108,6 +109,7 @@ fn judge_each(reference: Reference, calls: &[Call], ours: &[Reply], theirs: &[Re
         match judge(reference, call, both, at(index + 1), &[]) {
             Verdict::Same => {}
             Verdict::Different => return Verdict::Different,
+            Verdict::Known(STRICTER) => return Verdict::Known(STRICTER),
             known => verdict = known,
         }
     }

@@ -47,7 +47,7 @@ impl Reference {
         })
     }
 
-    /// True for Redis 8 and Valkey, with which only the commands and options that 7.2 lacks are compared.
+    /// True for Redis 8 and Valkey.
     pub(super) fn is_newer(self) -> bool {
         self.major >= 8
     }

@@ -13,8 +13,13 @@ use darter_tests::real::crowd::number;
 
 #[test]
 #[ignore = "starts servers"]
-fn all_replies_equal_those_of_redis() {
+fn with_redis_version_7_all_replies_equal_those_of_redis_7() {
+    compare(None);
+}
+
+pub(super) fn compare(program: Option<std::path::PathBuf>) {
     let options = Options {
+        program,
         seed: number("DIFFERENTIAL_SEED", 1),
         commands: number("DIFFERENTIAL_COMMANDS", 100_000),
         ..Options::default()

@@ -21,6 +21,7 @@ fn compare(with: &str, replicas: &[&str], groups: &[&str], without: &[&str]) {
         seed: number("DIFFERENTIAL_SEED", 1),
         commands: number("DIFFERENTIAL_COMMANDS", 40_000),
         program: Some(program(with)),
+        only_newer: true,
         replicas: replicas.iter().copied().map(program).collect(),
         groups: groups.iter().map(ToString::to_string).collect(),
         without: without.iter().map(ToString::to_string).collect(),
@@ -30,6 +31,12 @@ fn compare(with: &str, replicas: &[&str], groups: &[&str], without: &[&str]) {
     let mismatches: String = outcome.mismatches.iter().map(ToString::to_string).collect();
     assert!(mismatches.is_empty(), "{mismatches}");
     assert!(outcome.errors * 2 < outcome.commands);
+}
+
+#[test]
+#[ignore = "starts servers"]
+fn older_commands_answer_as_in_redis_8() {
+    super::differential::compare(Some(program("REDIS8_SERVER")));
 }
 
 #[test]

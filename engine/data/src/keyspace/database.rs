@@ -26,6 +26,7 @@ use super::field_wheel::{self, FieldWheel};
 use super::key::{HashSeed, Key};
 use super::retired::Retired;
 
+use super::sizes::SizeClass;
 use super::walk::Walk;
 use super::wheels::Wheels;
 use crate::key::partition::{ByPartition, Partitioning};
@@ -312,7 +313,9 @@ impl Database {
                 bytes.add(key.slot(), entry.entry());
             }
             entry.set_access(access);
+            let class = SizeClass::of(entry.entry());
             bytes.change(key.slot(), entry.replace(value, expiry, mark, &share.slabs));
+            bytes.reclassify(key.slot(), class, entry.entry());
             self.sweep_now_and_then(expiry);
             return true;
         }
@@ -552,14 +555,6 @@ impl Database {
             }
         }
         true
-    }
-
-    /// Upper bound of the number of hashes with expiring fields: stale positions of the wheel count until they are swept.
-    pub fn hashes_with_expiring_fields(&mut self) -> usize {
-        match self.has_expiring_fields() {
-            true => self.field_wheel.len().min(self.len()),
-            false => 0,
-        }
     }
 
     /// Schedules a hash again whose due fields the caller could not delete yet.

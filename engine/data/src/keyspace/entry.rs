@@ -327,6 +327,12 @@ impl<'a> Entry<'a> {
         block_size(header, self.len()) + boxed
     }
 
+    /// Length of the value, if it is a string whose length is in the header.
+    #[inline]
+    pub(super) fn embedded_len(&self) -> Option<usize> {
+        self.header().embedded_len()
+    }
+
     fn boxed_bytes(&self) -> usize {
         match self.long_string() {
             Some(string) => size_of::<LongString>() + string.allocated(),

@@ -15,6 +15,7 @@ pub mod key;
 #[cfg(test)]
 mod model;
 pub mod retired;
+pub mod sizes;
 pub mod slabs;
 pub mod walk;
 mod wheels;

@@ -175,7 +175,7 @@ impl<I: Item> BareTable<I> {
         let segment = self.segment_mut(from);
         let home = segment.home(from);
         segment.of_home_mut(home, seed, &mut |item, hash| {
-            if order(hash) >= from {
+            if hash >= order(from) {
                 visit(item);
             }
         });

@@ -619,7 +619,7 @@ impl<I: Item> Segment<I> {
             for cell in self.used(bucket).1 {
                 // SAFETY: a cell in use owns a live item, and `self` is borrowed.
                 let item = unsafe { I::view(*cell) };
-                let is_within = |hash| homes.contains(&self.home(hash)) && order(hash) >= from;
+                let is_within = |hash| homes.contains(&self.home(hash)) && hash >= order(from);
                 if is_whole || is_within(I::hash(&item, seed)) {
                     visit(item);
                 }

@@ -51,7 +51,11 @@ fn bitcount(
     args: &Args<'_>,
     reply: &mut ReplyWriter<'_>,
 ) -> Result<(), CommandError> {
-    // As Redis 7.2 does, a missing key replies 0 before the range is parsed.
+    // Redis 7.2 looks at the key before it parses the range.
+    if !context.limits().answers_as_redis_7 {
+        range(args, 0)?;
+        args.get(4).map(RangeUnit::parse).transpose()?;
+    }
     let Some(string) = context.read_string(args.at(1))? else {
         reply.integer(0);
         return Ok(());

@@ -62,7 +62,10 @@ fn bitpos(
         1 => true,
         _ => return Err(CommandError::new("ERR The bit argument must be 1 or 0.")),
     };
-    // As Redis 7.2 does, a missing key is answered before the range is parsed.
+    // Redis 7.2 looks at the key before it parses the range.
+    if !context.limits().answers_as_redis_7 {
+        range(args, 0)?;
+    }
     let Some(string) = context.read_string(args.at(1))? else {
         reply.integer(if wanted { -1 } else { 0 });
         return Ok(());

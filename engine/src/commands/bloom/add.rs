@@ -94,11 +94,18 @@ pub(super) const INSERT: Command = row(
 
 fn reserve(context: &mut ShardContext<'_>, args: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
     let options = Options::of_reserve(args)?;
+    let defaults = context.limits().bloom;
     let mut bloom = context.edit_or_create::<Bloom>(args.at(1))?;
     if !bloom.filters().is_empty() {
         return Err(CommandError::new("ERR item exists"));
     }
-    *bloom = options.create()?;
+    let shape;
+    (*bloom, shape) = options.create(defaults)?;
+    bloom.log().instead(&Vec::from_iter(
+        args.iter()
+            .take(2)
+            .chain(shape.iter().map(String::as_bytes)),
+    ));
     bloom.commit(Event::module("bf.reserve"));
     reply.ok();
     Ok(())
@@ -124,9 +131,11 @@ fn add(
     reply: &mut ReplyWriter<'_>,
 ) -> Done<usize> {
     let items = args.skip(options.first_item);
+    let defaults = context.limits().bloom;
     let mut bloom = context.edit_or_create::<Bloom>(args.at(1))?;
+    let mut shape = Vec::new();
     if bloom.filters().is_empty() {
-        *bloom = options.create()?;
+        (*bloom, shape) = options.create(defaults)?;
     }
     bloom.keep_bits(items.iter());
     let (mut done, mut has_changed) = (0, false);
@@ -141,7 +150,18 @@ fn add(
         Err(AddError::Full) => reply.error("ERR non scaling filter is full"),
         Err(AddError::TooLarge) => reply.error("ERR problem inserting into filter"),
     }
-    if has_changed && result.is_err() {
+    if has_changed && let [error, capacity, growth @ ..] = &shape[..] {
+        let options = ["ERROR", error, "CAPACITY", capacity]
+            .into_iter()
+            .chain(growth.iter().map(String::as_str))
+            .chain(["ITEMS"]);
+        let head = [b"BF.INSERT", args.at(1)]
+            .into_iter()
+            .chain(options.map(str::as_bytes));
+        bloom
+            .log()
+            .instead(&Vec::from_iter(head.chain(items.iter().take(done))));
+    } else if has_changed && result.is_err() {
         // A replica with more memory must not add the rest.
         let words: Vec<&[u8]> = args.iter().take(options.first_item + done).collect();
         bloom.log().instead(&words);

@@ -5,6 +5,7 @@ use std::ops::RangeInclusive;
 use super::row::{Done, NOT_FOUND};
 use crate::command::args::Args;
 use crate::command::error::CommandError;
+use crate::limits::BloomDefaults;
 use crate::value::bloom::Bloom;
 use crate::value::string::float::parse_float;
 use crate::value::string::parse_int;
@@ -16,8 +17,8 @@ const EXPANSIONS: RangeInclusive<i64> = 0..=1 << 15;
 const HIGHEST_ERROR: f64 = 0.25;
 
 pub(super) struct Options {
-    capacity: i64,
-    error: f64,
+    capacity: Option<i64>,
+    error: Option<f64>,
     expansion: Option<i64>,
     scales: bool,
     may_create: bool,
@@ -28,8 +29,8 @@ pub(super) struct Options {
 impl Options {
     /// Those of BF.ADD and BF.MADD.
     pub(super) const DEFAULT: Options = Options {
-        capacity: 100,
-        error: 0.01,
+        capacity: None,
+        error: None,
         expansion: None,
         scales: true,
         may_create: true,
@@ -38,8 +39,8 @@ impl Options {
 
     pub(super) fn of_reserve(args: &Args<'_>) -> Done<Options> {
         let mut options = Options {
-            error: error_rate(args.at(2))?,
-            capacity: integer(args.at(3), "capacity", CAPACITIES)?,
+            error: Some(error_rate(args.at(2))?),
+            capacity: Some(integer(args.at(3), "capacity", CAPACITIES)?),
             ..Options::DEFAULT
         };
         let mut words = args.skip(4).iter();
@@ -72,11 +73,14 @@ impl Options {
         loop {
             match &args.at(next()?).to_ascii_lowercase()[..] {
                 b"capacity" => {
-                    options.capacity = integer(args.at(next()?), "capacity", CAPACITIES)
-                        .map_err(bad("Bad capacity"))?
+                    options.capacity = Some(
+                        integer(args.at(next()?), "capacity", CAPACITIES)
+                            .map_err(bad("Bad capacity"))?,
+                    )
                 }
                 b"error" => {
-                    options.error = error_rate(args.at(next()?)).map_err(bad("Bad error rate"))?
+                    options.error =
+                        Some(error_rate(args.at(next()?)).map_err(bad("Bad error rate"))?)
                 }
                 b"expansion" => {
                     options.expansion = Some(
@@ -97,19 +101,35 @@ impl Options {
         }
     }
 
-    pub(super) fn create(&self) -> Done<Bloom> {
+    /// Creates the filter. Also returns its error rate, capacity and growth as words of BF.RESERVE,
+    /// for readers of the log that have other `defaults`.
+    pub(super) fn create(&self, defaults: BloomDefaults) -> Done<(Bloom, Vec<String>)> {
         if !self.may_create {
             return Err(NOT_FOUND);
         }
-        let expansion = self.expansion.unwrap_or(2) as u32;
-        Bloom::new(
-            self.capacity as u64,
-            self.error,
-            expansion,
+        let error = self.error.unwrap_or(defaults.error_rate.min(HIGHEST_ERROR));
+        let (capacity, expansion) = (
+            self.capacity.unwrap_or(defaults.capacity),
+            self.expansion.unwrap_or(defaults.expansion),
+        );
+        let mut words = vec![format!("{error:?}"), capacity.to_string()];
+        if self.scales || self.expansion.is_some() {
+            words.extend(["EXPANSION".to_owned(), expansion.to_string()]);
+        }
+        if !self.scales {
+            words.push("NONSCALING".to_owned());
+        }
+        let bloom = Bloom::new(
+            capacity as u64,
+            error,
+            expansion as u32,
             self.scales && expansion > 0,
-        )
-        .ok_or(CommandError::new(
-            "ERR Insufficient memory to create filter",
+        );
+        Ok((
+            bloom.ok_or(CommandError::new(
+                "ERR Insufficient memory to create filter",
+            ))?,
+            words,
         ))
     }
 }

@@ -98,7 +98,7 @@ impl Hits {
     }
 
     /// Replies with all found members.
-    pub(super) fn reply(&self, query: &Query, reply: &mut ReplyWriter<'_>) {
+    pub(super) fn reply(&self, query: &Query, as_redis_7: bool, reply: &mut ReplyWriter<'_>) {
         let extras = [query.with_distance, query.with_hash, query.with_position];
         let extras = extras.into_iter().filter(|extra| *extra).count();
         reply.array(self.found.len());
@@ -115,7 +115,7 @@ impl Hits {
                 reply.integer(score as i64);
             }
             if query.with_position {
-                reply_position(reply, found.what.position);
+                reply_position(reply, found.what.position, as_redis_7);
             }
         }
     }

@@ -90,8 +90,9 @@ fn geopos(
     args: &Args<'_>,
     reply: &mut ReplyWriter<'_>,
 ) -> Result<(), CommandError> {
+    let as_redis_7 = context.limits().answers_as_redis_7;
     each_position(context, args, reply, |reply, position| match position {
-        Some(position) => reply_position(reply, position),
+        Some(position) => reply_position(reply, position, as_redis_7),
         None => reply.null_array(),
     })
 }
@@ -143,11 +144,14 @@ fn geodist(
     Ok(())
 }
 
-/// Writes longitude and latitude with up to 17 decimals.
-pub(super) fn reply_position(reply: &mut ReplyWriter<'_>, position: Position) {
+/// Writes longitude and latitude in their shortest form, or `as_redis_7` with up to 17 decimals.
+pub(super) fn reply_position(reply: &mut ReplyWriter<'_>, position: Position, as_redis_7: bool) {
     reply.array(2);
     for degrees in [position.longitude, position.latitude] {
-        reply.double_text(FixedPoint::trimmed(degrees, 17).as_bytes());
+        match as_redis_7 {
+            true => reply.double_text(FixedPoint::trimmed(degrees, 17).as_bytes()),
+            false => reply.double(degrees),
+        }
     }
 }
 

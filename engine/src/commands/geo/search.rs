@@ -162,7 +162,9 @@ pub(super) fn find(
     let set = context.read_as::<SortedSet>(args.at(form.source()))?;
     let query = Query::parse(args, form, set)?;
     match set {
-        Some(set) => Hits::search(set, &query).reply(&query, reply),
+        Some(set) => {
+            Hits::search(set, &query).reply(&query, context.limits().answers_as_redis_7, reply)
+        }
         None => reply.array(0),
     }
     Ok(())
@@ -197,7 +199,7 @@ fn search(
         let mut out = Vec::new();
         let mut reply = ReplyWriter::new(&mut out, protocol);
         match hits {
-            Some(hits) => hits.reply(&query, &mut reply),
+            Some(hits) => hits.reply(&query, context.limits().answers_as_redis_7, &mut reply),
             None => reply.array(0),
         }
         return Ok(Payload::Bytes(out));

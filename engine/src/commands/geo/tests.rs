@@ -58,7 +58,7 @@ fn geopos_geohash_and_geodist() {
     let mut shard = sicily();
     assert_eq!(
         run(&mut shard, "GEOPOS s Palermo nobody"),
-        "*2 *2 $20 13.36138933897018433 $20 38.11555639549629859 *-1"
+        "*2 *2 $18 13.361389338970184 $16 38.1155563954963 *-1"
     );
     assert_eq!(
         run_at(&mut shard, NOW, Protocol::Resp3, "GEOPOS s Palermo nobody"),
@@ -110,7 +110,7 @@ fn geosearch_in_circles_and_boxes() {
             &mut shard,
             "GEOSEARCH s FROMMEMBER Palermo BYRADIUS 1 m WITHCOORD WITHHASH"
         ),
-        "*1 *3 $7 Palermo :3479099956230698 *2 $20 13.36138933897018433 $20 38.11555639549629859"
+        "*1 *3 $7 Palermo :3479099956230698 *2 $18 13.361389338970184 $16 38.1155563954963"
     );
     assert_eq!(
         run(

@@ -87,7 +87,7 @@ const fn row(
     Command {
         head,
         arity: Arity::AtLeast(6),
-        flags: Flags::WRITE.union(Flags::DENYOOM).union(Flags::FAST),
+        flags: Flags::WRITE.union(Flags::FAST),
         acl: Acl::HASH,
         keys: KEYS,
         tips: &[],

@@ -162,21 +162,27 @@ fn hsetex(
     }
     reply.integer(1);
     hash.keep_fields(options.pairs.iter().step_by(2));
-    match options.expiry {
-        NewExpiry::At(at) if at <= hash.due_by() => {
-            delete_fields(hash, key, options.pairs);
-            return Ok(());
-        }
-        expiry => {
-            let (fields, mut rules) = with_rules(&mut hash);
-            fields.set_all(options.pairs.pairs(), expiry, &mut rules);
-        }
+    let has_passed = matches!(options.expiry, NewExpiry::At(at) if at <= hash.due_by());
+    let (fields, mut rules) = with_rules(&mut hash);
+    fields.set_all(
+        options.pairs.pairs(),
+        if has_passed {
+            NewExpiry::Clear
+        } else {
+            options.expiry
+        },
+        &mut rules,
+    );
+    if !has_passed {
+        log(&mut hash, key, &options);
     }
-    log(&mut hash, key, &options);
     hash.counts(options.pairs.len() / 2);
     let names = || options.pairs.iter().step_by(2);
     let survival = hash.commit_fields(Event::hash("hset"), names);
-    if survival == Survival::Kept && matches!(options.expiry, NewExpiry::At(_)) {
+    if has_passed {
+        // As in Redis, subscribers see the fields come and go.
+        delete_fields(context.edit_or_create::<Hash>(key)?, key, options.pairs);
+    } else if survival == Survival::Kept && matches!(options.expiry, NewExpiry::At(_)) {
         context.also(key, expire::EVENT);
         context.shard().name_fields(names);
     }

@@ -637,7 +637,7 @@ fn the_log_records_effects() {
                 format!("HSET h a 1; HPEXPIREAT h {} FIELDS 1 a", LATER.0),
             ),
             ("HSETEX h FXX FIELDS 1 x 1", String::new()),
-            ("HSETEX h PX 0 FIELDS 2 a 1 x 1", "HDEL h a".to_owned()),
+            ("HSETEX h PX 0 FIELDS 2 a 1 x 1", "HDEL h a x".to_owned()),
             ("HGETDEL h FIELDS 2 b x", "HDEL h b".to_owned()),
             ("HDEL h c x", "verbatim".to_owned()),
             ("HDEL h x", String::new()),

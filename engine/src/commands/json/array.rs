@@ -6,6 +6,7 @@ use super::access::check_path;
 use super::access::{self, Done, NO_ARRAY, nearest};
 use super::edit::{Edit, Growth, Matches, reply_outcomes};
 use super::effects::Effect;
+use super::format::Format;
 use super::row::{GROWS, INDEX, KEY, PATH, START, STOP, VALUE, docs, row};
 use crate::command::args::Args;
 use crate::command::error::CommandError;
@@ -137,39 +138,56 @@ fn insert(
     )
 }
 
-pub(super) fn pop_arguments<'a>(args: &Args<'a>) -> Done<(Path<'a>, i64)> {
-    access::at_most(args, 4)?;
+/// Index of the path among the arguments of JSON.ARRPOP. `format` alone is a legacy path.
+fn path_of_pop(args: &Args<'_>) -> usize {
+    let has_format = args.len() > 3 && args.is(2, "format") && access::integer(args.at(3)).is_err();
+    if has_format { 4 } else { 2 }
+}
+
+fn pop_arguments<'a>(args: &Args<'a>) -> Done<(Path<'a>, i64)> {
+    let at = path_of_pop(args);
+    access::at_most(args, at + 2)?;
+    let root = if at == 2 || args.is(3, "strings") {
+        b"."
+    } else {
+        b"$"
+    };
     Ok((
-        access::path(args.get(2).unwrap_or(b"."))?,
-        args.get(3).map_or(Ok(-1), access::integer)?,
+        access::path(args.get(at).unwrap_or(root))?,
+        args.get(at + 1).map_or(Ok(-1), access::integer)?,
     ))
 }
 
 fn pop(context: &mut ShardContext<'_>, args: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
     let (path, index) = pop_arguments(args)?;
+    let (caller, after_path) = (context.caller(), args.len().min(path_of_pop(args) + 1));
+    let format = match path_of_pop(args) {
+        2 => Format::Text,
+        _ => Format::parse(args.at(3), "strings", caller)?,
+    };
     let edit = Edit::existing(context, args.at(1))?;
     let matches = arrays(&edit, &path, Growth::default(), true)?;
     // This form is recorded even without an effect, so it does not show the release of its module.
     if path.is_legacy() && edit.bounds.depends_on_release(&path) {
         return Err(edit.bounds.uncertain("a filter in a legacy path"));
     }
-    let texts = edit.apply(&matches, "json.arrpop", &mut |array, seed| {
+    let elements = edit.apply(&matches, "json.arrpop", &mut |array, seed| {
         let at = nearest(index, array.view().len());
-        let text = array
+        let popped = array
             .view()
             .children()
             .nth(at)
-            .map(|(_, element)| element.to_text());
-        let text = text.inspect(|_| array.remove(at..at + 1, seed));
-        Ok((text, Effect::Repeat(args.skip(args.len().min(3)))))
+            .map(|(_, element)| element.to_node());
+        let popped = popped.inspect(|_| array.remove(at..at + 1, seed));
+        Ok((popped, Effect::Repeat(args.skip(after_path))))
     })?;
     reply_outcomes(
-        texts,
+        elements,
         path.is_legacy(),
         NO_ARRAY,
         reply,
-        |reply, text| match text {
-            Some(text) => reply.bulk(&text),
+        |reply, popped| match popped {
+            Some(element) => format.write(element.view(), reply),
             None => reply.null(),
         },
     )

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use smallvec::SmallVec;
 
 use super::access::{self, Done, LONG_REPLY, NO_PATH};
+use super::format::Format;
 use super::row::{KEY, PATH, READ_KEY, docs, row};
 use crate::command::args::Args;
 use crate::command::error::CommandError;
@@ -13,6 +14,7 @@ use crate::command::head::{Head, Needs, Route};
 use crate::command::keys::KeySpec;
 use crate::command::payload::Payload;
 use crate::command::spec::{Argument, ArgumentKind, Arity, Command, Run, Steps};
+use crate::resp::reply::Protocol;
 use crate::resp::reply::ReplyWriter;
 use crate::shard::context::ShardContext;
 use crate::value::json::path::{Budget, Path};
@@ -59,7 +61,7 @@ pub(super) const MGET: Command = Command {
 
 fn get(context: &mut ShardContext<'_>, args: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
     let (mut style, mut paths) = (Style::default(), SmallVec::<[&[u8]; 4]>::new());
-    let mut words = args.skip(2).iter();
+    let (mut words, mut format) = (args.skip(2).iter(), Format::Text);
     while let Some(word) = words.next() {
         let is = |option: &str| word.eq_ignore_ascii_case(option.as_bytes());
         let mut argument = || words.next().ok_or_else(|| CommandError::arity("json.get"));
@@ -69,17 +71,42 @@ fn get(context: &mut ShardContext<'_>, args: &Args<'_>, reply: &mut ReplyWriter<
             _ if is("space") => style.space = argument()?,
             // Clients of RedisJSON 1 send it to get what is always returned now: UTF-8.
             _ if is("noescape") => {}
-            _ if is("format") => {
-                return Err(CommandError::new("ERR FORMAT argument is not supported"));
-            }
+            _ if is("format") => format = Format::parse(argument()?, "string", context.caller())?,
             path => paths.push(path),
         }
     }
     match access::read(context, args.at(1))? {
+        Some(root) if format != Format::Text => reply.raw(&expanded(root, &paths, format)?),
         Some(root) => reply.bulk(&text(root, &paths, style)?),
         None => reply.null(),
     }
     Ok(())
+}
+
+/// A reply with an array of matches for each path.
+fn expanded(root: Json<'_>, paths: &[&[u8]], format: Format) -> Done<Vec<u8>> {
+    let (mut bytes, mut budget, longest) =
+        (Vec::new(), Budget::of(root), access::longest_reply(root));
+    let mut reply = ReplyWriter::new(&mut bytes, Protocol::Resp3);
+    let paths = if paths.is_empty() {
+        &[&b"$"[..]]
+    } else {
+        paths
+    };
+    reply.array(paths.len());
+    for path in paths {
+        let (start, mut matches) = (reply.position(), 0);
+        access::path(path)?.select(root, &mut budget, &mut |_, value| {
+            format.write(value, &mut reply);
+            matches += 1;
+            reply.position() <= longest
+        })?;
+        if reply.position() > longest {
+            return Err(LONG_REPLY);
+        }
+        reply.array_at(start, matches);
+    }
+    Ok(bytes)
 }
 
 /// The result of one path, or an object with that of each.

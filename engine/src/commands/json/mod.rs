@@ -10,6 +10,7 @@ mod array;
 mod delete;
 mod edit;
 mod effects;
+mod format;
 mod get;
 mod inspect;
 mod row;

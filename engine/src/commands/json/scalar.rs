@@ -86,18 +86,18 @@ pub(super) const STRAPPEND: Command = row(
 /// An arithmetic operation.
 struct Operation {
     event: &'static str,
-    integers: fn(i64, i64) -> Option<i64>,
+    integers: fn(i128, i128) -> Option<i128>,
     floats: fn(f64, f64) -> f64,
 }
 
 const SUM: Operation = Operation {
     event: "json.numincrby",
-    integers: i64::checked_add,
+    integers: i128::checked_add,
     floats: |one, other| one + other,
 };
 const PRODUCT: Operation = Operation {
     event: "json.nummultby",
-    integers: i64::checked_mul,
+    integers: i128::checked_mul,
     floats: |one, other| one * other,
 };
 const POWER: Operation = Operation {
@@ -108,9 +108,24 @@ const POWER: Operation = Operation {
 
 impl Operation {
     fn result(&self, one: Number, other: Number) -> Done<Number> {
-        if let (Number::Signed(one), Number::Signed(other)) = (one, other) {
+        let integer = |number| match number {
+            Number::Signed(it) => Some(i128::from(it)),
+            Number::Unsigned(it) => Some(it.into()),
+            Number::Float(_) => None,
+        };
+        if let Some((one, other)) = integer(one).zip(integer(other)) {
+            let is_unsigned = one.max(other) > i64::MAX.into();
+            let narrow = |it: i128| {
+                i64::try_from(it)
+                    .ok()
+                    .map(Number::Signed)
+                    .or(u64::try_from(it)
+                        .ok()
+                        .filter(|_| is_unsigned)
+                        .map(Number::Unsigned))
+            };
             return (self.integers)(one, other)
-                .map(Number::Signed)
+                .and_then(narrow)
                 .ok_or(CommandError::new("ERR numeric overflow"));
         }
         let result = (self.floats)(one.to_float(), other.to_float());

@@ -123,6 +123,10 @@ impl<'a> Request<'a> {
             match &word.to_ascii_lowercase()[..] {
                 b"nx" if !has_condition => request.may_replace = false,
                 b"xx" if !has_condition => request.may_add = false,
+                b"format"
+                    if words
+                        .next()
+                        .is_some_and(|it| it.eq_ignore_ascii_case(b"string")) => {}
                 b"fpha" => {
                     request.precision = Some(precision(
                         words

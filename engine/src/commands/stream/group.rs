@@ -212,9 +212,49 @@ const LINES: &[&str] = &[
 struct Options {
     makes_stream: bool,
     entries_read: Option<u64>,
+    /// True if a group can't have read more entries than were added.
+    is_capped: bool,
 }
 
 impl Options {
+    /// A command from an AOF or a primary keeps its count.
+    fn of_client(self, context: &ShardContext<'_>) -> Options {
+        Options {
+            is_capped: !context.limits().answers_as_redis_7 && context.caller().origin().is_some(),
+            ..self
+        }
+    }
+
+    fn entries_read_of(&self, stream: &Stream) -> Option<u64> {
+        self.entries_read.map(|count| {
+            if self.is_capped {
+                count.min(stream.entries_added())
+            } else {
+                count
+            }
+        })
+    }
+
+    /// Logs a count that was capped, as Redis 7 and Valkey would keep the given one.
+    fn log(&self, args: &Args<'_>, stream: &mut Guard<'_, Stream>) {
+        if let Some(count) = self
+            .entries_read_of(stream)
+            .filter(|it| Some(*it) != self.entries_read)
+        {
+            let count = count.to_string();
+            let word = |at| {
+                if at > 5 && args.is(at - 1, "ENTRIESREAD") {
+                    count.as_bytes()
+                } else {
+                    args.at(at)
+                }
+            };
+            stream
+                .log()
+                .instead(&Vec::from_iter((0..args.len()).map(word)));
+        }
+    }
+
     fn parse(args: &Args<'_>, may_make_stream: bool) -> Result<Options, CommandError> {
         let (mut options, mut at) = (Options::default(), 5);
         while at < args.len() {
@@ -248,7 +288,7 @@ fn create(
     args: &Args<'_>,
     reply: &mut ReplyWriter<'_>,
 ) -> Result<(), CommandError> {
-    let options = Options::parse(args, true)?;
+    let options = Options::parse(args, true)?.of_client(context);
     let event = Event::stream("xgroup-create");
     let word = args.at(4);
     let group = |stream: &Stream| {
@@ -257,7 +297,11 @@ fn create(
             b"$" => stream.last_id(),
             word => id(word)?,
         };
-        Ok::<Group, CommandError>(Group::new(args.at(3), last, options.entries_read))
+        Ok::<Group, CommandError>(Group::new(
+            args.at(3),
+            last,
+            options.entries_read_of(stream),
+        ))
     };
     if let Some(mut guard) = context.edit::<Stream>(args.at(2))? {
         let group = group(&guard)?;
@@ -265,11 +309,13 @@ fn create(
             return Err(NAME_TAKEN);
         }
         guard.add_group(group);
+        options.log(args, &mut guard);
         guard.note(Some(event));
     } else if options.makes_stream {
         let mut guard = context.edit_or_create::<Stream>(args.at(2))?;
         let group = group(&guard)?;
         guard.add_group(group);
+        options.log(args, &mut guard);
         guard.commit(event);
     } else {
         return Err(NEEDS_KEY);
@@ -304,16 +350,18 @@ fn set_id(
     args: &Args<'_>,
     reply: &mut ReplyWriter<'_>,
 ) -> Result<(), CommandError> {
-    let options = Options::parse(args, false)?;
+    let options = Options::parse(args, false)?.of_client(context);
     let mut guard = with_group(context, args)?;
     check_count(args, 7)?;
     let last: StreamId = match args.at(4) {
         b"$" => guard.last_id(),
         word => id_or_edge(word, 0)?,
     };
+    let entries_read = options.entries_read_of(&guard);
+    options.log(args, &mut guard);
     if let Some(group) = guard.group_mut(args.at(3)) {
         group.last_delivered = last;
-        group.entries_read = options.entries_read;
+        group.entries_read = entries_read;
     }
     guard.note(Some(Event::stream("xgroup-setid")));
     reply.ok();

@@ -214,10 +214,14 @@ fn xidmprecord(
     let mut stream = context
         .edit::<Stream>(args.at(1))?
         .ok_or(CommandError::NO_SUCH_KEY)?;
-    match stream
-        .producers()
-        .and_then(|all| all.find(producer, token, now))
-    {
+    // The token of an old entry has expired at once, but is still taken until it is swept.
+    match stream.producers().and_then(|all| {
+        all.find(
+            producer,
+            token,
+            if is_checked { UnixMillis(0) } else { now },
+        )
+    }) {
         _ if is_checked && !stream.has_entry(id) => return Err(NO_ENTRY),
         Some(known) if known == id => {}
         Some(_) if is_checked => return Err(TAKEN),

@@ -2,7 +2,7 @@
 
 use super::expiry_option::ExpiryOption;
 use super::many::{MSET, PAIRS};
-use super::set::{log_plain, store};
+use super::set::log_plain;
 use super::set_options::SetOptions;
 use super::stored::from_argument;
 use crate::command::args::Args;
@@ -13,6 +13,7 @@ use crate::command::keys::{Find, KeyFlags, KeySpec};
 use crate::command::payload::Payload;
 use crate::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Run, Steps};
 use crate::commands::generic::expiration::EXPIRES_OR_KEEPS;
+use crate::effect::event::Event;
 use crate::resp::reply::ReplyWriter;
 use crate::shard::context::{ShardContext, Ttl};
 use crate::value::string::parse_int;
@@ -117,7 +118,17 @@ fn decide(
 
 fn apply(context: &mut ShardContext<'_>, args: &Args<'_>, key: usize, payload: Payload) {
     if let Payload::Expiry(ttl) = payload {
-        store(context, args.at(key), from_argument(args, key + 1), ttl);
+        // Redis reports these events in the other order than for SET.
+        let expires = matches!(ttl, Ttl::At(_));
+        context.put(
+            args.at(key),
+            from_argument(args, key + 1),
+            ttl,
+            if expires { Event::EXPIRE } else { Event::SET },
+        );
+        if expires {
+            context.also(args.at(key), Event::SET);
+        }
         log_plain(context, args.at(key), args.at(key + 1), ttl);
     }
 }

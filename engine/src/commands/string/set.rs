@@ -123,7 +123,13 @@ fn set_in_general(
     if !options.returns_old {
         if allowed { reply.ok() } else { reply.null() }
     }
-    if allowed {
+    let has_passed = matches!(ttl, Ttl::At(at) if at <= context.due_by())
+        && !context.limits().answers_as_redis_7;
+    if allowed && has_passed {
+        if context.delete(key, Event::DEL) {
+            context.log().instead(&[b"DEL", key]);
+        }
+    } else if allowed {
         store(context, key, from_argument(args, 2), ttl);
         log_effect(context, args, &options, ttl);
     }

@@ -1,7 +1,7 @@
 //! Encodings of small values, and background tasks.
 
 use super::{NATURAL, SIZE, WIDE_NATURAL};
-use crate::value::Kind;
+use crate::value::{Kind, Reason, Value, single};
 
 topic! {
     /// Encodings of small values, and background tasks.
@@ -35,6 +35,12 @@ topic! {
         stream_idmp_duration: u32 = 100, "stream-idmp-duration", Kind::Integer(1, 86_400), [OWN];
         /// Number of such ids that a stream keeps for each producer, unless XCFGSET sets another.
         stream_idmp_maxsize: u32 = 100, "stream-idmp-maxsize", Kind::Integer(1, 10_000), [OWN];
+        /// Error rate of a Bloom filter whose command names none.
+        bf_error_rate: Probability = Probability(0.01), "bf-error-rate", Kind::Special("number between 0 and 1"), [OWN];
+        /// Capacity of a Bloom filter whose command names none.
+        bf_initial_size: i64 = 100, "bf-initial-size", Kind::Integer(1, 1 << 30), [OWN];
+        /// Expansion of a Bloom filter whose command names none; 0 for one that does not grow.
+        bf_expansion_factor: i64 = 2, "bf-expansion-factor", Kind::Integer(0, 1 << 15), [OWN];
         /// Uses idle time to resize hash tables.
         activerehashing: bool = true, "activerehashing", Kind::Switch, ignored "hash tables are resized in small steps while they are used";
         /// Frequency of background tasks per second, from 1 to 500.
@@ -49,5 +55,25 @@ topic! {
         /// Lets the memory allocator return memory in a background thread.
         jemalloc_bg_thread: bool = true, "jemalloc-bg-thread", Kind::Switch,
             ignored "each shard returns its unused memory itself";
+    }
+}
+
+/// A number between 0 and 1, and neither of them.
+#[derive(Debug, Clone, Copy, PartialEq)]
+pub struct Probability(pub f64);
+
+impl Value for Probability {
+    fn assign(&mut self, words: &[&[u8]], _: &Kind) -> Result<(), Reason> {
+        let number = str::from_utf8(single(words)?)
+            .ok()
+            .and_then(|text| text.parse().ok());
+        self.0 = number
+            .filter(|it| *it > 0.0 && *it < 1.0)
+            .ok_or("argument must be between 0 and 1 exclusive")?;
+        Ok(())
+    }
+
+    fn show(&self) -> Vec<u8> {
+        self.0.to_string().into()
     }
 }

@@ -74,7 +74,14 @@ unread! {
         array_sparse_kmin: "array-sparse-kmin" = "5",
         vset_force_single_threaded_execution: "vset-force-single-threaded-execution" = "no",
     }
-    "slots move key by key" => {
+    "there are no cuckoo filters" => {
+        cf_bucket_size: "cf-bucket-size" = "2",
+        cf_expansion_factor: "cf-expansion-factor" = "1",
+        cf_initial_size: "cf-initial-size" = "1024",
+        cf_max_expansions: "cf-max-expansions" = "32",
+        cf_max_iterations: "cf-max-iterations" = "20",
+    }
+    "atomic slot moves have other limits here" => {
         cluster_slot_migration_handoff_max_lag_bytes: "cluster-slot-migration-handoff-max-lag-bytes" = "1048576",
         cluster_slot_migration_log_max_len: "cluster-slot-migration-log-max-len" = "1000",
         cluster_slot_migration_max_archived_tasks: "cluster-slot-migration-max-archived-tasks" = "32",
@@ -100,8 +107,6 @@ unread! {
         key_memory_histograms: "key-memory-histograms" = "no",
         log_format: "log-format" = "legacy",
         log_timestamp_format: "log-timestamp-format" = "legacy",
-        lua_enable_deprecated_api: "lua-enable-deprecated-api" = "no",
-        lua_enable_insecure_api: "lua-enable-insecure-api" = "no",
         rdb_version_check: "rdb-version-check" = "relaxed",
         slowlog_entry_max_argc: "slowlog-entry-max-argc" = "32",
         slowlog_entry_max_string_len: "slowlog-entry-max-string-len" = "128",

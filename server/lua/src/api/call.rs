@@ -96,15 +96,15 @@ fn take_words(stack: &Stack, context: &mut ContextPtr) -> Result<(), &'static st
 }
 
 fn push_number(context: &mut ContextPtr, number: f64) {
-    const EXACT: f64 = 1e17;
-    if number.abs() < EXACT && number as i64 as f64 == number {
+    const EXACT: f64 = (1_u64 << 62) as f64;
+    if number.abs() <= EXACT && number as i64 as f64 == number {
         let mut text = itoa::Buffer::new();
         context
             .call
             .words
             .push(text.format(number as i64).as_bytes());
     } else {
-        let text = engine::resp::double::precise_text(number);
+        let text = engine::resp::double::DoubleText::new(number);
         context.call.words.push(text.as_bytes());
     }
 }

@@ -26,7 +26,12 @@ pub(super) fn log(stack: &Stack, context: &mut ContextPtr) -> Result<c_int, Rais
     }
     let level = stack.number(1);
     if !(0.0..4.0).contains(&level) {
-        return Err(Raised::Reply("ERR Invalid debug level."));
+        return Err(Raised::Reply(
+            match context.environment.redis_version.starts_with("7.") {
+                true => "ERR Invalid debug level.",
+                false => "ERR Invalid log level.",
+            },
+        ));
     }
     context.text.clear();
     for index in 2..=count {

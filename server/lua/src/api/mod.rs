@@ -69,6 +69,8 @@ pub(super) fn push(stack: &Stack, context: NonNull<CallContext>) {
     stack.set_field("log");
     push_constants(stack, version);
     stack.set_field("loading");
+    stack.push_boolean(ContextPtr::of(stack).environment.has_deprecated_api);
+    stack.set_field("has_deprecated_api");
     for (name, native) in OTHERS {
         context_ptr::push(stack, context, native);
         stack.set_field(name);

@@ -45,13 +45,14 @@ pub(super) const SAVE: Command = Command {
     )
 };
 
-/// Replaces all users except `default`. Their clients have to authenticate again.
+/// Replaces all users. Redis 8 closes the clients of those that are gone, Redis 7.2 of all but `default`.
 pub(super) fn load(call: &mut Call<'_>, _: &Args<'_>, _: &mut ReplyWriter<'_>) -> Done {
     let settings = &call.core.context.settings;
     let path = path_of(settings)?.as_path();
     let users = file::load(path, new_channels(settings))
         .map_err(|why| CommandError::with(format!("ERR {why}")))?;
-    let version = published_users(&call.core.context).change(|old| old.replace(&users));
+    let version = published_users(&call.core.context)
+        .change(|old| old.replace(&users, crate::identity::reports_redis_8()));
     Ok(publish(call, version, |reply| reply.ok()))
 }
 

@@ -101,6 +101,9 @@ fn add_buffers(client: &Connection, running: bool, line: &mut Line) {
         " multi=",
         queue.map_or(-1, |queue| queue.commands.len() as i64),
     );
+    if crate::identity::reports_redis_8() {
+        line.number(" watch=", client.transaction.watched_keys());
+    }
     line.number(" qbuf=", request + unparsed);
     line.number(
         " qbuf-free=",
@@ -138,13 +141,12 @@ fn add_newer_fields(client: &Connection, line: &mut Line) {
         sent,
         commands,
     } = client.socket.traffic;
-    let watched = client.transaction.watched_keys();
     let capa = if client.options.follows_redirects {
         "r"
     } else {
         ""
     };
-    line.number(" watch=", watched);
+
     line.text(" capa=", capa.as_bytes());
     line.number(" io-thread=", 0);
     line.number(" tot-net-in=", received);
@@ -216,16 +218,14 @@ mod tests {
             .split(' ')
             .filter_map(|word| word.split('=').next())
             .collect();
-        let all = "id addr laddr fd name age idle flags db sub psub ssub multi qbuf qbuf-free argv-mem multi-mem rbs rbp obl \
-                   oll omem tot-mem events cmd user redir resp lib-name lib-ver watch capa io-thread tot-net-in tot-net-out tot-cmds";
+        let all = "id addr laddr fd name age idle flags db sub psub ssub multi watch qbuf qbuf-free argv-mem multi-mem rbs rbp obl \
+                   oll omem tot-mem events cmd user redir resp lib-name lib-ver capa io-thread tot-net-in tot-net-out tot-cmds";
         assert_eq!(names.join(" "), all);
         assert!(line.starts_with(
             "id=7 addr=127.0.0.1:5000 laddr=127.0.0.1:6379 fd=12 name= age=2 idle=1 flags=N db=0 "
         ));
         assert!(
-            line.contains(
-                " events=r cmd=NULL user=default redir=-1 resp=2 lib-name= lib-ver= watch=0 "
-            ),
+            line.contains(" events=r cmd=NULL user=default redir=-1 resp=2 lib-name= lib-ver= "),
             "{line}"
         );
     }

@@ -183,6 +183,12 @@ impl Filter {
                     {
                         ids.push(client_id(id)?);
                     }
+                    if let (Condition::Id(ids), Some(Condition::Id(mut earlier))) =
+                        (&mut condition, conditions.remove(&name))
+                    {
+                        earlier.append(ids);
+                        *ids = earlier;
+                    }
                     conditions.insert(name, condition);
                 }
             }
@@ -257,6 +263,7 @@ mod tests {
     #[test]
     fn all_conditions_must_be_met() {
         assert!(kills("id 2", 2) && !kills("id 3", 2));
+        assert!(kills("id 2 id 3", 2) && kills("id 3 id 2", 2) && !kills("not-id 2 not-id 3", 2));
         assert!(
             kills("addr 127.0.0.1:5000 laddr 127.0.0.1:6379", 2)
                 && !kills("addr 127.0.0.1:5000 id 3", 2)

@@ -31,10 +31,10 @@ pub(super) const ROWS: &[&Command] = &[
         "Advances the configuration epoch of the cluster",
         &[],
     ))),
-    &varies(watch(
+    &varies(while_loading(watch(
         Head::server("count-failure-reports", Route::Cluster),
         "Returns a node's failure reports",
-    )),
+    ))),
     &constant(look(
         Head::server("countkeysinslot", Route::Cluster),
         Exactly(3),
@@ -81,26 +81,26 @@ pub(super) const ROWS: &[&Command] = &[
         &[SLOT, COUNT],
     )),
     &HELP,
-    &varies(constant(look(
+    &varies(constant(while_loading(look(
         Head::server("info", Route::Cluster),
         Exactly(2),
         "Returns the state of the cluster",
         &[],
-    ))),
-    &look(
+    )))),
+    &while_loading(look(
         Head::server("keyslot", Route::Cluster),
         Exactly(3),
         "Returns the slot of a key",
         &[KEY],
-    ),
+    )),
     &since(
         "7.0.0",
-        varies(look(
+        varies(while_loading(look(
             Head::server("links", Route::Cluster),
             Exactly(2),
             "Lists the connections to other nodes",
             &[],
-        )),
+        ))),
     ),
     &changed(
         &[("4.0.0", "Takes the port of the cluster bus.")],
@@ -111,33 +111,33 @@ pub(super) const ROWS: &[&Command] = &[
             MEET,
         )),
     ),
-    &constant(look(
+    &constant(while_loading(look(
         Head::server("myid", Route::Cluster),
         Exactly(2),
         "Returns the id of this node",
         &[],
-    )),
+    ))),
     &since(
         "7.2.0",
-        varies(constant(look(
+        varies(constant(while_loading(look(
             Head::server("myshardid", Route::Cluster),
             Exactly(2),
             "Returns the id of this node's shard",
             &[],
-        ))),
+        )))),
     ),
-    &varies(look(
+    &varies(while_loading(look(
         Head::server("nodes", Route::Cluster),
         Exactly(2),
         "Lists all nodes with their state and slots",
         &[],
-    )),
+    ))),
     &since(
         "5.0.0",
-        varies(watch(
+        varies(while_loading(watch(
             Head::server("replicas", Route::Cluster),
             "Lists the replicas of a primary",
-        )),
+        ))),
     ),
     &constant(change(
         Head::server("replicate", Route::Cluster).known_as(Known::ClusterReplicate),
@@ -182,10 +182,10 @@ pub(super) const ROWS: &[&Command] = &[
     &deprecated(
         "5.0.0",
         "`CLUSTER REPLICAS`",
-        varies(watch(
+        varies(while_loading(watch(
             Head::server("slaves", Route::Cluster),
             "Lists the replicas of a primary",
-        )),
+        ))),
     ),
     &deprecated(
         "7.0.0",

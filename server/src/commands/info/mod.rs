@@ -7,7 +7,6 @@ use crate::core::waiting::Waiting;
 
 use crate::forwarding::as_single_server;
 use crate::info::collect::{core_metrics, info_report};
-use crate::info::key_sizes::{KeySizes, count_key_sizes};
 use crate::info::section::Wanted;
 use crate::log::shipping::{ask_all_and_merge_log, may_lag_in_offset};
 use engine::command::args::Args;
@@ -54,38 +53,17 @@ fn info(
 ) -> Result<Answered, CommandError> {
     let (wanted, waiting) = (Wanted::read(args), call.waiting);
     let is_plain = call.connection.forwarding.takes_part();
-    if wanted.holds_key_sizes() {
-        let then = move |core: &mut ServerCore, sizes| {
-            answer(&mut core.context, waiting, wanted, sizes, is_plain)
-        };
-        count_key_sizes(&mut call.core.context, Box::new(then));
-    } else {
-        answer(
-            &mut call.core.context,
-            waiting,
-            wanted,
-            KeySizes::default(),
-            is_plain,
-        );
-    }
+    answer(&mut call.core.context, waiting, wanted, is_plain);
     Ok(Answered::Later)
 }
 
-fn answer(
-    context: &mut CoreContext,
-    waiting: Waiting,
-    wanted: Wanted,
-    key_sizes: KeySizes,
-    is_plain: bool,
-) {
+fn answer(context: &mut CoreContext, waiting: Waiting, wanted: Wanted, is_plain: bool) {
     let with_commands = wanted.holds_commands();
     // Clients compare `master_repl_offset` with that of a replica to learn whether it has their writes.
     let shows_offset = wanted.holds_replication();
     let metrics = move |core: &mut ServerCore| core_metrics(core, with_commands);
     let write = move |core: &mut ServerCore, cores, reply: &mut ReplyWriter<'_>| {
-        let mut report = info_report(core, cores);
-        report.key_sizes = key_sizes;
-        let text = report.text(&wanted);
+        let text = info_report(core, cores).text(&wanted);
         let text = if is_plain {
             as_single_server(text)
         } else {

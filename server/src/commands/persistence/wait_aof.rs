@@ -18,7 +18,7 @@ use engine::resp::reply::ReplyWriter;
 pub(super) const WAITAOF: Command = Command {
     head: Head::server("waitaof", Route::Wait),
     arity: Arity::Exactly(4),
-    flags: Flags::NOSCRIPT,
+    flags: Flags::empty(),
     acl: Acl::CONNECTION,
     keys: &[],
     tips: &["request_policy:all_shards", "response_policy:agg_min"],

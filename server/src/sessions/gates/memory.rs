@@ -53,8 +53,11 @@ fn can_never_fit(candidate: &Candidate<'_>) -> bool {
             .any(|word| word.len() as u64 > largest)
 }
 
-/// True if the command takes memory: by itself, by one of its transaction's commands, or because the queue of MULTI grows.
+/// True if the command takes memory: by itself, or by one of its transaction's commands. Redis 7.2 also counts the queue of MULTI.
 fn needs_memory(candidate: &Candidate<'_>) -> bool {
     let ends_queue = candidate.row().has(Traits::ENDS_MULTI);
-    (candidate.connection.transaction.is_open() && !ends_queue) || candidate.has_any(Flags::DENYOOM)
+    (candidate.connection.transaction.is_open()
+        && !ends_queue
+        && !crate::identity::reports_redis_8())
+        || candidate.has_any(Flags::DENYOOM)
 }

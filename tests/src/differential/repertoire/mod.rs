@@ -73,7 +73,7 @@ impl Repertoire {
         missing: &mut BTreeSet<String>,
     ) -> Self {
         let (mut names, reference) = (BTreeSet::new(), duel.reference());
-        let mut groups = match reference.is_newer() {
+        let mut groups = match options.only_newer {
             true => newer::groups(reference.is_valkey),
             false => all(),
         };
@@ -123,7 +123,7 @@ impl Repertoire {
                 .iter()
                 .any(|unwanted| unwanted.eq_ignore_ascii_case(name));
             // Later versions have other encodings and digests.
-            let is_comparable = !reference.is_newer() || !["OBJECT", "DEBUG"].contains(&name);
+            let is_comparable = !options.only_newer || !["OBJECT", "DEBUG"].contains(&name);
             if ours && theirs && is_wanted && is_comparable {
                 names.insert(name.to_owned());
             }

@@ -6,6 +6,7 @@ use crate::key::slot::Slot;
 use crate::keyspace::chunk::Chunk;
 use crate::keyspace::entry::{Entry, EntryHandle, EntryMut};
 use crate::keyspace::key::Key;
+use crate::keyspace::sizes::{SizeClass, SizeCounts};
 use crate::memory::Allocated;
 
 /// Size of a position in an expiry wheel in bytes.
@@ -19,16 +20,19 @@ const POSITION_BYTES: usize = 8;
 /// Invariant: [`ByteCount::settled`] is called before an entry is inserted or removed, or a table is moved.
 pub(super) struct ByteCount {
     sums: Sums,
-    /// With its slot, and the size with which it is counted.
-    borrowed: Option<(EntryHandle, Slot, usize)>,
+    /// With its slot, and the size and class with which it is counted.
+    borrowed: Option<(EntryHandle, Slot, usize, SizeClass)>,
 }
 
-/// Memory in bytes.
+/// Memory in bytes, and the numbers of keys by their size.
 pub(super) struct Sums {
     pub(super) tables: usize,
     entries: usize,
     /// The parts of `entries`.
     by_partition: ByPartition<usize>,
+    sizes: SizeCounts,
+    /// The parts of `sizes`.
+    sizes_by_partition: ByPartition<SizeCounts>,
 }
 
 impl Sums {
@@ -45,11 +49,29 @@ impl Sums {
     #[inline]
     pub(super) fn add(&mut self, slot: Slot, entry: Entry<'_>) {
         self.change(slot, entry.own_bytes() as isize);
+        self.count(slot, SizeClass::of(entry), 1);
     }
 
     #[inline]
     pub(super) fn remove(&mut self, slot: Slot, entry: Entry<'_>) {
         self.change(slot, -(entry.own_bytes() as isize));
+        self.count(slot, SizeClass::of(entry), -1);
+    }
+
+    #[inline]
+    fn count(&mut self, slot: Slot, class: SizeClass, by: isize) {
+        self.sizes.change(class, by);
+        self.sizes_by_partition.at_slot(slot).change(class, by);
+    }
+
+    /// Counts an entry that was in the class `before`.
+    #[inline]
+    pub(super) fn reclassify(&mut self, slot: Slot, before: SizeClass, entry: Entry<'_>) {
+        let class = SizeClass::of(entry);
+        if class != before {
+            self.count(slot, before, -1);
+            self.count(slot, class, 1);
+        }
     }
 
     /// Moves the bytes of a partition's entries.
@@ -60,6 +82,13 @@ impl Sums {
         {
             self.entries -= bytes;
             other.entries += bytes;
+        }
+        if let Some(sizes) = self
+            .sizes_by_partition
+            .move_to(partition, &mut other.sizes_by_partition)
+        {
+            self.sizes.add(sizes, -1);
+            other.sizes.add(sizes, 1);
         }
     }
 }
@@ -73,6 +102,8 @@ impl ByteCount {
             tables: 0,
             entries: 0,
             by_partition: ByPartition::new(partitioning),
+            sizes: SizeCounts::default(),
+            sizes_by_partition: ByPartition::new(partitioning),
         };
         ByteCount {
             sums,
@@ -83,7 +114,7 @@ impl ByteCount {
     /// Bytes by which the borrowed entry has grown.
     #[inline]
     fn growth(&self) -> isize {
-        self.borrowed.map_or(0, |(handle, _, counted)| {
+        self.borrowed.map_or(0, |(handle, _, counted, _)| {
             // SAFETY: the handle is valid by the invariant above, and the entry is only read during this call.
             unsafe { handle.entry() }.own_bytes() as isize - counted as isize
         })
@@ -97,8 +128,10 @@ impl ByteCount {
     /// Counts the growth of the borrowed entry, and returns the sums for changes.
     #[inline]
     pub(super) fn settled(&mut self) -> &mut Sums {
-        if let Some((_, slot, _)) = self.borrowed {
+        if let Some((handle, slot, _, class)) = self.borrowed {
             self.sums.change(slot, self.growth());
+            // SAFETY: as in `growth`.
+            self.sums.reclassify(slot, class, unsafe { handle.entry() });
             self.borrowed = None;
         }
         &mut self.sums
@@ -113,7 +146,12 @@ impl ByteCount {
             .is_none_or(|(borrowed, ..)| borrowed != handle)
         {
             self.settled();
-            self.borrowed = Some((handle, slot, entry.entry().own_bytes()));
+            self.borrowed = Some((
+                handle,
+                slot,
+                entry.entry().own_bytes(),
+                SizeClass::of(entry.entry()),
+            ));
         }
         entry
     }
@@ -147,12 +185,20 @@ impl Database {
             + (self.wheel.len() + self.field_wheel.len()) * POSITION_BYTES
     }
 
+    /// The numbers of keys by type and size.
+    pub fn sizes(&mut self) -> &SizeCounts {
+        &self.bytes.settled().sizes
+    }
+
     /// Takes the count along with all entries. Debug builds compare it with their sizes, so every test checks it.
     pub(super) fn take_count(&mut self) -> ByteCount {
         if cfg!(debug_assertions) && !std::thread::panicking() {
             let mut measured: usize = self.chunks.iter().map(Chunk::bytes).sum();
             self.for_each(&mut |entry| measured += entry.own_bytes());
             assert_eq!(self.bytes.total(), measured, "every change is counted");
+            let mut sizes = self.sizes().clone();
+            self.for_each(&mut |entry| sizes.change(SizeClass::of(entry), -1));
+            assert!(sizes.is_zero(), "every key is counted in its class");
         }
         std::mem::replace(&mut self.bytes, ByteCount::new(self.shares.partitioning()))
     }

@@ -1,0 +1,110 @@
+//! The numbers of a database's keys by the type and the size of their values, for INFO.
+
+use super::entry::Entry;
+use crate::value::ValueRef;
+use crate::value::collection::Collection;
+
+/// The types that are told apart.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum SizedType {
+    /// Strings, by their bytes. The others count elements.
+    String,
+    /// Lists.
+    List,
+    /// Sets.
+    Set,
+    /// Sorted sets.
+    SortedSet,
+    /// Hashes without expiring fields.
+    Hash,
+    /// Hashes with expiring fields.
+    ExpiringHash,
+    /// All other types, whose size counts as 0.
+    Other,
+}
+
+/// Number of classes for each power of two.
+const TYPES: usize = 8;
+
+/// A type, and the number of bits of a size.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct SizeClass(u16);
+
+impl SizeClass {
+    #[inline]
+    fn new(kind: SizedType, size: usize) -> Self {
+        SizeClass((usize::BITS - size.leading_zeros()) as u16 * TYPES as u16 + kind as u16)
+    }
+
+    #[inline]
+    pub(super) fn of(entry: Entry<'_>) -> Self {
+        match entry.embedded_len() {
+            Some(len) => SizeClass::new(SizedType::String, len),
+            None => SizeClass::of_any(entry),
+        }
+    }
+
+    fn of_any(entry: Entry<'_>) -> Self {
+        let of_hash = |expires| {
+            if expires {
+                SizedType::ExpiringHash
+            } else {
+                SizedType::Hash
+            }
+        };
+        if let Some(cold) = entry.cold() {
+            let kind = match cold.outline().type_name {
+                "string" => SizedType::String,
+                "list" => SizedType::List,
+                "set" => SizedType::Set,
+                "zset" => SizedType::SortedSet,
+                "hash" => of_hash(cold.alarm.is_some()),
+                _ => return SizeClass::new(SizedType::Other, 0),
+            };
+            return SizeClass::new(kind, cold.outline().len);
+        }
+        match entry.value() {
+            ValueRef::String(string) => SizeClass::new(SizedType::String, string.len()),
+            ValueRef::List(list) => SizeClass::new(SizedType::List, list.len()),
+            ValueRef::Set(set) => SizeClass::new(SizedType::Set, set.len()),
+            ValueRef::SortedSet(set) => SizeClass::new(SizedType::SortedSet, set.len()),
+            ValueRef::Hash(hash) => SizeClass::new(of_hash(hash.has_expiries()), hash.len()),
+            _ => SizeClass::new(SizedType::Other, 0),
+        }
+    }
+}
+
+/// Numbers of keys by class. It grows up to the largest class that has occurred.
+#[derive(Clone, Debug, Default)]
+pub struct SizeCounts(Vec<isize>);
+
+impl SizeCounts {
+    #[inline]
+    pub(super) fn change(&mut self, class: SizeClass, by: isize) {
+        let at = usize::from(class.0);
+        if at >= self.0.len() {
+            self.0.resize(at + 1, 0);
+        }
+        self.0[at] += by;
+    }
+
+    /// Adds `factor` times the other counts.
+    pub fn add(&mut self, other: &SizeCounts, factor: isize) {
+        self.0.resize(self.0.len().max(other.0.len()), 0);
+        self.0
+            .iter_mut()
+            .zip(&other.0)
+            .for_each(|(own, other)| *own += factor * other);
+    }
+
+    /// The numbers of keys of these types, by the number of bits of their sizes.
+    pub fn histogram(&self, types: &[SizedType]) -> impl Iterator<Item = isize> {
+        self.0
+            .chunks(TYPES)
+            .map(|counts| types.iter().filter_map(|it| counts.get(*it as usize)).sum())
+    }
+
+    pub(super) fn is_zero(&self) -> bool {
+        self.0.iter().all(|count| *count == 0)
+    }
+}
