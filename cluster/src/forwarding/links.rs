@@ -106,6 +106,8 @@ pub(super) struct Link {
     pub(super) is_legacy: bool,
     /// For each unanswered ping, the time of the first change that it confirms.
     pub(super) pings: VecDeque<SteadyMillis>,
+    /// The first error with which the owner has refused to queue a command of a transaction.
+    pub(super) queueing_error: Option<String>,
 }
 
 impl Link {
@@ -190,7 +192,7 @@ impl Link {
 
     /// Removes all jobs, as none of them will be answered.
     pub(super) fn take_expected(&mut self) -> VecDeque<Expected> {
-        self.bytes = 0;
+        (self.bytes, self.queueing_error) = (0, None);
         std::mem::take(&mut self.expected)
     }
 }
@@ -329,6 +331,7 @@ impl Links {
             active_at: now,
             is_legacy: false,
             pings: VecDeque::new(),
+            queueing_error: None,
         };
         self.all.insert(id, link);
     }

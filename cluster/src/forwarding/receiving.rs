@@ -8,6 +8,7 @@ use super::jobs::Setback;
 use super::links::{Expected, Failure, Link, Origin, Usage};
 use super::wire::with_short_cursor;
 use super::wire::{RESUMED, Refusal, error_reply, write_control};
+use super::wire::{is_error, text_of};
 use super::{
     Action, ClientId, Counter, Facts, Forwarder, Frame, Goal, JobKind, LinkId, Node, OPENING,
     Settings,
@@ -99,9 +100,20 @@ impl Forwarder {
                 self.take_refusal(id, Refusal::parse(reply), facts, out)
             }
             _ => {
-                if let Some(Expected { client, job, .. }) = link.count_reply() {
-                    self.finish(client, job, outcome, out);
-                }
+                let Some(Expected { client, job, .. }) = link.count_reply() else {
+                    if is_error(reply) {
+                        link.queueing_error.get_or_insert_with(|| text_of(reply));
+                    }
+                    return;
+                };
+                // The client has seen QUEUED in place of that error.
+                let outcome = match link.queueing_error.take() {
+                    Some(why) if reply.starts_with(b"-EXECABORT") => Outcome::made(error_reply(
+                        &format!("EXECABORT Transaction discarded because of: {why}"),
+                    )),
+                    _ => outcome,
+                };
+                self.finish(client, job, outcome, out);
             }
         }
     }

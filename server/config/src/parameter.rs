@@ -24,8 +24,8 @@ impl Marks {
     pub(crate) const NOT_LOADING: Self = Self(1 << 5);
     /// Names an external resource such as a file, so that setting the same value again counts as a change.
     pub(crate) const VOLATILE: Self = Self(1 << 6);
-    /// Unknown to Redis 7.2. Patterns of CONFIG GET don't find it, as tools may try to set all parameters they find on a Redis
-    /// server. It is found by its exact name and listed in `--help`.
+    /// Unknown to Redis 7.2. `CONFIG GET *` does not find it, as tools may try to set all parameters they find on a Redis
+    /// server. It is found by its name or its prefix, and listed in `--help`.
     pub const OWN: Self = Self(1 << 7);
 
     /// Union of both sets.

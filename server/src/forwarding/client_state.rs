@@ -51,6 +51,8 @@ struct Plain {
     has_new_tracking: bool,
     /// Number of its replies that wait until other servers know its subscriptions.
     unconfirmed: usize,
+    /// True if it has got an error in place of those replies.
+    is_dismissed: bool,
 }
 
 impl ClientForwarding {
@@ -118,6 +120,14 @@ impl ClientForwarding {
     #[inline]
     pub(super) fn unconfirmed(&mut self) -> &mut usize {
         &mut self.plain().unconfirmed
+    }
+
+    pub(super) fn dismiss(&mut self) {
+        self.plain().is_dismissed = true;
+    }
+
+    pub(super) fn is_dismissed(&self) -> bool {
+        self.as_plain().is_some_and(|plain| plain.is_dismissed)
     }
 
     /// True while forwarded commands are unanswered.

@@ -258,11 +258,12 @@ fn push_message(context: &mut CoreContext, clients: &[ClientId], frame: &[u8]) {
     }
 }
 
-/// Closes a client after an error. That overtakes a waiting confirmation, which would be untrue.
+/// Closes a client after an error. That replaces a waiting confirmation, which would be untrue.
 fn dismiss(context: &mut CoreContext, client: ClientId, error: &str) {
     if let Some(mut connection) = context.connections.take(conn_of(client)) {
         if connection.hold != Hold::Closing {
             ReplyWriter::new(&mut connection.out.tail, connection.protocol).error(error);
+            connection.forwarding.dismiss();
             context.close_when_sent(&mut connection);
         }
         context.connections.put(connection);

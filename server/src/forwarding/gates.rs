@@ -277,6 +277,14 @@ pub(crate) fn revise(
             subscribers::delay_reply(candidate);
             return Ok(());
         }
+        Ok(())
+            if class == Class::Exec
+                && !is_link
+                && candidate.any(|_, it, _| Class::of(it) == Class::Subscription) =>
+        {
+            subscribers::delay_reply(candidate);
+            return Ok(());
+        }
         Err(Stop::Admitted) => return Ok(()),
         // On a link the hold would delay other slots, and for a client it would ignore `plain-timeout`.
         Err(Stop::Hold(Hold::Cluster)) => &CHANGING_OWNER,

@@ -32,6 +32,12 @@ pub(super) fn confirm(core: &mut ServerCore, conn: ConnId, place: u32) {
     if let Some(client) = core.context.connections.get_mut(conn) {
         *client.forwarding.unconfirmed() -= 1;
         let has_jobs = client.forwarding.has_jobs();
+        if client.forwarding.is_dismissed() {
+            // By the next tick its error has been sent.
+            return core
+                .context
+                .tell_one(core.context.me(), move |core| core.kill(conn));
+        }
         core.answer(
             Client {
                 connection: conn.bits(),

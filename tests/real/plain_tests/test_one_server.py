@@ -146,6 +146,17 @@ class OneServer:
             self.connect(self.front)(f"GET {A}")
             self.assertEqual(client.read(), INVALIDATE_ALL)
 
+    def test_a_subscription_within_a_transaction_is_counted_at_once(self) -> None:
+        publisher = self.connect(self.owner)
+        for number in range(10):
+            self.connect(self.front)("MULTI", f"SUBSCRIBE c{number}", "EXEC")
+            self.assertEqual(publisher(f"PUBLISH c{number} x"), 1)
+
+    def test_a_transaction_names_the_error_of_its_owner(self) -> None:
+        self.owner.ask("SET", f"{A}k", "v")
+        self.owner.ask("CONFIG", "SET", "maxmemory", 1)
+        self.assertRegex(self.connect(self.front)("MULTI", f"SET {A}k w", "EXEC")[-1], "^-EXECABORT .* because of: OOM")
+
     def test_a_script_waits_for_replicas(self) -> None:
         client = self.connect(self.front)
         self.owner.set("min-replicas-to-write", 9)

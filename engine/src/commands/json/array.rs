@@ -166,7 +166,9 @@ fn pop(context: &mut ShardContext<'_>, args: &Args<'_>, reply: &mut ReplyWriter<
         _ => Format::parse(args.at(3), "strings", caller)?,
     };
     let edit = Edit::existing(context, args.at(1))?;
-    let matches = arrays(&edit, &path, Growth::default(), true)?;
+    let mut matches = arrays(&edit, &path, Growth::default(), true)?;
+    // Replicas may not know FORMAT.
+    matches.is_portable &= path_of_pop(args) == 2;
     // This form is recorded even without an effect, so it does not show the release of its module.
     if path.is_legacy() && edit.bounds.depends_on_release(&path) {
         return Err(edit.bounds.uncertain("a filter in a legacy path"));

@@ -137,7 +137,8 @@ impl<'a> Request<'a> {
                 _ => return Err(CommandError::SYNTAX),
             }
         }
-        request.operand = request.precision.is_none().then(|| args.few(3, 1));
+        // Replicas may know only NX and XX. Each other option takes two arguments.
+        request.operand = (args.len() <= 5).then(|| args.few(3, 1));
         Ok(request)
     }
 
