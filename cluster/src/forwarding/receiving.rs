@@ -6,9 +6,9 @@ use engine::time::SteadyMillis;
 
 use super::jobs::Setback;
 use super::links::{Expected, Failure, Link, Origin, Usage};
+use super::wire::text_of;
 use super::wire::with_short_cursor;
 use super::wire::{RESUMED, Refusal, error_reply, write_control};
-use super::wire::{is_error, text_of};
 use super::{
     Action, ClientId, Counter, Facts, Forwarder, Frame, Goal, JobKind, LinkId, Node, OPENING,
     Settings,
@@ -101,7 +101,7 @@ impl Forwarder {
             }
             _ => {
                 let Some(Expected { client, job, .. }) = link.count_reply() else {
-                    if is_error(reply) {
+                    if reply.starts_with(b"-") {
                         link.queueing_error.get_or_insert_with(|| text_of(reply));
                     }
                     return;
