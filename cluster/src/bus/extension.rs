@@ -15,6 +15,7 @@
 //!   0x4454  open slots: version 8, then for each      Darter's own, only sent to Darters
 //!           move: imports 8, node 40, slots 2048
 //!   0x4455  note about an atomic move, see note.rs    likewise
+//!   0x4456  report of a member, ends with a zero      likewise, within a group
 //! ```
 //!
 //! Type 4 of Redis 8 is a secret. It is no address, and is skipped like unknown types.
@@ -24,11 +25,13 @@ use super::message::MessageFault;
 use super::note::Note;
 use crate::nodes::{ClientEndpoint, GroupId, HostName, NodeId, NodeName};
 use crate::slots::{Direction, Move, Moves, SlotSet};
+use replication::members::Report;
 
 const HEAD: usize = 8;
 /// Type of the open slots, far from the numbers that Redis and Valkey count up.
 const MOVES: u16 = 0x4454;
 const NOTE: u16 = 0x4455;
+const REPORT: u16 = 0x4456;
 
 /// Extensions of a message.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -47,6 +50,8 @@ pub struct Extensions {
     pub moves: Option<Moves>,
     /// Message about an atomic move.
     pub note: Option<Box<Note>>,
+    /// The sender as a member, with `replicas-before-reply`.
+    pub report: Option<Box<Report>>,
 }
 
 impl Extensions {
@@ -75,10 +80,14 @@ impl Extensions {
             write_head(NOTE, data.len(), out);
             out.extend(data);
         }
+        if let Some(report) = &self.report {
+            write_text(REPORT, &report.to_string(), out);
+        }
         let names = usize::from(self.host_name.is_some()) + usize::from(self.name.is_some());
         let others = usize::from(self.group.is_some())
             + usize::from(self.moves.is_some())
-            + usize::from(self.note.is_some());
+            + usize::from(self.note.is_some())
+            + usize::from(self.report.is_some());
         let count =
             names + self.forgotten.len() + others + write_for_clients(&self.for_clients, out);
         u16::try_from(count).expect("few nodes are forgotten at a time")
@@ -113,6 +122,12 @@ impl Extensions {
                 6 => all.for_clients.port = Reader(data).u16().unwrap_or(0),
                 7 => all.for_clients.tls_port = Reader(data).u16().unwrap_or(0),
                 NOTE => all.note = Note::read(Reader(data)).map(Box::new),
+                REPORT => {
+                    all.report = String::from_utf8_lossy(until_zero(data))
+                        .parse()
+                        .ok()
+                        .map(Box::new)
+                }
                 MOVES => all.moves = read_moves(Reader(data)),
                 _ => {}
             }

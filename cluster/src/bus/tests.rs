@@ -87,6 +87,13 @@ fn extensions() -> impl Strategy<Value = Extensions> {
     let others = (proptest::option::of(id()), proptest::option::of(moves()));
     (names, forgotten, others).prop_map(|((host, name), forgotten, (group, moves))| Extensions {
         note: None,
+        report: name.as_ref().map(|it| {
+            Box::new(
+                format!("2 {} 1 4-1 7 1 1 +1@a +2@b", it.len())
+                    .parse()
+                    .unwrap(),
+            )
+        }),
         for_clients: host.as_ref().map_or_else(Default::default, |text| {
             crate::nodes::ClientEndpoint {
                 ipv4: Some([10, 0, 0, text.len() as u8].into()),

@@ -102,6 +102,8 @@ pub enum Action {
     Transfer(JobName, Task),
     /// Delete all data.
     DeleteAll,
+    /// Become a new member without a group; see [`super::Member`].
+    LeaveMembers,
     /// Deliver a message to this node's subscribers.
     Deliver {
         /// The message.

@@ -138,7 +138,7 @@ impl Machine {
     }
 
     /// This replica's primary and the time of its failure, if it has failed and owns or imports slots.
-    fn failed_primary(&self) -> Option<(NodeKey, SteadyMillis)> {
+    pub(super) fn failed_primary(&self) -> Option<(NodeKey, SteadyMillis)> {
         let primary = self.me().primary()?;
         match self.table.get(primary)?.health {
             Health::Failed { since } if self.holds_data(primary) => Some((primary, since)),
@@ -155,10 +155,11 @@ impl Machine {
             node.contact.received_at > Some(failed) && node.offset.0 > self.data_offset();
         let is_allowed = !self.settings.replica_no_failover
             && self.now.steady >= self.service.abstains_until
-            && self.is_data_recent()
+            && self
+                .is_choice_of_members(primary, failed)
+                .unwrap_or_else(|| self.is_data_recent() && !is_ahead)
             && !self.searches_for_voters(primary)
-            && !self.doubts_slots_of_primary()
-            && !is_ahead;
+            && !self.doubts_slots_of_primary();
         let wait = self.wait_for_others(primary, failed);
         is_allowed.then(|| SteadyMillis(failed.max(not_before).0 + wait))
     }

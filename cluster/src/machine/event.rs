@@ -102,6 +102,8 @@ pub enum Event<'a> {
     NotSaved(SaveId, &'a str),
     /// State of the replication. Must come every [`super::TICK`] milliseconds, and when a manual failover waits for an offset.
     Replication(Replication),
+    /// State as a member; None without `replicas-before-reply`. Must precede each [`Event::Replication`].
+    Member(Option<super::Member>),
     /// The stored data is loaded, or there is none. Must come once, after an [`Event::Replication`] with its offset.
     Loaded(&'a Stored),
     /// This replica has connected to the address of its primary, and waits for [`super::Action::Verdict`].

@@ -203,6 +203,10 @@ impl Machine {
             || node.for_clients != extensions.for_clients;
         let node = &mut self.table[sender];
         node.is_passive = is_passive;
+        node.contact.report = extensions
+            .report
+            .clone()
+            .map(|it| Box::new((*it, self.now.steady)));
         node.contact.reads_extensions = reads_extensions;
         if is_changed {
             (node.host_name, node.name) = (host_name.clone(), name.clone());

@@ -18,7 +18,7 @@
 //! | `Verdict`, `Unlink` | lets the replica's connection continue with PSYNC, or closes it |
 //! | `PauseWrites` | holds back writes on all cores; then `WritesPaused`, once all earlier writes are in the replication stream |
 //! | `Transfer` | works on the data of an atomic move, see [`Task`] |
-//! | `DeleteSlots`, `DeleteAll`, `Deliver`, `Reply`, `Log` | what they say |
+//! | `DeleteSlots`, `DeleteAll`, `LeaveMembers`, `Deliver`, `Reply`, `Log` | what they say |
 //!
 //! Everything that other nodes must be able to rely on is durable before they learn it: votes, epochs, and claims to slots. The
 //! state machine itself waits for `Saved` and keeps talking with its old claims meanwhile, so a slow disk delays neither PONGs
@@ -38,6 +38,7 @@ mod heartbeat;
 mod joining;
 mod links;
 mod manual_failover;
+mod members;
 mod moves;
 mod order;
 mod overview;
@@ -63,6 +64,7 @@ use engine::time::SteadyMillis;
 
 pub use action::{Action, ClientId, Level, SaveId};
 pub use event::{Event, Now, Replication, Stored, Sync};
+pub use members::Member;
 pub use order::{Facts, FailoverMode, Needs, Order, SlotChange};
 pub use settings::{Seed, Settings};
 pub use source::{Content, Identity, Source};
@@ -123,6 +125,7 @@ pub struct Machine {
     service: Service,
     data: Data,
     restart: Restart,
+    members: members::Members,
     /// Server that has not named its id, and waits for the primary's reply on the bus.
     unconfirmed: Option<Source>,
     election: Election,
@@ -164,6 +167,7 @@ impl Machine {
             Event::Saved(save) => self.saved(save),
             Event::NotSaved(save, why) => self.not_saved(save, why),
             Event::Replication(replication) => self.take_replication(replication),
+            Event::Member(member) => self.take_member(member),
             Event::Loaded(stored) => self.loaded(stored),
             Event::Reached(source) => self.check_source(*source),
             Event::Promoted { epoch } => self.promoted(epoch),

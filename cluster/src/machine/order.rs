@@ -377,6 +377,7 @@ impl Machine {
             self.out.push(Action::DeleteAll);
             self.table.me_mut().group = GroupId::draw(&mut self.random);
             self.data = Default::default();
+            self.leave_members();
         }
     }
 
@@ -392,6 +393,7 @@ impl Machine {
         }
         self.owners.release_all(NodeKey::ME);
         self.forgotten.clear();
+        self.leave_members();
         if is_hard {
             self.epochs = Default::default();
             let id = NodeId::draw(&mut self.random);

@@ -14,7 +14,7 @@ impl Machine {
         let Some(mine) = self.me().primary() else {
             return;
         };
-        if !self.settings.allow_replica_migration || !self.service.is_ok() {
+        if !self.settings.allow_replica_migration || !self.service.is_ok() || self.is_member() {
             return;
         }
         let replicas = self.count_replicas();

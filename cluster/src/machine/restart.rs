@@ -13,7 +13,7 @@ use super::{Level, Machine, Stored};
 use crate::nodes::{Node, NodeKey};
 
 /// Time in milliseconds between two FAILs of a primary about itself.
-const REMINDER: i64 = 1000;
+pub(super) const REMINDER: i64 = 1000;
 /// Time in node timeouts, and least time in milliseconds, that a primary with data waits for a replica that may never stand.
 const CANDIDATE_TIMEOUT: (i64, i64) = (4, 10_000);
 
@@ -77,7 +77,7 @@ impl Machine {
     /// True if this primary has restarted with less data than a replica with this offset has.
     pub(super) fn yields_to(&self, offset: u64) -> bool {
         let Restart::Comparing(comparison) = self.restart else {
-            return false;
+            return self.is_outdated();
         };
         // Keys without an offset are more than nothing.
         offset > self.data_offset().max(comparison.has_keys.into())
@@ -94,7 +94,8 @@ impl Machine {
         let Restart::Comparing(comparison) = self.restart else {
             return;
         };
-        if !self.me().is_primary() || !self.holds_data(NodeKey::ME) {
+        // Members compare their data when they connect.
+        if !self.me().is_primary() || !self.holds_data(NodeKey::ME) || self.is_bound(NodeKey::ME) {
             return self.end_restart();
         }
         let replicas = self.table.replicas_of(NodeKey::ME).map(|(_, node)| node);

@@ -35,6 +35,13 @@ pub(super) struct Data {
     pub(super) is_ahead: bool,
 }
 
+impl Data {
+    /// True unless a part of the data is missing.
+    pub(super) fn is_whole(&self) -> bool {
+        !self.is_loading && !self.is_incomplete
+    }
+}
+
 impl Machine {
     /// Records the state of the replication.
     pub(super) fn take_replication(&mut self, replication: Replication) {

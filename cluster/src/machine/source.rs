@@ -104,10 +104,13 @@ impl Machine {
     /// Refuses a primary that has lost data, and reports it as failed.
     fn compare_content(&mut self, primary: NodeKey, source: &Source) -> Result<(), String> {
         self.note_own_keys(&source.own_slots);
+        self.check_group(primary)?;
+        // Members compare their data by themselves, and offsets of different terms say nothing.
+        let compares = !self.is_bound(NodeKey::ME) && !self.is_bound(primary);
         let content = source.content;
         self.data.is_group_empty =
             source.own_slots.is_empty() && content.is_some_and(|it| !it.has_keys);
-        if !content.is_some_and(|content| self.is_ahead_of(primary, content)) {
+        if !content.is_some_and(|content| compares && self.is_ahead_of(primary, content)) {
             self.data.is_ahead = false;
             return Ok(());
         }

@@ -6,6 +6,7 @@ use engine::random::Random;
 use engine::time::SteadyMillis;
 
 use super::election::Election;
+use super::members::Members;
 use super::restart::Restart;
 use super::role::Data;
 use super::service::Service;
@@ -65,6 +66,7 @@ impl Machine {
         let mut machine = Machine {
             now,
             random,
+            members: Members::new(me.group),
             table: Table::new(me),
             owners: Owners::default(),
             open: OpenSlots::default(),

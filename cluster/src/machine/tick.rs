@@ -37,6 +37,7 @@ impl Machine {
         self.ping_majority();
         self.ping_successor();
         self.consider_migration();
+        self.tend_members();
     }
 
     /// While this process was not running, it could not receive answers. That time does not count against the others.
@@ -103,7 +104,8 @@ impl Machine {
         };
         let has_question = self.awaits_offset_of(key)
             || self.awaits_acknowledgement_of(key)
-            || self.compares_with(key);
+            || self.compares_with(key)
+            || self.awaits_report_of(key);
         is_unknown_there || awaits_answer || has_question || node.contact.alive.is_none_or(is_old)
     }
 

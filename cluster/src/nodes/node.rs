@@ -95,6 +95,8 @@ pub struct Contact {
     pub is_starting: bool,
     /// It is a restarted primary that waits for a replica with more data to replace it.
     pub is_yielding: bool,
+    /// Its last report as a member of this node's group, with the time of its arrival.
+    pub report: Option<Box<(replication::members::Report, SteadyMillis)>>,
 }
 
 /// A node.

@@ -165,6 +165,14 @@ impl Membership {
             .is_some_and(|leading| !leading.is_elected())
     }
 
+    /// True if this server is an elected primary with enough replicas to acknowledge writes.
+    pub fn can_confirm(&self) -> bool {
+        let office = self.leading.as_ref().zip(self.roster.as_ref());
+        office.is_some_and(|(leading, roster)| {
+            leading.is_elected() && leading.counted(roster) >= roster.copies
+        })
+    }
+
     /// True if this server has founded its group, and has not met another member yet.
     pub fn is_alone(&self) -> bool {
         self.is_alone

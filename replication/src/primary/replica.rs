@@ -80,6 +80,8 @@ pub struct Introduction {
     pub is_mute: bool,
     /// Data that it has.
     pub holding: crate::restart::Holding,
+    /// Its ID in a cluster.
+    pub node_id: Option<String>,
 }
 
 impl Introduction {
@@ -94,6 +96,11 @@ impl Introduction {
     /// Host and port at which the replica accepts connections.
     pub fn address(&self) -> ReplicaAddress {
         (self.ip.clone(), self.port)
+    }
+
+    /// Its address in the list of members. The nodes of a cluster may exchange their IP addresses.
+    pub fn member_name(&self) -> String {
+        self.node_id.clone().unwrap_or_else(|| self.name())
     }
 
     /// Name of the replica in log lines.

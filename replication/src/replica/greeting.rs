@@ -55,7 +55,7 @@ pub(super) struct Refused(pub String);
 
 impl Introduction {
     /// Requests after PING, and the order of their replies.
-    pub(super) fn requests(&self) -> (Vec<u8>, VecDeque<Request>) {
+    pub(super) fn requests(&self, with_hello: bool) -> (Vec<u8>, VecDeque<Request>) {
         let (mut bytes, mut requests) = (Vec::new(), VecDeque::new());
         let mut say = |words: &[&[u8]], what| {
             bytes.extend_from_slice(&request(words));
@@ -83,12 +83,22 @@ impl Introduction {
         if let Some(id) = &self.node_id {
             say(&[b"REPLCONF", b"set-cluster-node-id", id], Request::Version);
         }
-        // A server that takes over is still a replica, so its answer would be outdated at once.
-        if let Some(hello) = self.member.as_ref().filter(|_| !self.hands_over) {
-            let hello = hello.to_string();
-            say(&[b"REPLCONF", b"member", hello.as_bytes()], Request::Member);
+        if let Some(hello) = self.hello().filter(|_| with_hello) {
+            bytes.extend(hello);
+            requests.push_back(Request::Member);
         }
         (bytes, requests)
+    }
+
+    /// The request for [`Request::Member`].
+    pub(super) fn hello(&self) -> Option<Vec<u8>> {
+        // A server that takes over is still a replica, so its answer would be outdated at once.
+        let hello = self.member.as_ref().filter(|_| !self.hands_over)?;
+        Some(request(&[
+            b"REPLCONF",
+            b"member",
+            hello.to_string().as_bytes(),
+        ]))
     }
 }
 

@@ -213,8 +213,18 @@ impl Link {
 
     /// Continues after [`Action::Check`].
     pub fn approve(&mut self, now: SteadyMillis, out: &mut Vec<Action>) {
-        if matches!(self.stage, Stage::Checking) {
-            self.ask(now, out);
+        match (&self.stage, self.introduction.hello()) {
+            (Stage::Checking, Some(hello)) => {
+                self.enter(
+                    Stage::Introducing {
+                        missing: [Request::Member].into(),
+                    },
+                    now,
+                );
+                out.push(Action::Send(hello));
+            }
+            (Stage::Checking, None) => self.ask(now, out),
+            _ => {}
         }
     }
 
@@ -492,7 +502,8 @@ impl Link {
             Stage::Greeting => match check_pong(line) {
                 Ok(()) => {
                     note(out, "Master replied to PING, replication can continue...");
-                    let (requests, missing) = self.introduction.requests();
+                    // A stranger at the address could take the list of members for its own.
+                    let (requests, missing) = self.introduction.requests(!self.needs_approval);
                     self.enter(Stage::Introducing { missing }, now);
                     out.push(Action::Send(requests));
                 }
@@ -509,7 +520,9 @@ impl Link {
                 if said == Some(Request::Member) {
                     out.push(Action::Welcomed(welcome(line)));
                 }
-                if is_last && self.needs_approval {
+                if self.needs_approval && said == Some(Request::Member) {
+                    self.ask(now, out);
+                } else if is_last && self.needs_approval {
                     self.enter(Stage::Inquiring, now);
                     out.push(Action::Send(inquiry::questions()));
                 } else if is_last && self.known.is_some() && self.description.is_some() {

@@ -7,6 +7,7 @@ use crate::core::ServerCore;
 use crate::core::context::CoreContext;
 use crate::core::own_units::own_command;
 use crate::core::waiting::Waiting;
+use crate::replication::members::on_primary::leave_members;
 use crate::replication::pause_writes::{pause_writes, resume_writes};
 use crate::replication::replica::role::change_role_then;
 use crate::sessions::pause::Reason;
@@ -48,6 +49,7 @@ impl CoreCluster {
                 self.change_node_role(context, None, ToBus::Promoted { epoch })
             }
             Duty::PauseWrites => {
+                context.process.replication.members.lock().is_handing_over = true;
                 let complete = |core: &mut ServerCore| {
                     let offset = core.context.process.replication.history().offset().0;
                     node(&mut core.cluster)
@@ -62,7 +64,12 @@ impl CoreCluster {
                 );
             }
             Duty::ResumeWrites => {
+                context.process.replication.members.lock().is_handing_over = false;
                 resume_writes(context, Reason::Failover);
+                self.end_duty(context, None);
+            }
+            Duty::LeaveMembers => {
+                leave_members(context);
                 self.end_duty(context, None);
             }
             Duty::DeleteAll => {

@@ -106,6 +106,8 @@ pub(crate) enum Duty {
     ResumeWrites,
     /// Delete all keys.
     DeleteAll,
+    /// Forget the group of `replicas-before-reply`.
+    LeaveMembers,
     /// Report the slots in which the data loaded at the start has keys.
     CheckKeys { is_from_log: bool },
     /// Reply to [`ToBus::Order`] with a status or an error.

@@ -62,6 +62,7 @@ impl World {
             let number = self.clients.writes.len() as u32;
             self.servers[server].data.write(number, slot);
             self.servers[server].is_written = true;
+            self.servers[server].hold_reply(number);
             self.checks.figures.writes += 1;
             self.clients.writes.push(Write {
                 number,
@@ -88,7 +89,7 @@ impl World {
 
     /// Confirms the last writes of a server if all its replicas have them.
     fn confirm_writes(&mut self, server: usize) {
-        if !self.has_majority(server) {
+        if self.servers[server].member.is_some() || !self.has_majority(server) {
             return;
         }
         let recent = self.clients.writes.len().saturating_sub(20);
@@ -113,6 +114,22 @@ impl World {
                 self.checks.figures.confirmed += 1;
             }
         }
+    }
+
+    /// Records the reply of a member, which must never be lost.
+    pub(super) fn acknowledge(&mut self, number: u32) {
+        self.clients.writes[number as usize].is_confirmed = true;
+        self.checks.figures.confirmed += 1;
+    }
+
+    pub(super) fn has_acknowledged_since(&self, server: usize, since: i64) -> bool {
+        let mut recent = self
+            .clients
+            .writes
+            .iter()
+            .rev()
+            .take_while(|it| it.at > since);
+        recent.any(|it| it.server == server && it.is_confirmed)
     }
 
     /// True if a server reaches a majority of the primaries.
@@ -153,7 +170,9 @@ impl World {
             let has_candidate = (0..self.servers.len()).any(|other| {
                 write.replicas >> other & 1 != 0 && !self.servers[other].disk.has_failed
             });
-            let must_survive = write.is_confirmed && has_candidate || self.mix.is_calm;
+            let must_survive = write.is_confirmed
+                && (has_candidate || self.servers[write.server].member.is_some())
+                || self.mix.is_calm;
             if !is_there && must_survive {
                 let Write {
                     number, slot, at, ..

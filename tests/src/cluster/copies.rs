@@ -9,7 +9,7 @@ use super::server::{Copying, Role};
 use super::world::World;
 
 /// Pause after a refused connection, in milliseconds.
-const REST: i64 = 1000;
+pub(super) const REST: i64 = 1000;
 
 /// A replica's connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -34,6 +34,7 @@ impl World {
                 of: primary,
                 state: Copying::Waiting,
             };
+            it.take_role(self.now);
         }
     }
 
@@ -73,6 +74,7 @@ impl World {
     }
 
     fn connect_replica(&mut self, replica: usize, server: usize) {
+        self.end_session(replica);
         let other = &self.servers[server];
         let (life, id) = (other.life, other.id().filter(|_| !self.mix.withholds_ids));
         let content = Content {
@@ -97,12 +99,19 @@ impl World {
     /// Lets a replica copy what the server at its primary's address has.
     pub(super) fn copy_data(&mut self, server: usize) {
         if self.servers[server].role == Role::Primary {
-            return;
+            return self.lead_members(server);
         }
         let primary = self.linked_source(server);
         let Role::Replica { of, state } = self.servers[server].role else {
             return;
         };
+        match primary.filter(|_| self.servers[server].member.is_some()) {
+            Some(primary) => {
+                let state = self.copy_as_member(server, primary, state);
+                return self.servers[server].role = Role::Replica { of, state };
+            }
+            None => self.end_session(server),
+        }
         let (now, most) = (self.now, 1 + self.dice.below(20) as usize);
         let load = self.dice.below(1500) as i64;
         let mut data = std::mem::take(&mut self.servers[server].data);

@@ -1,6 +1,7 @@
 //! Data of a simulated server: a log of writes, with the name of its history as in replication.
 
 use cluster::slots::{Slot, SlotSet};
+use replication::members::Notice;
 
 /// Entry of the log.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -8,6 +9,7 @@ enum Entry {
     Write { number: u32, slot: Slot },
     Remove { number: u32 },
     Delete(Box<SlotSet>),
+    Notice(Box<Notice>),
 }
 
 /// Data of a server.
@@ -81,6 +83,30 @@ impl Data {
         self.unlogged.push(Entry::Delete(Box::new(slots)));
     }
 
+    /// Appends a notice to the members. Returns its end.
+    pub(super) fn put_notice(&mut self, notice: Notice) -> u64 {
+        self.unlogged.push(Entry::Notice(Box::new(notice)));
+        self.flush();
+        self.offset()
+    }
+
+    pub(super) fn notices_from(&self, offset: u64) -> Vec<Notice> {
+        let notices = self.log[offset as usize - 1..]
+            .iter()
+            .filter_map(|entry| match entry {
+                Entry::Notice(notice) => Some((**notice).clone()),
+                _ => None,
+            });
+        notices.collect()
+    }
+
+    /// Loses all beyond an offset.
+    pub(super) fn truncate(&mut self, offset: u64) {
+        let log = std::mem::take(&mut self.log);
+        self.present.clear();
+        self.append(&log[..offset as usize - 1]);
+    }
+
     /// Moves all writes to the log.
     pub(super) fn flush(&mut self) {
         let entries = std::mem::take(&mut self.unlogged);
@@ -92,6 +118,7 @@ impl Data {
             match entry {
                 Entry::Write { number, .. } => self.set(*number, true),
                 Entry::Remove { number } => self.set(*number, false),
+                Entry::Notice(_) => {}
                 Entry::Delete(slots) => {
                     for index in 0..self.log.len() {
                         if let Entry::Write { number, slot } = self.log[index]

@@ -47,6 +47,10 @@ pub enum Fault {
     JobForgotten,
     /// It does not know either in which slots moves may have left keys.
     StraysForgotten,
+    /// The state machine elects and moves as without `replicas-before-reply`.
+    MembersUnknown,
+    /// A primary with `replicas-before-reply` does not wait for its replicas.
+    ReplyEarly,
 }
 
 impl Fault {

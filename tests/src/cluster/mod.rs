@@ -11,6 +11,7 @@
 //! A run is determined by its seed, its number of troubles, and its [`Fault`]. After the last trouble everything works again, and
 //! all nodes must agree within ten node timeouts.
 
+pub mod acknowledged;
 mod checks;
 mod clients;
 mod copies;
@@ -19,6 +20,7 @@ mod failure;
 mod fault;
 mod incidents;
 mod live;
+mod members;
 pub mod moves;
 mod operators;
 #[cfg(test)]

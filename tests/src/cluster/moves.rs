@@ -33,6 +33,18 @@ pub type Tally = BTreeMap<String, usize>;
 
 /// Runs a seed. Returns its result, and its log if `is_traced`.
 pub fn run(seed: u64, fault: Fault, is_traced: bool) -> (Result<Tally, Failure>, Vec<String>) {
+    run_in(form, World::play_moves, seed, fault, is_traced)
+}
+
+/// Plays a seed in the cluster that `form` makes for it.
+pub(super) fn run_in(
+    form: fn(u64, Fault) -> Result<World, Failure>,
+    play: fn(&mut World) -> Result<Tally, Failure>,
+    seed: u64,
+    fault: Fault,
+    is_traced: bool,
+) -> (Result<Tally, Failure>, Vec<String>) {
+    // Each test has threads of its own, so `form` is always the same.
     thread_local!(static FORMED: Cell<Option<(u64, World)>> = const { Cell::new(None) });
     let number = seed / SEEDS_OF_A_CLUSTER;
     let known = FORMED
@@ -45,7 +57,7 @@ pub fn run(seed: u64, fault: Fault, is_traced: bool) -> (Result<Tally, Failure>,
     let mut world = formed.clone();
     FORMED.set(Some((number, formed)));
     (world.dice, world.trace) = (Random::new(seed), is_traced.then(Vec::new));
-    (guarded(|| world.play_moves()), world.into_trace())
+    (guarded(|| play(&mut world)), world.into_trace())
 }
 
 fn form(number: u64, fault: Fault) -> Result<World, Failure> {
@@ -63,6 +75,19 @@ impl World {
     fn play_moves(&mut self) -> Result<Tally, Failure> {
         let (mut tally, primaries) = (Tally::new(), self.primary_count());
 
+        self.begin_moves(&mut tally)?;
+        for _ in 0..=self.dice.below(3) {
+            self.strike();
+            let most = [10, 200, 1000, 3000][self.dice.below(4) as usize];
+            let millis = self.dice.below(most);
+            self.run_with_writes(millis)?;
+        }
+        self.check_outcome(primaries, &mut tally)?;
+        Ok(tally)
+    }
+
+    /// Orders moves, and runs them up to a random step.
+    pub(super) fn begin_moves(&mut self, tally: &mut Tally) -> Result<(), Failure> {
         // With four primaries, the target may be empty, or the source may give all its slots.
         let is_large = self.mix.primaries > 3;
         if is_large && !self.mix.allows_migration && self.chance(50) {
@@ -91,14 +116,7 @@ impl World {
             .below(self.latency * if earlier.len() < 4 { 5 } else { 2 });
         self.run_with_writes(delay)?;
         tally.insert(format!("struck in {}", self.first_state()), 1);
-        for _ in 0..=self.dice.below(3) {
-            self.strike();
-            let most = [10, 200, 1000, 3000][self.dice.below(4) as usize];
-            let millis = self.dice.below(most);
-            self.run_with_writes(millis)?;
-        }
-        self.check_outcome(primaries, &mut tally)?;
-        Ok(tally)
+        Ok(())
     }
 
     /// State of the first move of server 0.
@@ -126,7 +144,7 @@ impl World {
     }
 
     /// Lets time pass, with more writes to both ends than their ticks bring.
-    fn run_with_writes(&mut self, millis: u64) -> Result<(), Failure> {
+    pub(super) fn run_with_writes(&mut self, millis: u64) -> Result<(), Failure> {
         let (end, mut pause) = (self.now + millis as i64, 0);
         while self.now < end {
             pause += 1;
@@ -134,6 +152,14 @@ impl World {
             let server = self.dice.below(2 * self.latency) as usize;
             if server < 2 && self.is_awake(server) {
                 self.serve_clients(server);
+                // A write can be acknowledged before the next message of the bus arrives.
+                let replica = server + self.mix.primaries;
+                if self.servers[server].member.is_some()
+                    && self.is_awake(replica)
+                    && self.servers[replica].is_loaded
+                {
+                    self.copy_data(replica);
+                }
             }
             let slot = Slot::new(0).expect("the slot exists");
             let serving = self
@@ -147,7 +173,7 @@ impl World {
         Ok(())
     }
 
-    fn strike(&mut self) {
+    pub(super) fn strike(&mut self) {
         let count = self.servers.len() as u64;
         let among = if self.chance(70) { 2 } else { count };
         let [server, other] = [among, count].map(|count| self.dice.below(count) as usize);
@@ -240,7 +266,7 @@ impl World {
     }
 
     /// Something that a move has left behind.
-    fn remnant(&mut self) -> Option<String> {
+    pub(super) fn remnant(&mut self) -> Option<String> {
         self.servers
             .iter_mut()
             .enumerate()

@@ -12,6 +12,7 @@ use engine::time::SteadyMillis;
 
 use super::copies::Link;
 use super::data::Data;
+use super::members::MemberState;
 use super::transfers::Work;
 
 /// State of the server's replication.
@@ -63,6 +64,9 @@ pub(super) struct Server {
     pub(super) source: Endpoint,
     pub(super) link: Link,
     pub(super) data: Data,
+    pub(super) is_loaded: bool,
+    /// None without `replicas-before-reply`.
+    pub(super) member: Option<MemberState>,
     pub(super) work: Option<(JobName, Work)>,
     /// A client has written since the start.
     pub(super) is_written: bool,
@@ -91,6 +95,8 @@ impl Server {
             link: Link::Resting { until: 0 },
             is_written: false,
             work: None,
+            member: None,
+            is_loaded: false,
             data: Data::new(number as u64 + 1),
             view: Arc::new(View::unserved()),
             serves_until: SteadyMillis(0),

@@ -77,6 +77,7 @@ impl World {
                     it.data.offset()
                 };
                 *due = Some(Progress::Flushed(offset));
+                it.sync();
             }
             (task, work) => panic!("{task:?} comes during {work:?}"),
         }

@@ -238,8 +238,8 @@ impl World {
         self.start(server);
     }
 
-    /// Ends all troubles. All nodes must agree within a limited time.
-    pub(super) fn recover(&mut self) -> Result<(), Failure> {
+    /// Mends all links and disks, and starts all servers.
+    pub(super) fn end_troubles(&mut self) {
         self.say(|_| "the troubles are over".to_owned());
         self.heal();
         for server in 0..self.servers.len() {
@@ -250,6 +250,11 @@ impl World {
                 self.start(server);
             }
         }
+    }
+
+    /// Ends all troubles. All nodes must agree within a limited time.
+    pub(super) fn recover(&mut self) -> Result<(), Failure> {
+        self.end_troubles();
         let (timeouts, millis) = AGREEMENT;
         let limit = timeouts * self.mix.node_timeout + millis;
         let start = self.now;

@@ -21,6 +21,7 @@ use super::copies::Link;
 use super::data::Data;
 use super::failure::Failure;
 use super::fault::Fault;
+use super::members::Stop;
 use super::server::{Role, Server};
 use super::troubles::Mix;
 use crate::network::{ConnId, Network, Queue, SocketId};
@@ -75,6 +76,8 @@ pub(super) struct World {
     pub(super) names: BTreeMap<String, Vec<IpAddr>>,
     pub(super) checks: Checks,
     pub(super) clients: Clients,
+    /// The ways in which members may end.
+    pub(super) stops: &'static [Stop],
     /// Largest duration of a message's way.
     pub(super) latency: u64,
     /// Server and its life for each item, in the order of time.
@@ -119,6 +122,7 @@ impl World {
             names: BTreeMap::new(),
             checks: Checks::default(),
             clients: Clients::default(),
+            stops: &[],
             latency,
             queue: Queue::new(),
             answers: vec![None; servers.len()],
@@ -253,6 +257,7 @@ impl World {
                 {
                     it.role = Role::Primary;
                     it.data.begin(self.queue.added());
+                    it.take_role(self.now);
                     self.checks.figures.promotions += 1;
                     self.feed(server, Event::Promoted { epoch });
                 }
@@ -272,6 +277,8 @@ impl World {
 
     /// Reports the data that a server has found at its start.
     fn loaded(&mut self, server: usize) {
+        self.servers[server].is_loaded = true;
+        self.resume_member(server);
         let it = &self.servers[server];
         let mut stored = Stored {
             slots: it.data.slots(),
@@ -290,6 +297,7 @@ impl World {
         self.serve_clients(server);
         self.servers[server].data.flush();
         self.copy_data(server);
+        self.report_member(server);
         let takes_any_data = self.fault == Fault::DataMixedUp;
         let replication = self.servers[server].replication(takes_any_data);
         self.feed(server, Event::Replication(replication));
@@ -373,6 +381,7 @@ impl World {
                 Action::DeleteSlots(slots) => self.servers[server].data.delete(slots),
                 Action::DeleteAll => self.servers[server].data = Data::new(self.dice.next_u64()),
                 Action::Transfer(name, task) => self.begin_task(server, name, task),
+                Action::LeaveMembers => self.leave_members(server),
                 Action::Deliver { .. } => {}
                 Action::Reply { reply, .. } => self.answers[server] = Some(reply),
                 Action::Log { line, .. } => self.say(|_| format!("{server}: {line}")),
@@ -550,7 +559,7 @@ impl World {
         let (seed, now) = (self.dice.next_u64(), self.time_of(server));
         let it = &mut self.servers[server];
         it.role = Role::Primary;
-        it.is_written = false;
+        (it.is_written, it.is_loaded) = (false, false);
         it.serves_until = SteadyMillis(0);
         it.view = Arc::new(View::unserved());
         let mut actions = Vec::new();
@@ -581,5 +590,9 @@ impl World {
             self.break_conns_of(server);
         }
         self.checks.figures.crashes += 1;
+        if !self.stops.is_empty() {
+            let stop = self.stops[self.dice.below(self.stops.len() as u64) as usize];
+            self.stop_member(server, stop);
+        }
     }
 }

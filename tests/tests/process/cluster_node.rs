@@ -213,9 +213,6 @@ fn commands_for_other_nodes_are_redirected() {
     let refused = node.say("EVAL return(redis.call('get','a')) 0");
     assert!(refused.contains("non local key"), "{refused}");
 
-    let refused = node.say("CONFIG SET replicas-before-reply 1");
-    assert!(refused.contains("not allowed in cluster mode"), "{refused}");
-
     node.order("CONFIG SET cluster-cross-slot yes");
     assert_eq!(node.say("MGET b c"), "[\"1\", (nil)]");
     assert_eq!(

@@ -1,5 +1,6 @@
 //! Simulations of protocols, with random schedules and faults. They need only processor time, and a seed repeats a run.
 
+mod acknowledged;
 mod cluster;
 mod forwarding;
 mod members;

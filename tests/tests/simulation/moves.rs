@@ -15,11 +15,12 @@ const SEEDS: u64 = 300;
 /// Number of seeds within which an injected fault must be detected.
 const ENOUGH: u64 = 20_000;
 
+pub(crate) fn add(all: &mut Tally, one: Tally) {
+    one.into_iter()
+        .for_each(|(name, count)| *all.entry(name).or_default() += count);
+}
+
 fn search(seeds: Range<u64>, fault: Fault) -> (Option<(u64, Failure)>, Tally) {
-    let add = |all: &mut Tally, one: Tally| {
-        one.into_iter()
-            .for_each(|(name, count)| *all.entry(name).or_default() += count);
-    };
     seeds::search(seeds, |seed| run(seed, fault, false).0, add)
 }
 

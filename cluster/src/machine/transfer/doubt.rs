@@ -14,6 +14,9 @@ use crate::slots::Job;
 /// Duration of a round in milliseconds. Answers to earlier rounds may be outdated.
 const ROUND: i64 = 1000;
 
+/// The round with which a replica of the target asks the source.
+pub(super) const FROM_TARGET: u64 = 0;
+
 /// The answers so far.
 #[derive(Clone, Debug, Default)]
 pub(super) enum Doubt {
@@ -27,9 +30,9 @@ pub(super) enum Doubt {
 }
 
 impl Doubt {
-    pub(super) fn take(&mut self, sender: NodeKey, is_target: bool, step: Step) {
+    pub(super) fn take(&mut self, sender: NodeKey, is_other_end: bool, step: Step) {
         match (&mut *self, step) {
-            (_, Step::Refused(why)) if is_target => *self = Doubt::Refused(why),
+            (_, Step::Refused(why)) if is_other_end => *self = Doubt::Refused(why),
             (Doubt::Refused(_), _) => {}
             (Doubt::Witnessed(known, witnesses), Step::Unclaimed(round)) if round <= *known => {
                 witnesses.extend((round == *known).then_some(sender));
@@ -44,7 +47,7 @@ impl Doubt {
 
 impl Machine {
     fn round(&self) -> u64 {
-        (self.now.steady.0 / ROUND) as u64
+        1 + (self.now.steady.0 / ROUND) as u64
     }
 
     fn is_target_gone(&self, job: &Job) -> bool {
@@ -74,6 +77,10 @@ impl Machine {
                 self.fail_job("The source has failed or restarted");
             }
             self.refuse_unknown(from, job);
+        } else if job.source == self.id() && round == FROM_TARGET {
+            if self.running_job() != Some(job) {
+                self.refuse_job(from, job, "The source has ended the move");
+            }
         } else if self.is_target_gone(job) && self.is_still_claimed(job) {
             let denied = &mut self.transfers.denied;
             if *from == job.source && !denied.contains(&job.name) {

@@ -2,6 +2,7 @@
 //! they will ask what has become of the slots before they claim them in an election.
 
 use super::doubt::Doubt;
+use super::doubt::FROM_TARGET;
 use super::import::Import;
 use super::{Machine, Side};
 use crate::bus::{Note, Step};
@@ -42,7 +43,7 @@ impl Machine {
     fn needed_replicas(&self) -> impl Iterator<Item = (NodeKey, &Node)> {
         let is_target = matches!(self.side(), Some(Side::Target(_)));
         let replicas = self.table.replicas_of(NodeKey::ME);
-        replicas.filter(move |(_, node)| is_target || !node.is_failed())
+        replicas.filter(move |(_, node)| is_target || self.is_member() || !node.is_failed())
     }
 
     pub(super) fn unconfirmed_replicas(&self) -> impl Iterator<Item = NodeId> {
@@ -94,9 +95,9 @@ impl Machine {
                 self.touch();
             }
             (Some(record), step) => {
-                record
-                    .doubt
-                    .take(sender, self.table[sender].id == job.target, step)
+                let is_other_end =
+                    !is_primary && [job.source, job.target].contains(&self.table[sender].id);
+                record.doubt.take(sender, is_other_end, step)
             }
             (None, _) => {}
         }
@@ -114,6 +115,10 @@ impl Machine {
             if is_tick && self.is_owned_by(&id, &record.job) {
                 self.inquire(&record.job);
             }
+        } else if primary.is_failed() && self.is_member() {
+            if is_tick && self.is_owned_by(&record.job.source, &record.job) {
+                self.send_note(&record.job.source, &record.job, Step::Inquire(FROM_TARGET));
+            }
         } else if matches!(self.election, Election::Idle { .. }) {
             record.doubt = Doubt::Open;
             let is_reached = is_export || self.data_offset() >= record.requested;
@@ -130,20 +135,23 @@ impl Machine {
         self.transfers.record.as_ref().map(|record| &record.job)
     }
 
-    /// True if this replica's primary may have given slots away of which no claim is known here.
+    /// True if this replica's primary may have given slots away of which no claim is known here, or
+    /// as a member may have taken some.
     pub(in crate::machine) fn doubts_slots_of_primary(&self) -> bool {
-        self.transfers.record.as_ref().is_some_and(
-            |Record {
-                 job,
-                 primary,
-                 doubt,
-                 ..
-             }| {
-                self.table.find(&job.source) == Some(*primary)
-                    && self.is_owned_by(&job.source, job)
-                    && self.verdict(job, doubt).is_none()
-            },
-        )
+        let Some(Record {
+            job,
+            primary,
+            doubt,
+            ..
+        }) = &self.transfers.record
+        else {
+            return false;
+        };
+        let is_open = match self.table.find(&job.source) == Some(*primary) {
+            true => self.verdict(job, doubt).is_none(),
+            false => self.is_member() && !matches!(doubt, Doubt::Refused(_)),
+        };
+        is_open && self.is_owned_by(&job.source, job)
     }
 
     /// True if a move waits for this replica's offset, so that [`crate::machine::Event::Replication`] should come often.

@@ -106,11 +106,6 @@ impl Settings {
                 FAILS_OVER,
             ),
             (
-                replication.replicas_before_reply > 0,
-                "replicas-before-reply",
-                "not allowed in cluster mode, whose elections may choose a replica without these writes: use WAIT",
-            ),
-            (
                 self.network.memcached_port != 0,
                 "memcached-port",
                 "not allowed in cluster mode, as its clients follow no redirections",

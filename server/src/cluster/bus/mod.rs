@@ -175,6 +175,10 @@ impl Bus<'_> {
     }
 
     fn report_replication(&mut self) {
+        let member = role::member(self.process);
+        if member.is_some() || self.machine.is_member() {
+            self.on(Event::Member(member));
+        }
         self.on(Event::Replication(self.role.replication(self.process)));
     }
 

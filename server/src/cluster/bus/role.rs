@@ -6,6 +6,7 @@ use replication::replica::LinkState;
 
 use crate::core::process::Process;
 use crate::replication::replica::following::Report;
+use cluster::machine::Member;
 
 /// Requested changes of the role.
 #[derive(Debug, Default)]
@@ -72,6 +73,18 @@ fn sync_of(report: &Report, is_replacing: bool) -> Sync {
             .map_or(report.received_at, |lost| lost.min(report.received_at));
         Sync::Synced { received_at }
     }
+}
+
+/// The server's state as a member. None without `replicas-before-reply`.
+pub(super) fn member(process: &Process) -> Option<Member> {
+    let members = &process.replication.members;
+    let state = members.lock();
+    let membership = state.membership.as_ref()?;
+    Some(Member {
+        report: membership.report(process.replication.history().offset(), String::new()),
+        can_confirm: membership.can_confirm(),
+        is_outdated: members.is_outdated(),
+    })
 }
 
 #[cfg(test)]

@@ -5,6 +5,7 @@ use crate::commands::call::{Answered, Call, Handler};
 use crate::commands::row::row;
 use crate::replication::members::on_primary::greet_member;
 use crate::replication::primary::delivery::replica_acknowledges;
+use cluster::nodes::NodeId;
 use engine::command::args::Args;
 use engine::command::error::CommandError;
 use engine::command::flags::Flags;
@@ -110,8 +111,9 @@ fn introduce(
             };
             introduction.product = introduction.product.max(product);
         }
-        // The bus has the ids of replicas, too.
-        b"set-cluster-node-id" => {}
+        b"set-cluster-node-id" => {
+            introduction.node_id = NodeId::parse(value).map(|id| id.to_string())
+        }
         b"rdb-only" => {
             let wants = integer(value).map_err(|_| NOT_A_NUMBER)?;
             introduction.wants_snapshot_only = wants == 1;

@@ -99,6 +99,25 @@ pub(crate) fn update_membership(core: &mut ServerCore) {
     wake_holders(&process, &mut state);
 }
 
+/// On core 0: forgets the group, as a node of a cluster does that goes to another primary.
+pub(crate) fn leave_members(context: &mut CoreContext) {
+    let replication = &context.process.replication;
+    let (was_leading, mut state) = (
+        replication.members.reign().is_some(),
+        replication.members.lock(),
+    );
+    replication.members.resign(&mut state, Fate::Failed);
+    if let Some(membership) = &mut state.membership {
+        *membership = Membership::new(replication.new_member());
+    }
+    if was_leading {
+        begin_leading(context, &mut state);
+    }
+    wake_holders(&context.process, &mut state);
+    drop(state);
+    dismiss_replicas(context);
+}
+
 fn begin_leading(context: &CoreContext, state: &mut State) {
     let replication = &context.process.replication;
     let end = replication.history().offset();
@@ -136,8 +155,11 @@ pub(in crate::replication) fn resign_as_member(context: &mut CoreContext) {
 pub(crate) fn greet_member(
     context: &mut CoreContext,
     connection: &mut Connection,
-    hello: Hello,
+    mut hello: Hello,
 ) -> Result<Option<Welcome>, CommandError> {
+    if let Some(id) = &*context.process.replication.following.node_id.lock() {
+        hello.primary = String::from_utf8_lossy(id).into_owned();
+    }
     let mut state = context.process.replication.members.lock();
     let membership = state.membership.as_mut();
     let greeted = membership.map_or(Ok(None), |it| it.greet(&hello, context.steady));
@@ -221,7 +243,7 @@ pub(in crate::replication) fn expect_member(process: &Process, connection: &Conn
         membership.expect(
             greeted.member(),
             connection.replica_id().0,
-            &link.introduction.name(),
+            &link.introduction.member_name(),
         );
     }
     true
@@ -249,7 +271,7 @@ pub(in crate::replication) fn member_acknowledges(
         return;
     }
     if !std::mem::replace(&mut greeted.has_arrived, true) {
-        let address = replica.introduction.name();
+        let address = replica.introduction.member_name();
         membership.arrive(greeted.member(), id.0, greeted.hello.promised, &address);
         request_member_tasks(context);
     }
@@ -326,7 +348,7 @@ pub(in crate::replication) fn run_member_tasks(core: &mut ServerCore) {
     let mut state = replication.members.lock();
     let started = *state.started.get_or_insert(context.steady);
     let is_settled = context.steady.0 - started.0 >= REUNION;
-    if !is_leaving && is_streaming(context) {
+    if !is_leaving && !state.is_handing_over && is_streaming(context) {
         if state.reign.as_ref().is_some_and(|reign| reign.is_blank()) {
             core.log.announce_log_end(context);
         }

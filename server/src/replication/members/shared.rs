@@ -53,6 +53,8 @@ pub(crate) struct State {
     pub(super) pending_notes: VecDeque<ReplicationOffset>,
     /// True from an election until the note about it is on its way.
     pub(super) has_unnoted_term: bool,
+    /// True during CLUSTER FAILOVER. The stream must not grow then, or the successor would lack its end.
+    pub(crate) is_handing_over: bool,
 }
 
 impl Members {
@@ -73,7 +75,7 @@ impl Members {
     }
 
     /// True if this primary lacks data of its group, so that Sentinels should replace it.
-    pub(super) fn is_outdated(&self) -> bool {
+    pub(crate) fn is_outdated(&self) -> bool {
         self.is_outdated.load(Ordering::Relaxed)
     }
 

@@ -47,7 +47,11 @@ impl CoreReplication {
         let has_replicas = !context.process.replication.primary().replicas().is_empty();
         // During a failover the target must acknowledge the whole stream, so the stream must not grow.
         let is_still = context.process.replication.failover().is_under_way();
-        if is_own && has_replicas && !is_still {
+        if is_own
+            && has_replicas
+            && !is_still
+            && !context.process.replication.members.lock().is_handing_over
+        {
             self.feed(context, PING, LogStatus::NoData);
         }
     }

@@ -1,0 +1,224 @@
+//! `replicas-before-reply` in a cluster: a primary and its replicas are a group of
+//! [`replication::members`], whose rules keep its writes whichever node the cluster elects.
+//!
+//! The rules here let the cluster elect a node that the members accept, and keep the writes of
+//! slots that change their group:
+//! 1. The nodes of a group send each other their reports. A replica stands for election only if
+//!    enough members have reported since the failure, and none has newer data.
+//! 2. A primary that lacks data of its group reports itself as failed.
+//! 3. A member leaves its group only if its data no longer belongs to the slots of its primary.
+//!    Replicas don't migrate by themselves.
+//! 4. Both ends of a move must be able to confirm writes, and wait for all their replicas.
+//! 5. A target serves when most primaries know its claim, and not after a timeout. So no replica
+//!    of either end is elected without knowing the claim.
+//! 6. The target's replicas, too, stand for no election until they know who owns the moved slots.
+//!    They would delete the copy, while the source deletes the original.
+
+use engine::time::SteadyMillis;
+use replication::members::{Report, Unelectable, choose};
+
+use super::restart::{REMINDER, Restart};
+use super::{Action, Level, Machine};
+use crate::nodes::{GroupId, NodeKey};
+
+/// State of a server with `replicas-before-reply`.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Member {
+    /// Its group and the age of its data. The address is ignored: members know each other by their
+    /// node IDs, which no other server inherits.
+    pub report: Report,
+    /// True for an elected primary with enough replicas.
+    pub can_confirm: bool,
+    /// True for a primary that has met a replica with newer data.
+    pub is_outdated: bool,
+}
+
+/// This node as a member.
+#[derive(Clone, Debug)]
+pub(super) struct Members {
+    own: Option<Member>,
+    /// The cluster's name for the group that this node's data comes from.
+    home: GroupId,
+    /// Time at which this node has last reported itself as failed.
+    reminded: Option<SteadyMillis>,
+    /// The last logged reason against an election.
+    obstacle: Option<Unelectable>,
+}
+
+impl Members {
+    pub(super) fn new(home: GroupId) -> Self {
+        Members {
+            own: None,
+            home,
+            reminded: None,
+            obstacle: None,
+        }
+    }
+}
+
+impl Machine {
+    /// True if this node has `replicas-before-reply`.
+    pub fn is_member(&self) -> bool {
+        self.members.own.is_some()
+    }
+
+    pub(super) fn take_member(&mut self, member: Option<Member>) {
+        self.members.own = member;
+    }
+
+    /// None while the data is being loaded, as its age is not known before.
+    fn own_report(&self) -> Option<&Report> {
+        let own = self.members.own.as_ref()?;
+        (!matches!(self.restart, Restart::Loading)).then_some(&own.report)
+    }
+
+    /// True if a node's data has a list of members, which protects it from older data.
+    pub(super) fn is_bound(&self, key: NodeKey) -> bool {
+        let report = match key {
+            NodeKey::ME => self.own_report(),
+            _ => self.table[key].contact.report.as_ref().map(|it| &it.0),
+        };
+        report.is_some_and(|it| it.roster.is_some())
+    }
+
+    fn is_in_my_group(&self, key: NodeKey) -> bool {
+        let primary_of = |key| self.table[key].primary().unwrap_or(key);
+        self.table[key].group == self.me().group || primary_of(key) == primary_of(NodeKey::ME)
+    }
+
+    /// The report for a heartbeat to `to`.
+    pub(super) fn report_for(&self, to: NodeKey) -> Option<Box<Report>> {
+        self.own_report()
+            .filter(|_| self.is_in_my_group(to))
+            .cloned()
+            .map(Box::new)
+    }
+
+    /// True if this replica needs the current report of a node for an election.
+    pub(super) fn awaits_report_of(&self, key: NodeKey) -> bool {
+        self.is_member() && self.failed_primary().is_some() && self.is_in_my_group(key)
+    }
+
+    /// Whether this replica has the newest data of enough members (rule 1).
+    fn is_newest(&self, failed: SteadyMillis) -> Result<bool, Unelectable> {
+        let oldest = failed.max(SteadyMillis(
+            self.now.steady.0 - self.settings.handshake_timeout(),
+        ));
+        let own = self.own_report().map(|report| (self.me(), report));
+        let group = self.table.others().filter(|it| self.is_in_my_group(it.0));
+        let others = group.filter_map(|(_, node)| {
+            let (report, received) = node.contact.report.as_deref()?;
+            (*received >= oldest).then_some((node, report))
+        });
+        let reports = own.into_iter().chain(others).map(|(node, report)| Report {
+            address: node.id.to_string(),
+            ..report.clone()
+        });
+        Ok(choose(&Vec::from_iter(reports))?.index == 0 && own.is_some())
+    }
+
+    /// Whether the members would elect this replica. None if the usual rules apply, as its group has
+    /// acknowledged no write.
+    pub(super) fn is_choice_of_members(
+        &self,
+        primary: NodeKey,
+        failed: SteadyMillis,
+    ) -> Option<bool> {
+        self.members.own.as_ref()?;
+        let mut others = self
+            .table
+            .replicas_of(primary)
+            .filter(|it| it.0 != NodeKey::ME);
+        match self.is_newest(failed) {
+            Err(Unelectable::NoMembers)
+                if !self.is_bound(primary)
+                    && others.all(|it| it.1.contact.received_at >= Some(failed)) =>
+            {
+                None
+            }
+            found => Some(found == Ok(true) && self.data.is_whole()),
+        }
+    }
+
+    /// True if this primary waits for a member with newer data to replace it (rule 2).
+    pub(super) fn is_outdated(&self) -> bool {
+        self.me().is_primary() && self.members.own.as_ref().is_some_and(|it| it.is_outdated)
+    }
+
+    /// True if the replies to writes would wait in vain (rule 4).
+    pub(super) fn lacks_members(&self) -> bool {
+        self.members.own.as_ref().is_some_and(|it| !it.can_confirm)
+    }
+
+    /// Periodic work of a member.
+    pub(super) fn tend_members(&mut self) {
+        let now = self.now.steady;
+        if self.is_outdated()
+            && self
+                .members
+                .reminded
+                .is_none_or(|at| now.0 - at.0 >= REMINDER)
+        {
+            self.members.reminded = Some(now);
+            if self.holds_data(NodeKey::ME) {
+                self.send_fail(NodeKey::ME);
+            } else if !self.is_forgetful() && self.successor_in_group().is_none() {
+                // There is no election for a primary without slots, and it has nothing to lose.
+                self.leave_members();
+            }
+        }
+        let failed = self
+            .failed_primary()
+            .filter(|it| self.is_bound(NodeKey::ME) && now.0 - it.1.0 >= REMINDER);
+        let obstacle = failed.and_then(|(_, since)| self.is_newest(since).err());
+        if std::mem::replace(&mut self.members.obstacle, obstacle) != obstacle
+            && let Some(why) = obstacle
+        {
+            self.log(
+                Level::Warning,
+                format!("The primary is not replaced: {why}"),
+            );
+        }
+    }
+
+    /// Lets this replica leave its group if it has to follow the primary of another one (rule 3).
+    ///
+    /// # Errors
+    /// It must connect again, as its introduction names a group.
+    pub(super) fn check_group(&mut self, primary: NodeKey) -> Result<(), String> {
+        let node = &self.table[primary];
+        let Some(own) = self.own_report().and_then(|it| it.roster.as_ref()) else {
+            self.members.home = node.group;
+            return Ok(());
+        };
+        let Some((report, _)) = node.contact.report.as_deref() else {
+            return Err("it is starting, or lacks replicas-before-reply".to_owned());
+        };
+        let is_foreign = match &report.roster {
+            Some(roster) if roster.group == own.group => false,
+            _ if node.group != self.members.home
+                || node.is_primary()
+                    && !self.holds_data(primary)
+                    && self.successor_in_group().is_none() =>
+            {
+                true
+            }
+            // A restart may have come between the change of the primary and that of the group.
+            roster => roster.is_some() && !self.data.has_keys,
+        };
+        self.members.home = node.group;
+        if !is_foreign {
+            return Ok(());
+        }
+        self.leave_members();
+        Err("this replica leaves its former group first".to_owned())
+    }
+
+    /// Makes this node a new member without a group.
+    pub(super) fn leave_members(&mut self) {
+        self.members.home = self.me().group;
+        if self.is_member() {
+            self.out.push(Action::LeaveMembers);
+        }
+    }
+}

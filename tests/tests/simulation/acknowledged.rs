@@ -1,0 +1,48 @@
+//! Runs the simulation of a cluster with `replicas-before-reply`. It has the variables of `cluster.rs`.
+#![allow(
+    clippy::print_stdout,
+    reason = "figures are for whoever runs it by hand"
+)]
+
+use darter_tests::cluster::acknowledged::run;
+use darter_tests::cluster::{Failure, Fault};
+use darter_tests::seeds;
+
+use crate::moves::add;
+
+/// Default number of seeds.
+const SEEDS: u64 = 200;
+
+#[test]
+fn a_cluster_loses_no_acknowledged_write() {
+    let seeds = seeds::seeds(SEEDS);
+    let (failed, tally) = seeds::search(seeds.clone(), |seed| run(seed, Fault::None, false).0, add);
+    println!("seeds {seeds:?}: {tally:?}");
+    if let Some((seed, failure)) = failed {
+        panic!(
+            "SIM_SEED={seed}: {failure}\n{}",
+            run(seed, Fault::None, true).1.join("\n")
+        );
+    }
+    for name in [
+        "elections",
+        "restarts of all",
+        "lost data",
+        "struck in failover-granted",
+    ] {
+        assert!(
+            seeds.end - seeds.start < SEEDS || tally.get(name) > Some(&5),
+            "too rare: {name}"
+        );
+    }
+}
+
+#[test]
+fn early_replies_and_ordinary_elections_are_detected() {
+    let search = |fault| seeds::search(0..2000, |seed| run(seed, fault, false).0, add).0;
+    assert!(matches!(
+        search(Fault::ReplyEarly),
+        Some((_, Failure::LostWrite(_)))
+    ));
+    assert!(search(Fault::MembersUnknown).is_some());
+}
