@@ -1,6 +1,7 @@
 """Clusters of real processes on 127.0.0.1, for the programs in tests/real, tests/long and tests/clients."""
 
 import contextlib
+import itertools
 import os
 import pathlib
 import shutil
@@ -95,7 +96,7 @@ class Cluster(contextlib.ExitStack):
         return self.nodes[-1]
 
     def form(self, primaries: list[str], replicas: Iterable[str] = ()) -> None:
-        """Starts these programs as a cluster with equal ranges of slots. The nth replica replicates the nth primary."""
+        """Starts these programs as a cluster with equal ranges of slots. The replicas go to the primaries in turn."""
         for number, program in enumerate(primaries):
             node = self.add(program)
             node.ask("CLUSTER", "SET-CONFIG-EPOCH", number + 1)
@@ -104,7 +105,7 @@ class Cluster(contextlib.ExitStack):
         for number, node in enumerate(self.nodes):
             for other in self.nodes[:number]:
                 node.ask("CLUSTER", "MEET", "127.0.0.1", other.port)
-        for replica, primary in zip(followers, self.nodes):
+        for replica, primary in zip(followers, itertools.cycle(self.nodes[: len(primaries)])):
             until(f"{replica} to know its primary", lambda: primary.id in replica.view())
             replica.ask("CLUSTER", "REPLICATE", primary.id)
         self.settle()

@@ -7,7 +7,7 @@
 //!    enough members have reported since the failure, and none has newer data.
 //! 2. A primary that lacks data of its group reports itself as failed.
 //! 3. A member leaves its group only if its data no longer belongs to the slots of its primary.
-//!    Replicas don't migrate by themselves.
+//!    No node goes to another group by itself, and none deletes keys that its group still owns.
 //! 4. Both ends of a move must be able to confirm writes, and wait for all their replicas.
 //! 5. A target serves when most primaries know its claim, and not after a timeout. So no replica
 //!    of either end is elected without knowing the claim.
@@ -136,7 +136,9 @@ impl Machine {
             {
                 None
             }
-            found => Some(found == Ok(true) && self.data.is_whole()),
+            found => Some(
+                found == Ok(true) && self.data.is_whole() && self.members.home == self.me().group,
+            ),
         }
     }
 
@@ -148,6 +150,12 @@ impl Machine {
     /// True if the replies to writes would wait in vain (rule 4).
     pub(super) fn lacks_members(&self) -> bool {
         self.members.own.as_ref().is_some_and(|it| !it.can_confirm)
+    }
+
+    /// True if this primary has lost slots to its successor. The members may still find its data the
+    /// newest (rule 3).
+    pub(super) fn keeps_lost_keys(&self) -> bool {
+        self.is_member() && self.successor_in_group().is_some()
     }
 
     /// Periodic work of a member.

@@ -302,7 +302,11 @@ impl Machine {
             if self.open.importing.remove(&slot).is_some() {
                 self.bump_epoch();
             }
-        } else if was_mine && !self.is_voter() && self.settings.allow_replica_migration {
+        } else if was_mine
+            && !self.is_voter()
+            && self.settings.allow_replica_migration
+            && !self.is_member()
+        {
             let line = format!("The last slot is given to {}", self.label(node));
             self.log(Level::Notice, line);
             self.follow(node);
@@ -334,7 +338,11 @@ impl Machine {
         if self.me().is_primary() && (self.is_voter() || facts.has_keys) {
             return refuse("To set a master the node must be empty and without assigned slots.");
         }
+        let changes_group = self.table[node].group != self.me().group;
         self.follow(node);
+        if changes_group {
+            self.leave_members();
+        }
         Ok(())
     }
 
@@ -348,6 +356,9 @@ impl Machine {
         let is_lost = self.table[primary].is_failed() || self.link_to(primary).is_none();
         if mode == FailoverMode::Normal && is_lost {
             return refuse("Master is down or failed, please use CLUSTER FAILOVER FORCE");
+        }
+        if mode == FailoverMode::Force && self.is_member() && self.doubts_slots_of_primary() {
+            return refuse("Slots are changing their owner. Try again.");
         }
         self.begin_failover(primary, mode);
         Ok(())

@@ -71,7 +71,10 @@ impl Machine {
 
     /// Handles slots that this node's group has lost. If nothing is left, this node becomes a replica of the new owner.
     fn lose(&mut self, mine: NodeKey, claimant: NodeKey, claimed: &SlotSet, lost: SlotSet) {
-        let is_replaced = self.settings.allow_replica_migration || claimed.is_subset(&lost);
+        let is_replaced = match self.is_member() {
+            true => claimed.is_subset(&lost) && !lost.is_subset(&self.transfers.strays),
+            false => self.settings.allow_replica_migration || claimed.is_subset(&lost),
+        };
         // The target of a move by hand can claim a slot before it has all keys: `redis-cli --cluster fix` makes it do so. The
         // remaining keys stay here, and the operator's SETSLOT NODE ends the move.
         let moving = self.open.migrating.iter();
@@ -101,8 +104,10 @@ impl Machine {
         } else if mine == NodeKey::ME {
             self.note_partial_successor(claimant);
             self.request_sweep();
-            self.out
-                .push(Action::DeleteSlots(lost.difference(&self.transfers.strays)));
+            if !self.keeps_lost_keys() {
+                self.out
+                    .push(Action::DeleteSlots(lost.difference(&self.transfers.strays)));
+            }
         }
     }
 

@@ -122,6 +122,9 @@ impl World {
     pub(super) fn resume_member(&mut self, server: usize) {
         if let Some(member) = &mut self.servers[server].member {
             member.started = self.now;
+            if self.servers[server].role == Role::Primary {
+                self.servers[server].data.begin(self.dice.next_u64());
+            }
             self.servers[server].take_role(self.now);
             self.report_member(server);
         }
@@ -148,7 +151,7 @@ impl World {
             membership, synced, ..
         } = it.as_member().clone();
         it.data.truncate(synced.0);
-        if it.role == Role::Primary || stop == Stop::DataLoss {
+        if stop == Stop::DataLoss {
             it.data.begin(history);
         }
         let me = membership.me();

@@ -388,7 +388,7 @@ impl Machine {
             "gets no answer from the other node, which is down or knows no atomic moves"
         } else if replicas.any(|(_, node)| node.contact.delays_elections) {
             "has a replica that is no Darter"
-        } else if self.lacks_members() && self.transfers.rejoin.is_none() {
+        } else if self.lacks_members() && peer.is_some_and(|it| it.group != self.me().group) {
             "has too few replicas for replicas-before-reply"
         } else if self.saves.fault.is_some() {
             "can't save its cluster configuration file"

@@ -57,6 +57,7 @@ impl Machine {
         let is_due = self.transfers.needs_sweep
             && self.are_transfers_saved()
             && !self.is_starting()
+            && !self.keeps_lost_keys()
             && !self.is_forgetful();
         if !is_due && (!self.view_is_old || self.transfers.strays.is_empty()) {
             return;
