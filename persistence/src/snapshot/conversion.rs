@@ -10,7 +10,7 @@ use engine::value::Value;
 
 use super::LoadFault;
 use super::header::Header;
-use super::reader::{RawKey, RawUsage, Record, SnapshotReader};
+use super::reader::{RawKey, Record, SnapshotReader};
 use super::stream::SnapshotStream;
 use crate::rdb::format::{Version, opcode};
 use crate::rdb::writer::Writer;
@@ -184,21 +184,7 @@ impl Conversion<'_> {
             }
         }
         let mut writer = Writer::new(bytes, target.version, true);
-        if let Some(at) = raw.expiry {
-            writer.raw(&[opcode::EXPIRE_MILLIS]);
-            writer.millis(at.0);
-        }
-        match raw.usage {
-            Some(RawUsage::Idle(seconds)) => {
-                writer.raw(&[opcode::IDLE]);
-                writer.number(seconds);
-            }
-            Some(RawUsage::Frequency(count)) => writer.raw(&[opcode::FREQ, count]),
-            None => {}
-        }
-        let type_at = writer.len();
-        writer.raw(&[0]);
-        writer.string(&raw.key);
+        let type_at = raw.write_head(&mut writer);
         let layout = values::write_within_version(value.as_ref(), &mut writer);
         bytes[type_at] = layout.code();
     }

@@ -16,6 +16,7 @@ pub mod conversion;
 pub mod file;
 pub mod header;
 mod load_fault;
+pub mod merge;
 pub mod reader;
 pub mod sequence;
 pub mod stream;

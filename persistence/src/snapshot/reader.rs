@@ -16,9 +16,11 @@ use engine::time::UnixMillis;
 use super::load_fault::LoadFault;
 use crate::rdb::crc64::crc64;
 use crate::rdb::format::{ValueType, Version, opcode};
+use crate::rdb::payload::seal;
 use crate::rdb::reader::Reader;
 use crate::rdb::skip::{skip, skip_array, skip_module};
 use crate::rdb::values::{module, parts, stream_tail};
+use crate::rdb::writer::Writer;
 use crate::rdb::{Fault, FaultKind};
 
 /// Number of bytes to read at once.
@@ -98,6 +100,31 @@ pub struct RawKey<'a> {
 }
 
 impl RawKey<'_> {
+    /// Writes all that precedes the value in a snapshot. Returns the position of the type.
+    pub(super) fn write_head(&self, writer: &mut Writer<'_>) -> usize {
+        if let Some(at) = self.expiry {
+            writer.raw(&[opcode::EXPIRE_MILLIS]);
+            writer.millis(at.0);
+        }
+        match self.usage {
+            Some(RawUsage::Idle(seconds)) => {
+                writer.raw(&[opcode::IDLE]);
+                writer.number(seconds);
+            }
+            Some(RawUsage::Frequency(count)) => writer.raw(&[opcode::FREQ, count]),
+            None => {}
+        }
+        let type_at = writer.len();
+        writer.raw(&[self.layout.code()]);
+        writer.string(&self.key);
+        type_at
+    }
+
+    /// The value as an argument of RESTORE, if it is from a snapshot of this version.
+    pub fn payload(&self, version: Version) -> Vec<u8> {
+        seal([&[self.layout.code()], self.value].concat(), version)
+    }
+
     /// Decodes the value for a caller that stores it in no shard. A fault has its position in the file.
     pub fn decode(&self) -> Result<Value, Fault> {
         let value =

@@ -16,6 +16,8 @@ use super::login::LoginArguments;
 use super::progress::ProgressLine;
 use super::source::{BackupOptions, Brought, source};
 use super::{UNKNOWN_COMMAND, look_at, now, say};
+use persistence::backup::restoration::backups;
+use std::num::NonZeroUsize;
 
 const DETAILS: &str = "\
 Writes to DIR/DATE-TIME/ a snapshot, or a base file with the log after it, and backup.toml with sizes and checksums.
@@ -24,8 +26,8 @@ Everything is synced and verified value by value before the folder gets its fina
 Without --files, the data is received as by a replica, from any host. A server that does not support replication is always
 copied by its files.
 
-Exit status: 0 the backup is complete, 1 it failed, 3 it lacks what is listed: the slots of a cluster's other nodes, or data
-that --for-version leaves out.";
+Exit status: 0 the backup is complete, 1 it failed, 3 it lacks what is listed: the slots of a cluster's other nodes without --cluster, or data
+that --for-version leaves out. Only a complete backup lets --keep delete others.";
 
 #[derive(Debug, clap::Args)]
 #[command(after_help = DETAILS)]
@@ -38,6 +40,12 @@ pub(super) struct Arguments {
     /// Copies the files of a server on this machine, including the history in its append-only folder
     #[arg(long)]
     files: bool,
+    /// Copies the whole cluster of that server into one snapshot, also while slots move
+    #[arg(long, conflicts_with_all = ["files", "seconds"])]
+    cluster: bool,
+    /// Then deletes all but this number of the newest backups in DIR
+    #[arg(long, value_name = "COUNT")]
+    keep: Option<NonZeroUsize>,
     /// Also records writes for this time, for restore --to. Ctrl-C ends it early
     #[arg(long = "for", default_value_t)]
     seconds: u64,
@@ -54,6 +62,7 @@ pub(super) fn run(arguments: &Arguments) -> Result<ExitCode, String> {
     let wanted = BackupOptions {
         address: arguments.from.clone(),
         from_files: arguments.files,
+        whole_cluster: arguments.cluster,
         target: arguments.target.target(),
         follow: Duration::from_secs(arguments.seconds),
     };
@@ -92,6 +101,10 @@ pub(super) fn run(arguments: &Arguments) -> Result<ExitCode, String> {
         "{}: the backup is whole and verified",
         path.display()
     ));
+    if let Some(count) = arguments.keep {
+        remove_older(folder, &path, count.get() - 1)
+            .map_err(|error| format!("can't delete older backups: {error}"))?;
+    }
     Ok(ExitCode::SUCCESS)
 }
 
@@ -103,12 +116,21 @@ fn write(
     progress: &mut ProgressLine,
 ) -> Result<(PathBuf, Vec<String>), String> {
     let mut client = Client::connect(&wanted.address, credentials)?;
-    let mut coverage = Coverage::of(&mut client)?;
+    let mut coverage = match (Coverage::of(&mut client)?, wanted.whole_cluster) {
+        (Coverage::Standalone, true) => {
+            return Err(format!(
+                "{} is no node of a cluster, or this is its plain-port",
+                wanted.address
+            ));
+        }
+        (_, true) => Coverage::Standalone,
+        (coverage, false) => coverage,
+    };
     progress.observe(|| Client::connect(&wanted.address, credentials));
     let target = folder.join(now().as_name());
     let cannot = |error| format!("can't write {}: {error}", target.display());
     let mut draft = Draft::begin(&RealDisk, &target).map_err(cannot)?;
-    let mut brought = source(wanted).pour(&mut client, &mut draft, progress)?;
+    let mut brought = source(wanted, credentials).pour(&mut client, &mut draft, progress)?;
     let refusal = brought.refusal.take();
     drop(client);
     // Slots may have left meanwhile. A recording also ends when its server does, and stays valid.
@@ -123,9 +145,10 @@ fn write(
         .target
         .map(|target| convert(&mut draft, target, progress))
         .transpose();
-    brought.origin.left_out = converted
+    let left_out = converted
         .map_err(|fault| format!("can't convert the snapshot: {fault}"))?
         .unwrap_or_default();
+    brought.origin.left_out.extend(left_out);
     let inventory = inventory(brought, &wanted.address, &draft);
     let all = inventory.bytes();
     let verified = inventory.verify(&RealDisk, draft.folder(), &mut |name, done| {
@@ -153,4 +176,24 @@ fn inventory(brought: Brought, address: &Address, draft: &Draft<'_>) -> Inventor
         origin,
         files: draft.files().to_vec(),
     }
+}
+
+/// Deletes the dated backups besides `newest`, except for the last `kept` of them.
+fn remove_older(folder: &Path, newest: &Path, kept: usize) -> std::io::Result<()> {
+    let form = |path: &Path| {
+        path.file_name().map(|it| {
+            it.to_string_lossy()
+                .replace(|it: char| it.is_ascii_digit(), "0")
+        })
+    };
+    let dated = backups(&RealDisk, folder)?
+        .into_iter()
+        .filter(|it| it != newest && it != folder && form(it) == form(newest));
+    for backup in dated.skip(kept) {
+        // After an interruption the rest must not pass for a backup.
+        std::fs::remove_file(backup.join(INVENTORY))?;
+        std::fs::remove_dir_all(&backup)?;
+        say(format_args!("{}: deleted", backup.display()));
+    }
+    Ok(())
 }

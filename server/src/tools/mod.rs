@@ -17,6 +17,7 @@ mod replay;
 mod restore;
 mod source;
 mod tls;
+mod upload;
 
 use std::ffi::{OsStr, OsString};
 use std::fmt;
@@ -43,14 +44,14 @@ const UNKNOWN_COMMAND: &str = "the server does not replicate";
     disable_help_subcommand = true
 )]
 enum Tool {
-    /// Writes a dated, verified copy of a running server's data
+    /// Writes a dated, verified copy of a running server or cluster
     Backup(backup::Arguments),
     /// Checks snapshots, append-only files and data folders for damage, or a running server before a move
     Check(check::Arguments),
     /// Moves slots between the primaries of a cluster, while clients continue
     #[command(subcommand)]
     Cluster(cluster::Arguments),
-    /// Creates a data folder from a backup
+    /// Creates a data directory from a backup, or writes it to a running server or cluster
     Restore(restore::Arguments),
     /// Prints the completions of the tools for a shell
     Completions { shell: Shell },

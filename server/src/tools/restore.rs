@@ -1,4 +1,4 @@
-//! `darter restore`: creates a data folder from a backup.
+//! `darter restore`: creates a data directory from a backup, or writes its keys to a server.
 
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
@@ -11,12 +11,15 @@ use persistence::moment::Moment;
 use persistence::snapshot::LoadFault;
 use persistence::snapshot::reader::SnapshotReader;
 
+use super::client::Address;
+use super::login::LoginArguments;
 use super::progress::ProgressLine;
 use super::replay::add_snapshot;
+use super::upload::Upload;
 use super::{look_at, say};
 
 const DETAILS: &str = "\
-Checksums are verified first. Nothing is overwritten.
+Checksums are verified first. Nothing is overwritten without --replace.
 
 --to needs a backup whose log has timestamps: backup --for, or backup --files of a server with aof-timestamp-enabled yes.
 To make the snapshot from a log, the data is loaded into memory; --appendonly yes avoids that.
@@ -37,6 +40,14 @@ pub(super) struct Arguments {
     /// Prepares the data only for a server with or without an append-only file; by default for both
     #[arg(long, value_name = "yes|no", value_parser = ["yes", "no"], hide_possible_values = true)]
     appendonly: Option<String>,
+    /// Writes the keys to this running server instead, or to its whole cluster, which may have any size
+    #[arg(long, value_name = "ADDRESS", conflicts_with_all = ["into", "appendonly"])]
+    server: Option<Address>,
+    /// Accepts a server that has keys, and overwrites those that are in the backup
+    #[arg(long, requires = "server")]
+    replace: bool,
+    #[command(flatten)]
+    login: LoginArguments,
 }
 
 /// Newest version of snapshots that Redis 7.0 loads.
@@ -53,11 +64,13 @@ pub(super) fn run(arguments: &Arguments) -> Result<(), String> {
             Some(target) => target.clone(),
             None => default_target(&backup),
         };
-        match rebuild(&backup, &target, arguments.to, appendonly) {
-            Ok(restored) => {
-                tell(&target, &restored);
-                return Ok(());
-            }
+        let result = match &arguments.server {
+            Some(server) => upload(&backup, server, arguments),
+            None => rebuild(&backup, &target, arguments.to, appendonly)
+                .map(|restored| tell(&target, &restored)),
+        };
+        match result {
+            Ok(()) => return Ok(()),
             Err(Failed::Without(why)) => last = Err(why),
             Err(Failed::For(why)) => return Err(why),
         }
@@ -111,6 +124,59 @@ enum Failed {
     For(String),
 }
 
+/// The inventory of a backup whose files are unchanged.
+fn verified(backup: &Path, progress: &mut ProgressLine) -> Result<Inventory, Failed> {
+    let place = backup.display();
+    let inventory = Inventory::read(&RealDisk, backup)
+        .map_err(|fault| Failed::For(format!("{place}: {fault}")))?;
+    let all = inventory.bytes();
+    let verified = inventory.verify(&RealDisk, backup, &mut |name, done| {
+        progress.show(format_args!("verifying {name}"), done, all);
+    });
+    verified.map_err(|fault| Failed::For(format!("{place}: {fault}; take another backup")))?;
+    Ok(inventory)
+}
+
+/// Writes the keys of a backup to a server. A log first becomes a snapshot in a temporary directory.
+fn upload(backup: &Path, server: &Address, arguments: &Arguments) -> Result<(), Failed> {
+    let (credentials, mut progress) = (
+        arguments.login.credentials().map_err(Failed::For)?,
+        ProgressLine::new(),
+    );
+    let upload = Upload::begin(server, &credentials, arguments.replace).map_err(Failed::For)?;
+    let inventory = verified(backup, &mut progress)?;
+    let keys = match (&inventory.files[..], arguments.to) {
+        ([_], Some(time)) if time < inventory.made => {
+            return Err(Failed::Without(format!(
+                "{}: it is from {}",
+                backup.display(),
+                inventory.made
+            )));
+        }
+        ([snapshot], _) => upload.run(&backup.join(&snapshot.name), &mut progress),
+        _ => {
+            let scratch =
+                std::env::temp_dir().join(format!("darter-restore-{}", std::process::id()));
+            rebuild(backup, &scratch, arguments.to, Some(false))?;
+            let keys = upload.run(&scratch.join("dump.rdb"), &mut progress);
+            if let Err(error) = std::fs::remove_dir_all(&scratch) {
+                super::complain(format_args!("can't delete {}: {error}", scratch.display()));
+            }
+            keys
+        }
+    };
+    let keys = keys.map_err(Failed::For)?;
+    progress.clear();
+    for gap in inventory.origin.gaps() {
+        say(format_args!("The backup lacks {gap}"));
+    }
+    say(format_args!(
+        "{}: {keys} keys are restored to {server}",
+        backup.display()
+    ));
+    Ok(())
+}
+
 /// Creates the data folder.
 fn rebuild(
     backup: &Path,
@@ -120,13 +186,8 @@ fn rebuild(
 ) -> Result<Restored, Failed> {
     let place = backup.display();
     let (mut progress, disk) = (ProgressLine::new(), &RealDisk);
-    let inventory =
-        Inventory::read(disk, backup).map_err(|fault| Failed::For(format!("{place}: {fault}")))?;
+    let inventory = verified(backup, &mut progress)?;
     let all = inventory.bytes();
-    let verified = inventory.verify(disk, backup, &mut |name, done| {
-        progress.show(format_args!("verifying {name}"), done, all);
-    });
-    verified.map_err(|fault| Failed::For(format!("{place}: {fault}; take another backup")))?;
     let mut draft =
         Draft::begin(disk, target).map_err(|error| Failed::For(cannot_begin(target, &error)))?;
     let mut restoration = Restoration {

@@ -2,7 +2,7 @@
 //! an interruption at any point.
 
 mod plan;
-mod primaries;
+pub(super) mod primaries;
 
 use std::num::NonZeroUsize;
 use std::thread::sleep;
@@ -32,10 +32,13 @@ pub(super) enum Arguments {
         #[command(flatten)]
         options: Options,
     },
-    /// Moves all slots of a primary to the others
+    /// Moves all slots of a primary to the others that have slots
     Drain {
         /// HOST:PORT of that primary
         node: Address,
+        /// Also gives slots to primaries that have none
+        #[arg(long)]
+        use_empty: bool,
         #[command(flatten)]
         options: Options,
     },
@@ -59,6 +62,7 @@ pub(super) struct Options {
 struct Run<'a> {
     node: &'a Address,
     drains: bool,
+    uses_empty: bool,
     options: &'a Options,
     credentials: Credentials,
     progress: ProgressLine,
@@ -68,10 +72,18 @@ struct Run<'a> {
 }
 
 pub(super) fn run(arguments: &Arguments) -> Result<(), String> {
-    let (Arguments::Rebalance { node, options } | Arguments::Drain { node, options }) = arguments;
+    let (Arguments::Rebalance { node, options } | Arguments::Drain { node, options, .. }) =
+        arguments;
     let mut run = Run {
         node,
         drains: matches!(arguments, Arguments::Drain { .. }),
+        uses_empty: matches!(
+            arguments,
+            Arguments::Drain {
+                use_empty: true,
+                ..
+            }
+        ),
         options,
         credentials: options.login.credentials()?,
         progress: ProgressLine::new(),
@@ -161,7 +173,8 @@ impl Run<'_> {
             Some(_) if owned.len() == 1 => {
                 return Err(format!("{} is the only primary", self.node));
             }
-            Some(drained) => plan::shares_without(&owned, drained),
+            Some(drained) => plan::shares_without(&owned, drained, self.uses_empty)
+                .ok_or("the other primaries are empty: add --use-empty to fill them")?,
         };
         Ok(plan::moves(
             &owned,

@@ -24,18 +24,21 @@ pub(super) fn even_shares(owned: &[SlotSet]) -> Vec<usize> {
     shares
 }
 
-/// Numbers of slots after each one of `drained` has gone to the primary with the fewest.
-pub(super) fn shares_without(owned: &[SlotSet], drained: usize) -> Vec<usize> {
+/// Numbers of slots after each one of `drained` has gone to the primary with the fewest. An empty
+/// primary may be about to leave, too. None if no primary takes them.
+pub(super) fn shares_without(
+    owned: &[SlotSet],
+    drained: usize,
+    uses_empty: bool,
+) -> Option<Vec<usize>> {
     let mut shares: Vec<usize> = owned.iter().map(SlotSet::len).collect();
-    while shares[drained] > 0
-        && let Some(poorest) = (0..shares.len())
-            .filter(|at| *at != drained)
-            .min_by_key(|at| shares[*at])
-    {
-        shares[drained] -= 1;
+    for _ in 0..std::mem::take(&mut shares[drained]) {
+        let takers =
+            (0..shares.len()).filter(|at| *at != drained && (uses_empty || shares[*at] > 0));
+        let poorest = takers.min_by_key(|at| shares[*at])?;
         shares[poorest] += 1;
     }
-    shares
+    Some(shares)
 }
 
 /// The moves that lead to `shares`, each of at most `most` slots.
@@ -95,7 +98,12 @@ mod tests {
             let even = after(&owned, &even_shares(&owned));
             assert!(even.iter().all(|it| it.len() - 16384 / count <= 1));
             assert!(moves(&even, &even_shares(&even), 1).is_empty());
-            let drained = after(&owned, &shares_without(&owned, 0));
+            let drained = after(&owned, &shares_without(&owned, 0, true).unwrap());
+            assert!(!drained[count - 1].is_empty());
+            assert_eq!(
+                shares_without(&owned, 0, false).map(|it| it[count - 1]),
+                (count > 2).then_some(0)
+            );
             assert!(drained[0].is_empty());
             assert!((1..count).all(|at| owned[at].is_subset(&drained[at])));
         }

@@ -7,32 +7,32 @@ use data::resp::value::Value;
 
 use crate::tools::client::{Address, Client, Credentials, text_of};
 
-pub(super) struct Primary {
-    pub(super) id: NodeId,
-    pub(super) address: Address,
-    pub(super) client: Client,
+pub(in crate::tools) struct Primary {
+    pub(in crate::tools) id: NodeId,
+    pub(in crate::tools) address: Address,
+    pub(in crate::tools) client: Client,
     /// True for the node that the user has named.
-    pub(super) is_named: bool,
+    pub(in crate::tools) is_named: bool,
 }
 
 /// An entry of CLUSTER GETSLOTMIGRATIONS.
-pub(super) struct Report(Vec<Value>);
+pub(in crate::tools) struct Report(Vec<Value>);
 
 impl Report {
-    pub(super) fn field(&self, name: &str) -> &str {
+    pub(in crate::tools) fn field(&self, name: &str) -> &str {
         let mut pairs = self.0.as_chunks().0.iter();
         let pair = pairs.find(|[found, _]| found.text() == Some(name.as_bytes()));
         pair.and_then(|[_, value]| str::from_utf8(value.text()?).ok())
             .unwrap_or_default()
     }
 
-    pub(super) fn is_over(&self) -> bool {
+    pub(in crate::tools) fn is_over(&self) -> bool {
         matches!(self.field("state"), "success" | "failed" | "cancelled")
     }
 }
 
 /// All nodes that a node knows.
-fn nodes(client: &mut Client) -> Result<Vec<NodeInfo>, String> {
+pub(in crate::tools) fn nodes(client: &mut Client) -> Result<Vec<NodeInfo>, String> {
     let text = text_of(client.ask(&["CLUSTER", "NODES"])?)?;
     let parsed = NodesFile::parse(text.as_bytes(), false);
     Ok(parsed
@@ -41,7 +41,10 @@ fn nodes(client: &mut Client) -> Result<Vec<NodeInfo>, String> {
 }
 
 /// Connects to all primaries, except for failed ones without slots.
-pub(super) fn find(named: &Address, credentials: &Credentials) -> Result<Vec<Primary>, String> {
+pub(in crate::tools) fn find(
+    named: &Address,
+    credentials: &Credentials,
+) -> Result<Vec<Primary>, String> {
     let mut all = nodes(&mut Client::connect(named, credentials)?).map_err(|why| {
         match why.contains("cluster support disabled") {
             true => format!(
@@ -76,24 +79,40 @@ pub(super) fn find(named: &Address, credentials: &Credentials) -> Result<Vec<Pri
 }
 
 impl Primary {
-    /// The slots that it claims.
-    pub(super) fn slots(&mut self) -> Result<SlotSet, String> {
-        let (me, address) = (
-            nodes(&mut self.client)?.into_iter().find(NodeInfo::is_me),
-            &self.address,
-        );
+    fn description(&mut self) -> Result<NodeInfo, String> {
+        let me = nodes(&mut self.client)?.into_iter().find(NodeInfo::is_me);
         let me = me.filter(|me| me.id == self.id && !me.is_replica());
-        let me = me.ok_or_else(|| format!("{address} is not the primary {} any more", self.id))?;
+        me.ok_or_else(|| format!("{} is not the primary {} any more", self.address, self.id))
+    }
+
+    /// The slots that it claims.
+    pub(in crate::tools) fn slots(&mut self) -> Result<SlotSet, String> {
+        let me = self.description()?;
         match me.migrating.is_empty() && me.importing.is_empty() {
             true => Ok(me.slots),
             false => Err(format!(
-                "{address} has open slots: close them with redis-cli --cluster fix"
+                "{} has open slots: close them with redis-cli --cluster fix",
+                self.address
             )),
         }
     }
 
+    /// The slots of which it has all keys, and its config epoch.
+    pub(in crate::tools) fn whole_slots(&mut self) -> Result<(SlotSet, u64), String> {
+        // A node that is cut off may have been replaced.
+        if !text_of(self.client.ask(&["CLUSTER", "INFO"])?)?.contains("cluster_state:ok") {
+            return Err("the cluster is down".to_owned());
+        }
+        let me = self.description()?;
+        Ok((
+            me.slots
+                .difference(&me.migrating.iter().map(|it| it.0).collect()),
+            me.config_epoch,
+        ))
+    }
+
     /// Its moves, the newest first.
-    pub(super) fn reports(&mut self) -> Result<Vec<Report>, String> {
+    pub(in crate::tools) fn reports(&mut self) -> Result<Vec<Report>, String> {
         let list = self.client.list(&["CLUSTER", "GETSLOTMIGRATIONS"]);
         let list =
             list.map_err(|why| format!("can't list the atomic moves of {}: {why}", self.address))?;

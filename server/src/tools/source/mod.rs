@@ -1,5 +1,6 @@
-//! Sources of a backup: the replication stream from any host, or the files of a server on this machine.
+//! Sources of a backup: the replication stream from any host, the files of a server on this machine, or a whole cluster.
 
+mod cluster;
 mod files;
 mod stream;
 
@@ -10,6 +11,7 @@ use persistence::backup::inventory::Origin;
 use persistence::moment::Moment;
 use persistence::snapshot::conversion::Target;
 
+use super::client::Credentials;
 use super::client::{Address, Client};
 use super::progress::ProgressLine;
 use crate::log::recorded::Refusal;
@@ -44,6 +46,8 @@ pub(super) struct BackupOptions {
     pub(super) address: Address,
     /// True to copy the server's files instead of replicating.
     pub(super) from_files: bool,
+    /// True to copy all primaries of the server's cluster.
+    pub(super) whole_cluster: bool,
     /// Time for which the log is recorded, too.
     pub(super) follow: Duration,
     /// The server for which the snapshot is converted.
@@ -51,8 +55,15 @@ pub(super) struct BackupOptions {
 }
 
 /// Source that fits the options.
-pub(super) fn source(wanted: &BackupOptions) -> Box<dyn Source> {
+pub(super) fn source<'a>(
+    wanted: &'a BackupOptions,
+    credentials: &'a Credentials,
+) -> Box<dyn Source + 'a> {
     match wanted.from_files {
+        _ if wanted.whole_cluster => Box::new(cluster::Cluster {
+            node: &wanted.address,
+            credentials,
+        }),
         true => Box::new(files::Files::of(&wanted.address)),
         false => Box::new(stream::Stream::following(wanted.follow)),
     }

@@ -67,15 +67,6 @@ impl Source for Stream {
         // A user for replication may be allowed no other command.
         let mut origin = origin(client).unwrap_or_default();
         let names = names(client);
-        client.ask(&[
-            "REPLCONF", "capa", "eof", "capa", "psync2", "capa", "darter",
-        ])?;
-        // Valkey sends hashes with expiring fields only to a version that reads them. Redis refuses the option.
-        client.ask(&[
-            b"REPLCONF",
-            &b"version"[..],
-            replication::replica::VALKEY_VERSION,
-        ])?;
         let (id, offset) = full_sync(client)?;
         let made = now();
         (origin.replication_id, origin.replication_offset) = (Some(id), Some(offset));
@@ -143,7 +134,7 @@ fn preface(snapshot: &Path) -> Option<Vec<u8>> {
     Some(bytes)
 }
 
-fn unwritten(error: io::Error) -> String {
+pub(super) fn unwritten(error: io::Error) -> String {
     format!("can't write: {error}")
 }
 
@@ -157,7 +148,16 @@ fn names(client: &mut Client) -> Names {
 }
 
 /// Requests a full resync. Returns the replication ID, and the offset of the snapshot.
-fn full_sync(client: &mut Client) -> Result<(String, u64), String> {
+pub(super) fn full_sync(client: &mut Client) -> Result<(String, u64), String> {
+    client.ask(&[
+        "REPLCONF", "capa", "eof", "capa", "psync2", "capa", "darter",
+    ])?;
+    // Valkey sends hashes with expiring fields only to a version that reads them. Redis refuses the option.
+    client.ask(&[
+        b"REPLCONF",
+        &b"version"[..],
+        replication::replica::VALKEY_VERSION,
+    ])?;
     client.send(&["PSYNC", "?", "-1"])?;
     let line = next_nonempty_line(client)?;
     if let Some(why) = line.strip_prefix('-') {
@@ -188,38 +188,48 @@ fn receive(
     name: &str,
     progress: &mut ProgressLine,
 ) -> Result<(), String> {
+    let mut file = draft.create(name).map_err(unwritten)?;
+    receive_into(client, &mut file, &mut |done, length| match length {
+        Some(length) => progress.show("snapshot", done, length),
+        None => progress.show_server("snapshot"),
+    })?;
+    draft.keep(file).map_err(unwritten)
+}
+
+/// Gets the bytes received so far, and all bytes if they are known.
+type Progress<'a> = &'a mut dyn FnMut(u64, Option<u64>);
+
+/// Receives the snapshot that follows [`full_sync`].
+pub(super) fn receive_into(
+    client: &mut Client,
+    file: &mut dyn io::Write,
+    progress: Progress<'_>,
+) -> Result<(), String> {
     let line = next_nonempty_line(client)?;
     let strange = || format!("the server sends no snapshot: {line}");
     let form = line.strip_prefix('$').ok_or_else(strange)?;
-    let mut file = draft.create(name).map_err(unwritten)?;
     match form.strip_prefix("EOF:") {
         Some(mark) if mark.len() == MARK => {
-            receive_to_mark(client, &mut file, mark.as_bytes(), progress)?
+            receive_to_mark(client, file, mark.as_bytes(), progress)
         }
-        _ => receive_bytes(
-            client,
-            &mut file,
-            form.parse().map_err(|_| strange())?,
-            progress,
-        )?,
+        _ => receive_bytes(client, file, form.parse().map_err(|_| strange())?, progress),
     }
-    draft.keep(file).map_err(unwritten)
 }
 
 fn receive_bytes(
     client: &mut Client,
-    file: &mut DraftFile,
+    file: &mut dyn io::Write,
     length: u64,
-    progress: &mut ProgressLine,
+    progress: Progress<'_>,
 ) -> Result<(), String> {
-    while file.bytes() < length {
-        let left = (length - file.bytes()) as usize;
+    let mut done = 0;
+    while done < length {
         let read = next_bytes(client)?;
-        let read = &read[..read.len().min(left)];
-        file.write(read).map_err(unwritten)?;
-        let count = read.len();
+        let count = read.len().min((length - done) as usize);
+        file.write_all(&read[..count]).map_err(unwritten)?;
         client.stream().consume(count);
-        progress.show("snapshot", file.bytes(), length);
+        done += count as u64;
+        progress(done, Some(length));
     }
     Ok(())
 }
@@ -227,24 +237,23 @@ fn receive_bytes(
 /// Receives a snapshot of unknown size, which is generated while it is sent and ends with `mark`.
 fn receive_to_mark(
     client: &mut Client,
-    file: &mut DraftFile,
+    file: &mut dyn io::Write,
     mark: &[u8],
-    progress: &mut ProgressLine,
+    progress: Progress<'_>,
 ) -> Result<(), String> {
-    let mut held = Vec::new();
-    loop {
+    let (mut held, mut done) = (Vec::new(), 0);
+    while !held.ends_with(mark) {
         let read = next_bytes(client)?;
         let count = read.len();
         held.extend_from_slice(read);
         client.stream().consume(count);
-        if held.ends_with(mark) {
-            return file.write(&held[..held.len() - MARK]).map_err(unwritten);
-        }
         let sure = held.len().saturating_sub(MARK);
-        file.write(&held[..sure]).map_err(unwritten)?;
-        held.drain(..sure);
-        progress.show_server("snapshot");
+        file.write_all(held.drain(..sure).as_slice())
+            .map_err(unwritten)?;
+        done += sure as u64;
+        progress(done, None);
     }
+    Ok(())
 }
 
 /// Received data, at least one byte.

@@ -1,0 +1,117 @@
+//! Joins parts of several snapshots of database 0 into one, as for the nodes of a cluster.
+
+use std::collections::BTreeMap;
+use std::io::{self, Read, Write};
+
+use engine::time::UnixMillis;
+
+use super::LoadFault;
+use super::header::Header;
+use super::reader::{RawKey, Record, SnapshotReader};
+use super::stream::SnapshotStream;
+use crate::rdb::format::{ValueType, Version, opcode};
+use crate::rdb::values;
+use crate::rdb::writer::Writer;
+
+/// Number of bytes to write at once.
+const BLOCK: usize = 1 << 20;
+
+/// A snapshot that is being put together.
+pub struct Merge<W> {
+    out: SnapshotStream<W>,
+    version: Version,
+    /// The sources of the function libraries, by their first lines, which have their names.
+    libraries: BTreeMap<Vec<u8>, Vec<u8>>,
+    left_out: Vec<String>,
+}
+
+impl<W: Write> Merge<W> {
+    /// Begins a snapshot that can hold the values of all these versions.
+    pub fn begin(out: W, versions: &[Version], now: UnixMillis) -> io::Result<Self> {
+        // From version 12 on, Redis has types that Valkey's format lacks.
+        let rank = |it: &Version| (*it >= Version::V12 && !it.is_valkey(), *it);
+        let version = versions
+            .iter()
+            .copied()
+            .max_by_key(rank)
+            .unwrap_or(Version::V10);
+        let mut header = Header::empty(version);
+        header.aux.push(("ctime", now.seconds().to_string()));
+        let mut out = SnapshotStream::begin(out, &header, true)?;
+        out.append(&[opcode::SELECT_DB, 0])?;
+        Ok(Merge {
+            out,
+            version,
+            libraries: BTreeMap::new(),
+            left_out: Vec::new(),
+        })
+    }
+
+    /// Adds the functions of a snapshot, and its wanted keys. `progress` gets the bytes read so far.
+    ///
+    /// # Errors
+    /// It can't be loaded, or the output fails.
+    pub fn add(
+        &mut self,
+        mut reader: SnapshotReader<impl Read>,
+        is_wanted: impl Fn(&[u8]) -> bool,
+        mut progress: impl FnMut(u64),
+    ) -> Result<(), LoadFault> {
+        let mut bytes = Vec::new();
+        loop {
+            match reader.next_record()? {
+                Record::Key(key) if is_wanted(&key.key) => self.key(&key, &mut bytes)?,
+                Record::Key(_) | Record::Aux(..) => {}
+                Record::Dropped(what, _) => self.left_out.push(what),
+                Record::Function(source) => self.library(source, &mut bytes),
+                Record::End => return Ok(self.out.append(&bytes)?),
+            }
+            if bytes.len() >= BLOCK {
+                self.out.append(&bytes)?;
+                bytes.clear();
+                progress(reader.offset());
+            }
+        }
+    }
+
+    fn key(&self, raw: &RawKey<'_>, bytes: &mut Vec<u8>) -> Result<(), LoadFault> {
+        let mut writer = Writer::new(bytes, self.version, true);
+        let type_at = raw.write_head(&mut writer);
+        if raw.layout == ValueType::HashValkey && !self.version.is_valkey() {
+            bytes[type_at] =
+                values::write_within_version(raw.decode()?.as_ref(), &mut writer).code();
+        } else {
+            writer.raw(raw.value);
+        }
+        Ok(())
+    }
+
+    fn library(&mut self, source: Vec<u8>, bytes: &mut Vec<u8>) {
+        let line = source
+            .split(|it| *it == b'\n')
+            .next()
+            .unwrap_or_default()
+            .trim_ascii();
+        match self.libraries.get(line) {
+            Some(known) if *known == source => {}
+            Some(_) => self.left_out.push(format!(
+                "another node's version of the library `{}`",
+                line.escape_ascii()
+            )),
+            None => {
+                let mut writer = Writer::new(bytes, self.version, true);
+                writer.raw(&[opcode::FUNCTION]);
+                writer.string(&source);
+                self.libraries.insert(line.to_vec(), source);
+            }
+        }
+    }
+
+    /// Ends the snapshot. Returns a description of each thing that it could not take.
+    pub fn finish(mut self) -> io::Result<Vec<String>> {
+        self.out.finish()?;
+        self.left_out.sort_unstable();
+        self.left_out.dedup();
+        Ok(self.left_out)
+    }
+}

@@ -1,0 +1,253 @@
+//! `darter restore --server`: writes the keys of a snapshot to a running server, or to the owners of
+//! their slots. Its AOF, replicas and tier treat them as any other writes.
+
+use std::collections::BTreeMap;
+use std::fs::File;
+use std::path::Path;
+use std::time::Duration;
+
+use cluster::slots::{Slot, SlotSet};
+use data::resp::value::Value;
+use persistence::snapshot::LoadFault;
+use persistence::snapshot::reader::{Record, SnapshotReader};
+use runtime::clock::Instant;
+
+use super::client::{Address, Client, Credentials, text_of};
+use super::cluster::primaries;
+use super::coverage::Coverage;
+use super::progress::ProgressLine;
+
+/// Limits of the keys that are sent before their replies are read.
+const BATCH_KEYS: usize = 2000;
+const BATCH_BYTES: usize = 1 << 20;
+/// Time for which keys are sent again after errors that pass, and the pause in between.
+const PATIENCE: Duration = Duration::from_secs(60);
+const PAUSE: Duration = Duration::from_millis(100);
+const PASSING: [&str; 5] = ["MOVED", "ASK", "TRYAGAIN", "CLUSTERDOWN", "NOREPLICAS"];
+
+/// The server or cluster that gets the keys.
+pub(super) struct Upload<'a> {
+    address: &'a Address,
+    credentials: &'a Credentials,
+    is_cluster: bool,
+    /// The primaries so far, by their addresses.
+    receivers: BTreeMap<String, Receiver>,
+    db: u32,
+    batch: Vec<Key>,
+    batch_bytes: usize,
+}
+
+struct Receiver {
+    client: Client,
+    slots: SlotSet,
+    /// Its number of evicted keys before the first write.
+    evicted: Option<String>,
+}
+
+struct Key {
+    name: Vec<u8>,
+    expiry: String,
+    payload: Vec<u8>,
+}
+
+fn open(path: &Path) -> Result<(SnapshotReader<File>, u64), LoadFault> {
+    let file = File::open(path)?;
+    let size = file.metadata()?.len();
+    Ok((SnapshotReader::new(file, size, u32::MAX, true)?, size))
+}
+
+fn unreadable(fault: LoadFault) -> String {
+    format!("can't read the snapshot: {fault}")
+}
+
+impl<'a> Upload<'a> {
+    /// Connects to all primaries. They must be empty, unless the upload `replaces` keys.
+    pub(super) fn begin(
+        address: &'a Address,
+        credentials: &'a Credentials,
+        replaces: bool,
+    ) -> Result<Self, String> {
+        let mut client = Client::connect(address, credentials)?;
+        let is_cluster = Coverage::of(&mut client)? != Coverage::Standalone;
+        let mut upload = Upload {
+            address,
+            credentials,
+            is_cluster,
+            receivers: BTreeMap::new(),
+            db: 0,
+            batch: Vec::new(),
+            batch_bytes: 0,
+        };
+        if !is_cluster {
+            upload.add_receiver(address, client, SlotSet::all())?;
+        }
+        upload.find_owners()?;
+        for (address, Receiver { client, .. }) in &mut upload.receivers {
+            // On plain-port, only DBSIZE covers the other nodes.
+            let has_keys = text_of(client.ask(&["INFO", "keyspace"])?)?.contains(":keys=")
+                || matches!(client.ask(&["DBSIZE"])?, Value::Integer(1..));
+            if has_keys && !replaces {
+                return Err(format!(
+                    "{address} has keys, and nothing is overwritten without --replace"
+                ));
+            }
+        }
+        Ok(upload)
+    }
+
+    fn add_receiver(
+        &mut self,
+        address: &Address,
+        mut client: Client,
+        slots: SlotSet,
+    ) -> Result<(), String> {
+        let evicted = client.info("stats", "evicted_keys")?;
+        // The first connection stays: its end shows a restart, which may have lost keys.
+        let receiver = Receiver {
+            client,
+            evicted,
+            slots: SlotSet::default(),
+        };
+        self.receivers
+            .entry(address.to_string())
+            .or_insert(receiver)
+            .slots = slots;
+        Ok(())
+    }
+
+    fn find_owners(&mut self) -> Result<(), String> {
+        if self.is_cluster {
+            self.receivers
+                .values_mut()
+                .for_each(|it| it.slots = SlotSet::default());
+            for mut primary in primaries::find(self.address, self.credentials)? {
+                let (slots, _) = primary.whole_slots()?;
+                self.add_receiver(&primary.address, primary.client, slots)?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Sends a snapshot. Returns the number of its keys.
+    pub(super) fn run(
+        mut self,
+        snapshot: &Path,
+        progress: &mut ProgressLine,
+    ) -> Result<u64, String> {
+        let (mut reader, mut last_db) = (open(snapshot).map_err(unreadable)?.0, 0);
+        loop {
+            match reader.next_record().map_err(unreadable)? {
+                Record::Key(key) => last_db = last_db.max(key.db),
+                Record::Dropped(what, _) => progress.say(format_args!("Not restored: {what}")),
+                Record::End => break,
+                Record::Aux(..) | Record::Function(_) => {}
+            }
+        }
+        self.select(last_db)
+            .map_err(|why| format!("the backup has keys in database {last_db}, but {why}"))?;
+        self.send(snapshot, progress).map_err(|why| {
+            format!(
+                "{}. Only a part is restored: mend that, and repeat with --replace",
+                why.trim_end_matches('.')
+            )
+        })
+    }
+
+    fn send(&mut self, snapshot: &Path, progress: &mut ProgressLine) -> Result<u64, String> {
+        let ((mut reader, size), mut keys) = (open(snapshot).map_err(unreadable)?, 0);
+        let version = reader.version();
+        loop {
+            match reader.next_record().map_err(unreadable)? {
+                Record::Key(key) => {
+                    self.select(key.db)?;
+                    let expiry = key.expiry.map_or(0, |it| it.0.max(1)).to_string();
+                    self.batch.push(Key {
+                        name: key.key.to_vec(),
+                        expiry,
+                        payload: key.payload(version),
+                    });
+                    self.batch_bytes += key.key.len() + key.value.len();
+                    keys += 1;
+                }
+                Record::Function(source) => {
+                    self.on_all(&[b"FUNCTION", b"LOAD", b"REPLACE", &source])?
+                }
+                Record::End => break,
+                Record::Aux(..) | Record::Dropped(..) => {}
+            }
+            if self.batch.len() >= BATCH_KEYS || self.batch_bytes >= BATCH_BYTES {
+                self.flush()?;
+                progress.show("restoring", reader.offset(), size);
+            }
+        }
+        self.flush()?;
+        for (address, receiver) in &mut self.receivers {
+            if receiver.client.info("stats", "evicted_keys")? != receiver.evicted {
+                return Err(format!(
+                    "{address} has evicted keys, as its maxmemory is too small"
+                ));
+            }
+        }
+        Ok(keys)
+    }
+
+    fn on_all(&mut self, words: &[&[u8]]) -> Result<(), String> {
+        self.receivers
+            .values_mut()
+            .try_for_each(|it| text_of(it.client.ask(words)?).map(drop))
+    }
+
+    fn select(&mut self, db: u32) -> Result<(), String> {
+        if std::mem::replace(&mut self.db, db) == db {
+            return Ok(());
+        }
+        self.flush()?;
+        self.on_all(&[b"SELECT", db.to_string().as_bytes()])
+    }
+
+    /// Sends the batch, until each of its keys has found its owner.
+    fn flush(&mut self) -> Result<(), String> {
+        let (began, mut obstacle) = (Instant::now(), "a slot is open, or has no owner".to_owned());
+        self.batch_bytes = 0;
+        loop {
+            for (address, Receiver { client, slots, .. }) in &mut self.receivers {
+                let own = Vec::from_iter(
+                    self.batch
+                        .extract_if(.., |it| slots.contains(Slot::of(&it.name))),
+                );
+                let commands = Vec::from_iter(own.iter().map(|it| {
+                    [
+                        &b"RESTORE"[..],
+                        &it.name,
+                        it.expiry.as_bytes(),
+                        &it.payload,
+                        b"REPLACE",
+                        b"ABSTTL",
+                    ]
+                }));
+                let replies = client
+                    .ask_all(&commands)
+                    .map_err(|why| format!("{address}: {why}"))?;
+                for (key, reply) in own.into_iter().zip(replies) {
+                    let Value::Error(why) = reply else { continue };
+                    obstacle = format!(
+                        "{address} refuses \"{}\": {}",
+                        key.name.escape_ascii(),
+                        why.escape_ascii()
+                    );
+                    if !PASSING.iter().any(|code| why.starts_with(code.as_bytes())) {
+                        return Err(obstacle);
+                    }
+                    self.batch.push(key);
+                }
+            }
+            if self.batch.is_empty() {
+                return Ok(());
+            } else if began.elapsed() > PATIENCE {
+                return Err(obstacle);
+            }
+            std::thread::sleep(PAUSE);
+            obstacle = self.find_owners().err().unwrap_or(obstacle);
+        }
+    }
+}
