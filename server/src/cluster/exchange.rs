@@ -174,6 +174,7 @@ pub(crate) struct Exchange {
     lease: Lease,
     /// True if a core holds publishers back, and has to be woken when there is room.
     has_held_publishers: AtomicBool,
+    has_served: AtomicBool,
     /// Number of cores in DEBUG SLEEP.
     sleepers: AtomicUsize,
     links: AtomicUsize,
@@ -202,10 +203,22 @@ impl Exchange {
             port,
             lease: Lease::default(),
             has_held_publishers: AtomicBool::new(false),
+            has_served: AtomicBool::new(false),
             sleepers: AtomicUsize::new(0),
             links: AtomicUsize::new(0),
             unsent: AtomicUsize::new(0),
         })
+    }
+
+    /// True if the cluster has worked since this node has started or was reset.
+    pub(crate) fn has_served(&self) -> bool {
+        self.has_served.load(Ordering::Relaxed)
+    }
+
+    pub(super) fn note_view(&self, view: &View) {
+        if view.is_ok || SlotSet::all().iter().all(|slot| view.owner(slot).is_none()) {
+            self.has_served.store(view.is_ok, Ordering::Relaxed);
+        }
     }
 
     /// Sends a message to the bus thread.

@@ -17,6 +17,7 @@ use acl::log::{Context, Denied, Reason};
 use acl::user::User;
 use config::Settings;
 use config::topic::tls::AuthClients;
+use std::sync::Arc;
 
 const PROTECTED: &str =
     "Protected mode allows only this machine, as the default user has no password. Set requirepass";
@@ -36,7 +37,7 @@ pub(super) struct Access<'a> {
 
 impl Access<'_> {
     /// Admits a reader of the status page.
-    pub(super) fn check_page(&self) -> Result<(), Response> {
+    pub(super) fn check_page(&self) -> Result<Arc<User>, Response> {
         if !self
             .request
             .host
@@ -53,12 +54,12 @@ impl Access<'_> {
     /// Admits a reader of the metrics.
     pub(super) fn check_metrics(&self) -> Result<(), Response> {
         match self.settings.http.metrics_auth {
-            true => self.check_user(&["INFO"]),
+            true => self.check_user(&["INFO"]).map(drop),
             false => Ok(()),
         }
     }
 
-    fn check_user(&self, commands: &[&str]) -> Result<(), Response> {
+    fn check_user(&self, commands: &[&str]) -> Result<Arc<User>, Response> {
         let users = self.process.users(self.settings).newest().users;
         let default = users.default_user();
         let is_protected = self.settings.network.protected_mode && default.needs_no_password();
@@ -72,7 +73,7 @@ impl Access<'_> {
                 && default.is_open()
                 && first_denied(default, commands).is_none()
             {
-                true => Ok(()),
+                true => Ok(default.clone()),
                 false => ask_for_login("Log in as an ACL user, or as default with requirepass"),
             };
         };
@@ -83,7 +84,7 @@ impl Access<'_> {
         if is_guarded && user.needs_no_password() {
             return ask_for_login("This server requires a user who has a password");
         }
-        first_denied(user, commands).map_or(Ok(()), |command| {
+        first_denied(user, commands).map_or(Ok(user.clone()), |command| {
             let why = format!("This user may not run {command}");
             Err(Response::text(Status::Forbidden, &why))
         })
@@ -116,7 +117,7 @@ pub(super) fn has_open_port(settings: &Settings) -> bool {
 }
 
 /// The first command that the user may not run. Commands that the server lacks, as a Sentinel lacks SLOWLOG, are skipped.
-fn first_denied<'c>(user: &User, commands: &[&'c str]) -> Option<&'c str> {
+pub(super) fn first_denied<'c>(user: &User, commands: &[&'c str]) -> Option<&'c str> {
     commands.iter().copied().find(|line| {
         let words: OwnedArgs = line.split(' ').map(str::as_bytes).collect();
         // The search is by the original name, which `rename-command` does not change.

@@ -10,6 +10,8 @@ use engine::order::ShardId;
 use parking_lot::Mutex;
 use runtime::net::EventFd;
 
+use super::analysis::traffic::CoreTraffic;
+use super::analysis::walk::{SharedWalk, Walk};
 use super::history::CoreReading;
 use crate::core::ServerCore;
 use crate::core::context::CoreContext;
@@ -18,6 +20,7 @@ use crate::info::Report;
 use crate::info::collect::{core_metrics, info_report};
 use acl::log::Reason;
 use config::Settings;
+use std::sync::atomic::AtomicBool;
 
 /// Figures that core 0 collects from all cores. The values are bits of a set.
 #[derive(Clone, Copy)]
@@ -26,6 +29,10 @@ pub(super) enum Figures {
     Report = 1,
     /// The few counters behind the charts. Their cost does not grow with the number of clients.
     Readings = 2,
+    /// The counts of all clients, at the start of an analysis.
+    Traffic = 4,
+    /// The same at its end, with the uses of keys.
+    TrafficEnd = 8,
 }
 
 /// Message for the HTTP thread.
@@ -33,6 +40,8 @@ pub(super) enum Answer {
     Report(Box<Report>),
     Readings(Vec<CoreReading>),
     Cluster(Box<Overview>),
+    Traffic(Vec<CoreTraffic>),
+    Walk(Box<Walk>),
 }
 
 /// Sends messages to the HTTP thread, and wakes it.
@@ -43,7 +52,7 @@ pub(crate) struct Answers {
 }
 
 impl Answers {
-    fn send(&self, answer: Answer) {
+    pub(super) fn send(&self, answer: Answer) {
         // Without a receiver the thread has ended, and has logged why.
         if self.sender.send(answer).is_ok() {
             self.waker.wake();
@@ -62,8 +71,11 @@ pub(crate) struct Exchange {
     requested: AtomicU8,
     /// Failed logins that INFO does not count yet.
     denied_logins: AtomicU64,
+    /// True from CONFIG RESETSTAT until the thread knows of it.
+    is_reset: AtomicBool,
     settings: Mutex<Arc<Settings>>,
     pub(super) answers: Answers,
+    pub(super) walk: SharedWalk,
 }
 
 impl Exchange {
@@ -73,8 +85,10 @@ impl Exchange {
         let exchange = Exchange {
             requested: AtomicU8::new(0),
             denied_logins: AtomicU64::new(0),
+            is_reset: AtomicBool::new(false),
             settings: Mutex::new(settings),
             answers: Answers { sender, waker },
+            walk: SharedWalk::new(),
         };
         Ok((exchange, receiver))
     }
@@ -92,6 +106,15 @@ impl Exchange {
     /// Counts a failed login. Core 0 takes the count with the next request, within a second.
     pub(super) fn count_denied_login(&self) {
         self.denied_logins.fetch_add(1, Ordering::Relaxed);
+    }
+
+    /// Handles CONFIG RESETSTAT.
+    pub(crate) fn reset_incidents(&self) {
+        self.is_reset.store(true, Ordering::Relaxed);
+    }
+
+    pub(super) fn take_reset(&self) -> bool {
+        self.is_reset.swap(false, Ordering::Relaxed)
     }
 }
 
@@ -123,6 +146,16 @@ fn collect(exchange: &Exchange, context: &mut CoreContext) {
         context.ask_each(
             |core| core_metrics(core, true),
             move |core, cores| answers.send(Answer::Report(Box::new(info_report(core, cores)))),
+        );
+    }
+    if requested & (Figures::Traffic as u8 | Figures::TrafficEnd as u8) != 0 {
+        let (answers, is_end) = (
+            exchange.answers.clone(),
+            requested & Figures::TrafficEnd as u8 != 0,
+        );
+        context.ask_each(
+            move |core| CoreTraffic::take(core, is_end),
+            move |_, cores| answers.send(Answer::Traffic(cores)),
         );
     }
     if requested & Figures::Readings as u8 != 0 {

@@ -8,6 +8,7 @@ use runtime::allocator;
 use runtime::clock::Instant;
 use runtime::load::ThreadTimes;
 
+use super::incidents::{Incidents, Refusals};
 use crate::balance::CoreTotals;
 use crate::core::context::CoreContext;
 use crate::core::process::Process;
@@ -22,6 +23,7 @@ const MOST_POINTS: usize = 300;
 pub(super) struct CoreReading {
     commands: u64,
     errors: u64,
+    refusals: Refusals,
     /// Time of all commands, in units of the meter's clock.
     command_time: u64,
     /// Histogram of all commands: upper limits in those units, and numbers of calls.
@@ -39,6 +41,7 @@ impl CoreReading {
         CoreReading {
             commands: context.statistics.counts.commands,
             errors: context.statistics.counts.error_replies,
+            refusals: Refusals::of(&context.statistics.counts, &context.statistics.errors),
             command_time: commands.iter().map(|time| time.total).sum(),
             durations: all.values().collect(),
         }
@@ -77,12 +80,16 @@ pub(super) struct History {
     /// The work of all cores until then.
     pub(super) totals: Vec<CoreTotals>,
     pub(super) loads: Vec<Load>,
+    pub(super) incidents: Incidents,
     /// Oldest first.
     pub(super) points: VecDeque<Point>,
 }
 
 impl History {
     pub(super) fn add(&mut self, process: &Process, at: Instant, readings: Vec<CoreReading>) {
+        let mut refusals = Refusals::default();
+        readings.iter().for_each(|core| refusals.add(core.refusals));
+        self.incidents.note(process, refusals, at);
         let before = std::mem::replace(&mut self.readings, readings);
         let totals = std::mem::replace(&mut self.totals, process.balance.totals());
         let Some(then) = self.read_at.replace(at) else {

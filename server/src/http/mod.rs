@@ -12,8 +12,10 @@
 //! - At most one report and one reading are being collected, however many requests arrive.
 
 mod access;
+mod analysis;
 mod exchange;
 mod history;
+mod incidents;
 mod page;
 mod probes;
 mod request;
@@ -29,13 +31,19 @@ use std::sync::Arc;
 use crate::core::modules::Module;
 use crate::core::process::Process;
 use crate::listeners::sockets::open_for_thread;
+use analysis::walk;
 use config::Settings;
 
 pub(crate) use exchange::{Answers, Exchange, configure};
 
-/// Collects figures for the HTTP thread, on core 0.
+/// Collects figures for the HTTP thread.
 pub(crate) const MODULE: Module = Module {
     before_clients: exchange::serve_requests,
+    background: walk::background,
+    has_work: walk::has_work,
+    deadline: walk::deadline,
+    reassigned: walk::reassigned,
+    park: analysis::traffic::leave_counts,
     ..Module::IDLE
 };
 

@@ -55,6 +55,9 @@ impl Probes {
             return Err(script.busy().into());
         }
         self.check_cores(&process.turns, SILENCE)?;
+        if process.cluster.as_ref().is_some_and(|it| !it.has_served()) {
+            return Err("CLUSTERDOWN This node has not joined a working cluster yet".into());
+        }
         let aof = &process.append_only;
         let refusals = [
             cannot_save(process, settings).then_some(CANNOT_SAVE),

@@ -3,9 +3,11 @@
 use cluster::describe::Overview;
 
 use super::access::Access;
+use super::analysis::Viewer;
 use super::history::History;
 use super::probes::Probes;
 use super::response::{Response, Status};
+use super::warnings::Severity;
 use super::warnings::WARNINGS;
 use super::{page, status};
 use crate::info::Report;
@@ -15,6 +17,10 @@ const READY: Family = gauge("darter_ready", "1 if /readyz succeeds.");
 const WARNING: Family = gauge(
     "darter_warning",
     "1 while the status page shows this warning.",
+);
+const PROBLEM: Family = gauge(
+    "darter_problem",
+    "1 while the status page shows this warning or notice.",
 );
 const WAIT: Family = counter(
     "darter_core_wait_seconds_total",
@@ -32,6 +38,7 @@ pub(super) enum Document {
 pub(super) enum Route {
     Now(Response),
     AfterReport(Document),
+    AfterAnalysis(Viewer),
 }
 
 /// All that the documents show.
@@ -57,7 +64,8 @@ pub(super) fn route(access: &Access<'_>, probes: &Probes) -> Result<Route, Respo
         "/metrics" => access
             .check_metrics()
             .and(Ok(Route::AfterReport(Document::Metrics))),
-        "/" => access.check_page().map(|()| Route::Now(page::response())),
+        "/" => access.check_page().map(|_| Route::Now(page::response())),
+        "/analysis.json" => Ok(Route::AfterAnalysis(Viewer(access.check_page()?))),
         "/status.json" => access
             .check_page()
             .and(Ok(Route::AfterReport(Document::Status))),
@@ -82,7 +90,17 @@ fn metrics(facts: &Facts<'_>) -> String {
     families.add(READY, &[], u8::from(facts.readiness.is_ok()));
     for warning in WARNINGS {
         let applies = u8::from((warning.applies)(facts));
-        families.add(WARNING, &[("name", &warning.name)], applies);
+        if warning.severity != Severity::Notice {
+            families.add(WARNING, &[("name", &warning.name)], applies);
+        }
+        families.add(
+            PROBLEM,
+            &[
+                ("name", &warning.name),
+                ("severity", &warning.severity.name()),
+            ],
+            applies,
+        );
     }
     for (core, reading) in facts.history.totals.iter().enumerate() {
         if let Some(waiting) = reading.times.waiting {

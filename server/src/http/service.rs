@@ -20,8 +20,10 @@ use runtime::net::{
 use runtime::tls::Session;
 
 use super::access::Access;
+use super::analysis::Analysis;
 use super::exchange::{Answer, Exchange, Figures};
 use super::history::{self, History};
+use super::incidents::Refusals;
 use super::probes::Probes;
 use super::request::Request;
 use super::response::{Response, Status};
@@ -45,6 +47,8 @@ enum Stage {
     Reading(Vec<u8>),
     /// Waits for the report with this number, which begins after the request. So a reader sees its own earlier commands.
     Waiting(Document, u64),
+    /// Has no deadline, as the time grows with the number of keys.
+    Analysing,
     Sending,
 }
 
@@ -84,6 +88,7 @@ struct Service {
     reports: u64,
     /// A report that waits for the answer of the bus thread.
     incomplete: Option<Box<Report>>,
+    analysis: Option<Analysis>,
 }
 
 /// Starts the thread, which serves these listening sockets until the process ends.
@@ -104,6 +109,7 @@ pub(super) fn spawn(
         next_report: Some(Instant::now()),
         reports: 0,
         incomplete: None,
+        analysis: None,
     };
     // A `Net` can't move between threads. The thread sends its failure to create one, or drops the sender.
     let (failure, started) = channel();
@@ -146,6 +152,7 @@ impl Service {
             let now = Instant::now();
             self.end_overdue(net.ops(), now);
             self.request_figures(now);
+            self.advance_analysis(net.ops());
             // This thread frees reports that the cores have allocated.
             self.process.allocations.note_thread();
             let wait = Wait::Until(Some(self.next_wake(now)));
@@ -158,7 +165,9 @@ impl Service {
     fn next_wake(&self, now: Instant) -> Instant {
         let deadlines = self.connections.iter().map(|it| it.deadline);
         let times = deadlines.chain(self.next_readings).chain(self.report_due());
-        times.fold(now + history::PERIOD, Instant::min)
+        times
+            .chain(self.analysis.as_ref().and_then(Analysis::deadline))
+            .fold(now + history::PERIOD, Instant::min)
     }
 
     /// Time at which to request a report, if a connection needs one.
@@ -179,6 +188,19 @@ impl Service {
         }
     }
 
+    fn advance_analysis(&mut self, ops: &mut NetOps) {
+        if let Some(analysis) = &mut self.analysis
+            && let Some(response) = analysis.advance(&self.process, &self.exchange)
+        {
+            let waiting = self
+                .connections
+                .iter_mut()
+                .filter(|it| it.id == analysis.requester && matches!(it.stage, Stage::Analysing));
+            waiting.for_each(|it| it.respond(ops, &response));
+            self.analysis = None;
+        }
+    }
+
     fn end_overdue(&mut self, ops: &mut NetOps, now: Instant) {
         self.connections
             .retain_mut(|connection| match connection.stage {
@@ -186,6 +208,10 @@ impl Service {
                 Stage::Waiting(..) => {
                     let why = "A core does not answer. It runs a slow command, or hangs";
                     connection.respond(ops, &Response::text(Status::Unavailable, why));
+                    true
+                }
+                Stage::Analysing => {
+                    connection.enter(Stage::Analysing);
                     true
                 }
                 Stage::Reading(_) | Stage::Sending => {
@@ -284,6 +310,14 @@ impl Service {
         self.probes.advance(steady_now());
         match route(&access, &self.probes) {
             Ok(Route::Now(response)) | Err(response) => connection.respond(ops, &response),
+            Ok(Route::AfterAnalysis(_)) if self.analysis.is_some() => connection.respond(
+                ops,
+                &Response::text(Status::Unavailable, "Another analysis is running"),
+            ),
+            Ok(Route::AfterAnalysis(viewer)) => {
+                self.analysis = Some(Analysis::begin(id, viewer, &self.process, &self.exchange));
+                connection.enter(Stage::Analysing);
+            }
             Ok(Route::AfterReport(document)) => {
                 connection.enter(Stage::Waiting(document, self.reports + 1))
             }
@@ -304,6 +338,12 @@ impl Service {
                 }
                 None => self.send_documents(ops, &report, emulated_cluster(&report).as_ref()),
             },
+            Answer::Walk(walk) => self.analysis.iter_mut().for_each(|it| it.take_walk(&walk)),
+            Answer::Traffic(cores) => {
+                if let Some(analysis) = &mut self.analysis {
+                    analysis.take_traffic(cores)
+                }
+            }
             Answer::Cluster(overview) => {
                 if let Some(report) = self.incomplete.take() {
                     self.send_documents(ops, &report, Some(&overview));
@@ -314,6 +354,11 @@ impl Service {
 
     fn send_documents(&mut self, ops: &mut NetOps, report: &Report, cluster: Option<&Overview>) {
         self.next_report = Some(Instant::now() + REPORT_PAUSE);
+        self.history.incidents.note(
+            &self.process,
+            Refusals::of(&report.sum.counts, &report.sum.errors),
+            Instant::now(),
+        );
         let facts = Facts {
             report,
             cluster,

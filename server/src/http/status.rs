@@ -17,6 +17,7 @@ use crate::identity;
 use crate::info::Report;
 use crate::info::metrics::CoreFigures;
 use crate::monitoring::slow_log::Entry;
+use cluster::nodes::NodeId;
 
 const MOST_SLOW_COMMANDS: usize = 20;
 const MOST_COSTLY_COMMANDS: usize = 8;
@@ -28,9 +29,12 @@ pub(super) fn write(facts: &Facts<'_>) -> String {
         &report.settings,
         report.sum.all_databases(),
     );
-    let warnings = WARNINGS.iter().filter(|it| (it.applies)(facts));
-    let warnings = warnings.map(|it| json!({ "problem": it.problem, "remedy": it.remedy }));
-    let replicas = replicas(report);
+    let mut warnings = Vec::from_iter(WARNINGS.iter().filter(|it| (it.applies)(facts)));
+    warnings.sort_by_key(|it| it.severity);
+    let warnings = warnings.iter().map(
+        |it| json!({ "severity": it.severity.name(), "problem": it.problem, "remedy": it.remedy }),
+    );
+    let replicas = replicas(facts);
     let status = json!({
         "version": identity::VERSION,
         "machine": rustix::system::uname().nodename().to_string_lossy(),
@@ -54,7 +58,8 @@ pub(super) fn write(facts: &Facts<'_>) -> String {
         "tier": settings.tier.dir.as_ref().map(|_| tier(report)),
         "commands": costly_commands(report),
         "slow": slow_commands(report),
-        "primary": primary(report),
+        "errors": errors(report),
+        "primary": primary(facts),
         "replicas": replicas,
         "nodes": facts.cluster.map(nodes),
         "groups": report.sentinel.as_ref().map(|it| Value::from_iter(it.groups.iter().map(group))),
@@ -148,9 +153,42 @@ fn slow_commands(report: &Report) -> Value {
     }))
 }
 
-fn primary(report: &Report) -> Option<Value> {
+fn errors(report: &Report) -> Value {
+    let mut errors = Vec::from_iter(&report.sum.errors);
+    errors.sort_by_key(|(_, count)| std::cmp::Reverse(**count));
+    errors
+        .iter()
+        .map(|(code, count)| json!({ "code": readable(code.as_bytes()), "count": count }))
+        .collect()
+}
+
+/// The name by which an operator knows a node, such as that of its pod.
+fn name_of(node: &NodeInfo) -> Option<String> {
+    let host = || {
+        Some(
+            node.host_name
+                .as_ref()?
+                .as_str()
+                .split('.')
+                .next()?
+                .to_owned(),
+        )
+    };
+    node.name
+        .as_ref()
+        .map(|it| readable(it.as_str().as_bytes()))
+        .or_else(host)
+}
+
+fn primary(
+    Facts {
+        report, cluster, ..
+    }: &Facts<'_>,
+) -> Option<Value> {
+    let node = cluster.and_then(|it| it.node(&it.nodes.iter().find(|it| it.is_me())?.primary?));
     let link = report.process.replication.following.report()?;
     Some(json!({
+        "name": node.and_then(name_of),
         "address": format!("{}:{}", readable(link.primary.host.as_bytes()), link.primary.port),
         "state": match link.state {
             LinkState::Connected => "online",
@@ -162,11 +200,21 @@ fn primary(report: &Report) -> Option<Value> {
     }))
 }
 
-fn replicas(report: &Report) -> Vec<Value> {
+fn replicas(
+    Facts {
+        report, cluster, ..
+    }: &Facts<'_>,
+) -> Vec<Value> {
     let state = &report.process.replication;
     let offset = state.history().offset().0;
     let replica = |replica: &Replica| {
+        let node = cluster.and_then(|it| {
+            it.node(&NodeId::parse(
+                replica.introduction.node_id.as_ref()?.as_bytes(),
+            )?)
+        });
         json!({
+            "name": node.and_then(name_of),
             "address": readable(replica.introduction.name().as_bytes()),
             "state": if replica.is_online() { "online" } else { "copying" },
             "behind": offset.saturating_sub(replica.reported().0),
@@ -189,6 +237,7 @@ fn nodes(cluster: &Overview) -> Value {
         json!({
             "id": node.id.to_string(),
             "address": format!("{host}:{port}"),
+            "name": name_of(node),
             "isMe": node.is_me(),
             "primary": node.primary.map(|id| id.to_string()),
             "state": state,
@@ -214,7 +263,7 @@ fn group(group: &GroupSummary) -> Value {
 }
 
 /// Text of a client's bytes. Invalid and invisible ones are escaped, so that a key can't hide or reorder the text around it.
-fn readable(bytes: &[u8]) -> String {
+pub(super) fn readable(bytes: &[u8]) -> String {
     let mut text = String::new();
     for chunk in bytes.utf8_chunks() {
         for letter in chunk.valid().chars() {

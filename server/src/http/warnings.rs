@@ -11,6 +11,7 @@ use crate::replication::refusals::lacks_replicas;
 use crate::replication::replica::following::ReplicationRole;
 use crate::tier::shared::Trouble;
 use crate::tls::renewal::WARNING_DAYS;
+use cluster::nodes::NodeFlags;
 use config::resources::available_memory;
 use config::topic::memory::EvictionPolicy;
 use config::topic::threads::IoBackend;
@@ -18,36 +19,62 @@ use config::topic::threads::IoBackend;
 /// Time in seconds without an acknowledgement from which a replica lags. Replicas send one every second.
 const LAG: i64 = 5;
 
+/// The urgency of a warning.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Severity {
+    /// Clients get errors, or data is not saved.
+    Critical,
+    /// Redundancy is lost, or a limit is near.
+    Warning,
+    /// A choice that may be intended.
+    Notice,
+}
+
+impl Severity {
+    pub(super) fn name(self) -> &'static str {
+        match self {
+            Severity::Critical => "critical",
+            Severity::Warning => "warning",
+            Severity::Notice => "notice",
+        }
+    }
+}
+
 /// A condition and its remedy.
 pub(super) struct Warning {
     pub(super) name: &'static str,
+    pub(super) severity: Severity,
     pub(super) problem: &'static str,
     pub(super) remedy: &'static str,
     pub(super) applies: fn(&Facts<'_>) -> bool,
 }
 
-/// All warnings, the gravest first.
+/// All warnings.
 pub(super) const WARNINGS: &[Warning] = &[
     Warning {
         name: "append_only_failed",
+        severity: Severity::Critical,
         problem: "The append-only file can't be written",
         remedy: "Free space on its disk. The log has the error; writes continue once it is gone.",
         applies: |facts| facts.report.process.append_only.has_failed(),
     },
     Warning {
         name: "snapshot_failed",
+        severity: Severity::Critical,
         problem: "The last snapshot failed",
         remedy: "Check the free space and the permissions of dir, then run BGSAVE.",
         applies: |facts| facts.report.process.saves.has_failed(),
     },
     Warning {
         name: "cluster_down",
+        severity: Severity::Critical,
         problem: "The cluster is down",
         remedy: "Start the missing primaries. redis-cli --cluster check finds slots without an owner.",
         applies: |facts| facts.cluster.is_some_and(|cluster| !cluster.is_ok),
     },
     Warning {
         name: "primary_down",
+        severity: Severity::Critical,
         problem: "The primary can't be reached",
         remedy: "Check that it runs, and its address and password. The log has the reason.",
         applies: |facts| {
@@ -59,18 +86,59 @@ pub(super) const WARNINGS: &[Warning] = &[
     },
     Warning {
         name: "no_quorum",
+        severity: Severity::Warning,
         problem: "Too few Sentinels are up for a failover",
         remedy: "Start the missing Sentinels. SENTINEL RESET forgets those that were removed.",
         applies: |facts| any_group(facts, |group| group.quorum.is_err()),
     },
     Warning {
         name: "too_few_replicas",
+        severity: Severity::Critical,
         problem: "Writes are refused for lack of replicas",
         remedy: "Start the missing replicas, or lower min-replicas-to-write or replicas-before-reply.",
         applies: |Facts { report, .. }| lacks_replicas(&report.process, &report.settings),
     },
     Warning {
+        name: "out_of_memory",
+        severity: Severity::Critical,
+        problem: "Writes are refused for lack of memory",
+        remedy: "Raise maxmemory, delete keys, or choose a maxmemory-policy that finds keys to evict.",
+        applies: |facts| facts.history.incidents.memory.is_recent(),
+    },
+    Warning {
+        name: "writes_unconfirmed",
+        severity: Severity::Critical,
+        problem: "Replicas have not confirmed writes in time, so their clients were closed",
+        remedy: "Check the load and the network of the replicas, or raise replicas-before-reply-timeout.",
+        applies: |facts| facts.history.incidents.unconfirmed.is_recent(),
+    },
+    Warning {
+        name: "connections_refused",
+        severity: Severity::Warning,
+        problem: "Connections are refused",
+        remedy: "Raise maxclients, or set a password if protected mode refuses them.",
+        applies: |facts| facts.history.incidents.connections.is_recent(),
+    },
+    Warning {
+        name: "redundancy_lost",
+        severity: Severity::Warning,
+        problem: "A replica, a node or a Sentinel is missing",
+        remedy: "Start it. If it was removed, run CONFIG RESETSTAT on a primary, CLUSTER FORGET in a cluster, or SENTINEL RESET.",
+        applies: |facts| {
+            let mut nodes = facts.cluster.iter().flat_map(|it| &it.nodes);
+            facts.history.incidents.lacks_replica
+                || nodes.any(|it| {
+                    it.flags
+                        .intersects(NodeFlags::FAILED | NodeFlags::SUSPECTED)
+                })
+                || any_group(facts, |it| {
+                    it.usable_replicas < it.replicas || it.usable_sentinels < it.sentinels
+                })
+        },
+    },
+    Warning {
         name: "replica_lags",
+        severity: Severity::Warning,
         problem: "A replica has stopped acknowledging writes",
         remedy: "Check its load and its network. It is disconnected after repl-timeout.",
         applies: |Facts { report, .. }| {
@@ -81,35 +149,45 @@ pub(super) const WARNINGS: &[Warning] = &[
     },
     Warning {
         name: "tier_failing",
+        severity: Severity::Critical,
         problem: Trouble::Failing.description(),
         remedy: "Free space on it, or fail over to a replica. The log has the error.",
         applies: |facts| facts.report.tier_trouble() == Some(Trouble::Failing),
     },
     Warning {
         name: "tier_full",
+        severity: Severity::Warning,
         problem: Trouble::Full.description(),
         remedy: "Raise tier-max-size, or delete keys. Until then maxmemory-policy applies.",
         applies: |facts| facts.report.tier_trouble() == Some(Trouble::Full),
     },
     Warning {
         name: "keys_fill_memory",
+        severity: Severity::Warning,
         problem: Trouble::KeysFillMemory.description(),
         remedy: "Raise maxmemory, or lower tier-min-value. Until then maxmemory-policy applies.",
         applies: |facts| facts.report.tier_trouble() == Some(Trouble::KeysFillMemory),
     },
     Warning {
         name: "memory_full",
+        severity: Severity::Warning,
         problem: "Over 90 % of maxmemory is used, and no keys are evicted",
         remedy: "Writes fail at the limit. Raise maxmemory, delete keys, or choose a maxmemory-policy.",
         applies: |Facts { report, .. }| {
             let (memory, used) = (&report.settings.memory, report.process.ledger.used());
-            memory.maxmemory_policy == EvictionPolicy::Noeviction
-                && report.settings.tier.dir.is_none()
-                && is_near(used, memory.maxmemory.bytes())
+            let evicts = match memory.maxmemory_policy {
+                EvictionPolicy::Noeviction => false,
+                policy => {
+                    EvictionPolicy::WORDS[policy as usize].starts_with("allkeys")
+                        || report.sum.all_databases().expiring > 0
+                }
+            };
+            !evicts && report.settings.tier.dir.is_none() && is_near(used, memory.maxmemory.bytes())
         },
     },
     Warning {
         name: "memory_limit_low",
+        severity: Severity::Warning,
         problem: "The container or machine has too little memory for maxmemory and the buffers",
         remedy: "Give it at least mem_container_minimum of INFO memory, or lower maxmemory or shards.",
         applies: |Facts { report, .. }| {
@@ -118,6 +196,7 @@ pub(super) const WARNINGS: &[Warning] = &[
     },
     Warning {
         name: "clients_full",
+        severity: Severity::Warning,
         problem: "Over 90 % of maxclients are connected",
         remedy: "Raise maxclients and the limit of open files, or close idle clients with timeout.",
         applies: |Facts { report, .. }| {
@@ -127,6 +206,7 @@ pub(super) const WARNINGS: &[Warning] = &[
     },
     Warning {
         name: "certificate_expires",
+        severity: Severity::Warning,
         problem: "A certificate expires soon, or has expired",
         remedy: "Replace its files; no restart is needed. INFO server shows which one it is.",
         applies: |facts| {
@@ -142,12 +222,14 @@ pub(super) const WARNINGS: &[Warning] = &[
     },
     Warning {
         name: "renewal_failed",
+        severity: Severity::Warning,
         problem: "The new certificate can't be used, so the former one stays",
         remedy: "Check that certificate and key belong together. The log has the reason.",
         applies: |facts| facts.report.process.tls.certificates.has_renewal_failed(),
     },
     Warning {
         name: "no_password",
+        severity: Severity::Notice,
         problem: "Anyone who reaches the port can run commands",
         remedy: "Set requirepass, or turn protected-mode on.",
         applies: |Facts { report, .. }| {
@@ -159,6 +241,7 @@ pub(super) const WARNINGS: &[Warning] = &[
     },
     Warning {
         name: "no_io_uring",
+        severity: Severity::Notice,
         problem: "The kernel refuses io_uring, so cores use epoll",
         remedy: "The log of the start has the reason. Allow io_uring, or accept more system calls with io-backend epoll.",
         applies: |Facts { report, .. }| {

@@ -29,7 +29,7 @@ class Http(TlsTest):
         return until(path, attempt)
 
     def warns(self, name: str) -> bool:
-        return f'darter_warning{{name="{name}"}} 1' in self.get("/metrics")[1]
+        return any(line.startswith(f'darter_problem{{name="{name}"') and line.endswith(" 1") for line in self.get("/metrics")[1].splitlines())
 
     def test_the_command_of_the_manual(self) -> None:
         line = blocks("monitoring.md", "HTTPS")[0].replace("9121", str(self.spare))

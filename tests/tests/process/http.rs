@@ -140,7 +140,16 @@ impl Monitored {
     }
 
     fn until_warning(&self, name: &str, value: u8) {
-        self.until_metric(&format!("darter_warning{{name=\"{name}\"}} {value}"));
+        self.until_metric(&match name {
+            "no_password" | "no_io_uring" => {
+                format!(r#"darter_problem{{name="{name}",severity="notice"}} {value}"#)
+            }
+            _ => format!(r#"darter_warning{{name="{name}"}} {value}"#),
+        });
+    }
+
+    fn analysis(&self, headers: &str) -> Value {
+        serde_json::from_str(&self.read("/analysis.json", headers)).expect("it is JSON")
     }
 
     fn until_ready(&self) {
@@ -329,10 +338,13 @@ fn a_halted_replica_lags_and_delays_a_shutdown() {
 
 #[test]
 #[ignore = "starts processes"]
-fn a_node_of_a_cluster_that_is_down_is_ready() {
+fn a_node_is_ready_once_its_cluster_has_worked() {
     let bus = free_address().port();
     let mut node = Monitored::start(&format!("--cluster-enabled yes --cluster-port {bus}"));
-    node.run("CLUSTER ADDSLOTSRANGE 0 99 200 299");
+    node.until_unready("CLUSTERDOWN");
+    node.run("CLUSTER ADDSLOTSRANGE 0 16383");
+    node.until_ready();
+    node.run("CLUSTER DELSLOTSRANGE 100 199 300 16383");
     node.until_ready();
     node.assert_metrics(&["redis_cluster_state 0", "redis_cluster_slots_assigned 200"]);
     node.until_warning("cluster_down", 1);
@@ -393,6 +405,102 @@ fn warnings_follow_their_causes() {
         Server::by(without_io_uring(scene.folder(), 1), 1, &options)
     });
     confined.until_warning("no_io_uring", 1);
+    let metrics = confined.read("/metrics", "");
+    assert!(
+        !metrics
+            .lines()
+            .any(|it| it.starts_with("darter_warning") && it.ends_with(" 1"))
+    );
+}
+
+#[test]
+#[ignore = "starts processes"]
+fn refused_writes_and_lost_replicas_are_reported_until_a_reset() {
+    let mut server = Monitored::start("--maxmemory 2mb --maxmemory-policy volatile-lru");
+    let replica = Monitored::start(&format!(
+        "--replicaof 127.0.0.1 {}",
+        server.server.address().port()
+    ));
+    until("the replica is online", || {
+        server.status()["replicas"][0]["state"] == "online"
+    });
+    server.until_warning("redundancy_lost", 0);
+    assert!((0..100).any(|it| {
+        ask(&mut server.client, &format!("SETRANGE {it} 100000 x"))
+            .to_string()
+            .contains("OOM")
+    }));
+    server.assert_metrics(&[
+        r#"darter_problem{name="out_of_memory",severity="critical"} 1"#,
+        r#"darter_warning{name="memory_full"} 1"#,
+    ]);
+    assert_eq!(server.status()["errors"][0]["code"], "OOM");
+    replica.server.kill();
+    server.until_warning("redundancy_lost", 1);
+    server.run("CONFIG RESETSTAT");
+    server.until_warning("redundancy_lost", 0);
+    server.until_warning("out_of_memory", 0);
+}
+
+#[test]
+#[ignore = "starts processes"]
+fn an_analysis_finds_what_fills_the_memory_while_partitions_move() {
+    let mut server = Monitored::start("--shards 16 --shuffle-cores-us 2000");
+    for line in [
+        "DEBUG POPULATE 200000 user 100",
+        "DEBUG POPULATE 100000 secret 10",
+        "SELECT 3",
+        "SETRANGE user:<b> 3000000 x",
+        "ACL SETUSER viewer on >pw +info +slowlog|get",
+    ] {
+        server.run(line);
+    }
+    let memory = &server.analysis(LOCAL)["memory"];
+    for (at, (prefix, keys)) in [("user:", 200_000.0), ("secret:", 100_000.0)]
+        .into_iter()
+        .enumerate()
+    {
+        let found = &memory["prefixes"]["children"][at];
+        let error = found["keys"].as_f64().expect("it is a number") / keys - 1.0;
+        assert!(found["prefix"] == prefix && error.abs() < 0.05, "{memory}");
+    }
+    let largest = &memory["largest"][0];
+    assert_eq!(
+        (&largest["key"], &largest["db"]),
+        (&json!("user:<b>"), &json!(3))
+    );
+    assert_eq!(
+        largest["bytes"].to_string(),
+        ask(&mut server.client, "MEMORY USAGE user:<b>").to_string()
+    );
+
+    let viewer = login("viewer:pw");
+    let denied = server.analysis(&viewer);
+    assert!(
+        denied["memory"].is_null() && denied["traffic"] == json!({ "keys": null, "clients": null }),
+        "{denied}"
+    );
+    server.run("ACL SETUSER viewer +scan +memory|usage +hotkeys|get +client|list ~user:*");
+    let mut worker = connect(server.server.address());
+    ask(&mut worker, "CLIENT SETNAME worker");
+    let allowed = until_some("an analysis sees the commands", || {
+        std::thread::scope(|scope| {
+            let analysis = scope.spawn(|| server.analysis(&viewer));
+            while !analysis.is_finished() {
+                ask(&mut worker, "MGET secret:1 secret:1 user:7");
+            }
+            analysis
+                .join()
+                .ok()
+                .filter(|it| it["traffic"]["keys"][0]["key"] == "user:7")
+        })
+    });
+    assert_eq!(allowed["traffic"]["clients"][0]["name"], "worker");
+    assert_eq!(
+        allowed["memory"]["prefixes"]["children"][0]["prefix"],
+        "user:"
+    );
+    assert!(!allowed.to_string().contains("secret"), "{allowed}");
 }
 
 #[test]

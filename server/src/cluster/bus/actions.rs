@@ -49,6 +49,7 @@ impl Bus<'_> {
             Action::SetView(view) if self.view.as_ref() == Some(&view) => {}
             Action::SetView(view) => {
                 self.view = Some(view.clone());
+                self.exchange.note_view(&view);
                 self.for_core.push(ToCore::View(view));
             }
             Action::ServeUntil(until) => self.exchange.serve_until(until),

@@ -25,5 +25,10 @@ fn reset_stat(call: &mut Call<'_>, _: &Args<'_>, _: &mut ReplyWriter<'_>) -> Don
     Ok(call.on_all_cores(|core| {
         core.context.reset_statistics();
         crate::balance::reset_totals(core);
+        core.context
+            .process
+            .http
+            .get()
+            .inspect(|http| http.reset_incidents());
     }))
 }

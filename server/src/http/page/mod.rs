@@ -11,6 +11,7 @@ const STYLE: &str = include_str!("page.css");
 const SCRIPT: &str = concat!(
     include_str!("formats.js"),
     include_str!("charts.js"),
+    include_str!("analysis.js"),
     include_str!("page.js")
 );
 

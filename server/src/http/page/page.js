@@ -4,6 +4,9 @@ const SLOTS = 16384;
 const NODE_TINTS = ["teal", "violet", "blue", "amber", "green"];
 const main = document.querySelector("main");
 
+// The address is relative for proxies, and omits a login in the page's URL, which `fetch` would reject.
+const urlOf = path => new URL(path, location.origin + location.pathname);
+const named = ({ name, address }) => (name ? [name, small(` ${address}`)] : [address]);
 const state = name => dot({ online: "teal", down: "red" }[name] ?? "amber", name);
 const warning = (tint, problem, remedy) => element("p", { class: "warning", tint }, element("b", {}, problem), remedy);
 
@@ -58,7 +61,7 @@ function tier({ tier, keys }) {
 }
 
 function replication({ primary, replicas }) {
-  const row = (link, role) => [[link.address, small(role)], state(link.state), link.state === "online" ? bytes(link.behind) : "–", span(link.silent)];
+  const row = (link, role) => [[...named(link), small(role)], state(link.state), link.state === "online" ? bytes(link.behind) : "–", span(link.silent)];
   const rows = [...(primary ? [row(primary, " primary")] : []), ...replicas.map(link => row(link, " replica"))];
   return table(["Server", "Link", "Behind", "Silent for"], rows, "No replicas are connected.");
 }
@@ -67,7 +70,7 @@ function cluster({ nodes }) {
   const ids = new Set(nodes.filter(node => !node.primary).map(node => node.id));
   const firstSlot = node => node.slots[0]?.[0] ?? SLOTS;
   const owners = nodes.filter(node => !ids.has(node.primary)).sort((one, other) => firstSlot(one) - firstSlot(other));
-  const name = node => [node.address, small(node.isMe ? " this node" : "")];
+  const name = node => [...named(node), small(node.isMe ? " this node" : "")];
   const map = shape("svg", { class: "slots", viewBox: `0 0 ${SLOTS} 1`, preserveAspectRatio: "none", "aria-hidden": true });
   const rows = [];
   let unowned = SLOTS;
@@ -76,7 +79,7 @@ function cluster({ nodes }) {
     const slots = node.slots.reduce((sum, [first, last]) => sum + last - first + 1, 0);
     const d = node.slots.map(([first, last]) => `M${first},0H${last + 1}V1H${first}z`).join("");
     unowned -= slots;
-    map.append(shape("path", { tint, d }, shape("title", {}, node.address)));
+    map.append(shape("path", { tint, d }, shape("title", {}, node.name ?? node.address)));
     rows.push([dot(tint, ...name(node)), state(node.state), [small(node.moving ? `${node.moving} moving, ` : ""), slots]]);
     for (const replica of nodes.filter(other => !node.primary && other.primary === node.id)) {
       rows.push([element("span", { class: "follower" }, ...name(replica)), state(replica.state), small("replica")]);
@@ -97,9 +100,15 @@ function commands({ commands }) {
   return table(["Command", "Time", "Calls", "Mean"], commands.map(row), "No command has run yet.");
 }
 
+function errors({ errors }) {
+  const all = errors.reduce((sum, error) => sum + error.count, 0);
+  const row = error => [code(error.code), meter([error.count / all, "red"]), count(error.count)];
+  return table(["Kind", "Share", "Replies"], errors.map(row), "No command has failed.");
+}
+
 function slowCommands({ slow }) {
   const quoted = word => (/^[^ "]+$/.test(word) ? word : `"${word.replaceAll('"', '\\"')}"`);
-  const command = entry => [element("code", {}, entry.words.map(quoted).join(" ")), small(`${entry.client} ${entry.name}`)];
+  const command = entry => [element("code", {}, entry.words.map(quoted).join(" ")), small(`${entry.name} ${entry.client}`)];
   const row = entry => [command(entry), micros(entry.micros), `${span(entry.age)} ago`];
   return table(["Command and client", "Took", "When"], slow.map(row), "No command has exceeded slowlog-log-slower-than.");
 }
@@ -107,13 +116,15 @@ function slowCommands({ slow }) {
 function showStatus(status) {
   const [place, hasData] = [`${status.machine}:${status.port}`, !status.groups];
   const role = hasData ? `${status.primary ? "Replica" : "Primary"}${status.nodes ? " in a cluster" : ""}` : "Sentinel";
-  const warnings = status.warnings.map(({ problem, remedy }) => warning("amber", problem, remedy));
+  const tints = { critical: "red", warning: "amber", notice: "muted" };
+  const warnings = status.warnings.map(({ severity, problem, remedy }) => warning(tints[severity], problem, remedy));
+  const grave = status.warnings.filter(it => it.severity !== "notice");
   if (status.unready) warnings.unshift(warning("red", "Not ready for clients", status.unready));
-  document.title = `${warnings.length ? `(${warnings.length}) ` : ""}${place} · Darter`;
+  document.title = `${grave.length || status.unready ? `(${grave.length + !!status.unready}) ` : ""}${place} · Darter`;
   main.hidden = false;
   main.className = "";
   show("identity", `${place} · ${role} · version ${status.version} · up ${span(status.uptime)}`);
-  show("health", status.unready ? dot("red", "Not ready") : warnings.length ? dot("amber", "Needs attention") : dot("teal", "Ready"));
+  show("health", status.unready ? dot("red", "Not ready") : grave.length ? dot(tints[grave[0].severity], "Needs attention") : dot("teal", "Ready"));
   show("warnings", warnings);
   show("totals", hasData && totals(status));
   show("groups", status.groups && groups(status));
@@ -122,6 +133,8 @@ function showStatus(status) {
   show("replication", hasData && replication(status));
   show("cluster", status.nodes && cluster(status));
   show("commands", commands(status));
+  show("errors", errors(status));
+  document.getElementById("analysis").hidden = !hasData;
   show("slow", status.slow && slowCommands(status));
   showHistory(status.history);
 }
@@ -129,8 +142,7 @@ function showStatus(status) {
 async function update() {
   let isRefused = false;
   try {
-    // The address is relative for proxies, and omits a login in the page's URL, which `fetch` would reject.
-    const response = await fetch(new URL("status.json", location.origin + location.pathname), { signal: AbortSignal.timeout(10000) });
+    const response = await fetch(urlOf("status.json"), { signal: AbortSignal.timeout(10000) });
     isRefused = response.status === 401;
     if (!response.ok) throw new Error((await response.text()).trim());
     showStatus(await response.json());
