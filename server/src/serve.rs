@@ -59,7 +59,7 @@ fn run(launched: &mut Launched) -> Result<(), String> {
         shards => shards,
     };
     crate::info::budgets::warn_of_low_limit(&settings, cores);
-    let certificates = Certificates::load(&settings.tls)?;
+    let certificates = Certificates::load(&settings)?;
     open_files::prepare(&mut settings, cores)?;
     let tier_files = crate::tier::file::create_all(&settings, if is_sentinel { 0 } else { cores })?;
     let lists = vec![listeners::open(&settings).map_err(|why| why.0)?];

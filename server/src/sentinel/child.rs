@@ -67,7 +67,7 @@ impl ChildSentinel {
             return Err(about("its tls-replication differs from the server's: give both the same tls-* lines, except for tls-port".into()));
         }
         loaded.settings.general.dir.enter()?;
-        Certificates::load(&loaded.settings.tls).map_err(about)?;
+        Certificates::load(&loaded.settings).map_err(about)?;
         let lines = prepare(&loaded)?.lines;
         listeners::open(&loaded.settings).map_err(|why| about(why.0))?;
         crate::http::check_child(&loaded.settings, server).map_err(about)?;

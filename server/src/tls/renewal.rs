@@ -14,7 +14,7 @@ use tls::{Clocks, Contexts};
 
 use crate::core::clock::{steady_now, unix_now};
 use crate::core::context::CoreContext;
-use config::topic::tls::Tls;
+use config::Settings;
 
 const CLOCKS: Clocks = Clocks {
     unix: unix_now,
@@ -54,8 +54,8 @@ impl Certificates {
     ///
     /// # Errors
     /// The final message for the operator.
-    pub(crate) fn load(settings: &Tls) -> Result<Self, String> {
-        let contexts = Contexts::load(settings, CLOCKS)
+    pub(crate) fn load(settings: &Settings) -> Result<Self, String> {
+        let contexts = Contexts::load(&settings.tls, settings.cluster.enabled, CLOCKS)
             .map_err(|why| format!("Failed to configure TLS. {why}"))?;
         Ok(Certificates(Arc::new(Mutex::new(
             contexts.map(Current::new),
@@ -66,8 +66,8 @@ impl Certificates {
     ///
     /// # Errors
     /// The message for the operator.
-    pub(crate) fn prepare(&self, settings: &Tls) -> Result<Option<Contexts>, String> {
-        let next = Contexts::load(settings, CLOCKS)?;
+    pub(crate) fn prepare(&self, settings: &Settings) -> Result<Option<Contexts>, String> {
+        let next = Contexts::load(&settings.tls, settings.cluster.enabled, CLOCKS)?;
         if let (Ok(current), Some(next)) = (self.contexts(), &next) {
             current.check_successor(next)?;
         }

@@ -32,6 +32,8 @@ const NO_SERVER: &str = "The certificate of tls-cert-file is for clients only. R
 
 /// All that a server needs for new connections.
 pub struct Contexts {
+    /// True in a cluster, whose bus needs a client certificate.
+    is_node: bool,
     acceptor: Acceptor,
     /// None without `tls-session-caching`.
     sessions: Option<Arc<Sessions>>,
@@ -56,10 +58,10 @@ impl Contexts {
     ///
     /// # Errors
     /// The message for the operator.
-    pub fn load(settings: &Tls, clocks: Clocks) -> Result<Option<Contexts>, String> {
+    pub fn load(settings: &Tls, is_node: bool, clocks: Clocks) -> Result<Option<Contexts>, String> {
         settings
             .is_used()
-            .then(|| Contexts::new(settings, Files::read(settings)?, clocks))
+            .then(|| Contexts::new(settings, is_node, Files::read(settings)?, clocks))
             .transpose()
     }
 
@@ -73,7 +75,7 @@ impl Contexts {
         if files == self.files {
             return Ok(None);
         }
-        let next = Contexts::new(&self.settings, files, self.clocks)?;
+        let next = Contexts::new(&self.settings, self.is_node, files, self.clocks)?;
         self.check_successor(&next).map(|()| Some(next))
     }
 
@@ -94,7 +96,12 @@ impl Contexts {
         }
     }
 
-    fn new(settings: &Tls, files: Files, clocks: Clocks) -> Result<Contexts, String> {
+    fn new(
+        settings: &Tls,
+        is_node: bool,
+        files: Files,
+        clocks: Clocks,
+    ) -> Result<Contexts, String> {
         let own = files
             .server
             .as_ref()
@@ -108,7 +115,7 @@ impl Contexts {
             return Err(NO_SERVER.to_owned());
         }
         match client.may_be_client {
-            false if settings.cluster => return Err(NO_CLIENT.to_owned()),
+            false if settings.cluster && is_node => return Err(NO_CLIENT.to_owned()),
             // It works with a primary that asks for none.
             false if settings.replication => tracing::warn!("{NO_CLIENT}"),
             _ => {}
@@ -122,6 +129,7 @@ impl Contexts {
         let ca_expiry = server.ca_expiry.or_else(|| common.trust.last_expiry());
         expiries.extend(ca_expiry.map(|expiry| ("ca", expiry)));
         Ok(Contexts {
+            is_node,
             is_valid: server.is_valid && client.is_valid,
             // The bus has no other login.
             for_bus: acceptor.config(AuthClients::Yes, None),

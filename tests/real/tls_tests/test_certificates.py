@@ -84,6 +84,11 @@ class Files(TlsTest):
         with self.assertRaisesRegex(StartError, "for clients only"):
             self.start("tls-port", 0, "tls-replication", "no", "tls-cluster", "no", "unixsocket", "s", "http-tls", "yes", *identity("app"))
 
+    def test_only_a_cluster_needs_a_certificate_for_clients(self) -> None:
+        self.assertEqual(self.start(*identity("server-only")).ask("PING"), "PONG")
+        with self.assertRaisesRegex(StartError, "for servers only"):
+            self.start("cluster-enabled", "yes", *identity("server-only"))
+
     def test_what_can_not_work_is_refused_with_its_reason(self) -> None:
         server = self.start()
         for pairs, why in [
@@ -98,7 +103,6 @@ class Files(TlsTest):
             (["tls-key-file", FILES / "aes.key", "tls-key-file-pass", "wrong"], "the password is wrong"),
             (["tls-ca-cert-file", FILES / "cut.crt"], "incomplete or damaged"),
             (identity("ed448"), "openssl genpkey"),
-            (identity("server-only"), "for servers only"),
             (identity("app"), "for clients only"),
             (["tls-protocols", "TLSv1.1"], "Invalid tls-protocols"),
             (["tls-ciphers", "AES128-SHA"], "Failed to configure ciphers: AES128-SHA"),
