@@ -1,6 +1,10 @@
 # single, sentinel or cluster. It can't change after the installation.
 architecture: single
 
+# In place of `darter` in the names of all objects, or as their whole name. Other names mean other, empty volumes.
+nameOverride: ""
+fullnameOverride: ""
+
 image:
   # There is no public image: build one, and push it to your registry.
   repository: darter
@@ -9,12 +13,21 @@ image:
   pullSecrets: []
 
 auth:
+  # false admits all clients without a password.
+  enabled: true
   # A Secret with the key `password`. Without it the chart creates one, with `password` or with a random one.
   existingSecret: ""
   password: ""
+  # Is accepted, too, while applications change over. In your own Secret its key is `second-password`.
+  secondPassword: ""
+
+acl:
+  # A Secret whose key users.acl has lines such as `user app on >secret ~app:* +@all -@admin`. sentinel.acl may have users of the Sentinels.
+  existingSecret: ""
 
 tls:
   # A Secret with tls.crt, tls.key and ca.crt. With it, clients, replicas, Sentinels and the cluster bus use TLS only.
+  # A single server needs ca.crt only for client certificates and backups.
   existingSecret: ""
   requireClientCertificate: false
 
@@ -27,11 +40,13 @@ sentinel:
   replicasBeforeReply: 1
 
 cluster:
-  # Number of primaries. Raising it adds pods and moves slots to them.
+  # Number of primaries. A change adds or removes pods, and moves their slots.
   shards: 3
   # It can't change after the installation.
   replicasPerShard: 1
   nodeTimeoutMilliseconds: 5000
+  # With 1, no failover loses an acknowledged write. That needs two replicas for each primary.
+  replicasBeforeReply: 0
 
 # For sentinel and cluster: a Service named NAME-plain before all pods, for clients that only know a single server.
 plainService:
@@ -52,6 +67,29 @@ tier:
   size: 8Gi
   # Without a class, the space is on the disk of the pod's machine (emptyDir).
   storageClass: ""
+
+backup:
+  # In the format of cron, such as "0 3 * * *".
+  schedule: ""
+  # The PersistentVolumeClaim for the backups. It is yours, so that it outlasts the release.
+  existingClaim: ""
+  keep: 7
+
+# Fills a new installation from a backup of any architecture.
+restore:
+  existingClaim: ""
+  # The directory of one backup on that volume. By default the newest is used.
+  path: ""
+  # Also restores if clients have written keys already.
+  replace: false
+
+# For the Prometheus operator. `labels` are those by which your Prometheus selects the objects.
+serviceMonitor: {enabled: false, interval: 30s, labels: {}}
+prometheusRule: {enabled: false, labels: {}}
+
+# Admits only the release's own pods to the cluster bus. The lists are the peers that reach the ports for clients and for HTTP, as in `from`
+# of a NetworkPolicy. An empty list stands for all pods of the namespace.
+networkPolicy: {enabled: false, clients: [], monitoring: []}
 
 # The server starts a core for each processor that it may use, so set a CPU limit on large machines.
 resources:
@@ -83,3 +121,8 @@ tolerations: []
 # By default the pods prefer different machines.
 affinity: {}
 priorityClassName: ""
+# Additions to the pods of the servers.
+initContainers: []
+extraContainers: []
+extraVolumes: []
+extraVolumeMounts: []

@@ -26,15 +26,6 @@ metadata:
     app.kubernetes.io/name: darter
     app.kubernetes.io/instance: "darter"
 data:
-  start: |
-    #!/bin/bash
-    # Writes the lines that a ConfigMap can't hold. The password is in hexadecimal, in which no byte needs quoting.
-    set -euo pipefail
-    password=\"$(printf %s "${REDISCLI_AUTH:?the password is empty}" | od -An -v -tx1 | tr -d '\n' | sed 's/ /\\x/g')\"
-    printf '%s\n' "requirepass $password" "masterauth $password" >/run/darter/server.conf
-    [ -z "${GROUP:-}" ] || printf '%s\n' "requirepass $password" "sentinel announce-ip $POD.$DOMAIN" \
-        "sentinel monitor $GROUP ${POD%-*}-0.$DOMAIN 6379 $QUORUM" "sentinel auth-pass $GROUP $password" >/run/darter/sentinel.conf
-    exec darter --include /run/darter/server.conf --include /etc/darter/server.conf "$@"
   server.conf: |
     port 6379
     http-port 9121
@@ -48,60 +39,207 @@ data:
     cluster-enabled yes
     cluster-node-timeout 5000
     cluster-allow-replica-migration no
-  assign-slots: |
-    #!/bin/bash
-    # Gives each empty node its role, and spreads the slots evenly. Can be repeated after an interruption at any point.
-    # Shard N begins at pod N * SHARD_SIZE. The arguments are the flags for TLS.
-    set -euo pipefail
-    cli=(redis-cli -e "$@")
-    pods=$((SHARDS * SHARD_SIZE))
+    replicas-before-reply 0
+  functions: |
+    # Shared by the scripts of pods and Jobs. A pod's number is the end of its name. In a cluster, each SHARD_SIZE pods in a row are a primary and
+    # its replicas. The scripts keep no state, so each can be repeated after an interruption at any point.
+    set -uo pipefail
+    shopt -s lastpipe
+    tls=()
+    [ ! -e /tls/ca.crt ] || tls=(--tls --cacert /tls/ca.crt)
+    [ -z "${NEEDS_CERTIFICATE:-}" ] || tls+=(--cert /tls/tls.crt --key /tls/tls.key)
     
-    ask() { timeout 5 "${cli[@]}" -h "$NAME-$1.$DOMAIN" cluster "${@:2}"; }
-    manage() { "${cli[@]}" --cluster "$1" "$NAME-0.$DOMAIN:6379" "${@:2}"; }
+    # read_secret VARIABLE KEY: the present content of the Secret, with its line breaks.
+    read_secret() {
+        printf -v "$1" ''
+        [ ! -e "/auth/$2" ] || IFS= read -rd '' "${1?}" <"/auth/$2" || :
+    }
+    log_in() {
+        read_secret password password
+        [ -z "$password" ] || export REDISCLI_AUTH=$password DARTER_PASSWORD=$password
+    }
+    # A word for redis.conf and redis-cli. In hexadecimal no byte needs quoting.
+    quoted() { printf '"%s"' "$(printf %s "$1" | od -An -v -tx1 | tr -d '\n' | sed 's/ /\\x/g')"; }
     
-    # await WHAT COMMAND..: waits until the command succeeds for the number of each pod.
+    cli() { timeout 5 /usr/bin/redis-cli -e "${tls[@]}" -h "$@" 2>&1; }
+    # ask POD COMMAND..
+    ask() { cli "$NAME-$1.$DOMAIN" "${@:2}"; }
+    ask_sentinel() { ask "$1" -p 26379 sentinel "$2" "$GROUP"; }
+    fail() { echo "$*" >&2; exit 1; }
+    
+    # await WHAT COMMAND..
     await() {
+        echo "Waiting until $1"
+        until "${@:2}"; do sleep 1; log_in; done
+    }
+    # on_all COMMAND..: succeeds if the command does with the number of each pod.
+    on_all() {
         local pod
-        for ((pod = 0; pod < pods; pod++)); do
-            echo "Waiting until $NAME-$pod $1"
-            until "${@:2}" "$pod"; do sleep 1; done
-        done
+        for ((pod = 0; pod < PODS; pod++)); do "$@" "$pod" || return; done
     }
-    knows() { (($(ask "$3" nodes | grep -v 'handshake\|fail' | grep -c "$2") >= $1)); }
-    serves() { [[ $(ask "$1" info) == *cluster_state:ok* ]]; }
-    # The address comes from the first node itself: an outdated one from a name server could belong to another cluster.
-    has_joined() {
-        local first
-        read -ra first < <(ask 0 nodes | grep ' myself,') || return
-        knows 1 "^${first[0]}" "$1" || { ask "$1" meet "${first[1]%:*}" 6379 && knows 1 "^${first[0]}" "$1"; }
+    # from_any COMMAND WORD..: the output for the first pod that answers.
+    from_any() {
+        local pod reply
+        for ((pod = 0; pod < PODS; pod++)); do
+            if reply=$("$1" "$pod" "${@:2}"); then echo "$reply"; return; fi
+        done
+        return 1
+    }
+    # A pod's CLUSTER NODES. An outdated answer of a name server may lead to another pod.
+    nodes() {
+        local lines
+        lines=$(ask "$1" cluster nodes) && [[ $(grep ' myself,' <<<"$lines") == *",$NAME-$1.$DOMAIN"* ]] && echo "$lines"
+    }
+    serves() { [[ $(ask "$1" cluster info) == *cluster_state:ok* ]]; }
+    # The number of the pod whose name is in a text.
+    number_in() { [[ $1 =~ $NAME-([0-9]+)\. ]] && echo "${BASH_REMATCH[1]}"; }
+    # The pod that the Sentinels name as the primary.
+    group_primary() { number_in "$(from_any ask_sentinel get-master-addr-by-name)"; }
+    log_in
+  start: |
+    #!/bin/bash
+    # Writes the lines that a ConfigMap can't hold, and starts the server beside the scripts that look after it.
+    source /etc/darter/functions
+    set -e
+    read_secret second second-password
+    [ ! -d /auth ] || [ -n "$password" ] || fail "The Secret's key password is missing or empty"
+    [ ! -d /tls ] || [ -e /tls/ca.crt ] || [ "$ARCHITECTURE${NEEDS_CERTIFICATE:-}" = single ] ||
+        fail "The TLS Secret needs ca.crt, to check the certificates of other pods and of clients"
+    word=$(quoted "$password")
+    
+    access() {
+        if [ -n "$password" ]; then echo "requirepass $word"; else echo "protected-mode no"; fi
+        [ -z "$second" ] || echo "user default on $(quoted ">$password") $(quoted ">$second") ~* &* +@all"
+        [ ! -e /tls/ca.crt ] || printf '%s\n' "tls-ca-cert-file /tls/ca.crt" "tls-replication yes"
+    }
+    {
+        access
+        [ -z "$password" ] || echo "masterauth $word"
+        [ ! -d /acl ] || echo "include /acl/users.acl"
+    } >/run/darter/server.conf
+    [ "$ARCHITECTURE" != sentinel ] || {
+        access
+        printf '%s\n' "sentinel announce-ip $POD.$DOMAIN" "sentinel monitor $GROUP $NAME-0.$DOMAIN 6379 $QUORUM"
+        [ -z "$password" ] || printf '%s\n' "sentinel auth-pass $GROUP $word" "sentinel sentinel-pass $word"
+        [ ! -e /acl/sentinel.acl ] || echo "include /acl/sentinel.acl"
+    } >/run/darter/sentinel.conf
+    
+    if [ "$ARCHITECTURE" != single ] && [ -n "$password" ]; then bash /etc/darter/share-password & fi
+    if [ "$ARCHITECTURE" = cluster ]; then bash /etc/darter/join & fi
+    exec darter --include /run/darter/server.conf --include /etc/darter/server.conf "$@"
+  share-password: |
+    #!/bin/bash
+    # Keeps the pods connected while they restart with a new password. The first pod that sees it in the Secret makes all others accept it, and
+    # then makes them log in with it. A pod accepts the former password until its restart.
+    former=$REDISCLI_AUTH shared=''
+    source /etc/darter/functions
+    
+    # accepts ADDRESS PORT. A server that is down will start with the new password.
+    accepts() {
+        [[ $(cli "$1" -p "$2" ping) == *WRONGPASS* ]] || return 0
+        [ "$(REDISCLI_AUTH=$former cli "$1" -p "$2" <<<"acl setuser default $(quoted ">$password")")" = OK ]
     }
     
-    await "has joined" has_joined
-    await "knows all nodes" knows "$pods" ' connected'
-    state=$(ask 0 info)
-    for ((shard = 0; shard < SHARDS; shard++)); do
-        primary='' empty=()
-        for ((pod = shard * SHARD_SIZE; pod < (shard + 1) * SHARD_SIZE; pod++)); do
-            line=$(ask "$pod" nodes | grep ' myself,')
-            read -r id _ flags followed _ _ _ _ slots <<<"$line"
-            if [[ $flags == *slave* ]]; then primary=$followed; elif [ -n "$slots" ]; then primary=$id; else empty+=("$pod"); fi
+    share() {
+        local address addresses port used word
+        addresses=$(getent ahosts "$DOMAIN" | cut -d ' ' -f 1 | sort -u) || return
+        word=$(quoted "$password")
+        for address in $addresses; do
+            for port in 6379 ${GROUP:+26379}; do accepts "$address" "$port" || return; done
         done
-        if [ -z "$primary" ]; then
-            primary=$(ask "${empty[0]}" myid)
-            [[ $state == *cluster_slots_assigned:16384* ]] ||
-                ask "${empty[0]}" addslotsrange $((16384 * shard / SHARDS)) $((16384 * (shard + 1) / SHARDS - 1))
-        fi
-        for pod in "${empty[@]}"; do
-            [ "$(ask "$pod" myid)" = "$primary" ] || ask "$pod" replicate "$primary"
+        for address in $addresses; do
+            used=$(cli "$address" config get masterauth) && [ "$used" != "$(printf 'masterauth\n%s' "$password")" ] || continue
+            [ -z "${GROUP:-}" ] || printf '%s\n' "sentinel set $GROUP auth-pass $word" "sentinel config set sentinel-pass $word" |
+                [ "$(cli "$address" -p 26379)" = $'OK\nOK' ] || return
+            [ "$(cli "$address" <<<"config set masterauth $word")" = OK ] || return
+            echo "The pod at $address logs in with the new password now"
         done
+    }
+    
+    while sleep 2; do
+        log_in
+        if [ -n "$password" ] && [ "$password" != "$shared" ] && share; then former=$password shared=$password; fi
     done
+  join: |
+    #!/bin/bash
+    # Gives this pod's node its place in the cluster: in a new cluster, as an added pod, and after the loss of its volume.
+    source /etc/darter/functions
+    PODS=$(</etc/darter/pods) me=${POD##*-}
+    first=$((me / SHARD_SIZE * SHARD_SIZE)) orphaned_since=''
     
-    # A replica that still counts as an empty primary would get slots.
-    await "knows all replicas" knows $((pods - SHARDS)) '[ ,]slave[ ,]'
-    await "serves" serves
-    # Only moves by hand can leave slots open.
-    [[ $(manage check) != *"slots are open"* ]] || manage fix --cluster-yes
-    DARTER_PASSWORD=$REDISCLI_AUTH exec darter cluster rebalance "$NAME-0.$DOMAIN:6379" "$@"
+    # Asks all pods for their nodes, and meets those that don't know this one. `lost` gets the former nodes of this shard's pods.
+    look() {
+        local pod lines slots
+        views=() ids=() addresses=() follows=() owns=() lost='' is_known=yes
+        for ((pod = 0; pod < PODS; pod++)); do
+            lines=$(nodes $pod) || continue
+            grep ' myself,' <<<"$lines" | read -r 'ids[pod]' 'addresses[pod]' _ 'follows[pod]' _ _ _ _ slots
+            views[pod]=$lines owns[pod]=$slots
+        done
+        [ -n "${ids[me]:-}" ] || return
+        for pod in "${!views[@]}"; do
+            grep -q "^${ids[me]}" <<<"${views[pod]}" || { is_known=''; ask "$me" cluster meet "${addresses[pod]%:6379@*}" 6379 >/dev/null; }
+            ((pod / SHARD_SIZE != me / SHARD_SIZE)) || lost+=$(all_lines | grep -F ",$NAME-$pod.$DOMAIN" | grep -v "^${ids[pod]}")$'\n'
+        done
+        lost_owner=$(awk 'NF > 8 {print; exit}' <<<"$lost")
+    }
+    all_lines() { printf '%s\n' "${views[@]}"; }
+    follow() { ask "$me" cluster replicate "$1" >/dev/null && echo "This node replicates $1 now"; }
+    
+    # Replicas that have restarted, too, would wait for their primary, whose data is gone.
+    replace_lost_owner() {
+        local id=${lost_owner%% *} pod best range
+        best=$(for pod in "${!ids[@]}"; do
+            [ "${follows[pod]}" != "$id" ] || echo "$(ask "$pod" info replication | grep -oP '^master_repl_offset:\K\d+') $pod"
+        done | sort -n | tail -n 1)
+        if [ -n "$best" ]; then
+            ((SECONDS - ${orphaned_since:=$SECONDS} < 15)) || { orphaned_since=''; ask "${best##* }" cluster failover force; }
+        elif ((me == first && ${#ids[@]} == PODS)); then
+            echo "No replica is left of $id. Its keys are lost, and this node takes its slots"
+            ask "$me" cluster forget "$id" >/dev/null
+            ranges=()
+            for range in $(cut -d ' ' -f 9- <<<"$lost_owner"); do ranges+=("${range%-*}" "${range#*-}"); done
+            ask "$me" cluster addslotsrange "${ranges[@]}" && ask "$me" cluster bumpepoch
+        fi
+    }
+    
+    # Succeeds if this node has its role already.
+    has_role() {
+        local pod shards=$((PODS / SHARD_SIZE)) shard=$((me / SHARD_SIZE))
+        [ "${follows[me]}${owns[me]}" = - ] || return 0
+        for ((pod = first; pod < first + SHARD_SIZE; pod++)); do
+            [ -z "${owns[pod]:-}" ] || { follow "${ids[pod]}"; return 1; }
+        done
+        for ((pod = first; pod < first + SHARD_SIZE; pod++)); do [ -n "${ids[pod]:-}" ] || return; done
+        [ -z "$lost_owner" ] || { replace_lost_owner; return 1; }
+        # The first pod of a shard without slots is its primary. Only if all pods answer is it certain that slots have no owner.
+        ((me == first)) || { follow "${ids[first]}"; return 1; }
+        ((${#ids[@]} == PODS)) || return
+        local low=$((16384 * shard / shards)) high=$((16384 * (shard + 1) / shards - 1))
+        all_lines | awk -v low=$low -v high=$high '
+            {for (at = 9; at <= NF; at++) if ($at !~ /\[/ && (last = split($at, ends, "-")) && ends[1] <= high && ends[last] >= low) owned = 1}
+            END {exit !owned}' || ask "$me" cluster addslotsrange $low $high >/dev/null
+    }
+    
+    # Succeeds if no pod knows a lost node any more.
+    is_tidy() {
+        local id pod former
+        former=$(cut -d ' ' -f 1 <<<"$lost" | sort -u)
+        [ -z "$lost_owner" ] || [ -n "${owns[me]}" ] || return
+        for id in $former; do
+            echo "Forgetting $id, whose volume is lost"
+            for pod in "${!ids[@]}"; do
+                [ "${follows[pod]}" != "$id" ] || ask "$pod" cluster replicate "${ids[me]}" >/dev/null
+                ask "$pod" cluster forget "$id" >/dev/null
+            done
+        done
+        [ -z "$former" ]
+    }
+    
+    has_joined() { look && has_role && is_tidy && [ -n "$is_known" ] && serves "$me"; }
+    await "this node has its place in a working cluster" has_joined
+  # A change of this alone restarts no pod.
+  pods: "6"
 
 ---
 # Source: darter/templates/services.yaml
@@ -169,7 +307,8 @@ spec:
         app.kubernetes.io/instance: darter
         app.kubernetes.io/name: darter
       annotations:
-        darter/files: cd963ece7e6352f60f5f5b2fa0f1bdd5d457c21736c562d221ff4c3271292b4f
+        darter/access: debb7f7f
+        darter/files: 7f6c9491c90d40c7aa986b30a010b90b8d9f20a8513c39d130fb19d5bf706eae
     spec:
       automountServiceAccountToken: false
       enableServiceLinks: false
@@ -202,12 +341,15 @@ spec:
             readOnlyRootFilesystem: true
             capabilities: {drop: [ALL]}
           env:
-            - name: REDISCLI_AUTH
-              valueFrom: {secretKeyRef: {name: "darter", key: password}}
+            - {name: NAME, value: darter}
+            - {name: ARCHITECTURE, value: cluster}
+            - {name: SHARD_SIZE, value: "2"}
             - name: NAMESPACE
               valueFrom: {fieldRef: {fieldPath: metadata.namespace}}
             - name: DOMAIN
               value: darter-pods.$(NAMESPACE).svc.cluster.local
+            - name: REDISCLI_AUTH
+              valueFrom: {secretKeyRef: {name: "darter", key: password}}
             - name: POD
               valueFrom: {fieldRef: {fieldPath: metadata.name}}
             - name: POD_IP
@@ -240,11 +382,19 @@ spec:
             - {name: data, mountPath: /data}
             - {name: run, mountPath: /run/darter}
             # With subPath a running pod keeps its version of each file.
+            - {name: files, mountPath: /etc/darter/functions, subPath: functions, readOnly: true}
+            - {name: files, mountPath: /etc/darter/join, subPath: join, readOnly: true}
             - {name: files, mountPath: /etc/darter/server.conf, subPath: server.conf, readOnly: true}
+            - {name: files, mountPath: /etc/darter/share-password, subPath: share-password, readOnly: true}
             - {name: files, mountPath: /etc/darter/start, subPath: start, readOnly: true}
+            - {name: files, mountPath: /etc/darter/pods, subPath: pods, readOnly: true}
+            - {name: tmp, mountPath: /tmp}
+            - {name: auth, mountPath: /auth, readOnly: true}
       volumes:
-        - {name: files, configMap: {name: darter}}
+        - {name: files, configMap: {name: darter, defaultMode: 0555}}
         - {name: run, emptyDir: {medium: Memory}}
+        - {name: tmp, emptyDir: {}}
+        - {name: auth, secret: {secretName: "darter", optional: false}}
   volumeClaimTemplates:
     - apiVersion: v1
       kind: PersistentVolumeClaim
@@ -253,7 +403,7 @@ spec:
         accessModes: [ReadWriteOnce]
         resources: {requests: {storage: 8Gi}}
 ---
-# Source: darter/templates/job.yaml
+# Source: darter/templates/jobs.yaml
 apiVersion: batch/v1
 kind: Job
 metadata:
@@ -262,7 +412,8 @@ metadata:
     app.kubernetes.io/name: darter
     app.kubernetes.io/instance: "darter"
   annotations:
-    helm.sh/hook: post-install,post-upgrade
+    helm.sh/hook: post-install,post-upgrade,post-rollback
+    helm.sh/hook-weight: "0"
     helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
 spec:
   backoffLimit: 10
@@ -282,9 +433,9 @@ spec:
         runAsUser: 999
         seccompProfile:
           type: RuntimeDefault
-      restartPolicy: OnFailure
+      restartPolicy: Never
       containers:
-        - name: assign-slots
+        - name: settle
           image: "darter:latest"
           imagePullPolicy: IfNotPresent
           securityContext:
@@ -292,20 +443,114 @@ spec:
             readOnlyRootFilesystem: true
             capabilities: {drop: [ALL]}
           env:
-            - name: REDISCLI_AUTH
-              valueFrom: {secretKeyRef: {name: "darter", key: password}}
+            - {name: NAME, value: darter}
+            - {name: ARCHITECTURE, value: cluster}
+            - {name: SHARD_SIZE, value: "2"}
             - name: NAMESPACE
               valueFrom: {fieldRef: {fieldPath: metadata.namespace}}
             - name: DOMAIN
               value: darter-pods.$(NAMESPACE).svc.cluster.local
-            - {name: NAME, value: darter}
-            - {name: SHARDS, value: "3"}
-            - {name: SHARD_SIZE, value: "2"}
-          command: [bash, /etc/darter/assign-slots]
+            - {name: PODS, value: "6"}
+          command:
+            - bash
+            - -c
+            - |
+              # Shared by the scripts of pods and Jobs. A pod's number is the end of its name. In a cluster, each SHARD_SIZE pods in a row are a primary and
+              # its replicas. The scripts keep no state, so each can be repeated after an interruption at any point.
+              set -uo pipefail
+              shopt -s lastpipe
+              tls=()
+              [ ! -e /tls/ca.crt ] || tls=(--tls --cacert /tls/ca.crt)
+              [ -z "${NEEDS_CERTIFICATE:-}" ] || tls+=(--cert /tls/tls.crt --key /tls/tls.key)
+              
+              # read_secret VARIABLE KEY: the present content of the Secret, with its line breaks.
+              read_secret() {
+                  printf -v "$1" ''
+                  [ ! -e "/auth/$2" ] || IFS= read -rd '' "${1?}" <"/auth/$2" || :
+              }
+              log_in() {
+                  read_secret password password
+                  [ -z "$password" ] || export REDISCLI_AUTH=$password DARTER_PASSWORD=$password
+              }
+              # A word for redis.conf and redis-cli. In hexadecimal no byte needs quoting.
+              quoted() { printf '"%s"' "$(printf %s "$1" | od -An -v -tx1 | tr -d '\n' | sed 's/ /\\x/g')"; }
+              
+              cli() { timeout 5 /usr/bin/redis-cli -e "${tls[@]}" -h "$@" 2>&1; }
+              # ask POD COMMAND..
+              ask() { cli "$NAME-$1.$DOMAIN" "${@:2}"; }
+              ask_sentinel() { ask "$1" -p 26379 sentinel "$2" "$GROUP"; }
+              fail() { echo "$*" >&2; exit 1; }
+              
+              # await WHAT COMMAND..
+              await() {
+                  echo "Waiting until $1"
+                  until "${@:2}"; do sleep 1; log_in; done
+              }
+              # on_all COMMAND..: succeeds if the command does with the number of each pod.
+              on_all() {
+                  local pod
+                  for ((pod = 0; pod < PODS; pod++)); do "$@" "$pod" || return; done
+              }
+              # from_any COMMAND WORD..: the output for the first pod that answers.
+              from_any() {
+                  local pod reply
+                  for ((pod = 0; pod < PODS; pod++)); do
+                      if reply=$("$1" "$pod" "${@:2}"); then echo "$reply"; return; fi
+                  done
+                  return 1
+              }
+              # A pod's CLUSTER NODES. An outdated answer of a name server may lead to another pod.
+              nodes() {
+                  local lines
+                  lines=$(ask "$1" cluster nodes) && [[ $(grep ' myself,' <<<"$lines") == *",$NAME-$1.$DOMAIN"* ]] && echo "$lines"
+              }
+              serves() { [[ $(ask "$1" cluster info) == *cluster_state:ok* ]]; }
+              # The number of the pod whose name is in a text.
+              number_in() { [[ $1 =~ $NAME-([0-9]+)\. ]] && echo "${BASH_REMATCH[1]}"; }
+              # The pod that the Sentinels name as the primary.
+              group_primary() { number_in "$(from_any ask_sentinel get-master-addr-by-name)"; }
+              log_in
+              
+              # After an installation, an upgrade or a rollback: makes all pods forget the removed ones, and spreads the slots evenly.
+              knows_only_its_nodes() {
+                  local lines id address slots link
+                  lines=$(nodes "$1") || return
+                  while read -r id address _ _ _ _ _ link slots; do
+                      # The volume of a pod that was removed for a time may list nodes that are long gone.
+                      [[ $link$slots != disconnected || $current == *$id* ]] || ask "$1" cluster forget "$id"
+                  done <<<"$lines"
+                  # A replica that still counts as an empty primary would get slots.
+                  (($(wc -l <<<"$lines") == PODS && $(grep -c '[ ,]slave[ ,]' <<<"$lines") == PODS - PODS / SHARD_SIZE)) && [[ $lines != *fail[?\ ,]* ]]
+              }
+              id_of() { nodes "$1" | grep ' myself,' | cut -d ' ' -f 1; }
+              is_cluster_whole() { current=$(on_all id_of) && on_all knows_only_its_nodes && on_all serves; }
+              manage() { /usr/bin/redis-cli "${tls[@]}" --cluster "$1" "$NAME-0.$DOMAIN:6379" "${@:2}"; }
+              
+              # Sentinels that are gone would count against each majority. One Sentinel at a time learns its group anew.
+              knows_only_its_group() {
+                  local kind known
+                  for kind in sentinels replicas; do
+                      known=$(ask_sentinel "$1" $kind | grep -cx flags)
+                      ((known < PODS)) || { ask_sentinel "$1" reset; sleep 3; }
+                      ((known == PODS - 1)) || return
+                  done
+              }
+              
+              if [ "$ARCHITECTURE" = sentinel ]; then
+                  await "each Sentinel knows exactly $PODS pods" on_all knows_only_its_group
+                  exit
+              fi
+              await "the cluster serves with exactly $PODS nodes" is_cluster_whole
+              # Only moves by hand can leave slots open.
+              [[ $(manage check) != *"slots are open"* ]] || manage fix --cluster-yes || exit
+              exec darter cluster rebalance "$NAME-0.$DOMAIN:6379" "${tls[@]}"
+            - settle
           resources:
-            requests: {cpu: 100m}
+            requests: {cpu: 100m, memory: 64Mi}
             limits: {memory: 128Mi}
           volumeMounts:
-            - {name: files, mountPath: /etc/darter, readOnly: true}
+            - {name: tmp, mountPath: /tmp}
+            - {name: auth, mountPath: /auth, readOnly: true}
       volumes:
-        - {name: files, configMap: {name: darter}}
+        - {name: tmp, emptyDir: {}}
+        - {name: auth, secret: {secretName: "darter", optional: false}}

@@ -26,15 +26,6 @@ metadata:
     app.kubernetes.io/name: darter
     app.kubernetes.io/instance: "darter"
 data:
-  start: |
-    #!/bin/bash
-    # Writes the lines that a ConfigMap can't hold. The password is in hexadecimal, in which no byte needs quoting.
-    set -euo pipefail
-    password=\"$(printf %s "${REDISCLI_AUTH:?the password is empty}" | od -An -v -tx1 | tr -d '\n' | sed 's/ /\\x/g')\"
-    printf '%s\n' "requirepass $password" "masterauth $password" >/run/darter/server.conf
-    [ -z "${GROUP:-}" ] || printf '%s\n' "requirepass $password" "sentinel announce-ip $POD.$DOMAIN" \
-        "sentinel monitor $GROUP ${POD%-*}-0.$DOMAIN 6379 $QUORUM" "sentinel auth-pass $GROUP $password" >/run/darter/sentinel.conf
-    exec darter --include /run/darter/server.conf --include /etc/darter/server.conf "$@"
   server.conf: |
     port 6379
     http-port 9121
@@ -50,6 +41,126 @@ data:
     repl-timeout 20
     repl-ping-replica-period 5
     replicas-before-reply 1
+  functions: |
+    # Shared by the scripts of pods and Jobs. A pod's number is the end of its name. In a cluster, each SHARD_SIZE pods in a row are a primary and
+    # its replicas. The scripts keep no state, so each can be repeated after an interruption at any point.
+    set -uo pipefail
+    shopt -s lastpipe
+    tls=()
+    [ ! -e /tls/ca.crt ] || tls=(--tls --cacert /tls/ca.crt)
+    [ -z "${NEEDS_CERTIFICATE:-}" ] || tls+=(--cert /tls/tls.crt --key /tls/tls.key)
+    
+    # read_secret VARIABLE KEY: the present content of the Secret, with its line breaks.
+    read_secret() {
+        printf -v "$1" ''
+        [ ! -e "/auth/$2" ] || IFS= read -rd '' "${1?}" <"/auth/$2" || :
+    }
+    log_in() {
+        read_secret password password
+        [ -z "$password" ] || export REDISCLI_AUTH=$password DARTER_PASSWORD=$password
+    }
+    # A word for redis.conf and redis-cli. In hexadecimal no byte needs quoting.
+    quoted() { printf '"%s"' "$(printf %s "$1" | od -An -v -tx1 | tr -d '\n' | sed 's/ /\\x/g')"; }
+    
+    cli() { timeout 5 /usr/bin/redis-cli -e "${tls[@]}" -h "$@" 2>&1; }
+    # ask POD COMMAND..
+    ask() { cli "$NAME-$1.$DOMAIN" "${@:2}"; }
+    ask_sentinel() { ask "$1" -p 26379 sentinel "$2" "$GROUP"; }
+    fail() { echo "$*" >&2; exit 1; }
+    
+    # await WHAT COMMAND..
+    await() {
+        echo "Waiting until $1"
+        until "${@:2}"; do sleep 1; log_in; done
+    }
+    # on_all COMMAND..: succeeds if the command does with the number of each pod.
+    on_all() {
+        local pod
+        for ((pod = 0; pod < PODS; pod++)); do "$@" "$pod" || return; done
+    }
+    # from_any COMMAND WORD..: the output for the first pod that answers.
+    from_any() {
+        local pod reply
+        for ((pod = 0; pod < PODS; pod++)); do
+            if reply=$("$1" "$pod" "${@:2}"); then echo "$reply"; return; fi
+        done
+        return 1
+    }
+    # A pod's CLUSTER NODES. An outdated answer of a name server may lead to another pod.
+    nodes() {
+        local lines
+        lines=$(ask "$1" cluster nodes) && [[ $(grep ' myself,' <<<"$lines") == *",$NAME-$1.$DOMAIN"* ]] && echo "$lines"
+    }
+    serves() { [[ $(ask "$1" cluster info) == *cluster_state:ok* ]]; }
+    # The number of the pod whose name is in a text.
+    number_in() { [[ $1 =~ $NAME-([0-9]+)\. ]] && echo "${BASH_REMATCH[1]}"; }
+    # The pod that the Sentinels name as the primary.
+    group_primary() { number_in "$(from_any ask_sentinel get-master-addr-by-name)"; }
+    log_in
+  start: |
+    #!/bin/bash
+    # Writes the lines that a ConfigMap can't hold, and starts the server beside the scripts that look after it.
+    source /etc/darter/functions
+    set -e
+    read_secret second second-password
+    [ ! -d /auth ] || [ -n "$password" ] || fail "The Secret's key password is missing or empty"
+    [ ! -d /tls ] || [ -e /tls/ca.crt ] || [ "$ARCHITECTURE${NEEDS_CERTIFICATE:-}" = single ] ||
+        fail "The TLS Secret needs ca.crt, to check the certificates of other pods and of clients"
+    word=$(quoted "$password")
+    
+    access() {
+        if [ -n "$password" ]; then echo "requirepass $word"; else echo "protected-mode no"; fi
+        [ -z "$second" ] || echo "user default on $(quoted ">$password") $(quoted ">$second") ~* &* +@all"
+        [ ! -e /tls/ca.crt ] || printf '%s\n' "tls-ca-cert-file /tls/ca.crt" "tls-replication yes"
+    }
+    {
+        access
+        [ -z "$password" ] || echo "masterauth $word"
+        [ ! -d /acl ] || echo "include /acl/users.acl"
+    } >/run/darter/server.conf
+    [ "$ARCHITECTURE" != sentinel ] || {
+        access
+        printf '%s\n' "sentinel announce-ip $POD.$DOMAIN" "sentinel monitor $GROUP $NAME-0.$DOMAIN 6379 $QUORUM"
+        [ -z "$password" ] || printf '%s\n' "sentinel auth-pass $GROUP $word" "sentinel sentinel-pass $word"
+        [ ! -e /acl/sentinel.acl ] || echo "include /acl/sentinel.acl"
+    } >/run/darter/sentinel.conf
+    
+    if [ "$ARCHITECTURE" != single ] && [ -n "$password" ]; then bash /etc/darter/share-password & fi
+    if [ "$ARCHITECTURE" = cluster ]; then bash /etc/darter/join & fi
+    exec darter --include /run/darter/server.conf --include /etc/darter/server.conf "$@"
+  share-password: |
+    #!/bin/bash
+    # Keeps the pods connected while they restart with a new password. The first pod that sees it in the Secret makes all others accept it, and
+    # then makes them log in with it. A pod accepts the former password until its restart.
+    former=$REDISCLI_AUTH shared=''
+    source /etc/darter/functions
+    
+    # accepts ADDRESS PORT. A server that is down will start with the new password.
+    accepts() {
+        [[ $(cli "$1" -p "$2" ping) == *WRONGPASS* ]] || return 0
+        [ "$(REDISCLI_AUTH=$former cli "$1" -p "$2" <<<"acl setuser default $(quoted ">$password")")" = OK ]
+    }
+    
+    share() {
+        local address addresses port used word
+        addresses=$(getent ahosts "$DOMAIN" | cut -d ' ' -f 1 | sort -u) || return
+        word=$(quoted "$password")
+        for address in $addresses; do
+            for port in 6379 ${GROUP:+26379}; do accepts "$address" "$port" || return; done
+        done
+        for address in $addresses; do
+            used=$(cli "$address" config get masterauth) && [ "$used" != "$(printf 'masterauth\n%s' "$password")" ] || continue
+            [ -z "${GROUP:-}" ] || printf '%s\n' "sentinel set $GROUP auth-pass $word" "sentinel config set sentinel-pass $word" |
+                [ "$(cli "$address" -p 26379)" = $'OK\nOK' ] || return
+            [ "$(cli "$address" <<<"config set masterauth $word")" = OK ] || return
+            echo "The pod at $address logs in with the new password now"
+        done
+    }
+    
+    while sleep 2; do
+        log_in
+        if [ -n "$password" ] && [ "$password" != "$shared" ] && share; then former=$password shared=$password; fi
+    done
   sentinel.conf: |
     port 26379
     http-port 9122
@@ -129,7 +240,8 @@ spec:
         app.kubernetes.io/instance: darter
         app.kubernetes.io/name: darter
       annotations:
-        darter/files: 0e2a8feadccc2e5bf08833ec846467dc5e19cf5f3a95976e629b77a081a87e51
+        darter/access: debb7f7f
+        darter/files: 86fccbc385c57346850840c1d826baa5cd9c5ad43f53feec82d8eb4cff6f92bf
     spec:
       automountServiceAccountToken: false
       enableServiceLinks: false
@@ -162,15 +274,17 @@ spec:
             readOnlyRootFilesystem: true
             capabilities: {drop: [ALL]}
           env:
-            - name: REDISCLI_AUTH
-              valueFrom: {secretKeyRef: {name: "darter", key: password}}
+            - {name: NAME, value: darter}
+            - {name: ARCHITECTURE, value: sentinel}
+            - {name: GROUP, value: "mymaster"}
             - name: NAMESPACE
               valueFrom: {fieldRef: {fieldPath: metadata.namespace}}
             - name: DOMAIN
               value: darter-pods.$(NAMESPACE).svc.cluster.local
+            - name: REDISCLI_AUTH
+              valueFrom: {secretKeyRef: {name: "darter", key: password}}
             - name: POD
               valueFrom: {fieldRef: {fieldPath: metadata.name}}
-            - {name: GROUP, value: "mymaster"}
             - {name: QUORUM, value: "2"}
           args:
             - --replica-announce-ip
@@ -206,12 +320,18 @@ spec:
             - {name: data, mountPath: /data}
             - {name: run, mountPath: /run/darter}
             # With subPath a running pod keeps its version of each file.
+            - {name: files, mountPath: /etc/darter/functions, subPath: functions, readOnly: true}
             - {name: files, mountPath: /etc/darter/sentinel.conf, subPath: sentinel.conf, readOnly: true}
             - {name: files, mountPath: /etc/darter/server.conf, subPath: server.conf, readOnly: true}
+            - {name: files, mountPath: /etc/darter/share-password, subPath: share-password, readOnly: true}
             - {name: files, mountPath: /etc/darter/start, subPath: start, readOnly: true}
+            - {name: tmp, mountPath: /tmp}
+            - {name: auth, mountPath: /auth, readOnly: true}
       volumes:
-        - {name: files, configMap: {name: darter}}
+        - {name: files, configMap: {name: darter, defaultMode: 0555}}
         - {name: run, emptyDir: {medium: Memory}}
+        - {name: tmp, emptyDir: {}}
+        - {name: auth, secret: {secretName: "darter", optional: false}}
   volumeClaimTemplates:
     - apiVersion: v1
       kind: PersistentVolumeClaim

@@ -5,10 +5,7 @@ port 0
 tls-port {{ .port }}
 tls-cert-file /tls/tls.crt
 tls-key-file /tls/tls.key
-tls-ca-cert-file /tls/ca.crt
 tls-auth-clients {{ ternary "yes" "no" .tls.requireClientCertificate }}
-tls-replication yes
-tls-cluster yes
 tls-auto-reload-interval 10
 {{- else -}}
 port {{ .port }}
@@ -37,7 +34,9 @@ replicas-before-reply {{ .Values.sentinel.replicasBeforeReply }}
 cluster-enabled yes
 cluster-node-timeout {{ int .Values.cluster.nodeTimeoutMilliseconds }}
 cluster-allow-replica-migration no
+replicas-before-reply {{ int .Values.cluster.replicasBeforeReply }}
 {{- if .Values.tls.existingSecret }}
+tls-cluster yes
 cluster-preferred-endpoint-type hostname
 {{- end }}
 {{- end }}
@@ -72,8 +71,11 @@ sentinel parallel-syncs {{ .group }} {{ .pods }}
 
 {{/* The files of the servers' pods. */}}
 {{- define "darter.files" -}}
-start: | {{- .Files.Get "files/start" | trim | nindent 2 }}
 server.conf: | {{- include "darter.serverConf" . | nindent 2 }}
+{{- $scripts := get (dict "single" list "sentinel" (list "share-password") "cluster" (list "share-password" "join")) .Values.architecture }}
+{{- range concat (list "functions" "start" (and .Values.tls.existingSecret "redis-cli")) $scripts | compact }}
+{{ . }}: | {{- $.Files.Get (print "files/" .) | trim | nindent 2 }}
+{{- end }}
 {{- if eq .Values.architecture "sentinel" }}
 sentinel.conf: | {{- include "darter.sentinelConf" . | nindent 2 }}
 {{- end }}

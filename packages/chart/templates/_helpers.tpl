@@ -1,10 +1,11 @@
 {{/* Name of all objects. Kubernetes appends to it, and allows 63 characters in all. */}}
 {{- define "darter.name" -}}
-{{ ternary .Release.Name (printf "%s-darter" .Release.Name) (contains "darter" .Release.Name) | trunc 46 | trimSuffix "-" }}
+{{- $chart := .Values.nameOverride | default "darter" -}}
+{{ .Values.fullnameOverride | default (ternary .Release.Name (printf "%s-%s" .Release.Name $chart) (contains $chart .Release.Name)) | trunc 46 | trimSuffix "-" }}
 {{- end }}
 
 {{- define "darter.labels" -}}
-app.kubernetes.io/name: darter
+app.kubernetes.io/name: {{ .Values.nameOverride | default "darter" }}
 app.kubernetes.io/instance: {{ .Release.Name | quote }}
 {{- end }}
 
@@ -25,7 +26,52 @@ app.kubernetes.io/component: server
 {{- if eq .Values.architecture "sentinel" }} with group {{ .Values.sentinel.group }}{{ end }}
 {{- end }}
 
-{{/* Fields that the pods of the servers and of the Job share. */}}
+{{/* Name of the Secret with the password; empty without one. With --reuse-values, values that are newer than the release are missing. */}}
+{{- define "darter.secret" -}}
+{{ if dig "enabled" true .Values.auth }}{{ .Values.auth.existingSecret | default (include "darter.name" .) }}{{ end }}
+{{- end }}
+
+{{/* Its data. A random password is kept in the values, so that all templates get the same. */}}
+{{- define "darter.passwords" -}}
+{{- $auth := .Values.auth }}
+{{- $data := lookup "v1" "Secret" .Release.Namespace (include "darter.secret" .) | dig "data" dict }}
+{{- if not $auth.existingSecret }}
+  {{- $_ := set $auth "password" (coalesce $auth.password (get $data "password" | b64dec) (randAlphaNum 32)) }}
+  {{- $data = dict "password" (b64enc $auth.password) "second-password" ($auth.secondPassword | default "" | b64enc) }}
+{{- end }}
+{{- pick $data "password" "second-password" | toYaml }}
+{{- end }}
+
+{{/* Changes with the passwords and users, so that the pods restart. */}}
+{{- define "darter.accessDigest" -}}
+{{- $all := list .Release.Namespace .Release.Name }}
+{{- if include "darter.secret" . }}{{ $all = include "darter.passwords" . | append $all }}{{ end }}
+{{- with (.Values.acl).existingSecret }}{{ $all = lookup "v1" "Secret" $.Release.Namespace . | dig "data" dict | append $all }}{{ end }}
+{{- toJson $all | sha256sum | trunc 8 }}
+{{- end }}
+
+{{/* The volumes of all pods. Takes `root`, and `optional` for a pod that may precede the Secret. */}}
+{{- define "darter.volumes" -}}
+- {name: tmp, emptyDir: {}}
+{{- with include "darter.secret" .root }}
+- {name: auth, secret: {secretName: {{ quote . }}, optional: {{ $.optional }}}}
+{{- end }}
+{{- with .root.Values.tls.existingSecret }}
+- {name: tls, secret: {secretName: {{ quote . }}}}
+{{- end }}
+{{- end }}
+
+{{- define "darter.mounts" -}}
+- {name: tmp, mountPath: /tmp}
+{{- if include "darter.secret" . }}
+- {name: auth, mountPath: /auth, readOnly: true}
+{{- end }}
+{{- if .Values.tls.existingSecret }}
+- {name: tls, mountPath: /tls, readOnly: true}
+{{- end }}
+{{- end }}
+
+{{/* Fields that the pods of the servers and of the Jobs share. */}}
 {{- define "darter.pod" -}}
 automountServiceAccountToken: false
 enableServiceLinks: false
@@ -39,15 +85,24 @@ securityContext: {{- toYaml .Values.podSecurityContext | nindent 2 }}
 
 {{/* Fields that their containers share. Further variables may follow. */}}
 {{- define "darter.container" -}}
-image: "{{ .Values.image.repository }}:{{ .Values.image.tag }}"
+{{- /* Helm reads the numbers of a file as floats, and would print 20261229 with an exponent. */ -}}
+image: "{{ .Values.image.repository }}:{{ ternary (int64 .Values.image.tag) .Values.image.tag (kindIs "float64" .Values.image.tag) }}"
 imagePullPolicy: {{ .Values.image.pullPolicy }}
 securityContext:
   allowPrivilegeEscalation: false
   readOnlyRootFilesystem: true
   capabilities: {drop: [ALL]}
 env:
-  - name: REDISCLI_AUTH
-    valueFrom: {secretKeyRef: {name: {{ .Values.auth.existingSecret | default (include "darter.name" .) | quote }}, key: password}}
+  - {name: NAME, value: {{ include "darter.name" . }}}
+  - {name: ARCHITECTURE, value: {{ .Values.architecture }}}
+  {{- if eq .Values.architecture "sentinel" }}
+  - {name: GROUP, value: {{ quote .Values.sentinel.group }}}
+  {{- else if eq .Values.architecture "cluster" }}
+  - {name: SHARD_SIZE, value: "{{ add1 .Values.cluster.replicasPerShard }}"}
+  {{- end }}
+  {{- if .Values.tls.requireClientCertificate }}
+  - {name: NEEDS_CERTIFICATE, value: "yes"}
+  {{- end }}
   - name: NAMESPACE
     valueFrom: {fieldRef: {fieldPath: metadata.namespace}}
   - name: DOMAIN

@@ -23,12 +23,30 @@
 {{- if and (eq .Values.architecture "cluster") (not .Values.persistence.enabled) }}
   {{- fail "A cluster needs persistence for the identities of its nodes. For a cache, put `appendonly no` into config" }}
 {{- end }}
+{{- with and (eq .Values.architecture "cluster") (int .Values.cluster.replicasBeforeReply) }}
+  {{- if ge . (int $.Values.cluster.replicasPerShard) }}
+    {{- fail "cluster.replicasPerShard must exceed cluster.replicasBeforeReply, or each restart stops the writes" }}
+  {{- end }}
+{{- end }}
+{{- if and (.Values.prometheusRule).enabled (not (.Values.serviceMonitor).enabled) }}
+  {{- fail "prometheusRule needs serviceMonitor, whose labels it uses" }}
+{{- end }}
 {{- with lookup "apps/v1" "StatefulSet" .Release.Namespace (include "darter.name" .) }}
   {{- $installed := dig "annotations" "darter/layout" "another chart" .metadata }}
   {{- if ne $installed (include "darter.layout" $) }}
     {{- fail (printf "The release can't change from %s to %s" $installed (include "darter.layout" $)) }}
   {{- end }}
-  {{- if gt (int .spec.replicas) (int (include "darter.pods" $)) }}
-    {{- fail "The chart does not remove pods, as they may have slots or votes" }}
+  {{- /* Running pods learn a new password only from the Secret that they have mounted. */}}
+  {{- $pod := .spec.template.spec }}
+  {{- $secret := include "darter.secret" $ }}
+  {{- $mounted := "" }}
+  {{- range $pod.volumes }}{{ if eq .name "auth" }}{{ $mounted = .secret.secretName }}{{ end }}{{ end }}
+  {{- range (first $pod.containers).env }}
+    {{- if and (eq .name "REDISCLI_AUTH") $secret (ne $secret $mounted) (ne $.Values.architecture "single") }}
+      {{- $former := lookup "v1" "Secret" $.Release.Namespace .valueFrom.secretKeyRef.name | dig "data" "password" "" }}
+      {{- if and $former (ne $former (get (include "darter.passwords" $ | fromYaml) "password")) }}
+        {{- fail "The password can't change together with the name of its Secret, or with the upgrade from chart 0.1.0. Change it afterwards" }}
+      {{- end }}
+    {{- end }}
   {{- end }}
 {{- end }}

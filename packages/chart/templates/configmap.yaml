@@ -6,5 +6,6 @@ metadata:
 data:
   {{- include "darter.files" . | nindent 2 }}
   {{- if eq .Values.architecture "cluster" }}
-  assign-slots: | {{- .Files.Get "files/assign-slots" | trim | nindent 4 }}
+  # A change of this alone restarts no pod.
+  pods: "{{ include "darter.pods" . }}"
   {{- end }}

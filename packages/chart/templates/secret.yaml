@@ -1,10 +1,8 @@
-{{- if not .Values.auth.existingSecret }}
-{{- $installed := lookup "v1" "Secret" .Release.Namespace (include "darter.name" .) | dig "data" "password" "" -}}
+{{- if and (include "darter.secret" .) (not .Values.auth.existingSecret) -}}
 apiVersion: v1
 kind: Secret
 metadata:
   name: {{ include "darter.name" . }}
   labels: {{- include "darter.labels" . | nindent 4 }}
-data:
-  password: {{ coalesce (b64enc .Values.auth.password) $installed (randAlphaNum 32 | b64enc) | quote }}
+data: {{- include "darter.passwords" . | nindent 2 }}
 {{- end }}

@@ -20,7 +20,7 @@ spec:
   template:
     metadata:
       labels: {{- merge (include "darter.selector" . | fromYaml) .Values.podLabels | toYaml | nindent 8 }}
-      annotations: {{- merge (dict "darter/files" (include "darter.files" . | sha256sum)) .Values.podAnnotations | toYaml | nindent 8 }}
+      annotations: {{- merge (dict "darter/files" (include "darter.files" . | sha256sum) "darter/access" (include "darter.accessDigest" .)) .Values.podAnnotations | toYaml | nindent 8 }}
     spec:
       {{- include "darter.pod" . | nindent 6 }}
       terminationGracePeriodSeconds: {{ .Values.terminationGracePeriodSeconds }}
@@ -36,13 +36,19 @@ spec:
                 labelSelector:
                   matchLabels: {{- include "darter.selector" . | nindent 20 }}
         {{- end }}
+      {{- with .Values.initContainers }}
+      initContainers: {{- toYaml . | nindent 8 }}
+      {{- end }}
       containers:
         - name: darter
           {{- include "darter.container" . | nindent 10 }}
+            {{- with include "darter.secret" . }}
+            - name: REDISCLI_AUTH
+              valueFrom: {secretKeyRef: {name: {{ quote . }}, key: password}}
+            {{- end }}
             - name: POD
               valueFrom: {fieldRef: {fieldPath: metadata.name}}
           {{- if eq .Values.architecture "sentinel" }}
-            - {name: GROUP, value: {{ quote .Values.sentinel.group }}}
             - {name: QUORUM, value: "{{ add1 (div $pods 2) }}"}
           args:
             - --replica-announce-ip
@@ -94,13 +100,23 @@ spec:
             {{- end }}
             # With subPath a running pod keeps its version of each file.
             {{- range $file, $_ := include "darter.files" . | fromYaml }}
-            - {name: files, mountPath: /etc/darter/{{ $file }}, subPath: {{ $file }}, readOnly: true}
+            - {name: files, mountPath: {{ ternary "/usr/local/sbin" "/etc/darter" (eq $file "redis-cli") }}/{{ $file }}, subPath: {{ $file }}, readOnly: true}
             {{- end }}
-            {{- if .Values.tls.existingSecret }}
-            - {name: tls, mountPath: /tls, readOnly: true}
+            {{- if eq .Values.architecture "cluster" }}
+            - {name: files, mountPath: /etc/darter/pods, subPath: pods, readOnly: true}
             {{- end }}
+            {{- include "darter.mounts" . | nindent 12 }}
+            {{- if (.Values.acl).existingSecret }}
+            - {name: acl, mountPath: /acl, readOnly: true}
+            {{- end }}
+            {{- with .Values.extraVolumeMounts }}
+            {{- toYaml . | nindent 12 }}
+            {{- end }}
+        {{- with .Values.extraContainers }}
+        {{- toYaml . | nindent 8 }}
+        {{- end }}
       volumes:
-        - {name: files, configMap: {name: {{ $name }}}}
+        - {name: files, configMap: {name: {{ $name }}, defaultMode: 0555}}
         - {name: run, emptyDir: {medium: Memory}}
         {{- if and (.Values.tier).enabled .Values.tier.storageClass }}
         - name: tier
@@ -113,8 +129,12 @@ spec:
         {{- else if (.Values.tier).enabled }}
         - {name: tier, emptyDir: {sizeLimit: {{ .Values.tier.size }}}}
         {{- end }}
-        {{- with .Values.tls.existingSecret }}
-        - {name: tls, secret: {secretName: {{ quote . }}}}
+        {{- include "darter.volumes" (dict "root" . "optional" false) | nindent 8 }}
+        {{- with (.Values.acl).existingSecret }}
+        - {name: acl, secret: {secretName: {{ quote . }}}}
+        {{- end }}
+        {{- with .Values.extraVolumes }}
+        {{- toYaml . | nindent 8 }}
         {{- end }}
   {{- if not .Values.persistence.enabled }}
         - {name: data, emptyDir: {}}

@@ -53,7 +53,7 @@ class Namespace(contextlib.AbstractContextManager):
         run("kubectl", "label", "namespace", name, *(f"pod-security.kubernetes.io/{mode}=restricted" for mode in ("enforce", "warn")))
 
     def __exit__(self, *_: object) -> None:
-        self.kubectl("delete", "statefulsets,jobs", "--all")
+        self.kubectl("delete", "statefulsets,cronjobs,jobs", "--all")
 
     def kubectl(self, *words: object, **options: Any) -> str:
         """Output of kubectl."""
@@ -84,6 +84,8 @@ class Release(Namespace):
         super().__init__(name)
         self.values = {"auth": {"password": PASSWORD}, "resources": {"requests": {"memory": "64Mi"}}, **values}
         self.architecture, self.tls = values["architecture"], None
+        # The passwords that clients try.
+        self.passwords = [PASSWORD]
         self.service, self.domain = f"darter.{name}.svc.cluster.local", f"darter-pods.{name}.svc.cluster.local"
         if "tls" in values:
             self.issue_certificate()
@@ -96,11 +98,11 @@ class Release(Namespace):
         self.shell(blocks("kubernetes.md", "TLS")[0])
         return ssl.PEM_cert_to_DER_cert((self.folder / "tls.crt").read_text())
 
-    def apply(self, **changes: object) -> None:
+    def apply(self, chart: object = CHART, **changes: object) -> None:
         """Installs or upgrades."""
         # After `kubectl scale` Helm no longer owns the number of pods.
         flags = ["--install", "--force-conflicts", "--wait", f"--timeout={PATIENCE}s"]
-        run("helm", "-n", self.name, "upgrade", "darter", CHART, *flags, "-f", "-", input=json.dumps(self.values | changes))
+        run("helm", "-n", self.name, "upgrade", "darter", chart, *flags, "-f", "-", input=json.dumps(self.values | changes))
         self.values |= changes
 
     def pods(self) -> list[str]:
@@ -116,7 +118,10 @@ class Release(Namespace):
         """A connection that has logged in. `host` may be a pod's name. `seconds` limits the wait for the connection."""
         with contextlib.closing(Link(port, seconds, self.tls, host=host if "." in host else f"{host}.{self.domain}")) as link:
             link.socket.settimeout(10)
-            link.ask("AUTH", PASSWORD)
+            for password in list(self.passwords):
+                with contextlib.suppress(ReplyError):
+                    link.ask("AUTH", password)
+                    break
             yield link
 
     def ask(self, host: str, *words: object, port: int = 6379) -> Any:
@@ -142,7 +147,7 @@ class Release(Namespace):
         """Waits until all pods are ready and know each other, and each replica follows a primary."""
         self.kubectl("rollout", "status", "sts/darter", f"--timeout={PATIENCE}s")
         pods = self.pods()
-        size = 2 if self.architecture == "cluster" else len(pods)
+        size = 1 + self.values.get("cluster", {}).get("replicasPerShard", 1) if self.architecture == "cluster" else len(pods)
 
         def is_settled() -> bool:
             roles = [self.ask(pod, "ROLE") for pod in pods]
@@ -212,14 +217,14 @@ class Writer(threading.Thread):
 
 
 @contextlib.contextmanager
-def writing(release: Release) -> Iterator[None]:
+def writing(release: Release) -> Iterator[list[Writer]]:
     """Writes to each shard from before the block until the release has settled. Then checks that nothing is lost."""
     writers = [Writer(release, slot) for slot in ((0, 8000, 16000) if release.architecture == "cluster" else (0,))]
     with release.keeping_logs():
         try:
             for writer in writers:
                 writer.await_more()
-            yield
+            yield writers
             release.settle()
             for writer in writers:
                 writer.await_more()

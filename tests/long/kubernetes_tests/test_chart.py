@@ -10,6 +10,8 @@ ARCHITECTURES = ("single", "sentinel", "cluster")
 VARIANTS = (
     "auth.existingSecret=mine",
     "tls.existingSecret=mine",
+    "auth.enabled=false,nameOverride=cache,acl.existingSecret=users,networkPolicy.enabled=true,networkPolicy.clients[0].ipBlock.cidr=10.0.0.0/8",
+    "backup.schedule=@daily,backup.existingClaim=a,restore.existingClaim=a,extraVolumes[0].name=b,extraVolumeMounts[0].name=b,extraVolumeMounts[0].mountPath=/b",
     "tier.enabled=true,tier.size=1Ti,tier.storageClass=fast",
     "architecture=cluster,plainService.enabled=true,plainService.type=LoadBalancer,plainService.annotations.a=b",
     "sentinel.pods=5,cluster.shards=5,cluster.replicasPerShard=0,persistence.storageClass=fast",
@@ -25,6 +27,8 @@ REFUSED = {
     "tls.requireClientCertificate=true": "needs tls.existingSecret",
     "plainService.enabled=true": "needs the architecture",
     "tier.enabled=true,maxmemory=0mb": "needs maxmemory",
+    "backup.schedule=@daily": "needs backup.existingClaim",
+    "architecture=cluster,cluster.replicasBeforeReply=1": "must exceed",
     "tier.size=8G": "size",
     "config=port 7000": "must not set ports",
     "architecture=cluster,persistence.enabled=false": "needs persistence",
@@ -41,6 +45,9 @@ class Values(unittest.TestCase):
             run("helm", "lint", "--strict", CHART, values)
             objects = run("helm", "template", "x" * 53, CHART, values)
             namespace.kubectl("create", "--dry-run=server", "--warnings-as-errors", "-f", "-", input=objects)
+
+    def test_a_numeric_tag_stays_text(self) -> None:
+        self.assertIn('image: "darter:20261229"', run("helm", "template", CHART, "-f", "-", input="image: {tag: 20261229}"))
 
     def test_mistakes_are_refused(self) -> None:
         for values, reason in REFUSED.items():

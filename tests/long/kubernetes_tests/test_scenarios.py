@@ -120,13 +120,13 @@ class Cluster(Installed, Restarts, Deletions, Changes):
 class ClusterTls(Installed, Restarts, Renewal):
     values = Cluster.values | TLS
 
-    def test_shards_can_be_added_but_not_removed(self) -> None:
+    def test_more_primaries(self) -> None:
         with writing(self.release):
-            self.release.shell(blocks("kubernetes.md", "More shards")[0])
+            self.release.shell(blocks("kubernetes.md", "More or fewer pods")[0])
         ranges = self.release.ask("darter-0", "CLUSTER", "SLOTS")
         owners = [node[2] for low, high, node, *_ in ranges for _ in range(low, high + 1)]
         self.assertEqual([round(owners.count(owner) / 4096, 1) for owner in set(owners)], [1] * 4)
-        self.assertRaisesRegex(AssertionError, "does not remove pods", self.release.apply, cluster={"shards": 3})
+        self.assertEqual(self.release.shell("kubectl exec darter-0 -- redis-cli ping"), "PONG\n")
 
 
 class PlainSentinel(Installed):

@@ -1,0 +1,60 @@
+{{/*
+The `spec` of a Job. Takes `root`, the name of a `script`, its `args`, and a `claim` for /backups. The script is a part of the Job, as the
+ConfigMap is that of another revision before an upgrade or a rollback.
+*/}}
+{{- define "darter.job" -}}
+{{- $job := . }}
+{{- with .root -}}
+template:
+  metadata:
+    labels: {{- merge (include "darter.labels" . | fromYaml) .Values.podLabels | toYaml | nindent 6 }}
+  spec:
+    {{- include "darter.pod" . | nindent 4 }}
+    restartPolicy: Never
+    containers:
+      - name: {{ $job.script }}
+        {{- include "darter.container" . | nindent 8 }}
+          - {name: PODS, value: "{{ include "darter.pods" . }}"}
+        command:
+          - bash
+          - -c
+          - | {{- printf "%s\n%s" (.Files.Get "files/functions") (.Files.Get (print "files/" $job.script)) | trim | nindent 12 }}
+          - {{ $job.script }}
+        {{- with $job.args }}
+        args: {{ toJson . }}
+        {{- end }}
+        resources:
+          requests: {cpu: 100m, memory: 64Mi}
+          {{- if not $job.claim }}
+          limits: {memory: 128Mi}
+          {{- else if (.Values.resources.limits).memory }}
+          limits: {memory: {{ .Values.resources.limits.memory }}}
+          {{- end }}
+        volumeMounts:
+          {{- include "darter.mounts" . | nindent 10 }}
+          {{- if $job.claim }}
+          - {name: backups, mountPath: /backups}
+          {{- end }}
+    volumes:
+      {{- include "darter.volumes" (dict "root" . "optional" (eq $job.script "shrink")) | nindent 6 }}
+      {{- with $job.claim }}
+      - {name: backups, persistentVolumeClaim: {claimName: {{ quote . }}}}
+      {{- end }}
+{{- end }}
+{{- end }}
+
+{{/* A Job that Helm runs. Also takes the end of its `name`, its `hooks`, their `weight`, and its `retries`. */}}
+{{- define "darter.hook" -}}
+apiVersion: batch/v1
+kind: Job
+metadata:
+  name: {{ include "darter.name" .root }}-{{ .name }}
+  labels: {{- include "darter.labels" .root | nindent 4 }}
+  annotations:
+    helm.sh/hook: {{ .hooks }}
+    helm.sh/hook-weight: "{{ .weight | default 0 }}"
+    helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
+spec:
+  backoffLimit: {{ .retries }}
+  {{- include "darter.job" . | nindent 2 }}
+{{- end }}

@@ -1,0 +1,24 @@
+{{- with .Values.backup }}
+{{- if .schedule }}
+{{- $args := list "backup" "/backups" "--keep" (.keep | default 7 | int | toString) (ternary "--cluster" "" (eq $.Values.architecture "cluster")) "--from" }}
+apiVersion: batch/v1
+kind: CronJob
+metadata:
+  name: {{ include "darter.name" $ | trunc 45 }}-backup
+  labels: {{- include "darter.labels" $ | nindent 4 }}
+spec:
+  schedule: {{ quote .schedule }}
+  concurrencyPolicy: Forbid
+  jobTemplate:
+    spec:
+      backoffLimit: 2
+      {{- include "darter.job" (dict "root" $ "script" "copy" "args" (compact $args) "claim" (required "backup.schedule needs backup.existingClaim" .existingClaim)) | nindent 6 }}
+{{- end }}
+{{- end }}
+{{- with .Values.restore }}
+{{- if .existingClaim }}
+{{- $args := list "restore" (print "/backups/" (.path | default "")) (ternary "--replace" "" (.replace | default false)) "--server" }}
+---
+{{ include "darter.hook" (dict "root" $ "name" "restore" "script" "copy" "args" (compact $args) "claim" .existingClaim "hooks" "post-install" "weight" 1 "retries" 0) }}
+{{- end }}
+{{- end }}

@@ -1,0 +1,115 @@
+"""What a release meets over the years, while clients write. The tests of a class share one release, and each can run alone."""
+
+import json
+import os
+import unittest
+
+from manual_pages import blocks
+from release import PASSWORD, PATIENCE, WORK, Namespace, Release, until, writing
+from resp_link import ReplyError
+from test_scenarios import Installed
+
+QUICK = {"minReadySeconds": 3}
+CLAIM = {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Gi"}}}
+
+
+def lose_volume(release: Release, pod: str) -> None:
+    release.kubectl("delete", "pvc", f"data-{pod}", "--wait=false")
+    release.kubectl("delete", "pod", pod)
+
+
+class Years:
+    larger: dict
+
+    def test_lost_volume(self) -> None:
+        with writing(self.release):
+            lose_volume(self.release, self.release.primaries()[0])
+
+    def test_new_password(self) -> None:
+        release, new = self.release, f"{PASSWORD} 2"
+        release.passwords = [new, PASSWORD]
+        with writing(release):
+            release.apply(auth={"password": new})
+        release.passwords = [new]
+        for pod in release.pods():
+            for port in (6379, 26379) if release.architecture == "sentinel" else (6379,):
+                self.assertRaisesRegex(ReplyError, "WRONGPASS", release.ask, pod, "AUTH", PASSWORD, port=port)
+
+    def test_more_pods_a_rollback_and_again_with_their_old_volumes(self) -> None:
+        release, before, pods = self.release, dict(self.release.values), self.release.pods()
+        for shrink in lambda: release.shell(f"helm rollback darter --wait --timeout {PATIENCE}s"), release.apply:
+            with writing(release):
+                release.apply(**self.larger)
+                release.settle()
+                self.prefer(release.pods()[-1])
+                release.values = dict(before)
+                shrink()
+            self.assertEqual(release.pods(), pods)
+
+    def prefer(self, pod: str) -> None:
+        """Makes a pod the primary of a group, so that it has to hand over before it is removed."""
+        if self.release.architecture == "sentinel":
+            self.release.ask(pod, "CONFIG", "SET", "replica-priority", 1)
+            until(f"{pod} to lead", lambda: pod in self.release.primaries() or not self.release.ask(pod, "SENTINEL", "FAILOVER", "mymaster", port=26379))
+
+    def test_restore_after_the_loss_of_everything(self) -> None:
+        release = self.release
+        claim = {"apiVersion": "v1", "kind": "PersistentVolumeClaim", "metadata": {"name": "backups"}, "spec": CLAIM}
+        release.kubectl("create", "-f", "-", input=json.dumps(claim))
+        with writing(release) as writers:
+            pass
+        with release.keeping_logs():
+            with writing(release):
+                release.shell(blocks("kubernetes.md", "Backups")[0])
+            release.shell("helm uninstall darter --wait; kubectl delete pvc -l app.kubernetes.io/name=darter")
+            release.apply(**self.larger, restore={"existingClaim": "backups"})
+            self.assertEqual([writer.lost() for writer in writers], [set()] * len(writers))
+
+
+class GroupYears(Installed, Years):
+    values, larger = {"architecture": "sentinel"} | QUICK, {"sentinel": {"pods": 5}}
+
+
+class ClusterYears(Installed, Years):
+    values, larger = {"architecture": "cluster"} | QUICK, {"cluster": {"shards": 4}}
+
+
+class ClusterWithoutReplicas(Installed):
+    values = {"architecture": "cluster", "cluster": {"replicasPerShard": 0}, "auth": {"enabled": False}} | QUICK
+
+    def test_the_slots_of_a_lost_volume_are_served_again(self) -> None:
+        with self.release.keeping_logs():
+            lose_volume(self.release, "darter-1")
+            self.release.settle()
+        self.assertIn("Its keys are lost", self.release.kubectl("logs", "darter-1"))
+
+
+class ClusterOfMembers(Installed):
+    values = {"architecture": "cluster", "cluster": {"replicasPerShard": 2, "replicasBeforeReply": 1}} | QUICK
+
+    def test_a_primary_ends_without_a_handover_and_loses_its_volume(self) -> None:
+        with writing(self.release):
+            self.release.ask(pod := self.release.primaries()[0], "CONFIG", "SET", "shutdown-on-sigterm", "nosave now")
+            lose_volume(self.release, pod)
+
+
+class Others(unittest.TestCase):
+    @unittest.skipUnless(os.environ.get("FORMER_DARTER"), "needs FORMER_DARTER")
+    def test_upgrade_from_the_former_release(self) -> None:
+        for architecture in "sentinel", "cluster":
+            with Release(f"former-{architecture}", {"architecture": architecture, "image": {"tag": "former"}} | QUICK) as release:
+                release.apply(WORK / "former-chart")
+                release.settle()
+                with writing(release):
+                    release.shell(f"helm upgrade darter packages/chart --reuse-values --set image.tag=latest --wait --timeout {PATIENCE}s")
+                self.assertNotIn("darter_version:0.", release.ask("darter-0", "INFO", "server"))
+
+    def test_a_public_certificate_users_and_a_second_password(self) -> None:
+        with Namespace("public") as namespace, namespace.keeping_logs():
+            replies = namespace.shell("""
+                openssl req -x509 -nodes -newkey rsa:2048 -keyout key -out crt -subj /CN=db -addext extendedKeyUsage=serverAuth
+                kubectl create secret tls public --cert crt --key key
+                kubectl create secret generic users --from-literal 'users.acl=user app on >secret ~* +@all'
+                helm install x packages/chart --wait --set fullnameOverride=db,tls.existingSecret=public,acl.existingSecret=users,auth.secondPassword=two
+                for login in '' '--pass two' '--user app --pass secret'; do kubectl exec db-0 -- redis-cli $login acl whoami; done""")
+            self.assertEqual(replies.split()[-3:], ["default", "default", "app"])
