@@ -1,5 +1,5 @@
 # Compiles Darter and builds its image. The host needs no Rust. docs/containers.md describes the image.
-#   docker build -t darter .
+#   docker build --build-arg DARTER_COMMIT=$(git rev-parse HEAD) -t darter .
 #   docker run -p 127.0.0.1:6379:6379 -v data:/data darter
 ARG BUILDER=docker.io/library/rust:1-slim-bookworm
 FROM $BUILDER AS build
@@ -8,6 +8,7 @@ RUN export DEBIAN_FRONTEND=noninteractive && apt-get update && apt-get upgrade -
     && apt-get install -y --no-install-recommends binutils make python3 redis-tools tzdata
 WORKDIR /source
 COPY . .
+ARG DARTER_COMMIT
 RUN cargo build --release --locked --bin darter \
     && strip --strip-debug target/release/darter \
     && packages/image/build target/release/darter --folder /image \

@@ -1,4 +1,5 @@
 //! Links release builds with `serving.ld`, if the linker accepts it. Refuses to build an allocator that this machine can't run.
+//! Finds the commit that the server reports.
 
 use std::env;
 use std::path::{Path, PathBuf};
@@ -6,6 +7,7 @@ use std::process::{Command, Stdio};
 
 fn main() {
     check_page_size();
+    report_commit();
     println!("cargo::rerun-if-changed=serving.ld");
     let folder = PathBuf::from(env::var_os("CARGO_MANIFEST_DIR").unwrap_or_default());
     let argument = format!("-T{}", folder.join("serving.ld").display());
@@ -47,4 +49,33 @@ fn check_page_size() -> Option<()> {
         println!("cargo::error=This kernel has pages of {size} bytes: build with {name}={needed}");
     }
     Some(())
+}
+
+/// Sets `DARTER_COMMIT`, unless the environment has it, as for a build outside of a clone.
+fn report_commit() {
+    println!("cargo::rerun-if-env-changed=DARTER_COMMIT");
+    let git = |words: &[&str]| {
+        let output = Command::new("git")
+            .args(["--git-dir=../.git", "rev-parse"])
+            .args(words)
+            .output()
+            .ok()?;
+        output
+            .status
+            .success()
+            .then(|| String::from_utf8_lossy(&output.stdout).trim().to_owned())
+    };
+    // Otherwise each commit would make developers compile the server again.
+    let is_release = env::var("PROFILE").as_deref() == Ok("release");
+    if let Some(log) =
+        git(&["--git-path", "logs/HEAD"]).filter(|it| is_release && Path::new(it).exists())
+    {
+        println!("cargo::rerun-if-changed={log}");
+    }
+    let given = env::var("DARTER_COMMIT").ok().filter(|it| !it.is_empty());
+    let commit = given.or_else(|| git(&["HEAD"]).filter(|_| is_release));
+    println!(
+        "cargo::rustc-env=DARTER_COMMIT={:.8}",
+        commit.as_deref().unwrap_or("00000000")
+    );
 }

@@ -7,6 +7,9 @@ use std::sync::OnceLock;
 /// Darter's version.
 pub const VERSION: &str = env!("CARGO_PKG_VERSION");
 
+/// The first digits of the commit; zeros in a debug build, and if it is unknown.
+pub const COMMIT: &str = env!("DARTER_COMMIT");
+
 static REPORTED: OnceLock<RedisVersion> = OnceLock::new();
 
 /// Chooses the version of Redis that this process reports. Only the first call has an effect.
@@ -27,7 +30,7 @@ pub fn redis_version() -> &'static str {
 /// Version as one line. It starts like that of the compatible Redis version, because programs parse it to choose features.
 pub(crate) fn version_line() -> String {
     format!(
-        "Redis server v={} sha=00000000:0 malloc={} bits={} build=0 (Darter {VERSION})",
+        "Redis server v={} sha={COMMIT}:0 malloc={} bits={} build=0 (Darter {VERSION})",
         redis_version(),
         allocator::name(),
         usize::BITS
@@ -41,7 +44,14 @@ mod tests {
     #[test]
     fn the_version_is_one_line() {
         assert!(version_line().starts_with("Redis server v=8.6."));
-        assert!(version_line().contains("Darter 0."));
+        assert!(version_line().ends_with(&format!("(Darter {VERSION})")));
         assert_eq!(version_line().lines().count(), 1);
+    }
+
+    #[test]
+    fn chart_and_changelog_have_the_version() {
+        let chart = include_str!("../../packages/chart/Chart.yaml");
+        assert!(chart.contains(&format!("\nversion: {VERSION}\nappVersion: {VERSION}\n")));
+        assert!(include_str!("../../CHANGELOG.md").contains(&format!("\n## {VERSION}\n")));
     }
 }

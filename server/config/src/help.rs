@@ -1,9 +1,10 @@
-//! Text of `--help`.
+//! The texts of `--help` and of `docs/parameters.md`.
 
 use super::catalogue;
 use super::parameter::{Effect, Marks, Parameter};
 use super::settings::Settings;
 use super::value::Kind;
+use std::collections::BTreeMap;
 
 /// Usage of the server and description of every parameter.
 pub fn help() -> String {
@@ -27,8 +28,8 @@ The environment variable DARTER_DEFAULTS may name a file that is read before all
 If the first argument names a tool, that runs instead of the server; `darter TOOL --help` describes it:
 
   darter cluster ACTION   moves the slots of a cluster: rebalance, or drain NODE
-  darter backup DIR       writes a dated, verified copy of a running server's data
-  darter restore BACKUP   creates a data folder from a backup, also for a point in time
+  darter backup DIR       writes a dated, verified copy of a running server or cluster
+  darter restore BACKUP   writes a backup to a data directory, a running server or a cluster
   darter check FILE..     checks snapshots, append-only files and data folders for damage
   darter completions bash prints the completions of these tools for a shell
 
@@ -42,15 +43,73 @@ Parameters, with their defaults:
     text
 }
 
+/// All parameters by topic, in Markdown.
+pub fn reference() -> String {
+    let (default, mut text, mut topic) = (Settings::default(), String::new(), "");
+    let mut ignored = BTreeMap::<&str, Vec<String>>::new();
+    for row in catalogue::rows().filter(|row| row.place.0 != "testing") {
+        if let Effect::Ignored(why) = row.effect {
+            ignored
+                .entry(why)
+                .or_default()
+                .extend(row.names().map(|name| format!("`{name}`")));
+            continue;
+        }
+        if std::mem::replace(&mut topic, row.place.0) != topic {
+            text += &format!("\n## {}\n\n", heading(topic));
+        }
+        let value = match default_of(row, &default) {
+            value if value.is_empty() => "empty".to_owned(),
+            value => format!("`{value}`"),
+        };
+        let alias = row
+            .alias
+            .map(|it| format!(" Also `{it}`."))
+            .unwrap_or_default();
+        let fixed = if row.marks.has(Marks::IMMUTABLE) {
+            " Needs a restart."
+        } else {
+            ""
+        };
+        text += &format!(
+            "- **`{}`** `{}`, by default {value}. {}{fixed}{alias}\n",
+            row.name,
+            form(&row.kind),
+            row.about.trim()
+        );
+    }
+    text += "\n## Accepted without effect\n\n";
+    text.extend(
+        ignored
+            .iter()
+            .map(|(why, names)| format!("- {}: {why}.\n", names.join(", "))),
+    );
+    text
+}
+
+fn heading(topic: &str) -> String {
+    match topic {
+        "append_only" => "AOF".to_owned(),
+        "snapshot" => "RDB snapshots".to_owned(),
+        "plain" => "Plain port".to_owned(),
+        "tls" | "http" => topic.to_uppercase(),
+        _ => topic[..1].to_uppercase() + &topic[1..].replace('_', " "),
+    }
+}
+
+fn default_of(row: &Parameter, default: &Settings) -> String {
+    match row.name {
+        "dir" => "./".to_owned(),
+        _ => String::from_utf8_lossy(&row.show(default)).into_owned(),
+    }
+}
+
 fn entry(row: &Parameter, default: &Settings) -> String {
     let name = match row.alias {
         Some(alias) => format!("--{} (--{alias})", row.name),
         None => format!("--{}", row.name),
     };
-    let value = match row.name {
-        "dir" => "the current directory".to_owned(),
-        _ => String::from_utf8_lossy(&row.show(default)).into_owned(),
-    };
+    let value = default_of(row, default);
     let effect = match row.effect {
         Effect::Acts => String::new(),
         Effect::Ignored(why) => format!(" Accepted without effect: {why}."),

@@ -67,7 +67,6 @@ pub struct Parameter {
     /// Effect of setting it.
     pub effect: Effect,
     /// Location of the value in [`Settings`]: name of the topic, name of the field.
-    #[cfg(test)]
     pub(super) place: (&'static str, &'static str),
     pub(super) show: fn(&Settings) -> Vec<u8>,
     pub(super) assign: Assign,

@@ -14,7 +14,7 @@ const IO_CORES: Family = gauge("darter_io_cores", "Cores by their interface for 
 pub(super) fn write(report: &Report, text: &mut Text) {
     let (process, settings) = (&report.process, &report.settings);
     text.line("redis_version", identity::redis_version());
-    text.line("redis_git_sha1", "00000000");
+    text.line("redis_git_sha1", identity::COMMIT);
     text.line("redis_git_dirty", 0);
     text.line("redis_build_id", identity::VERSION);
     text.line(

@@ -2,7 +2,7 @@
 //!
 //! ```text
 //! === DARTER BUG REPORT START: Cut & paste starting from here ===
-//! Darter 0.1.0 crashed by signal: 11, si_code: 1, accessing address 0x0, in thread darter-1
+//! Darter 1.0.0 crashed by signal: 11, si_code: 1, accessing address 0x0, in thread darter-1
 //! ------ STACK TRACE ------
 //! darter(+0x1f03b2)                          addr2line -Cfipe target/release/darter 0x1f03b2
 //! ------ FUNCTIONS ------

@@ -14,6 +14,7 @@ mod info;
 mod loaded_times;
 mod periodic;
 mod recorded_commands;
+mod references;
 mod served_under_locks;
 mod tiered_queues;
 mod tiering;

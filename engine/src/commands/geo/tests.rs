@@ -62,7 +62,7 @@ fn geopos_geohash_and_geodist() {
     );
     assert_eq!(
         run_at(&mut shard, NOW, Protocol::Resp3, "GEOPOS s Palermo nobody"),
-        "*2 *2 ,13.36138933897018433 ,38.11555639549629859 _"
+        "*2 *2 ,13.361389338970184 ,38.1155563954963 _"
     );
     assert_eq!(
         run(&mut shard, "GEOHASH s Palermo x Catania"),

@@ -38,7 +38,6 @@ macro_rules! topic {
                     kind: $kind,
                     marks: topic!(@marks $($($mark)+)?),
                     effect: topic!(@effect $(ignored $why)?),
-                    #[cfg(test)]
                     place: (stringify!($slot), stringify!($field)),
                     show: |settings| $crate::value::Value::show(&settings.$slot.$field),
                     assign: |settings, words, kind| {
