@@ -61,7 +61,7 @@ class Backups(ClusterTest):
         return cluster
 
     def test_moving_slots_on_a_tier_are_restored_to_any_number_of_nodes(self) -> None:
-        cluster = self.filled([DARTER] * 3, WRITES + NEWER_WRITES, "--tier-dir", "tier", "--tier-always", "yes", "--maxmemory", "50mb")
+        cluster = self.filled([DARTER] * 3, WRITES + NEWER_WRITES, "--tier-dir", ".", "--tier-always", "yes", "--maxmemory", "50mb")
         expected, backups = content(cluster.nodes), cluster.folder / "backups"
         with moving(cluster):
             tool("backup", backups, "--cluster", "--from", cluster.nodes[0].address)

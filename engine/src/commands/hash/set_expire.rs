@@ -181,7 +181,9 @@ fn hsetex(
     let survival = hash.commit_fields(Event::hash("hset"), names);
     if has_passed {
         // As in Redis, subscribers see the fields come and go.
-        delete_fields(context.edit_or_create::<Hash>(key)?, key, options.pairs);
+        let mut hash = context.edit_or_create::<Hash>(key)?;
+        hash.keep_fields(names());
+        delete_fields(hash, key, options.pairs);
     } else if survival == Survival::Kept && matches!(options.expiry, NewExpiry::At(_)) {
         context.also(key, expire::EVENT);
         context.shard().name_fields(names);
