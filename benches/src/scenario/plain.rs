@@ -60,7 +60,10 @@ fn twemproxy(address: SocketAddr, servers: &[Running]) -> Result<Command, Failur
     std::fs::write(&file, text)?;
     let mut command = Command::new("nutcracker");
     command.arg("-c").arg(file).stderr(Stdio::null());
+    // Its default log is in a directory that only its installed package creates.
     command.args([
+        "-o",
+        "/dev/null",
         "-a",
         &Ipv4Addr::LOCALHOST.to_string(),
         "-s",

@@ -16,12 +16,16 @@ use engine::effect::stream::encode;
 const CASES: &str = include_str!("../../data/growth.txt");
 
 /// Words of the cases that stand for texts with spaces or special characters.
-const TEXTS: [(&str, &str); 5] = [
+const TEXTS: [(&str, &str); 6] = [
     ("NEW", ">"),
     ("EMPTY", ""),
     (
         "READER",
         "for _, key in ipairs(KEYS) do redis.call('get', key) end",
+    ),
+    (
+        "SIMILAR",
+        "local all = {} for n = 1, ARGV[1] do all[n] = string.format('%s%06d.', string.rep('x', 400), n) end",
     ),
     (
         "WRITER",

@@ -72,7 +72,7 @@ fn entry(id: CommandId) -> String {
         );
     }
     if let Some((_, instead)) = docs.deprecated {
-        line += &format!(" Deprecated: use {instead}.");
+        line += &format!(" Deprecated in favour of {instead}.");
     }
     line + "\n"
 }

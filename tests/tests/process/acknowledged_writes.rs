@@ -234,8 +234,9 @@ fn the_parameter_can_be_changed_while_the_servers_run() {
 fn a_failover_waits_for_missing_members_until_an_operator_gives_them_up() {
     let group = Group::with_options("given-up", &[Watcher::Darter; 3], &MEMBER);
     until_counted(&group.nodes[0].server, 2);
-    group.nodes[0].server.kill();
+    // In the other order, a failover could come in between.
     group.nodes[1].server.kill();
+    group.nodes[0].server.kill();
     sleep(DOWN_AFTER * 4);
     assert_eq!(group.primary(), 0);
     order(&group.nodes[2].server, "CONFIG SET replicas-before-reply 0");

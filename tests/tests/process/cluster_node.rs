@@ -208,7 +208,11 @@ fn commands_for_other_nodes_are_redirected() {
     );
     assert_eq!(
         node.say("SORT b BY x*"),
-        "-ERR BY option of SORT denied in Cluster mode."
+        "-ERR BY option of SORT denied in Cluster mode when keys formed by the pattern may be in different slots."
+    );
+    assert_eq!(
+        node.say_all("RPUSH {b}list 7; SET {b}7 seven; SORT {b}list BY nosort GET {b}*"),
+        "1; +OK; [\"seven\"]"
     );
     let refused = node.say("EVAL return(redis.call('get','a')) 0");
     assert!(refused.contains("non local key"), "{refused}");

@@ -330,3 +330,23 @@ fn own_writes_are_logged_with_the_same_meaning_for_all_sources() {
         assert_eq!(count(client, "stats", "unexpected_error_replies"), 0);
     }
 }
+
+/// Earlier releases and other modules lack the option.
+#[test]
+#[ignore = "starts processes"]
+fn the_format_of_a_reply_is_not_logged() {
+    let scene = Scene::new("json-format");
+    let (_server, mut client) = scene.open(false, "data", "yes");
+    let script = "redis.setresp(3) redis.call('JSON.SET', 'k', '$', '[1,2]', 'FORMAT', 'STRING') redis.call('JSON.ARRPOP', 'k', 'FORMAT', 'EXPAND')";
+    client
+        .queue_words(&["EVAL", script, "1", "k"])
+        .queue("WAITAOF 1 0 0")
+        .flush()
+        .expect("the server answers");
+    let logged = fs::read_to_string(scene.path("data/appendonlydir/appendonly.aof.1.incr.aof"))
+        .expect("there is an AOF");
+    assert!(
+        logged.contains("JSON.ARRPOP") && !logged.contains("FORMAT"),
+        "{logged}"
+    );
+}

@@ -3,6 +3,7 @@
 const TYPE_TINTS = { string: "teal", hash: "violet", list: "blue", set: "amber", zset: "green", stream: "red" };
 const typeName = type => ({ "ReJSON-RL": "JSON", "MBbloom--": "Bloom filter", zset: "sorted set" })[type] ?? type;
 const typeTint = type => TYPE_TINTS[type] ?? (type === "ReJSON-RL" ? "text" : "muted");
+const bySize = types => Object.entries(types).sort((one, other) => other[1] - one[1]);
 const code = text => element("code", {}, text);
 const forbidden = commands => element("p", { class: "empty" }, `This needs the permission for ${commands}.`);
 
@@ -17,11 +18,11 @@ function remainder(node) {
 function prefixes(root) {
   const rows = [];
   const add = (node, start, depth) => {
-    const parts = Object.entries(node.types).map(([type, size]) =>
+    const parts = bySize(node.types).map(([type, size]) =>
       element("i", { share: size / root.bytes, tint: typeTint(type), title: `${typeName(type)}: ${bytes(size)}` }));
     const name = node === root ? element("b", {}, "All keys") : node.prefix ? code(`${node.prefix}*`) : small("other keys");
     rows.push(element("div", { class: `prefix level${depth}` }, name,
-      element("span", {}, bytes(node.bytes), small(` ${percent(node.bytes / root.bytes)}, ${count(node.keys)} keys`)),
+      element("span", {}, bytes(node.bytes), small(` ${percent(node.bytes / root.bytes)}, ${count(node.keys)} ${node.keys > 1 ? "keys" : "key"}`)),
       element("span", { class: "bar" }, element("span", { share: start / root.bytes }), ...parts)));
     const rest = [remainder(node)].filter(it => node.children.length && it.bytes > root.bytes / 200);
     for (const child of [...node.children, ...rest]) {
@@ -31,7 +32,7 @@ function prefixes(root) {
   };
   if (!root.bytes) return element("p", { class: "empty" }, "There are no keys that this user may see.");
   add(root, 0, 0);
-  const types = Object.entries(root.types).map(([type, size]) => dot(typeTint(type), typeName(type), small(` ${bytes(size)}`)));
+  const types = bySize(root.types).map(([type, size]) => dot(typeTint(type), typeName(type), small(` ${bytes(size)}`)));
   return [element("p", { class: "types" }, ...types), ...rows];
 }
 
