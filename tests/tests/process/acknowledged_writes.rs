@@ -361,3 +361,11 @@ fn random_faults_under_sentinels_lose_no_acknowledged_write() {
     println!("{rounds} faults, {switches} changes of the primary, no write lost");
     assert!(switches >= rounds / 8, "too few failovers: {switches}");
 }
+
+#[test]
+#[ignore = "starts processes"]
+fn a_replica_without_the_parameter_stops_counting() {
+    let Members { primary, replicas } = Members::start(2, &[]);
+    order(&replicas[0].0, "CONFIG SET replicas-before-reply 0");
+    until_counted(&primary, 1);
+}

@@ -97,6 +97,9 @@ pub(crate) fn update_membership(core: &mut ServerCore) {
     members.resign(&mut state, Fate::Confirmed);
     state.membership = None;
     wake_holders(&process, &mut state);
+    drop(state);
+    // Its primary would go on counting this replica, which keeps no promises any more.
+    kill_link(core);
 }
 
 /// On core 0: forgets the group, as a node of a cluster does that goes to another primary.
