@@ -178,7 +178,9 @@ impl Machine {
 
     /// Handles the answer of a node that has failed.
     pub(super) fn consider_recovery(&mut self, key: NodeKey, since: SteadyMillis) {
-        if !self.may_recover(key, since) {
+        // An outdated member answers, but stays failed until it is replaced.
+        let contact = &self.table[key].contact;
+        if !self.may_recover(key, since) || contact.is_yielding && !contact.is_starting {
             return;
         }
         self.table[key].health = Health::Reachable;

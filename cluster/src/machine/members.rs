@@ -9,10 +9,11 @@
 //! 3. A member leaves its group only if its data no longer belongs to the slots of its primary.
 //!    No node goes to another group by itself, and none deletes keys that its group still owns.
 //! 4. Both ends of a move must be able to confirm writes, and wait for all their replicas.
-//! 5. A target serves when most primaries know its claim, and not after a timeout. So no replica
-//!    of either end is elected without knowing the claim.
+//! 5. A target serves only when its claim is safe, and not after a timeout: the source has saved it
+//!    and its replicas know it, or most other primaries have saved it and have not voted since.
+//!    The source, too, keeps the keys until its replicas know the claim.
 //! 6. The target's replicas, too, stand for no election until they know who owns the moved slots.
-//!    They would delete the copy, while the source deletes the original.
+//!    They would delete the copy, while the source deletes the original. Replicas save the move.
 
 use engine::time::SteadyMillis;
 use replication::members::{Report, Unelectable, choose};
@@ -20,6 +21,7 @@ use replication::members::{Report, Unelectable, choose};
 use super::restart::{REMINDER, Restart};
 use super::{Action, Level, Machine};
 use crate::nodes::{GroupId, NodeKey};
+use crate::slots::SlotSet;
 
 /// State of a server with `replicas-before-reply`.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -152,15 +154,31 @@ impl Machine {
         self.members.own.as_ref().is_some_and(|it| !it.can_confirm)
     }
 
-    /// True if this primary has lost slots to its successor. The members may still find its data the
-    /// newest (rule 3).
-    pub(super) fn keeps_lost_keys(&self) -> bool {
-        self.is_member() && self.successor_in_group().is_some()
+    /// True if another member may own these slots, or may still be elected with them. The members may
+    /// then find this primary's data the newest, so it must not delete their keys (rules 3 and 5).
+    pub(super) fn may_stay_in_group(&self, slots: &SlotSet) -> bool {
+        let mut replicas = self.table.replicas_of(NodeKey::ME);
+        self.is_member()
+            && (self.successor_in_group().is_some()
+                || replicas.any(|(_, node)| {
+                    node.contact
+                        .would_claim
+                        .as_ref()
+                        .is_none_or(|it| !it.is_disjoint(slots))
+                }))
     }
 
     /// Periodic work of a member.
     pub(super) fn tend_members(&mut self) {
         let now = self.now.steady;
+        // It may have seen its last slots go to a target, before its successor took them back.
+        if self.is_member()
+            && self.me().is_primary()
+            && !self.holds_data(NodeKey::ME)
+            && let Some(successor) = self.successor_in_group()
+        {
+            self.follow(successor);
+        }
         if self.is_outdated()
             && self
                 .members
@@ -170,7 +188,7 @@ impl Machine {
             self.members.reminded = Some(now);
             if self.holds_data(NodeKey::ME) {
                 self.send_fail(NodeKey::ME);
-            } else if !self.is_forgetful() && self.successor_in_group().is_none() {
+            } else if !self.is_forgetful() {
                 // There is no election for a primary without slots, and it has nothing to lose.
                 self.leave_members();
             }

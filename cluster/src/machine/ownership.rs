@@ -16,6 +16,8 @@ impl Machine {
             Role::Primary => Some(sender),
             Role::Replica { of } => of,
         };
+        self.table[sender].contact.would_claim = (owner == Some(NodeKey::ME) && self.is_member())
+            .then(|| Box::new(header.slots.clone()));
         let known = owner.map(|owner| self.owners.claimed_by(owner));
         if known.as_ref() != Some(&header.slots) {
             if owner == Some(sender) {
@@ -104,7 +106,7 @@ impl Machine {
         } else if mine == NodeKey::ME {
             self.note_partial_successor(claimant);
             self.request_sweep();
-            if !self.keeps_lost_keys() {
+            if !self.is_member() || self.successor_in_group().is_none() {
                 self.out
                     .push(Action::DeleteSlots(lost.difference(&self.transfers.strays)));
             }

@@ -108,12 +108,18 @@ impl Machine {
             claim: self.claim(),
             then: std::mem::take(&mut self.saves.then),
         });
+        // The file has no mark for slots that a node has given up. After a restart they would count
+        // as claimed under its latest epoch, and their new owner would be told to delete them.
+        let mut nodes = self.describe_nodes();
+        for node in nodes.iter_mut().filter(|it| it.id != self.id()) {
+            node.slots = node.slots.difference(self.owners.unclaimed());
+        }
         let file = NodesFile {
-            nodes: self.describe_nodes(),
+            nodes,
             current_epoch: self.epochs.current,
             last_vote_epoch: self.epochs.last_vote,
             strays: self.transfers.strays.clone(),
-            job: self.running_job().cloned(),
+            job: self.running_job().or(self.durable_record()).cloned(),
             may_lack_nodes: false,
             flaws: Vec::new(),
         };

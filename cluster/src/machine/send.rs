@@ -36,7 +36,10 @@ impl Machine {
         );
         let is_starting = self.is_starting() || self.data.is_loading;
         message_flags.set(MessageFlags::STARTING, is_starting);
-        message_flags.set(MessageFlags::YIELDING, self.is_yielding());
+        message_flags.set(
+            MessageFlags::YIELDING,
+            self.is_yielding() || self.is_outdated(),
+        );
         Header {
             sender: me.id,
             primary,

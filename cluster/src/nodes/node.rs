@@ -93,8 +93,10 @@ pub struct Contact {
     pub replied_offset: Option<u64>,
     /// It is a restarted primary that needs the offsets of its replicas.
     pub is_starting: bool,
-    /// It is a restarted primary that waits for a replica with more data to replace it.
+    /// It is a primary that waits for a replica with more data to replace it.
     pub is_yielding: bool,
+    /// For a replica of this member: the slots that it would claim if it were elected.
+    pub would_claim: Option<Box<crate::slots::SlotSet>>,
     /// Its last report as a member of this node's group, with the time of its arrival.
     pub report: Option<Box<(replication::members::Report, SteadyMillis)>>,
 }

@@ -8,9 +8,11 @@ use engine::random::Random;
 use super::clients::slots;
 use super::members::{MemberState, Stop};
 use super::moves::{Tally, run_in};
+use super::server::Server;
 use super::troubles::Mix;
 use super::world::World;
 use super::{Failure, Fault};
+use replication::ReplicationOffset;
 
 /// Time in milliseconds within which a cluster without troubles must acknowledge writes.
 const RECOVERY: i64 = 40_000;
@@ -115,20 +117,24 @@ impl World {
                 && world.remnant().is_none()
                 && world.disagreement().is_none()
         });
-        for server in 0..self.servers.len() {
-            self.say(|world| {
-                let it = &world.servers[server];
-                let end = replication::ReplicationOffset(it.data.offset());
+        result.map_err(|failure| {
+            let describe = |it: &Server| {
+                let end = ReplicationOffset(it.data.offset());
                 let report = it
                     .member
                     .as_ref()
                     .map(|it| it.membership.report(end, String::new()).to_string());
                 format!(
-                    "{server} is {:?} with {:?}, and reports {report:?}",
-                    it.role, it.view.mine
+                    "\n{:?} is {:?} with {:?}, and reports {report:?}",
+                    it.id(),
+                    it.role,
+                    it.view.mine
                 )
-            });
-        }
-        result
+            };
+            Failure::Disagreement(format!(
+                "{failure}{}",
+                String::from_iter(self.servers.iter().map(describe))
+            ))
+        })
     }
 }

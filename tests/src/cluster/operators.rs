@@ -44,7 +44,10 @@ impl World {
         for replica in primaries..count {
             let primary = self.servers[replica % primaries].id();
             let primary = primary.expect("the server is up");
-            self.order(replica, Order::Replicate(primary));
+            // A handshake counts as a known node, but has no ID yet.
+            while matches!(self.order(replica, Order::Replicate(primary)), Some(Err(_))) {
+                self.run(100)?;
+            }
         }
         self.wait_until("the cluster is formed", FORMING, |world| {
             world.disagreement().is_none()

@@ -571,6 +571,8 @@ impl World {
             &mut actions,
         ));
         self.carry_out(server, actions);
+        // As the bus thread does before it reads any message.
+        self.report_member(server);
         let load = self.dice.below(TICK as u64) as i64;
         self.schedule(load, server, Item::Loaded);
         let phase = load + self.dice.below(TICK as u64) as i64;

@@ -38,6 +38,15 @@ fn a_cluster_loses_no_acknowledged_write() {
 }
 
 #[test]
+fn rare_orders_of_moves_and_restarts_lose_nothing() {
+    for seed in [236, 632, 1025, 8773, 12515, 23008, 30678, 40689, 45840] {
+        if let Err(failure) = run(seed, Fault::None, false).0 {
+            panic!("SIM_SEED={seed}: {failure}");
+        }
+    }
+}
+
+#[test]
 fn early_replies_and_ordinary_elections_are_detected() {
     let search = |fault| seeds::search(0..2000, |seed| run(seed, fault, false).0, add).0;
     assert!(matches!(

@@ -95,11 +95,35 @@ impl Machine {
     pub(super) fn answer_claim(&mut self, job: &Job) {
         let source = self.table.find(&job.source).map(|key| &self.table[key]);
         let may_retake = source.is_some_and(|it| it.is_primary() && it.successor.is_none());
+        if self.is_member() && !self.is_claim_safe(job, may_retake) {
+            return;
+        }
         let step = match may_retake && self.transfers.denied.contains(&job.name) {
             true => Step::Unclaimed(0),
             false => Step::Ended,
         };
         self.send_note(&job.target, job, step);
+    }
+
+    /// Rule 5 of the members. `may_retake` is false if the source has been replaced.
+    fn is_claim_safe(&mut self, job: &Job, may_retake: bool) -> bool {
+        let Some(target) = self
+            .table
+            .find(&job.target)
+            .filter(|_| self.is_owned_by(&job.target, job))
+        else {
+            return false;
+        };
+        if !self.transfers.witnessed.contains(&job.name) {
+            self.transfers.witnessed.truncate(HISTORY - 1);
+            self.transfers.witnessed.push_front(job.name);
+            self.save_transfers();
+        }
+        let may_have_rival = match job.source == self.id() {
+            true => self.may_stay_in_group(&job.slots),
+            false => self.epochs.last_vote > self.table[target].config_epoch,
+        };
+        self.are_transfers_saved() && !(may_retake && may_have_rival)
     }
 
     /// The reason why the move has failed, if that is certain.

@@ -85,13 +85,6 @@ impl Machine {
                 self.touch();
                 self.enter(Side::Target(Import::Claimed));
             }
-            (Import::Claimed, Step::Ended) if self.is_member() => {
-                let source = self.table.find(&job.source);
-                self.transfers
-                    .running
-                    .iter_mut()
-                    .for_each(|it| it.informed.extend(source));
-            }
             (Import::Claimed, Step::Ended) if job.slots.is_subset(&self.durable.slots) => {
                 self.end_job(Outcome::Success)
             }
@@ -216,10 +209,7 @@ impl Machine {
     /// True if the source can't find a majority that lacks the claim. Primaries of Redis don't confirm it, but learn it in time.
     fn is_claim_known(&self, job: &Job, age: i64) -> bool {
         let informed = self.transfers.running.iter().flat_map(|it| &it.informed);
-        let counts = |key: &&NodeKey| {
-            self.owners.has_slots(**key) || self.table.find(&job.source) == Some(**key)
-        };
-        let informed = informed.filter(counts).count();
+        let informed = informed.filter(|key| self.owners.has_slots(**key)).count();
         let others = self
             .owners
             .iter()

@@ -99,6 +99,8 @@ pub(super) struct Transfers {
     record: Option<Record>,
     /// The last moves of others for which this node has testified that there is no claim.
     denied: VecDeque<JobName>,
+    /// The last moves whose claims this member has begun to save.
+    witnessed: VecDeque<JobName>,
     rejoin: Option<rejoin::Rejoin>,
     /// See [`strays`].
     pub(super) strays: SlotSet,
@@ -203,6 +205,13 @@ impl Machine {
 
     /// Continues with the job in nodes.conf. Its copy is gone or incomplete, so only the owner remains to be settled.
     pub(super) fn resume_job(&mut self, job: Job) {
+        if let Some(primary) = self
+            .me()
+            .primary()
+            .filter(|_| ![job.source, job.target].contains(&self.id()))
+        {
+            return self.transfers.record = Some(Record::new(job, primary, 0, true));
+        }
         let side = match job.source == self.id() {
             true => Side::Source(Export::InDoubt(Default::default())),
             false => Side::Target(Import::Claimed),
@@ -258,6 +267,10 @@ impl Machine {
         let job = report.job.clone();
         self.assign(&job, Task::Stop);
         match &outcome {
+            // The target asks, and gets its answer when that is safe.
+            _ if report.is_export && self.is_member() && !self.is_owned_by(&job.source, &job) => {
+                self.answer_claim(&job)
+            }
             _ if report.is_export => self.send_note(&job.target, &job, Step::Ended),
             Outcome::Failed(why) => self.refuse_job(&job.source, &job, why),
             _ => {}

@@ -19,6 +19,21 @@ pub(super) struct Record {
     requested: u64,
     confirmed: Option<u64>,
     doubt: Doubt,
+    /// True if nodes.conf has the job. A member may be elected right after its restart.
+    is_durable: bool,
+}
+
+impl Record {
+    pub(super) fn new(job: Job, primary: NodeKey, requested: u64, is_durable: bool) -> Self {
+        Record {
+            job,
+            primary,
+            requested,
+            confirmed: None,
+            doubt: Doubt::Open,
+            is_durable,
+        }
+    }
 }
 
 impl Machine {
@@ -77,13 +92,7 @@ impl Machine {
         match (&mut self.transfers.record, step) {
             (None, Step::Record(requested)) if is_primary => {
                 self.add_strays(&job.slots);
-                self.transfers.record = Some(Record {
-                    job,
-                    primary: sender,
-                    requested,
-                    confirmed: None,
-                    doubt: Doubt::Open,
-                });
+                self.transfers.record = Some(Record::new(job, sender, requested, self.is_member()));
             }
             // Notes can overtake each other, so only the end of a job makes room for the next.
             (Some(record), _) if record.job != job => {}
@@ -119,7 +128,9 @@ impl Machine {
             if is_tick && self.is_owned_by(&record.job.source, &record.job) {
                 self.send_note(&record.job.source, &record.job, Step::Inquire(FROM_TARGET));
             }
-        } else if matches!(self.election, Election::Idle { .. }) {
+        } else if matches!(self.election, Election::Idle { .. })
+            && (!record.is_durable || self.are_transfers_saved())
+        {
             record.doubt = Doubt::Open;
             let is_reached = is_export || self.data_offset() >= record.requested;
             let number = if is_reached { record.requested } else { 0 };
@@ -133,6 +144,18 @@ impl Machine {
     /// The move in which this replica's primary takes part.
     pub(in crate::machine) fn job_of_primary(&self) -> Option<&Job> {
         self.transfers.record.as_ref().map(|record| &record.job)
+    }
+
+    /// The same, if nodes.conf has to keep it.
+    pub(in crate::machine) fn durable_record(&self) -> Option<&Job> {
+        Some(
+            &self
+                .transfers
+                .record
+                .as_ref()
+                .filter(|it| it.is_durable)?
+                .job,
+        )
     }
 
     /// True if this replica's primary may have given slots away of which no claim is known here, or

@@ -14,7 +14,7 @@ impl Machine {
         self.save_transfers();
     }
 
-    fn save_transfers(&mut self) {
+    pub(super) fn save_transfers(&mut self) {
         self.transfers.needed_save = self.saves.next();
         self.saves.request_now(self.now.steady);
         self.view_is_old = true;
@@ -57,7 +57,7 @@ impl Machine {
         let is_due = self.transfers.needs_sweep
             && self.are_transfers_saved()
             && !self.is_starting()
-            && !self.keeps_lost_keys()
+            && !self.may_stay_in_group(&self.hidden_slots())
             && !self.is_forgetful();
         if !is_due && (!self.view_is_old || self.transfers.strays.is_empty()) {
             return;
