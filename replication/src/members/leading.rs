@@ -271,6 +271,17 @@ impl Leading {
         self.present().all(|(other, _)| other != id) && self.present().any(displaces)
     }
 
+    /// Addresses of the members that are neither here nor replaced.
+    pub fn absent<'a>(&self, roster: &'a Roster) -> Vec<&'a str> {
+        let is_absent = |id| self.present().all(|it| it.0 != id) && !self.is_lost(roster, id);
+        roster
+            .members
+            .iter()
+            .filter(|it| is_absent(*it.0))
+            .map(|it| &*it.1.address)
+            .collect()
+    }
+
     /// Forgets the earlier connections of a replica's server, which may still look alive. Returns
     /// None if that server has a later one.
     fn reconnect(&mut self, id: MemberId, link: u64, address: &str) -> Option<Follower> {
@@ -397,10 +408,12 @@ impl Leading {
             followers.filter(|id| self.counts(roster, *id)).collect();
         // Without enough replicas nothing can be acknowledged, whatever the list says.
         let is_short = wanted.len() < roster.copies;
+        // A newcomer may be the replacement. With both in the list, the group survives no failure.
+        let has_newcomer = wanted.iter().any(|id| !roster.has_active(*id));
         let returns = |id: &&MemberId| {
             let left = self.left.get(id);
             let is_late = !self.expected.contains_key(id)
-                && left.is_none_or(|left| now.0 - left.0 >= LEFT_FOR_GOOD);
+                && left.is_none_or(|left| has_newcomer || now.0 - left.0 >= LEFT_FOR_GOOD);
             roster.has_active(**id) && !self.is_lost(roster, **id) && (is_short || !is_late)
         };
         wanted.extend(roster.members.keys().filter(returns));

@@ -378,8 +378,13 @@ fn warn_of_open_election(membership: &Membership) {
         return;
     };
     let addresses: Vec<_> = roster.members.values().map(|it| &it.address).collect();
+    let absent = membership
+        .leading()
+        .map(|it| it.absent(roster))
+        .unwrap_or_default();
     tracing::warn!(
         "Writes are refused until the members {addresses:?} have elected a primary. After a kill or a power cut that needs \
-         all of them. If one is gone for good, start an empty server at its address"
+         all of them, and {absent:?} are absent. If one is gone for good, start an empty server at its address; in a cluster, \
+         set replicas-before-reply to 0 on the others, and then back"
     );
 }
