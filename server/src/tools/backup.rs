@@ -1,5 +1,6 @@
 //! `darter backup`: a dated, verified copy of a running server's data.
 
+use std::num::NonZeroUsize;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::time::Duration;
@@ -7,6 +8,7 @@ use std::time::Duration;
 use persistence::backup::INVENTORY;
 use persistence::backup::draft::Draft;
 use persistence::backup::inventory::Inventory;
+use persistence::backup::restoration::backups;
 use persistence::disk::RealDisk;
 
 use super::client::{Address, Client, Credentials};
@@ -16,8 +18,6 @@ use super::login::LoginArguments;
 use super::progress::ProgressLine;
 use super::source::{BackupOptions, Brought, source};
 use super::{UNKNOWN_COMMAND, look_at, now, say};
-use persistence::backup::restoration::backups;
-use std::num::NonZeroUsize;
 
 const DETAILS: &str = "\
 Writes to DIR/DATE-TIME/ a snapshot, or a base file with the log after it, and backup.toml with sizes and checksums.
@@ -43,7 +43,7 @@ pub(super) struct Arguments {
     /// Copies the whole cluster of that server into one snapshot, also while slots move
     #[arg(long, conflicts_with_all = ["files", "seconds"])]
     cluster: bool,
-    /// Then deletes all but this number of the newest backups in DIR
+    /// Then deletes all but this number of the newest complete backups in DIR
     #[arg(long, value_name = "COUNT")]
     keep: Option<NonZeroUsize>,
     /// Also records writes for this time, for restore --to. Ctrl-C ends it early
@@ -179,7 +179,7 @@ fn inventory(brought: Brought, address: &Address, draft: &Draft<'_>) -> Inventor
 }
 
 /// Deletes the dated backups besides `newest`, except for the last `kept` of them.
-fn remove_older(folder: &Path, newest: &Path, kept: usize) -> std::io::Result<()> {
+fn remove_older(folder: &Path, newest: &Path, mut kept: usize) -> std::io::Result<()> {
     let form = |path: &Path| {
         path.file_name().map(|it| {
             it.to_string_lossy()
@@ -189,7 +189,13 @@ fn remove_older(folder: &Path, newest: &Path, kept: usize) -> std::io::Result<()
     let dated = backups(&RealDisk, folder)?
         .into_iter()
         .filter(|it| it != newest && it != folder && form(it) == form(newest));
-    for backup in dated.skip(kept) {
+    for backup in dated {
+        if kept > 0 {
+            let is_partial =
+                Inventory::read(&RealDisk, &backup).is_ok_and(|it| !it.origin.gaps().is_empty());
+            kept -= usize::from(!is_partial);
+            continue;
+        }
         // After an interruption the rest must not pass for a backup.
         std::fs::remove_file(backup.join(INVENTORY))?;
         std::fs::remove_dir_all(&backup)?;

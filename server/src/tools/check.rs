@@ -10,6 +10,7 @@ use std::process::ExitCode;
 use engine::command::args::Args;
 use persistence::aof::folder::Folder;
 use persistence::aof::journal::needed_repair;
+use persistence::backup::restoration::backups;
 use persistence::check::{
     Checked, Contents, Found, Inspector, LogFacts, Progress, SnapshotFacts, Verdict,
 };
@@ -95,6 +96,14 @@ fn check(path: &Path, fixes: bool) -> Outcome {
         };
         worst = worst.max(Some(outcome));
         tell_journal(&checked.path);
+    });
+    let worst = worst.or_else(|| {
+        let found = backups(&RealDisk, path).ok()?;
+        found
+            .iter()
+            .filter(|it| *it != path)
+            .map(|it| check(it, fixes))
+            .max()
     });
     worst.unwrap_or_else(|| {
         complain(format_args!(

@@ -145,6 +145,12 @@ fn upload(backup: &Path, server: &Address, arguments: &Arguments) -> Result<(), 
     );
     let upload = Upload::begin(server, &credentials, arguments.replace).map_err(Failed::For)?;
     let inventory = verified(backup, &mut progress)?;
+    if inventory.origin.missing_slots.is_some() && backup != arguments.backup {
+        return Err(Failed::For(format!(
+            "{} has only a part of a cluster. Name the directory of the backup that you want",
+            backup.display()
+        )));
+    }
     let keys = match (&inventory.files[..], arguments.to) {
         ([_], Some(time)) if time < inventory.made => {
             return Err(Failed::Without(format!(

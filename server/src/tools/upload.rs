@@ -30,6 +30,7 @@ pub(super) struct Upload<'a> {
     address: &'a Address,
     credentials: &'a Credentials,
     is_cluster: bool,
+    replaces: bool,
     /// The primaries so far, by their addresses.
     receivers: BTreeMap<String, Receiver>,
     db: u32,
@@ -60,6 +61,18 @@ fn unreadable(fault: LoadFault) -> String {
     format!("can't read the snapshot: {fault}")
 }
 
+/// A server closes the connection in the middle of a value that exceeds its limit of at least 1 MB.
+fn size_hint(keys: &[Key]) -> String {
+    match keys.iter().max_by_key(|it| it.payload.len()) {
+        Some(Key { name, payload, .. }) if payload.len() > 1 << 20 => format!(
+            ". \"{}\" has {} bytes, which may exceed proto-max-bulk-len",
+            name.escape_ascii(),
+            payload.len()
+        ),
+        _ => String::new(),
+    }
+}
+
 impl<'a> Upload<'a> {
     /// Connects to all primaries. They must be empty, unless the upload `replaces` keys.
     pub(super) fn begin(
@@ -73,6 +86,7 @@ impl<'a> Upload<'a> {
             address,
             credentials,
             is_cluster,
+            replaces,
             receivers: BTreeMap::new(),
             db: 0,
             batch: Vec::new(),
@@ -169,9 +183,10 @@ impl<'a> Upload<'a> {
                     self.batch_bytes += key.key.len() + key.value.len();
                     keys += 1;
                 }
-                Record::Function(source) => {
-                    self.on_all(&[b"FUNCTION", b"LOAD", b"REPLACE", &source])?
+                Record::Function(source) if self.replaces => {
+                    self.on_all(&[b"FUNCTION", b"LOAD", b"REPLACE", &source])?;
                 }
+                Record::Function(source) => self.on_all(&[b"FUNCTION", b"LOAD", &source])?,
                 Record::End => break,
                 Record::Aux(..) | Record::Dropped(..) => {}
             }
@@ -227,13 +242,13 @@ impl<'a> Upload<'a> {
                 }));
                 let replies = client
                     .ask_all(&commands)
-                    .map_err(|why| format!("{address}: {why}"))?;
+                    .map_err(|why| format!("{address}: {why}{}", size_hint(&own)))?;
                 for (key, reply) in own.into_iter().zip(replies) {
                     let Value::Error(why) = reply else { continue };
                     obstacle = format!(
                         "{address} refuses \"{}\": {}",
                         key.name.escape_ascii(),
-                        why.escape_ascii()
+                        String::from_utf8_lossy(&why).replace(char::is_control, " ")
                     );
                     if !PASSING.iter().any(|code| why.starts_with(code.as_bytes())) {
                         return Err(obstacle);

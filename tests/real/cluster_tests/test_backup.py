@@ -98,6 +98,28 @@ class Backups(ClusterTest):
         tool("restore", backups, "--server", single.address, "--replace")
         self.assertEqual((single.ask("GET", key), single.ask("DBSIZE")), ("value", 3001))
 
+    def test_the_backup_of_one_node_displaces_no_complete_one(self) -> None:
+        cluster = self.filled([DARTER] * 2, WRITES)
+        backups, single, node = cluster.folder / "backups", cluster.server(DARTER), cluster.nodes[0].address
+        for year, options, status in (2001, ["--cluster"], 0), (2002, [], 3):
+            tool("backup", backups, "--from", node, *options, status=status)
+            max(backups.iterdir()).rename(backups / f"{year}-01-01T00-00-00Z")
+        self.assertIn("only a part", tool("restore", backups, "--server", single.address, status=1))
+        tool("restore", max(backups.iterdir()), "--server", single.address)
+        tool("backup", backups, "--from", node, "--cluster", "--keep", 2)
+        self.assertIn("2001-01-01", tool("check", backups))
+
+    def test_a_restore_names_the_library_or_key_that_it_cannot_write(self) -> None:
+        cluster = self.new_cluster()
+        source, target = cluster.server(DARTER, ["--rdbcompression", "no"]), cluster.server(DARTER, ["--proto-max-bulk-len", "1mb"])
+        source.ask("SET", "large", "x" * 5_000_000)
+        source.ask("FUNCTION", "LOAD", LIBRARY)
+        target.ask("FUNCTION", "LOAD", LIBRARY.replace("return 1", "return 2"))
+        tool("backup", backups := cluster.folder / "backups", "--from", source.address)
+        self.assertIn("kept", tool("restore", backups, "--server", target.address, status=1))
+        self.assertEqual(target.ask("FCALL", "one", 0), 2)
+        self.assertRegex(tool("restore", backups, "--server", target.address, "--replace", status=1), '"large".*bulk')
+
     def test_a_log_with_other_databases_fits_only_a_single_server(self) -> None:
         cluster = self.new_cluster()
         cluster.form([DARTER])
