@@ -124,7 +124,15 @@ data:
         [ ! -e /acl/sentinel.acl ] || echo "include /acl/sentinel.acl"
     } >/run/darter/sentinel.conf
     
-    if [ "$ARCHITECTURE" != single ] && [ -n "$password" ]; then bash /etc/darter/share-password & fi
+    if [ "$ARCHITECTURE" != single ] && [ -n "$password" ]; then
+        : >/run/darter/password
+        bash /etc/darter/share-password &
+        # If this pod were ready before the others use its password, the next one to restart could not hand over to it.
+        while state=$(</run/darter/password) && [ "$state" != shared ] && [ "${SHARD_SIZE:-}" != 1 ]; do
+            ((SECONDS < 2)) || { [ "$state" = refused ] && ((SECONDS < 150)); } || break
+            sleep 0.2
+        done
+    fi
     if [ "$ARCHITECTURE" = cluster ]; then bash /etc/darter/join & fi
     exec darter --include /run/darter/server.conf --include /etc/darter/server.conf "$@"
   share-password: |
@@ -137,6 +145,7 @@ data:
     # accepts ADDRESS PORT. A server that is down will start with the new password.
     accepts() {
         [[ $(cli "$1" -p "$2" ping) == *WRONGPASS* ]] || return 0
+        echo refused >/run/darter/password
         [ "$(REDISCLI_AUTH=$former cli "$1" -p "$2" <<<"acl setuser default $(quoted ">$password")")" = OK ]
     }
     
@@ -156,9 +165,13 @@ data:
         done
     }
     
-    while sleep 2; do
+    while :; do
         log_in
-        if [ -n "$password" ] && [ "$password" != "$shared" ] && share; then former=$password shared=$password; fi
+        if [ -n "$password" ] && [ "$password" != "$shared" ] && share; then
+            former=$password shared=$password
+            echo shared >/run/darter/password
+        fi
+        sleep 2
     done
   join: |
     #!/bin/bash
@@ -308,7 +321,7 @@ spec:
         app.kubernetes.io/name: darter
       annotations:
         darter/access: debb7f7f
-        darter/files: 7f6c9491c90d40c7aa986b30a010b90b8d9f20a8513c39d130fb19d5bf706eae
+        darter/files: 40e77f3dbbeaf56d36d456bb13e987a3224f4793333459a944da5981fdb2490b
     spec:
       automountServiceAccountToken: false
       enableServiceLinks: false
@@ -364,9 +377,10 @@ spec:
             - {name: redis, containerPort: 6379}
             - {name: http, containerPort: 9121}
             - {name: bus, containerPort: 16379}
-          # /healthz succeeds while data is loading, so there is no startup probe.
+          # /healthz succeeds while data is loading, so there is no startup probe. The delay is for a new password.
           livenessProbe:
             httpGet: {path: /healthz, port: http}
+            initialDelaySeconds: 150
             timeoutSeconds: 5
             failureThreshold: 6
           readinessProbe:

@@ -125,7 +125,15 @@ data:
         [ ! -e /acl/sentinel.acl ] || echo "include /acl/sentinel.acl"
     } >/run/darter/sentinel.conf
     
-    if [ "$ARCHITECTURE" != single ] && [ -n "$password" ]; then bash /etc/darter/share-password & fi
+    if [ "$ARCHITECTURE" != single ] && [ -n "$password" ]; then
+        : >/run/darter/password
+        bash /etc/darter/share-password &
+        # If this pod were ready before the others use its password, the next one to restart could not hand over to it.
+        while state=$(</run/darter/password) && [ "$state" != shared ] && [ "${SHARD_SIZE:-}" != 1 ]; do
+            ((SECONDS < 2)) || { [ "$state" = refused ] && ((SECONDS < 150)); } || break
+            sleep 0.2
+        done
+    fi
     if [ "$ARCHITECTURE" = cluster ]; then bash /etc/darter/join & fi
     exec darter --include /run/darter/server.conf --include /etc/darter/server.conf "$@"
   share-password: |
@@ -138,6 +146,7 @@ data:
     # accepts ADDRESS PORT. A server that is down will start with the new password.
     accepts() {
         [[ $(cli "$1" -p "$2" ping) == *WRONGPASS* ]] || return 0
+        echo refused >/run/darter/password
         [ "$(REDISCLI_AUTH=$former cli "$1" -p "$2" <<<"acl setuser default $(quoted ">$password")")" = OK ]
     }
     
@@ -157,9 +166,13 @@ data:
         done
     }
     
-    while sleep 2; do
+    while :; do
         log_in
-        if [ -n "$password" ] && [ "$password" != "$shared" ] && share; then former=$password shared=$password; fi
+        if [ -n "$password" ] && [ "$password" != "$shared" ] && share; then
+            former=$password shared=$password
+            echo shared >/run/darter/password
+        fi
+        sleep 2
     done
   sentinel.conf: |
     port 26379
@@ -241,7 +254,7 @@ spec:
         app.kubernetes.io/name: darter
       annotations:
         darter/access: debb7f7f
-        darter/files: 86fccbc385c57346850840c1d826baa5cd9c5ad43f53feec82d8eb4cff6f92bf
+        darter/files: 29aed2dc42ddaaf57649227b292fd53843a740d1c7d73bf1d50f0946422fe8ea
     spec:
       automountServiceAccountToken: false
       enableServiceLinks: false
@@ -302,9 +315,10 @@ spec:
             - {name: http, containerPort: 9121}
             - {name: sentinel, containerPort: 26379}
             - {name: http-sentinel, containerPort: 9122}
-          # /healthz succeeds while data is loading, so there is no startup probe.
+          # /healthz succeeds while data is loading, so there is no startup probe. The delay is for a new password.
           livenessProbe:
             httpGet: {path: /healthz, port: http}
+            initialDelaySeconds: 150
             timeoutSeconds: 5
             failureThreshold: 6
           readinessProbe:

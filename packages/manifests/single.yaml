@@ -101,7 +101,15 @@ data:
         [ ! -e /acl/sentinel.acl ] || echo "include /acl/sentinel.acl"
     } >/run/darter/sentinel.conf
     
-    if [ "$ARCHITECTURE" != single ] && [ -n "$password" ]; then bash /etc/darter/share-password & fi
+    if [ "$ARCHITECTURE" != single ] && [ -n "$password" ]; then
+        : >/run/darter/password
+        bash /etc/darter/share-password &
+        # If this pod were ready before the others use its password, the next one to restart could not hand over to it.
+        while state=$(</run/darter/password) && [ "$state" != shared ] && [ "${SHARD_SIZE:-}" != 1 ]; do
+            ((SECONDS < 2)) || { [ "$state" = refused ] && ((SECONDS < 150)); } || break
+            sleep 0.2
+        done
+    fi
     if [ "$ARCHITECTURE" = cluster ]; then bash /etc/darter/join & fi
     exec darter --include /run/darter/server.conf --include /etc/darter/server.conf "$@"
 
@@ -171,7 +179,7 @@ spec:
         app.kubernetes.io/name: darter
       annotations:
         darter/access: debb7f7f
-        darter/files: 47fb821424be5299a52743db98f1ba94318ed3efcade44edd61b3f542e7c6b2b
+        darter/files: 4737cfc66de20eb801668bc97ffdc7b1ad2af42a1aeb907e5c986d37d999b86f
     spec:
       automountServiceAccountToken: false
       enableServiceLinks: false
@@ -218,9 +226,10 @@ spec:
           ports:
             - {name: redis, containerPort: 6379}
             - {name: http, containerPort: 9121}
-          # /healthz succeeds while data is loading, so there is no startup probe.
+          # /healthz succeeds while data is loading, so there is no startup probe. The delay is for a new password.
           livenessProbe:
             httpGet: {path: /healthz, port: http}
+            initialDelaySeconds: 150
             timeoutSeconds: 5
             failureThreshold: 6
           readinessProbe:

@@ -11,6 +11,12 @@
 {{- if and (.Values.tier).enabled (regexMatch "^0+[a-zA-Z]*$" .Values.maxmemory) }}
   {{- fail "tier needs maxmemory" }}
 {{- end }}
+{{- if and (.Values.restore).path (not (.Values.restore).existingClaim) }}
+  {{- fail "restore.path needs restore.existingClaim" }}
+{{- end }}
+{{- if and .Values.auth.secondPassword .Values.auth.existingSecret }}
+  {{- fail "With auth.existingSecret, put the second password into that Secret, under second-password" }}
+{{- end }}
 {{- if eq .Values.architecture "sentinel" }}
   {{- $confirming := int .Values.sentinel.replicasBeforeReply }}
   {{- if and (not .Values.persistence.enabled) (eq $confirming 0) }}

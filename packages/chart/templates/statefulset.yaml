@@ -82,9 +82,10 @@ spec:
             {{- else if eq .Values.architecture "cluster" }}
             - {name: bus, containerPort: 16379}
             {{- end }}
-          # /healthz succeeds while data is loading, so there is no startup probe.
+          # /healthz succeeds while data is loading, so there is no startup probe. The delay is for a new password.
           livenessProbe:
             httpGet: {path: /healthz, port: http}
+            initialDelaySeconds: 150
             timeoutSeconds: 5
             failureThreshold: 6
           readinessProbe:
