@@ -225,7 +225,7 @@ fn load_tls(
     settings: &Settings,
     name: &str,
 ) -> Result<Option<Contexts>, Fault> {
-    let prepared = context.process.tls.certificates.prepare(&settings);
+    let prepared = context.process.tls.certificates.prepare(settings);
     prepared.map_err(|why| {
         tracing::warn!("{why}");
         let reason = "Unable to update TLS configuration. Check server logs.";

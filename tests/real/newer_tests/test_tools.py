@@ -56,12 +56,13 @@ class Checks(NewerTest):
             self.assertEqual((status, text.count(": OK"), "unknown" in text), (0, 5, False), text)
 
     def test_types_commands_and_settings_are_named(self) -> None:
-        server = self.cluster.server(REDIS8, ["--tls-auth-clients-user", "CN"])
+        server = self.cluster.server(REDIS8)
         run(self.connect(server), "DEBUG POPULATE 5000; VADD v VALUES 1 1 a; SELECT 3; ARSET a 0 x")
         status, text = self.check(server)
-        for line in ('array: 1 key, "a" in database 3', "vectorset: 1 key", "ARSET (arrays)", "tls-auth-clients-user"):
+        for line in ('array: 1 key, "a" in database 3', "vectorset: 1 key", "ARSET (arrays)"):
             self.assertIn(f"LACKING {line}", text)
         self.assertEqual(status, 1)
+        self.assertIn("LACKING import-mode", self.check(self.cluster.server(VALKEY, ["--import-mode", "yes"]))[1])
 
     def test_a_forbidden_part_is_not_taken_for_good(self) -> None:
         server = self.cluster.server(VALKEY)

@@ -155,7 +155,7 @@ class OneServer:
     def test_a_transaction_names_the_error_of_its_owner(self) -> None:
         self.owner.ask("SET", f"{A}k", "v")
         self.owner.ask("CONFIG", "SET", "maxmemory", 1)
-        self.assertRegex(self.connect(self.front)("MULTI", f"SET {A}k w", "EXEC")[-1], "^-EXECABORT .* because of: OOM")
+        self.assertRegex(self.connect(self.front)("MULTI", f"SET {A}k w", "EXEC"), "^-EXECABORT .* because of: OOM")
 
     def test_a_script_waits_for_replicas(self) -> None:
         client = self.connect(self.front)

@@ -25,7 +25,8 @@ class Names(TlsTest):
         command = f"openssl req -x509 -nodes -newkey ed25519 -subj /O=shop/CN=cart -addext subjectAltName=DNS:other,URI:none:,URI:{uri}"
         issuer = ["-CA", f"{FILES}/ca.crt", "-CAkey", f"{FILES}/ca.key"]
         subprocess.run([*command.split(), *issuer, "-keyout", pem, "-out", pem], check=True, capture_output=True)
-        (context := client(None)).load_cert_chain(pem)
+        # Other tests share the cached context.
+        (context := client.__wrapped__(None)).load_cert_chain(pem)
         for field, name in (("CN", "cart"), ("URI", uri)):
             for setting, state, user in (("off", "on", "default"), (field, "on", name), (field, "off", "default")):
                 server.set("tls-auth-clients-user", setting)

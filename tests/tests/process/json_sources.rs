@@ -336,14 +336,14 @@ fn own_writes_are_logged_with_the_same_meaning_for_all_sources() {
 #[ignore = "starts processes"]
 fn the_format_of_a_reply_is_not_logged() {
     let scene = Scene::new("json-format");
-    let (_server, mut client) = scene.open(false, "data", "yes");
+    let (_server, mut client) = start(2, &["--dir", &scene.path(""), "--appendonly", "yes"]);
     let script = "redis.setresp(3) redis.call('JSON.SET', 'k', '$', '[1,2]', 'FORMAT', 'STRING') redis.call('JSON.ARRPOP', 'k', 'FORMAT', 'EXPAND')";
     client
         .queue_words(&["EVAL", script, "1", "k"])
         .queue("WAITAOF 1 0 0")
         .flush()
         .expect("the server answers");
-    let logged = fs::read_to_string(scene.path("data/appendonlydir/appendonly.aof.1.incr.aof"))
+    let logged = fs::read_to_string(scene.path("appendonlydir/appendonly.aof.1.incr.aof"))
         .expect("there is an AOF");
     assert!(
         logged.contains("JSON.ARRPOP") && !logged.contains("FORMAT"),

@@ -4,6 +4,7 @@
 //! `DARTER` names the binary (default: the one beside this test), `SNAPSHOT_KEYS` sets the number of random keys.
 
 use std::path::{Path, PathBuf};
+use std::sync::mpsc::{Receiver, TryRecvError, channel};
 use std::time::{Duration, Instant};
 
 use darter_tests::real::crowd::ask;
@@ -114,10 +115,10 @@ fn snapshots_are_exchanged_with_redis() {
     let _ = std::fs::remove_dir_all(&folder);
 }
 
-/// Sets pairs of keys to the same number until `end`, without waiting for replies.
-fn write_pairs(client: &mut Client, end: Instant) {
+/// Sets pairs of keys to the same number until the sender of `end` is dropped, without waiting for replies.
+fn write_pairs(client: &mut Client, end: &Receiver<()>) {
     let mut number = 0_u64;
-    while Instant::now() < end {
+    while end.try_recv() == Err(TryRecvError::Empty) {
         for pair in 0..50 {
             number += 1;
             let value = number.to_string();
@@ -142,19 +143,21 @@ fn a_snapshot_during_writes_is_consistent() {
     {
         let (server, mut client) = ours(3, &folder);
         ok(&mut client, &[b"DEBUG", b"POPULATE", b"20000"]);
-        let (address, end) = (server.address(), Instant::now() + Duration::from_secs(3));
+        let (address, (writing, end)) = (server.address(), channel());
         let writer = std::thread::spawn(move || {
             let mut client = Client::connect(address).expect("the server accepts connections");
-            write_pairs(&mut client, end);
+            write_pairs(&mut client, &end);
         });
-        std::thread::sleep(Duration::from_millis(500));
+        until("all pairs exist", || {
+            say(&mut client, &[b"DBSIZE"]).number() == Some(20_100)
+        });
         // The delay allows for many writes meanwhile.
         ok(
             &mut client,
             &[b"CONFIG", b"SET", b"rdb-key-save-delay", b"30"],
         );
         ok(&mut client, &[b"SAVE"]);
-        assert!(Instant::now() < end, "the writer ended before the snapshot");
+        drop(writing);
         writer.join().expect("the writer does not panic");
     }
     let (_server, mut client) = ours(2, &folder);

@@ -27,9 +27,11 @@ struct ClientTraffic {
     id: u64,
     commands: u64,
     bytes: u64,
-    /// Its name, address and last command.
-    description: Option<Box<(Vec<u8>, PeerAddr, Option<CommandId>)>>,
+    description: Option<Box<Description>>,
 }
+
+/// A client's name, address and last command.
+type Description = (Vec<u8>, PeerAddr, Option<CommandId>);
 
 impl CoreTraffic {
     /// Reads the counts of the clients. Begins to count the uses of keys, or ends that.
