@@ -32,6 +32,20 @@ impl Appender<'_> {
         self.len += N;
     }
 
+    /// Appends the first `len` of these bytes. Needs room for all of them, as one move copies them.
+    #[inline(always)]
+    pub fn first<const N: usize>(&mut self, bytes: &[u8; N], len: usize) {
+        assert!(len <= N);
+        copy(&mut self.spare[self.len..][..N], bytes);
+        self.len += len;
+    }
+
+    /// Takes back the last appended byte, if there is one.
+    #[inline(always)]
+    pub fn pop(&mut self) {
+        self.len = self.len.saturating_sub(1);
+    }
+
     /// Appends any number of bytes.
     #[inline(always)]
     pub fn bytes(&mut self, bytes: &[u8]) {

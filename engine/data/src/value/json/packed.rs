@@ -1,13 +1,13 @@
 //! The packed form of a value. It exists only in memory, so readers trust it.
 //!
 //! ```text
-//! 00llllll | UTF-8                 string of up to 63 bytes
+//! 00llllll | UTF-8                 string of up to 63 bytes, of which JSON escapes none
 //! 010lllll | text                  fraction, as it is printed: most are shorter than 8 bytes
 //! 01100lll | l + 1 bytes, LE       signed integer
 //! 01101000 | 8 bytes, LE           integer from 2^63 on
 //! 01101001, ..10, ..11             null, false, true
 //! 1nnnnnnn                         integer from 0 to 95
-//! 11100lll llllllll | UTF-8        longer string
+//! 11100lll llllllll | UTF-8        other string
 //! 11101lll llllllll | item ..      array; l counts bytes
 //! 11110lll llllllll | item ..      object
 //! 11111000 | u64, LE | UTF-8       still longer string, only as a name
@@ -25,17 +25,17 @@ pub(super) const MOST_BYTES: usize = if cfg!(test) { 512 } else { 2048 };
 /// Size of the header of an array, an object or a longer string.
 pub(super) const HEADER: usize = 2;
 
-const FLOAT: u8 = 0x40;
-const SIGNED: u8 = 0x60;
+pub(super) const FLOAT: u8 = 0x40;
+pub(super) const SIGNED: u8 = 0x60;
 const UNSIGNED: u8 = 0x68;
 pub(super) const NULL: u8 = 0x69;
 pub(super) const FALSE: u8 = 0x6a;
 pub(super) const TRUE: u8 = 0x6b;
-const SMALL: u8 = 0x80;
-const STRING: u8 = 0xe0;
-const ARRAY: u8 = 0xe8;
-const OBJECT: u8 = 0xf0;
-const LONG_NAME: u8 = 0xf8;
+pub(super) const SMALL: u8 = 0x80;
+pub(super) const STRING: u8 = 0xe0;
+pub(super) const ARRAY: u8 = 0xe8;
+pub(super) const OBJECT: u8 = 0xf0;
+pub(super) const LONG_NAME: u8 = 0xf8;
 
 /// Sizes of the values whose first byte determines them.
 const SIZES: [u8; STRING as usize] = {
@@ -145,7 +145,7 @@ pub(super) fn header(kind: Kind, len: usize) -> [u8; HEADER] {
 }
 
 pub(super) fn push_string(text: &[u8], out: &mut Vec<u8>) {
-    if text.len() < FLOAT.into() {
+    if text.len() < FLOAT.into() && !super::print::has_special(text) {
         out.push(text.len() as u8);
     } else if text.len() + HEADER <= MOST_BYTES {
         out.extend(header(Kind::String, text.len()));

@@ -1,6 +1,7 @@
 //! Prints values as JSON text.
 
 use super::number::Number;
+use super::packed::{ARRAY, FLOAT, HEADER, LONG_NAME, OBJECT, SIGNED, SMALL, STRING};
 use super::parts::{self, Leaf};
 use super::tree::Tree;
 use super::{Json, Kind, packed};
@@ -161,6 +162,10 @@ impl<'s> Printer<'s> {
 
     /// Prints a large array or object without white space, run by run.
     fn compact_tree(&mut self, kind: Kind, tree: &Tree) {
+        // A text is a little longer than its packed form, and each run needs room for the worst case.
+        self.text.reserve(
+            (tree.memory + tree.memory / 2).min(self.most) + MAX_TEXT_PER_BYTE * packed::MOST_BYTES,
+        );
         self.begin(kind);
         let mut position = 0;
         while position < tree.items && !self.is_full() {
@@ -206,49 +211,103 @@ impl<'s> Printer<'s> {
 }
 
 /// Writes the items of a run with commas between them. Returns their number.
-fn write_run(out: &mut Appender<'_>, kind: Kind, mut run: &[u8]) -> usize {
-    let mut items = 0;
-    while !run.is_empty() {
-        let mut value;
-        if items > 0 {
-            out.array(*b",");
+///
+/// It does not recurse, and calls no function with `out`, so that its position stays in a register.
+#[inline(always)]
+fn write_run(out: &mut Appender<'_>, mut kind: Kind, mut rest: &[u8]) -> usize {
+    // The innermost container ends where `after` bytes of the run are left.
+    let (mut outer, mut after, mut items) = (Vec::new(), 0, 0);
+    loop {
+        while rest.len() == after {
+            // Each value is followed by a comma, which the last one of a container must not keep.
+            out.pop();
+            let Some(container) = outer.pop() else {
+                return items;
+            };
+            out.array([delimiters(kind)[1], b',']);
+            (kind, after) = container;
         }
+        items += usize::from(outer.is_empty());
         if kind == Kind::Object {
-            (value, run) = run.split_at(packed::size(run));
-            out.array(*b"\"");
-            write_escaped(out, packed::content(value));
-            out.array(*b"\":");
+            rest = write_string(out, rest, b':');
         }
-        (value, run) = run.split_at(packed::size(run));
-        match packed::kind(value) {
-            Kind::String => {
-                out.array(*b"\"");
-                write_escaped(out, packed::content(value));
-                out.array(*b"\"");
-            }
-            Kind::Float => out.bytes(packed::content(value)),
-            Kind::Integer => match packed::number(value) {
-                Some(Number::Signed(number)) => {
-                    out.bytes(itoa::Buffer::new().format(number).as_bytes())
-                }
-                Some(Number::Unsigned(number)) => {
-                    out.bytes(itoa::Buffer::new().format(number).as_bytes())
-                }
-                _ => unreachable!("the value is an integer"),
-            },
-            Kind::Null => out.array(*b"null"),
-            Kind::Boolean if value[0] == packed::TRUE => out.array(*b"true"),
-            Kind::Boolean => out.array(*b"false"),
-            inner @ (Kind::Array | Kind::Object) => {
+        rest = match rest[0] {
+            ..FLOAT | STRING..ARRAY | LONG_NAME.. => write_string(out, rest, b','),
+            FLOAT..STRING => write_scalar(out, rest),
+            tag => {
+                let (inner, size) = (
+                    if tag < OBJECT {
+                        Kind::Array
+                    } else {
+                        Kind::Object
+                    },
+                    packed::size(rest),
+                );
                 let [open, close] = *delimiters(inner);
-                out.array([open]);
-                write_run(out, inner, packed::content(value));
-                out.array([close]);
+                if size == HEADER {
+                    out.array([open, close, b',']);
+                } else {
+                    out.array([open]);
+                    outer.push((kind, after));
+                    (kind, after) = (inner, rest.len() - size);
+                }
+                &rest[HEADER..]
             }
-        }
-        items += 1;
+        };
     }
-    items
+}
+
+/// Writes the string with which `run` begins, and `separator`. Returns the rest.
+#[inline(always)]
+fn write_string<'r>(out: &mut Appender<'_>, run: &'r [u8], separator: u8) -> &'r [u8] {
+    out.array(*b"\"");
+    let rest = if run[0] < FLOAT {
+        write_verbatim(out, &run[1..], run[0].into())
+    } else {
+        let (string, rest) = run.split_at(packed::size(run));
+        write_escaped(out, packed::content(string));
+        rest
+    };
+    out.array([b'"', separator]);
+    rest
+}
+
+/// Writes the number, boolean or null with which `run` begins, and a comma. Returns the rest.
+#[inline(always)]
+fn write_scalar<'r>(out: &mut Appender<'_>, run: &'r [u8]) -> &'r [u8] {
+    let mut rest = &run[1..];
+    match run[0] {
+        tag @ ..SIGNED => rest = write_verbatim(out, rest, (tag - FLOAT).into()),
+        tag @ SMALL.. => match tag - SMALL {
+            digit @ ..10 => out.array([b'0' + digit]),
+            number => out.array([b'0' + number / 10, b'0' + number % 10]),
+        },
+        packed::NULL => out.array(*b"null"),
+        packed::FALSE => out.array(*b"false"),
+        packed::TRUE => out.array(*b"true"),
+        _ => {
+            let (value, mut digits);
+            ((value, rest), digits) = (run.split_at(packed::size(run)), itoa::Buffer::new());
+            out.bytes(match packed::number(value) {
+                Some(Number::Signed(number)) => digits.format(number).as_bytes(),
+                Some(Number::Unsigned(number)) => digits.format(number).as_bytes(),
+                _ => unreachable!("the value is an integer"),
+            });
+        }
+    }
+    out.array(*b",");
+    rest
+}
+
+/// Writes the first `len` bytes, and returns the others.
+#[inline(always)]
+fn write_verbatim<'r>(out: &mut Appender<'_>, bytes: &'r [u8], len: usize) -> &'r [u8] {
+    match bytes.first_chunk::<16>() {
+        // The room for the text of the following bytes takes what is copied beyond `len`.
+        Some(chunk) if len <= chunk.len() => out.first(chunk, len),
+        _ => out.bytes(&bytes[..len]),
+    }
+    &bytes[len..]
 }
 
 #[inline(always)]
@@ -262,7 +321,7 @@ fn write_escaped(out: &mut Appender<'_>, bytes: &[u8]) {
 /// True if JSON has to escape one of the bytes. Most strings are shorter than a vector, so they are
 /// checked in overlapping words.
 #[inline(always)]
-fn has_special(bytes: &[u8]) -> bool {
+pub(super) fn has_special(bytes: &[u8]) -> bool {
     const ONES: u64 = u64::MAX / 255;
     let in_word = |word: [u8; 8]| {
         // Subtracting a limit sets the high bit of the first byte below that limit.
@@ -287,7 +346,7 @@ fn has_special(bytes: &[u8]) -> bool {
     }
 }
 
-#[inline(never)]
+#[inline(always)]
 fn write_each_escaped(out: &mut Appender<'_>, bytes: &[u8]) {
     const HEX: &[u8; 16] = b"0123456789abcdef";
     for &byte in bytes {
