@@ -40,8 +40,7 @@ pub(crate) use exchange::{Answers, Exchange, configure};
 pub(crate) const MODULE: Module = Module {
     before_clients: exchange::serve_requests,
     background: walk::background,
-    has_work: walk::has_work,
-    deadline: walk::deadline,
+    short_deadline: walk::deadline,
     reassigned: walk::reassigned,
     park: analysis::traffic::leave_counts,
     ..Module::IDLE

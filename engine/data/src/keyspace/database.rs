@@ -601,7 +601,30 @@ impl Database {
         &self,
         cursor: u64,
         until: u16,
+        wanted: usize,
+        visit: &mut dyn FnMut(Entry<'_>),
+    ) -> u64 {
+        self.scan_in_steps(cursor, until, wanted, 0, visit)
+    }
+
+    /// As [`Database::scan_many`], but visits up to about 500 keys more, to the end of a table's segment.
+    /// That is several times as fast, as only the keys of a part of a segment have to be hashed.
+    pub fn scan_segments(
+        &self,
+        cursor: u64,
+        until: u16,
+        wanted: usize,
+        visit: &mut dyn FnMut(Entry<'_>),
+    ) -> u64 {
+        self.scan_in_steps(cursor, until, wanted, usize::MAX, visit)
+    }
+
+    fn scan_in_steps(
+        &self,
+        cursor: u64,
+        until: u16,
         mut wanted: usize,
+        min_step: usize,
         visit: &mut dyn FnMut(Entry<'_>),
     ) -> u64 {
         let until = usize::from(until.min(Slot::COUNT));
@@ -624,7 +647,7 @@ impl Database {
                 .slot(slot)
                 .filter(|table| table.len() > 0)
                 .and_then(|table| {
-                    table.scan_step(from, wanted, self.seed, &mut |entry| {
+                    table.scan_step(from, wanted.max(min_step), self.seed, &mut |entry| {
                         wanted = wanted.saturating_sub(1);
                         visit(entry);
                     })

@@ -11,7 +11,6 @@ use engine::key::slot::Slot;
 use engine::keyspace::entry::Entry;
 use engine::order::ShardId;
 use engine::shard::{DbIndex, Shard};
-use engine::time::SteadyMillis;
 use parking_lot::Mutex;
 use runtime::clock::Instant;
 use serde_json::{Value, json};
@@ -25,12 +24,14 @@ use crate::http::status::readable;
 
 /// Number of samples. The standard error for a twentieth of the memory is then 1.2 %.
 const SAMPLES: u64 = 1 << 17;
-/// Number of keys between two looks at the clock.
+/// Least number of keys between two looks at the clock.
 const KEYS_PER_STEP: usize = 48;
 /// A slice takes this part of the time since the last one, so that a busy core's ticks grow by 8 %.
 const SLICE_DIVISOR: u32 = 12;
-/// Ticks that are further apart than this have had a pause between them, which earns no longer slice.
-const MAX_TICK: Duration = Duration::from_micros(400);
+/// Ticks that take longer than this earn no longer slice.
+const MAX_TICK: Duration = Duration::from_millis(1);
+/// Least time between two slices.
+const MIN_PAUSE: Duration = Duration::from_micros(50);
 /// Bytes of a large key's name that are kept.
 const NAME_KEPT: usize = 256;
 /// Number of the bits of a cursor that follow its slot.
@@ -94,15 +95,12 @@ fn if_walking(core: &ServerCore) -> Option<&Exchange> {
     (exchange.walk.core.load(Ordering::Acquire) == core.context.me().0).then_some(exchange)
 }
 
-/// An idle core rests in every other millisecond. Otherwise the walk would count as full load.
+/// An idle core sleeps between slices. If it kept its processor, a client on the same machine might
+/// wait for it, and the walk would count as full load.
 #[inline]
-pub(in crate::http) fn has_work(core: &ServerCore) -> bool {
-    if_walking(core).is_some() && core.context.steady.0 % 2 == 0
-}
-
-#[inline]
-pub(in crate::http) fn deadline(core: &ServerCore) -> Option<SteadyMillis> {
-    if_walking(core).map(|_| SteadyMillis(core.context.steady.0 + 1))
+pub(in crate::http) fn deadline(core: &ServerCore) -> Option<Instant> {
+    let walk = if_walking(core)?.walk.walk.lock();
+    walk.as_ref().map(|it| it.paused_at + MIN_PAUSE)
 }
 
 /// Lets core 0 find the walk's place again, as its core may be parked now.
@@ -157,9 +155,10 @@ impl Walk {
 
     /// Returns the core that has the next keys, or None at the end.
     fn slice(&mut self, shard: &Shard) -> Option<ShardId> {
-        let tick = Some(self.paused_at.elapsed())
-            .filter(|it| *it <= MAX_TICK)
-            .unwrap_or_default();
+        let tick = self.paused_at.elapsed().min(MAX_TICK);
+        if tick < MIN_PAUSE {
+            return Some(shard.owned_slots().me());
+        }
         let (end, placement) = (
             Instant::now() + tick / SLICE_DIVISOR,
             shard.owned_slots().placement(),
@@ -193,7 +192,7 @@ impl Walk {
 
     fn step(&mut self, shard: &Shard) {
         let (database, until) = (shard.database(self.db), self.slots.end);
-        self.cursor = database.scan_many(self.cursor, until, KEYS_PER_STEP, &mut |entry| {
+        self.cursor = database.scan_segments(self.cursor, until, KEYS_PER_STEP, &mut |entry| {
             self.count(shard, entry)
         });
         if self.cursor == 0 || self.cursor >> SLOT_SHIFT == u64::from(until) {
