@@ -265,6 +265,19 @@ impl AppendOnlyState {
         *self.lock.lock() = None;
     }
 
+    /// True if a client waits in WAITAOF, or a finished rewrite waits for its mark.
+    pub(super) fn is_asked_for(&self) -> bool {
+        self.waiting.load(Ordering::Acquire) > 0 || self.awaits_mark.load(Ordering::Relaxed)
+    }
+
+    /// True if the writer thread must not collect further writes before it carries out `order`.
+    pub(super) fn is_urgent(&self, order: &Order) -> bool {
+        !matches!(order, Order::Append(_, _, None))
+            || self.is_asked_for()
+            || self.journal.has_gap()
+            || self.pressure.is_worth_a_write()
+    }
+
     /// Sends an order to the writer thread. Orders are carried out one after the other.
     pub(crate) fn order(&self, order: Order) {
         match &order {
@@ -272,11 +285,11 @@ impl AppendOnlyState {
             Order::Close => self.take_log(false),
             _ => {}
         }
-        let has_note = matches!(order, Order::Note(_) | Order::Append(_, _, Some(_)));
+        let is_urgent = self.is_urgent(&order);
         if let Some((orders, thread)) = &*self.orders.lock() {
             // A writer thread that has ended has logged the reason.
             let _ = orders.send(order);
-            if has_note {
+            if is_urgent {
                 thread.unpark();
             }
         }

@@ -13,7 +13,6 @@ use runtime::thread::Thread;
 use std::collections::VecDeque;
 use std::path::Path;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use std::sync::mpsc::{Receiver, RecvError, RecvTimeoutError, Sender, channel};
 use std::time::Duration;
 
@@ -45,9 +44,11 @@ const SECOND: Duration = Duration::from_secs(1);
 /// Time that the thread may need to replace the current file before clients that write are held.
 const CHANGE_OF_FILES: Duration = Duration::from_millis(20);
 
-/// Time for which log entries are collected before they are written, if no client waits for them. Waking this thread more often
-/// would cost a busy core more than the writes themselves.
-const GATHERING: Duration = Duration::from_millis(2);
+/// Time for which log entries are collected before they are written, if no client waits for them.
+/// The journal has them meanwhile, and waking this thread costs as much as two requests.
+const GATHERING: Duration = Duration::from_millis(10);
+/// Size up to which batches are joined for one write. Copying more takes longer than a system call.
+const MAX_JOINED_BYTES: usize = 32 << 10;
 
 /// Bytes that wait to be written.
 #[derive(Default)]
@@ -68,10 +69,31 @@ struct Pending {
     is_annotated: bool,
 }
 
+impl Pending {
+    /// True if one write can take these bytes and the `next` ones.
+    fn can_join(&self, next: &Pending) -> bool {
+        let is_open_ended = self.begins.is_none() && self.note.is_none() && !self.is_annotated;
+        let has_same_trail =
+            self.excerpt.as_ref().map(Excerpt::trail) == next.excerpt.as_ref().map(Excerpt::trail);
+        is_open_ended && has_same_trail && self.bytes.len() + next.bytes.len() <= MAX_JOINED_BYTES
+    }
+
+    fn join(&mut self, next: Pending) {
+        if let Some((excerpt, later)) = self.excerpt.as_mut().zip(next.excerpt) {
+            excerpt.append(self.bytes.len(), later);
+        }
+        self.bytes.extend_from_slice(&next.bytes);
+        self.shipped_bytes += next.shipped_bytes;
+        (self.below, self.selected, self.note) = (next.below, next.selected, next.note);
+    }
+}
+
 struct Writer {
     process: Arc<Process>,
     appender: Appender,
     is_open: bool,
+    /// True if an order since the last write was urgent.
+    is_hurried: bool,
     pending: VecDeque<Pending>,
     /// Marks in the log at which an increment begins.
     marks: Vec<(u64, Increment)>,
@@ -116,6 +138,7 @@ pub(super) fn start(
     let mut writer = Writer {
         process: process.clone(),
         is_open: appender.is_open(),
+        is_hurried: false,
         appender,
         pending: VecDeque::new(),
         marks: Vec::new(),
@@ -149,11 +172,13 @@ impl Writer {
             let Ok(order) = self.next_order(inbox) else {
                 return;
             };
-            if matches!(order, Some(Order::Append(_, _, None))) && !self.is_awaited() {
-                // A note ends the wait, as replies depend on it.
+            self.is_hurried = order.is_none();
+            let mut done = self.obey_all(order, inbox);
+            if done.is_none() && !self.is_hurried && !self.syncs_always() {
+                // An urgent order ends the wait.
                 runtime::thread::park_timeout(GATHERING);
+                done = self.obey_all(None, inbox);
             }
-            let done = self.obey_all(order, inbox);
             if let Some(done) = done.or_else(|| self.await_company(inbox)) {
                 return self.end(done);
             }
@@ -217,7 +242,7 @@ impl Writer {
     /// Returns how long the next sync waits for more writes, or for a client that needs it. None if it begins now.
     fn delay_for_more(&mut self) -> Option<Duration> {
         let below = self.pending.back().map(|pending| pending.below);
-        let is_asked_for = self.is_asked_for();
+        let is_asked_for = self.process.append_only.is_asked_for();
         let progress = &self.process.append_only.progress;
         let is_awaited = || is_asked_for || below.is_none_or(|below| progress.is_awaited(below));
         self.group_commit.delay(Instant::now(), is_awaited)
@@ -230,6 +255,7 @@ impl Writer {
             if let Order::Finish { done } = order {
                 return Some(done);
             }
+            self.is_hurried |= self.process.append_only.is_urgent(&order);
             self.obey(order);
             next = inbox.try_recv().ok();
         }
@@ -251,19 +277,8 @@ impl Writer {
         })
     }
 
-    /// True if a client or a rewrite waits for the writes or their sync.
-    fn is_awaited(&self) -> bool {
-        self.is_asked_for() || self.syncs_always() || self.process.append_only.journal.has_gap()
-    }
-
     fn syncs_always(&self) -> bool {
         self.settings().append_only.appendfsync == AppendFsync::Always
-    }
-
-    /// True if a client waits in WAITAOF, or a finished rewrite waits for its mark.
-    fn is_asked_for(&self) -> bool {
-        let state = &self.process.append_only;
-        state.waiting.load(Ordering::Acquire) > 0 || state.awaits_mark.load(Ordering::Relaxed)
     }
 
     /// Reports the duration of an operation to LATENCY.
@@ -361,7 +376,7 @@ impl Writer {
         } else {
             bytes[from..].to_vec()
         };
-        self.pending.push_back(Pending {
+        let next = Pending {
             shipped_bytes,
             bytes,
             excerpt,
@@ -369,7 +384,11 @@ impl Writer {
             selected,
             note,
             ..Pending::default()
-        });
+        };
+        match self.pending.back_mut() {
+            Some(last) if last.can_join(&next) => last.join(next),
+            _ => self.pending.push_back(next),
+        }
     }
 
     fn open(&mut self) {

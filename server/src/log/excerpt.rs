@@ -31,9 +31,17 @@ impl Excerpt {
         }
     }
 
-    /// True if the excerpt belongs to this generation of the trail, the index of the stream in log files.
-    pub fn is_of(&self, trail: TrailNumber) -> bool {
-        self.trail == trail
+    /// The generation of the trail, the index of the stream in log files, to which the excerpt belongs.
+    pub fn trail(&self) -> TrailNumber {
+        self.trail
+    }
+
+    /// Adds the excerpt of a batch that was appended to this one's, at byte `at`.
+    pub(crate) fn append(&mut self, at: usize, mut later: Excerpt) {
+        debug_assert_eq!(self.trail, later.trail);
+        later.shift(at);
+        self.pieces.append(&mut later.pieces);
+        self.end = later.end;
     }
 
     /// Appends the next bytes of the stream. `bytes` is their range in the batch.
@@ -156,5 +164,13 @@ mod tests {
         let all = nothing.split_off(0);
         assert_eq!(nothing.end.0, 110);
         assert_eq!((stretches(nothing), all.pieces.len()), (Vec::new(), 1));
+    }
+
+    #[test]
+    fn a_heartbeat_between_joined_batches_stays_a_gap() {
+        let mut joined = excerpt(100, &[0..10, 10..30]);
+        joined.append(30, excerpt(144, &[0..5, 8..10]));
+        assert_eq!(joined.end.0, 151);
+        assert_eq!(stretches(joined)[2..], [(144, 5, 1030), (149, 2, 1038)]);
     }
 }

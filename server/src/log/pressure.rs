@@ -145,6 +145,11 @@ impl Pressure {
         self.waiting.load(Ordering::Relaxed)
     }
 
+    /// True if so many bytes wait that collecting more would gain nothing, and might hold clients.
+    pub(crate) fn is_worth_a_write(&self) -> bool {
+        self.waiting() >= LEAST / 2
+    }
+
     /// True while clients that write are held.
     #[inline]
     pub fn is_full(&self) -> bool {

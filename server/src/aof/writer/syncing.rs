@@ -194,7 +194,7 @@ impl Writer {
     fn publish(&mut self, below: LogPosition) {
         let progress = &self.process.append_only.progress;
         progress.note_safe(below);
-        match self.is_asked_for() {
+        match self.process.append_only.is_asked_for() {
             true => self.process.wake_all(),
             false => progress
                 .waiting(below)

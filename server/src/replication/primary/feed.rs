@@ -60,7 +60,10 @@ impl CoreReplication {
         drop(primary);
         for core in cores.iter() {
             state.announce(core);
-            context.process.wake(core);
+            // This core looks for news before it sleeps.
+            if core != context.me() {
+                context.process.wake(core);
+            }
         }
         self.count_stream_bytes(bytes.len());
         Some(Fed { start, trail })
@@ -126,7 +129,7 @@ impl CoreReplication {
             trail: Some(trail),
         }) = fed
         {
-            let begun = excerpt.take().filter(|begun| begun.is_of(trail));
+            let begun = excerpt.take().filter(|begun| begun.trail() == trail);
             let excerpt = excerpt.insert(begun.unwrap_or_else(|| Excerpt::new(trail, start)));
             excerpt.push(part);
         }
