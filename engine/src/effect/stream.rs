@@ -64,12 +64,12 @@ pub struct LogStream {
 }
 
 impl LogStream {
-    /// An empty stream with capacity for about as much as this one holds.
+    /// An empty stream with capacity for a little more than this one holds.
     fn successor(&self) -> LogStream {
         let (entries, bytes) = MOST_ROOM;
         LogStream {
-            entries: Vec::with_capacity(self.entries.len().min(entries)),
-            bytes: Vec::with_capacity(self.bytes.len().min(bytes)),
+            entries: Vec::with_capacity((self.entries.len() * 3 / 2).min(entries)),
+            bytes: Vec::with_capacity((self.bytes.len() * 3 / 2).min(bytes)),
         }
     }
 

@@ -461,6 +461,9 @@ impl Block {
             self.bytes.extend_from_slice(encoded);
             word.len = self.bytes.len() as u32 - word.start;
         }
+        for ahead in [256, 320] {
+            prefetch_to_write(self.bytes.as_ptr().wrapping_add(self.bytes.len() + ahead));
+        }
     }
 
     /// Adds an operation without a copy of its words.
@@ -864,6 +867,10 @@ impl Block {
 
     /// Empties the block for reuse. Large buffers are freed, as the next large word or reply may come much later.
     pub fn clear(&mut self) {
+        let room_per_op = match self.ops.last().map(|op| &op.kind) {
+            Some(OpKind::Packed) => 2 * MOST_PACKED as usize,
+            _ => ROOM_PER_OP,
+        };
         self.ops.clear();
         self.done.clear();
         self.groups.clear();
@@ -875,7 +882,7 @@ impl Block {
         self.outside.clear();
         self.shared.clear();
         self.payloads.clear();
-        let kept = ROOM_KEPT + ROOM_PER_OP * self.ops.capacity();
+        let kept = ROOM_KEPT + room_per_op * self.ops.capacity();
         for room in [&mut self.replies, &mut self.bytes] {
             if room.capacity() > kept {
                 *room = Vec::new();

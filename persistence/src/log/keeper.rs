@@ -192,26 +192,47 @@ impl Keeper {
 
     /// Returns all entries that are complete.
     pub fn take(&mut self) -> Batch {
-        let below = self.complete_below();
         let mut batch = Batch {
-            below,
+            below: self.complete_below(),
             ..Batch::default()
         };
+        if self.pass_on_unchanged(&mut batch).is_none() {
+            self.merge_into(&mut batch);
+        }
+        self.waiting.retain(|run| !run.entries().is_empty());
+        self.offset += batch.bytes.len() as u64;
+        batch.selected = self.selected();
+        batch
+    }
+
+    /// Takes the buffer of the only shipment as it is, if merging would produce the same bytes. That
+    /// is usual while one core holds all keys.
+    fn pass_on_unchanged(&mut self, batch: &mut Batch) -> Option<()> {
+        let [run] = &mut self.waiting[..] else {
+            return None;
+        };
+        let entries = run.entries();
+        if entries.last()?.place >= batch.below || !self.writer.adds_nothing_to(entries) {
+            return None;
+        }
+        (batch.units, batch.shipped_bytes, batch.bytes) =
+            (entries.len() as u64, run.size(), run.take_buffer()?);
+        batch.bytes.shrink_to(2 * batch.shipped_bytes);
+        Some(())
+    }
+
+    fn merge_into(&mut self, batch: &mut Batch) {
         let mut ready: Vec<_> = self
             .waiting
             .iter_mut()
-            .filter_map(|run| run.take_below(below))
+            .filter_map(|run| run.take_below(batch.below))
             .collect();
         // Reserves room for the ready entries only, because a batch can stay in the queue of the disk for long.
         batch.shipped_bytes = ready.iter().map(|front| front.bytes.len()).sum();
         batch
             .bytes
             .reserve(batch.shipped_bytes + batch.shipped_bytes / 8);
-        merge(&mut ready, |items| self.writer.write(items, &mut batch));
-        self.waiting.retain(|run| !run.entries().is_empty());
-        self.offset += batch.bytes.len() as u64;
-        batch.selected = self.selected();
-        batch
+        merge(&mut ready, |items| self.writer.write(items, batch));
     }
 
     /// Size of the entries that could not be written yet, as [`LogStream::len`] counts them.
@@ -455,6 +476,28 @@ mod tests {
             prop_assert_eq!(&pieces, &whole);
             let logged = lines(&whole).iter().filter(|line| line.starts_with("SET")).count();
             prop_assert_eq!(logged, writes.len());
+        }
+    }
+
+    #[test]
+    fn a_lone_shipment_is_changed_only_if_it_needs_select_or_multi() {
+        for (turn, db, is_changed, units) in [(2, 0, false, 2), (2, 1, true, 2), (1, 0, true, 1)] {
+            let entries = [
+                (message(5, 1), own(0), 0, "SET a 1"),
+                (message(5, turn), own(1), db, "SET b 2"),
+            ];
+            let (mut keeper, only) = (
+                Keeper::continuing(1, Some(DbIndex(0))),
+                shipment(0, message(9, 0), &entries),
+            );
+            let shipped = only.stream.bytes().to_vec();
+            keeper.put(only);
+            let batch = keeper.take();
+            assert_eq!(
+                (batch.bytes != shipped, batch.units, batch.shipped_bytes),
+                (is_changed, units, shipped.len())
+            );
+            assert!(!keeper.is_waiting() && keeper.offset() == batch.bytes.len() as u64);
         }
     }
 }

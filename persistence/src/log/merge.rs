@@ -8,7 +8,7 @@ use std::collections::HashSet;
 use engine::command::args::OwnedArgs;
 use engine::effect::log_position::LogPosition;
 use engine::effect::readers::{Reader, Readers};
-use engine::effect::stream::{Part, encode};
+use engine::effect::stream::{Entry, Part, encode};
 use engine::order::stamp::ShardId;
 use engine::shard::DbIndex;
 
@@ -62,6 +62,18 @@ impl Writer {
     /// Database that is selected at the end of the output. `None` if the next command is preceded by a SELECT in any case.
     pub(super) fn selected(&self) -> Option<DbIndex> {
         self.selected
+    }
+
+    /// True if each of these sorted entries is a unit for all readers that needs neither SELECT nor MULTI.
+    pub(super) fn adds_nothing_to(&self, entries: &[Entry]) -> bool {
+        let is_plain = |entry: &Entry| {
+            Some(entry.db) == self.selected
+                && matches!(entry.part, Part::Unit { readers, .. } if readers == Readers::ALL)
+        };
+        entries.iter().all(is_plain)
+            && entries
+                .windows(2)
+                .all(|pair| pair[0].place != pair[1].place)
     }
 
     /// Appends the sorted `items` to `batch`.

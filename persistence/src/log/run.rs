@@ -8,11 +8,15 @@ use std::collections::binary_heap::{BinaryHeap, PeekMut};
 use std::ops::Range;
 use std::sync::Arc;
 
+use data::table::cell::prefetch;
 use engine::effect::log_position::LogPosition;
 use engine::effect::stream::{Entry, LogStream};
 use engine::order::stamp::ShardId;
 
 use super::merge::Item;
+
+/// Number of cache lines that are prefetched at the start of a shipment.
+const AHEAD: usize = 64;
 
 /// Entries of one shard in the order of their positions.
 #[derive(Debug)]
@@ -29,6 +33,17 @@ impl Run {
         if stream.is_empty() {
             return;
         }
+        // They are in the cache of another core, and too few for the processor's own prefetching.
+        stream
+            .entries()
+            .iter()
+            .take(AHEAD)
+            .for_each(|entry| prefetch(std::ptr::from_ref(entry).cast()));
+        stream
+            .bytes()
+            .chunks(64)
+            .take(AHEAD)
+            .for_each(|line| prefetch(line.as_ptr()));
         let (stream, mut entries, mut bytes) = (Arc::new(stream), 0..0, 0..0);
         for run in stream.entries().chunk_by(|one, next| key(one) <= key(next)) {
             entries = entries.end..entries.end + run.len();
@@ -48,6 +63,13 @@ impl Run {
 
     pub(super) fn size(&self) -> usize {
         self.bytes.len()
+    }
+
+    /// Takes the buffer of the shipment, if the run still has all of it.
+    pub(super) fn take_buffer(&mut self) -> Option<Vec<u8>> {
+        let stream = Arc::get_mut(&mut self.stream).filter(|it| it.len() == self.bytes.len())?;
+        (self.entries, self.bytes) = (0..0, 0..0);
+        Some(std::mem::take(stream).into_bytes())
     }
 
     /// Takes the entries below a position out of the run. None if there are none.
@@ -87,6 +109,9 @@ impl<'r> Front<'r> {
         let bytes;
         (bytes, self.bytes) = self.bytes.split_at(len as usize);
         self.entries = &self.entries[1..];
+        for ahead in [256, 320] {
+            prefetch(self.bytes.as_ptr().wrapping_add(ahead));
+        }
         Item {
             place,
             part,

@@ -251,7 +251,7 @@ impl Link {
         self.received_at
     }
 
-    /// Restarts the timeout while the caller does not read from the connection.
+    /// Restarts the timeout while the caller does not read from the connection, or applies the stream itself.
     pub fn noise(&mut self, now: SteadyMillis) {
         self.received_at = now;
     }

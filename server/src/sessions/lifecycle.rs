@@ -8,7 +8,7 @@ use crate::core::context::CoreContext;
 use crate::core::output::Output;
 use crate::core::{ServerCore, modules};
 use crate::peers::links::link_ended;
-use crate::replication::primary::delivery::replica_has_room;
+use crate::replication::primary::delivery::{awaits_room, replica_has_room};
 use engine::time::SteadyMillis;
 use runtime::net::{ConnId, PeerAddr};
 use std::time::Duration;
@@ -222,7 +222,7 @@ impl ServerCore {
     /// True if something may continue once a buffer was sent to `conn`.
     pub fn waits_for_output(&self, conn: ConnId) -> bool {
         let connection = self.context.connections.get(conn);
-        connection.is_none_or(|it| it.has_to_read() || it.hold == Hold::Handover || it.is_replica())
+        connection.is_none_or(|it| it.has_to_read() || it.hold == Hold::Handover || awaits_room(it))
     }
 
     /// Sets the number of bytes that the runtime still has to send to `conn`. Called after a buffer was sent.

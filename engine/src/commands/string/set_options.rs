@@ -40,7 +40,15 @@ pub(super) struct SetOptions<'a> {
 
 impl<'a> SetOptions<'a> {
     /// Parses the words from index `first` on. Errors: an unknown option, or two that exclude each other.
+    #[inline(always)]
     pub(super) fn parse(args: &Args<'a>, first: usize) -> Result<Self, CommandError> {
+        match first < args.len() {
+            true => Self::parse_words(args, first),
+            false => Ok(SetOptions::default()),
+        }
+    }
+
+    fn parse_words(args: &Args<'a>, first: usize) -> Result<Self, CommandError> {
         let mut options = SetOptions::default();
         let mut at = first;
         while at < args.len() {

@@ -71,7 +71,11 @@ pub(crate) fn supply(core: &mut ServerCore, conn: ConnId) {
     let delivery = fill_replica(&mut core.context, &mut connection);
     // The core must not sleep before the send is complete. The kernel reports that in the next turn at the earliest, even
     // if the socket accepts all data at once.
-    core.replication.has_full_replica |= connection.owed() >= WINDOW;
+    let is_full = connection.owed() >= WINDOW;
+    core.replication.has_full_replica |= is_full;
+    if let Some(link) = &mut connection.replication.replica {
+        link.awaits_room = is_full;
+    }
     if connection.out.len() > before {
         core.context.mark(&mut connection);
     }
@@ -134,6 +138,10 @@ fn fill_replica(context: &mut CoreContext, connection: &mut Connection) -> Deliv
                 if slices.is_empty() {
                     return Delivery::Enough;
                 }
+                connection
+                    .out
+                    .tail
+                    .reserve(slices.iter().map(|it| it.bytes().len()).sum());
                 for slice in slices {
                     match &mut link.screen {
                         Some(screen) => screen.put(slice.bytes()),
@@ -228,9 +236,18 @@ pub(crate) fn replica_acknowledges(
     }
 }
 
+/// True for a replica that gets no more data until its socket has accepted some.
+pub(crate) fn awaits_room(connection: &Connection) -> bool {
+    connection
+        .replication
+        .replica
+        .as_ref()
+        .is_some_and(|link| link.awaits_room)
+}
+
 /// Continues with a replica after its socket has accepted data, once half of the window is free.
 pub(crate) fn replica_has_room(context: &mut CoreContext, connection: &Connection) {
-    if connection.is_replica() && connection.output.unsent() < WINDOW / 2 {
+    if awaits_room(connection) && connection.output.unsent() < WINDOW / 2 {
         context.process.replication.announce(context.me());
     }
 }

@@ -36,6 +36,8 @@ pub struct ReplicaLink {
     pub greeted: Option<Greeted>,
     /// True once it has sent PSYNC FAILOVER, as the primary that hands its role over.
     pub hands_over: bool,
+    /// True if the last delivery has filled the window, so that the next one waits for the socket.
+    pub awaits_room: bool,
 }
 
 /// Handshake of a replica that is a member (`replicas-before-reply`).

@@ -125,6 +125,14 @@ impl Applying {
         self.under_way.is_full() || !self.waiting.is_empty()
     }
 
+    /// Keeps the buffer from [`Applying::take_sent`] while more of the stream waits, as a new one would need new pages.
+    pub fn reuse(&mut self, mut buffer: Vec<u8>) {
+        if self.sent.is_empty() && self.waiting_bytes() >= buffer.capacity() / 2 {
+            buffer.clear();
+            self.sent = buffer;
+        }
+    }
+
     /// Returns the bytes submitted since the last call, and true if an acknowledgement must be sent.
     pub fn take_sent(&mut self) -> (Vec<u8>, bool) {
         let tells = std::mem::take(&mut self.tells) || self.is_member && !self.sent.is_empty();

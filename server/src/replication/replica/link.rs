@@ -171,6 +171,9 @@ impl CoreReplication {
         let conn = followed.conn.filter(|_| is_joined);
         let durable = followed.applying.durable.offset();
         self.advance_history(context, &sent);
+        if let Some(followed) = &mut self.followed {
+            followed.applying.reuse(sent);
+        }
         if tells && let Some(conn) = conn {
             let offset = context.process.replication.history().offset();
             context.act(Output::Send(conn, acknowledgement(offset, durable)));
@@ -546,7 +549,13 @@ pub(crate) fn primary_event(core: &mut ServerCore, peer: PeerId, event: PeerEven
             if let Some(client) = &mut followed.client {
                 client.socket.last_active = context.steady;
             }
-            followed.link.receive(context.steady, bytes, &mut actions);
+            if followed.link.state() == LinkState::Connected {
+                // The link would only pass a copy on.
+                followed.link.noise(context.steady);
+                followed.applying.put(bytes);
+            } else {
+                followed.link.receive(context.steady, bytes, &mut actions);
+            }
         }
         PeerEvent::Closed(why) => link_lost(context, &mut followed, &why, &mut actions),
     }
