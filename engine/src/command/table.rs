@@ -21,8 +21,45 @@ struct Registered {
     /// `name`, or `parent|name`.
     full_name: Box<str>,
     /// Name that clients use, as `full_name` or after a `rename-command`. Empty if the command is disabled.
-    called: Box<[u8]>,
+    called: Spelling,
     parent: Option<CommandId>,
+}
+
+/// A name that is compared without regard to case. Most names take one comparison of numbers.
+struct Spelling {
+    bytes: Box<[u8]>,
+    /// The [`ends`] of the name in lower case, and the bits in which they may differ.
+    ends: u64,
+    case_bits: u64,
+}
+
+impl Spelling {
+    fn new(name: &[u8]) -> Self {
+        let lower = ends(&name.to_ascii_lowercase());
+        Spelling {
+            bytes: name.into(),
+            ends: lower,
+            case_bits: lower ^ ends(&name.to_ascii_uppercase()),
+        }
+    }
+
+    #[inline(always)]
+    fn matches(&self, name: &[u8]) -> bool {
+        name.len() == self.bytes.len()
+            && ends(name) | self.case_bits == self.ends
+            && (name.len() <= 8 || name.eq_ignore_ascii_case(&self.bytes))
+    }
+}
+
+/// The first and the last four bytes of a name, or all of a shorter one.
+#[inline(always)]
+fn ends(name: &[u8]) -> u64 {
+    let word = |bytes: &[u8; 4]| u64::from(u32::from_le_bytes(*bytes));
+    match (name.first_chunk().zip(name.last_chunk()), name.len()) {
+        (Some((first, last)), _) => word(first) << 32 | word(last),
+        (None, 0) => 0,
+        (None, len) => word(&[name[0], name[len / 2], name[len - 1], 0]),
+    }
 }
 
 /// Error of [`CommandTable::rename`].
@@ -149,7 +186,7 @@ impl CommandTable {
         }
         self.rows.push(Registered {
             command,
-            called: full_name.as_bytes().into(),
+            called: Spelling::new(full_name.as_bytes()),
             full_name,
             parent,
         });
@@ -159,7 +196,7 @@ impl CommandTable {
 
     fn enter(&mut self, id: CommandId, hash: u64) {
         let rows = &self.rows;
-        let hash_of = |id: &CommandId| hash_name(rows[id.index()].called.iter().copied());
+        let hash_of = |id: &CommandId| hash_name(rows[id.index()].called.bytes.iter().copied());
         self.by_name.insert_unique(hash, id, hash_of);
     }
 
@@ -174,14 +211,14 @@ impl CommandTable {
         if let Ok(entry) = self.by_name.find_entry(hash, |other| *other == id) {
             entry.remove();
         }
-        self.rows[id.index()].called = Box::default();
+        self.rows[id.index()].called = Spelling::new(b"");
         if new.is_empty() {
             return Ok(());
         }
         if self.top(new).is_some() {
             return Err(RenameError::Taken);
         }
-        self.rows[id.index()].called = new.into();
+        self.rows[id.index()].called = Spelling::new(new);
         self.enter(id, hash_name(new.iter().copied()));
         Ok(())
     }
@@ -196,15 +233,13 @@ impl CommandTable {
     #[inline]
     pub fn top(&self, name: &[u8]) -> Option<CommandId> {
         let hash = hash_name(name.iter().copied());
-        self.find(hash, |row| {
-            row.parent.is_none() && row.called.eq_ignore_ascii_case(name)
-        })
+        self.find(hash, |row| row.parent.is_none() && row.called.matches(name))
     }
 
     /// Finds a command, container or subcommand by its full name, ignoring case.
     pub fn by_full_name(&self, name: &[u8]) -> Option<CommandId> {
         let hash = hash_name(name.iter().copied());
-        self.find(hash, |row| row.called.eq_ignore_ascii_case(name))
+        self.find(hash, |row| row.called.matches(name))
     }
 
     /// As [`CommandTable::by_full_name`], but by the name from before any `rename-command`.
@@ -294,10 +329,7 @@ impl CommandTable {
         if let Some(id) = last {
             let row = &self.rows[id.index()];
             let is_plain = row.parent.is_none() && !row.command.is_container();
-            if is_plain
-                && row.command.arity.admits(args.len())
-                && row.called.eq_ignore_ascii_case(args.at(0))
-            {
+            if is_plain && row.command.arity.admits(args.len()) && row.called.matches(args.at(0)) {
                 return Ok(id);
             }
         }
@@ -343,7 +375,7 @@ impl CommandTable {
 
     /// Numbers of the commands that clients can call, without subcommands.
     pub fn top_level(&self) -> impl Iterator<Item = CommandId> + '_ {
-        let is_callable = |row: &Registered| row.parent.is_none() && !row.called.is_empty();
+        let is_callable = |row: &Registered| row.parent.is_none() && !row.called.bytes.is_empty();
         self.ids()
             .filter(move |id| is_callable(&self.rows[id.index()]))
     }
@@ -447,5 +479,21 @@ mod tests {
         let object = table.top(b"object").expect("OBJECT is there");
         assert_eq!(table.rename(b"object", b"thing"), Ok(()));
         assert!(table.top(b"thing") == Some(object) && table.sub(object, b"freq").is_some());
+    }
+
+    #[test]
+    fn a_spelling_ignores_nothing_but_case() {
+        for len in 1..=11 {
+            let name = &b"a.B_c|d1e-F"[..len];
+            for (at, byte) in (0..len).flat_map(|at| (0..=255).map(move |byte| (at, byte))) {
+                let mut other = name.to_vec();
+                other[at] = byte;
+                assert_eq!(
+                    Spelling::new(name).matches(&other),
+                    name.eq_ignore_ascii_case(&other),
+                    "{other:?}"
+                );
+            }
+        }
     }
 }

@@ -34,6 +34,9 @@ use engine::resp::reply::ReplyWriter;
 use engine::shard::waiting::WaiterId;
 use std::borrow::Cow;
 
+/// Capacity up to which the buffer of a session command's reply is used for the next one.
+const KEPT_REPLY_BYTES: usize = 512;
+
 impl CoreSessions {
     /// Reserves a reply slot for a command that may block on keys.
     fn travel_and_wait(
@@ -273,7 +276,8 @@ impl ServerCore {
             self.context.engine.shard().meter.start();
         }
         let client = connection.next_client();
-        let mut bytes = Vec::new();
+        let mut bytes = std::mem::take(&mut self.sessions.scratch);
+        bytes.clear();
         let answered = self.call_session(connection, id, args, Waiting::Client(client), &mut bytes);
         if table().row(id).flags.contains(Flags::ADMIN) {
             self.sessions.forget_gates();
@@ -296,7 +300,10 @@ impl ServerCore {
         match answered {
             Answered::Now if muted => {}
             Answered::Now | Answered::Unmuted => {
-                let reply = Cow::Owned(bytes);
+                let reply = match bytes.len() < LARGE {
+                    true => Cow::Borrowed(&bytes[..]),
+                    false => Cow::Owned(std::mem::take(&mut bytes)),
+                };
                 connection.pipeline.answer_now(reply, &mut connection.out);
             }
             Answered::Later => {
@@ -308,6 +315,10 @@ impl ServerCore {
                 connection.pipeline.travel(context.clock.logical, id, muted);
             }
             Answered::Nothing => {}
+        }
+        // A larger buffer would raise the memory use that the next INFO reports.
+        if bytes.capacity() <= KEPT_REPLY_BYTES {
+            self.sessions.scratch = bytes;
         }
         let behind = connection.pipeline.next_place();
         connection.send_own_messages(behind);
