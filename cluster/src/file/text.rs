@@ -22,6 +22,8 @@ pub struct NodesFile {
     pub last_vote_epoch: u64,
     /// Slots in which atomic moves may have left keys.
     pub strays: SlotSet,
+    /// The primary that this node has replaced, until enough primaries have acknowledged that.
+    pub predecessor: Option<NodeId>,
     /// The running atomic move.
     pub job: Option<Job>,
     /// A server has written the text, and its last line is missing. So further nodes may be missing, too.
@@ -61,6 +63,9 @@ impl NodesFile {
         if let Some(job) = &self.job {
             vars += &format!("darterMove {job} ");
         }
+        if let Some(id) = self.predecessor {
+            vars += &format!("darterPredecessor {id} ");
+        }
         lines
             .chain([format!("{vars}lastVoteEpoch {vote}\n")])
             .collect()
@@ -78,6 +83,7 @@ impl NodesFile {
             last_vote_epoch: 0,
             strays: SlotSet::default(),
             job: None,
+            predecessor: None,
             may_lack_nodes: false,
             flaws: Vec::new(),
         };
@@ -157,6 +163,9 @@ impl NodesFile {
                 self.last_vote_epoch = flaws.number(value);
             } else if *name == "darterStrays" {
                 self.strays = SlotSet::parse(value).ok_or("darterStrays is malformed")?;
+            } else if *name == "darterPredecessor" {
+                self.predecessor =
+                    Some(NodeId::parse(value.as_bytes()).ok_or("darterPredecessor is malformed")?);
             } else if *name == "darterMove" {
                 self.job = Some(Job::parse(value).ok_or("darterMove is malformed")?);
             }

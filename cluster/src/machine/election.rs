@@ -16,6 +16,7 @@ use std::collections::BTreeSet;
 
 use engine::time::SteadyMillis;
 
+use super::probation::needs_probation;
 use super::save::Commitment;
 use super::{Action, Level, Machine};
 use crate::bus::{Body, Header, Message, MessageFlags};
@@ -356,7 +357,7 @@ impl Machine {
             return;
         }
         self.election = Election::default();
-        if matches!(cause, Cause::Failure | Cause::Operator { .. }) {
+        if needs_probation(cause) {
             self.begin_probation(from);
         }
     }

@@ -8,23 +8,47 @@ use std::collections::BTreeSet;
 use engine::time::SteadyMillis;
 
 use super::Machine;
-use super::election::Election;
-use crate::nodes::NodeKey;
+use super::election::{Cause, Election};
+use crate::nodes::{NodeId, NodeKey};
 
 /// A claim that too few primaries have acknowledged.
 #[derive(Clone, Debug)]
 pub(super) struct Probation {
-    since: SteadyMillis,
+    /// None after a restart, which must not grant the time again.
+    since: Option<SteadyMillis>,
     predecessor: NodeKey,
     /// Nodes that have replied to a PING with the claim.
     informed: BTreeSet<NodeKey>,
 }
 
+/// True if the winner of an election with this cause begins on probation.
+pub(super) fn needs_probation(cause: Cause) -> bool {
+    matches!(cause, Cause::Failure | Cause::Operator { .. })
+}
+
 impl Machine {
+    /// The predecessor that nodes.conf has to name along with the claim.
+    pub(super) fn predecessor_in_probation(&self) -> Option<NodeId> {
+        let key = match self.election {
+            Election::Claiming { from, cause } if needs_probation(cause) => from,
+            _ => self.probation.as_ref()?.predecessor,
+        };
+        Some(self.table.get(key)?.id)
+    }
+
+    /// Continues the probation that nodes.conf has recorded.
+    pub(super) fn resume_probation(&mut self, predecessor: NodeKey) {
+        self.probation = Some(Probation {
+            since: None,
+            predecessor,
+            informed: BTreeSet::new(),
+        });
+    }
+
     /// Sends the claim, which has just become durable, to all whose acknowledgement counts.
     pub(super) fn begin_probation(&mut self, predecessor: NodeKey) {
         self.probation = Some(Probation {
-            since: self.now.steady,
+            since: Some(self.now.steady),
             predecessor,
             informed: BTreeSet::new(),
         });
@@ -46,7 +70,9 @@ impl Machine {
     /// Time after which this node neither serves nor counts in the majority of others, unless its probation ends.
     pub(super) fn probation_end(&self) -> SteadyMillis {
         let since = self.probation.as_ref().map(|probation| probation.since);
-        since.map_or(SteadyMillis::NEVER, |since| self.extended(since))
+        since.map_or(SteadyMillis::NEVER, |since| {
+            since.map_or(SteadyMillis(0), |it| self.extended(it))
+        })
     }
 
     /// True if this node's predecessor may still be counted as a voter instead of it.
@@ -74,6 +100,7 @@ impl Machine {
         let informed = informed.filter(|key| self.owners.has_slots(**key)).count();
         if informed >= needed || sender == probation.predecessor {
             self.probation = None;
+            self.saves.request_now(self.now.steady);
         }
     }
 }

@@ -120,6 +120,7 @@ impl Machine {
             last_vote_epoch: self.epochs.last_vote,
             strays: self.transfers.strays.clone(),
             job: self.running_job().or(self.durable_record()).cloned(),
+            predecessor: self.predecessor_in_probation(),
             may_lack_nodes: false,
             flaws: Vec::new(),
         };

@@ -159,6 +159,9 @@ impl Machine {
             self.data.is_of_group = self.settings.replica_validity_factor == 0;
             self.request_replication(primary);
         }
+        if let Some(predecessor) = file.predecessor.and_then(|id| self.table.find(&id)) {
+            self.resume_probation(predecessor);
+        }
         self.transfers.strays = file.strays;
         self.request_sweep();
         if let Some(job) = file.job {

@@ -130,6 +130,21 @@ fn a_winner_and_its_predecessor_do_not_both_keep_a_majority() {
 }
 
 #[test]
+fn a_restart_does_not_end_the_probation_of_a_winner() {
+    play(5, 1, |world| {
+        world.freeze(0, 3 * TIMEOUT);
+        world.run_until("the replica is elected", |world| world.is_primary(5))?;
+        world.split(|server| [5, 1, 2].contains(&server));
+        world.run_until("its claim is durable", |world| world.serves_first(5))?;
+        world.crash(5, true);
+        world.start(5);
+        world.run(15 * TIMEOUT)?;
+        assert!(world.serves_first(0) && !world.serves_first(5));
+        Ok(())
+    });
+}
+
+#[test]
 fn a_winner_whose_claim_is_known_needs_no_more_than_a_majority() {
     play(3, 1, |world| {
         world.crash(0, true);
