@@ -1,5 +1,7 @@
 //! A cluster of Darters for the tests of atomic moves.
 
+use std::collections::BTreeSet;
+
 use darter_tests::real::crowd::{ask, connect};
 use darter_tests::real::filling::bytes;
 use darter_tests::real::replicas::{until, until_linked, until_ok};
@@ -144,17 +146,25 @@ pub(super) fn cluster<const N: usize>(roles: [&str; N], options: &str) -> [Node;
 /// Waits until all nodes serve, and know each other in their roles.
 pub(super) fn until_whole(nodes: &mut [Node], replicas: usize) {
     let count = nodes.len();
-    for node in nodes {
-        until_ok(|| {
+    until_ok(|| {
+        // A failover keeps the number of replicas, so the nodes must agree on who they are.
+        let mut agreed = None;
+        for node in &mut *nodes {
             let text = node.say("CLUSTER NODES");
             let counts =
                 [" connected", "slave", "fail", "handshake"].map(|it| text.matches(it).count());
+            let words: Vec<&str> = text.split(' ').collect();
+            let of_replicas = words.windows(2).filter(|it| it[1].ends_with("slave"));
+            let addresses: BTreeSet<String> = of_replicas.map(|it| it[0].to_owned()).collect();
             let info = node.say("INFO replication");
-            match counts == [count, replicas, 0, 0] && !info.contains("status:down") {
-                true => Ok(()),
-                false => Err(format!("all nodes are known\n{text}\n{info}")),
+            let agrees = *agreed.get_or_insert_with(|| addresses.clone()) == addresses;
+            if counts != [count, replicas, 0, 0] || !agrees || info.contains("status:down") {
+                return Err(format!("all nodes are known\n{text}\n{info}"));
             }
-        });
+        }
+        Ok(())
+    });
+    for node in nodes {
         node.until_says("CLUSTER INFO", "cluster_state:ok");
     }
 }
