@@ -20,6 +20,8 @@ VARIANTS = (
 REFUSED = {
     "architecture=ring": "architecture",
     "cluster.shard=4": "shard",
+    "restore.path=monday": "needs restore.existingClaim",
+    "auth.existingSecret=own,auth.secondPassword=next": "second-password",
     "maxmemory=1Gi": "maxmemory",
     "maxmemory=150%": "maxmemory",
     "resources.limit.memory=2Gi": "limit",
