@@ -32,6 +32,8 @@ const SLICE_DIVISOR: u32 = 12;
 const MAX_TICK: Duration = Duration::from_millis(1);
 /// Least time between two slices.
 const MIN_PAUSE: Duration = Duration::from_micros(50);
+/// The same for a slice that would delay replies. It rather runs while the clients read them.
+const PAUSE_BEFORE_REPLIES: Duration = Duration::from_micros(400);
 /// Bytes of a large key's name that are kept.
 const NAME_KEPT: usize = 256;
 /// Number of the bits of a cursor that follow its slot.
@@ -121,10 +123,15 @@ pub(in crate::http) fn background(core: &mut ServerCore) {
 
 #[cold]
 fn walk_slice(core: &ServerCore, exchange: &Exchange) {
+    let pause = if core.context.outgoing.dirty.is_empty() {
+        MIN_PAUSE
+    } else {
+        PAUSE_BEFORE_REPLIES
+    };
     let mut shared = exchange.walk.walk.lock();
     match shared
         .as_mut()
-        .and_then(|walk| walk.slice(core.context.engine.shard_ref()))
+        .and_then(|walk| walk.slice(core.context.engine.shard_ref(), pause))
     {
         Some(next) if next == core.context.me() => {}
         Some(next) => exchange.walk.pass_to(&core.context.process, next),
@@ -154,9 +161,9 @@ impl Walk {
     }
 
     /// Returns the core that has the next keys, or None at the end.
-    fn slice(&mut self, shard: &Shard) -> Option<ShardId> {
+    fn slice(&mut self, shard: &Shard, min_pause: Duration) -> Option<ShardId> {
         let tick = self.paused_at.elapsed().min(MAX_TICK);
-        if tick < MIN_PAUSE {
+        if tick < min_pause {
             return Some(shard.owned_slots().me());
         }
         let (end, placement) = (
