@@ -223,6 +223,8 @@ impl ServerCore {
     pub(crate) fn work_on(&mut self) {
         self.run_cron();
         modules::run(self, |module| module.before_clients);
+        // Clients that the commands of this tick have unblocked would otherwise need another tick.
+        self.take_own_answers();
         self.serve_ready();
         self.take_own_answers();
         self.take_finished();

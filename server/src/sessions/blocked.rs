@@ -219,7 +219,10 @@ impl CoreSessions {
             return;
         };
         if let Some(blocked) = connection.blocked.take_if(|blocked| blocked.place == place) {
-            connection.pipeline.served();
+            // Only another core can have served it at a later logical time.
+            if context.engine.active().len() > 1 {
+                connection.pipeline.served();
+            }
             self.deadlines.remove(blocked.deadline, conn);
             context.release(conn, Hold::Blocked);
         }
