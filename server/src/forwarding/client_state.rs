@@ -11,7 +11,7 @@ use runtime::net::ConnId;
 use super::core_state::{CoreForwarding, current};
 use super::login::Grant;
 use crate::core::context::CoreContext;
-use crate::sessions::Connection;
+use crate::sessions::{Connection, Hold};
 use cluster::forwarding::Tracking;
 
 /// The part that a connection has in forwarding; none for a client of the main port.
@@ -196,7 +196,10 @@ impl CoreForwarding {
         if let Some(writes) = plain.arrival.take() {
             self.handle(context, Event::Joined(id, writes));
         }
-        if std::mem::take(&mut plain.has_new_tracking) {
+        // The machine must learn of CLIENT TRACKING together with its delayed reply. Otherwise it
+        // would take the time until the owners track for a gap, and empty the client's cache.
+        let is_running = client.hold == Hold::Answer && plain.unconfirmed > 0;
+        if !is_running && std::mem::take(&mut plain.has_new_tracking) {
             self.handle(
                 context,
                 Event::Track(Sender {

@@ -226,7 +226,8 @@ class Pair(PlainTest):
         self.replica.set("plain-local-reads", "yes")
         # The last of a chain forwards to its top, but gets its data from the middle.
         last = self.servers.replicate(self.replica)
-        last.set("plain-local-reads", "yes", "local-client-shards", 3)
+        # A core that the client reached only later would have to ask the frozen middle for the top.
+        last.set("plain-local-reads", "yes", "local-client-shards", 3, "shuffle-cores-us", 0)
         client = self.connect(last)
         client("SET n 0")
         with frozen(self.replica):
