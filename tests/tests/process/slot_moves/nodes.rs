@@ -157,8 +157,14 @@ pub(super) fn until_whole(nodes: &mut [Node], replicas: usize) {
             let of_replicas = words.windows(2).filter(|it| it[1].ends_with("slave"));
             let addresses: BTreeSet<String> = of_replicas.map(|it| it[0].to_owned()).collect();
             let info = node.say("INFO replication");
+            // The cores of a former primary change their role later than the bus thread.
+            let has_role = info.contains(if text.contains("myself,slave") {
+                "master_link_status:up"
+            } else {
+                "role:master"
+            });
             let agrees = *agreed.get_or_insert_with(|| addresses.clone()) == addresses;
-            if counts != [count, replicas, 0, 0] || !agrees || info.contains("status:down") {
+            if counts != [count, replicas, 0, 0] || !agrees || !has_role {
                 return Err(format!("all nodes are known\n{text}\n{info}"));
             }
         }
