@@ -17,7 +17,7 @@ const OUR_STEP: &str = "l <= 128 ? 1 : (h = hash_long_string(str, l), l)";
 fn main() -> Result<(), Box<dyn Error>> {
     println!("cargo::rerun-if-changed=long_strings.h");
     let out = PathBuf::from(env::var("OUT_DIR")?);
-    let source = find_source(&out.join("preprocessed"))?;
+    let source = find_source(&out.join("stock"))?;
     let strings = fs::read_to_string(source.join("lstring.c"))?;
     if strings.matches(STOCK_STEP).count() != 1 {
         return Err("lstring.c has another hash function than expected".into());
@@ -48,31 +48,27 @@ fn main() -> Result<(), Box<dyn Error>> {
     Ok(())
 }
 
-/// The directory with Lua's source. The crate can only build it, so it is made to run just the
-/// preprocessor, whose output begins with the path of its input.
+/// The directory with Lua's source. The crate can only build it, so the compiler is asked for
+/// rules of `make`, which name its inputs.
 fn find_source(scratch: &Path) -> Result<PathBuf, Box<dyn Error>> {
     let flags = env::var("CFLAGS").unwrap_or_default();
     // SAFETY: this program has no other thread at either call.
     let set_flags = |flags: &str| unsafe { env::set_var("CFLAGS", flags) };
-    set_flags(&format!("{flags} -E"));
+    set_flags(&format!("{flags} -MD"));
     let _ = fs::remove_dir_all(scratch);
     let built = lua_src::Build::new()
         .out_dir(scratch)
+        .opt_level("0")
         .try_build(lua_src::Lua51)?;
     set_flags(&flags);
-    let outputs = files_in(built.lib_dir(), "o")?;
-    let text = fs::read_to_string(
-        outputs
-            .last()
-            .ok_or("the preprocessor has written nothing")?,
-    )?;
-    let source = text
-        .split('"')
-        .nth(1)
-        .and_then(|path| Path::new(path).parent());
-    Ok(source
-        .ok_or("the preprocessor has named no file")?
-        .to_owned())
+    for rule in files_in(built.lib_dir(), "d")? {
+        let rule = fs::read_to_string(rule)?.replace("\\\n", "");
+        let inputs = rule.split_once(".o:").map_or("", |it| it.1.trim_start());
+        if let Some((directory, _)) = inputs.split_once("/lstring.c") {
+            return Ok(directory.replace('\\', "").replace("$$", "$").into());
+        }
+    }
+    Err("the C compiler has not reported where Lua's source is".into())
 }
 
 fn files_in(directory: &Path, extension: &str) -> std::io::Result<Vec<PathBuf>> {
