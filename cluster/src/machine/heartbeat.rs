@@ -201,6 +201,10 @@ impl Machine {
             || node.name != *name
             || node.group != group
             || node.for_clients != extensions.for_clients;
+        // Until a primary has named its group, its ID stands for the name.
+        if node.group == node.id {
+            self.members.rename_group(node.group, group);
+        }
         let node = &mut self.table[sender];
         node.is_passive = is_passive;
         node.contact.report = extensions

@@ -56,6 +56,13 @@ impl Members {
             obstacle: None,
         }
     }
+
+    /// Notes the real name of a group that had a provisional one. That is no change of the group (rule 3).
+    pub(super) fn rename_group(&mut self, provisional: GroupId, real: GroupId) {
+        if self.home == provisional {
+            self.home = real;
+        }
+    }
 }
 
 impl Machine {

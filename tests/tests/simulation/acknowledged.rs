@@ -40,7 +40,7 @@ fn a_cluster_loses_no_acknowledged_write() {
 #[test]
 fn rare_orders_of_moves_and_restarts_lose_nothing() {
     for seed in [
-        236, 632, 1025, 4674, 8773, 12515, 23008, 30678, 40689, 45840,
+        236, 632, 1025, 4674, 8773, 12515, 23008, 29905, 30678, 40689, 45840,
     ] {
         if let Err(failure) = run(seed, Fault::None, false).0 {
             panic!("SIM_SEED={seed}: {failure}");
