@@ -4,7 +4,7 @@ use engine::command::error::CommandError;
 use engine::command::flags::Flags;
 
 use super::refusal::{CANNOT_SAVE, cannot_save};
-use super::short_load::MOMENT;
+use super::short_load::is_long;
 use crate::sessions::Hold;
 use crate::sessions::gates::{Candidate, Gate, Stop, When};
 
@@ -32,7 +32,7 @@ fn check_loading(candidate: &mut Candidate<'_>) -> Result<(), Stop> {
     if is_allowed {
         return Ok(());
     }
-    if loading.has_lasted(MOMENT) {
+    if is_long(loading) {
         return Err(Stop::Error(CommandError::new(
             "LOADING Redis is loading the dataset in memory",
         )));
