@@ -20,6 +20,7 @@ use crate::balance::{Balance, request_reassignment};
 use crate::core::ServerCore;
 use crate::core::context::CoreContext;
 use crate::core::mail::{Mail, Request};
+use crate::core::output::Output;
 use engine::order::ShardId;
 use engine::time::SteadyMillis;
 use runtime::net::{ConnId, Detachment, Stream};
@@ -51,7 +52,7 @@ impl Mobility {
 #[derive(Debug, Default)]
 pub(crate) struct Departures {
     leaving: Vec<Leaving>,
-    /// True if one of them only waits for the next turn of the sockets.
+    /// True if one of them only waits for the next tick.
     is_imminent: bool,
 }
 
@@ -251,10 +252,10 @@ impl ServerCore {
                 connection.conn,
                 SteadyMillis(context.steady.0 + LONGEST_HOLD),
             );
-            self.sessions
-                .departures
-                .leaving
-                .push(Leaving { conn, to, until });
+            let departures = &mut self.sessions.departures;
+            departures.leaving.push(Leaving { conn, to, until });
+            // A reassignment deals clients outside of their core's ticks.
+            departures.is_imminent = true;
         }
     }
 
@@ -285,7 +286,7 @@ impl ServerCore {
     ) -> bool {
         let conn = leaving.conn;
         let context = &mut self.context;
-        let connection = context.connections.get(conn);
+        let connection = context.connections.get_mut(conn);
         let Some(connection) = connection.filter(|it| it.hold == Hold::Handover) else {
             return false;
         };
@@ -296,13 +297,11 @@ impl ServerCore {
         }
         let is_answered = connection.pipeline.is_idle()
             && (connection.out.is_empty() || connection.is_addressed());
+        let was_reading = connection.input.note_paused();
         if is_answered
             && !self.log.holds_for_disk(conn)
             && !self.replication.holds_for_replicas(conn)
         {
-            if let Some(connection) = context.connections.get_mut(conn) {
-                connection.input.note_paused();
-            }
             match detach(conn) {
                 Detachment::Done(socket) => {
                     if let Some(forwarding) = &mut self.forwarding {
@@ -324,6 +323,9 @@ impl ServerCore {
                     );
                 }
             }
+        } else if was_reading {
+            // The end of a send wakes the core only if the connection is paused.
+            context.act(Output::PauseReceive(conn));
         }
         context.steady < leaving.until
             || give_up_departure(context, conn, Mobility::after_failure(context.steady))

@@ -214,9 +214,9 @@ impl ClientInput {
         self.is_ready && !self.is_empty()
     }
 
-    /// Notes that the runtime does not read from the socket until the client's hold ends.
-    pub(super) fn note_paused(&mut self) {
-        self.is_paused = true;
+    /// Notes that the runtime does not read from the socket until the client's hold ends. Returns true if it has read so far.
+    pub(super) fn note_paused(&mut self) -> bool {
+        !std::mem::replace(&mut self.is_paused, true)
     }
 
     /// Ends a pause of the socket until the client reads replies. Returns false if there is none.

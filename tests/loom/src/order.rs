@@ -17,7 +17,7 @@ use crate::mesh::{Clock, Flags, Mail, Port, assemble};
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Broken {
     Nothing,
-    /// Cores don't see each other's flags.
+    /// Cores don't see each other's flags, and so don't know their senders either.
     NoFlag,
     /// The stamp is read before the flag is raised.
     FlagAfterStamp,
@@ -178,7 +178,8 @@ fn check_interleavings(
         });
         assert_eq!(
             done.iter().map(|core| core.ran.len()).sum::<usize>(),
-            sent.sum()
+            sent.sum::<usize>(),
+"messages are lost"
         );
     });
 }
@@ -238,8 +239,8 @@ fn no_message_is_late_among_three_cores() {
 }
 
 #[test]
-#[should_panic(expected = "became visible after")]
-fn two_without_flags_break_the_order() {
+#[should_panic(expected = "messages are lost")]
+fn two_without_flags_lose_messages() {
     check_interleavings(ONE_WAY, 1, None, Broken::NoFlag);
 }
 
@@ -250,8 +251,8 @@ fn two_with_the_flag_after_the_stamp_break_the_order() {
 }
 
 #[test]
-#[should_panic(expected = "became visible after")]
-fn three_without_flags_break_the_order() {
+#[should_panic(expected = "messages are lost")]
+fn three_without_flags_lose_messages() {
     check_interleavings(THREE, 1, Some(4), Broken::NoFlag);
 }
 
