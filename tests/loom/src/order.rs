@@ -179,7 +179,7 @@ fn check_interleavings(
         assert_eq!(
             done.iter().map(|core| core.ran.len()).sum::<usize>(),
             sent.sum::<usize>(),
-"messages are lost"
+            "messages are lost"
         );
     });
 }

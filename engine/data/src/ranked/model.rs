@@ -315,9 +315,11 @@ fn equal_scores_are_ordered_by_bytes() {
 
 #[test]
 fn from_sorted_builds_a_valid_tree() {
-    for count in [
+    let counts = [
         0, 1, 57, 58, 59, 63, 64, 116, 1_000, 1_624, 1_625, 60_000_u32,
-    ] {
+    ];
+    // Miri takes hours for the large trees.
+    for count in counts.into_iter().filter(|it| !cfg!(miri) || *it < 1_000) {
         let mut both = Both::default();
         let members: Vec<MemberBox> = (0..count)
             .map(|n| MemberBox::new(f64::from(n / 3), format!("{n:05}").as_bytes()))
