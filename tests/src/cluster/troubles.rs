@@ -195,7 +195,10 @@ impl World {
             Trouble::Swap => {
                 let other = self.dice.below(count as u64) as usize;
                 // Servers that are down have old addresses in their files. If all those are wrong, no node finds the others.
-                if (0..count).all(|server| self.is_awake(server)) && self.disagreement().is_none() {
+                // The same goes for the older copy of a damaged file, which may name no other node at all.
+                let has_addresses =
+                    |server| self.is_awake(server) && !self.servers[server].disk.is_damaged;
+                if (0..count).all(has_addresses) && self.disagreement().is_none() {
                     self.swap_addresses(server, other)?;
                 }
             }
