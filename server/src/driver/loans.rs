@@ -159,9 +159,12 @@ impl Loans<'_> {
     /// Brings the borrower and all lenders to a new logical time. Returns false, and changes no time, if a lender has messages
     /// for its own thread.
     fn take_time(&mut self, driver: &mut Driver, ops: &mut NetOps) -> bool {
-        if !self.lenders.is_empty() {
-            borrowing::begin(&mut driver.core, LoanRole::Borrower);
-        }
+        // A transaction that a core delivers only to itself can outlast the tick, too, so it has to hold the horizon.
+        let role = match self.lenders.is_empty() {
+            true => LoanRole::None,
+            false => LoanRole::Borrower,
+        };
+        borrowing::begin(&mut driver.core, role);
         for lender in self.lenders.iter_mut().flatten() {
             if !std::mem::replace(&mut lender.has_begun, true) {
                 let begin =

@@ -168,7 +168,9 @@ impl Lines {
         while words.len() < count {
             words.push(argument(random, choice, words.len() - choice.name.len()));
         }
-        if choice.draws() {
+        // Two servers would pop different members, unless they pop all.
+if words[0] == b"spop" { words.truncate(2); words.push(b"1000000".to_vec()); }
+if choice.draws() {
             words.iter_mut().for_each(draw_few);
         }
         words

@@ -13,6 +13,8 @@
 )]
 
 use std::fs;
+use std::io::{Read, Write};
+use std::net::TcpStream;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
@@ -369,6 +371,47 @@ fn a_write_that_is_larger_than_the_journal_survives() {
     kill_and_restart(&mut server);
     assert_eq!(ask(&server, "STRLEN large").number(), Some(size as i64 + 1));
     assert_eq!(ask(&server, "EXISTS a b").number(), Some(2));
+}
+
+/// True if a PING gets BUSY soon. One that arrives before a script counts as slow may wait for its end.
+fn is_busy(server: &Server) -> bool {
+    let mut probe = TcpStream::connect(server.address()).expect("the server listens");
+    probe
+        .set_read_timeout(Some(Duration::from_millis(200)))
+        .expect("the time is not zero");
+    probe.write_all(b"PING\r\n").expect("the server reads");
+    let mut reply = [0; 5];
+    probe.read_exact(&mut reply).is_ok() && reply == *b"-BUSY"
+}
+
+#[test]
+#[ignore = "starts the server"]
+fn a_kill_within_a_transaction_leaves_none_of_its_writes() {
+    for (shards, keys) in [(1, "0"), (2, "0"), (2, "1 a"), (16, "2 a b")] {
+        let mut server = Server::with_options(
+            shards,
+            &["--appendonly", "yes", "--busy-reply-threshold", "10"],
+        );
+        assert!(ask(&server, "SET before 1").is_ok());
+        let script = |rest| format!("EVAL \"redis.call('incr', 'a') {rest}\" {keys}\r\n");
+        let commands = format!(
+            "MULTI\r\n{}INCR a\r\n{}EXEC\r\n",
+            script(""),
+            script("while true do end")
+        );
+        let mut client = TcpStream::connect(server.address()).expect("the server listens");
+        client
+            .write_all(commands.as_bytes())
+            .expect("the server reads");
+        until("the second script runs", || is_busy(&server));
+        kill_and_restart(&mut server);
+        assert_eq!(
+            ask(&server, "EXISTS a").number(),
+            Some(0),
+            "{shards} shards, keys {keys}"
+        );
+        assert_eq!(ask(&server, "EXISTS before").number(), Some(1));
+    }
 }
 
 #[test]

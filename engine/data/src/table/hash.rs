@@ -126,7 +126,8 @@ mod tests {
     }
 
     #[test]
-    fn every_byte_of_the_hash_is_evenly_distributed() {
+    #[cfg_attr(miri, ignore = "takes Miri minutes")]
+fn every_byte_of_the_hash_is_evenly_distributed() {
         for shift in (0..64).step_by(8) {
             let mut counts = [0u32; 256];
             for number in 0..65536 {
