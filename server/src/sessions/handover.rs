@@ -298,7 +298,7 @@ impl ServerCore {
         let is_answered = connection.pipeline.is_idle()
             && (connection.out.is_empty() || connection.is_addressed());
         // Until then the socket is watched, to notice a client that leaves.
-let was_reading = connection.pipeline.is_idle() && connection.input.note_paused();
+        let was_reading = connection.pipeline.is_idle() && connection.input.note_paused();
         if is_answered
             && !self.log.holds_for_disk(conn)
             && !self.replication.holds_for_replicas(conn)
