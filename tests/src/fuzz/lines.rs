@@ -169,8 +169,11 @@ impl Lines {
             words.push(argument(random, choice, words.len() - choice.name.len()));
         }
         // Two servers would pop different members, unless they pop all.
-if words[0] == b"spop" { words.truncate(2); words.push(b"1000000".to_vec()); }
-if choice.draws() {
+        if words[0] == b"spop" {
+            words.truncate(2);
+            words.push(b"1000000".to_vec());
+        }
+        if choice.draws() {
             words.iter_mut().for_each(draw_few);
         }
         words

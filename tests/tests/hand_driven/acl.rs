@@ -162,12 +162,12 @@ impl Game {
             };
             if state == "waits" {
                 // As in Redis, a client that has lost its permission stays blocked until there is an element for it.
-if !self.may(user, "blpop list 0") {
-self.server.take_received(client);
-self.ask(self.admin, &format!("rpush list{}", " 1".repeat(CLIENTS)));
-let told = self.server.take_text(client);
-return assert!(told.starts_with("-NOPERM"), "{user} gets {told}");
-}
+                if !self.may(user, "blpop list 0") {
+                    self.server.take_received(client);
+                    self.ask(self.admin, &format!("rpush list{}", " 1".repeat(CLIENTS)));
+                    let told = self.server.take_text(client);
+                    return assert!(told.starts_with("-NOPERM"), "{user} gets {told}");
+                }
             } else if state != "0" {
                 // A client that may no longer subscribe still receives messages of its subscriptions.
                 let told = self.ask(self.admin, &format!("acl getuser {user}"));

@@ -127,7 +127,7 @@ mod tests {
 
     #[test]
     #[cfg_attr(miri, ignore = "takes Miri minutes")]
-fn every_byte_of_the_hash_is_evenly_distributed() {
+    fn every_byte_of_the_hash_is_evenly_distributed() {
         for shift in (0..64).step_by(8) {
             let mut counts = [0u32; 256];
             for number in 0..65536 {

@@ -36,7 +36,7 @@ proptest! {
     #![proptest_config(crate::cases::cases(24))]
 
     #[test]
-    fn table_behaves_like_hashset(seed: u64, rounds in prop::collection::vec((0u64..4, 1u64..1500), 1..12)) {
+    fn table_behaves_like_hashset(seed: u64, rounds in prop::collection::vec((0u64..4, 1u64..1500), 1..if cfg!(miri) { 3 } else { 12 })) {
         let mut table = Table::new(HashSeed(seed));
         let mut model = HashSet::new();
         let mut random = Random::new(seed);
@@ -63,6 +63,7 @@ proptest! {
 }
 
 #[test]
+#[cfg_attr(miri, ignore = "takes Miri minutes")]
 fn table_shrinks_when_items_are_removed() {
     let mut table = filled(50_000);
     let full = table.allocated();
@@ -75,6 +76,7 @@ fn table_shrinks_when_items_are_removed() {
 
 /// A member of 16 bytes takes an allocation of 24 bytes and 9 to 11 bytes of table.
 #[test]
+#[cfg_attr(miri, ignore = "takes Miri minutes")]
 fn table_overhead_per_item_is_small() {
     let mut table = Table::new(HashSeed(3));
     for number in 0..100_000 {
@@ -85,6 +87,7 @@ fn table_overhead_per_item_is_small() {
 }
 
 #[test]
+#[cfg_attr(miri, ignore = "takes Miri minutes")]
 fn a_scan_visits_all_items_that_stay_while_others_change() {
     for (stay, waves, period) in [(3, 40, 1), (300, 2000, 1), (4000, 20_000, 7)] {
         let mut table = filled(stay);
@@ -121,6 +124,7 @@ fn a_scan_visits_all_items_that_stay_while_others_change() {
 }
 
 #[test]
+#[cfg_attr(miri, ignore = "takes Miri minutes")]
 fn a_scan_of_an_unchanged_table_visits_each_item_once() {
     let table = filled(20_000);
     let (mut met, mut cursor) = (0, 0);
@@ -134,6 +138,7 @@ fn a_scan_of_an_unchanged_table_visits_each_item_once() {
 }
 
 #[test]
+#[cfg_attr(miri, ignore = "takes Miri minutes")]
 fn random_selection_is_uniform_after_many_removals() {
     let mut random = Random::new(5);
     assert!(
@@ -171,6 +176,7 @@ fn copies_are_independent() {
 }
 
 #[test]
+#[cfg_attr(miri, ignore = "takes Miri minutes")]
 fn with_capacity_avoids_rehashing() {
     for count in [0, 1, 100, 500, 501, 900, 20_000] {
         let mut table = Table::with_capacity(count, HashSeed(11));
@@ -200,6 +206,7 @@ fn release_frees_items_in_batches() {
 }
 
 #[test]
+#[cfg_attr(miri, ignore = "takes Miri minutes")]
 fn a_scan_of_any_step_size_meets_each_item_once() {
     for (len, count) in [7, 60, 480, 3000]
         .into_iter()

@@ -16,6 +16,8 @@ use crate::simulation::{Backlog, Machine, Signal, Wire};
 
 /// Largest number of buffers that one connection fills in a turn.
 const MAX_BUFFERS_AT_ONCE: usize = 64;
+/// The order among cores relies on the clock advancing between a reply and its client's next command. A real send takes far longer.
+const SHORTEST_SEND: Duration = Duration::from_nanos(10);
 
 /// An operation that waits for its socket.
 struct Armed {
@@ -77,6 +79,7 @@ impl Simulated {
                     }
                 }
                 Operation::SendPrompt(fd, span) => {
+                    self.machine.spend(SHORTEST_SEND);
                     match wire(&self.machine, fd).map_or(Err(Errno::AGAIN), |it| send(&it, span)) {
                         Ok(taken) if taken == span.len() => {}
                         outcome => self.complete(token, result_of(outcome), 0),

@@ -294,6 +294,7 @@ fn a_scan_finds_all_fields_while_the_table_grows() {
 }
 
 #[test]
+#[cfg_attr(miri, ignore = "takes Miri minutes")]
 fn a_large_hash_takes_little_memory() {
     let hash = filled(100_000, &limits(512, 64), |_| NewExpiry::Clear);
     let each = hash.allocated() as f64 / 100_000.0;

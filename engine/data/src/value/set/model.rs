@@ -186,6 +186,7 @@ fn all_members_are_equally_likely() {
 }
 
 #[test]
+#[cfg_attr(miri, ignore = "takes Miri minutes")]
 fn memory_is_counted_and_freed_in_steps() {
     let (limits, mut set) = (Limits::default(), Set::default());
     assert_eq!(set.allocated(), 0);
