@@ -32,17 +32,20 @@ fn contents(table: &Table<Member>) -> BTreeSet<Vec<u8>> {
     all
 }
 
+/// Number of different items in the model. Miri takes a thousand times as long for each.
+const NAMES: u64 = if cfg!(miri) { 100 } else { 3000 };
+
 proptest! {
     #![proptest_config(crate::cases::cases(24))]
 
     #[test]
-    fn table_behaves_like_hashset(seed: u64, rounds in prop::collection::vec((0u64..4, 1u64..1500), 1..if cfg!(miri) { 3 } else { 12 })) {
+    fn table_behaves_like_hashset(seed: u64, rounds in prop::collection::vec((0u64..4, 1..NAMES / 2), 1..12)) {
         let mut table = Table::new(HashSeed(seed));
         let mut model = HashSet::new();
         let mut random = Random::new(seed);
         for (what, times) in rounds {
             for _ in 0..times {
-                let bytes = name(random.below(3000));
+                let bytes = name(random.below(NAMES));
                 match what {
                     0 => {
                         let removed = table.remove(&bytes);
@@ -54,7 +57,7 @@ proptest! {
             }
             table.check();
             prop_assert_eq!(table.len(), model.len());
-            for number in 0..3000 {
+            for number in 0..NAMES {
                 prop_assert_eq!(table.contains(&name(number)), model.contains(&name(number)));
             }
             prop_assert_eq!(contents(&table), model.iter().cloned().collect::<BTreeSet<_>>());
@@ -162,7 +165,7 @@ fn random_selection_is_uniform_after_many_removals() {
 
 #[test]
 fn copies_are_independent() {
-    for count in [0, 5, 100, 5000] {
+    for count in [0, 5, 100, if cfg!(miri) { 600 } else { 5000 }] {
         let mut table = filled(count);
         let mut copy = table.clone();
         copy.check();
@@ -195,6 +198,7 @@ fn with_capacity_avoids_rehashing() {
 }
 
 #[test]
+#[cfg_attr(miri, ignore = "takes Miri minutes")]
 fn release_frees_items_in_batches() {
     let mut table = filled(10_000);
     let mut slices = 1;
