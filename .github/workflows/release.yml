@@ -21,12 +21,13 @@ jobs:
         run: |
           rustup toolchain install
           rustup target add aarch64-unknown-linux-gnu
+          rustup component add llvm-tools
           sudo apt-get update
-          sudo apt-get install -y binutils-aarch64-linux-gnu debian-archive-keyring
+          sudo apt-get install -y binutils-aarch64-linux-gnu debian-archive-keyring redis-tools
           python3 -m venv "$RUNNER_TEMP/zig"
           "$RUNNER_TEMP/zig/bin/pip" install cargo-zigbuild ziglang
           echo "$RUNNER_TEMP/zig/bin" >>"$GITHUB_PATH"
-      - run: packages/build --portable
+      - run: packages/build --portable --profile-guided
       - run: helm package packages/chart --destination target/packages
       - name: Draft the release
         env:
