@@ -162,6 +162,7 @@ fn a_scan_visits_all_members_that_stay_while_others_are_added() {
 }
 
 #[test]
+#[cfg_attr(miri, ignore = "takes Miri minutes")]
 fn all_members_are_equally_likely() {
     let mut random = Random::new(4);
     for set in [
