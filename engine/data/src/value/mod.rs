@@ -11,7 +11,9 @@ pub mod set;
 pub mod sorted_set;
 pub mod stream;
 pub mod string;
+pub mod suggestions;
 mod types;
+pub mod vector_set;
 
 pub(crate) use types::{TYPE_NAMES, with_collections};
 pub use types::{Value, ValueMut, ValueRef};

@@ -22,6 +22,8 @@ macro_rules! with_collections {
             Stream($crate::value::stream::Stream), "stream", 7;
             Json($crate::value::json::Document), "ReJSON-RL", 8;
             Bloom($crate::value::bloom::Bloom), "MBbloom--", 9;
+            VectorSet($crate::value::vector_set::VectorSet), "vectorset", 10;
+            Suggestions($crate::value::suggestions::Suggestions), "trietype0", 11;
         }
     };
 }

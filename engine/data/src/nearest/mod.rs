@@ -1,0 +1,26 @@
+//! The search for nearest neighbours among vectors, for search indexes and vector sets.
+
+mod distance;
+mod graph;
+#[cfg(test)]
+mod tests;
+mod walk;
+
+pub use distance::{Scalar, differing_bits, prefetch_vector};
+pub use graph::{Graph, Insertion, Links};
+pub use walk::{Near, Walk};
+
+/// The vectors of a graph's nodes.
+pub trait Space {
+    /// A stored vector, or that of a query.
+    type Point;
+
+    /// The vector of a node of the graph.
+    fn point(&self, id: u32) -> &Self::Point;
+
+    /// The distance, which must be symmetric.
+    fn distance(&self, one: &Self::Point, other: &Self::Point) -> f32;
+
+    /// Begins to fetch a vector's numbers into the cache.
+    fn prefetch(&self, point: &Self::Point);
+}

@@ -1,0 +1,161 @@
+//! A best-first search in one layer of a graph. It can pause, and the graph may change meanwhile.
+
+use std::cmp::Reverse;
+use std::collections::BinaryHeap;
+
+use super::{Graph, Space};
+use crate::ids::IdSet;
+
+/// A node with its distance. Nearer ones are less.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Near(i64);
+
+/// Converts between the bits of a float and an integer of the same order, in both directions.
+fn flip(bits: i32) -> i32 {
+    bits ^ (bits >> 31 & i32::MAX)
+}
+
+impl Near {
+    /// A distance that is not a number counts as infinite.
+    #[inline]
+    pub fn new(distance: f32, id: u32) -> Near {
+        let distance = if distance.is_nan() {
+            f32::INFINITY
+        } else {
+            distance
+        };
+        Near(i64::from(flip(distance.to_bits() as i32)) << 32 | i64::from(id))
+    }
+
+    /// The node.
+    #[inline]
+    pub fn id(self) -> u32 {
+        self.0 as u32
+    }
+
+    /// Its distance.
+    #[inline]
+    pub fn distance(self) -> f32 {
+        f32::from_bits(flip((self.0 >> 32) as i32) as u32)
+    }
+
+    #[inline]
+    pub(super) fn of<S: Space>(space: &S, target: &S::Point, id: u32) -> Near {
+        Near::new(space.distance(target, space.point(id)), id)
+    }
+}
+
+/// The state of a search.
+#[derive(Debug)]
+pub struct Walk {
+    layer: usize,
+    /// Number of nodes to keep, known as `ef`.
+    width: usize,
+    /// All nodes up to this distance are kept, too.
+    radius: f32,
+    /// Nodes whose links have not been followed.
+    open: BinaryHeap<Reverse<Near>>,
+    best: BinaryHeap<Near>,
+    seen: IdSet,
+}
+
+impl Walk {
+    /// A search for the `width` nearest nodes, and for all within `radius`.
+    pub fn new(width: usize, radius: Option<f32>) -> Walk {
+        Walk {
+            layer: 0,
+            width: width.max(1),
+            radius: radius.unwrap_or(f32::NEG_INFINITY),
+            open: BinaryHeap::new(),
+            best: BinaryHeap::new(),
+            seen: IdSet::default(),
+        }
+    }
+
+    pub(super) fn in_layer(layer: usize, width: usize) -> Walk {
+        Walk {
+            layer,
+            ..Walk::new(width, None)
+        }
+    }
+
+    /// Number of nodes whose distances it has computed.
+    pub fn visited(&self) -> usize {
+        self.seen.len()
+    }
+
+    /// The nodes found so far, the nearest first.
+    pub fn take_found(&mut self) -> Vec<Near> {
+        let mut found = std::mem::take(&mut self.best).into_vec();
+        found.sort_unstable();
+        found
+    }
+
+    /// Visits about `nodes` further nodes. It passes through those that `accepts` refuses, but does
+    /// not keep them. Returns true if the search has ended.
+    pub fn step<S: Space>(
+        &mut self,
+        graph: &Graph,
+        space: &S,
+        target: &S::Point,
+        nodes: usize,
+        mut accepts: impl FnMut(u32) -> bool,
+    ) -> bool {
+        if self.seen.is_empty()
+            && let Some(start) = graph.descend(space, target, self.layer)
+        {
+            self.seen = IdSet::with_room(graph.end());
+            self.seen.insert(start.id());
+            self.offer(start, &mut accepts);
+        }
+        let (pause, mut unseen) = (self.visited().saturating_add(nodes), Vec::with_capacity(32));
+        while let Some(Reverse(next)) = self.open.pop() {
+            if self
+                .bound()
+                .is_some_and(|bound| next.distance() > bound.max(self.radius))
+            {
+                break;
+            }
+            let links = graph.links(next.id()).layer(self.layer).iter();
+            unseen.extend(
+                links
+                    .filter(|id| self.seen.insert(**id))
+                    .map(|id| (*id, space.point(*id))),
+            );
+            unseen.iter().for_each(|(_, point)| space.prefetch(point));
+            for (id, point) in unseen.drain(..) {
+                let near = Near::new(space.distance(target, point), id);
+                if near.distance() <= self.radius
+                    || self.bound().is_none_or(|bound| near.distance() < bound)
+                {
+                    crate::table::cell::prefetch(graph.links(id).layer(self.layer).as_ptr().cast());
+                    self.offer(near, &mut accepts);
+                }
+            }
+            if self.visited() >= pause {
+                return false;
+            }
+        }
+        true
+    }
+
+    /// The distance of the farthest node that is kept, once there are enough.
+    #[inline]
+    fn bound(&self) -> Option<f32> {
+        self.best
+            .peek()
+            .filter(|_| self.best.len() >= self.width)
+            .map(|it| it.distance())
+    }
+
+    #[inline]
+    fn offer(&mut self, near: Near, accepts: &mut impl FnMut(u32) -> bool) {
+        self.open.push(Reverse(near));
+        if accepts(near.id()) {
+            self.best.push(near);
+            if self.best.len() > self.width && self.bound() > Some(self.radius) {
+                self.best.pop();
+            }
+        }
+    }
+}
