@@ -1,0 +1,354 @@
+//! The parser of queries. It is written by hand, because the meaning of a character depends on the
+//! dialect, on the schema, and on the brackets around it.
+//!
+//! ```text
+//! dialect 2   or = and ("|" and)*      and = unary+              "-", "~" and "@f:" take a unary
+//! dialect 1   and = or+                or = unary ("|" unary)*   "-" and "~" take an and, "@f:" an or,
+//!                                                                and adjacent words are one unary
+//! ```
+//!
+//! A function returns None for a part that has only stop words. Such a part restricts nothing.
+
+mod fields;
+mod terms;
+
+use std::borrow::Cow;
+use std::collections::BTreeMap;
+
+use super::{Clause, Filter, Proximity};
+use crate::arguments::{float, named, parsed};
+use crate::error::{Error, Result, error, shown, unsupported};
+use crate::schema::Definition;
+use crate::settings::{MAX_CLAUSES, MAX_DEPTH};
+use crate::text::{Language, is_word_byte, quoted, word_end};
+pub(crate) use fields::{bound, circle};
+
+/// Longest query in bytes, with the parameters that it uses.
+const MAX_BYTES: usize = 4 << 20;
+
+/// The options of a command that affect the meaning of its query.
+pub(crate) struct Reading<'a> {
+    pub definition: &'a Definition,
+    pub dialect: u8,
+    pub parameters: BTreeMap<&'a [u8], &'a [u8]>,
+    pub language: Language,
+    /// True without stems and synonyms.
+    pub is_verbatim: bool,
+    pub keeps_stop_words: bool,
+    /// The text fields of INFIELDS.
+    pub fields: u128,
+    pub proximity: Option<Proximity>,
+    pub min_prefix: usize,
+}
+
+type Parsed = Result<Option<Clause>>;
+
+pub(crate) struct Parser<'a> {
+    reading: &'a Reading<'a>,
+    text: &'a [u8],
+    at: usize,
+    /// The text fields of the innermost `@field:`.
+    fields: u128,
+    depth: usize,
+    clauses: usize,
+    bytes: usize,
+    filter: Filter,
+}
+
+impl<'a> Parser<'a> {
+    pub(crate) fn parse(text: &'a [u8], reading: &'a Reading<'a>) -> Result<Filter> {
+        let mut parser = Parser {
+            reading,
+            text,
+            at: 0,
+            fields: reading.fields,
+            depth: 0,
+            clauses: 0,
+            bytes: text.len(),
+            filter: Filter::default(),
+        };
+        parser.count_clause()?;
+        if parser.peek().is_some() {
+            parser.filter.root = parser.expression()?.unwrap_or_default();
+        }
+        if reading.dialect > 1 && parser.take("=>") {
+            parser.nearest()?;
+        }
+        match parser.peek() {
+            None => Ok(parser.filter),
+            Some(_) => Err(parser.error("Syntax error")),
+        }
+    }
+
+    fn rest(&self) -> &'a [u8] {
+        &self.text[self.at..]
+    }
+
+    fn error(&self, what: &str) -> Error {
+        let is_near = |word: &std::ops::Range<usize>| word.start <= self.at;
+        let near = crate::text::words(self.text)
+            .take_while(is_near)
+            .last()
+            .unwrap_or_default();
+        error!(
+            "{what} at offset {} near {}",
+            self.at,
+            shown(&self.text[near])
+        )
+    }
+
+    fn count_clause(&mut self) -> Result {
+        self.clauses += 1;
+        match self.depth <= MAX_DEPTH
+            && self.clauses + self.filter.terms.len() <= 2 * MAX_CLAUSES
+            && self.bytes <= MAX_BYTES
+        {
+            true => Ok(()),
+            false => Err(error!(
+                "ERR A query may have {MAX_BYTES} bytes and {MAX_CLAUSES} terms, nested {MAX_DEPTH} deep"
+            )),
+        }
+    }
+
+    /// Skips blanks, and punctuation without a meaning. Returns the next byte.
+    fn peek(&mut self) -> Option<u8> {
+        loop {
+            let is_meant = match self.rest() {
+                [] => return None,
+                [b'=', b'>', ..] | [b'\\', _, ..] => true,
+                // The sign of a number is no negation.
+                [b'-', rest @ ..] => parsed::<u64>(&rest[..word_end(rest, 0)]).is_none(),
+                rest @ [b'\'', ..] => {
+                    self.reading.dialect > 1
+                        && !self.text[..self.at]
+                            .last()
+                            .is_some_and(|it| is_word_byte(*it))
+                        && quoted(rest).is_some()
+                }
+                [byte, ..] => is_word_byte(*byte) || b"()|~@\"{}[]:;%$*".contains(byte),
+            };
+            if is_meant {
+                return Some(self.text[self.at]);
+            }
+            self.at += 1;
+        }
+    }
+
+    fn skip_blanks(&mut self) {
+        self.at = self.text.len() - self.rest().trim_ascii_start().len();
+    }
+
+    /// Takes a sign that follows directly.
+    fn take_adjacent(&mut self, sign: &str) -> bool {
+        let is_there = self
+            .rest()
+            .get(..sign.len())
+            .is_some_and(|it| it.eq_ignore_ascii_case(sign.as_bytes()));
+        self.at += if is_there { sign.len() } else { 0 };
+        is_there
+    }
+
+    fn take(&mut self, sign: &str) -> bool {
+        self.skip_blanks();
+        self.take_adjacent(sign)
+    }
+
+    fn expect(&mut self, sign: &str) -> Result {
+        self.take(sign)
+            .then_some(())
+            .ok_or_else(|| self.error("Syntax error"))
+    }
+
+    /// Takes the text up to `end`, which must not be empty.
+    fn cut(&mut self, end: usize) -> Result<&'a [u8]> {
+        if end == self.at {
+            return Err(self.error("Syntax error"));
+        }
+        Ok(&self.text[std::mem::replace(&mut self.at, end)..end])
+    }
+
+    fn word(&mut self) -> Result<&'a [u8]> {
+        self.cut(word_end(self.text, self.at))
+    }
+
+    /// The value of the parameter whose name follows.
+    fn parameter(&mut self) -> Result<&'a [u8]> {
+        let name = self.word()?;
+        let value = self.reading.parameter(name)?;
+        self.bytes += value.len();
+        self.count_clause().map(|()| value)
+    }
+
+    /// A number or a name, or a parameter with a sign before it.
+    fn value(&mut self) -> Result<Cow<'a, [u8]>> {
+        if self.take("$") || self.take("+$") {
+            return Ok(self.parameter()?.into());
+        }
+        if self.take("-$") {
+            let number = self.parameter()?;
+            return Ok(number
+                .strip_prefix(b"-")
+                .map_or_else(|| [b"-", number].concat().into(), Cow::from));
+        }
+        let len = self
+            .rest()
+            .iter()
+            .take_while(|it| is_word_byte(**it) || b"+-.".contains(it))
+            .count();
+        self.cut(self.at + len).map(Cow::from)
+    }
+
+    fn expression(&mut self) -> Parsed {
+        if self.reading.dialect == 1 {
+            self.intersection()
+        } else {
+            self.union()
+        }
+    }
+
+    fn union(&mut self) -> Parsed {
+        let mut all = Vec::new();
+        loop {
+            all.extend(if self.reading.dialect == 1 {
+                self.unary()?
+            } else {
+                self.intersection()?
+            });
+            if self.peek() != Some(b'|') {
+                return Ok(any_of(all));
+            }
+            self.at += 1;
+        }
+    }
+
+    fn intersection(&mut self) -> Parsed {
+        let mut all = Vec::new();
+        loop {
+            all.extend(if self.reading.dialect == 1 {
+                self.union()?
+            } else {
+                self.unary()?
+            });
+            if matches!(self.peek(), None | Some(b'|' | b')' | b'=')) {
+                return Ok(all_of(all, self.reading.proximity));
+            }
+        }
+    }
+
+    fn unary(&mut self) -> Parsed {
+        self.depth += 1;
+        self.count_clause()?;
+        let mut clause = match self.peek() {
+            Some(sign @ (b'-' | b'~')) => {
+                self.at += 1;
+                let inner = if self.reading.dialect == 1 {
+                    self.intersection()?
+                } else {
+                    self.unary()?
+                };
+                inner.map(Box::new).map(if sign == b'-' {
+                    Clause::Not
+                } else {
+                    Clause::Optional
+                })
+            }
+            Some(b'(') => {
+                self.at += 1;
+                let inner = self.expression()?;
+                self.expect(")")?;
+                inner
+            }
+            Some(b'@') => self.field_clause()?,
+            _ if self.reading.dialect > 1 && self.take("ismissing(") => Some(self.missing()?),
+            _ => self.text_clause()?,
+        };
+        for (name, value) in self.attributes()? {
+            clause = clause
+                .map(|it| self.with_attribute(it, &name, &value))
+                .transpose()?;
+        }
+        self.depth -= 1;
+        Ok(clause)
+    }
+
+    /// Takes `=>{$name: value; ..}`, if that follows.
+    fn attributes(&mut self) -> Result<BTreeMap<Vec<u8>, Cow<'a, [u8]>>> {
+        let (start, mut attributes) = (self.at, BTreeMap::new());
+        if !(self.take("=>") && self.take("{")) {
+            self.at = start;
+            return Ok(attributes);
+        }
+        while !self.take("}") {
+            self.expect("$")?;
+            let name = self.word()?.to_ascii_lowercase();
+            self.expect(":")?;
+            attributes.insert(name, self.value()?);
+            self.take(";");
+        }
+        Ok(attributes)
+    }
+
+    fn with_attribute(&mut self, mut clause: Clause, name: &[u8], value: &[u8]) -> Result<Clause> {
+        let invalid = || error!("Invalid value ({}) for `{}`", shown(value), shown(name));
+        let truth = || {
+            named(
+                &[("true", true), ("1", true), ("false", false), ("0", false)],
+                value,
+            )
+            .ok_or_else(invalid)
+        };
+        match (name, &mut clause) {
+            (b"weight", Clause::Within(_)) => {}
+            (b"weight", _) => {
+                return Ok(Clause::Weighted(
+                    clause.into(),
+                    float(value).filter(|it| *it >= 0.0).ok_or_else(invalid)?,
+                ));
+            }
+            (b"slop", Clause::And(_, near)) => {
+                near.get_or_insert_default().slop = parsed::<i32>(value).ok_or_else(invalid)? as u32
+            }
+            (b"inorder", Clause::And(_, near)) => {
+                near.get_or_insert_default().is_ordered = truth()?
+            }
+            (b"phonetic", _) if truth()? => return Err(unsupported("PHONETIC")),
+            (b"slop" | b"inorder" | b"phonetic", _) => {}
+            (_, Clause::Within(target)) => self.filter.targets[*target].set_option(name, value)?,
+            _ => return Err(error!("Invalid attribute {}", shown(name))),
+        }
+        Ok(clause)
+    }
+}
+
+impl<'a> Reading<'a> {
+    pub(crate) fn parameter(&self, name: &[u8]) -> Result<&'a [u8]> {
+        self.parameters
+            .get(name)
+            .copied()
+            .ok_or_else(|| error!("No such parameter `{}`", shown(name)))
+    }
+}
+
+fn all_of(mut all: Vec<Clause>, proximity: Option<Proximity>) -> Option<Clause> {
+    if all.len() > 1 {
+        Some(Clause::And(all, proximity))
+    } else {
+        all.pop()
+    }
+}
+
+/// Terms of one scope become one clause, whose work does not grow with their number.
+fn any_of(mut all: Vec<Clause>) -> Option<Clause> {
+    all.dedup_by(|next, last| match (last, next) {
+        (Clause::Terms(scope, terms), Clause::Terms(other, more)) if scope == other => {
+            terms.append(more);
+            true
+        }
+        _ => false,
+    });
+    if all.len() > 1 {
+        Some(Clause::Or(all))
+    } else {
+        all.pop()
+    }
+}

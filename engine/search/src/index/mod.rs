@@ -1,0 +1,290 @@
+//! The indexes over one part of the keys.
+//!
+//! Invariant: if the caller reports each change of a key, and has finished the [scans](Store::scans),
+//! an index has exactly the keys that its definition covers, as they are now.
+
+mod dictionary;
+mod documents;
+mod names;
+mod numbers;
+mod ordered;
+mod part;
+mod postings;
+mod vectors;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use data::time::UnixMillis;
+use data::value::ValueRef;
+
+use crate::Budget;
+use crate::document::Document;
+use crate::schema::{Catalog, Index, Serial};
+pub(crate) use dictionary::{Dictionary, Occurrence};
+pub(crate) use numbers::Numbers;
+use part::Scratch;
+pub(crate) use part::{EXACT_TAG, FOLDED_TAG, Failures, Part, Values};
+pub(crate) use postings::Reader;
+pub(crate) use vectors::Point;
+
+/// Buffers are not kept after a value of this many bytes.
+const LARGE_VALUE: usize = 16 << 10;
+
+/// The new state of a key.
+#[derive(Clone, Copy)]
+pub struct Write<'a> {
+    /// Its name.
+    pub key: &'a [u8],
+    /// None if the key does not exist.
+    pub value: Option<ValueRef<'a>>,
+    /// Queries skip the key from this time on.
+    pub expiry: Option<UnixMillis>,
+    /// Grows from write to write, and orders documents with equal ranks. 0 if the key has not changed.
+    pub stamp: u64,
+    /// Fields that have expired at this time are left out.
+    pub now: UnixMillis,
+}
+
+/// Dropped indexes, which are freed in slices.
+#[derive(Default)]
+pub struct Garbage(Vec<Part>);
+
+impl Garbage {
+    /// Frees about `count` entries. Returns true if there are more.
+    pub fn free_some(&mut self, count: usize) -> bool {
+        self.0.pop_if(|part| part.release_some(count));
+        !self.0.is_empty()
+    }
+}
+
+/// All indexes over one part of the keys, with their definitions.
+#[derive(Default)]
+pub struct Store {
+    catalog: Arc<Catalog>,
+    /// The indexes that have yet to read existing keys, each with a cursor of the caller that begins at 0.
+    pub scans: BTreeMap<Serial, u64>,
+    /// The number of queries, and the stamp of the last one.
+    pub(crate) uses: BTreeMap<Serial, (u64, u64)>,
+    /// Number of times that all was replaced. The ids of a paused query mean nothing after that.
+    pub(crate) generation: u64,
+    parts: Parts,
+}
+
+#[derive(Default)]
+struct Parts {
+    /// An index that has had no document here has no entry.
+    all: BTreeMap<Serial, Box<Part>>,
+    /// The parts that may have vectors to link.
+    linking: BTreeSet<Serial>,
+    bytes: usize,
+    scratch: Scratch,
+}
+
+impl Parts {
+    fn change(&mut self, index: &Index, change: impl FnOnce(&mut Part, &mut Scratch)) {
+        let part = self.all.entry(index.serial).or_default();
+        part.add_fields(&index.definition);
+        self.bytes -= part.bytes();
+        change(part, &mut self.scratch);
+        self.bytes += part.bytes();
+        match part.unlinked() {
+            0 => self.linking.remove(&index.serial),
+            _ => self.linking.insert(index.serial),
+        };
+    }
+
+    fn set(&mut self, index: &Index, write: &Write<'_>) -> usize {
+        let document = write
+            .value
+            .and_then(|it| Document::of(it, write.now))
+            .filter(|it| matches!(it, Document::Json(_)) == index.definition.is_json);
+        if document.is_some() || self.all.contains_key(&index.serial) {
+            self.change(index, |part, scratch| {
+                part.set(index, write, document, scratch)
+            });
+        }
+        let work =
+            std::mem::take(&mut self.scratch.work) + 500 + 300 * index.definition.fields.len();
+        if write
+            .value
+            .is_some_and(|it| it.collection_bytes() > LARGE_VALUE)
+        {
+            self.scratch = Scratch::default();
+        }
+        work
+    }
+}
+
+impl Store {
+    /// The definitions.
+    pub fn catalog(&self) -> &Arc<Catalog> {
+        &self.catalog
+    }
+
+    /// Memory of the indexes in bytes.
+    pub fn bytes(&self) -> usize {
+        self.parts.bytes
+    }
+
+    pub(crate) fn part(&self, serial: Serial) -> Option<&Part> {
+        self.parts.all.get(&serial).map(|it| &**it)
+    }
+
+    /// Drops all indexes with their definitions, and takes those of `new`.
+    pub fn replace(&mut self, new: Store, garbage: &mut Garbage) {
+        let old = std::mem::replace(
+            self,
+            Store {
+                generation: self.generation + 1,
+                ..new
+            },
+        );
+        garbage.0.extend(old.parts.all.into_values().map(|it| *it));
+    }
+
+    /// Puts a later state of its catalog into force. If there are keys, new indexes and fields begin their scans.
+    pub fn adopt(&mut self, catalog: Arc<Catalog>, has_keys: bool, garbage: &mut Garbage) {
+        let old = std::mem::replace(&mut self.catalog, catalog);
+        // Both lists are sorted, and new indexes come last.
+        let mut new = self.catalog.all().peekable();
+        for former in old.all() {
+            let serial = former.serial;
+            match new.next_if(|it| it.serial == serial) {
+                Some(index) if Arc::ptr_eq(index, former) => {}
+                Some(index) => {
+                    if let Some(part) = self.parts.all.get_mut(&serial) {
+                        part.add_fields(&index.definition);
+                    }
+                    if has_keys && index.scans > former.scans {
+                        self.scans.insert(serial, 0);
+                    }
+                }
+                None => {
+                    self.scans.remove(&serial);
+                    self.uses.remove(&serial);
+                    self.parts.linking.remove(&serial);
+                    garbage.0.extend(
+                        self.parts
+                            .all
+                            .remove(&serial)
+                            .map(|it| *it)
+                            .inspect(|it| self.parts.bytes -= it.bytes()),
+                    );
+                }
+            }
+        }
+        self.scans.extend(
+            new.filter(|it| has_keys && it.scans > 0)
+                .map(|it| (it.serial, 0)),
+        );
+    }
+
+    /// Reports the state of a key to all indexes with a prefix of it, or to `only` one of them. Returns
+    /// the work for a [`Budget`].
+    pub fn set(&mut self, write: &Write<'_>, only: Option<Serial>) -> usize {
+        let mut work = 0;
+        for index in self
+            .catalog
+            .of_key(write.key)
+            .filter(|it| only.is_none_or(|only| only == it.serial))
+        {
+            work += self.parts.set(index, write);
+        }
+        work
+    }
+
+    /// Reports that nothing but the expiry of a key has changed.
+    pub fn set_expiry(&mut self, key: &[u8], expiry: Option<UnixMillis>) {
+        for index in self.catalog.of_key(key) {
+            if let Some(part) = self.parts.all.get_mut(&index.serial)
+                && let Some(id) = part.documents.keys.find(key)
+            {
+                part.documents.set_expiry(id, expiry);
+            }
+        }
+    }
+
+    /// Counts a key whose value could not be read among the failures of an index.
+    pub fn note_failure(&mut self, serial: Serial, write: &Write<'_>, why: &str) {
+        if let Some(index) = self.catalog.get(serial) {
+            self.parts
+                .change(index, |part, _| part.note_failure(write, why));
+        }
+    }
+
+    /// True if [`Store::take_outdated`] has a key.
+    pub fn is_outdated(&self, serial: Serial, now: UnixMillis) -> bool {
+        self.part(serial)
+            .is_some_and(|it| it.alarms.first_due(now).is_some())
+    }
+
+    /// Takes a key with a field that has expired since it was indexed. The caller has to report it again.
+    pub fn take_outdated(&mut self, serial: Serial, now: UnixMillis) -> Option<Vec<u8>> {
+        let key = self.part(serial)?.alarms.first_due(now)?.to_vec();
+        self.parts.change(self.catalog.get(serial)?, |part, _| {
+            part.alarms.set(&key, None)
+        });
+        Some(key)
+    }
+
+    /// The keys of an index that have not expired.
+    pub fn keys(&self, serial: Serial, now: UnixMillis) -> impl Iterator<Item = &[u8]> {
+        self.part(serial).into_iter().flat_map(move |it| {
+            it.documents
+                .keys
+                .ids()
+                .iter()
+                .filter(move |id| it.documents.facts[*id].expiry > now)
+                .map(|id| it.documents.keys.get(id))
+        })
+    }
+
+    /// Notes a use by this number of queries.
+    pub fn note_use(&mut self, serial: Serial, queries: u64, stamp: u64) {
+        let uses = self.uses.entry(serial).or_default();
+        *uses = (uses.0 + queries, stamp);
+    }
+
+    /// The stamp of the last query or write.
+    pub fn last_use(&self, serial: Serial) -> u64 {
+        self.uses
+            .get(&serial)
+            .map_or(0, |it| it.1)
+            .max(self.part(serial).map_or(0, |it| it.documents.written))
+    }
+
+    /// Numbers of documents, failed writes, and vectors that wait for their links, in all indexes.
+    pub fn counts(&self) -> [u64; 3] {
+        let sum = |count: fn(&Part) -> u64| self.parts.all.values().map(|it| count(it)).sum();
+        [
+            sum(|it| it.documents.len() as u64),
+            sum(|it| it.failures.count),
+            sum(|it| it.unlinked() as u64),
+        ]
+    }
+
+    /// True if a scan is unfinished, or a vector waits for its links.
+    pub fn has_work(&self) -> bool {
+        !self.scans.is_empty() || !self.parts.linking.is_empty()
+    }
+
+    /// Adds vectors to their graphs until the budget is spent.
+    pub fn link_some(&mut self, budget: &mut Budget) {
+        while !budget.is_spent()
+            && let Some(index) = self
+                .parts
+                .linking
+                .first()
+                .and_then(|it| self.catalog.get(*it))
+        {
+            self.parts.change(index, |part, _| {
+                for (values, _) in &mut part.fields {
+                    if let Values::Vectors(vectors) = values {
+                        vectors.link_some(budget);
+                    }
+                }
+            });
+        }
+    }
+}

@@ -1,0 +1,156 @@
+//! Gives dense ids to byte strings: the keys of documents, and the terms of a dictionary.
+//!
+//! The hash table consists of small tables, which split one at a time (linear hashing). So no write
+//! has to move all entries.
+
+use std::hash::BuildHasher;
+
+use data::ids::{Column, IdSet};
+use hashbrown::HashTable;
+
+/// Mean number of names in a table.
+const TABLE_LEN: usize = 1024;
+/// Longest name that needs no allocation.
+const INLINE: usize = 22;
+/// Mean bytes of a name in the tables.
+const ENTRY_BYTES: usize = 14;
+
+#[derive(Clone, Debug)]
+enum Name {
+    Short(u8, [u8; INLINE]),
+    Long(Box<[u8]>),
+}
+
+impl Default for Name {
+    fn default() -> Name {
+        Name::Short(0, [0; INLINE])
+    }
+}
+
+#[derive(Default)]
+pub(crate) struct Names {
+    names: Column<Name>,
+    /// Hashes and ids.
+    tables: Vec<HashTable<(u32, u32)>>,
+    hasher: foldhash::quality::RandomState,
+    used: IdSet,
+    /// The last one is reused first, so a key that is deleted and written again keeps its id.
+    free: Vec<u32>,
+    bytes: usize,
+}
+
+/// The hash within a table, whose entries agree in their lowest bits.
+fn spread(hash: u32) -> u64 {
+    u64::from(hash)
+        .wrapping_mul(0x9e37_79b9_7f4a_7c15)
+        .rotate_left(24)
+}
+
+fn bytes_of(name: &[u8]) -> usize {
+    size_of::<Name>()
+        + ENTRY_BYTES
+        + if name.len() > INLINE {
+            name.len().next_multiple_of(16)
+        } else {
+            0
+        }
+}
+
+impl Names {
+    pub(crate) fn ids(&self) -> &IdSet {
+        &self.used
+    }
+
+    /// An id above all that are in use.
+    pub(crate) fn end(&self) -> u32 {
+        self.names.end()
+    }
+
+    pub(super) fn bytes(&self) -> usize {
+        self.bytes
+    }
+
+    #[inline]
+    pub(crate) fn get(&self, id: u32) -> &[u8] {
+        match &self.names[id] {
+            Name::Short(len, bytes) => &bytes[..usize::from(*len)],
+            Name::Long(bytes) => bytes,
+        }
+    }
+
+    /// The hash of a name, and the number of its table.
+    #[inline]
+    fn place(&self, name: &[u8]) -> (u32, usize) {
+        let (hash, span) = (
+            self.hasher.hash_one(name) as u32,
+            self.tables.len().next_power_of_two(),
+        );
+        let table = hash as usize & (span - 1);
+        (
+            hash,
+            if table < self.tables.len() {
+                table
+            } else {
+                table - span / 2
+            },
+        )
+    }
+
+    #[inline]
+    pub(crate) fn find(&self, name: &[u8]) -> Option<u32> {
+        let (hash, table) = self.place(name);
+        Some(
+            self.tables
+                .get(table)?
+                .find(spread(hash), |it| it.0 == hash && self.get(it.1) == name)?
+                .1,
+        )
+    }
+
+    /// Adds a name that is not there yet.
+    pub(super) fn add(&mut self, name: &[u8]) -> u32 {
+        if self.used.len() >= self.tables.len() * TABLE_LEN {
+            self.split();
+        }
+        let (id, (hash, table)) = (self.free.pop().unwrap_or(self.end()), self.place(name));
+        self.tables[table].insert_unique(spread(hash), (hash, id), |it| spread(it.0));
+        *self.names.at(id) = match name.len() {
+            len @ ..=INLINE => Name::Short(
+                len as u8,
+                std::array::from_fn(|at| name.get(at).copied().unwrap_or(0)),
+            ),
+            _ => Name::Long(name.into()),
+        };
+        self.used.insert(id);
+        self.bytes += bytes_of(name);
+        id
+    }
+
+    fn split(&mut self) {
+        let (mut new, count) = (HashTable::new(), self.tables.len());
+        if let Some(bit) = count.checked_ilog2() {
+            let old = &mut self.tables[count - (1 << bit)];
+            for entry in old.extract_if(|it| it.0 >> bit & 1 == 1) {
+                new.insert_unique(spread(entry.0), entry, |it: &(u32, u32)| spread(it.0));
+            }
+            old.shrink_to_fit(|it| spread(it.0));
+        }
+        self.tables.push(new);
+    }
+
+    pub(super) fn remove(&mut self, id: u32) {
+        let (hash, table) = self.place(self.get(id));
+        self.tables[table]
+            .find_entry(spread(hash), |it| it.1 == id)
+            .expect("the id is in use")
+            .remove();
+        self.bytes -= bytes_of(self.get(id));
+        self.names.take(id);
+        self.used.remove(id);
+        self.free.push(id);
+    }
+
+    pub(super) fn release_some(&mut self, count: usize) -> bool {
+        self.names.release_some(count) && self.tables.pop().is_none()
+    }
+}

@@ -1,0 +1,217 @@
+//! The vectors of a field, and their graph.
+//!
+//! A write only copies its vector. Until a later step has linked it, each query compares it exactly.
+//! So a vector is found at once, and after a restart the answers are right, only slower.
+//!
+//! Invariant: with a graph, each document with a vector is either in the graph, or `outside` it.
+
+use data::ids::{Column, IdSet};
+use data::nearest::{Graph, Insertion, Scalar, Space, prefetch_vector};
+use data::random::Random;
+
+use crate::Budget;
+use crate::schema::{Algorithm, Metric, Shape};
+
+/// The vector of a query, or all vectors of a document one after the other.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Point {
+    bytes: Box<[u8]>,
+    /// The product of the first vector with itself.
+    square: f64,
+    /// A hash of the source. An unchanged JSON array need not be parsed again.
+    fingerprint: u64,
+}
+
+impl Point {
+    /// Invariant: `bytes` has one or more whole vectors.
+    pub(crate) fn new(shape: &Shape, bytes: Box<[u8]>, fingerprint: u64) -> Point {
+        let first = &bytes[..shape.size()];
+        Point {
+            square: shape.scalar.product(first, first),
+            bytes,
+            fingerprint,
+        }
+    }
+}
+
+pub(crate) struct Points {
+    pub shape: Shape,
+    column: Column<Point>,
+}
+
+impl Points {
+    #[inline]
+    pub(crate) fn get(&self, id: u32) -> Option<&Point> {
+        self.column.get(id).filter(|it| !it.bytes.is_empty())
+    }
+
+    /// The work of a distance whose vector is not in the cache.
+    pub(crate) fn cost(&self) -> usize {
+        40 + self.shape.size() / 10
+    }
+
+    #[inline]
+    fn between(&self, target: &Point, vector: &[u8], square: f64) -> f64 {
+        let scalar = self.shape.scalar;
+        let distance = match self.shape.metric {
+            Metric::Euclidean => scalar.squared_distance(&target.bytes, vector),
+            Metric::InnerProduct => 1.0 - scalar.product(&target.bytes, vector),
+            Metric::Cosine if square * target.square == 0.0 => 1.0,
+            Metric::Cosine => (1.0
+                - scalar.product(&target.bytes, vector) / (square * target.square).sqrt())
+            .clamp(0.0, 2.0),
+        };
+        if scalar == Scalar::Float64 {
+            distance
+        } else {
+            f64::from(distance as f32)
+        }
+    }
+
+    /// The distance to the nearest vector of a document. Adds its cost to `work`.
+    #[inline]
+    pub(crate) fn distance_to(&self, target: &Point, id: u32, work: &mut usize) -> Option<f64> {
+        let point = self.get(id)?;
+        let (first, others) = point.bytes.split_at(target.bytes.len());
+        let mut nearest = self.between(target, first, point.square);
+        *work += 40 + point.bytes.len() / 10;
+        for other in others.chunks(first.len()) {
+            nearest =
+                nearest.min(self.between(target, other, self.shape.scalar.product(other, other)));
+        }
+        Some(nearest)
+    }
+}
+
+impl Space for Points {
+    type Point = Point;
+
+    #[inline]
+    fn point(&self, id: u32) -> &Point {
+        &self.column[id]
+    }
+
+    #[inline]
+    fn distance(&self, one: &Point, other: &Point) -> f32 {
+        self.between(one, &other.bytes, other.square) as f32
+    }
+
+    #[inline]
+    fn prefetch(&self, point: &Point) {
+        prefetch_vector(&point.bytes);
+    }
+}
+
+pub(crate) struct Vectors {
+    pub points: Points,
+    /// None for FLAT.
+    pub graph: Option<Graph>,
+    /// Documents that are `waiting`, or that have several vectors.
+    pub outside: IdSet,
+    /// Documents that will be linked.
+    pub waiting: IdSet,
+    /// Number of documents.
+    pub len: usize,
+    insertion: Option<Box<Insertion>>,
+    last_linked: u32,
+    point_bytes: usize,
+}
+
+impl Vectors {
+    pub(super) fn new(shape: Shape) -> Vectors {
+        let graph = (shape.algorithm != Algorithm::Flat).then(|| Graph::new(shape.degree));
+        Vectors {
+            points: Points {
+                shape,
+                column: Column::default(),
+            },
+            graph,
+            outside: IdSet::default(),
+            waiting: IdSet::default(),
+            len: 0,
+            insertion: None,
+            last_linked: 0,
+            point_bytes: 0,
+        }
+    }
+
+    pub(super) fn has_source(&self, id: u32, fingerprint: u64) -> bool {
+        self.points
+            .get(id)
+            .is_some_and(|it| it.fingerprint == fingerprint)
+    }
+
+    /// Returns the work, most of which is to link the neighbours of the former vector.
+    pub(super) fn set(&mut self, id: u32, point: Option<Point>) -> usize {
+        let work = self
+            .graph
+            .as_ref()
+            .map_or(0, |it| it.links(id).layer(0).len().pow(2))
+            * self.points.cost()
+            / 4;
+        if self.points.get(id).is_some() {
+            self.point_bytes -= self.points.column.take(id).bytes.len();
+            self.len -= 1;
+            self.outside.remove(id);
+            self.waiting.remove(id);
+            self.insertion.take_if(|it| it.id() == id);
+            if let Some(graph) = &mut self.graph {
+                graph.remove(id, &self.points);
+            }
+        }
+        let Some(point) = point else { return work };
+        if self.graph.is_some() {
+            self.outside.insert(id);
+            if point.bytes.len() == self.points.shape.size() {
+                self.waiting.insert(id);
+            }
+        }
+        self.point_bytes += point.bytes.len();
+        self.len += 1;
+        *self.points.column.at(id) = point;
+        work
+    }
+
+    /// Links waiting vectors until the budget is spent.
+    pub(super) fn link_some(&mut self, budget: &mut Budget) {
+        /// Distances between two looks at the budget.
+        const BATCH: usize = 128;
+        let Some(graph) = &mut self.graph else { return };
+        while !budget.is_spent()
+            && let Some(next) = self
+                .waiting
+                .next(self.last_linked)
+                .or_else(|| self.waiting.next(0))
+        {
+            let begin = || {
+                graph
+                    .begin_insertion(
+                        next,
+                        Random::new(next.into()).next_u64(),
+                        self.points.shape.ef_construction,
+                    )
+                    .into()
+            };
+            let insertion = self.insertion.get_or_insert_with(begin);
+            budget.spend(BATCH * self.points.cost());
+            if graph.insert(insertion, &self.points, BATCH) {
+                budget.spend(2 * BATCH * self.points.cost());
+                self.last_linked = insertion.id();
+                self.waiting.remove(self.last_linked);
+                self.outside.remove(self.last_linked);
+                self.insertion = None;
+            }
+        }
+    }
+
+    pub(crate) fn bytes(&self) -> usize {
+        self.point_bytes
+            + self.len * size_of::<Point>()
+            + self.graph.as_ref().map_or(0, Graph::allocated)
+    }
+
+    pub(super) fn release_some(&mut self, count: usize) -> bool {
+        self.points.column.release_some(count)
+            && self.graph.as_mut().is_none_or(|it| it.release_some(count))
+    }
+}

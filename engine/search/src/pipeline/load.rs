@@ -1,0 +1,201 @@
+//! Makes the values of a row: from the index where it has them, and otherwise from the document.
+
+use crate::document::{Document, Found};
+use crate::error::Result;
+use crate::expression::{Value, number_text, of_ordered_bits};
+use crate::filter::Filter;
+use crate::index::{EXACT_TAG, FOLDED_TAG, Part};
+use crate::schema::{Definition, Kind};
+use crate::text::{STEM_MARK, fold_case};
+
+/// The source of a column.
+#[derive(Clone, PartialEq)]
+pub(crate) enum Load {
+    /// A later step computes it.
+    Nothing,
+    Key,
+    Score,
+    /// The distance from one of [`Filter::targets`].
+    Distance(usize),
+    MatchedTerms,
+    Field(usize, Form),
+    /// A field or path outside the schema.
+    Path(Vec<u8>, Form),
+    /// A list with the names and values of all fields.
+    All,
+}
+
+#[derive(Clone, Copy, PartialEq)]
+pub(crate) enum Form {
+    /// For steps that name a field without LOAD. They see SORTABLE text in lower case.
+    Sortable,
+    /// For LOAD.
+    Loaded,
+    /// For RETURN. Numbers keep all their digits.
+    Returned,
+}
+
+/// A document that matches.
+#[derive(Clone, Copy)]
+pub(crate) struct Hit<'a> {
+    pub part: &'a Part,
+    pub id: u32,
+    pub score: f64,
+    /// The target of KNN, and the distance from it.
+    pub nearness: Option<(usize, f64)>,
+}
+
+#[derive(Clone, Copy)]
+pub(crate) struct Loader<'a> {
+    pub definition: &'a Definition,
+    pub filter: &'a Filter,
+    /// True if a JSON path gives an array of all its matches, as from dialect 3 on.
+    pub shows_all_matches: bool,
+}
+
+impl Loader<'_> {
+    /// The value, if it is a number that the index has at hand.
+    #[inline]
+    pub(crate) fn number(&self, load: &Load, hit: &Hit<'_>) -> Option<f64> {
+        match load {
+            Load::Score => Some(hit.score),
+            Load::Distance(target) => hit.nearness.filter(|it| it.0 == *target).map(|it| it.1),
+            Load::Field(field, Form::Sortable | Form::Loaded)
+                if matches!(self.definition.fields[*field].kind, Kind::Numeric)
+                    && !self.shows_all_matches =>
+            {
+                match hit.part.numbers(*field).get(hit.id) {
+                    [only] => Some(of_ordered_bits(*only)),
+                    _ => None,
+                }
+            }
+            _ => None,
+        }
+    }
+
+    /// None if the value has to be read from the document.
+    #[inline]
+    pub(crate) fn of_index(&self, load: &Load, hit: &Hit<'_>, work: &mut usize) -> Option<Value> {
+        *work += 15;
+        if let Some(number) = self.number(load, hit) {
+            return Some(Value::Number(number));
+        }
+        let Hit { part, id, .. } = *hit;
+        match load {
+            Load::Nothing => Some(Value::Missing),
+            Load::Key => Some(Value::Text(part.documents.keys.get(id).into())),
+            Load::Distance(target) => Some(
+                self.filter.targets[*target]
+                    .distance(part, id, work)
+                    .map_or(Value::Missing, Value::Number),
+            ),
+            Load::MatchedTerms => Some(self.matched_terms(hit, work)),
+            Load::Field(number, form) => {
+                let field = Some(&self.definition.fields[*number])
+                    .filter(|it| matches!(it.kind, Kind::Tag { .. }))?;
+                let tags = part.dictionary(Some(*number));
+                let first = tags.occurrences(id).next()?;
+                let is_value = first.label == EXACT_TAG
+                    || first.label == FOLDED_TAG && *form == Form::Sortable && field.sorts_folded();
+                is_value.then(|| Value::Text(tags.terms.get(first.term).into()))
+            }
+            Load::Score | Load::Path(..) | Load::All => None,
+        }
+    }
+
+    fn matched_terms(&self, hit: &Hit<'_>, work: &mut usize) -> Value {
+        let words = &hit.part.words;
+        *work += 300 * words.length(hit.id);
+        let all = std::collections::BTreeSet::from_iter(
+            words.occurrences(hit.id).map(|it| words.terms.get(it.term)),
+        );
+        let matched = all.into_iter().filter(|it| {
+            it.first() != Some(&STEM_MARK) && self.filter.mentions(it, self.definition.language)
+        });
+        Value::List(matched.map(|it| Value::Text(it.into())).collect())
+    }
+
+    pub(crate) fn of_document(&self, load: &Load, document: Document<'_>) -> Result<Value> {
+        let (path, form, field) = match (load, document) {
+            (Load::All, Document::Hash(hash, now)) => {
+                let fields = hash.iter(now).filter(|it| {
+                    self.definition
+                        .payload_field
+                        .as_ref()
+                        .is_none_or(|payload| !it.0.is(payload))
+                });
+                return Ok(Value::List(
+                    fields
+                        .flat_map(|it| [it.0, it.1])
+                        .map(|it| Value::Text(it.to_vec()))
+                        .collect(),
+                ));
+            }
+            (Load::All, Document::Json(root)) => {
+                let text = if self.shows_all_matches {
+                    all_matches(document, b"$")?
+                } else {
+                    root.to_text()
+                };
+                return Ok(Value::List(vec![
+                    Value::Text(b"$".into()),
+                    Value::Text(text),
+                ]));
+            }
+            (Load::Field(field, form), _) => (
+                &self.definition.fields[*field].path,
+                *form,
+                Some(&self.definition.fields[*field]),
+            ),
+            (Load::Path(path, form), _) => (path, *form, None),
+            _ => return Ok(Value::Missing),
+        };
+        let Some(mut found) = document.first(path)? else {
+            return Ok(Value::Missing);
+        };
+        if (form == Form::Sortable || self.shows_all_matches)
+            && let Some(first) = found.elements().and_then(|mut it| it.next())
+        {
+            found = first;
+        }
+        let is_numeric =
+            self.definition.is_json || field.is_some_and(|it| it.kind == Kind::Numeric);
+        let mut value = match is_numeric.then(|| found.number()).flatten() {
+            Some(number) if form == Form::Returned => Value::Text(exact_text(number, found)),
+            Some(number) => Value::Number(number),
+            None => found.value(),
+        };
+        if let Value::Text(text) = &mut value
+            && form == Form::Sortable
+            && field.is_some_and(|it| it.sorts_folded())
+        {
+            fold_case(text);
+        }
+        Ok(if self.shows_all_matches {
+            Value::Matches(Box::new((value, all_matches(document, path)?)))
+        } else {
+            value
+        })
+    }
+}
+
+/// A number as Redis returns it, unless that would lose digits.
+fn exact_text(number: f64, source: Found<'_>) -> Vec<u8> {
+    let text = number_text(number);
+    if number.abs() < 2.0_f64.powi(53) && text.parse() == Ok(number) {
+        text.into()
+    } else {
+        source.encoded().into()
+    }
+}
+
+fn all_matches(document: Document<'_>, path: &[u8]) -> Result<Vec<u8>> {
+    let mut text = vec![b'['];
+    document.find(path, |found| {
+        text.extend((text.len() > 1).then_some(b','));
+        text.extend_from_slice(&found.encoded());
+        super::check_size(text.len()).is_ok()
+    })?;
+    text.push(b']');
+    super::check_size(text.len()).map(|()| text)
+}

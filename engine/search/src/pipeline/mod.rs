@@ -1,0 +1,283 @@
+//! Rows, and the steps through which they pass. FT.SEARCH is a pipeline with one step, a sort.
+//!
+//! Each task runs the steps up to the first that needs all rows. The query runs that step once more,
+//! to merge the partial results, and then the others.
+
+mod groups;
+mod load;
+
+use std::collections::{BTreeMap, VecDeque};
+
+use crate::Budget;
+use crate::error::{Result, error};
+use crate::expression::{Expression, Value};
+use crate::settings::MAX_QUERY_BYTES;
+use groups::Groups;
+pub(crate) use groups::{Grouping, Reducer, Reduction};
+pub(crate) use load::{Form, Hit, Load, Loader};
+
+/// The work of keeping a row in a sorted map.
+const KEEP: usize = 300;
+/// The memory for that besides the row: its rank, and the spare room of the map.
+const ENTRY_BYTES: usize = 100;
+
+#[derive(Debug, Default)]
+pub(crate) struct Row {
+    /// The key of the document, or the rank of a group. No two rows have the same.
+    pub key: Vec<u8>,
+    /// The stamp of the document's last write.
+    pub written: u64,
+    pub values: Vec<Value>,
+}
+
+impl Row {
+    /// Memory in bytes.
+    pub(crate) fn size(&self) -> usize {
+        size_of::<Row>() + self.key.len() + self.values.iter().map(Value::size).sum::<usize>()
+    }
+}
+
+#[derive(Clone)]
+pub(crate) enum Step {
+    /// An expression, the length of its text, and the column for its value. Without a column it is a filter.
+    Compute(Expression, usize, Option<usize>),
+    Sort(Sort),
+    Group(Grouping),
+}
+
+impl Step {
+    pub(crate) fn needs_all_rows(&self) -> bool {
+        !matches!(self, Step::Compute(..))
+    }
+}
+
+/// SORTBY with its LIMIT. Ties come in the order of their last writes.
+#[derive(Clone, Default)]
+pub(crate) struct Sort {
+    /// Columns, with true for descending.
+    pub keys: Vec<(usize, bool)>,
+    pub puts_newest_first: bool,
+    pub offset: usize,
+    pub count: usize,
+}
+
+impl Sort {
+    /// The first `count` rows by one column, or by none.
+    pub(crate) fn top(key: Option<(usize, bool)>, count: usize) -> Sort {
+        Sort {
+            keys: Vec::from_iter(key),
+            count,
+            ..Sort::default()
+        }
+    }
+
+    pub(crate) fn end(&self) -> usize {
+        self.offset.saturating_add(self.count)
+    }
+
+    /// Bytes that sort as the row does.
+    pub(crate) fn rank(&self, row: &Row) -> Vec<u8> {
+        let mut rank = Vec::with_capacity(24 + row.key.len());
+        self.keys.iter().for_each(|(column, is_descending)| {
+            row.values[*column].push_rank(*is_descending, &mut rank)
+        });
+        self.push_stamp(row.written, &mut rank);
+        rank.extend_from_slice(&row.key);
+        rank
+    }
+
+    #[inline]
+    pub(crate) fn push_stamp(&self, written: u64, rank: &mut Vec<u8>) {
+        rank.extend(
+            if self.puts_newest_first {
+                !written
+            } else {
+                written
+            }
+            .to_be_bytes(),
+        );
+    }
+}
+
+/// The place of a pipeline in a query.
+#[derive(Clone, Copy, Default)]
+pub(crate) struct Role {
+    /// True if its rows are the partial results of the same step elsewhere.
+    pub merges: bool,
+    /// True if another pipeline merges its results.
+    pub is_partial: bool,
+    /// True if the rows before the offset of its sort never reach it.
+    pub starts_at_page: bool,
+}
+
+enum Held {
+    Nothing,
+    Sorted {
+        rows: BTreeMap<Vec<u8>, Row>,
+        room: usize,
+        to_skip: usize,
+    },
+    Groups(Groups),
+}
+
+/// The state of some steps. Each method takes the steps with which it was created.
+#[derive(Default)]
+pub(crate) struct Pipeline {
+    role: Role,
+    held: Vec<Held>,
+    /// The number of rows that have reached each step, and last the end.
+    reached: Vec<u64>,
+    /// Steps before this one have passed on all their rows.
+    flushed: usize,
+    output: VecDeque<Row>,
+    /// Memory of all rows.
+    pub bytes: usize,
+}
+
+/// Checks the memory of a query's rows in one place.
+pub(crate) fn check_size(bytes: usize) -> Result {
+    match bytes <= MAX_QUERY_BYTES {
+        true => Ok(()),
+        false => Err(error!(
+            "ERR The query needs more than {} MiB. Load fewer fields, or use LIMIT or a cursor",
+            MAX_QUERY_BYTES >> 20
+        )),
+    }
+}
+
+impl Pipeline {
+    pub(crate) fn new(steps: &[Step], role: Role) -> Pipeline {
+        let held = steps.iter().map(|step| match step {
+            Step::Compute(..) => Held::Nothing,
+            Step::Sort(sort) => Held::Sorted {
+                rows: BTreeMap::new(),
+                room: if role.starts_at_page || sort.count == 0 {
+                    sort.count
+                } else {
+                    sort.end()
+                },
+                to_skip: if role.starts_at_page || role.is_partial {
+                    0
+                } else {
+                    sort.offset
+                },
+            },
+            Step::Group(_) => Held::Groups(Groups::default()),
+        });
+        Pipeline {
+            role,
+            held: held.collect(),
+            reached: vec![0; steps.len() + 1],
+            ..Pipeline::default()
+        }
+    }
+
+    /// Number of rows that have reached the step with this index.
+    pub(crate) fn reached(&self, step: usize) -> u64 {
+        self.reached[step]
+    }
+
+    /// For a pipeline that begins with a sort: the number of rows that it keeps, and the rank of the
+    /// last one if it is full.
+    pub(crate) fn limit(&self) -> Option<(usize, Option<&[u8]>)> {
+        let Held::Sorted { rows, room, .. } = self.held.first()? else {
+            return None;
+        };
+        Some((
+            *room,
+            rows.last_key_value()
+                .filter(|_| rows.len() >= *room)
+                .map(|it| &it.0[..]),
+        ))
+    }
+
+    /// Passes a row to the first step. The caller can reuse its memory unless a step has taken it.
+    pub(crate) fn push(&mut self, steps: &[Step], row: &mut Row, budget: &mut Budget) -> Result {
+        self.pass(steps, 0, row, budget)?;
+        check_size(self.bytes)
+    }
+
+    fn pass(&mut self, steps: &[Step], first: usize, row: &mut Row, budget: &mut Budget) -> Result {
+        for (at, (step, held)) in steps.iter().zip(&mut self.held).enumerate().skip(first) {
+            self.reached[at] += 1;
+            match (step, held) {
+                (Step::Compute(expression, len, column), _) => {
+                    let value = expression.evaluate(&row.values)?.into_owned();
+                    budget.spend(60 + 6 * len + value.size());
+                    match column {
+                        Some(column) if *column == row.values.len() => row.values.push(value),
+                        Some(column) => row.values[*column] = value,
+                        None if value.is_true() => {}
+                        None => return Ok(()),
+                    }
+                }
+                (Step::Sort(sort), Held::Sorted { rows, room, .. }) => {
+                    budget.spend(KEEP);
+                    self.bytes += row.size() + ENTRY_BYTES;
+                    let twin = rows.insert(sort.rank(row), std::mem::take(row));
+                    let dropped = twin.or_else(|| {
+                        (rows.len() > *room)
+                            .then(|| rows.pop_last())?
+                            .map(|it| it.1)
+                    });
+                    self.bytes -= dropped.map_or(0, |it| it.size() + ENTRY_BYTES);
+                    return Ok(());
+                }
+                (Step::Group(grouping), Held::Groups(groups)) => {
+                    self.bytes -= groups.bytes;
+                    groups.add(grouping, row, self.role.merges, budget)?;
+                    self.bytes += groups.bytes;
+                    return Ok(());
+                }
+                _ => unreachable!("the state was made for these steps"),
+            }
+        }
+        self.reached[steps.len()] += 1;
+        self.bytes += row.size();
+        self.output.push_back(std::mem::take(row));
+        Ok(())
+    }
+
+    /// Takes a row that has passed all steps.
+    pub(crate) fn pop(&mut self) -> Option<Row> {
+        self.output
+            .pop_front()
+            .inspect(|row| self.bytes -= row.size())
+    }
+
+    /// After the last row was pushed: passes on one held row. Returns false if there is none.
+    pub(crate) fn flush_one(&mut self, steps: &[Step], budget: &mut Budget) -> Result<bool> {
+        while let Some((step, held)) = steps.get(self.flushed).zip(self.held.get_mut(self.flushed))
+        {
+            budget.spend(KEEP / 2);
+            let row = match (step, held) {
+                (_, Held::Sorted { rows, to_skip, .. }) => {
+                    let row = rows
+                        .pop_first()
+                        .map(|it| it.1)
+                        .inspect(|row| self.bytes -= row.size() + ENTRY_BYTES);
+                    if row.is_some() && *to_skip > 0 {
+                        *to_skip -= 1;
+                        return Ok(true);
+                    }
+                    row
+                }
+                (Step::Group(grouping), Held::Groups(groups)) => {
+                    self.bytes -= groups.bytes;
+                    let row = groups.pop(grouping, self.role.is_partial, budget);
+                    self.bytes += groups.bytes;
+                    row
+                }
+                _ => None,
+            };
+            match row {
+                Some(mut row) => {
+                    self.pass(steps, self.flushed + 1, &mut row, budget)?;
+                    return check_size(self.bytes).map(|()| true);
+                }
+                None => self.flushed += 1,
+            }
+        }
+        Ok(false)
+    }
+}

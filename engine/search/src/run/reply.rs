@@ -1,0 +1,250 @@
+//! The replies of queries, in RESP2 and RESP3. Rows are encoded as they come, and the head last.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use data::resp::double::general_text;
+use data::resp::reply::{Protocol, ReplyWriter};
+
+use super::query::TIMEOUT;
+use crate::Budget;
+use crate::expression::{Value, number_text};
+use crate::pipeline::Row;
+use crate::plan::{Listing, Output, Plan, Request};
+
+pub(super) struct Reply {
+    pub protocol: Protocol,
+    pub began: Duration,
+    /// Most rows.
+    pub room: usize,
+    pub body: Vec<u8>,
+    pub is_cut_short: bool,
+    pub rounds: usize,
+    pub steps: usize,
+    rows: usize,
+    /// The keys so far, in a query of several steps. One that was deleted and written again between
+    /// two steps may have been found twice.
+    keys: BTreeSet<Vec<u8>>,
+}
+
+fn write_value(value: &Value, out: &mut ReplyWriter<'_>) {
+    match value {
+        Value::Missing | Value::Null => out.null(),
+        Value::Number(number) => out.bulk(number_text(*number).as_bytes()),
+        Value::Text(text) => out.bulk(text),
+        Value::Matches(matches) => out.bulk(&matches.1),
+        Value::List(elements) => {
+            out.array(elements.len());
+            elements.iter().for_each(|it| write_value(it, out));
+        }
+    }
+}
+
+fn write_fields(plan: &Plan, row: &Row, budget: &mut Budget, out: &mut ReplyWriter<'_>) {
+    let named = plan
+        .shown
+        .iter()
+        .map(|(name, column)| (&name[..], &row.values[*column]))
+        .filter(|it| !matches!(it.1, Value::Missing));
+    let all = plan
+        .all_fields
+        .map_or(&[][..], |column| row.values[column].elements())
+        .as_chunks()
+        .0
+        .iter();
+    let others = all
+        .map(|[name, value]| (name.text().unwrap_or_default(), value))
+        .filter(|it| named.clone().all(|own| own.0 != it.0));
+    let (fields, definition) = (named.clone().chain(others), &plan.index.definition);
+    out.map(fields.clone().count());
+    for (name, value) in fields {
+        out.bulk(name);
+        if let Output::Documents(Listing { decoration, .. }) = &plan.output
+            && !decoration.is_empty()
+            && let (Value::Text(text), Some(field)) = (
+                value,
+                definition
+                    .text_fields()
+                    .find(|it| it.name == name || it.path == name),
+            )
+            && let Some(decorated) = decoration.apply(&field.name, text, |word| {
+                plan.legs[0].filter.mentions(word, definition.language)
+            })
+        {
+            budget.spend(50 * text.len());
+            out.bulk(&decorated);
+        } else {
+            write_value(value, out);
+        }
+    }
+}
+
+impl Listing {
+    /// Number of the parts of each document.
+    fn parts(&self) -> usize {
+        1 + [self.score, self.payload, self.sort_key]
+            .iter()
+            .flatten()
+            .count()
+            + usize::from(!self.lacks_content)
+    }
+
+    fn write(&self, plan: &Plan, row: &Row, budget: &mut Budget, out: &mut ReplyWriter<'_>) {
+        label("id", out);
+        out.bulk(&row.key);
+        if let Some(column) = self.score {
+            label("score", out);
+            out.double(row.values[column].number().unwrap_or(0.0));
+        }
+        if let Some(column) = self.payload {
+            label("payload", out);
+            write_value(&row.values[column], out);
+        }
+        if let Some(column) = self.sort_key {
+            label("sortkey", out);
+            match row.values[column].plain() {
+                Value::Number(number) if number.is_finite() => {
+                    out.bulk(format!("#{}", general_text(*number, 17)).as_bytes())
+                }
+                Value::Number(number) => out.bulk(format!("#{}", number_text(*number)).as_bytes()),
+                Value::Text(text) => out.bulk(&[b"$", &text[..]].concat()),
+                _ => out.null(),
+            }
+        }
+        if !self.lacks_content {
+            label("extra_attributes", out);
+            write_fields(plan, row, budget, out);
+        }
+    }
+}
+
+/// Writes a key that only RESP3 has.
+fn label(name: &str, out: &mut ReplyWriter<'_>) {
+    if out.protocol() == Protocol::Resp3 {
+        out.simple(name);
+    }
+}
+
+/// Number of elements of a row in RESP2.
+fn parts_of(plan: &Plan) -> usize {
+    match &plan.output {
+        Output::Documents(listing) => listing.parts(),
+        _ => 1,
+    }
+}
+
+impl Reply {
+    pub(super) fn new(protocol: Protocol, room: usize, began: Duration) -> Reply {
+        Reply {
+            protocol,
+            began,
+            room,
+            body: Vec::new(),
+            is_cut_short: false,
+            rounds: 0,
+            steps: 0,
+            rows: 0,
+            keys: BTreeSet::new(),
+        }
+    }
+
+    pub(super) fn is_full(&self) -> bool {
+        self.rows >= self.room
+    }
+
+    pub(super) fn add(&mut self, plan: &Plan, row: &Row, budget: &mut Budget) {
+        budget.spend(200 + row.size() / 2 + 100 * plan.shown.len());
+        if self.steps > self.rounds
+            && matches!(plan.output, Output::Documents(_))
+            && !self.keys.insert(row.key.clone())
+        {
+            return;
+        }
+        let out = &mut ReplyWriter::new(&mut self.body, self.protocol);
+        let is_map = self.protocol == Protocol::Resp3
+            && matches!(plan.output, Output::Documents(_) | Output::Rows(_));
+        if is_map {
+            out.map(parts_of(plan) + 1);
+        }
+        match &plan.output {
+            Output::Documents(listing) => listing.write(plan, row, budget, out),
+            Output::Rows(_) => {
+                label("extra_attributes", out);
+                write_fields(plan, row, budget, out);
+            }
+            Output::Fused(_) | Output::Info => write_fields(plan, row, budget, out),
+            Output::Tags(_) => write_value(&row.values[0], out),
+        }
+        if is_map {
+            out.raw(b"+values\r\n*0\r\n");
+        }
+        self.rows += 1;
+    }
+
+    pub(super) fn write(&self, plan: &Plan, total: u64, now: Duration, out: &mut ReplyWriter<'_>) {
+        let millis = now.saturating_sub(self.began).as_secs_f64() * 1000.0;
+        if plan.request == Request::Profile {
+            out.raw(if self.protocol == Protocol::Resp3 {
+                b"%2\r\n+Results\r\n"
+            } else {
+                b"*2\r\n"
+            });
+        }
+        match (&plan.output, self.protocol) {
+            (Output::Tags(_), _) => {
+                out.set(self.rows);
+                out.raw(&self.body);
+            }
+            (Output::Fused(_), _) => {
+                out.map(4);
+                self.write_results(total, "warnings", out);
+                out.simple("execution_time");
+                out.double(millis);
+            }
+            (_, Protocol::Resp2) => {
+                out.array(1 + self.rows * parts_of(plan));
+                out.integer(total as i64);
+                out.raw(&self.body);
+            }
+            (_, Protocol::Resp3) => {
+                out.raw(b"%5\r\n+attributes\r\n*0\r\n+format\r\n+STRING\r\n");
+                self.write_results(total, "warning", out);
+            }
+        }
+        if plan.request == Request::Profile {
+            self.write_profile(plan, millis, out);
+        }
+    }
+
+    /// Writes three pairs of a map.
+    fn write_results(&self, total: u64, warnings: &str, out: &mut ReplyWriter<'_>) {
+        out.simple("total_results");
+        out.integer(total as i64);
+        out.simple("results");
+        out.array(self.rows);
+        out.raw(&self.body);
+        out.simple(warnings);
+        out.array(self.is_cut_short.into());
+        if self.is_cut_short {
+            out.simple(TIMEOUT);
+        }
+    }
+
+    fn write_profile(&self, plan: &Plan, millis: f64, out: &mut ReplyWriter<'_>) {
+        label("Profile", out);
+        out.map(2);
+        out.simple("Shards");
+        out.array(1);
+        out.map(4);
+        out.simple("Total profile time");
+        out.double(millis);
+        for (name, count) in [("Rounds", self.rounds), ("Steps", self.steps)] {
+            out.simple(name);
+            out.count(count);
+        }
+        out.simple("Plan");
+        out.bulk(plan.explain().join("\n").as_bytes());
+        out.simple("Coordinator");
+        out.map(0);
+    }
+}

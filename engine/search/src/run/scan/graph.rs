@@ -1,0 +1,127 @@
+//! Lets a graph propose the documents that are near a vector, where that is cheaper than comparing all
+//! that pass the filter. The scan then treats the proposals like any documents, so it does not matter
+//! if they have changed since.
+
+use data::ids::IdSet;
+use data::nearest::Walk;
+use data::random::Random;
+
+use super::Scan;
+use crate::Budget;
+use crate::filter::{Clause, Matcher, Reach, Target};
+use crate::index::Part;
+
+/// Number of documents from which the share that passes a filter is estimated.
+const SAMPLE: usize = 64;
+/// A walk costs about as much as this many distances of a scan, for each node that it has to keep.
+const WALK_FACTOR: usize = 20;
+/// Nodes between two looks at the budget.
+const BATCH: usize = 64;
+
+/// The documents of a part that the scan examines.
+#[derive(Default)]
+pub(super) enum Candidates {
+    #[default]
+    Undecided,
+    Walking(Box<Walking>),
+    Listed(IdSet),
+    All,
+}
+
+pub(super) struct Walking {
+    walk: Walk,
+    /// The documents that were outside the graph at the start. They may be linked behind the walk.
+    outside: IdSet,
+    /// After this many nodes a scan would have been cheaper.
+    limit: usize,
+}
+
+impl Candidates {
+    pub(super) fn listed(&self) -> Option<&IdSet> {
+        match self {
+            Candidates::Listed(ids) => Some(ids),
+            _ => None,
+        }
+    }
+
+    /// Returns true once the candidates are known.
+    pub(super) fn find(
+        &mut self,
+        target: &Target,
+        part: &Part,
+        matcher: &mut Matcher<'_>,
+        scan: &Scan<'_>,
+        budget: &mut Budget,
+    ) -> bool {
+        let vectors = part.vectors(target.field);
+        let Some(graph) = vectors.graph.as_ref().filter(|_| !target.is_exact) else {
+            return true;
+        };
+        let (count, radius) = match target.reach {
+            Reach::Nearest(count) => (count, None),
+            Reach::Within(radius) => (1, Some((radius as f32).next_up())),
+        };
+        let is_filtered = !matches!(
+            scan.collector.leg.filter.root,
+            Clause::All | Clause::Within(_)
+        );
+        if let Candidates::Undecided = self {
+            // A part has only some of the nearest vectors, and a smaller graph.
+            let width = ((target.width as f64 / f64::from(scan.all_stores).cbrt()).ceil() as usize)
+                .max(count);
+            let pays = |passing: usize| {
+                passing.pow(2) > width.saturating_mul(WALK_FACTOR * vectors.len)
+                    && vectors.outside.len() < vectors.len / 2
+            };
+            let mut passing = matcher.estimate().min(vectors.len);
+            if is_filtered && pays(passing) {
+                passing = passing.min(sample(part, matcher));
+            }
+            let walking = || Walking {
+                walk: Walk::new(width, radius),
+                outside: vectors.outside.clone(),
+                limit: passing,
+            };
+            *self = if pays(passing) {
+                Candidates::Walking(walking().into())
+            } else {
+                Candidates::All
+            };
+        }
+        while let Candidates::Walking(walking) = self {
+            let accepts =
+                |id| (!is_filtered || matcher.accepts(id)) && scan.visibility.shows(part, id);
+            if walking
+                .walk
+                .step(graph, &vectors.points, &target.point, BATCH, accepts)
+            {
+                let (mut found, mut ids) = (
+                    walking.walk.take_found(),
+                    std::mem::take(&mut walking.outside),
+                );
+                found.retain(|it| vectors.points.get(it.id()).is_some());
+                ids.unite(&vectors.outside);
+                found.iter().for_each(|it| _ = ids.insert(it.id()));
+                *self = if found.len() >= count {
+                    Candidates::Listed(ids)
+                } else {
+                    Candidates::All
+                };
+            } else if walking.walk.visited() > walking.limit {
+                *self = Candidates::All;
+            }
+            budget.spend(BATCH * vectors.points.cost() + matcher.take_work());
+            if budget.is_spent() {
+                return false;
+            }
+        }
+        true
+    }
+}
+
+/// About the number of documents that match.
+fn sample(part: &Part, matcher: &mut Matcher<'_>) -> usize {
+    let (keys, mut random) = (&part.documents.keys, Random::new(0));
+    let ids = (0..SAMPLE).filter_map(|_| keys.ids().next(random.below(keys.end().into()) as u32));
+    ids.filter(|id| matcher.accepts(*id)).count() * part.documents.len() / SAMPLE
+}

@@ -1,0 +1,214 @@
+//! The commands that change definitions.
+
+use data::resp::args::Args;
+
+use super::{Catalog, Definition, Field, Index, Serial, syntax};
+use crate::arguments::Arguments;
+use crate::error::Result;
+use crate::text::folded;
+
+/// A command that changes a definition.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Verb {
+    /// FT.CREATE.
+    Create,
+    /// FT.ALTER.
+    Alter,
+    /// FT.DROPINDEX, which keeps the documents by default.
+    DropIndex,
+    /// FT.DROP, which deletes them by default.
+    Drop,
+    /// FT.ALIASADD.
+    AddAlias,
+    /// FT.ALIASUPDATE.
+    UpdateAlias,
+    /// FT.ALIASDEL.
+    DeleteAlias,
+    /// FT.SYNUPDATE.
+    AddSynonyms,
+}
+
+/// The sender of a change.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Origin {
+    /// A client.
+    Client,
+    /// A primary or an AOF. A change that was made already is no error, nor is a feature that we lack.
+    Log,
+}
+
+/// A parsed command.
+pub struct Change<'a> {
+    /// Name or alias of the index.
+    name: &'a [u8],
+    action: Action<'a>,
+}
+
+enum Action<'a> {
+    Create {
+        definition: Box<Definition>,
+        scans: bool,
+    },
+    /// The fields stay unparsed, as their defaults depend on the index.
+    Alter {
+        fields: Arguments<'a>,
+        scans: bool,
+    },
+    Drop {
+        deletes: bool,
+    },
+    Alias {
+        alias: &'a [u8],
+        replaces: bool,
+    },
+    DeleteAlias,
+    Synonyms {
+        group: &'a [u8],
+        words: Args<'a>,
+    },
+}
+
+impl<'a> Change<'a> {
+    /// Parses a whole command.
+    ///
+    /// # Errors
+    /// It is wrong for any catalog.
+    pub fn parse(verb: Verb, args: &Args<'a>) -> Result<Self> {
+        let words = &mut Arguments::new(args.skip(1));
+        let mut name = words.word()?;
+        let action = match verb {
+            Verb::Create => {
+                let (definition, scans) = syntax::definition(name, words)?;
+                let definition = Box::new(Index::new(Serial::default(), definition, 0)?.definition);
+                Action::Create { definition, scans }
+            }
+            Verb::Alter => {
+                let scans = !words.take("SKIPINITIALSCAN");
+                if !words.take("SCHEMA") || !words.take("ADD") {
+                    return Err("ALTER must be followed by SCHEMA ADD".into());
+                }
+                let fields = *words;
+                syntax::fields(words, false)?;
+                Action::Alter { fields, scans }
+            }
+            Verb::DropIndex | Verb::Drop => match words.option().as_deref() {
+                // Older clients send an empty word instead of none.
+                None | Some(b"") => Action::Drop {
+                    deletes: verb == Verb::Drop,
+                },
+                Some(b"DD") => Action::Drop { deletes: true },
+                Some(b"KEEPDOCS" | b"_FORCEKEEPDOCS") => Action::Drop { deletes: false },
+                Some(_) => return Err(words.unknown()),
+            },
+            Verb::AddAlias | Verb::UpdateAlias => Action::Alias {
+                alias: std::mem::replace(&mut name, words.word()?),
+                replaces: verb == Verb::UpdateAlias,
+            },
+            Verb::DeleteAlias => Action::DeleteAlias,
+            Verb::AddSynonyms => {
+                let group = words.word()?;
+                words.take("SKIPINITIALSCAN");
+                return Ok(Change {
+                    name,
+                    action: Action::Synonyms {
+                        group,
+                        words: words.rest(),
+                    },
+                });
+            }
+        };
+        words.end()?;
+        Ok(Change { name, action })
+    }
+
+    /// True if the documents of the index have to be deleted with it.
+    pub fn deletes_documents(&self) -> bool {
+        matches!(self.action, Action::Drop { deletes: true })
+    }
+
+    /// The definitions that it creates or changes.
+    pub fn subjects<'s>(&'s self, catalog: &'s Catalog) -> impl Iterator<Item = &'s Definition> {
+        let find = |name| catalog.find(name).map(|it| &it.definition);
+        let subjects = match &self.action {
+            Action::Create { definition, .. } => [Some(&**definition), None],
+            Action::Alias { alias, .. } => [find(self.name), find(alias)],
+            _ => [find(self.name), None],
+        };
+        subjects.into_iter().flatten()
+    }
+
+    /// Returns the catalog after the change.
+    ///
+    /// # Errors
+    /// The reply of the command.
+    pub fn apply(&self, old: &Catalog, origin: Origin) -> Result<Catalog> {
+        let (mut catalog, is_strict) = (old.clone(), origin == Origin::Client);
+        match (&self.action, old.find(self.name).map(|it| Index::clone(it))) {
+            (Action::Create { definition, scans }, None) => {
+                if is_strict {
+                    definition.check_support()?;
+                }
+                catalog.create(Definition::clone(definition), *scans)?;
+            }
+            (Action::Create { definition, .. }, Some(_)) if !is_strict => {
+                catalog.restore(definition)?
+            }
+            (Action::Drop { .. } | Action::DeleteAlias, None) if !is_strict => {}
+            (Action::Create { .. }, Some(_)) => return Err("Index already exists".into()),
+            (Action::Drop { .. }, Some(index)) => catalog.remove(index.serial),
+            (Action::Drop { .. }, None) => return Err("Unknown Index name".into()),
+            (Action::Alter { fields, scans }, Some(mut index)) => {
+                let mut fields = syntax::fields(&mut { *fields }, index.definition.is_json)?;
+                match is_strict {
+                    true => fields.iter().try_for_each(Field::check_support)?,
+                    false => fields.retain(|it| index.definition.field(&it.name).is_none()),
+                }
+                index.definition.fields.extend(fields);
+                catalog.put(Index::new(
+                    index.serial,
+                    index.definition,
+                    index.scans + u32::from(*scans),
+                )?);
+            }
+            (Action::Alias { alias, replaces }, Some(mut index))
+                if index.definition.name == self.name =>
+            {
+                let was_alias = delete_alias(&mut catalog, alias);
+                if is_strict && (was_alias && !replaces || catalog.find(alias).is_some()) {
+                    return Err("Alias already exists".into());
+                }
+                index.definition.aliases.insert(alias.to_vec());
+                catalog.put(index);
+            }
+            (Action::Alias { .. }, _) => {
+                return Err("Unknown index name (or name is an alias itself)".into());
+            }
+            (Action::DeleteAlias, _) => delete_alias(&mut catalog, self.name)
+                .then_some(())
+                .ok_or("Alias does not exist")?,
+            (Action::Synonyms { group, words }, Some(mut index)) => {
+                for word in words.iter() {
+                    let groups = index.definition.synonyms.entry(folded(word)).or_default();
+                    if groups.iter().all(|it| it != group) {
+                        groups.push(group.to_vec());
+                    }
+                }
+                catalog.put(index);
+            }
+            (Action::Alter { .. } | Action::Synonyms { .. }, None) => {
+                return Err("Unknown index name".into());
+            }
+        }
+        Ok(catalog)
+    }
+}
+
+/// Returns true if there was such an alias.
+fn delete_alias(catalog: &mut Catalog, alias: &[u8]) -> bool {
+    let Some(mut index) = catalog.find(alias).map(|it| Index::clone(it)) else {
+        return false;
+    };
+    let was_alias = index.definition.aliases.remove(alias);
+    catalog.put(index);
+    was_alias
+}

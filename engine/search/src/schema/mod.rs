@@ -1,0 +1,102 @@
+//! Definitions of indexes. Only these are logged and saved: an index is a function of the keys.
+
+mod catalog;
+mod change;
+mod field;
+pub mod stored;
+mod syntax;
+
+use std::collections::{BTreeMap, BTreeSet};
+
+pub use catalog::{Catalog, Index, Serial};
+pub use change::{Change, Origin, Verb};
+pub(crate) use field::*;
+
+use crate::text::{Language, is_default_stop_word};
+
+/// Options of FT.CREATE that save memory in Redis. They are stored and shown, but change nothing.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Hint {
+    NoFreqs,
+    NoFields,
+    NoOffsets,
+    NoHighlights,
+    MaxTextFields,
+}
+
+pub(crate) const HINTS: [(&str, Hint); 5] = [
+    ("NOFREQS", Hint::NoFreqs),
+    ("NOFIELDS", Hint::NoFields),
+    ("NOOFFSETS", Hint::NoOffsets),
+    ("NOHL", Hint::NoHighlights),
+    ("MAXTEXTFIELDS", Hint::MaxTextFields),
+];
+
+/// All that commands have said about an index.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct Definition {
+    /// The name of the index.
+    pub name: Vec<u8>,
+    /// The indexed keys begin with one of these.
+    pub prefixes: Vec<Vec<u8>>,
+    /// A TEMPORARY index is dropped after this many milliseconds without use.
+    pub lifetime_ms: Option<u64>,
+    /// Further names of the index.
+    pub aliases: BTreeSet<Vec<u8>>,
+    pub(crate) is_json: bool,
+    pub(crate) filter: Option<Vec<u8>>,
+    pub(crate) language: Language,
+    pub(crate) language_field: Option<Vec<u8>>,
+    pub(crate) score: f64,
+    pub(crate) score_field: Option<Vec<u8>>,
+    pub(crate) payload_field: Option<Vec<u8>>,
+    /// None for the default list.
+    pub(crate) stop_words: Option<BTreeSet<Vec<u8>>>,
+    /// The groups of each word.
+    pub synonyms: BTreeMap<Vec<u8>, Vec<Vec<u8>>>,
+    pub(crate) hints: BTreeSet<Hint>,
+    /// Fields are only ever appended, so their numbers stay valid for a running query.
+    pub(crate) fields: Vec<Field>,
+}
+
+impl Definition {
+    /// The number of the field with this name.
+    pub(crate) fn field(&self, name: &[u8]) -> Option<usize> {
+        self.fields.iter().position(|field| field.name == name)
+    }
+
+    pub(crate) fn text_fields(&self) -> impl Iterator<Item = &Field> {
+        self.fields.iter().filter(|field| field.is_text())
+    }
+
+    pub(crate) fn is_stop_word(&self, word: &[u8]) -> bool {
+        self.stop_words
+            .as_ref()
+            .map_or_else(|| is_default_stop_word(word), |own| own.contains(word))
+    }
+
+    /// True if a key with this name and this TYPE belongs to the index, unless its content is refused.
+    pub fn covers(&self, key: &[u8], type_name: &str) -> bool {
+        type_name == if self.is_json { "ReJSON-RL" } else { "hash" }
+            && self.prefixes.iter().any(|it| key.starts_with(it))
+    }
+
+    /// Checks that all its features work here. Another server may have defined it.
+    ///
+    /// # Errors
+    /// The first feature that does not.
+    pub fn check_support(&self) -> Result<(), crate::Error> {
+        self.language.check_support()?;
+        self.fields.iter().try_for_each(Field::check_support)
+    }
+
+    /// The options whose value is a text that may be absent.
+    pub(crate) fn optional_texts(&self) -> [(&'static str, &Option<Vec<u8>>); 4] {
+        [
+            ("filter", &self.filter),
+            ("language_field", &self.language_field),
+            ("score_field", &self.score_field),
+            ("payload_field", &self.payload_field),
+        ]
+    }
+}
