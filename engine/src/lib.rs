@@ -14,8 +14,9 @@ pub mod profile;
 pub mod shard;
 pub mod tier;
 
-/// The layer below, under the paths of this crate: whoever runs commands needs both.
 pub use data::{
-    defrag, geo, hyperloglog, key, keyspace, memory, packed, random, ranked, resp, spares, table,
-    time, value,
+    defrag, geo, hyperloglog, key, keyspace, memory, nearest, packed, random, ranked, resp, spares,
+    table, time, value,
 };
+/// The layer below, under the paths of this crate: whoever runs commands needs both.
+pub use search;

@@ -86,6 +86,8 @@ pub struct Limits {
     pub answers_as_redis_7: bool,
     /// The `bf-*` parameters.
     pub bloom: BloomDefaults,
+    /// The `search-*` parameters.
+    pub search: search::Settings,
     /// True if OBJECT REFCOUNT reports small integers as shared. False if `maxmemory` is set with a policy that tracks
     /// the accesses of each key.
     pub shared_integers: bool,
@@ -139,6 +141,7 @@ impl Default for Limits {
                 capacity: 100,
                 expansion: 2,
             },
+            search: search::Settings::default(),
             shared_integers: true,
             notify: EventMask::default(),
             max_memory: 0,

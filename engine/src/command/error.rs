@@ -68,3 +68,9 @@ pub fn printed(word: &[u8]) -> Cow<'_, str> {
     let end = word.iter().position(|byte| *byte == 0);
     String::from_utf8_lossy(&word[..end.unwrap_or(word.len())])
 }
+
+impl From<search::Error> for CommandError {
+    fn from(error: search::Error) -> Self {
+        CommandError::with(error.0)
+    }
+}

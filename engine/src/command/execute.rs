@@ -85,6 +85,8 @@ pub(crate) fn execute_in(
             }
             result
         }
+        Run::Query(begin) => begin(context, args)
+            .map(|query| super::query::run_at_once(query, context, reply.buffer())),
         Run::Script | Run::Session(_) => {
             Err(CommandError::new("ERR this command needs a connection"))
         }

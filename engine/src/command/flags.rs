@@ -52,6 +52,8 @@ bitflags::bitflags! {
         const UNLISTED = 1 << 23;
         /// Has keys at positions that depend on the arguments.
         const MOVABLE_KEYS = 1 << 24;
+        /// Changes the definition of a search index, which all nodes of a cluster have.
+        const DEFINES_INDEX = 1 << 25;
     }
 }
 
@@ -137,6 +139,10 @@ bitflags::bitflags! {
         const JSON = 1 << 21;
         /// Bloom filter commands.
         const BLOOM = 1 << 22;
+        /// Search commands.
+        const SEARCH = 1 << 23;
+        /// Vector set commands.
+        const VECTORSET = 1 << 24;
     }
 }
 
@@ -165,7 +171,7 @@ impl Acl {
 
     /// Names without the `@`, in Redis's order.
     pub fn names(self) -> impl Iterator<Item = &'static str> {
-        const NAMES: [&str; 23] = [
+        const NAMES: [&str; 25] = [
             "keyspace",
             "read",
             "write",
@@ -189,6 +195,8 @@ impl Acl {
             "scripting",
             "json",
             "bloom",
+            "search",
+            "vectorset",
         ];
         NAMES
             .into_iter()

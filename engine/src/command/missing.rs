@@ -1,17 +1,24 @@
 //! Features of Redis 8 and Valkey 9 that this server lacks, by the names of their commands and ACL categories.
 
 /// Each feature with its names. A name that ends with a dot stands for all that begin with it.
-const FEATURES: [(&str, &str); 9] = [
+const FEATURES: [(&str, &str); 10] = [
     (
         "arrays",
         "@array arcount ardel ardelrange arget argetrange argrep arinfo arinsert arlastitems arlen armget armset arnext arop \
          arring arscan arseek arset",
     ),
     (
-        "vector sets",
-        "vadd vcard vdim vemb vgetattr vinfo vismember vlinks vrandmember vrange vrem vsetattr vsim",
+        "spelling corrections",
+        "ft.spellcheck ft.dictadd ft.dictdel ft.dictdump",
     ),
-    ("search", "@search ft. _ft. search."),
+    (
+        "the documents of RediSearch 1",
+        "ft.add ft.safeadd ft.del ft.get ft.mget ft.synadd",
+    ),
+    (
+        "the internal commands of RediSearch",
+        "ft.debug _ft. search.",
+    ),
     ("time series", "@timeseries ts. timeseries."),
     ("cuckoo filters", "@cuckoo cf."),
     ("count-min sketches", "@cms cms."),

@@ -19,6 +19,7 @@ pub mod missing;
 pub mod name;
 pub mod number;
 pub mod payload;
+pub(crate) mod query;
 pub mod route;
 pub mod spec;
 pub mod steps;

@@ -66,6 +66,10 @@ pub enum Payload {
     After(StreamId),
     /// Read: entries of a stream for a member of a consumer group. Decision: record them as delivered.
     Delivery(Box<Delivery>),
+    /// A query that has just been parsed.
+    Query(Box<search::Query>),
+    /// A task of a query, before or after one of its steps.
+    Task(Box<search::Task>),
     /// A task of the server, see [`crate::order::block::OpKind::ShardTask`].
     ShardTask(ShardTask),
     /// The key's value is cold, and the disk did not return it. No step of a command sees this.

@@ -17,6 +17,8 @@ pub enum Route {
     Everywhere(Merge),
     /// Runs where all subscribers are known: here in a cluster, and otherwise at the primary.
     Publish,
+    /// Runs here in a cluster, where each node asks all others, and otherwise at the primary.
+    Search,
     /// Runs at the owner of the slot in its cursor.
     Scan,
     /// Runs where the queued commands have to run.
@@ -68,7 +70,7 @@ impl Route {
             Route::ByKey | Route::Cursor | Route::Everywhere(_) | Route::Watch | Route::Wait => {
                 true
             }
-            Route::Publish => !is_cluster,
+            Route::Publish | Route::Search => !is_cluster,
             _ => false,
         }
     }

@@ -244,6 +244,10 @@ pub type Handler =
 /// Therefore the server implements this trait, and converts the handler back to its own type before it calls it.
 pub trait SessionHandler: Any + Sync {}
 
+/// Parses a query on a shard, which has the definitions of the indexes.
+pub type BeginQuery =
+    fn(&mut ShardContext<'_>, &Args<'_>) -> Result<Box<search::Query>, CommandError>;
+
 /// Checks the arguments before the command is sent to any shard.
 pub type Validate = fn(&Args<'_>) -> Result<(), CommandError>;
 
@@ -341,6 +345,8 @@ pub enum Run {
     Blocking(&'static Waits),
     /// Scans the keyspace in batches.
     Walk(&'static Walk),
+    /// Reads a search index on all shards, in steps; see [`crate::order::queries`].
+    Query(BeginQuery),
     /// A script or function, whose accesses are not known in advance; see [`crate::order::script`].
     Script,
     /// Runs on the core of the client's connection, without access to data.
@@ -371,7 +377,7 @@ impl Run {
     /// Keys that the command can access in addition to those it names.
     pub fn reach(&self, args: &Args<'_>) -> Reach {
         match self {
-            Run::EveryShard { .. } | Run::Walk(_) => Reach::Anywhere,
+            Run::EveryShard { .. } | Run::Walk(_) | Run::Query(_) => Reach::Anywhere,
             Run::Follow(following) => (following.reach)(args),
             _ => Reach::Nowhere,
         }

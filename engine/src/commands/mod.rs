@@ -12,15 +12,18 @@ mod geo;
 mod hash;
 mod hyperloglog;
 mod json;
+mod keyed;
 pub mod keyspace_admin;
 mod lending;
 mod list;
 mod pieces;
+pub mod search;
 mod set;
 pub mod sorted_set;
 mod stored_result;
 mod stream;
 mod string;
+mod vector_set;
 
 pub(crate) use pieces::{may_touch_pieces, wanted_pieces};
 
@@ -42,6 +45,8 @@ pub fn families() -> impl Iterator<Item = &'static Command> {
         list::FAMILY,
         json::FAMILY,
         bloom::FAMILY,
+        search::FAMILY,
+        vector_set::FAMILY,
         keyspace_admin::FAMILY,
     ]);
     FAMILIES.iter().copied().flatten().copied()

@@ -94,6 +94,8 @@ pub enum ReplyTo {
     Client(Client),
     /// A blocked client, known to its home core.
     Waiter(WaiterId),
+    /// A query of the sending core.
+    Query(super::queries::QueryId),
     /// One part of a command that several shards run in one hop.
     Part {
         /// The command.
@@ -138,6 +140,8 @@ pub enum OpKind {
     },
     /// Look up the keys and fields in the words, for a command that holds all locks. Answers with a payload.
     LookUp(CommandId),
+    /// A step of the query's task that is its payload. Without one, the query is parsed.
+    Step(CommandId),
     /// Apply the coordinator's decision to a key; the payload holds the decision.
     Apply {
         /// The command.
@@ -334,6 +338,8 @@ pub struct Block {
     pub ended: u64,
     /// Bytes by which an average operation has grown the data, if there is a memory limit.
     pub growth: u32,
+    /// Number of such operations that take one step of [heavy work](crate::shard::Shard::heavy_work), if they do any.
+    pub heavy_batch: Option<std::num::NonZeroU16>,
     /// True if the server counts this block among those that other writes may depend on. The receiver clears it.
     pub is_counted: bool,
     /// True if it has taken operations out of another block. It is not kept for reuse, as it has not come from the spares.

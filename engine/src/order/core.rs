@@ -61,8 +61,8 @@ pub enum Submitted {
     Pending,
     /// As `Pending`, for a command that may block. The id is needed to unblock it, see [`Core::leave`].
     Waiting(WaiterId),
-    /// As `Pending`, for a script that may have to run again. Until it is answered, the caller must not submit later
-    /// commands of its connection.
+    /// As `Pending`, for a query, or a script that may have to run again. Until it is answered, the caller must not
+    /// submit later commands of its connection.
     PendingAlone,
     /// A script that needs more than one shard. The caller has to run it under all locks, see
     /// [`Core::submit_exclusive`].
@@ -158,6 +158,8 @@ pub struct Core {
     pub(super) intake: Intake,
     pub(super) transactions: HashMap<TransactionId, Box<Transaction>, foldhash::fast::RandomState>,
     pub(super) scattered: ScatteredTable,
+    /// The queries of this core's clients.
+    pub queries: super::queries::Queries,
     pub(super) next_transaction: u64,
     pub(super) finished: Vec<(Client, Outcome)>,
     pub(super) slow: Vec<Slow>,
@@ -189,6 +191,7 @@ impl Core {
             intake: Intake::default(),
             transactions: HashMap::default(),
             scattered: ScatteredTable::default(),
+            queries: Default::default(),
             next_transaction: u64::from(me.0) << 48,
             finished: Vec::new(),
             slow: Vec::new(),
@@ -240,7 +243,7 @@ impl Core {
 
     /// Number of unfinished transactions and of other commands with several parts.
     pub fn open_transactions(&self) -> usize {
-        self.transactions.len() + self.scattered.len()
+        self.transactions.len() + self.scattered.len() + self.queries.under_way()
     }
 
     /// True if this shard has no lock requests and no replies that are held back.
@@ -377,6 +380,7 @@ impl Core {
                 ReplyTo::Waiter(waiter) => {
                     self.take_wait_answer(waiter, op.kind, done.took, block.reply(index))
                 }
+                ReplyTo::Query(id) => self.take_step(id, block.take_payload(index), done.took),
                 ReplyTo::Part { of, part } => self.gather(of, part, &mut block, index, reply),
                 ReplyTo::Transaction { id, unit, part } => {
                     let payload = block.take_payload(index);
@@ -713,6 +717,11 @@ impl Core {
             unit.ended = unit.ended.max(ended);
             match (&unit.plan, &mut unit.lookups, payload) {
                 (_, _, Payload::Unreadable) => unit.is_unreadable = true,
+                (_, _, Payload::Task(task)) => {
+                    if let Payload::Query(query) = &mut unit.payloads[0] {
+                        query.put_task(task);
+                    }
+                }
                 (_, Some(lookups), Payload::Found(found)) => {
                     lookups.take((part - LOOKED_UP) as usize, found)
                 }
@@ -769,6 +778,12 @@ impl Core {
     /// Decides a unit when all its keys have been read, and sends the decisions. Returns false if further keys must be
     /// read first.
     fn settle(&mut self, transaction: &mut Transaction, index: usize) -> bool {
+        if transaction.units[index]
+            .command
+            .is_some_and(super::queries::is_query)
+        {
+            return self.settle_query(transaction, index);
+        }
         if transaction.units[index].look_further(&self.placement) {
             self.send_lookups(transaction, index);
             return false;

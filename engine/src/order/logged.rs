@@ -40,6 +40,7 @@ impl Now {
 impl Participant {
     /// Begins a tick at this logical time.
     pub(super) fn begin_tick(&mut self, logical: Stamp) {
+        self.shard.indexes.position = logical;
         if logical != self.now.logical {
             let after_own = self.behind_own();
             self.now.place = self.now.place.max(after_own);

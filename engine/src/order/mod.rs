@@ -26,6 +26,7 @@ pub mod participant;
 mod paused_script;
 pub mod pipeline;
 pub mod plan;
+pub mod queries;
 pub mod reassignment;
 mod requests;
 mod scattered;

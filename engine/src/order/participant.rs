@@ -44,6 +44,9 @@ use crate::time::UnixMillis;
 /// First id of holders that are no transactions: operations that wait for a lock but do not keep it.
 pub(super) const PASSING: u64 = 1 << 63;
 
+/// Nanoseconds between the commands of one flush, for the order of writes in search results.
+const STAMPS_OF_A_COMMAND: u64 = 4;
+
 /// Circumstances in which operations run.
 #[derive(Clone, Copy)]
 pub(super) struct Turn {
@@ -198,11 +201,14 @@ impl Participant {
         self.shard.meter.start();
         let mut lookahead = self.lookahead.take().unwrap_or_default();
         lookahead.restart();
-        let mut index = 0;
+        let own_work = std::mem::take(&mut self.shard.heavy_work);
+        let (mut index, own_position) = (0, self.shard.indexes.position);
         while index < block.ops.len() {
             let known = lookahead.keys_of(&self.shard, block, index);
             let op = &block.ops[index];
             self.at(first.after(op.submission));
+            self.shard.indexes.position.0 =
+                first.stamp().0 + u64::from(op.submission) * STAMPS_OF_A_COMMAND;
             let count = match op.kind {
                 OpKind::Run(command)
                     if self.is_unhindered()
@@ -226,6 +232,10 @@ impl Participant {
             index += count;
         }
         self.lookahead = Some(lookahead);
+        self.shard.indexes.position = own_position;
+        let batch = (self.shard.limits.search.step * block.ops.len())
+            .checked_div(std::mem::replace(&mut self.shard.heavy_work, own_work));
+        block.heavy_batch = batch.and_then(|it| u16::try_from(it + 1).ok()?.try_into().ok());
         block.growth = used.map_or(0, |used| {
             let growth =
                 self.shard.used_memory().saturating_sub(used) / block.ops.len().max(1) as u64;
@@ -359,6 +369,7 @@ impl Participant {
             | OpKind::Ready(_) => self.run_ops(block, first, count, turn),
             OpKind::Run(_) if self.locks.is_empty() => self.run_ops(block, first, count, turn),
             OpKind::Run(_)
+            | OpKind::Step(_)
             | OpKind::Script(_)
             | OpKind::TryBlocking { .. }
             | OpKind::Group(_)
@@ -620,6 +631,12 @@ impl Participant {
             OpKind::Run(command) | OpKind::RunHeld(command) => {
                 self.run_command(command, block, index, &[], now, false)
             }
+            OpKind::Step(command) => self.run_query_op(command, block, index, now),
+            OpKind::Gather { command, .. } | OpKind::LookUp(command)
+                if super::queries::is_query(command) =>
+            {
+                self.run_query_op(command, block, index, now)
+            }
             OpKind::Group(group) => {
                 let watcher = block.group(group).watcher;
                 return self.check_watch(block, watcher, now);
@@ -797,6 +814,7 @@ impl Participant {
         let mut all = watched;
         for op in &block.ops[first..first + count] {
             let (OpKind::Run(command)
+            | OpKind::Step(command)
             | OpKind::Script(command)
             | OpKind::TryBlocking { command, .. }) = op.kind
             else {

@@ -87,6 +87,9 @@ pub fn plan(
         Run::Walk(walk) => Ok(Plan::One(
             placement.holder(cursor_partition(args.get(walk.cursor), placement)),
         )),
+        Run::Query(_) if placement.shards() == 1 => Ok(Plan::One(here)),
+        // It is parsed where another command would gather its first key.
+        Run::Query(_) => Ok(Plan::Steps(vec![(1, here)])),
         Run::Script => Ok(steps(command, args, placement, here)),
         Run::Session(_) => Err(CommandError::new("ERR this command needs a connection")),
         Run::Container => Err(CommandError::arity(command.name())),

@@ -66,6 +66,7 @@ impl Core {
     ) -> Submitted {
         match table().row(command).run {
             Run::OneShard(_) => self.submit_by_key(request, command, args, out),
+            Run::Query(_) => self.submit_query(request, command, args, out),
             _ => self.submit_planned(request, command, args, out),
         }
     }

@@ -724,6 +724,8 @@ impl<'a> ShardContext<'a> {
             parcel.expiry,
             access,
         );
+        // The scan of a new index may have missed it.
+        self.shard.index_again(self.db, key);
     }
 
     /// The value of `key` for a command that also reads values of other shards. A small value is copied, a large one is

@@ -9,6 +9,7 @@ pub mod eviction;
 pub mod expiry;
 pub mod guard;
 pub mod hidden;
+pub mod indexes;
 pub mod known_key;
 pub mod load;
 pub mod meter;
@@ -77,6 +78,11 @@ pub struct Shard {
     pub waiting: WaitTable,
     /// Client-side caching: keys that clients have read.
     pub tracking: TrackTable,
+    /// Search indexes over database 0.
+    pub indexes: indexes::Indexes,
+    /// Work of indexing, queries and vector sets, in the units of [`search::Budget`]. A long pipeline of
+    /// such commands has to pause, or it would delay other clients by milliseconds.
+    pub heavy_work: usize,
     /// Log entries of the running command.
     pub log: ShardLog,
     /// Number of writes since start. A difference shows that a command has written.
@@ -140,6 +146,8 @@ impl Shard {
             watch: WatchTable::default(),
             waiting: WaitTable::default(),
             tracking: TrackTable::default(),
+            indexes: Default::default(),
+            heavy_work: 0,
             log: ShardLog::default(),
             changes: 0,
             more_elements: 0,
@@ -238,8 +246,8 @@ impl Shard {
             .for_each(|entry| entry.prefetch_value());
     }
 
-    /// Records a write. This is the only place that informs watchers, blocked clients and client-side caches, counts
-    /// the change, and sends the notification.
+    /// Records a write. This is the only place that informs watchers, blocked clients, client-side caches and
+    /// search indexes, counts the change, and sends the notification.
     #[inline]
     pub(crate) fn commit(&mut self, db: DbIndex, key: Key<'_>, event: Event) {
         self.commit_without_event(db, key);
@@ -278,6 +286,7 @@ impl Shard {
             self.watch.touch(db, key.bytes(), exists);
         }
         self.tracking.touch(key.bytes());
+        self.index_write(db, key);
         self.note_own_expiry(db, key);
         self.note_write_time(db, key);
         if !self.waiting.is_empty() {
@@ -402,6 +411,9 @@ impl Shard {
         self.tracking.flushed();
         self.hidden.was_flushed = true;
         self.clear(db, lazily);
+        if db == indexes::INDEXED {
+            self.indexes.replace(false);
+        }
     }
 
     /// Empties a database without informing clients.
@@ -449,6 +461,9 @@ impl Shard {
             );
         }
         self.databases.swap(one.0 as usize, other.0 as usize);
+        if [one, other].contains(&indexes::INDEXED) {
+            self.rebuild_indexes();
+        }
         self.waiting.touch_all(one);
         self.waiting.touch_all(other);
         self.changes += 1;
@@ -483,12 +498,22 @@ impl Shard {
                 self.retired.pop();
             }
         }
-        !self.retired.is_empty()
+        !self.retired.is_empty() || self.indexes.free_some(entries)
     }
 
     /// Number of large values and former databases that wait to be freed.
     pub fn retired(&self) -> usize {
         self.retired.len()
+    }
+
+    /// True once after each step of [heavy work](Shard::heavy_work).
+    #[inline]
+    pub fn ends_turn(&mut self) -> bool {
+        let is_over = self.heavy_work >= self.limits.search.step;
+        if is_over {
+            self.heavy_work = 0;
+        }
+        is_over
     }
 
     /// The random number generator of this shard.

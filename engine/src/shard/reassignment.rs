@@ -42,6 +42,7 @@ impl Shard {
                 own[db].move_partition(partition, &mut others[db]);
             }
         }
+        self.indexes.move_partition(partition, &mut other.indexes);
         self.watch.move_tokens(partition, &mut other.watch);
         self.tracking.move_readers(partition, &mut other.tracking);
         self.own_expiries
@@ -59,6 +60,7 @@ impl Shard {
             keep_expired_until,
             own_expiries,
             hidden,
+            indexes,
             active_expire,
             stats,
             meter,
@@ -74,6 +76,7 @@ impl Shard {
             // These are the core's own.
             seed: _,
             shared_reply: _,
+            heavy_work: _,
             wall_clock: _,
             command_time: _,
             random: _,
@@ -95,6 +98,7 @@ impl Shard {
         log.copy_readers(&first.log);
         tracking.copy_prefixes(&first.tracking);
         own_expiries.keep(first.own_expiries.is_kept());
+        indexes.slots.clone_from(&first.indexes.slots);
         hidden.slots.clone_from(&first.hidden.slots);
         (*keep_expired_until, *active_expire) = (first.keep_expired_until, first.active_expire);
 

@@ -28,13 +28,16 @@ impl Shard {
             "the stage has a place for each database"
         );
         std::mem::swap(&mut self.databases, &mut self.stage);
+        self.indexes.swap_stage();
         let result = work(self);
+        self.indexes.swap_stage();
         std::mem::swap(&mut self.databases, &mut self.stage);
         result
     }
 
     /// Drops the data loaded so far. Later calls of [`Shard::free_some`] free the memory.
     pub fn clear_stage(&mut self) {
+        self.indexes.clear_stage();
         for mut database in std::mem::take(&mut self.stage).into_vec() {
             self.retired.push(database.take_all());
         }
@@ -59,6 +62,7 @@ impl Shard {
             self.databases[index] = database;
             self.waiting.touch_all(db);
         }
+        self.indexes.replace(true);
         self.tracking.flushed();
     }
 }

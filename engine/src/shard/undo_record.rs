@@ -227,6 +227,7 @@ impl Shard {
         while let Some(Step { db, key, former }) = record.steps.pop() {
             let key = Key::new(&record.bytes[key], self.seed);
             former.restore(self, db, key, &record.bytes);
+            self.index_again(db, key);
         }
         self.discard_record(record);
     }

@@ -3,8 +3,7 @@
 use crate::command::error::CommandError;
 use crate::command::flags::{Acl, Flags};
 use crate::command::head::Head;
-use crate::command::keys::{KeyFlags, KeySpec};
-use crate::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Handler, Run};
+use crate::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Handler};
 
 pub(super) type Done<T = ()> = Result<T, CommandError>;
 
@@ -31,22 +30,8 @@ pub(super) const fn row(
     handler: Handler,
     docs: Docs,
 ) -> Command {
-    const READ: &[KeySpec] = &[KeySpec::at(1, KeyFlags::RO.union(KeyFlags::ACCESS))];
-    const WRITTEN: &[KeySpec] = &[KeySpec::at(1, KeyFlags::RW.union(KeyFlags::UPDATE))];
-    let keys = if flags.contains(Flags::WRITE) {
-        WRITTEN
-    } else {
-        READ
-    };
     Command {
-        head,
-        arity,
-        flags,
         acl: Acl::BLOOM,
-        keys,
-        tips: &[],
-        docs,
-        run: Run::OneShard(handler),
-        subcommands: &[],
+        ..crate::commands::keyed::row(head, arity, flags, handler, docs)
     }
 }

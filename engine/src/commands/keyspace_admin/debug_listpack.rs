@@ -52,7 +52,12 @@ fn listpack(value: ValueRef<'_>) -> Option<&Listpack> {
         ValueRef::Hash(hash) => hash.listpack(),
         ValueRef::Set(set) => set.listpack(),
         ValueRef::SortedSet(set) => set.listpack(),
-        ValueRef::String(_) | ValueRef::Stream(_) | ValueRef::Json(_) | ValueRef::Bloom(_) => None,
+        ValueRef::String(_)
+        | ValueRef::Stream(_)
+        | ValueRef::Json(_)
+        | ValueRef::Bloom(_)
+        | ValueRef::VectorSet(_)
+        | ValueRef::Suggestions(_) => None,
     }
 }
 

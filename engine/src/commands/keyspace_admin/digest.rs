@@ -100,6 +100,18 @@ impl Digest {
                 self.mix_type(TYPE_MODULE);
                 self.mix(&document.root.view().to_text());
             }
+            ValueRef::VectorSet(set) => {
+                self.mix_type(TYPE_MODULE);
+                set.from(std::ops::Bound::Unbounded)
+                    .flat_map(|it| [it.name, &it.element.vector.bytes, &it.element.attributes])
+                    .for_each(|it| self.mix(it));
+            }
+            ValueRef::Suggestions(all) => {
+                self.mix_type(TYPE_MODULE);
+                all.iter().for_each(|it| {
+                    self.mix(&[it.text, &it.score.to_le_bytes(), it.payload].concat())
+                });
+            }
             ValueRef::Bloom(bloom) => {
                 self.mix_type(TYPE_MODULE);
                 self.mix(&bloom.header());

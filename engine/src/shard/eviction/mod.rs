@@ -129,7 +129,8 @@ impl Shard {
     #[inline]
     fn data_bytes(&self) -> u64 {
         let in_tier = self.tier.as_ref().map_or(0, |tier| tier.data_bytes());
-        (self.databases.allocated() + self.stage.allocated() + in_tier) as u64
+        (self.databases.allocated() + self.stage.allocated() + self.indexes.bytes() + in_tier)
+            as u64
     }
 
     /// Bytes of all shards that count towards `maxmemory`.

@@ -70,7 +70,10 @@ impl Open {
             ValueRef::Set(_) => Value::Set(Box::default()),
             ValueRef::SortedSet(_) => Value::SortedSet(Box::default()),
             ValueRef::Stream(_) => Value::Stream(Box::default()),
-            ValueRef::Json(_) | ValueRef::Bloom(_) => entry.value().to_owned(),
+            ValueRef::Json(_)
+            | ValueRef::Bloom(_)
+            | ValueRef::VectorSet(_)
+            | ValueRef::Suggestions(_) => entry.value().to_owned(),
         };
         Open {
             key: entry.key().to_vec(),
@@ -147,7 +150,13 @@ const SHORT: usize = 3;
 impl Sink for Camera {
     fn is_long(&self, entry: Entry<'_>) -> bool {
         let value = entry.value();
-        let has_elements = !matches!(value, ValueRef::Json(_) | ValueRef::Bloom(_));
+        let has_elements = !matches!(
+            value,
+            ValueRef::Json(_)
+                | ValueRef::Bloom(_)
+                | ValueRef::VectorSet(_)
+                | ValueRef::Suggestions(_)
+        );
         entry.can_keep_past()
             && has_elements
             && (value.elements() > SHORT || matches!(value, ValueRef::String(_)))

@@ -22,6 +22,8 @@ pub(super) struct Fetch {
     promotes: bool,
     /// Start on the clock of the meter.
     began: u64,
+    /// Those who get a copy of it.
+    copies: Vec<search::Fetch>,
 }
 
 impl Shard {
@@ -37,9 +39,40 @@ impl Shard {
                 key: key.into(),
                 promotes,
                 began: self.meter.now(),
+                copies: Vec::new(),
             }
         });
         fetch.promotes |= promotes;
+    }
+
+    /// Reads a copy of a cold value for an index, or with `blocks` has read it. The key stays cold.
+    pub(in crate::shard) fn fetch_copy(
+        &mut self,
+        db: DbIndex,
+        key: Key<'_>,
+        blocks: bool,
+    ) -> search::Fetch {
+        let copy = search::Fetch::default();
+        match self
+            .database(db)
+            .get(key)
+            .and_then(|entry| entry.cold())
+            .filter(|_| !blocks)
+        {
+            Some(cold) => {
+                self.fetch(key.bytes(), cold.extent, false);
+                tier_of(&mut self.tier)
+                    .fetches
+                    .entry(cold.extent)
+                    .and_modify(|it| it.copies.push(copy.clone()));
+            }
+            None => copy.finish(
+                self.read_blocking(db, key)
+                    .unwrap_or_default()
+                    .ok_or_else(|| UNREADABLE.line().into()),
+            ),
+        }
+        copy
     }
 
     /// True if a read of a cold value with these access bits should bring it back. A scan over all keys then displaces nothing.
@@ -88,6 +121,14 @@ impl Shard {
             .longest_fetch
             .max(self.meter.now().saturating_sub(fetch.began));
         tier.release(extent);
+        for copy in &fetch.copies {
+            copy.finish(
+                fetched
+                    .as_ref()
+                    .map(|it| it.value.clone())
+                    .ok_or_else(|| UNREADABLE.line().into()),
+            );
+        }
         let Some(Fetched { serial, value }) = fetched else {
             return;
         };
@@ -122,7 +163,11 @@ impl Shard {
     }
 
     /// Reads the value of a key if it is cold, while the whole shard waits.
-    fn read_blocking(&mut self, db: DbIndex, key: Key<'_>) -> Result<Option<Value>, CommandError> {
+    pub(in crate::shard) fn read_blocking(
+        &mut self,
+        db: DbIndex,
+        key: Key<'_>,
+    ) -> Result<Option<Value>, CommandError> {
         let Some(cold) = self.database(db).get(key).and_then(|entry| entry.cold()) else {
             return Ok(None);
         };

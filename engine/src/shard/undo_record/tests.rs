@@ -47,6 +47,7 @@ const COMMANDS: &[&str] = &[
     "APPEND T E", "SETRANGE T N E", "SETRANGE T 400 E", "SETBIT T 4000 1", "SETBIT T N 1", "BITFIELD T INCRBY u8 N N",
     "GETDEL T", "GETEX T PX 300", "PFADD T E", "PFCOUNT T",
     "BF.RESERVE B 0.1 2", "BF.ADD B E", "BF.MADD B E E E", "BF.INSERT B CAPACITY 1 ITEMS E E", "BF.LOADCHUNK B 9 E",
+    "VADD V VALUES 2 I I E", "VREM V E", "VSETATTR V E E", "FT.SUGADD U E N INCR", "FT.SUGDEL U E",
     "JSON.SET J $ [[1],2]", "JSON.ARRAPPEND J $ N [3]", "JSON.NUMINCRBY J $..* I", "JSON.DEL J $[0]", "JSON.MSET J $[0] N J $ []",
     "DEL K", "UNLINK K K", "EXPIRE K N", "PEXPIRE K 700", "EXPIREAT K 1711800009", "PEXPIREAT K 1", "PERSIST K", "EXISTS K",
     "RENAME K K", "COPY K K REPLACE", "SORT K ALPHA STORE L",
@@ -75,7 +76,7 @@ fn fill(pattern: &str, random: &mut Random) -> String {
         "I" => (below(17) as i64 - 8).to_string(),
         "D" => format!("1-{}", below(16)),
         "W" => ["LEFT", "RIGHT"][below(2)].to_owned(),
-        "G" | "C" | "B" | "J" => format!("{word}{}", below(2)),
+        "G" | "C" | "B" | "J" | "V" | "U" => format!("{word}{}", below(2)),
         _ => word.to_owned(),
     };
     pattern.split(' ').map(word).collect::<Vec<_>>().join(" ")
@@ -129,6 +130,11 @@ fn describe(value: ValueRef<'_>) -> String {
         ValueRef::Json(document) => {
             parts.push(document.root.view().to_text().escape_ascii().to_string())
         }
+        ValueRef::VectorSet(set) => parts.extend(
+            set.from(std::ops::Bound::Unbounded)
+                .map(|it| format!("{:?}", (it.name, it.element, it.links))),
+        ),
+        ValueRef::Suggestions(all) => parts.extend(all.iter().map(|it| format!("{it:?}"))),
         ValueRef::Bloom(bloom) => parts.extend(
             bloom
                 .filters()

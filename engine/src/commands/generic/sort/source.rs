@@ -55,7 +55,9 @@ pub(super) fn elements(
         | ValueRef::Hash(_)
         | ValueRef::Stream(_)
         | ValueRef::Json(_)
-        | ValueRef::Bloom(_) => {
+        | ValueRef::Bloom(_)
+        | ValueRef::VectorSet(_)
+        | ValueRef::Suggestions(_) => {
             return Err(CommandError::WRONG_TYPE);
         }
     })

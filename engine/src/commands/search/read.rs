@@ -1,0 +1,316 @@
+//! The commands that read an index or its definition.
+
+use search::{Plan, Query, Request};
+
+use super::{Done, INDEX, OPTIONS, check_access, docs, row, text};
+use crate::command::error::{CommandError, printed};
+use crate::command::flags::Flags;
+use crate::command::head::{Head, Needs, Route};
+use crate::command::number::integer;
+use crate::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Run};
+use crate::resp::args::Args;
+use crate::resp::reply::ReplyWriter;
+use crate::shard::context::ShardContext;
+
+const QUERY: &[Argument] = &[INDEX, text("query"), OPTIONS];
+const CURSOR_ID: Argument = Argument::new("cursor", ArgumentKind::Integer);
+const IN_STEPS: &str = "O(N) for N documents examined, in steps";
+
+const fn reading(name: &'static str, arity: Arity, run: Run, docs: Docs) -> Command {
+    row(
+        Head::read(name, Needs::Nothing, Route::Search),
+        arity,
+        Flags::READONLY,
+        run,
+        docs,
+    )
+}
+
+pub(super) const SEARCH: Command = reading(
+    "ft.search",
+    Arity::AtLeast(3),
+    Run::Query(|context, args| begin(Request::Search, context, args)),
+    docs(IN_STEPS, "Finds documents in a search index", QUERY),
+);
+
+pub(super) const AGGREGATE: Command = reading(
+    "ft.aggregate",
+    Arity::AtLeast(3),
+    Run::Query(|context, args| begin(Request::Aggregate, context, args)),
+    docs(
+        IN_STEPS,
+        "Computes, groups and sorts the documents that a query finds",
+        QUERY,
+    ),
+);
+
+pub(super) const HYBRID: Command = reading(
+    "ft.hybrid",
+    Arity::AtLeast(7),
+    Run::Query(|context, args| begin(Request::Hybrid, context, args)),
+    docs(
+        IN_STEPS,
+        "Fuses the rankings of a text search and a vector search",
+        &[
+            INDEX,
+            text("query").token("SEARCH"),
+            text("field").token("VSIM"),
+            text("vector"),
+            OPTIONS,
+        ],
+    ),
+);
+
+pub(super) const PROFILE: Command = reading(
+    "ft.profile",
+    Arity::AtLeast(5),
+    Run::Query(|context, args| begin(Request::Profile, context, args)),
+    docs(
+        IN_STEPS,
+        "Runs a query, and reports its plan and its duration",
+        &[
+            INDEX,
+            text("command"),
+            text("query").token("QUERY"),
+            OPTIONS,
+        ],
+    ),
+);
+
+pub(super) const INFO: Command = reading(
+    "ft.info",
+    Arity::Exactly(2),
+    Run::Query(|context, args| begin(Request::Info, context, args)),
+    docs(
+        "O(1)",
+        "Reports the definition, size and progress of a search index",
+        &[INDEX],
+    ),
+);
+
+pub(super) const TAGVALS: Command = reading(
+    "ft.tagvals",
+    Arity::Exactly(3),
+    Run::Query(|context, args| begin(Request::TagValues, context, args)),
+    docs(
+        "O(N) for N tags, in steps",
+        "Lists the tags of a field",
+        &[INDEX, text("field")],
+    ),
+);
+
+pub(super) const CURSOR: Command = Command {
+    subcommands: &[&READ, &DEL],
+    ..row(
+        Head::server("ft.cursor", Route::Search),
+        Arity::AtLeast(2),
+        Flags::empty(),
+        Run::Container,
+        docs(
+            "Depends on the subcommand",
+            "Continues or ends an aggregation",
+            &[],
+        ),
+    )
+};
+
+const READ: Command = reading(
+    "read",
+    Arity::AtLeast(4),
+    Run::Query(|context, args| cursor(context, args)?.ok_or(CommandError::new("Cursor not found"))),
+    docs(
+        IN_STEPS,
+        "Returns the next rows of an aggregation",
+        &[
+            INDEX,
+            CURSOR_ID,
+            Argument::new("count", ArgumentKind::Integer)
+                .token("COUNT")
+                .optional(),
+        ],
+    ),
+);
+
+const DEL: Command = reading(
+    "del",
+    Arity::Exactly(4),
+    Run::OneShard(|context, args, reply| {
+        cursor(context, args)?
+            .map(|_| reply.ok())
+            .ok_or(CommandError::new("Cursor does not exist"))
+    }),
+    docs(
+        "O(N) for N rows held",
+        "Deletes the cursor of an aggregation",
+        &[INDEX, CURSOR_ID],
+    ),
+);
+
+pub(super) const PART: Command = row(
+    Head::read("_ft.part", Needs::Nothing, Route::ByKey),
+    Arity::AtLeast(4),
+    Flags::READONLY.union(Flags::ADMIN).union(Flags::NOSCRIPT),
+    Run::Query(part),
+    docs(
+        IN_STEPS,
+        "Runs one round of another node's query",
+        &[text("round"), text("command"), OPTIONS],
+    )
+    .internal(),
+);
+
+pub(super) const LIST: Command = reading(
+    "ft._list",
+    Arity::Exactly(1),
+    Run::OneShard(list),
+    docs("O(N) for N indexes", "Lists the search indexes", &[]),
+);
+
+pub(super) const EXPLAIN: Command = reading(
+    "ft.explain",
+    Arity::AtLeast(3),
+    Run::OneShard(|context, args, reply| {
+        plan(Request::Search, context, args)
+            .map(|it| reply.bulk((it.explain().join("\n") + "\n").as_bytes()))
+    }),
+    docs("O(1)", "Shows how a query is understood", QUERY),
+);
+
+pub(super) const EXPLAINCLI: Command = reading(
+    "ft.explaincli",
+    Arity::AtLeast(3),
+    Run::OneShard(explain_lines),
+    docs(
+        "O(1)",
+        "Shows how a query is understood, line by line",
+        QUERY,
+    ),
+);
+
+pub(super) const SYNDUMP: Command = reading(
+    "ft.syndump",
+    Arity::Exactly(2),
+    Run::OneShard(synonyms),
+    docs(
+        "O(N) for N words",
+        "Lists the synonyms of a search index",
+        &[INDEX],
+    ),
+);
+
+fn plan(request: Request, context: &mut ShardContext<'_>, args: &Args<'_>) -> Done<Plan> {
+    let catalog = context.shard().catalog();
+    if let Some(index) = catalog.find(args.at(1)) {
+        check_access(context, args, &index.definition, false)?;
+        // Monitoring must not keep a temporary index alive.
+        if request != Request::Info {
+            context.shard().note_index_use(index.serial, 1);
+        }
+    }
+    Ok(Plan::parse(
+        request,
+        args,
+        &catalog,
+        context.limits().search,
+    )?)
+}
+
+fn partitions(context: &ShardContext<'_>) -> u16 {
+    context.owned_slots().placement().partitioning().count()
+}
+
+fn begin(request: Request, context: &mut ShardContext<'_>, args: &Args<'_>) -> Done<Box<Query>> {
+    let (plan, stores, protocol) = (
+        plan(request, context, args)?,
+        partitions(context),
+        context.caller().protocol,
+    );
+    let indexes = &context.shard().indexes;
+    let now = (indexes.host.clock)();
+    if indexes
+        .slots
+        .as_ref()
+        .is_some_and(|it| it.served.len() < it.in_cluster || it.is_open)
+    {
+        return Ok(Query::of_cluster(plan, protocol, now));
+    }
+    let mut query = Query::local(plan, stores, protocol, now);
+    query.slots.clone_from(&indexes.slots);
+    Ok(query)
+}
+
+fn part(context: &mut ShardContext<'_>, args: &Args<'_>) -> Done<Box<Query>> {
+    let request = Request::of_question(args.at(1))?;
+    if context.shard().catalog().find(args.at(3)).is_none() {
+        return Err(CommandError::with(format!(
+            "ERR A primary lacks the index {}. Run FT.CREATE on it, or FT.DROPINDEX here",
+            printed(args.at(3))
+        )));
+    }
+    Ok(Query::part(
+        plan(request, context, &args.skip(2))?,
+        partitions(context),
+        args.at(1),
+        (context.shard().indexes.host.clock)(),
+    )?)
+}
+
+/// Takes a cursor out of the table.
+fn cursor(context: &mut ShardContext<'_>, args: &Args<'_>) -> Done<Option<Box<Query>>> {
+    let id = integer(args.at(3)).map_err(|_| CommandError::new("Bad cursor ID"))?;
+    let count = match args.len() {
+        4 => 0,
+        6 if args.is(4, "count") => integer(args.at(5))?,
+        _ => return Err(CommandError::SYNTAX),
+    };
+    let (catalog, protocol) = (context.shard().catalog(), context.caller().protocol);
+    let Some(index) = catalog.find(args.at(2)) else {
+        return Ok(None);
+    };
+    check_access(context, args, &index.definition, false)?;
+    context.shard().note_index_use(index.serial, 1);
+    let host = &context.shard().indexes.host;
+    Ok(host.cursors.take(
+        index,
+        id as u64,
+        (count > 0).then_some(count as usize),
+        protocol,
+        (host.clock)(),
+    ))
+}
+
+fn list(context: &mut ShardContext<'_>, args: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
+    let catalog = context.shard().catalog();
+    let visible = Vec::from_iter(
+        catalog
+            .all()
+            .filter(|it| check_access(context, args, &it.definition, false).is_ok()),
+    );
+    reply.set(visible.len());
+    visible
+        .iter()
+        .for_each(|it| reply.bulk(&it.definition.name));
+    Ok(())
+}
+
+fn explain_lines(
+    context: &mut ShardContext<'_>,
+    args: &Args<'_>,
+    reply: &mut ReplyWriter<'_>,
+) -> Done {
+    let lines = plan(Request::Search, context, args)?.explain();
+    reply.array(lines.len());
+    lines.iter().for_each(|line| reply.simple(line));
+    Ok(())
+}
+
+fn synonyms(context: &mut ShardContext<'_>, args: &Args<'_>, reply: &mut ReplyWriter<'_>) -> Done {
+    let index = plan(Request::Info, context, args)?.index;
+    reply.map(index.definition.synonyms.len());
+    for (word, groups) in &index.definition.synonyms {
+        reply.bulk(word);
+        reply.array(groups.len());
+        groups.iter().for_each(|group| reply.bulk(group));
+    }
+    Ok(())
+}
