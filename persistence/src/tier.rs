@@ -64,7 +64,9 @@ fn encode(value: ValueRef<'_>, out: &mut Vec<u8>) {
         | ValueRef::List(_)
         | ValueRef::Set(_)
         | ValueRef::Json(_)
-        | ValueRef::Bloom(_) => {}
+        | ValueRef::Bloom(_)
+        | ValueRef::VectorSet(_)
+        | ValueRef::Suggestions(_) => {}
     }
     let mut flags = match value.encoding() {
         "raw" | "quicklist" | "hashtable" | "skiplist" => GENERAL,

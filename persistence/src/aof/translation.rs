@@ -124,6 +124,14 @@ impl Script {
             match reader.next_record()? {
                 Record::Aux(..) | Record::Dropped(..) => {}
                 Record::Function(source) => self.command(&[b"FUNCTION", b"LOAD", &source]),
+                Record::Indexes(all) => {
+                    if self.db.replace(0) != Some(0) {
+                        self.command(&[b"SELECT", b"0"]);
+                    }
+                    all.iter()
+                        .flat_map(|it| it.commands())
+                        .for_each(|it| encode(&it.as_args(), &mut self.bytes));
+                }
                 Record::Key(key) => self.key(&key, &mut ahead)?,
                 Record::End => break,
             }
@@ -213,7 +221,10 @@ impl Script {
             ValueRef::Json(document) => {
                 self.command(&[b"JSON.SET", key, b"$", &document.root.view().to_text()])
             }
-            ValueRef::Stream(_) | ValueRef::Bloom(_) => {
+            ValueRef::Stream(_)
+            | ValueRef::Bloom(_)
+            | ValueRef::VectorSet(_)
+            | ValueRef::Suggestions(_) => {
                 // Servers that read the snapshot must read this file, too.
                 let payload = match version_for(value.as_ref(), self.version) > self.version {
                     true => payload::dump_portably(value.as_ref()),

@@ -180,7 +180,12 @@ impl Restoration<'_> {
                 Ok(Record::Aux(name, text)) if name == b"ctime" => {
                     return Ok(String::from_utf8_lossy(&text).parse().ok().map(Moment));
                 }
-                Ok(Record::Aux(..) | Record::Function(_) | Record::Dropped(..)) => {}
+                Ok(
+                    Record::Aux(..)
+                    | Record::Function(_)
+                    | Record::Indexes(_)
+                    | Record::Dropped(..),
+                ) => {}
                 _ => return Ok(None),
             }
         }

@@ -169,7 +169,7 @@ fn of_snapshot(fault: &LoadFault) -> &'static str {
              server with rdbchecksum no loads it as it is."
         }
         LoadFault::Databases(_) => "Load it with a higher `databases` setting.",
-        LoadFault::Library(_) => {
+        LoadFault::Library(_) | LoadFault::Indexes(_) => {
             "Delete the library on the server that wrote it, and save a new snapshot."
         }
         LoadFault::Module(_) => "Only a server with that module can load it.",

@@ -30,6 +30,8 @@ pub struct SnapshotFacts {
     pub expiring: u64,
     /// Number of function libraries.
     pub functions: u64,
+    /// Number of search indexes.
+    pub indexes: usize,
     /// Descriptions of the records that a server drops.
     pub dropped: BTreeSet<String>,
 }
@@ -70,6 +72,17 @@ impl Inspector<'_> {
             };
             match record {
                 Record::Aux(name, text) => facts.note_aux(&name, &text),
+                Record::Indexes(all) => {
+                    facts.indexes += all.len();
+                    let lacks = |it: &engine::search::schema::Definition| {
+                        Some(format!(
+                            "a feature of the index {}: {}",
+                            it.name.escape_ascii(),
+                            it.check_support().err()?.0
+                        ))
+                    };
+                    facts.dropped.extend(all.iter().filter_map(lacks));
+                }
                 Record::Function(_) => facts.functions += 1,
                 Record::Dropped(what, _) => _ = facts.dropped.insert(what),
                 Record::End => break,

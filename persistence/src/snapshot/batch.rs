@@ -1,11 +1,14 @@
 //! Batches of undecoded keys, which the loader sends to the shards.
 
+use engine::key::partition::Partition;
 use engine::limits::AccessPolicy;
 use engine::random::Random;
+use engine::search::schema::Catalog;
 use engine::shard::Shard;
 use engine::shard::access;
 use engine::time::UnixMillis;
 use engine::value::Value;
+use std::sync::Arc;
 
 use super::load_fault::LoadFault;
 use super::reader::{Portion, RawKey, RawUsage};
@@ -26,6 +29,8 @@ pub struct Batch {
     /// The decoded value of the only key, after [`Batch::decode`]. Its encoded bytes are freed.
     made: Option<Value>,
     size: usize,
+    /// Search indexes for a partition, instead of keys.
+    indexes: Option<(Partition, Arc<Catalog>)>,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -88,6 +93,23 @@ pub enum Duplicates {
 }
 
 impl Batch {
+    /// A batch that defines indexes, so that a partition's later keys are indexed while they are loaded.
+    pub fn of_indexes(partition: Partition, catalog: Arc<Catalog>) -> Batch {
+        Batch {
+            indexes: Some((partition, catalog)),
+            size: size_of::<Batch>(),
+            ..Batch::default()
+        }
+    }
+
+    /// Adds these indexes, if it has any.
+    pub fn load_indexes(&mut self, shard: &mut Shard) -> Result<(), LoadFault> {
+        self.indexes
+            .take()
+            .map_or(Ok(()), |it| shard.load_indexes(it.0, &it.1))
+            .map_err(|why| LoadFault::Indexes(why.0))
+    }
+
     /// Appends a key.
     pub fn push(&mut self, key: &RawKey<'_>) {
         let start = self.bytes.len();
@@ -137,9 +159,9 @@ impl Batch {
         String::from_utf8_lossy(&self.bytes[item.start..item.key_end])
     }
 
-    /// True if there are no keys.
+    /// True if there is nothing to load.
     pub fn is_empty(&self) -> bool {
-        self.keys.is_empty()
+        self.keys.is_empty() && self.indexes.is_none()
     }
 
     /// True if the batch should be sent.

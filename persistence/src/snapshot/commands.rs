@@ -1,7 +1,7 @@
 //! Turns the chunks of a snapshot into commands that create their keys on a running server.
 //!
 //! A short value becomes one RESTORE. A long one becomes many short commands, so that neither that server nor its replicas stall.
-//! Only JSON documents and Bloom filters are always restored at once.
+//! Only the types of modules, such as JSON documents, are always restored at once.
 
 use std::collections::HashMap;
 

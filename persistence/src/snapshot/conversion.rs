@@ -29,6 +29,10 @@ pub struct Target {
     pub has_json: bool,
     /// True if it has RedisBloom.
     pub has_bloom: bool,
+    /// True if it has RediSearch.
+    pub has_search: bool,
+    /// Even a Redis 8 without modules has them.
+    has_vector_sets: bool,
 }
 
 impl FromStr for Target {
@@ -65,6 +69,8 @@ impl FromStr for Target {
             is_valkey,
             has_json: has_modules,
             has_bloom: has_modules,
+            has_search: has_modules,
+            has_vector_sets: has_modules,
         })
     }
 }
@@ -112,6 +118,15 @@ impl Conversion<'_> {
                 Record::Dropped(what, key) => (self.lose)(Loss {
                     what: &what,
                     key: key.as_ref().map(|(name, db)| (&name[..], *db)),
+                }),
+                Record::Indexes(all) if self.target.has_search => {
+                    values::module::indexes::write(&all, &mut writer)
+                }
+                Record::Indexes(all) => all.iter().for_each(|it| {
+                    (self.lose)(Loss {
+                        what: &format!("the search index `{}`", it.name.escape_ascii()),
+                        key: None,
+                    })
                 }),
                 Record::Function(source) => self.library(&source, &mut writer),
                 Record::Key(key) => {
@@ -167,6 +182,8 @@ impl Conversion<'_> {
             "ReJSON-RL" if values::stored_rounding(&raw.key, raw.layout, raw.value).is_some() => {
                 lose("the last digits of long numbers in JSON documents")
             }
+            "vectorset" if !target.has_vector_sets => return lose("vector sets"),
+            "trietype0" if !target.has_search => return lose("suggestions"),
             "MBbloom--" if !target.has_bloom => return lose("Bloom filters"),
             "stream" if needed > target.version || needed > Version::V11 && target.is_valkey => {
                 lose("the state of IDMP or XNACK in streams")

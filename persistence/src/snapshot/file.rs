@@ -124,6 +124,7 @@ mod tests {
             version: Version::V10,
             aux: vec![("redis-bits", "64".to_owned())],
             functions: Vec::new(),
+            indexes: Vec::new(),
             databases: Vec::new(),
         };
         let mut file = SnapshotFile::create(disk, target, &header)?;

@@ -1,7 +1,9 @@
-//! Beginning of a snapshot: information about its writer, function libraries, and the sizes of databases.
+//! Beginning of a snapshot: information about its writer, function libraries, search indexes, and the sizes of databases.
 
 use crate::rdb::format::{Version, opcode};
+use crate::rdb::values::module;
 use crate::rdb::writer::Writer;
+use engine::search::schema::Definition;
 
 /// Number of keys in a database.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -23,6 +25,8 @@ pub struct Header {
     pub aux: Vec<(&'static str, String)>,
     /// Sources of the function libraries.
     pub functions: Vec<Vec<u8>>,
+    /// Definitions of the search indexes.
+    pub indexes: Vec<Definition>,
     /// Sizes of the databases that are not empty.
     pub databases: Vec<DatabaseSize>,
 }
@@ -34,6 +38,7 @@ impl Header {
             version,
             aux: Vec::new(),
             functions: Vec::new(),
+            indexes: Vec::new(),
             databases: Vec::new(),
         }
     }
@@ -47,6 +52,7 @@ impl Header {
             writer.string(name.as_bytes());
             writer.string(text.as_bytes());
         }
+        module::indexes::write(&self.indexes, &mut writer);
         for library in &self.functions {
             writer.raw(&[opcode::FUNCTION]);
             writer.string(library);

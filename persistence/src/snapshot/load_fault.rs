@@ -24,6 +24,8 @@ pub enum LoadFault {
     Module(String),
     /// A function library can't be created, for this reason.
     Library(String),
+    /// The search indexes can't be added, for this reason.
+    Indexes(String),
     /// A key occurs twice in this database.
     DuplicateKey(String, u32),
 }
@@ -58,6 +60,7 @@ impl fmt::Display for LoadFault {
                 f,
                 "The RDB file contains module data I can't load: no matching module type '{name}'"
             ),
+            LoadFault::Indexes(why) => write!(f, "Failed creating the search indexes: {why}"),
             LoadFault::Library(why) => write!(f, "Failed creating the functions library: {why}"),
             LoadFault::DuplicateKey(key, db) => {
                 write!(f, "RDB has duplicated key '{key}' in DB {db}")

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::io::{self, Read, Write};
 
+use engine::search::schema::Definition;
 use engine::time::UnixMillis;
 
 use super::LoadFault;
@@ -22,6 +23,7 @@ pub struct Merge<W> {
     version: Version,
     /// The sources of the function libraries, by their first lines, which have their names.
     libraries: BTreeMap<Vec<u8>, Vec<u8>>,
+    indexes: BTreeMap<Vec<u8>, Definition>,
     left_out: Vec<String>,
 }
 
@@ -43,6 +45,7 @@ impl<W: Write> Merge<W> {
             out,
             version,
             libraries: BTreeMap::new(),
+            indexes: BTreeMap::new(),
             left_out: Vec::new(),
         })
     }
@@ -63,6 +66,7 @@ impl<W: Write> Merge<W> {
                 Record::Key(key) if is_wanted(&key.key) => self.key(&key, &mut bytes)?,
                 Record::Key(_) | Record::Aux(..) => {}
                 Record::Dropped(what, _) => self.left_out.push(what),
+                Record::Indexes(all) => self.indexes(all, &mut bytes),
                 Record::Function(source) => self.library(source, &mut bytes),
                 Record::End => return Ok(self.out.append(&bytes)?),
             }
@@ -84,6 +88,22 @@ impl<W: Write> Merge<W> {
             writer.raw(raw.value);
         }
         Ok(())
+    }
+
+    fn indexes(&mut self, mut all: Vec<Definition>, bytes: &mut Vec<u8>) {
+        let differing = all
+            .iter()
+            .filter(|it| self.indexes.get(&it.name).is_some_and(|known| known != *it));
+        self.left_out.extend(differing.map(|it| {
+            format!(
+                "another node's version of the index `{}`",
+                it.name.escape_ascii()
+            )
+        }));
+        all.retain(|it| !self.indexes.contains_key(&it.name));
+        values::module::indexes::write(&all, &mut Writer::new(bytes, self.version, true));
+        self.indexes
+            .extend(all.into_iter().map(|it| (it.name.clone(), it)));
     }
 
     fn library(&mut self, source: Vec<u8>, bytes: &mut Vec<u8>) {

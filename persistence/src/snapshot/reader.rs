@@ -6,6 +6,7 @@
 use crate::rdb::payload::layout_of;
 use crate::rdb::values::hash_template::{REFERRING, Templates};
 use crate::rdb::values::{self, Maker};
+use engine::search::schema::Definition;
 use engine::value::Value;
 use std::borrow::Cow;
 use std::io::Read;
@@ -146,6 +147,8 @@ pub enum Record<'a> {
     Aux(Vec<u8>, Vec<u8>),
     /// Source of a function library.
     Function(Vec<u8>),
+    /// Definitions of search indexes.
+    Indexes(Vec<Definition>),
     /// A key with its value.
     Key(RawKey<'a>),
     /// Description of a record that has no effect here. Its loss must be reported. After [`SnapshotReader::drop_missing_types`] it
@@ -159,6 +162,7 @@ pub enum Record<'a> {
 enum Parsed {
     Aux(Vec<u8>, Vec<u8>),
     Function(Vec<u8>),
+    Indexes(Vec<Definition>),
     /// A record without a result for the caller: an attribute of the following keys, or a hint.
     Skipped,
     Dropped(String),
@@ -301,6 +305,7 @@ impl<R: Read> SnapshotReader<R> {
                 }
                 Parsed::Aux(name, text) => return Ok(Record::Aux(name, text)),
                 Parsed::Function(source) => return Ok(Record::Function(source)),
+                Parsed::Indexes(all) => return Ok(Record::Indexes(all)),
                 Parsed::End => {
                     self.check_end()?;
                     return Ok(Record::End);
@@ -486,11 +491,11 @@ impl RecordContext<'_> {
             opcode::IDLE => self.attributes.usage = Some(RawUsage::Idle(reader.number()?)),
             opcode::FREQ => self.attributes.usage = Some(RawUsage::Frequency(reader.byte()?)),
             opcode::MODULE_AUX => {
-                let name = module::name(reader.number()?);
+                let (id, fields) = (reader.number()?, reader.clone());
                 skip_module(reader)?;
-                return Ok(Parsed::Dropped(format!(
-                    "settings or indexes of the module type '{name}'"
-                )));
+                return Ok(
+                    module::indexes::read(id, fields).map_or_else(Parsed::Dropped, Parsed::Indexes)
+                );
             }
             opcode::SLOT_IMPORT if self.version.is_valkey() => {
                 reader.skip_string()?;

@@ -14,7 +14,7 @@ pub(crate) mod stream;
 pub(crate) mod stream_tail;
 mod string;
 
-pub use module::{is_json, stored_rounding};
+pub use module::{is_json, module_type, stored_rounding};
 
 use super::fault::{Fault, FaultKind};
 use super::format::{ValueType, Version};
@@ -78,7 +78,9 @@ pub fn version_for(value: ValueRef<'_>, requested: Version) -> Version {
         | ValueRef::SortedSet(_)
         | ValueRef::Stream(_)
         | ValueRef::Json(_)
-        | ValueRef::Bloom(_) => false,
+        | ValueRef::Bloom(_)
+        | ValueRef::VectorSet(_)
+        | ValueRef::Suggestions(_) => false,
     };
     requested.where_fields_expire(expires)
 }
@@ -87,7 +89,10 @@ pub fn version_for(value: ValueRef<'_>, requested: Version) -> Version {
 pub fn layout(value: ValueRef<'_>, version: Version) -> ValueType {
     match value {
         ValueRef::String(_) => ValueType::String,
-        ValueRef::Json(_) | ValueRef::Bloom(_) => ValueType::Module,
+        ValueRef::Json(_)
+        | ValueRef::Bloom(_)
+        | ValueRef::VectorSet(_)
+        | ValueRef::Suggestions(_) => ValueType::Module,
         ValueRef::List(_) => ValueType::ListQuicklist2,
         ValueRef::Hash(hash) => hash::layout(hash, version),
         ValueRef::Set(set) => set::layout(set, version),
@@ -101,6 +106,8 @@ pub fn write(value: ValueRef<'_>, writer: &mut Writer<'_>) {
     match value {
         ValueRef::String(string) => writer.string_value(string),
         ValueRef::Json(document) => module::json::write(document, writer),
+        ValueRef::VectorSet(set) => module::vector_set::write(set, writer),
+        ValueRef::Suggestions(all) => module::suggestions::write(all, writer),
         ValueRef::Bloom(bloom) => module::bloom::write(bloom, writer),
         ValueRef::List(list) => list::write(list, writer),
         ValueRef::Hash(hash) => hash::write(hash, writer),

@@ -74,7 +74,9 @@ impl Pieces {
             | ValueRef::SortedSet(_)
             | ValueRef::Stream(_)
             | ValueRef::Json(_)
-            | ValueRef::Bloom(_) => layout(entry.value(), version),
+            | ValueRef::Bloom(_)
+            | ValueRef::VectorSet(_)
+            | ValueRef::Suggestions(_) => layout(entry.value(), version),
         }
     }
 
@@ -88,7 +90,10 @@ impl Pieces {
             | ValueRef::SortedSet(_)
             | ValueRef::Stream(_) => None,
             // These begin with an id instead of a count.
-            ValueRef::Json(_) | ValueRef::Bloom(_) => return Pieces::default(),
+            ValueRef::Json(_)
+            | ValueRef::Bloom(_)
+            | ValueRef::VectorSet(_)
+            | ValueRef::Suggestions(_) => return Pieces::default(),
         };
         writer.number(entry.past_read_left().unwrap_or(0) as u64);
         Pieces {
@@ -168,6 +173,8 @@ fn write_some(value: &mut ValueMut<'_>, pieces: &mut Pieces, writer: &mut Writer
     match value {
         ValueMut::String(string) => string.read_past(&mut |bytes| writer.raw(bytes)),
         ValueMut::Json(document) => module::json::write_some(document, writer),
+        ValueMut::VectorSet(set) => module::vector_set::write_some(set, writer),
+        ValueMut::Suggestions(all) => module::suggestions::write_some(all, writer),
         ValueMut::Bloom(bloom) => module::bloom::write_some(bloom, writer),
         ValueMut::List(list) => list.read_past(&mut |node| list::write_node(node, writer)),
         ValueMut::Hash(hash) => hash.read_past(&mut hash::field_writer(least, writer)),

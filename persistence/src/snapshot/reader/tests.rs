@@ -118,7 +118,7 @@ fn load(bytes: &[u8], shard: &mut Shard) -> Result<usize, LoadFault> {
         match reader.next_record()? {
             Record::Key(key) => batch.push(&key),
             Record::End => break,
-            Record::Aux(..) | Record::Function(_) | Record::Dropped(..) => {}
+            Record::Aux(..) | Record::Function(_) | Record::Indexes(_) | Record::Dropped(..) => {}
         }
     }
     let mut kept = 0;
@@ -183,7 +183,9 @@ fn values_can_be_decoded_before_they_reach_their_shard() {
         match reader.next_record().expect("the data is valid") {
             Record::Key(key) => batch.push(&key),
             Record::End => break,
-            Record::Aux(..) | Record::Function(_) | Record::Dropped(..) => continue,
+            Record::Aux(..) | Record::Function(_) | Record::Indexes(_) | Record::Dropped(..) => {
+                continue;
+            }
         }
         batch.decode(&mut maker);
         let loaded = batch.load(

@@ -1,4 +1,4 @@
-//! Values that are modules' types in Redis: JSON documents and Bloom filters.
+//! Values that are modules' types in Redis: JSON documents, Bloom filters, vector sets and suggestions.
 //!
 //! ```text
 //! value  id, as a length | field .. | 0
@@ -8,9 +8,12 @@
 
 pub(super) mod bloom;
 mod cbor;
+pub(crate) mod indexes;
 pub(super) mod json;
+pub(super) mod suggestions;
 #[cfg(test)]
 mod tests;
+pub(super) mod vector_set;
 
 use std::borrow::Cow;
 
@@ -34,7 +37,7 @@ pub(crate) fn name(id: u64) -> String {
 
 /// True if the type is built in, in whichever encoding.
 pub(crate) fn is_built_in(id: u64) -> bool {
-    [json::TYPE, bloom::TYPE].contains(&(id & !ENCODING))
+    [json::TYPE, bloom::TYPE, vector_set::TYPE, suggestions::TYPE].contains(&(id & !ENCODING))
 }
 
 /// True if the encoded value of a module's type is a JSON document.
@@ -44,11 +47,16 @@ pub fn is_json(value: &[u8]) -> bool {
         .is_ok_and(|id| id & !ENCODING == json::TYPE)
 }
 
+/// The name of the type in the encoded value of a module's type.
+pub fn module_type(value: &[u8]) -> Option<String> {
+    Reader::new(value).number().ok().map(name)
+}
+
 /// Reads the id of a value. Errors: its type or form is not supported.
 pub(crate) fn read_id(reader: &mut Reader<'_>) -> Result<u64, Fault> {
     let (start, id) = (reader.clone(), reader.number()?);
     match (id & !ENCODING, id & ENCODING) {
-        (json::TYPE, 2..=4) => Ok(id),
+        (json::TYPE, 2..=4) | (vector_set::TYPE, 0) | (suggestions::TYPE, 0..=1) => Ok(id),
         (bloom::TYPE, 4) if !bloom::has_old_options(reader.clone()) => Ok(id),
         _ => Err(start.fault(FaultKind::ModuleType(id))),
     }
@@ -58,6 +66,10 @@ pub(super) fn read(reader: &mut Reader<'_>, maker: &Maker<'_>) -> Result<Value, 
     let id = read_id(reader)?;
     let value = match id & !ENCODING {
         json::TYPE => Value::Json(Box::new(json::read(id & ENCODING, reader, maker.seed)?)),
+        vector_set::TYPE => Value::VectorSet(Box::new(vector_set::read(reader)?)),
+        suggestions::TYPE => {
+            Value::Suggestions(Box::new(suggestions::read(id & ENCODING, reader)?))
+        }
         _ => Value::Bloom(Box::new(bloom::read(reader)?)),
     };
     expect_field(END, reader)?;
@@ -102,4 +114,9 @@ fn write_number(number: u64, writer: &mut Writer<'_>) {
 fn write_double(number: f64, writer: &mut Writer<'_>) {
     writer.number(DOUBLE);
     writer.raw(&number.to_le_bytes());
+}
+
+fn write_string(bytes: &[u8], writer: &mut Writer<'_>) {
+    writer.number(STRING);
+    writer.string(bytes);
 }
