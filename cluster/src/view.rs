@@ -93,6 +93,11 @@ impl View {
         self.mine.contains(slot) || self.copied.contains(slot) || self.claiming.contains(slot)
     }
 
+    /// Number of the slots that have an owner.
+    pub fn owned(&self) -> usize {
+        self.owners.iter().filter(|it| **it != UNOWNED).count()
+    }
+
     /// True if this node has the same slots, in the same states, in both views.
     pub fn has_same_slots(&self, other: &View) -> bool {
         (&self.mine, &self.claiming, &self.migrating, &self.importing)

@@ -20,6 +20,7 @@ mod peers;
 pub mod pubsub;
 pub mod replication;
 pub mod scripting;
+mod search;
 pub mod sentinel;
 pub mod serve;
 pub mod sessions;

@@ -15,7 +15,7 @@ use super::parts::Parts;
 use super::watch::Watch;
 use super::{Action, Forwarder};
 
-/// ID of a client, which is never reused. Its lower 32 bits are a small index that no other client
+/// ID of a client, which is never reused. Its lower 31 bits are a small index that no other client
 /// of the core has at the same time.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct ClientId(pub u64);
@@ -24,8 +24,20 @@ impl ClientId {
     /// Stands for all subscribers where a client has to be named.
     pub(super) const NOBODY: ClientId = ClientId(u64::MAX);
 
+    /// A client that stands for work of the server itself. Such clients have their own indices.
+    pub fn own(serial: u32, index: u32) -> ClientId {
+        ClientId(u64::from(serial) << 32 | 1 << 31 | u64::from(index))
+    }
+
+    /// True for such a client.
+    #[inline]
+    pub fn is_own(self) -> bool {
+        self.0 >> 31 & 1 == 1
+    }
+
+    /// The two kinds of clients take turns in one table.
     fn index(self) -> usize {
-        self.0 as u32 as usize
+        (self.0 as u32).rotate_left(1) as usize
     }
 }
 
@@ -52,6 +64,8 @@ pub struct Identity {
     pub db: DbIndex,
     /// True if its reads don't count for eviction.
     pub no_touch: bool,
+    /// True for work of the server itself, which gets links of its own.
+    pub is_own: bool,
     /// Set if it caches replies. It then shares no link.
     pub tracking: Option<Arc<Tracking>>,
 }

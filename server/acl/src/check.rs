@@ -136,9 +136,19 @@ pub fn admit(
             error: denial.error(user, command, occasion),
             denied: Some(denial.noted(user, command, args, occasion.context())),
         },
-        Ok(()) if is_script(command) && user.ticket().is_none() && !user.is_unrestricted() => {
+        Ok(())
+            if (is_script(command)
+                || table()
+                    .row(command)
+                    .acl
+                    .contains(engine::command::flags::Acl::SEARCH))
+                && user.ticket().is_none()
+                && !user.is_unrestricted() =>
+        {
             Refusal {
-                error: CommandError::new("NOPERM There are too many users to run scripts for all"),
+                error: CommandError::new(
+                    "NOPERM There are too many users to run scripts and searches for all",
+                ),
                 denied: None,
             }
         }
@@ -153,6 +163,20 @@ pub fn admit(
         },
     };
     Err(Box::new(refusal))
+}
+
+/// True if `user` may read, or with `writes` also change, every key of database 0 that begins with
+/// `prefix`. A selector counts only if it allows the command `args`.
+pub fn may_use_prefix(user: &User, args: &Args<'_>, prefix: &[u8], writes: bool) -> bool {
+    let Some(command) = table()
+        .resolve(args)
+        .ok()
+        .or_else(|| table().find_original(args))
+    else {
+        return false;
+    };
+    user.selectors()
+        .any(|it| it.commands().allow(command, args) && it.permits_prefix(prefix, writes))
 }
 
 /// Option with which SORT reads keys that are not among its arguments, if `user` may not read all keys. None if SORT is

@@ -21,6 +21,11 @@ pub(super) enum Databases {
 }
 
 impl Databases {
+    /// True if this database is allowed.
+    pub(super) fn has(&self, number: i64) -> bool {
+        !matches!(self, Databases::Of(allowed) if !allowed.contains(&number))
+    }
+
     pub(super) const NONE: Self = Databases::Of(BTreeSet::new());
 
     /// Parses the list after `db=`.

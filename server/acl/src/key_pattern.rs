@@ -74,6 +74,25 @@ impl KeyPattern {
         self.permission.covers(needed) && matches(&self.glob, key, Case::Exact)
     }
 
+    /// True if it permits every key that begins with `prefix`: it matches the prefix, and ends with a
+    /// star that takes any rest.
+    pub(super) fn permits_prefix(&self, prefix: &[u8], needed: Permission) -> bool {
+        let (mut bytes, mut is_in_class, mut is_open) = (self.glob.iter(), false, false);
+        while let Some(byte) = bytes.next() {
+            is_open = *byte == b'*' && !is_in_class;
+            match byte {
+                b'\\' => _ = bytes.next(),
+                // A range can end with a bracket, which then closes nothing.
+                b'-' if is_in_class => _ = bytes.next(),
+                b'[' | b']' => is_in_class = *byte == b'[',
+                _ => {}
+            }
+        }
+        is_open
+            && (self.permits(prefix, needed)
+                || *self.glob == *b"*" && self.permission.covers(needed))
+    }
+
     /// True if every key may be read.
     pub(super) fn permits_reading_all(&self) -> bool {
         self.permission.read && *self.glob == *b"*"

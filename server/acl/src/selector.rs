@@ -172,6 +172,18 @@ impl Selector {
         self.keys.permit_reading_all()
     }
 
+    /// See [`crate::check::may_use_prefix`].
+    pub(super) fn permits_prefix(&self, prefix: &[u8], write: bool) -> bool {
+        let needed = Permission { read: true, write };
+        self.databases.has(0)
+            && match &self.keys {
+                Keys::All => true,
+                Keys::Of(patterns, _) => {
+                    patterns.iter().any(|it| it.permits_prefix(prefix, needed))
+                }
+            }
+    }
+
     /// Rules for the allowed keys, separated by blanks.
     pub fn key_rules(&self) -> Vec<u8> {
         match &self.keys {

@@ -2,13 +2,12 @@
 
 use engine::command::flags::Acl;
 
-/// The version of the modules whose replies the commands give: 8.8.0.
-pub const VERSION: i64 = 80800;
-
 /// A module that is built in.
 pub struct BuiltIn {
     /// Its name in MODULE LIST.
     pub name: &'static str,
+    /// The version whose replies its commands give.
+    pub version: i64,
     /// The category of its commands.
     pub commands: Acl,
     /// Usual names of its file, without `lib` and from the first dot on.
@@ -19,13 +18,27 @@ pub struct BuiltIn {
 pub const BUILT_IN: &[BuiltIn] = &[
     BuiltIn {
         name: "ReJSON",
+        version: 80800,
         commands: Acl::JSON,
         files: &["rejson", "redisjson", "json", "valkey-json", "valkeyjson"],
     },
     BuiltIn {
         name: "bf",
+        version: 80800,
         commands: Acl::BLOOM,
         files: &["redisbloom", "rebloom"],
+    },
+    BuiltIn {
+        name: "search",
+        version: 80600,
+        commands: Acl::SEARCH,
+        files: &["redisearch", "search", "valkey-search"],
+    },
+    BuiltIn {
+        name: "vectorset",
+        version: 1,
+        commands: Acl::VECTORSET,
+        files: &["vset"],
     },
 ];
 

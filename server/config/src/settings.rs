@@ -49,6 +49,8 @@ settings! {
     plain: plain::Plain,
     /// Scripts and functions.
     scripting: scripting::Scripting,
+    /// Search indexes.
+    search: search::Search,
     /// Slow log and latency statistics.
     slow_log: slow_log::SlowLog,
     /// Keyspace notifications and Pub/Sub.

@@ -276,6 +276,7 @@ fn take_view(core: &mut ServerCore, view: Arc<View>) {
         node(&mut core.cluster).has_script_grace = !view.paused.is_disjoint(&former.mine);
     }
     set_script_view(core);
+    crate::search::take_view(core, &view);
     if view.hidden != former.hidden {
         let engine = &mut core.context.engine;
         engine.shard().hidden.slots = view.hidden.iter().collect();

@@ -41,7 +41,7 @@ pub const FAMILIES: &[&[&Command]] = checked(&[
     &[&client::CLIENT],
     cluster::FAMILY,
     &[&command::COMMAND],
-    &[&config::CONFIG],
+    &[&config::CONFIG, &config::search::FT_CONFIG],
     connection::FAMILY,
     &[&debug::DEBUG],
     &[&crate::forwarding::owner::FORWARD],

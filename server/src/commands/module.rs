@@ -109,7 +109,7 @@ pub(super) fn write_list(reply: &mut ReplyWriter<'_>) {
         reply.bulk(b"name");
         reply.bulk(module.name.as_bytes());
         reply.bulk(b"ver");
-        reply.integer(built_in::VERSION);
+        reply.integer(module.version);
         reply.bulk(b"path");
         reply.bulk(b"");
         reply.bulk(b"args");

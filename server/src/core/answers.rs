@@ -42,6 +42,9 @@ impl ServerCore {
                     ..
                 } = &mut self.context;
                 let (mut recorded, growth) = (Vec::new(), block.growth as usize);
+                let max_commands = block.heavy_batch.map_or(u16::MAX, |it| {
+                    it.get().saturating_mul(engine.placement().shards())
+                });
                 engine.take_answers(block, &mut |client, reply| {
                     if is_stream(client) || is_replay(client) {
                         let is_needed = is_error(&reply) || client.place == PACKED;
@@ -55,6 +58,7 @@ impl ServerCore {
                         }
                         // A short command can add much data, so few like it may be under way.
                         connection.output.expectation.raise(growth);
+                        connection.output.expectation.max_commands = max_commands;
                         let goes_on = connection.take_reply(client.place, reply);
                         mark_dirty(dirty, connection);
                         if let Some(hold) = goes_on {

@@ -37,6 +37,7 @@ pub(crate) fn limits(settings: &Settings) -> Limits {
             capacity: sizes.bf_initial_size,
             expansion: sizes.bf_expansion_factor,
         },
+        search: search(settings),
         shared_integers: settings.memory.maxmemory.bytes() == 0 || !policy.looks_at_use(),
         max_memory: match is_spared {
             true => 0,
@@ -68,6 +69,29 @@ pub(crate) fn limits(settings: &Settings) -> Limits {
         rdb_compression: settings.snapshot.rdbcompression,
         skips_checksums: false,
         turnover_clock: 0,
+    }
+}
+
+fn search(settings: &Settings) -> engine::search::Settings {
+    engine::search::Settings {
+        dialect: settings.search.dialect as u8,
+        scorer: engine::search::Scorer::named(settings.search.scorer.as_bytes())
+            .expect("the parameter was checked"),
+        timeout_ms: settings.search.timeout,
+        returns_partial: settings.search.on_timeout == config::topic::search::OnTimeout::Return,
+        max_search_results: settings
+            .search
+            .max_search_results
+            .try_into()
+            .unwrap_or(usize::MAX),
+        max_aggregate_results: settings
+            .search
+            .max_aggregate_results
+            .try_into()
+            .unwrap_or(usize::MAX),
+        min_prefix: settings.search.min_prefix as usize,
+        cursor_idle_ms: settings.search.cursor_max_idle.into(),
+        step: settings.search.step as usize,
     }
 }
 

@@ -85,6 +85,8 @@ pub struct ServerCore {
     pub(crate) tracking: CoreTracking,
     pub(crate) monitoring: CoreMonitoring,
     pub(crate) migration: CoreMigration,
+    /// Pauses of queries, and the ends of search indexes.
+    pub(crate) search: crate::search::CoreSearch,
     pub(crate) peers: Links,
     /// Set in Sentinel mode.
     pub(crate) sentinel: Option<Box<CoreSentinel>>,
@@ -117,6 +119,7 @@ impl ServerCore {
             pubsub: CorePubsub::default(),
             tracking: CoreTracking::default(),
             monitoring: CoreMonitoring::default(),
+            search: Default::default(),
             migration: CoreMigration::default(),
             peers: Links::default(),
             sentinel: None,

@@ -13,7 +13,7 @@ use engine::time::SteadyMillis;
 use runtime::clock::Instant;
 
 /// All modules, in the order in which each step calls them.
-const MODULES: [Module; 19] = [
+const MODULES: [Module; 20] = [
     // Save points precede a rewrite, and both precede a full sync: only one snapshot runs at a time.
     crate::snapshot::MODULE,
     crate::aof::MODULE,
@@ -33,6 +33,7 @@ const MODULES: [Module; 19] = [
     crate::http::MODULE,
     crate::memcached::MODULE,
     crate::migration::MODULE,
+    crate::search::MODULE,
     crate::forwarding::MODULE,
     crate::peers::MODULE,
     crate::tls::MODULE,

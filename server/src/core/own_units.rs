@@ -56,6 +56,20 @@ impl CoreContext {
         self.engine.submit_exec(request, commands, watching);
     }
 
+    /// Runs one command with the permissions of a client's user, and calls `then` with its reply.
+    pub(crate) fn run_for(
+        &mut self,
+        user: Option<engine::shard::caller::UserTicket>,
+        command: Queued,
+        then: impl FnOnce(&mut ServerCore, Vec<u8>) + 'static,
+    ) {
+        let mut request = self.begin_own_unit(Box::new(|core, replies| {
+            then(core, replies.unwrap_or_default().concat())
+        }));
+        request.caller.user = user;
+        self.engine.submit_exec(request, vec![command], None);
+    }
+
     /// As [`CoreContext::run_as_one`], for the DEL or UNLINK of keys that another server has taken.
     pub(crate) fn delete_moved(
         &mut self,

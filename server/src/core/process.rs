@@ -123,6 +123,8 @@ pub struct Process {
     pub script_random: Arc<ScriptRandom>,
     /// True if scripts may call commands that are denied to scripts (DEBUG SET-DISABLE-DENY-SCRIPTS).
     pub scripts_call_all: AtomicBool,
+    /// What the shards share for search.
+    pub(crate) search: crate::search::Shared,
     /// Function libraries.
     pub libraries: Libraries,
     /// Slow scripts. While one runs, other clients get BUSY errors.
@@ -190,6 +192,7 @@ impl Process {
             scripts: ScriptCache::default(),
             script_random: Arc::default(),
             scripts_call_all: AtomicBool::new(false),
+            search: Default::default(),
             libraries: Libraries::default(),
             busy: Busy::new(cores),
             command_logs: Default::default(),

@@ -342,6 +342,7 @@ fn update_identity(client: &mut Connection) {
             is_resp3,
             db,
             no_touch,
+            is_own: false,
         });
     }
 }

@@ -42,6 +42,7 @@ pub(crate) struct CoreForwarding {
     links: BTreeMap<LinkId, (PeerId, Option<ConnId>)>,
     /// Places in pipelines that hold back a reply, until the machine is told of them.
     pub(super) delayed: Vec<(ConnId, u32)>,
+    pub(super) own_jobs: super::own_jobs::OwnJobs,
     /// The sources of the machine's configuration.
     settings: Option<Arc<Settings>>,
     view: Option<Arc<View>>,
@@ -193,6 +194,12 @@ fn perform(core: &mut ServerCore, received: &[u8]) {
         let (state, context) = (core.forwarding.get_or_insert_default(), &mut core.context);
         let counts = &mut context.statistics.counts;
         match action {
+            Action::Reply(client, _, frame) if client.is_own() => {
+                super::own_jobs::end(core, client, frame.bytes(received))
+            }
+            Action::Disconnect(client) if client.is_own() => {
+                super::own_jobs::end(core, client, b"-UNCERTAIN A link was lost\r\n")
+            }
             Action::Reply(client, place, frame) => {
                 state.update_load(context, client);
                 let connection = client.0;

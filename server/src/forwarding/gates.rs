@@ -61,7 +61,7 @@ fn check(candidate: &mut Candidate<'_>) -> Result<(), Stop> {
         Class::Independent => Ok(()),
         Class::Role => Err(Stop::Answered(ROLE_OF_PRIMARY)),
         Class::ByKey | Class::Cursor => route(candidate),
-        Class::Publish if !is_cluster => route(candidate),
+        Class::Publish | Class::Search if !is_cluster => route(candidate),
         Class::Exec => transaction::exec(candidate),
         _ => {
             after_all_jobs(candidate)?;
@@ -135,7 +135,7 @@ pub(super) fn route(candidate: &mut Candidate<'_>) -> Result<(), Stop> {
 fn may_read_here(candidate: &mut Candidate<'_>, goal: &Goal) -> bool {
     let row = candidate.row();
     let is_suitable = row.flags.contains(Flags::READONLY)
-        && Class::of(candidate.command) != Class::Cursor
+        && !matches!(Class::of(candidate.command), Class::Cursor | Class::Search)
         && !matches!(row.run, Run::Script)
         && timeout_of(candidate.command, candidate.args).is_none()
         && !transaction::is_watching(candidate.connection);

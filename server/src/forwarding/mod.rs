@@ -9,6 +9,7 @@ pub(crate) mod core_state;
 mod facts;
 pub(crate) mod gates;
 mod login;
+pub(crate) mod own_jobs;
 pub(crate) mod owner;
 mod parts;
 mod subscribers;

@@ -100,6 +100,11 @@ pub(crate) const BUDGETS: &[Budget] = &[
         limit: |it| crate::scripting::cache::loaded_budget(&it.settings),
     },
     Budget {
+        name: "search_cursors",
+        used: |it| it.process.search.cursors.bytes() as u64,
+        limit: |_| engine::search::Cursors::MAX_BYTES as u64,
+    },
+    Budget {
         name: "lua",
         used: |it| it.sum.gauges.lua_bytes,
         limit: |it| u64::from(it.process.cores) * lua::MAX_MACHINE_BYTES as u64,

@@ -141,7 +141,18 @@ fn core_gauges(core: &ServerCore) -> Gauges {
         .forwarding
         .as_ref()
         .map_or((0, 0), |it| it.links_and_bytes());
+    let search = shard.index_figures();
     Gauges {
+        indexes: if core.context.me().0 == 0 {
+            search.indexes
+        } else {
+            0
+        },
+        index_bytes: shard.indexes.bytes() as u64,
+        indexed_documents: search.documents,
+        indexing_failures: search.failures,
+        unlinked_vectors: search.unlinked,
+        unscanned_keys: search.unscanned,
         input_bytes: bytes(Buffer::Input),
         reply_bytes: bytes(Buffer::Replies),
         transaction_bytes: bytes(Buffer::Transactions),

@@ -67,6 +67,18 @@ counters! {
         changes_at_flush,
         /// Emptied databases whose memory is still to be freed.
         retired,
+        /// Search indexes. Only core 0 counts them.
+        indexes,
+        /// Their memory in bytes.
+        index_bytes,
+        /// Their documents.
+        indexed_documents,
+        /// Writes whose documents they have refused.
+        indexing_failures,
+        /// Vectors that wait for their place in a graph.
+        unlinked_vectors,
+        /// About the number of existing keys that new indexes have yet to read.
+        unscanned_keys,
         /// Connected clients.
         clients,
         /// Clients blocked in a command.

@@ -24,6 +24,7 @@ mod modules;
 mod other_sources;
 mod persistence;
 mod replication;
+mod search;
 mod sentinel;
 mod server;
 mod text;

@@ -1,11 +1,11 @@
 //! The section Modules.
 
 use super::{Report, Text};
-use config::built_in::{BUILT_IN, BuiltIn, VERSION};
+use config::built_in::{BUILT_IN, BuiltIn};
 
 pub(super) fn write(_: &Report, text: &mut Text) {
-    for BuiltIn { name, .. } in BUILT_IN {
+    for BuiltIn { name, version, .. } in BUILT_IN {
         let rest = "api=1,filters=0,usedby=[],using=[],options=[]";
-        text.line("module", format_args!("name={name},ver={VERSION},{rest}"));
+        text.line("module", format_args!("name={name},ver={version},{rest}"));
     }
 }

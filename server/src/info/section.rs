@@ -115,6 +115,12 @@ pub(super) const SECTIONS: &[Section] = &[
         Shown::ByName,
         super::memcached::write,
     ),
+    section(
+        "Search",
+        &["search"],
+        Shown::Everything,
+        super::search::write,
+    ),
     section("Cores", &["cores"], Shown::Everything, cores::write),
 ];
 

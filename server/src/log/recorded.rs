@@ -91,9 +91,10 @@ impl Refusal {
     /// The refusal for a snapshot, if `fault` shows content that this server lacks, and no damage or error of the disk.
     pub fn of_snapshot(fault: &LoadFault) -> Option<Refusal> {
         let reason = match fault {
-            LoadFault::Version(_) | LoadFault::Module(_) | LoadFault::Library(_) => {
-                fault.to_string()
-            }
+            LoadFault::Version(_)
+            | LoadFault::Module(_)
+            | LoadFault::Library(_)
+            | LoadFault::Indexes(_) => fault.to_string(),
             LoadFault::Databases(count) => format!("it needs more than {count} databases"),
             LoadFault::Broken(fault) => match fault.kind {
                 FaultKind::ValueType(_) | FaultKind::ModuleType(_) => fault.kind.to_string(),
@@ -240,6 +241,14 @@ fn admit_unlisted(
     let admitted = if args.is(0, "cluster") && args.is(1, "syncslots") {
         // The state of an atomic slot move. Its keys arrive and leave by other commands.
         Ok(Admitted::Nothing)
+    } else if let Some(name) = engine::commands::search::public_name(args.at(0))
+        && let Some(id) = table().by_original_name(name.as_bytes())
+    {
+        let words: OwnedArgs = [name.as_bytes()]
+            .into_iter()
+            .chain(args.skip(1).iter())
+            .collect();
+        admit_as(id, &words.as_args(), db, limits).map(|_| Admitted::Translated(id, words))
     } else {
         match table().find_original(args) {
             Some(id) if table().row(id).arity.admits(args.len()) => admit_as(id, args, db, limits),

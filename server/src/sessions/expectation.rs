@@ -29,6 +29,8 @@ pub(crate) struct Expectation {
     pub(crate) cold_bytes: u32,
     /// Number of replies that precede that of a new command, and so say nothing about it.
     outdated: u16,
+    /// Most commands at a time, by the work of the last ones.
+    pub(crate) max_commands: u16,
     /// True while reads of cold values wait for room.
     pub(crate) has_deferred_reads: bool,
 }
@@ -41,6 +43,7 @@ impl Default for Expectation {
             room: MAX_ROOM as u32,
             cold_bytes: 0,
             outdated: 0,
+            max_commands: u16::MAX,
             has_deferred_reads: false,
         }
     }
@@ -78,7 +81,8 @@ impl Expectation {
     #[inline]
     pub(super) fn is_full(&self, depth: usize) -> bool {
         let bytes = depth * self.largest.max(MIN_BYTES) as usize;
-        depth >= MAX_COMMANDS || depth >= MIN_COMMANDS && bytes >= self.room as usize
+        depth >= MAX_COMMANDS.min(self.max_commands.into())
+            || depth >= MIN_COMMANDS && bytes >= self.room as usize
     }
 
     /// Estimated bytes of `depth` unanswered commands. One is left out, as it may block for long.

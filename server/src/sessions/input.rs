@@ -617,7 +617,7 @@ fn must_wait(context: &mut CoreContext, connection: &mut Connection, input: usiz
     if connection.hold != Hold::None {
         return true;
     }
-    if context.is_input_stopped() {
+    if context.is_input_stopped() || context.engine.shard().ends_turn() {
         connection.input.is_ready = true;
         context.make_ready(connection.conn);
         return true;

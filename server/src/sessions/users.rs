@@ -55,7 +55,7 @@ impl Login {
 
     /// True if commands need an ACL check, because the client has not logged in or its user has restrictions.
     #[inline]
-    pub(super) fn is_checked(&self) -> bool {
+    pub(crate) fn is_checked(&self) -> bool {
         self.is_checked
     }
 }

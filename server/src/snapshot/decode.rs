@@ -82,6 +82,7 @@ impl CoreSnapshots {
         let duplicates = loading.duplicates();
         let last = decoding.batch.len().min(decoding.next + AT_ONCE);
         let mut decode = |shard: &mut Shard| {
+            decoding.batch.load_indexes(shard)?;
             for index in decoding.next..last {
                 let batch = &mut decoding.batch;
                 let loaded = batch.load(index, shard, now, due_by, duplicates);

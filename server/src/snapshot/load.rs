@@ -7,6 +7,7 @@ use std::time::Duration;
 use engine::command::error::CommandError;
 use engine::key::partition::Partition;
 use engine::key::partition::Partitioning;
+use engine::search::schema::{Catalog, Definition};
 use engine::value::json::Source;
 use persistence::rdb::format::Version;
 use persistence::rdb::values::stored_rounding;
@@ -220,6 +221,7 @@ impl<'p> Router<'p> {
                         tracing::warn!("The snapshot contains {what}, which this server drops");
                     }
                 }
+                Record::Indexes(all) => self.send_indexes(&all)?,
                 Record::Function(source) => self.brought.functions.push(source),
                 Record::End => {
                     self.brought.end = reader.offset();
@@ -243,6 +245,27 @@ impl<'p> Router<'p> {
         }
         self.process.loading.drain()?;
         Ok(self.brought)
+    }
+
+    fn send_indexes(&self, definitions: &[Definition]) -> Result<(), LoadFault> {
+        let mut catalog = Catalog::default();
+        for definition in definitions {
+            catalog
+                .restore(definition)
+                .map_err(|why| LoadFault::Indexes(why.0))?;
+            if let Err(why) = definition.check_support() {
+                tracing::warn!(
+                    "Some queries of the index \"{}\" will fail: {}",
+                    definition.name.escape_ascii(),
+                    why.0
+                );
+            }
+        }
+        let catalog = Arc::new(catalog);
+        self.partitioning
+            .all()
+            .filter(|_| !catalog.is_empty())
+            .try_for_each(|it| self.send(it, Batch::of_indexes(it, catalog.clone())))
     }
 
     /// Sends the batch that was collected for a partition.

@@ -233,6 +233,13 @@ fn snapshot_header(
         version: transfer.cut().version(job.version(&context.settings)),
         aux,
         functions,
+        indexes: transfer
+            .cut()
+            .catalog
+            .all()
+            .filter(|_| job.form.content == Content::Everything)
+            .map(|it| it.definition.clone())
+            .collect(),
         databases: transfer.cut().databases(),
     }
 }

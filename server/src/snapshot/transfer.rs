@@ -41,6 +41,8 @@ pub struct Cut {
     pub changes: u64,
     /// True if any hash has fields that expire.
     fields_expire: bool,
+    /// The definitions of the search indexes.
+    pub catalog: Arc<engine::search::schema::Catalog>,
 }
 
 impl Cut {
@@ -66,6 +68,9 @@ impl Cut {
 
     fn add(&mut self, shard: &mut Shard) {
         self.changes += shard.changed_elements();
+        if self.catalog.is_empty() {
+            self.catalog = shard.catalog();
+        }
         self.fields_expire = self.fields_expire || shard.has_expiring_fields();
         for (db, database) in shard.databases().filter(|(_, db)| !db.is_empty()) {
             let (keys, expiring) = self.sizes.entry(db.0).or_default();

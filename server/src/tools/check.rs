@@ -300,6 +300,11 @@ fn snapshot(facts: &SnapshotFacts, text: &mut String) -> fmt::Result {
     for what in &facts.dropped {
         write!(text, ", {what} (which Darter drops)")?;
     }
+    match facts.indexes {
+        0 => {}
+        1 => write!(text, ", 1 search index")?,
+        number => write!(text, ", {number} search indexes")?,
+    }
     match facts.functions {
         0 => Ok(()),
         number => write!(

@@ -19,7 +19,7 @@ use config::{Settings, catalogue, change};
 use engine::value::json::Source;
 
 /// Types that Darter has, as TYPE names them. `none` is a key that was deleted meanwhile.
-const TYPES: [&str; 9] = [
+const TYPES: [&str; 11] = [
     "none",
     "string",
     "list",
@@ -29,6 +29,8 @@ const TYPES: [&str; 9] = [
     "stream",
     "ReJSON-RL",
     "MBbloom--",
+    "vectorset",
+    "trietype0",
 ];
 
 /// The parts of a check. Each adds what it finds.

@@ -154,7 +154,7 @@ impl<'a> Upload<'a> {
                 Record::Key(key) => last_db = last_db.max(key.db),
                 Record::Dropped(what, _) => progress.say(format_args!("Not restored: {what}")),
                 Record::End => break,
-                Record::Aux(..) | Record::Function(_) => {}
+                Record::Aux(..) | Record::Function(_) | Record::Indexes(_) => {}
             }
         }
         self.select(last_db)
@@ -183,6 +183,7 @@ impl<'a> Upload<'a> {
                     self.batch_bytes += key.key.len() + key.value.len();
                     keys += 1;
                 }
+                Record::Indexes(all) => all.iter().try_for_each(|it| self.define(it))?,
                 Record::Function(source) if self.replaces => {
                     self.on_all(&[b"FUNCTION", b"LOAD", b"REPLACE", &source])?;
                 }
@@ -204,6 +205,22 @@ impl<'a> Upload<'a> {
             }
         }
         Ok(keys)
+    }
+
+    /// Creates a search index. In a cluster any node passes that on to the others.
+    fn define(&mut self, index: &engine::search::schema::Definition) -> Result<(), String> {
+        self.select(0)?;
+        let Some(Receiver { client, .. }) = self.receivers.values_mut().next() else {
+            return Ok(());
+        };
+        // An index without keys is no data to protect, and its absence is no error.
+        client
+            .ask_all(&[[&b"FT.DROPINDEX"[..], &index.name]])
+            .map_err(|why| why.to_string())?;
+        index
+            .commands()
+            .iter()
+            .try_for_each(|it| text_of(client.ask(&Vec::from_iter(it.as_args().iter()))?).map(drop))
     }
 
     fn on_all(&mut self, words: &[&[u8]]) -> Result<(), String> {

@@ -74,6 +74,7 @@ pub mod newer;
 pub mod plain;
 pub mod replication;
 pub mod scripting;
+pub mod search;
 pub mod security;
 pub mod slow_log;
 pub mod snapshot;

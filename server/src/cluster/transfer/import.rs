@@ -167,7 +167,7 @@ impl Import {
             let is_write = row.flags.intersects(Flags::WRITE | Flags::MAY_REPLICATE)
                 && !matches!(row.run, Run::Session(_) | Run::Script);
             if !is_write
-                || keys.is_empty()
+                || keys.is_empty() && !row.flags.contains(Flags::DEFINES_INDEX)
                 || keys
                     .iter()
                     .any(|(at, _)| !self.slots.contains(Slot::of(args.at(*at))))

@@ -74,6 +74,13 @@ impl Link {
         }
     }
 
+    /// Lets these commands precede the data.
+    pub(super) fn begin_with(&mut self, commands: &[engine::command::args::OwnedArgs]) {
+        commands
+            .iter()
+            .for_each(|it| encode(&Vec::from_iter(it.as_args().iter()), &mut self.unsent));
+    }
+
     /// Sends encoded commands, and waits until the target has applied everything. Returns the number of all bytes so far.
     pub(super) fn complete(&mut self, commands: &[u8]) -> Result<u64, String> {
         let unsent = std::mem::take(&mut self.unsent);

@@ -73,6 +73,13 @@ impl Tail {
         let row = table().row(id.ok_or("The log has an unknown command")?);
         let mut keys = match row.run {
             Run::Session(_) => return Ok(()),
+            // All primaries get such a change anyway.
+            _ if row
+                .flags
+                .contains(engine::command::flags::Flags::DEFINES_INDEX) =>
+            {
+                return Ok(());
+            }
             Run::EveryShard { .. } => {
                 return Err(format!(
                     "{} has run on the source",

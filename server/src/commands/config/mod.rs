@@ -4,6 +4,7 @@ mod get;
 mod help;
 mod reset_stat;
 pub(crate) mod rewrite;
+pub(super) mod search;
 mod set;
 
 use engine::command::error::CommandError;

@@ -43,7 +43,7 @@ pub(super) const SET: Command = Command {
     )
 };
 
-fn set(call: &mut Call<'_>, args: &Args<'_>, _: &mut ReplyWriter<'_>) -> Done {
+pub(super) fn set(call: &mut Call<'_>, args: &Args<'_>, _: &mut ReplyWriter<'_>) -> Done {
     let security = &call.core.context.settings.security;
     let access = Access {
         protected: security

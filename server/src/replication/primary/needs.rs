@@ -28,6 +28,8 @@ const VALKEY_9: Witness = "delifeq";
 const REDIS_JSON: Witness = "json.numpowby";
 /// valkey-bloom lacks it, and hashes items differently.
 const REDIS_BLOOM: Witness = "bf.loadchunk";
+/// valkey-search lacks it, and refuses many definitions.
+const REDIS_SEARCH: Witness = "ft.sugadd";
 /// For writes that only Darter is known to run correctly.
 const DARTER: Witness = "mc.store";
 
@@ -55,6 +57,7 @@ fn of_command(id: CommandId) -> Option<String> {
         .split('.')
         .map(|number| number.parse().unwrap_or(0_u32));
     match (since.next()?, since.next()?) {
+        _ if row.acl.contains(Acl::SEARCH) => Some(REDIS_SEARCH.to_owned()),
         _ if row.acl.contains(Acl::BLOOM) => Some(REDIS_BLOOM.to_owned()),
         _ if matches!(row.requires(), Some(Requires::Always(_))) => None,
         (..7, _) => None,
@@ -126,10 +129,11 @@ fn of_format(payload: &[u8], ends: Ends) -> Option<Witness> {
 
 fn of_value(payload: &[u8]) -> Option<Witness> {
     let value = payload.strip_prefix(&[ValueType::Module.code()])?;
-    Some(if values::is_json(value) {
-        "json.set"
-    } else {
-        REDIS_BLOOM
+    Some(match &values::module_type(value)?[..] {
+        "ReJSON-RL" => "json.set",
+        "vectorset" => "vadd",
+        "trietype0" => REDIS_SEARCH,
+        _ => REDIS_BLOOM,
     })
 }
 

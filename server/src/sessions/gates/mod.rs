@@ -58,7 +58,7 @@ pub(crate) use candidate::Candidate;
 
 /// All gates, in the order in which a command passes them. Clients see this order: the first gate that refuses a command
 /// decides the error.
-static GATES: [&Gate; 28] = [
+static GATES: [&Gate; 29] = [
     &FROM_REPLICA,
     &LINK,
     &MIGRATE_ALONE,
@@ -87,6 +87,7 @@ static GATES: [&Gate; 28] = [
     &WRITE_BLOCK,
     &RESTARTED_PRIMARY,
     &REPLICAS_BEFORE_REPLY,
+    &crate::search::gates::DEFINITION,
 ];
 
 /// The active gates of a cluster node in its usual state.

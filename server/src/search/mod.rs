@@ -1,0 +1,95 @@
+//! The adapter of search: gives queries and indexing their time in a tick, and connects them with
+//! users and with the other nodes of a cluster. The commands run on shards, see [`engine::search`].
+
+mod core_state;
+pub(crate) mod gates;
+
+use std::sync::Arc;
+
+use acl::check::may_use_prefix;
+use engine::command::args::OwnedArgs;
+use engine::search::Cursors;
+use engine::shard::indexes::Host;
+use runtime::clock;
+
+use crate::core::ServerCore;
+use crate::core::context::CoreContext;
+use crate::core::modules::Module;
+pub(crate) use core_state::{CoreSearch, take_view};
+
+pub(crate) const MODULE: Module = Module {
+    start: connect_shard,
+    background: |core| {
+        if core.context.engine.shard_ref().indexes.has_work() {
+            core.search.index_some(&mut core.context)
+        }
+    },
+    periodic: core_state::drop_unused,
+    before_clients: |core| {
+        if core.context.engine.queries.need_core() {
+            core_state::continue_queries(core)
+        }
+    },
+    has_work: |core| {
+        let engine = &core.context.engine;
+        engine.queries.are_ready() && !core.context.is_paused()
+            || (engine.queries.are_resting()
+                || engine.shard_ref().indexes.has_work() && !core.cron.paused)
+                && core.search.pause.is_none()
+    },
+    short_deadline: |core| {
+        core.search.pause.filter(|_| {
+            core.context.engine.queries.need_core()
+                || core.context.engine.shard_ref().indexes.has_work()
+        })
+    },
+    client_closed: |core, client| {
+        core.context.engine.queries.cancel(client.conn.bits());
+        core.search.purges.remove(&client.conn.bits());
+    },
+    is_needed: |core| core.context.engine.queries.need_core(),
+    ..Module::IDLE
+};
+
+/// The state of search that all cores share.
+#[derive(Debug)]
+pub(crate) struct Shared {
+    pub(crate) cursors: Arc<Cursors>,
+    /// See [`Host::epoch`].
+    epoch: u64,
+}
+
+impl Default for Shared {
+    fn default() -> Self {
+        Shared {
+            cursors: Arc::default(),
+            epoch: (clock::since_epoch().as_nanos() as u64).wrapping_sub(clock::nanos()),
+        }
+    }
+}
+
+fn connect_shard(core: &mut ServerCore) {
+    let (process, settings) = (core.context.process.clone(), core.context.settings.clone());
+    core.context.engine.shard().indexes.host = Host {
+        cursors: process.search.cursors.clone(),
+        clock: clock::uptime,
+        epoch: process.search.epoch,
+        permits: Box::new(move |ticket, args, prefix, writes| {
+            let users = process.users(&settings).newest().users;
+            users
+                .of_ticket(ticket)
+                .is_some_and(|user| may_use_prefix(user, args, prefix, writes))
+        }),
+    };
+}
+
+/// On core 0: the commands that create all indexes.
+pub(crate) fn definitions(context: &CoreContext) -> Vec<OwnedArgs> {
+    context
+        .engine
+        .shard_ref()
+        .catalog()
+        .all()
+        .flat_map(|it| it.definition.commands())
+        .collect()
+}
