@@ -15,6 +15,7 @@ mod loaded_times;
 mod periodic;
 mod recorded_commands;
 mod references;
+mod search;
 mod served_under_locks;
 mod tiered_queues;
 mod tiering;

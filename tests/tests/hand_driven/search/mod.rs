@@ -1,0 +1,254 @@
+//! Compares queries with a plain scan of the keys, after random writes of every kind. A seed chooses
+//! the features that are on, and whether a step examines only one document.
+//!
+//! `SEARCH_SEEDS=N` runs more seeds.
+
+mod model;
+
+use std::collections::BTreeMap;
+
+use config::Settings;
+use darter_tests::hand_driven::{ClientId, HandDriven, with_cold_values};
+use engine::random::Random;
+use engine::resp::elements::{array_elements, bulk, element_len, integer};
+use model::{Dice, Document, SCHEMA, distance, is_indexed, number};
+
+const KEYS: u64 = 30;
+
+struct Run {
+    server: HandDriven,
+    client: ClientId,
+    dice: Dice,
+    shards: u16,
+}
+
+fn text(encoded: &[u8]) -> String {
+    String::from_utf8_lossy(bulk(encoded).unwrap_or_default()).into()
+}
+
+fn fields(encoded: &[u8]) -> Document {
+    array_elements(encoded)
+        .chunks(2)
+        .map(|it| (text(it[0]), text(it[1])))
+        .collect()
+}
+
+/// The total and the documents in a reply of FT.SEARCH.
+fn listed(reply: &[u8]) -> (usize, Vec<(String, Document)>) {
+    let elements = array_elements(reply);
+    let total = elements
+        .first()
+        .and_then(|it| integer(it))
+        .unwrap_or_else(|| panic!("{}", reply.escape_ascii()));
+    (
+        total as usize,
+        elements[1..]
+            .chunks(2)
+            .map(|it| (text(it[0]), fields(it[1])))
+            .collect(),
+    )
+}
+
+impl Run {
+    fn new(shards: u16, seed: u64) -> Run {
+        let mut settings = if seed % 3 == 2 {
+            with_cold_values(Settings::default())
+        } else {
+            Settings::default()
+        };
+        (settings.search.dialect, settings.search.timeout) = (2, 0);
+        settings.search.step = if seed % 2 == 1 {
+            1
+        } else {
+            settings.search.step
+        };
+        let mut server = HandDriven::under_load(shards, settings, seed);
+        let client =
+            (0..=seed % 4).map(|_| server.connect()).collect::<Vec<_>>()[(seed % 4) as usize];
+        Run {
+            server,
+            client,
+            dice: Dice(Random::new(seed << 8 | u64::from(shards))),
+            shards,
+        }
+    }
+
+    /// The replies to a pipeline.
+    fn ask(&mut self, lines: &[String]) -> Vec<Vec<u8>> {
+        let (mut replies, mut bytes) = (Vec::new(), Vec::new());
+        self.server
+            .send(self.client, (lines.join("\r\n") + "\r\n").as_bytes());
+        for _ in 0..10_000 {
+            self.server.settle();
+            bytes.extend(self.server.take_received(self.client));
+            while let Some(len) = element_len(&bytes) {
+                replies.push(bytes.drain(..len).collect());
+            }
+            if replies.len() == lines.len() {
+                return replies;
+            }
+            self.server.pass(1);
+        }
+        panic!("no reply to {}", lines[replies.len()]);
+    }
+
+    fn write(&mut self) -> Vec<String> {
+        let dice = &mut self.dice;
+        let [key, other] = [(); 2].map(|()| {
+            format!(
+                "{}{}",
+                dice.pick(&["d", "d", "d", "d", "x"]),
+                dice.below(KEYS)
+            )
+        });
+        let (field, create) = (
+            dice.pick(&["t", "u", "g", "n", "v"]),
+            format!("FT.CREATE i {SCHEMA}"),
+        );
+        let lines = match dice.below(100) {
+            0..5 => format!("HDEL {key} {field}"),
+            5..8 => format!("DEL {key} {other}"),
+            8..12 => format!(
+                "{} {key} {other}",
+                dice.pick(&["RENAME", "RENAMENX", "COPY"])
+            ),
+            12..14 => format!("MOVE {key} 1;SELECT 1;MOVE {other} 0;SELECT 0"),
+            14..17 => format!("EXPIRE {key} 100;PERSIST {other}"),
+            17..22 => format!("HEXPIRE {key} 100 FIELDS 1 {field}"),
+            22..26 => format!("HINCRBY {key} n 1"),
+            // A write without keys makes the script begin again, and its first run is undone.
+            26..30 => format!(
+                "EVAL \"local r = redis.pcall r('hincrby', KEYS[1], 'n', 1) r('del', KEYS[2]) r('swapdb', 2, 3) --{}\" 2 {key} {other}",
+                dice.below(1 << 30)
+            ),
+            30 => format!("SET {key} string EX 100"),
+            31 => "SWAPDB 0 1".into(),
+            32 => format!("FT.DROPINDEX i;{create}"),
+            33 if dice.below(4) == 0 => {
+                format!("{};{create}", dice.pick(&["FLUSHDB", "FT.DROPINDEX i DD"]))
+            }
+            34..36 => format!(
+                "CONFIG SET local-client-shards {}",
+                1 + dice.below(self.shards.into())
+            ),
+            _ => format!("HSET {key} {}", dice.fields()),
+        };
+        lines.split(';').map(String::from).collect()
+    }
+
+    /// Sends writes, queries and a scan in one pipeline. Returns the number of matches.
+    fn round(&mut self) -> usize {
+        let mut lines = Vec::from_iter((0..8).flat_map(|_| self.write()));
+        let ((query, test), first) = (self.dice.query(3), lines.len());
+        let search = |rest: &str| format!("FT.SEARCH i '{query}{rest} PARAMS 2 q cc");
+        lines.extend([
+            search("' LIMIT 0 99"),
+            search("' SORTBY n DESC LIMIT 1 3"),
+            search("=>[KNN 3 @v $q AS d]' SORTBY d"),
+        ]);
+        lines.push(format!(
+            "FT.AGGREGATE i '{query}' GROUPBY 1 @g REDUCE SUM 1 @n AS sum PARAMS 2 q cc"
+        ));
+        lines.extend(["MULTI".into(), search("' LIMIT 0 99"), "EXEC".into()]);
+        lines.extend((0..KEYS).map(|key| format!("HGETALL d{key}")));
+        let replies = self.ask(&lines);
+        let [all, page, nearest, groups, _, _, executed, scan @ ..] = &replies[first..] else {
+            unreachable!()
+        };
+        let documents = scan
+            .iter()
+            .enumerate()
+            .map(|(key, it)| (format!("d{key}"), fields(it)));
+        let expected = BTreeMap::from_iter(documents.filter(|it| is_indexed(&it.1) && test(&it.1)));
+
+        let (total, found) = listed(all);
+        assert_eq!(
+            (total, &BTreeMap::from_iter(found)),
+            (expected.len(), &expected),
+            "{lines:?}"
+        );
+        assert_eq!(listed(array_elements(executed)[0]), listed(all), "{query}");
+        let (mut numbers, mut distances) = (
+            Vec::from_iter(expected.values().map(number)),
+            Vec::from_iter(expected.values().filter_map(distance)),
+        );
+        numbers.sort_unstable();
+        distances.sort_unstable();
+        assert!(
+            listed(page).1.iter().map(|it| number(&it.1)).eq(numbers
+                .into_iter()
+                .rev()
+                .skip(1)
+                .take(3)),
+            "{query}"
+        );
+        assert!(
+            listed(nearest)
+                .1
+                .iter()
+                .map(|it| it.1["d"].parse::<u64>().unwrap())
+                .eq(distances.into_iter().take(3)),
+            "{query}"
+        );
+        let mut sums = BTreeMap::<String, u64>::new();
+        expected.values().for_each(|it| {
+            *sums
+                .entry(it.get("g").cloned().unwrap_or_default())
+                .or_default() += number(it).unwrap_or(0)
+        });
+        let rows = array_elements(groups).into_iter().skip(1).map(fields);
+        assert_eq!(
+            BTreeMap::from_iter(rows.map(|it| (it["g"].clone(), it["sum"].parse().unwrap()))),
+            sums,
+            "{query}"
+        );
+        total
+    }
+}
+
+#[test]
+fn queries_agree_with_a_scan() {
+    let seeds = std::env::var("SEARCH_SEEDS").map_or(6, |it| it.parse().expect("a number"));
+    for (seed, shards) in (0..seeds).flat_map(|seed| [(seed, 1), (seed, 2), (seed, 16)]) {
+        let (mut run, mut matches) = (Run::new(shards, seed), 0);
+        run.ask(&[format!("FT.CREATE i {SCHEMA}")]);
+        for round in 0..30 {
+            matches += run.round();
+            // Keys expire only between two rounds, so the queries and the scan see the same ones.
+            if round % 3 == 0 {
+                run.server.pass(60_000);
+            }
+        }
+        assert!(
+            matches > 20,
+            "seed {seed} finds too little to prove anything"
+        );
+    }
+}
+
+#[test]
+fn scores_and_ties_do_not_depend_on_the_shards() {
+    let replies = [1, 2, 16].map(|shards| {
+        let (mut run, mut dice) = (Run::new(shards, 0), Dice(Random::new(7)));
+        let mut lines = vec![format!("FT.CREATE i {SCHEMA}")];
+        lines.extend((0..150).map(|_| format!("HSET d{} {}", dice.below(120), dice.fields())));
+        lines.extend((0..40).map(|_| {
+            format!(
+                "FT.SEARCH i '{}' WITHSCORES NOCONTENT SCORER {} LIMIT {} 9 PARAMS 2 q cc",
+                dice.query(2).0,
+                dice.pick(&["BM25STD", "TFIDF", "BM25STD.NORM"]),
+                dice.pick(&[0, 0, 64])
+            )
+        }));
+        Vec::from_iter(
+            run.ask(&lines)
+                .iter()
+                .map(|it| it.escape_ascii().to_string()),
+        )
+    });
+    assert!(replies[0].iter().all(|it| !it.starts_with('-')));
+    replies[1..]
+        .iter()
+        .flat_map(|it| it.iter().zip(&replies[0]))
+        .for_each(|(several, one)| assert_eq!(several, one));
+}
