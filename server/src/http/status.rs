@@ -55,6 +55,7 @@ pub(super) fn write(facts: &Facts<'_>) -> String {
         "appendOnly": process.append_only.phase() != Phase::Off,
         "history": history(facts.history),
         "cores": cores(facts),
+        "search": search(report),
         "tier": settings.tier.dir.as_ref().map(|_| tier(report)),
         "commands": costly_commands(report),
         "slow": slow_commands(report),
@@ -97,6 +98,20 @@ fn cores(facts: &Facts<'_>) -> Value {
         })
     };
     facts.report.cores.iter().enumerate().map(core).collect()
+}
+
+fn search(report: &Report) -> Option<Value> {
+    let gauges = &report.sum.gauges;
+    (gauges.indexes > 0).then(|| {
+        json!({
+            "count": gauges.indexes,
+            "bytes": gauges.index_bytes,
+            "documents": gauges.indexed_documents,
+            "unscanned": gauges.unscanned_keys,
+            "unlinked": gauges.unlinked_vectors,
+            "failures": gauges.indexing_failures,
+        })
+    })
 }
 
 fn tier(report: &Report) -> Value {

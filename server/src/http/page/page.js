@@ -60,6 +60,17 @@ function tier({ tier, keys }) {
   ]);
 }
 
+function search(indexes) {
+  return table(["", "Total"], [
+    ["Indexes", count(indexes.count)],
+    ["Memory", bytes(indexes.bytes)],
+    ["Documents", count(indexes.documents)],
+    ["Keys still to index", count(indexes.unscanned)],
+    ["Vectors still to add to a graph", count(indexes.unlinked)],
+    ["Indexing failures", count(indexes.failures)],
+  ]);
+}
+
 function replication({ primary, replicas }) {
   const row = (link, role) => [[...named(link), small(role)], state(link.state), link.state === "online" ? bytes(link.behind) : "–", span(link.silent)];
   const rows = [...(primary ? [row(primary, " primary")] : []), ...replicas.map(link => row(link, " replica"))];
@@ -129,6 +140,7 @@ function showStatus(status) {
   show("totals", hasData && totals(status));
   show("groups", status.groups && groups(status));
   show("cores", cores(status));
+  show("search", status.search && search(status.search));
   show("tier", status.tier && tier(status));
   show("replication", hasData && replication(status));
   show("cluster", status.nodes && cluster(status));
