@@ -26,7 +26,7 @@ class Backups(NewerTest):
         source = self.cluster.server(REDIS8)
         run(source, "VADD v VALUES 1 1 a; ARSET a 0 x 1.5 -3 a-longer-text; ARINSERT a y; EXPIRE a 99; EXPIRE v 99; MSET k 1 l 2 m 3")
         status, text, valkey = self.move(source, VALKEY, "--for-version", "valkey-9.1")
-        self.assertRegex(text, 'arrays.*"a"\n.*vectorset.*"v"')
+        self.assertRegex(text, 'arrays.*"a"\n.*vector sets.*"v"')
         self.assertEqual((status, data(valkey)), (3, {(0, "k"): (-1, "1"), (0, "l"): (-1, "2"), (0, "m"): (-1, "3")}))
 
     def test_what_a_server_cannot_hold_is_listed(self) -> None:
@@ -59,8 +59,9 @@ class Checks(NewerTest):
         server = self.cluster.server(REDIS8)
         run(self.connect(server), "DEBUG POPULATE 5000; VADD v VALUES 1 1 a; SELECT 3; ARSET a 0 x")
         status, text = self.check(server)
-        for line in ('array: 1 key, "a" in database 3', "vectorset: 1 key", "ARSET (arrays)"):
+        for line in ('array: 1 key, "a" in database 3', "ARSET (arrays)"):
             self.assertIn(f"LACKING {line}", text)
+        self.assertNotRegex(text, "LACKING (vectorset|VADD)")
         self.assertEqual(status, 1)
         self.assertIn("LACKING import-mode", self.check(self.cluster.server(VALKEY, ["--import-mode", "yes"]))[1])
 

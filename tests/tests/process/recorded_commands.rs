@@ -108,7 +108,7 @@ fn a_replica_stops_before_a_command_that_it_cannot_run() {
     let server = Server::start(3);
     let mut client = connect(server.address());
     let cases = [
-        ("VADD v VALUES 2 1 0 element", "VADD"),
+        ("TS.ADD t 1 2", "TS.ADD"),
         ("SET k new LATER old", "SET"),
         ("MULTI; SET k new; XADD s LATER p 1 5-0 f v; EXEC", "XADD"),
         ("MULTI; SET k new; ARSET a 0 v; EXEC", "ARSET"),

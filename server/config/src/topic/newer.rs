@@ -68,10 +68,12 @@ unread! {
         repl_rdb_channel: "repl-rdb-channel" = "yes",
         replica_full_sync_buffer_limit: "replica-full-sync-buffer-limit" = "0",
     }
-    "there are no arrays and vector sets" => {
+    "there are no arrays" => {
         array_slice_size: "array-slice-size" = "4096",
         array_sparse_kmax: "array-sparse-kmax" = "10",
         array_sparse_kmin: "array-sparse-kmin" = "5",
+    }
+    "vector sets run on the shards" => {
         vset_force_single_threaded_execution: "vset-force-single-threaded-execution" = "no",
     }
     "there are no cuckoo filters" => {

@@ -17,8 +17,8 @@ fn verdict(line: &str, db: u32) -> String {
 #[test]
 fn writes_of_later_versions_are_refused() {
     assert_eq!(
-        verdict("VADD v VALUES 2 1 0 e", 0),
-        "Unknown command 'VADD'"
+        verdict("TS.ADD t 1 2", 0),
+        "Unknown command 'TS.ADD'"
     );
     assert_eq!(
         verdict("XGROUP NEW k\r\n", 0),
