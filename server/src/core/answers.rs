@@ -42,8 +42,9 @@ impl ServerCore {
                     ..
                 } = &mut self.context;
                 let (mut recorded, growth) = (Vec::new(), block.growth as usize);
-                let max_commands = block.heavy_batch.map_or(u16::MAX, |it| {
-                    it.get().saturating_mul(engine.placement().shards())
+                let max_commands = block.heavy_batch.and_then(|it| {
+                    let all = it.get().saturating_mul(engine.placement().shards());
+                    std::num::NonZeroU8::new(all.try_into().unwrap_or(u8::MAX))
                 });
                 engine.take_answers(block, &mut |client, reply| {
                     if is_stream(client) || is_replay(client) {

@@ -5,6 +5,8 @@
 //! memory. So a client with large requests or replies, or with replies of unknown size, gets a low
 //! limit, and one with small ones soon gets thousands.
 
+use std::num::NonZeroU8;
+
 /// Largest room in bytes for a client's unread replies, and again for its unanswered commands.
 pub(super) const MAX_ROOM: usize = 32 << 20;
 /// Number of commands that may always run at the same time.
@@ -29,8 +31,8 @@ pub(crate) struct Expectation {
     pub(crate) cold_bytes: u32,
     /// Number of replies that precede that of a new command, and so say nothing about it.
     outdated: u16,
-    /// Most commands at a time, by the work of the last ones.
-    pub(crate) max_commands: u16,
+    /// Most commands at a time, if the last ones were heavy work.
+    pub(crate) max_commands: Option<NonZeroU8>,
     /// True while reads of cold values wait for room.
     pub(crate) has_deferred_reads: bool,
 }
@@ -43,7 +45,7 @@ impl Default for Expectation {
             room: MAX_ROOM as u32,
             cold_bytes: 0,
             outdated: 0,
-            max_commands: u16::MAX,
+            max_commands: None,
             has_deferred_reads: false,
         }
     }
@@ -81,7 +83,7 @@ impl Expectation {
     #[inline]
     pub(super) fn is_full(&self, depth: usize) -> bool {
         let bytes = depth * self.largest.max(MIN_BYTES) as usize;
-        depth >= MAX_COMMANDS.min(self.max_commands.into())
+        depth >= self.max_commands.map_or(MAX_COMMANDS, |it| it.get().into())
             || depth >= MIN_COMMANDS && bytes >= self.room as usize
     }
 
