@@ -15,7 +15,8 @@ fn sources(folder: &Path, found: &mut Vec<String>) {
             sources(&path, found);
         } else if path.extension().is_some_and(|extension| extension == "rs") {
             let text = std::fs::read_to_string(&path).expect("the file can be read");
-            found.push(text.split_whitespace().collect());
+            // Joins the lines of a chain of fields, but not a field and the `as` after it.
+            found.push(text.lines().map(str::trim).collect());
         }
     }
 }

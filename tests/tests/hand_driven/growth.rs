@@ -44,6 +44,10 @@ const WITHOUT_CASE: &[&str] = &[
     // These take each slot or parameter at most once.
     "cluster|addslots", "cluster|addslotsrange", "cluster|delslots", "cluster|delslotsrange",
     "cluster|migrateslots", "trimslots", "debug|trim-slots", "hotkeys|start", "config|set",
+    // Nodes wrap these around commands that have a case.
+    "_ft.apply", "_ft.part", "_ft.purge",
+    // An index has at most 1,024 fields.
+    "ft.alter",
     // DEBUG is off by default.
     "debug|digest-value",
     // There are no modules, and only other servers may forward.

@@ -91,7 +91,7 @@ fn saved(shard: &mut Shard, compresses: bool) -> Vec<u8> {
         version: Version::V10,
         aux: vec![("redis-ver", "7.2.4".to_owned())],
         functions: vec![b"#!lua name=f".to_vec()],
-indexes: Vec::new(),
+        indexes: Vec::new(),
         databases: vec![DatabaseSize {
             db: 5,
             keys: 150,

@@ -16,10 +16,7 @@ fn verdict(line: &str, db: u32) -> String {
 
 #[test]
 fn writes_of_later_versions_are_refused() {
-    assert_eq!(
-        verdict("TS.ADD t 1 2", 0),
-        "Unknown command 'TS.ADD'"
-    );
+    assert_eq!(verdict("TS.ADD t 1 2", 0), "Unknown command 'TS.ADD'");
     assert_eq!(
         verdict("XGROUP NEW k\r\n", 0),
         "Unknown command 'XGROUP NEW'"
