@@ -92,10 +92,10 @@ pub fn differing_bits(one: &[u8], other: &[u8]) -> u32 {
     dispatch!(Level::new(), _ => count_differing(one, other))
 }
 
-/// Begins to fetch the start of a vector. The processor fetches the rest when it sees the pattern.
+/// Begins to fetch a vector, up to 4 KiB of it. Fetching only its start is slower than fetching nothing.
 #[inline]
 pub fn prefetch_vector(vector: &[u8]) {
-    for line in vector.chunks(64).take(8) {
+    for line in vector.chunks(64).take(64) {
         crate::table::cell::prefetch(line.as_ptr());
     }
 }

@@ -23,6 +23,8 @@ use graph::Candidates;
 const LOOKUP: usize = 400;
 /// The work of beginning a read from the disk. It also limits the reads that are under way.
 const FETCH: usize = 4000;
+/// A vector arrives from memory while this many others are compared.
+const VECTORS_AHEAD: u32 = 4;
 
 /// The progress in one part.
 #[derive(Default)]
@@ -243,8 +245,13 @@ impl<'a> Scan<'a> {
             {
                 let nearness = nearest.and_then(|(number, target)| {
                     let points = &part.vectors(target.field).points;
+                    // A matcher can't look further ahead than its next match.
+                    let ahead = match leg.filter.root {
+                        Clause::All => id + VECTORS_AHEAD,
+                        _ => matcher.skip(id + 1),
+                    };
                     points
-                        .get(matcher.skip(id + 1))
+                        .get(ahead)
                         .filter(|_| listed.is_none())
                         .inspect(|it| points.prefetch(it));
                     Some((number, target.distance(part, id, &mut work)?))
