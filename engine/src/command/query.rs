@@ -10,6 +10,7 @@ use crate::shard::indexes::Disk;
 pub(crate) const LOCKED_STEP: usize = 5_000_000;
 
 /// Advances a query until it has tasks for the shards. Returns none at its end.
+#[expect(clippy::vec_box, reason = "each task travels to its shard in its box")]
 pub(crate) fn next_tasks(query: &mut Query, shard: &Shard) -> Vec<Box<Task>> {
     loop {
         match query.advance((shard.indexes.host.clock)(), &mut Budget::new(LOCKED_STEP)) {

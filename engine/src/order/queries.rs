@@ -297,6 +297,7 @@ impl Core {
     }
 
     /// Sends tasks to the shards that hold their partitions now. Returns the number of operations.
+    #[expect(clippy::vec_box, reason = "each task travels to its shard in its box")]
     fn send_tasks(
         &mut self,
         tasks: Vec<Box<search::Task>>,

@@ -375,12 +375,10 @@ impl Graph {
                 .for_each(|it| *it = to);
         };
         for (one, id) in nodes.iter().enumerate() {
-            for other in 0..one {
-                match self.links(*id).layer(layer).contains(&nodes[other]) {
+            for (other, other_id) in nodes[..one].iter().enumerate() {
+                match self.links(*id).layer(layer).contains(other_id) {
                     true => join(&mut groups, one, other),
-                    false => {
-                        pairs.push((Near::of(space, space.point(*id), nodes[other]), one, other))
-                    }
+                    false => pairs.push((Near::of(space, space.point(*id), *other_id), one, other)),
                 }
             }
         }

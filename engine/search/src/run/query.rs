@@ -65,6 +65,7 @@ pub struct Query {
     stores: u16,
     stage: Stage,
     round: Arc<Round>,
+    #[expect(clippy::vec_box, reason = "each task travels to its shard in its box")]
     tasks: Vec<Box<Task>>,
     /// The answers of nodes whose rows are not read yet.
     answers: Vec<wire::Rows>,
