@@ -148,6 +148,12 @@ impl Membership {
         self.roster.as_ref()
     }
 
+    /// True if this replica gets the stream of a group whose list does not have it yet, so that it has no vote.
+    pub fn is_unlisted(&self) -> bool {
+        let has_me = |roster: &Roster| roster.members.contains_key(&self.me);
+        self.source.is_some() && !self.roster.as_ref().is_some_and(has_me)
+    }
+
     /// Highest term that this member has promised.
     pub fn promised(&self) -> Term {
         self.promised

@@ -67,7 +67,10 @@ impl Probes {
         if let Some(refusal) = refusals.iter().flatten().next() {
             return Err(refusal.line().into());
         }
-        match following.report().is_some_and(|link| !link.was_joined) {
+        match following
+            .report()
+            .is_some_and(|link| !link.was_joined || link.awaits_listing)
+        {
             true => Err("SYNCING This replica has not received its primary's data yet".into()),
             false => Ok(()),
         }

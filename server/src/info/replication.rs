@@ -149,7 +149,7 @@ fn write_link(report: &Report, following: &Following, text: &mut Text) {
         }
     };
     let seconds = |since: SteadyMillis| (report.steady.0 - since.0).max(0) / 1000;
-    let is_up = following.state == LinkState::Connected;
+    let is_up = following.shown_state() == LinkState::Connected;
     text.line("role", "slave");
     let host = String::from_utf8_lossy(following.primary.host.as_bytes());
     let port = following.primary.port;
@@ -191,7 +191,9 @@ fn write_link(report: &Report, following: &Following, text: &mut Text) {
         );
     }
     if !is_up {
-        let since = following.lost.filter(|_| following.was_joined);
+        let since = following
+            .was_joined
+            .then(|| following.lost.unwrap_or(report.steady));
         text.line("master_link_down_since_seconds", since.map_or(-1, seconds));
     }
     write_eligibility(report, following, primary, text);

@@ -165,6 +165,18 @@ fn a_primary_that_dies_just_after_a_rejoin_is_replaced() {
     }
 }
 
+/// A primary that has just started lists no members for a while.
+#[test]
+#[ignore = "starts processes"]
+fn a_link_is_up_only_when_the_replica_has_its_vote() {
+    let [replica, primary] = [(); 2].map(|()| Server::with_options(2, &MEMBER));
+    let mut client = connect(replica.address());
+    follow(&mut client, primary.address());
+    let report = info(&mut client, "replication", "member_report");
+    let (me, list) = report.split_once(' ').unwrap();
+    assert!(list.contains(&format!("{me}@")), "{report}");
+}
+
 /// A primary with 16 shards and its files in `scene`, and its replica.
 fn pair(scene: &Scene) -> (Server, Server) {
     let options = [&MEMBER[..], &AOF].concat();

@@ -52,8 +52,8 @@ fn role(
         reply.bulk(b"slave");
         reply.bulk(following.primary.host.as_bytes());
         reply.integer(following.primary.port.into());
-        reply.bulk(following.state.name().as_bytes());
-        reply.integer(match following.state {
+        reply.bulk(following.shown_state().name().as_bytes());
+        reply.integer(match following.shown_state() {
             LinkState::Connected => offset.0 as i64,
             _ => -1,
         });

@@ -68,3 +68,8 @@ pub(in crate::replication) fn lose_data_as_member(context: &CoreContext) {
 pub(in crate::replication) fn learn_members(context: &CoreContext, notice: Notice) {
     as_member(context, |it| it.learn(notice));
 }
+
+/// True if this server follows a group in which it has no vote yet.
+pub(in crate::replication) fn is_unlisted(context: &CoreContext) -> bool {
+    as_member(context, |it| it.is_unlisted()) == Some(true)
+}

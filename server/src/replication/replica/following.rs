@@ -71,6 +71,8 @@ pub struct Report {
     pub arriving: Option<(u64, Option<u64>)>,
     /// True if the stream of this primary was ever received.
     pub was_joined: bool,
+    /// With `replicas-before-reply`: true while the stream arrives, but the list that gives this server its vote has not.
+    pub awaits_listing: bool,
     /// True if the offset is not one of the primary's history: a full resync is required, and not complete.
     pub is_unrelated: bool,
     /// The command or snapshot of the primary whose effect the data lacks. Such a replica must not be promoted.
@@ -80,6 +82,15 @@ pub struct Report {
 }
 
 impl Report {
+    /// The state that clients see. They take a link that is up as the sign that the next server may stop, so the handshake of a
+    /// member lasts until it can vote for a new primary.
+    pub(crate) fn shown_state(&self) -> LinkState {
+        match self.awaits_listing {
+            true => LinkState::Handshake,
+            false => self.state,
+        }
+    }
+
     /// A report for a primary that is followed from `now` on.
     pub(crate) fn begun(primary: Primary, now: SteadyMillis) -> Report {
         Report {
@@ -89,6 +100,7 @@ impl Report {
             lost: None,
             arriving: None,
             was_joined: false,
+            awaits_listing: false,
             is_unrelated: false,
             refusal: None,
             unapplied: 0,

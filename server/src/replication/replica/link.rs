@@ -16,7 +16,7 @@ use crate::peers::links::{Ends, Owner, PeerEvent, PeerId, Route};
 use crate::replication::core_state::CoreReplication;
 use crate::replication::failover::end_failover;
 use crate::replication::members::on_replica::{
-    accept_copy, continue_as_member, join_members, member_hello,
+    accept_copy, continue_as_member, is_unlisted, join_members, member_hello,
 };
 use crate::replication::position::Position;
 use crate::replication::primary::full_sync::at_replica;
@@ -34,6 +34,10 @@ use replication::primary::LogStatus;
 use replication::replica::{Action, Introduction, Known, Link, LinkState};
 use runtime::net::ConnId;
 use std::time::Duration;
+
+/// Time in milliseconds for which a new member waits for its vote before it shows its link as up. It may never get one, for
+/// example as the replica of a replica.
+const LISTING_WAIT: i64 = 5000;
 
 /// Bytes of the stream that may wait to be applied before core 0 stops reading from the primary.
 const MOST_WAITING: usize = 8 << 20;
@@ -70,6 +74,8 @@ pub(crate) struct Followed {
     holds: usize,
     was_joined: bool,
     lost: Option<SteadyMillis>,
+    /// End of the wait for a place in the list of members, after the first link or a full sync.
+    listing_due: Option<SteadyMillis>,
     reported: Option<(SteadyMillis, LinkState)>,
 }
 
@@ -95,6 +101,7 @@ impl Followed {
             holds: 0,
             was_joined: false,
             lost: None,
+            listing_due: None,
             reported: None,
         }
     }
@@ -330,8 +337,14 @@ fn report_link(context: &mut CoreContext, followed: &mut Followed) {
     let is_joined = state == LinkState::Connected;
     if is_joined {
         (followed.was_joined, followed.lost) = (true, None);
+        followed
+            .listing_due
+            .take_if(|due| *due <= context.steady || !is_unlisted(context));
     } else {
         followed.lost.get_or_insert(context.steady);
+        if !followed.was_joined || state == LinkState::Sync {
+            followed.listing_due = Some(SteadyMillis(context.steady.0 + LISTING_WAIT));
+        }
     }
     followed.reported = Some((context.steady, state));
     let report = Report {
@@ -341,6 +354,7 @@ fn report_link(context: &mut CoreContext, followed: &mut Followed) {
         lost: followed.lost,
         arriving: followed.link.arriving(),
         was_joined: followed.was_joined,
+        awaits_listing: is_joined && followed.listing_due.is_some(),
         is_unrelated: followed.is_unrelated,
         refusal: followed.applying.refusal.clone(),
         unapplied: followed.applying.waiting_bytes() as u64,
