@@ -2,7 +2,7 @@
 //! order. The loops follow the rules of [`crate::vector`].
 
 use fearless_simd::prelude::*;
-use fearless_simd::{Level, dispatch, f32x16, u8x64};
+use fearless_simd::{Level, dispatch, f32x16, u8x64, u32x16};
 
 /// 2^112, the factor between the exponents of 16-bit and 32-bit floats.
 const HALF_SCALE: f32 = f32::from_bits(239 << 23);
@@ -76,7 +76,7 @@ impl Scalar {
                 dispatch!(level, _ => floats::<_, 8, SUBTRACTS>(one, other, f64::from_le_bytes))
             }
             Scalar::BFloat16 => {
-                dispatch!(level, _ => floats::<_, 2, SUBTRACTS>(one, other, of_bfloat)).into()
+                dispatch!(level, simd => bfloats::<_, SUBTRACTS>(simd, one, other)).into()
             }
             Scalar::Float16 => {
                 dispatch!(level, _ => floats::<_, 2, SUBTRACTS>(one, other, of_half)).into()
@@ -95,7 +95,8 @@ pub fn differing_bits(one: &[u8], other: &[u8]) -> u32 {
 /// Begins to fetch a vector, up to 4 KiB of it. Fetching only its start is slower than fetching nothing.
 #[inline]
 pub fn prefetch_vector(vector: &[u8]) {
-    for line in vector.chunks(64).take(64) {
+    // Backwards, or the processor would go on to fetch what follows the vector.
+    for line in vector[..vector.len().min(4096)].chunks(64).rev() {
         crate::table::cell::prefetch(line.as_ptr());
     }
 }
@@ -140,6 +141,40 @@ fn singles<S: Simd, const SUBTRACTS: bool>(simd: S, one: &[u8], other: &[u8]) ->
     let mut sum = (sums[0] + sums[1]).reduce_sum();
     for (one, other) in rest.as_chunks().0.iter().zip(other_rest.as_chunks().0) {
         sum += term::<_, SUBTRACTS>(f32::from_le_bytes(*one), f32::from_le_bytes(*other));
+    }
+    sum
+}
+
+/// Each lane of 32 bits has two numbers, which a shift and a mask turn into floats.
+#[inline(always)]
+fn bfloats<S: Simd, const SUBTRACTS: bool>(simd: S, one: &[u8], other: &[u8]) -> f32 {
+    let ((lines, rest), (other_lines, other_rest)) =
+        (one.as_chunks::<64>(), other.as_chunks::<64>());
+    let (mut sums, upper) = (
+        [f32x16::splat(simd, 0.0); 2],
+        u32x16::splat(simd, 0xffff_0000),
+    );
+    for (one, other) in lines.iter().zip(other_lines) {
+        let one: u32x16<S> = u8x64::from_slice(simd, one).bitcast();
+        let other: u32x16<S> = u8x64::from_slice(simd, other).bitcast();
+        for (half, sum) in sums.iter_mut().enumerate() {
+            let one: f32x16<S> = if half == 0 { one << 16 } else { one & upper }.bitcast();
+            let other: f32x16<S> = if half == 0 {
+                other << 16
+            } else {
+                other & upper
+            }
+            .bitcast();
+            *sum = if SUBTRACTS {
+                (one - other).mul_add(one - other, *sum)
+            } else {
+                one.mul_add(other, *sum)
+            };
+        }
+    }
+    let mut sum = (sums[0] + sums[1]).reduce_sum();
+    for (one, other) in rest.as_chunks().0.iter().zip(other_rest.as_chunks().0) {
+        sum += term::<_, SUBTRACTS>(of_bfloat(*one), of_bfloat(*other));
     }
     sum
 }

@@ -9,9 +9,9 @@ mod statistics;
 
 use data::geo;
 
-use crate::index::Point;
+use crate::index::Probe;
 use crate::text::{Language, Pattern, STEM_MARK};
-pub(crate) use matcher::{END, Matcher};
+pub(crate) use matcher::{END, Match, Matcher};
 pub(crate) use parse::{Parser, Reading, bound, circle};
 pub use score::Scorer;
 pub(crate) use statistics::{Counting, Statistics};
@@ -78,7 +78,7 @@ impl Default for Proximity {
 /// The vector of KNN or VECTOR_RANGE.
 pub(crate) struct Target {
     pub field: usize,
-    pub point: Point,
+    pub probe: Probe,
     pub reach: Reach,
     /// The name under which rows have the distance.
     pub name: Option<Vec<u8>>,

@@ -6,6 +6,7 @@
 //! Invariant: a term exists exactly while a document has it.
 
 use data::ids::Column;
+use data::table::size_class::size_class;
 
 use super::names::Names;
 use super::ordered::Ordered;
@@ -18,34 +19,49 @@ const VALUE: u32 = 1 << 31;
 /// Marks a term at the position of the one before it, which is a stem.
 const VARIANT: u32 = 1 << 30;
 
-#[derive(Clone, Debug)]
-enum Tokens {
-    /// One value with one term, as most tag fields have.
-    Single([u32; 2]),
-    Any(Box<[u32]>),
-}
-
-impl Default for Tokens {
-    fn default() -> Tokens {
-        Tokens::Any(Box::default())
-    }
+/// The tokens of each document.
+#[derive(Default)]
+struct Tokens {
+    /// For tags: the documents that have one value with one term, as most do. The others have zeros.
+    singles: Option<Column<[u32; 2]>>,
+    others: Column<Box<[u32]>>,
+    bytes: usize,
 }
 
 impl Tokens {
     #[inline]
-    fn all(&self) -> &[u32] {
-        match self {
-            Tokens::Single(tokens) => tokens,
-            Tokens::Any(tokens) => tokens,
+    fn get(&self, id: u32) -> &[u32] {
+        match self.singles.as_ref().and_then(|it| it.get(id)) {
+            Some(single) if single[0] != 0 => single,
+            _ => self.others.get(id).map_or(&[], |it| it),
         }
     }
 
-    fn bytes(&self) -> usize {
-        match self.all().len() {
+    fn bytes_of(&self, tokens: &[u32]) -> usize {
+        match tokens.len() {
             0 => 0,
-            2 => size_of::<Tokens>(),
-            len => size_of::<Tokens>() + (4 * len).next_multiple_of(16),
+            2 if self.singles.is_some() => size_of_val(tokens),
+            _ => size_of::<Box<[u32]>>() + size_class(size_of_val(tokens)),
         }
+    }
+
+    fn set(&mut self, id: u32, tokens: &[u32]) {
+        self.bytes = self.bytes + self.bytes_of(tokens) - self.bytes_of(self.get(id));
+        self.singles.as_mut().map(|it| it.take(id));
+        self.others.take(id);
+        match (&mut self.singles, tokens) {
+            (_, []) => {}
+            (Some(singles), &[value, term]) => *singles.at(id) = [value, term],
+            _ => *self.others.at(id) = tokens.into(),
+        }
+    }
+
+    fn release_some(&mut self, count: usize) -> bool {
+        self.others.release_some(count)
+            && self
+                .singles
+                .as_mut()
+                .is_none_or(|it| it.release_some(count * 16))
     }
 }
 
@@ -64,6 +80,8 @@ pub(super) struct Draft {
     /// Term, bit of the field, and weight.
     counts: Vec<(u32, u16, f32)>,
     field: (u16, f32),
+    /// The terms that the document no longer has.
+    gone: Vec<u32>,
 }
 
 impl Draft {
@@ -79,10 +97,9 @@ pub(crate) struct Dictionary {
     pub postings: Column<Postings>,
     /// The terms without the stems, by their first eight bytes.
     starts: Ordered,
-    documents: Column<Tokens>,
+    documents: Tokens,
     /// Number of postings.
     pub records: usize,
-    token_bytes: usize,
 }
 
 fn start_of(term: &[u8], padding: u8) -> u64 {
@@ -92,6 +109,12 @@ fn start_of(term: &[u8], padding: u8) -> u64 {
 }
 
 impl Dictionary {
+    pub(super) fn of_tags() -> Dictionary {
+        let mut tags = Dictionary::default();
+        tags.documents.singles = Some(Column::default());
+        tags
+    }
+
     /// Adds a term to `draft`, which [`Dictionary::set`] has to get next.
     pub(super) fn add(&mut self, draft: &mut Draft, term: &[u8], is_variant: bool) {
         let id = self.terms.find(term).unwrap_or_else(|| {
@@ -110,7 +133,7 @@ impl Dictionary {
 
     /// Replaces the terms of a document, and empties `draft`. Returns the highest count of a term.
     pub(super) fn set(&mut self, id: u32, draft: &mut Draft) -> f32 {
-        let (has_changed, mut highest) = (self.tokens(id) != draft.tokens, 0.0_f32);
+        let (has_changed, mut highest) = (self.documents.get(id) != draft.tokens, 0.0_f32);
         draft.counts.sort_unstable_by_key(|it| (it.0, it.1));
         for same in draft.counts.chunk_by(|one, other| one.0 == other.0) {
             let (fields, count) = same
@@ -126,10 +149,7 @@ impl Dictionary {
             }
         }
         if has_changed {
-            let new = draft.tokens[..]
-                .try_into()
-                .map_or_else(|_| Tokens::Any(draft.tokens[..].into()), Tokens::Single);
-            let gone = &mut draft.tokens;
+            let gone = &mut draft.gone;
             gone.clear();
             gone.extend(
                 self.occurrences(id)
@@ -139,8 +159,7 @@ impl Dictionary {
             gone.sort_unstable();
             gone.dedup();
             gone.iter().for_each(|term| self.remove_posting(*term, id));
-            self.token_bytes += new.bytes();
-            self.token_bytes -= std::mem::replace(self.documents.at(id), new).bytes();
+            self.documents.set(id, &draft.tokens);
         }
         draft.tokens.clear();
         draft.counts.clear();
@@ -156,22 +175,17 @@ impl Dictionary {
         }
     }
 
-    #[inline]
-    fn tokens(&self, id: u32) -> &[u32] {
-        self.documents.get(id).map_or(&[], Tokens::all)
-    }
-
     /// About the number of a document's terms.
     #[inline]
     pub(crate) fn length(&self, id: u32) -> usize {
-        self.tokens(id).len()
+        self.documents.get(id).len()
     }
 
     /// The terms of a document in their order.
     #[inline]
     pub(crate) fn occurrences(&self, id: u32) -> impl Iterator<Item = Occurrence> {
         let (mut label, mut position) = (0, 0_u32);
-        self.tokens(id).iter().filter_map(move |token| {
+        self.documents.get(id).iter().filter_map(move |token| {
             if token & VALUE != 0 {
                 position =
                     position.saturating_add(if label == token ^ VALUE { VALUE_GAP } else { 0 });
@@ -187,6 +201,24 @@ impl Dictionary {
         })
     }
 
+    /// True if these words follow each other in one value of one of the `fields`.
+    #[inline]
+    pub(crate) fn has_phrase(&self, id: u32, words: &[u32], fields: u128) -> bool {
+        let (mut rest, mut label) = (self.documents.get(id).iter(), 0);
+        while let Some(token) = rest.next() {
+            if token & VALUE != 0 {
+                label = token ^ VALUE;
+            }
+            if *token == words[0] && fields >> label & 1 == 1 {
+                let mut following = rest.clone().filter(|it| *it & VARIANT == 0);
+                if words[1..].iter().all(|it| following.next() == Some(it)) {
+                    return true;
+                }
+            }
+        }
+        false
+    }
+
     /// The terms that may begin with `prefix`, from the place `from` on. A place ends with the term's id.
     pub(crate) fn starting_with(
         &self,
@@ -200,11 +232,11 @@ impl Dictionary {
     }
 
     pub(crate) fn bytes(&self) -> usize {
-        // Blocks have about a quarter of spare room. The first posting of a term needs none.
-        let (terms, posting) = (self.terms.ids().len(), size_of::<Posting>() * 5 / 4);
+        // Blocks have about an eighth of spare room. The first posting of a term needs none.
+        let (terms, posting) = (self.terms.ids().len(), size_of::<Posting>() * 9 / 8);
         self.terms.bytes()
             + self.starts.bytes()
-            + self.token_bytes
+            + self.documents.bytes
             + terms * size_of::<Postings>()
             + (self.records - terms / 2) * posting
     }

@@ -1,6 +1,7 @@
 //! The documents of an index. Each has a dense id, which it keeps through updates.
 
 use std::collections::BTreeMap;
+use std::num::NonZeroI64;
 
 use data::ids::Column;
 use data::key::slot::Slot;
@@ -12,14 +13,12 @@ use super::ordered::Ordered;
 
 /// Number of neighbouring ids that share an entry in [`Documents::latest`].
 const RUN: u32 = 256;
-const NEVER: UnixMillis = UnixMillis(i64::MAX);
 
 #[derive(Clone, Copy, Debug, Default)]
+#[repr(C, packed(4))]
 pub(crate) struct Facts {
     /// See [`Write::stamp`].
     pub written: u64,
-    pub expiry: UnixMillis,
-    pub score: f32,
     pub slot: u16,
     /// Size of the value in units of 64 bytes, from which the work of a copy follows.
     pub size: u16,
@@ -29,6 +28,10 @@ pub(crate) struct Facts {
 pub(crate) struct Documents {
     pub keys: Names,
     pub facts: Column<Facts>,
+    /// Empty unless the index has a SCORE_FIELD.
+    pub scores: Column<f32>,
+    /// Milliseconds since 1970.
+    expiries: Column<Option<NonZeroI64>>,
     /// Number of documents with an expiry.
     pub expiring: usize,
     /// The stamp of the last write.
@@ -47,7 +50,6 @@ impl Documents {
         self.keys.find(key).unwrap_or_else(|| {
             let id = self.keys.add(key);
             *self.facts.at(id) = Facts {
-                expiry: NEVER,
                 slot: Slot::of(key).index() as u16,
                 ..Facts::default()
             };
@@ -56,24 +58,28 @@ impl Documents {
     }
 
     pub(super) fn set_expiry(&mut self, id: u32, expiry: Option<UnixMillis>) {
-        let new = expiry.unwrap_or(NEVER);
-        self.expiring += usize::from(new != NEVER);
-        self.expiring -=
-            usize::from(std::mem::replace(&mut self.facts.at(id).expiry, new) != NEVER);
+        self.expiring -= usize::from(self.expiries.take(id).is_some());
+        if let Some(expiry) = expiry {
+            *self.expiries.at(id) = NonZeroI64::new(expiry.0.max(1));
+            self.expiring += 1;
+        }
     }
 
-    pub(super) fn note_write(&mut self, id: u32, write: &Write<'_>, score: f64) {
+    /// False if the document has expired.
+    #[inline]
+    pub(crate) fn is_alive(&self, id: u32, now: UnixMillis) -> bool {
+        !matches!(self.expiries.get(id), Some(Some(expiry)) if expiry.get() <= now.0)
+    }
+
+    pub(super) fn note_write(&mut self, id: u32, write: &Write<'_>) {
         self.set_expiry(id, write.expiry);
         let (facts, bytes) = (
             self.facts.at(id),
             write.value.map_or(0, |it| it.collection_bytes()),
         );
-        (facts.score, facts.size) = (score as f32, (bytes / 64).try_into().unwrap_or(u16::MAX));
-        for stamp in [
-            &mut facts.written,
-            self.latest.at(id / RUN),
-            &mut self.written,
-        ] {
+        facts.size = (bytes / 64).try_into().unwrap_or(u16::MAX);
+        facts.written = write.stamp.max(facts.written);
+        for stamp in [self.latest.at(id / RUN), &mut self.written] {
             *stamp = write.stamp.max(*stamp);
         }
     }
@@ -94,11 +100,17 @@ impl Documents {
     }
 
     pub(crate) fn bytes(&self) -> usize {
-        self.keys.bytes() + self.len() * size_of::<Facts>()
+        self.keys.bytes()
+            + self.len() * size_of::<Facts>()
+            + self.expiring * size_of::<i64>()
+            + self.len().min(self.scores.end() as usize) * size_of::<f32>()
     }
 
     pub(super) fn release_some(&mut self, count: usize) -> bool {
-        self.keys.release_some(count) && self.facts.release_some(count * 16)
+        self.keys.release_some(count)
+            && self.facts.release_some(count * 16)
+            && self.scores.release_some(count * 16)
+            && self.expiries.release_some(count * 16)
     }
 }
 

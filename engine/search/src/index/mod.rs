@@ -5,11 +5,13 @@
 
 mod dictionary;
 mod documents;
+mod halves;
 mod names;
 mod numbers;
 mod ordered;
 mod part;
 mod postings;
+mod tight;
 mod vectors;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -26,7 +28,7 @@ pub(crate) use numbers::Numbers;
 use part::Scratch;
 pub(crate) use part::{EXACT_TAG, FOLDED_TAG, Failures, Part, Values};
 pub(crate) use postings::Reader;
-pub(crate) use vectors::Point;
+pub(crate) use vectors::{Probe, VECTORS_AHEAD};
 
 /// Buffers are not kept after a value of this many bytes.
 const LARGE_VALUE: usize = 16 << 10;
@@ -235,7 +237,7 @@ impl Store {
                 .keys
                 .ids()
                 .iter()
-                .filter(move |id| it.documents.facts[*id].expiry > now)
+                .filter(move |id| it.documents.is_alive(*id, now))
                 .map(|id| it.documents.keys.get(id))
         })
     }

@@ -9,16 +9,26 @@ use data::ids::{Column, IdSet};
 use hashbrown::HashTable;
 
 /// Mean number of names in a table.
-const TABLE_LEN: usize = 1024;
+const TABLE_LEN: usize = 256;
 /// Longest name that needs no allocation.
 const INLINE: usize = 22;
 /// Mean bytes of a name in the tables.
-const ENTRY_BYTES: usize = 14;
+const ENTRY_BYTES: usize = 9;
 
 #[derive(Clone, Debug)]
 enum Name {
     Short(u8, [u8; INLINE]),
     Long(Box<[u8]>),
+}
+
+impl Name {
+    #[inline]
+    fn bytes(&self) -> &[u8] {
+        match self {
+            Name::Short(len, bytes) => &bytes[..usize::from(*len)],
+            Name::Long(bytes) => bytes,
+        }
+    }
 }
 
 impl Default for Name {
@@ -30,8 +40,7 @@ impl Default for Name {
 #[derive(Default)]
 pub(crate) struct Names {
     names: Column<Name>,
-    /// Hashes and ids.
-    tables: Vec<HashTable<(u32, u32)>>,
+    tables: Vec<HashTable<u32>>,
     hasher: foldhash::quality::RandomState,
     used: IdSet,
     /// The last one is reused first, so a key that is deleted and written again keeps its id.
@@ -72,10 +81,7 @@ impl Names {
 
     #[inline]
     pub(crate) fn get(&self, id: u32) -> &[u8] {
-        match &self.names[id] {
-            Name::Short(len, bytes) => &bytes[..usize::from(*len)],
-            Name::Long(bytes) => bytes,
-        }
+        self.names[id].bytes()
     }
 
     /// The hash of a name, and the number of its table.
@@ -99,12 +105,10 @@ impl Names {
     #[inline]
     pub(crate) fn find(&self, name: &[u8]) -> Option<u32> {
         let (hash, table) = self.place(name);
-        Some(
-            self.tables
-                .get(table)?
-                .find(spread(hash), |it| it.0 == hash && self.get(it.1) == name)?
-                .1,
-        )
+        self.tables
+            .get(table)?
+            .find(spread(hash), |it| self.get(*it) == name)
+            .copied()
     }
 
     /// Adds a name that is not there yet.
@@ -113,7 +117,9 @@ impl Names {
             self.split();
         }
         let (id, (hash, table)) = (self.free.pop().unwrap_or(self.end()), self.place(name));
-        self.tables[table].insert_unique(spread(hash), (hash, id), |it| spread(it.0));
+        self.tables[table].insert_unique(spread(hash), id, |it| {
+            spread(self.hasher.hash_one(self.names[*it].bytes()) as u32)
+        });
         *self.names.at(id) = match name.len() {
             len @ ..=INLINE => Name::Short(
                 len as u8,
@@ -129,11 +135,12 @@ impl Names {
     fn split(&mut self) {
         let (mut new, count) = (HashTable::new(), self.tables.len());
         if let Some(bit) = count.checked_ilog2() {
+            let hash = |id: &u32| self.hasher.hash_one(self.names[*id].bytes()) as u32;
             let old = &mut self.tables[count - (1 << bit)];
-            for entry in old.extract_if(|it| it.0 >> bit & 1 == 1) {
-                new.insert_unique(spread(entry.0), entry, |it: &(u32, u32)| spread(it.0));
+            for id in old.extract_if(|it| hash(it) >> bit & 1 == 1) {
+                new.insert_unique(spread(hash(&id)), id, |it| spread(hash(it)));
             }
-            old.shrink_to_fit(|it| spread(it.0));
+            old.shrink_to_fit(|it| spread(hash(it)));
         }
         self.tables.push(new);
     }
@@ -141,7 +148,7 @@ impl Names {
     pub(super) fn remove(&mut self, id: u32) {
         let (hash, table) = self.place(self.get(id));
         self.tables[table]
-            .find_entry(spread(hash), |it| it.1 == id)
+            .find_entry(spread(hash), |it| *it == id)
             .expect("the id is in use")
             .remove();
         self.bytes -= bytes_of(self.get(id));

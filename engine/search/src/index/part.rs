@@ -82,25 +82,41 @@ fn wrong_type(field: &Field) -> Error {
     )
 }
 
-/// Adds the values of a field, without nulls. Returns false if the document lacks the field.
+/// What the path of a field finds in a document.
+#[derive(Clone, Copy, PartialEq)]
+enum Presence {
+    /// Nothing, or only nulls.
+    Missing,
+    /// One value, which is no array.
+    Single,
+    Other,
+}
+
+/// Adds the values of a field, without nulls.
 fn find_values<'a>(
     document: Document<'a>,
     field: &Field,
     values: &mut Vec<Found<'a>>,
-) -> Result<bool> {
-    let mut is_there = false;
+) -> Result<Presence> {
+    let (mut is_there, mut matches, mut has_array) = (false, 0, false);
     document.find(&field.path, |found| {
-        is_there |= !found.is_null();
-        match found
+        let elements = found
             .elements()
-            .filter(|_| !matches!(field.kind, Kind::Vector(_)))
-        {
+            .filter(|_| !matches!(field.kind, Kind::Vector(_)));
+        is_there |= !found.is_null();
+        has_array |= elements.is_some();
+        matches += 1;
+        match elements {
             Some(elements) => values.extend(elements.filter(|it| !it.is_null())),
             None => values.extend(Some(found).filter(|it| !it.is_null())),
         }
         true
     })?;
-    Ok(is_there)
+    Ok(match is_there {
+        false => Presence::Missing,
+        true if matches == 1 && !has_array => Presence::Single,
+        true => Presence::Other,
+    })
 }
 
 fn passes_filter(index: &Index, key: &[u8], document: Document<'_>) -> bool {
@@ -124,7 +140,7 @@ impl Part {
     pub(super) fn add_fields(&mut self, definition: &Definition) {
         for field in &definition.fields[self.fields.len()..] {
             let values = match field.kind {
-                Kind::Tag { .. } => Values::Tags(Box::default()),
+                Kind::Tag { .. } => Values::Tags(Dictionary::of_tags().into()),
                 Kind::Numeric | Kind::Geo => Values::Numbers(Box::default()),
                 Kind::Vector(shape) => Values::Vectors(Vectors::new(shape).into()),
                 Kind::Text { .. } | Kind::GeoShape { .. } => Values::Elsewhere,
@@ -246,43 +262,31 @@ impl Part {
     ) -> Result {
         let own = |path: &Option<Vec<u8>>| document.first(path.as_ref()?).ok()?;
         let id = self.documents.enter(write.key);
-        self.documents.note_write(
-            id,
-            write,
-            own(&definition.score_field)
-                .and_then(Found::number)
-                .unwrap_or(definition.score),
-        );
+        self.documents.note_write(id, write);
+        if definition.score_field.is_some() {
+            let score = own(&definition.score_field).and_then(Found::number);
+            *self.documents.scores.at(id) = score.unwrap_or(definition.score) as f32;
+        }
         let (mut found, mut texts, mut label) = (Vec::new(), Vec::new(), 0);
         for (field, (values, missing)) in definition.fields.iter().zip(&mut self.fields) {
             found.clear();
             let is_read =
                 !field.has(Flag::NoIndex) || field.has(Flag::Sortable) && !field.is_text();
-            match is_read
-                && !find_values(document, field, &mut found)?
-                && field.has(Flag::IndexMissing)
-            {
+            let presence = is_read
+                .then(|| find_values(document, field, &mut found))
+                .transpose()?;
+            match presence == Some(Presence::Missing) && field.has(Flag::IndexMissing) {
                 true => missing.insert(id),
                 false => missing.remove(id),
             };
             match (values, field.kind) {
-                (
-                    Values::Tags(tags),
-                    Kind::Tag {
-                        separator,
-                        keeps_case,
-                    },
-                ) => {
+                (Values::Tags(tags), _) => {
                     if found.iter().any(|it| it.tag().is_none()) {
                         return Err(wrong_type(field));
                     }
-                    found.iter().for_each(|it| {
-                        scratch.add_tags(
-                            tags,
-                            *it,
-                            (separator, keeps_case, field.has(Flag::IndexEmpty)),
-                        )
-                    });
+                    for value in &found {
+                        scratch.add_tags(tags, field, *value, presence == Some(Presence::Single));
+                    }
                     tags.set(id, &mut scratch.draft);
                 }
                 (Values::Numbers(numbers), _) => {
@@ -408,9 +412,21 @@ impl Scratch {
     fn add_tags(
         &mut self,
         tags: &mut Dictionary,
+        field: &Field,
         value: Found<'_>,
-        (separator, keeps_case, keeps_empty): (Option<u8>, bool, bool),
+        is_single: bool,
     ) {
+        let Kind::Tag {
+            separator,
+            keeps_case,
+        } = field.kind
+        else {
+            unreachable!("only tag fields have tags")
+        };
+        let (keeps_empty, is_whole) = (
+            field.has(Flag::IndexEmpty),
+            is_single && value.text().is_some(),
+        );
         let text = value.tag().unwrap_or_default();
         let pieces = text.split(|byte| Some(*byte) == separator).map(|it| {
             if separator.is_some() {
@@ -424,7 +440,7 @@ impl Scratch {
             if !keeps_case {
                 fold_case(&mut self.term);
             }
-            let label = match matches!(value, Found::Field(_)) && piece.len() == text.len() {
+            let label = match is_whole && piece.len() == text.len() {
                 true if self.term == piece => EXACT_TAG,
                 true => FOLDED_TAG,
                 false => 0,

@@ -1,6 +1,8 @@
 //! The documents that have a term, in the order of their ids. They change in place, so no garbage
 //! has to be collected.
 
+use super::tight;
+
 /// Most postings in a block, and so the most that a change moves.
 const BLOCK: usize = 256;
 
@@ -55,25 +57,14 @@ fn put_into(block: &mut Vec<Posting>, posting: Posting) -> bool {
     };
     match place {
         Ok(at) => block[at] = posting,
-        Err(at) => {
-            if block.len() == block.capacity() {
-                block.reserve_exact(2 + block.len() / 4);
-            }
-            block.insert(at, posting);
-        }
+        Err(at) => tight::insert(block, at, posting),
     }
     place.is_err()
 }
 
 fn remove_from(block: &mut Vec<Posting>, id: u32) {
-    block.remove(
-        block
-            .binary_search_by_key(&id, |it| it.id)
-            .expect("the document has the term"),
-    );
-    if block.len() * 3 + 6 < block.capacity() * 2 {
-        block.shrink_to(block.len() + 2);
-    }
+    let place = block.binary_search_by_key(&id, |it| it.id);
+    tight::remove(block, place.expect("the document has the term"));
 }
 
 impl Blocks {
@@ -88,7 +79,7 @@ impl Blocks {
         let (highest, block) = &mut self.blocks[at];
         match block.last() {
             None => _ = self.blocks.remove(at),
-            Some(last) if block.len() <= BLOCK => *highest = last.id,
+            Some(last) if block.len() < BLOCK => *highest = last.id,
             Some(last) => {
                 let upper = (last.id, block.split_off(BLOCK / 2));
                 block.shrink_to_fit();
@@ -177,7 +168,15 @@ pub(crate) struct Reader<'a> {
     later: &'a [(u32, Vec<Posting>)],
 }
 
-impl Reader<'_> {
+impl<'a> Reader<'a> {
+    /// Passes some postings below the id `end`, and returns them. They are empty if none is left.
+    #[inline]
+    pub(crate) fn take_below(&mut self, end: u32) -> &'a [Posting] {
+        self.seek(0);
+        let count = self.block.iter().take_while(|it| it.id < end).count();
+        self.block.split_off(..count).unwrap_or_default()
+    }
+
     /// Moves to the first posting from the id `from` on.
     #[inline]
     pub(crate) fn seek(&mut self, from: u32) -> Option<Posting> {

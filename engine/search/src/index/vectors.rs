@@ -9,8 +9,42 @@ use data::ids::{Column, IdSet};
 use data::nearest::{Graph, Insertion, Scalar, Space, prefetch_vector};
 use data::random::Random;
 
+use super::halves;
 use crate::Budget;
 use crate::schema::{Algorithm, Metric, Shape};
+
+/// A vector arrives from memory while this many others are compared.
+pub(crate) const VECTORS_AHEAD: usize = 4;
+
+/// The vector of a query.
+pub(crate) struct Probe {
+    pub point: Point,
+    /// Its other layout, if the index has that.
+    halves: Box<[u8]>,
+}
+
+impl Probe {
+    /// Invariant: `bytes` is one whole vector.
+    pub(crate) fn new(shape: &Shape, bytes: &[u8]) -> Probe {
+        Probe {
+            halves: if is_split(shape, bytes) {
+                halves::split(bytes)
+            } else {
+                Box::default()
+            },
+            point: Point::new(shape, bytes.into(), 0),
+        }
+    }
+}
+
+/// True if a document's vectors are stored as [`halves`]. Short ones would gain nothing.
+#[inline]
+fn is_split(shape: &Shape, bytes: &[u8]) -> bool {
+    shape.algorithm == Algorithm::Flat
+        && shape.scalar == Scalar::Float32
+        && bytes.len() == shape.size()
+        && bytes.len() >= 256
+}
 
 /// The vector of a query, or all vectors of a document one after the other.
 #[derive(Clone, Debug, Default)]
@@ -68,10 +102,42 @@ impl Points {
         }
     }
 
-    /// The distance to the nearest vector of a document. Adds its cost to `work`.
+    /// Begins to fetch what [`Points::distance_to`] is going to read.
     #[inline]
-    pub(crate) fn distance_to(&self, target: &Point, id: u32, work: &mut usize) -> Option<f64> {
-        let point = self.get(id)?;
+    pub(crate) fn prepare(&self, id: u32) {
+        if let Some(Point { bytes, .. }) = self.get(id) {
+            prefetch_vector(if is_split(&self.shape, bytes) {
+                halves::upper(bytes)
+            } else {
+                bytes
+            });
+        }
+    }
+
+    /// The distance to the nearest vector of a document. If that is above `limit`, the result may be any number
+    /// between the two. Adds its cost to `work`.
+    #[inline]
+    pub(crate) fn distance_to(
+        &self,
+        probe: &Probe,
+        id: u32,
+        limit: f64,
+        work: &mut usize,
+    ) -> Option<f64> {
+        let (point, target) = (self.get(id)?, &probe.point);
+        if is_split(&self.shape, &point.bytes) {
+            *work += 40 + point.bytes.len() / 20;
+            let least = halves::least_distance(
+                self.shape.metric,
+                (&probe.halves, target.square),
+                (&point.bytes, point.square),
+            );
+            if f64::from(least) > limit {
+                return Some(least.into());
+            }
+            *work += self.cost();
+            return Some(self.between(target, &halves::join(&point.bytes), point.square));
+        }
         let (first, others) = point.bytes.split_at(target.bytes.len());
         let mut nearest = self.between(target, first, point.square);
         *work += 40 + point.bytes.len() / 10;
@@ -159,7 +225,10 @@ impl Vectors {
                 graph.remove(id, &self.points);
             }
         }
-        let Some(point) = point else { return work };
+        let Some(mut point) = point else { return work };
+        if is_split(&self.points.shape, &point.bytes) {
+            point.bytes = halves::split(&point.bytes);
+        }
         if self.graph.is_some() {
             self.outside.insert(id);
             if point.bytes.len() == self.points.shape.size() {
@@ -213,5 +282,56 @@ impl Vectors {
     pub(super) fn release_some(&mut self, count: usize) -> bool {
         self.points.column.release_some(count)
             && self.graph.as_mut().is_none_or(|it| it.release_some(count))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::tests::shape;
+
+    /// Numbers just above a power of two lose the most with their lower halves.
+    fn vector(random: &mut Random, scale: f32) -> Vec<u8> {
+        let kind = random.below(4);
+        let number = |_| match kind {
+            0 => f32::from_bits(0x3f80_ffff),
+            1 => f32::from_bits(0x3f81_0000),
+            2 => f32::from_bits(0xbf80_ffff),
+            _ => random.below(2001) as f32 / 1000.0 - 1.0,
+        };
+        (0..100)
+            .map(number)
+            .flat_map(|it| (it * scale).to_le_bytes())
+            .collect()
+    }
+
+    #[test]
+    fn upper_halves_exclude_far_vectors_and_never_one_within_the_limit() {
+        for metric in ["L2", "IP", "COSINE"] {
+            let shape = shape(&format!(
+                "FLAT 6 TYPE FLOAT32 DIM 100 DISTANCE_METRIC {metric}"
+            ));
+            let (mut vectors, mut random, mut excluded) = (Vectors::new(shape), Random::new(1), 0);
+            for exponent in (-80..60).cycle().take(3000) {
+                let [one, other] = [(); 2].map(|()| vector(&mut random, 2_f32.powi(exponent)));
+                let (probe, point) = (
+                    Probe::new(&shape, &one),
+                    Point::new(&shape, other.into(), 0),
+                );
+                let exact = vectors
+                    .points
+                    .between(&probe.point, &point.bytes, point.square);
+                vectors.set(0, Some(point));
+                let within = |limit| {
+                    vectors
+                        .points
+                        .distance_to(&probe, 0, limit, &mut 0)
+                        .unwrap()
+                };
+                assert_eq!(within(exact), exact, "{metric} {exponent}");
+                excluded += usize::from(within(exact - exact.abs() / 2.0) < exact);
+            }
+            assert!(excluded > 500, "{metric} {excluded}");
+        }
     }
 }

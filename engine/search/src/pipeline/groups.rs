@@ -4,6 +4,8 @@
 use std::collections::BTreeMap;
 use std::hash::BuildHasher;
 
+use data::ids::Column;
+
 use super::{ENTRY_BYTES, KEEP, Row};
 use crate::Budget;
 use crate::error::{Result, error};
@@ -18,6 +20,15 @@ const MAX_COMBINATIONS: usize = 1 << 16;
 pub(crate) struct Grouping {
     pub keys: Vec<usize>,
     pub reducers: Vec<Reducer>,
+}
+
+impl Grouping {
+    /// True if all reducers only take numbers, and need no more memory for more of them.
+    pub(crate) fn is_plain(&self) -> bool {
+        self.reducers
+            .iter()
+            .all(|it| matches!(State::new(it), State::Moments(_)))
+    }
 }
 
 #[derive(Clone)]
@@ -78,6 +89,7 @@ impl Moments {
     }
 }
 
+#[derive(Clone)]
 enum State {
     Moments(Moments),
     Numbers(Vec<f64>),
@@ -121,7 +133,7 @@ impl State {
     }
 
     #[inline]
-    fn add_number(&mut self, number: f64, reduction: Reduction, costs: &mut Costs<'_>) {
+    fn add_number(&mut self, number: f64, reduction: Reduction, bytes: &mut usize) {
         match self {
             State::Moments(moments) => moments.add(
                 Moments {
@@ -135,7 +147,7 @@ impl State {
             ),
             State::Numbers(numbers) => {
                 numbers.push(number);
-                *costs.0 += size_of::<f64>();
+                *bytes += size_of::<f64>();
             }
             State::Ranked(..) => {}
         }
@@ -144,7 +156,7 @@ impl State {
     #[inline]
     fn add(&mut self, reducer: &Reducer, row: &Row, costs: &mut Costs<'_>) {
         let Some(value) = reducer.column.map(|it| &row.values[it]) else {
-            return self.add_number(0.0, reducer.reduction, costs);
+            return self.add_number(0.0, reducer.reduction, costs.0);
         };
         let mut rank = Vec::new();
         match reducer.reduction {
@@ -178,7 +190,7 @@ impl State {
                 .elements()
                 .iter()
                 .filter_map(Value::number)
-                .for_each(|it| self.add_number(it, reduction, costs)),
+                .for_each(|it| self.add_number(it, reduction, costs.0)),
         }
     }
 
@@ -213,7 +225,7 @@ impl State {
             _ => partial
                 .iter()
                 .filter_map(Value::number)
-                .for_each(|it| self.add_number(it, reduction, costs)),
+                .for_each(|it| self.add_number(it, reduction, costs.0)),
         }
     }
 
@@ -279,8 +291,12 @@ impl State {
 
 #[derive(Default)]
 pub(super) struct Groups {
-    /// Keys and states, by the rank of the keys.
-    groups: BTreeMap<Vec<u8>, (Vec<Value>, Vec<State>)>,
+    /// The numbers of the groups, by the rank of their keys.
+    numbers: BTreeMap<Vec<u8>, u32>,
+    /// Keys and states.
+    groups: Column<(Vec<Value>, Vec<State>)>,
+    /// The number of the group that got the last row.
+    pub latest: u32,
     rank: Vec<u8>,
     pub bytes: usize,
 }
@@ -326,9 +342,9 @@ impl Groups {
             keys.clone()
                 .for_each(|key| key.push_rank(false, &mut self.rank));
             budget
-                .spend(15 * (self.groups.len().max(2).ilog2() as usize + grouping.reducers.len()));
-            let (_, states) = match self.groups.get_mut(&self.rank) {
-                Some(group) => group,
+                .spend(15 * (self.numbers.len().max(2).ilog2() as usize + grouping.reducers.len()));
+            self.latest = match self.numbers.get(&self.rank) {
+                Some(number) => *number,
                 None => {
                     budget.spend(KEEP);
                     self.bytes += group_bytes(&self.rank, grouping);
@@ -341,11 +357,14 @@ impl Groups {
                             }
                         })
                         .collect();
-                    self.groups
-                        .entry(self.rank.clone())
-                        .or_insert((keys, grouping.reducers.iter().map(State::new).collect()))
+                    let number = self.groups.end();
+                    *self.groups.at(number) =
+                        (keys, grouping.reducers.iter().map(State::new).collect());
+                    self.numbers.insert(self.rank.clone(), number);
+                    number
                 }
             };
+            let (_, states) = self.groups.at(self.latest);
             for (at, (state, reducer)) in states.iter_mut().zip(&grouping.reducers).enumerate() {
                 match is_partial {
                     true => state.merge(
@@ -360,6 +379,15 @@ impl Groups {
         Ok(())
     }
 
+    /// Adds a row to a group of a [plain](Grouping::is_plain) grouping, with a number for each reducer.
+    #[inline]
+    pub(super) fn add_numbers(&mut self, grouping: &Grouping, group: u32, numbers: &[f64]) {
+        let states = self.groups.at(group).1.iter_mut();
+        for ((state, reducer), number) in states.zip(&grouping.reducers).zip(numbers) {
+            state.add_number(*number, reducer.reduction, &mut self.bytes);
+        }
+    }
+
     /// Takes the first group, or a part of its state.
     pub(super) fn pop(
         &mut self,
@@ -367,8 +395,8 @@ impl Groups {
         is_partial: bool,
         budget: &mut Budget,
     ) -> Option<Row> {
-        let mut first = self.groups.first_entry()?;
-        let (keys, states) = first.get_mut();
+        let first = self.numbers.first_entry()?;
+        let (keys, states) = self.groups.at(*first.get());
         let mut values = keys.clone();
         budget.spend(states.iter().map(|it| 100 + 50 * it.len().min(CHUNK)).sum());
         match is_partial {
@@ -385,6 +413,7 @@ impl Groups {
             ..Row::default()
         };
         if states.iter().all(|it| it.len() == 0) {
+            self.groups.take(*first.get());
             row.key = first.remove_entry().0;
             self.bytes -= group_bytes(&row.key, grouping);
         }

@@ -73,6 +73,24 @@ impl Loader<'_> {
         }
     }
 
+    /// The id of the value in the dictionary of its field, if it is one tag.
+    #[inline]
+    pub(crate) fn tag(&self, load: &Load, hit: &Hit<'_>) -> Option<u32> {
+        let Load::Field(number, form) = load else {
+            return None;
+        };
+        let field = Some(&self.definition.fields[*number])
+            .filter(|it| matches!(it.kind, Kind::Tag { .. }) && !self.shows_all_matches)?;
+        let first = hit
+            .part
+            .dictionary(Some(*number))
+            .occurrences(hit.id)
+            .next()?;
+        let is_value = first.label == EXACT_TAG
+            || first.label == FOLDED_TAG && *form == Form::Sortable && field.sorts_folded();
+        is_value.then_some(first.term)
+    }
+
     /// None if the value has to be read from the document.
     #[inline]
     pub(crate) fn of_index(&self, load: &Load, hit: &Hit<'_>, work: &mut usize) -> Option<Value> {
@@ -86,18 +104,15 @@ impl Loader<'_> {
             Load::Key => Some(Value::Text(part.documents.keys.get(id).into())),
             Load::Distance(target) => Some(
                 self.filter.targets[*target]
-                    .distance(part, id, work)
+                    .distance(part, id, f64::INFINITY, work)
                     .map_or(Value::Missing, Value::Number),
             ),
             Load::MatchedTerms => Some(self.matched_terms(hit, work)),
-            Load::Field(number, form) => {
-                let field = Some(&self.definition.fields[*number])
-                    .filter(|it| matches!(it.kind, Kind::Tag { .. }))?;
-                let tags = part.dictionary(Some(*number));
-                let first = tags.occurrences(id).next()?;
-                let is_value = first.label == EXACT_TAG
-                    || first.label == FOLDED_TAG && *form == Form::Sortable && field.sorts_folded();
-                is_value.then(|| Value::Text(tags.terms.get(first.term).into()))
+            Load::Field(field, _) => {
+                let tag = self.tag(load, hit)?;
+                Some(Value::Text(
+                    part.dictionary(Some(*field)).terms.get(tag).into(),
+                ))
             }
             Load::Score | Load::Path(..) | Load::All => None,
         }

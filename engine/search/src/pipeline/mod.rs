@@ -197,6 +197,24 @@ impl Pipeline {
         check_size(self.bytes)
     }
 
+    /// For a pipeline that begins with a grouping: the group that got the last row.
+    pub(crate) fn latest_group(&self) -> Option<u32> {
+        match self.held.first()? {
+            Held::Groups(groups) => Some(groups.latest),
+            _ => None,
+        }
+    }
+
+    /// Like [`Pipeline::push`], for a further row of that group, of which only the numbers for the reducers are known.
+    #[inline]
+    pub(crate) fn push_numbers(&mut self, grouping: &Grouping, group: u32, numbers: &[f64]) {
+        let Held::Groups(groups) = &mut self.held[0] else {
+            unreachable!("the pipeline has named a group")
+        };
+        groups.add_numbers(grouping, group, numbers);
+        self.reached[0] += 1;
+    }
+
     fn pass(&mut self, steps: &[Step], first: usize, row: &mut Row, budget: &mut Budget) -> Result {
         for (at, (step, held)) in steps.iter().zip(&mut self.held).enumerate().skip(first) {
             self.reached[at] += 1;

@@ -1,30 +1,31 @@
 //! One step through the documents: finds matches, chooses the best, and loads their rows.
 
+mod facets;
 mod graph;
 
 use std::collections::BTreeMap;
 
 use data::ids::IdSet;
-use data::nearest::Space;
 use data::time::UnixMillis;
 
 use super::{Aim, Content, Partial, Round, Source};
 use crate::Budget;
 use crate::document::Document;
 use crate::error::Result;
-use crate::expression::{Value, ordered_bits};
-use crate::filter::{Clause, END, Matcher};
-use crate::index::Part;
+use crate::expression::{Value, of_ordered_bits, ordered_bits};
+use crate::filter::{Clause, END, Match, Matcher};
+use crate::index::{Part, VECTORS_AHEAD};
 use crate::pipeline::{Hit, Load, Loader, Pipeline, Row, Sort};
 use crate::plan::{Leg, Plan};
+use facets::Facets;
 use graph::Candidates;
 
 /// The work of finding a key's value.
 const LOOKUP: usize = 400;
 /// The work of beginning a read from the disk. It also limits the reads that are under way.
 const FETCH: usize = 4000;
-/// A vector arrives from memory while this many others are compared.
-const VECTORS_AHEAD: u32 = 4;
+/// The work of finding one batch of matches. Those that a step does not reach are found again.
+const BATCH: usize = 4000;
 
 /// The progress in one part.
 #[derive(Default)]
@@ -143,10 +144,10 @@ impl Visibility<'_> {
 
     #[inline]
     fn shows(self, part: &Part, id: u32) -> bool {
-        self.shows_all(part) || {
-            let facts = &part.documents.facts[id];
-            facts.expiry > self.now && self.slots.is_none_or(|it| it.contains(facts.slot.into()))
-        }
+        part.documents.is_alive(id, self.now)
+            && self
+                .slots
+                .is_none_or(|it| it.contains(part.documents.facts[id].slot.into()))
     }
 }
 
@@ -161,6 +162,9 @@ pub(super) struct Scan<'a> {
     room: usize,
     /// A hit must rank before this; empty while any will do.
     cutoff: Vec<u8>,
+    /// The same for hits that rank by their scores or by their distances.
+    lowest_score: f64,
+    highest_distance: f64,
     /// Rows whose documents are on the disk.
     cold: Vec<Row>,
     rank: Vec<u8>,
@@ -187,6 +191,8 @@ impl<'a> Scan<'a> {
             chosen: BTreeMap::new(),
             room,
             cutoff,
+            lowest_score: f64::NEG_INFINITY,
+            highest_distance: f64::INFINITY,
             cold: Vec::new(),
             rank: Vec::new(),
             row: Row::default(),
@@ -203,10 +209,7 @@ impl<'a> Scan<'a> {
         let Collector {
             leg, loader, round, ..
         } = self.collector;
-        let nearest = leg
-            .filter
-            .nearest()
-            .map(|it| (it.0, &leg.filter.targets[it.0]));
+        self.tighten();
         if self.room == 0
             && position.id == 0
             && matches!(leg.filter.root, Clause::All)
@@ -231,72 +234,107 @@ impl<'a> Scan<'a> {
         {
             return Ok(false);
         }
-        let (all, listed) = (part.documents.keys.ids(), position.candidates.listed());
-        while let Some(from) = listed.unwrap_or(all).next(position.id)
-            && let id = matcher.skip(from)
-            && id != END
-        {
-            let mut work = 8;
-            position.id = id + 1;
-            if all.contains(id)
-                && listed.is_none_or(|it| it.contains(id))
-                && let Some(score) = matcher.test(id)
-                && self.visibility.shows(part, id)
-            {
-                let nearness = nearest.and_then(|(number, target)| {
-                    let points = &part.vectors(target.field).points;
-                    // A matcher can't look further ahead than its next match.
-                    let ahead = match leg.filter.root {
-                        Clause::All => id + VECTORS_AHEAD,
-                        _ => matcher.skip(id + 1),
-                    };
-                    points
-                        .get(ahead)
-                        .filter(|_| listed.is_none())
-                        .inspect(|it| points.prefetch(it));
-                    Some((number, target.distance(part, id, &mut work)?))
-                });
-                if nearness.is_some() || nearest.is_none() {
-                    self.offer(
-                        Hit {
-                            part,
-                            id,
-                            score,
-                            nearness,
-                        },
-                        budget,
-                    )?;
-                }
+        let (mut batch, mut facets) = (Vec::new(), Facets::of(leg));
+        loop {
+            let work = budget.left().clamp(1, BATCH);
+            position.id =
+                matcher.find_batch(position.id, position.candidates.listed(), work, &mut batch);
+            if !self.visibility.shows_all(part) {
+                batch.retain(|it| self.visibility.shows(part, it.id));
             }
-            budget.spend(work + matcher.take_work());
-            if budget.is_spent() {
-                return Ok(false);
+            if let [first_left, ..] = self.take(part, &batch, &mut facets, budget)? {
+                position.id = first_left.id;
+            }
+            budget.spend(matcher.take_work());
+            if position.id == END || budget.is_spent() {
+                budget.spend(preparation);
+                return Ok(position.id == END);
             }
         }
-        budget.spend(preparation);
-        Ok(true)
+    }
+
+    /// Passes on matches until the budget is spent. Returns the others.
+    fn take<'b>(
+        &mut self,
+        part: &'a Part,
+        mut batch: &'b [Match],
+        facets: &mut Option<Facets<'a>>,
+        budget: &mut Budget,
+    ) -> Result<&'b [Match]> {
+        let filter = &self.collector.leg.filter;
+        let nearest = filter.nearest().map(|it| (it.0, &filter.targets[it.0]));
+        while let Some(&Match { id, score }) = batch.split_off_first() {
+            if score < self.lowest_score {
+                self.collector.result.total += 1;
+                continue;
+            }
+            let mut hit = Hit {
+                part,
+                id,
+                score,
+                nearness: None,
+            };
+            if let Some((number, target)) = nearest {
+                if let Some(later) = batch.get(VECTORS_AHEAD - 1) {
+                    part.vectors(target.field).points.prepare(later.id);
+                }
+                let mut work = 0;
+                let Some(distance) = target.distance(part, id, self.highest_distance, &mut work)
+                else {
+                    continue;
+                };
+                hit.nearness = Some((number, distance));
+                budget.spend(work);
+            }
+            if score > self.collector.result.best_score {
+                self.collector.result.best_score = score;
+            }
+            match facets {
+                Some(facets) => facets.add(self, &hit, budget)?,
+                None => self.offer(hit, budget)?,
+            }
+            if budget.is_spent() {
+                break;
+            }
+        }
+        Ok(batch)
+    }
+
+    /// Derives the limits of scores and distances from the cutoff.
+    fn tighten(&mut self) {
+        let leg = self.collector.leg;
+        if let Some(&(column, is_descending)) = leg.preselection().and_then(|it| it.keys.first())
+            && let Some(bits) = self.cutoff_bits()
+        {
+            match (&leg.loads[column], is_descending) {
+                (Load::Score, true) => self.lowest_score = of_ordered_bits(!bits),
+                (Load::Distance(_), false) => self.highest_distance = of_ordered_bits(bits),
+                _ => {}
+            }
+        }
+    }
+
+    /// The first value of the cutoff, if that is a number.
+    #[inline]
+    fn cutoff_bits(&self) -> Option<u64> {
+        match self.cutoff.first_chunk::<9>()? {
+            [1 | 0xfe, bits @ ..] => Some(u64::from_be_bytes(*bits)),
+            _ => None,
+        }
     }
 
     #[inline]
     fn offer(&mut self, hit: Hit<'a>, budget: &mut Budget) -> Result {
-        let Collector {
-            leg,
-            loader,
-            result,
-            ..
-        } = &mut self.collector;
-        if hit.score > result.best_score {
-            result.best_score = hit.score;
-        }
+        let Collector { leg, loader, .. } = self.collector;
         let Some(sort) = leg.preselection() else {
             return self.load(&hit, budget);
         };
-        result.total += 1;
+        self.collector.result.total += 1;
         // Most hits lose by their first number, for which no rank has to be made.
         if let Some((column, is_descending)) = sort.keys.first()
-            && let Some([1 | 0xfe, cutoff @ ..]) = self.cutoff.first_chunk::<9>()
+            && let Some(cutoff) = self.cutoff_bits()
             && let Some(bits) = loader.number(&leg.loads[*column], &hit).map(ordered_bits)
-            && (if *is_descending { !bits } else { bits }) > u64::from_be_bytes(*cutoff)
+            && (if *is_descending { !bits } else { bits }) > cutoff
         {
             return Ok(());
         }
@@ -353,6 +391,7 @@ impl<'a> Scan<'a> {
             .filter(|_| self.chosen.len() == self.room)
         {
             self.cutoff.clone_from(last);
+            self.tighten();
         }
         Ok(())
     }

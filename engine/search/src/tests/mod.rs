@@ -3,6 +3,7 @@
 
 mod changes;
 mod inputs;
+mod shortcuts;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -35,6 +36,28 @@ fn words(line: &str) -> OwnedArgs {
         })
         .map(str::as_bytes)
         .collect()
+}
+
+/// The shape of a vector field with these options.
+pub(crate) fn shape(options: &str) -> schema::Shape {
+    let mut data = Data::default();
+    data.define(
+        Verb::Create,
+        &format!("FT.CREATE i SCHEMA v VECTOR {options}"),
+    )
+    .unwrap();
+    match data.stores[0]
+        .catalog()
+        .all()
+        .next()
+        .unwrap()
+        .definition
+        .fields[0]
+        .kind
+    {
+        schema::Kind::Vector(shape) => shape,
+        _ => unreachable!("the field is a vector"),
+    }
 }
 
 /// The strings in a reply's outermost array, such as the keys of FT.SEARCH.

@@ -7,11 +7,14 @@ use std::collections::binary_heap::PeekMut;
 use data::geo::Search;
 
 use super::node::Node;
-use super::{END, Shared};
+use super::{END, Match, Shared};
 use crate::expression::{of_ordered_bits, ordered_bits};
 use crate::filter::Scope;
 use crate::index::{Dictionary, Numbers, Occurrence, Reader};
 use crate::text::{Pattern, STEM_MARK};
+
+/// Number of ids whose scores are summed up together. The sums have to fit the first cache.
+const WINDOW: usize = 2048;
 
 /// The union of several terms.
 pub(super) struct Terms<'a> {
@@ -27,8 +30,14 @@ pub(super) struct Terms<'a> {
     heap: BinaryHeap<Reverse<u64>>,
     /// The scope in the bits of a posting.
     fields: u16,
-    /// True if these bits can't tell the fields of the scope from others.
-    is_vague: bool,
+    /// Buffers of [`Terms::read_window`]: the readers with postings in it, and the sums, which are 0 between calls.
+    window: (Vec<u32>, Vec<f64>),
+}
+
+/// True if the bits of a posting can't tell the fields of the scope from others.
+#[inline]
+pub(super) fn is_vague(scope: Scope) -> bool {
+    scope.fields != u128::MAX && scope.fields >> 15 != 0
 }
 
 #[inline(always)]
@@ -65,10 +74,7 @@ impl<'a> Terms<'a> {
             }
         }
         ids.sort_unstable();
-        let (fields, is_vague) = (
-            scope.fields as u16 | u16::from(high != 0) << 15,
-            high != 0 && scope.fields != u128::MAX,
-        );
+        let fields = scope.fields as u16 | u16::from(high != 0) << 15;
         Terms {
             scope,
             postings,
@@ -77,7 +83,7 @@ impl<'a> Terms<'a> {
             readers,
             heap,
             fields,
-            is_vague,
+            window: Default::default(),
         }
     }
 
@@ -101,6 +107,61 @@ impl<'a> Terms<'a> {
             shared.work += 15;
         }
         END
+    }
+
+    /// Adds all matches in the next window that has postings, term by term. Returns the end of the window.
+    pub(super) fn read_window(
+        &mut self,
+        from: u32,
+        shared: &mut Shared<'a>,
+        batch: &mut Vec<Match>,
+    ) -> u32 {
+        let (start, part, scoring) = (self.skip(from, shared), shared.part, shared.scoring);
+        let (end, (due, sums)) = (start.saturating_add(WINDOW as u32), &mut self.window);
+        while let Some(first) = self
+            .heap
+            .peek_mut()
+            .filter(|it| it.0 >> 32 < u64::from(end))
+        {
+            due.push(PeekMut::pop(first).0 as u32);
+        }
+        // A sum in another order could differ in its last digit.
+        due.sort_unstable();
+        let (is_single, mut found) = (due.len() < 2, [0_u64; WINDOW / 64]);
+        if !is_single {
+            sums.resize(WINDOW, 0.0);
+        }
+        for number in due.drain(..) {
+            let (reader, rarity) = &mut self.readers[number as usize];
+            while let postings @ [_, ..] = reader.take_below(end) {
+                shared.work += 30 + 8 * postings.len();
+                for posting in postings.iter().filter(|it| it.fields & self.fields != 0) {
+                    let (id, at) = (posting.id, (posting.id - start) as usize % WINDOW);
+                    let score = scoring.term(*rarity, posting.count(), part, id);
+                    if is_single {
+                        batch.push(Match { id, score });
+                    } else {
+                        sums[at] = scoring.either(sums[at], score);
+                        found[at / 64] |= 1 << (at % 64);
+                    }
+                }
+            }
+            if let Some(next) = reader.seek(end) {
+                self.heap
+                    .push(Reverse(u64::from(next.id) << 32 | u64::from(number)));
+            }
+        }
+        for (word, mut bits) in found.into_iter().enumerate() {
+            while bits != 0 {
+                let at = word * 64 + bits.trailing_zeros() as usize;
+                batch.push(Match {
+                    id: start + at as u32,
+                    score: std::mem::take(&mut sums[at]),
+                });
+                bits &= bits - 1;
+            }
+        }
+        end
     }
 
     fn occurs_in(&self, id: u32, shared: &mut Shared<'a>) -> bool {
@@ -130,7 +191,7 @@ impl<'a> Terms<'a> {
             advance(first, reader, id + 1);
             shared.work += 15;
         }
-        score.filter(|_| !self.is_vague || self.occurs_in(id, shared))
+        score.filter(|_| !is_vague(self.scope) || self.occurs_in(id, shared))
     }
 }
 

@@ -1,11 +1,13 @@
 //! Finds and scores the matches of a query in one part, in the order of the ids. A matcher lasts for
 //! one step, so all that a paused query has to keep is an id.
 //!
-//! [`Matcher::skip`] passes ids that can't match, and [`Matcher::test`] decides about one. Neither
-//! takes long, so the caller can stop between any two calls.
+//! Each node can skip ids that can't match, and decide about one. Neither takes long, so a batch can
+//! end between any two calls. A query that is only a union of terms reads their postings in bulk.
 
 mod leaves;
 mod node;
+
+use data::ids::IdSet;
 
 use super::score::Scoring;
 use super::{Clause, Filter, Scorer, Statistics, proximity};
@@ -15,6 +17,13 @@ use node::Node;
 
 /// An id above all documents.
 pub(crate) const END: u32 = u32::MAX;
+
+/// A document that matches.
+#[derive(Clone, Copy)]
+pub(crate) struct Match {
+    pub id: u32,
+    pub score: f64,
+}
 
 /// The state that all nodes share.
 struct Shared<'a> {
@@ -76,31 +85,56 @@ impl<'a> Matcher<'a> {
         std::mem::take(&mut self.shared.work)
     }
 
-    /// An id from `from` on, such that none between them matches. `from` must not fall.
-    #[inline]
-    pub(crate) fn skip(&mut self, from: u32) -> u32 {
-        self.root.skip(from, &mut self.shared)
-    }
-
-    /// The score of a document, if it matches. Ids must rise from call to call.
-    #[inline]
-    pub(crate) fn test(&mut self, id: u32) -> Option<f64> {
+    /// Fills `batch` with the matches from the id `from` on that about this much `work` finds. Returns the id
+    /// at which the next batch has to begin.
+    pub(crate) fn find_batch(
+        &mut self,
+        mut from: u32,
+        among: Option<&IdSet>,
+        work: usize,
+        batch: &mut Vec<Match>,
+    ) -> u32 {
         let Matcher {
             root,
             shared,
             usual_score,
         } = self;
-        let mut sum = root.test(id, shared)?;
-        if shared.scoring.scorer.prefers_near_words()
-            && let Node::And(all) = root
-        {
-            sum /= proximity::spread(all.positions(id, shared));
+        let (part, scoring, pause) = (shared.part, shared.scoring, shared.work + work);
+        let all = part.documents.keys.ids();
+        batch.clear();
+        while from != END && shared.work < pause {
+            if among.is_none()
+                && let Some(terms) = root.as_union(part)
+            {
+                from = terms.read_window(from, shared, batch);
+                continue;
+            }
+            let id = among
+                .unwrap_or(all)
+                .next(from)
+                .map_or(END, |it| root.skip(it, shared));
+            from = id.saturating_add(1);
+            shared.work += 8;
+            if all.contains(id)
+                && among.is_none_or(|it| it.contains(id))
+                && let Some(mut score) = root.test(id, shared)
+            {
+                if scoring.scorer.prefers_near_words()
+                    && let Node::And(all) = root
+                {
+                    score /= proximity::spread(all.positions(id, shared));
+                }
+                batch.push(Match { id, score });
+            }
         }
-        let own = usual_score.unwrap_or_else(|| shared.part.documents.facts[id].score.into());
-        Some(shared.scoring.document(sum, own, shared.part, id))
+        for Match { id, score } in batch {
+            let own = usual_score.unwrap_or_else(|| part.documents.scores[*id].into());
+            *score = scoring.document(*score, own, part, *id);
+        }
+        from
     }
 
-    /// True if a document matches. Ids may come in any order, but only before the first `skip`.
+    /// True if a document matches. Ids may come in any order, but only before the first batch.
     pub(crate) fn accepts(&mut self, id: u32) -> bool {
         self.shared.is_random = true;
         let matches = self.root.test(id, &mut self.shared).is_some();

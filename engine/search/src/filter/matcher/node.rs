@@ -2,10 +2,10 @@
 
 use data::ids::IdSet;
 
-use super::leaves::{Expanded, Span, Terms};
+use super::leaves::{Expanded, Span, Terms, is_vague};
 use super::{END, Shared};
-use crate::filter::{Clause, Proximity, Reach, Target};
-use crate::index::{Occurrence, Part};
+use crate::filter::{Clause, Proximity, Reach, Scope, Target};
+use crate::index::{Occurrence, Part, VECTORS_AHEAD};
 
 /// The work of visiting a node.
 const VISIT: usize = 6;
@@ -18,7 +18,8 @@ pub(super) enum Node<'a> {
     Terms(Terms<'a>),
     Expanded(Box<Expanded<'a>>),
     Span(Span<'a>),
-    Within(&'a Target),
+    /// With the id after the one that was tested last.
+    Within(&'a Target, u32),
     And(Intersection<'a>),
     Or(Vec<Node<'a>>),
     Not(Box<Node<'a>>),
@@ -33,29 +34,46 @@ pub(super) struct Intersection<'a> {
     /// Their indices, the rarest first.
     order: Vec<usize>,
     proximity: Option<Proximity>,
+    /// The text fields and the terms, if the nodes are single words that have to follow each other.
+    phrase: Option<(u128, Vec<u32>)>,
+}
+
+/// The scope and all terms of clauses that are only terms of one scope.
+fn terms_of(clauses: &[Clause]) -> Option<(Scope, Vec<usize>)> {
+    let (mut common, mut all) = (None, Vec::new());
+    for clause in clauses {
+        match clause {
+            Clause::Terms(scope, terms) if common.get_or_insert(*scope) == scope => {
+                all.extend(terms)
+            }
+            _ => return None,
+        }
+    }
+    Some((common?, all))
+}
+
+fn phrase_of(
+    clauses: &[Clause],
+    proximity: Option<Proximity>,
+    shared: &Shared<'_>,
+) -> Option<(u128, Vec<u32>)> {
+    proximity.filter(|it| it.is_ordered && it.slop == 0)?;
+    let (scope, terms) =
+        terms_of(clauses).filter(|it| it.0.tags.is_none() && it.1.len() == clauses.len())?;
+    let ids = terms
+        .iter()
+        .map(|it| shared.part.words.terms.find(&shared.filter.terms[*it].1));
+    Some((scope.fields, ids.collect::<Option<_>>()?))
 }
 
 impl<'a> Node<'a> {
     pub(super) fn new(clause: &'a Clause, shared: &mut Shared<'a>) -> Node<'a> {
-        let Shared {
-            filter,
-            part,
-            statistics,
-            ..
-        } = *shared;
+        let Shared { filter, part, .. } = *shared;
         shared.work += 10 * VISIT;
         match clause {
             Clause::All => Node::All,
             Clause::Nothing => Node::Ids(Vec::new()),
-            Clause::Terms(scope, terms) => {
-                let counted = terms.iter().map(|it| {
-                    (
-                        &filter.terms[*it].1,
-                        statistics.terms.get(*it).unwrap_or(&0),
-                    )
-                });
-                Node::Terms(Terms::new(*scope, counted, shared))
-            }
+            Clause::Terms(scope, terms) => Node::of_terms(*scope, terms, shared),
             Clause::Pattern(scope, pattern) => {
                 Node::Expanded(Expanded::new(*scope, *pattern, shared).into())
             }
@@ -64,7 +82,7 @@ impl<'a> Node<'a> {
             }
             Clause::Geo(field, circle) => Span::of_circle(part.numbers(*field), circle, shared),
             Clause::Missing(field) => Node::Set(&part.fields[*field].1),
-            Clause::Within(target) => Node::Within(&filter.targets[*target]),
+            Clause::Within(target) => Node::Within(&filter.targets[*target], 0),
             Clause::Keys(keys) => {
                 shared.work += 60 * keys.len();
                 Node::of_ids(
@@ -81,15 +99,45 @@ impl<'a> Node<'a> {
                     nodes,
                     order,
                     proximity: *proximity,
+                    phrase: phrase_of(all, *proximity, shared),
                 })
             }
-            Clause::Or(all) => Node::Or(all.iter().map(|it| Node::new(it, shared)).collect()),
+            Clause::Or(all) => match terms_of(all) {
+                Some((scope, terms)) if !is_vague(scope) => Node::of_terms(scope, &terms, shared),
+                _ => Node::Or(all.iter().map(|it| Node::new(it, shared)).collect()),
+            },
             Clause::Not(inner) => Node::Not(Node::new(inner, shared).into()),
             Clause::Optional(inner) => Node::Optional(Node::new(inner, shared).into()),
             Clause::Weighted(inner, weight) => {
                 Node::Weighted(Node::new(inner, shared).into(), *weight)
             }
         }
+    }
+
+    fn of_terms(scope: Scope, terms: &[usize], shared: &mut Shared<'a>) -> Node<'a> {
+        let Shared {
+            filter, statistics, ..
+        } = *shared;
+        let counted = terms.iter().map(|it| {
+            (
+                &filter.terms[*it].1,
+                statistics.terms.get(*it).unwrap_or(&0),
+            )
+        });
+        Node::Terms(Terms::new(scope, counted, shared))
+    }
+
+    /// The terms whose postings are exactly the matches of this node.
+    #[inline]
+    pub(super) fn as_union(&mut self, part: &Part) -> Option<&mut Terms<'a>> {
+        let terms = match self {
+            Node::Terms(terms) => terms,
+            Node::Expanded(expanded) if expanded.since > part.documents.written => {
+                &mut expanded.terms
+            }
+            _ => return None,
+        };
+        Some(terms).filter(|it| !is_vague(it.scope))
     }
 
     pub(super) fn of_ids(mut ids: Vec<u32>) -> Node<'a> {
@@ -110,7 +158,7 @@ impl<'a> Node<'a> {
             Node::Weighted(inner, _) => inner.estimate(part),
             Node::All | Node::Span(_) | Node::Not(_) => part.documents.len(),
             // These are expensive or exclude nothing, so they come last.
-            Node::Expanded(_) | Node::Within(_) | Node::Optional(_) => part.documents.len() + 1,
+            Node::Expanded(_) | Node::Within(..) | Node::Optional(_) => part.documents.len() + 1,
         }
     }
 
@@ -127,7 +175,9 @@ impl<'a> Node<'a> {
 
     fn skip_other(&mut self, from: u32, shared: &mut Shared<'a>) -> u32 {
         match self {
-            Node::All | Node::Terms(_) | Node::Not(_) | Node::Optional(_) | Node::Within(_) => from,
+            Node::All | Node::Terms(_) | Node::Not(_) | Node::Optional(_) | Node::Within(..) => {
+                from
+            }
             Node::Ids(ids) => ids
                 .get(ids.partition_point(|it| *it < from))
                 .copied()
@@ -162,7 +212,7 @@ impl<'a> Node<'a> {
             Node::Expanded(expanded) => expanded.test(id, shared),
             Node::Span(span) => span.has(id, shared).then_some(0.0),
             // A walk that looks for this very radius also has to keep nodes outside it.
-            Node::Within(target)
+            Node::Within(target, _)
                 if shared.is_random
                     && shared
                         .filter
@@ -171,7 +221,16 @@ impl<'a> Node<'a> {
             {
                 Some(0.0)
             }
-            Node::Within(target) => target.distance(part, id, &mut shared.work).map(|_| 0.0),
+            Node::Within(target, next) => {
+                if std::mem::replace(next, id + 1) == id {
+                    part.vectors(target.field)
+                        .points
+                        .prepare(id + VECTORS_AHEAD as u32);
+                }
+                target
+                    .distance(part, id, f64::INFINITY, &mut shared.work)
+                    .map(|_| 0.0)
+            }
             Node::And(all) => all.test(id, shared),
             Node::Or(all) => all
                 .iter_mut()
@@ -208,9 +267,16 @@ impl<'a> Intersection<'a> {
         for at in &self.order {
             self.nodes[*at].1 = self.nodes[*at].0.test(id, shared)?;
         }
-        self.proximity
-            .is_none_or(|it| it.holds(self.positions(id, shared)))
-            .then(|| self.nodes.iter().map(|it| it.1).sum())
+        let are_near = match &self.phrase {
+            Some((fields, terms)) => {
+                shared.work += 40 + shared.part.words.length(id);
+                shared.part.words.has_phrase(id, terms, *fields)
+            }
+            None => self
+                .proximity
+                .is_none_or(|it| it.holds(self.positions(id, shared))),
+        };
+        are_near.then(|| self.nodes.iter().map(|it| it.1).sum())
     }
 
     /// The positions of each node that has words in the document.
@@ -235,17 +301,24 @@ impl<'a> Intersection<'a> {
 }
 
 impl Target {
-    /// None if the document has no vector, or none within the radius.
+    /// None if the document has no vector, or none within the radius. A distance above `limit` may be
+    /// any number above that.
     #[inline]
-    pub(crate) fn distance(&self, part: &Part, id: u32, work: &mut usize) -> Option<f64> {
-        let distance = part
-            .vectors(self.field)
-            .points
-            .distance_to(&self.point, id, work)?;
-        match self.reach {
-            // A distance that a reply has shown with twelve digits is within itself.
-            Reach::Within(radius) => Some(distance).filter(|it| *it <= radius * (1.0 + 1e-11)),
-            Reach::Nearest(_) => Some(distance),
-        }
+    pub(crate) fn distance(
+        &self,
+        part: &Part,
+        id: u32,
+        limit: f64,
+        work: &mut usize,
+    ) -> Option<f64> {
+        let points = &part.vectors(self.field).points;
+        let Reach::Within(radius) = self.reach else {
+            return points.distance_to(&self.probe, id, limit, work);
+        };
+        // A distance that a reply has shown with twelve digits is within itself.
+        let radius = radius * (1.0 + 1e-11);
+        points
+            .distance_to(&self.probe, id, radius, work)
+            .filter(|it| *it <= radius)
     }
 }

@@ -7,7 +7,7 @@ use crate::arguments::{float, named, parsed};
 use crate::error::{Result, error, shown, unsupported};
 use crate::expression::ordered_bits;
 use crate::filter::{Clause, Reach, Target};
-use crate::index::Point;
+use crate::index::Probe;
 use crate::schema::{Flag, Kind};
 use crate::text::unescape;
 
@@ -240,7 +240,7 @@ impl Reading<'_> {
         }
         Ok(Target {
             field,
-            point: Point::new(&shape, vector.into(), 0),
+            probe: Probe::new(&shape, vector),
             reach,
             name: None,
             width: shape.ef_runtime,

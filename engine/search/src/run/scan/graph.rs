@@ -93,7 +93,7 @@ impl Candidates {
                 |id| (!is_filtered || matcher.accepts(id)) && scan.visibility.shows(part, id);
             if walking
                 .walk
-                .step(graph, &vectors.points, &target.point, BATCH, accepts)
+                .step(graph, &vectors.points, &target.probe.point, BATCH, accepts)
             {
                 let (mut found, mut ids) = (
                     walking.walk.take_found(),

@@ -1,0 +1,92 @@
+//! Queries that take a faster way give the replies of equivalent ones that can't take it.
+
+use data::random::Random;
+
+use super::*;
+
+/// Each store has more documents than a window of postings.
+fn random_documents() -> Data {
+    let (mut data, mut random) = (Data::with(0), Random::new(1));
+    let mut pick = |all: &[&'static str]| all[random.below(all.len() as u64) as usize];
+    for number in 0..5000 {
+        let text = [(); 5]
+            .map(|()| pick(&["cat", "cats", "dog", "dogs", "the", "fish", "", r#"",""#]))
+            .join(" ");
+        let tag = pick(&[
+            r#""red""#,
+            r#""Red""#,
+            r#"["red"]"#,
+            r#""7""#,
+            r#""true""#,
+            "true",
+            "null",
+        ]);
+        let amount = pick(&["1", "2.5", "-4", "[8,9]", "null"]);
+        data.set(
+            number,
+            Some(&format!(r#"{{"t":["{text}"],"g":{tag},"n":{amount}}}"#)),
+        );
+    }
+    data
+}
+
+fn ask(data: &mut Data, request: Request, line: &str, step: usize) -> String {
+    let plan = data
+        .plan(request, &format!("FT i {line} DIALECT 2"))
+        .unwrap();
+    let query = Query::local(plan, 2, Protocol::Resp2, Duration::ZERO);
+    let reply = String::from_utf8(data.run(query, step, |_, _| ())).unwrap();
+    assert!(
+        reply.starts_with('*') && reply.len() > 40,
+        "{line}: {reply}"
+    );
+    reply
+}
+
+#[test]
+fn unions_and_phrases() {
+    let mut data = random_documents();
+    let pairs = [
+        ("fish", "fish -owl"),
+        ("cat|dogs|fish", "(cat|dogs|fish) -owl"),
+        ("do*", "do* -owl"),
+        (
+            r#""cats dog cats""#,
+            r#"("cats" ("dog"|owl) "cats")=>{$slop:0; $inorder:true}"#,
+        ),
+    ];
+    for (fast, plain) in pairs {
+        for (options, step) in [
+            ("", 100_000),
+            ("LIMIT 0 5000", 30_000),
+            ("SCORER DISMAX", 1000),
+        ] {
+            let [one, other] = [fast, plain].map(|it| {
+                ask(
+                    &mut data,
+                    Request::Search,
+                    &format!("`{it}` NOCONTENT WITHSCORES {options}"),
+                    step,
+                )
+            });
+            assert_eq!(one, other, "{fast} {options}");
+        }
+    }
+}
+
+#[test]
+fn groups() {
+    let mut data = random_documents();
+    for keys in ["0", "1 @x", "2 @y @x"] {
+        let rest = format!("GROUPBY {keys} REDUCE COUNT 0 REDUCE AVG 1 @y REDUCE MIN 1 @y");
+        let [indexed, read] = ["@g AS x @n AS y", "$['g'] AS x $['n'] AS y"].map(|it| {
+            ask(
+                &mut data,
+                Request::Aggregate,
+                &format!("* LOAD 6 {it} {rest}"),
+                50_000,
+            )
+        });
+        assert_eq!(indexed, read, "{keys}");
+    }
+}
