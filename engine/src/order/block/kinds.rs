@@ -1,0 +1,190 @@
+//! What an operation does, and who gets its answer.
+
+use crate::command::table::CommandId;
+use crate::order::stamp::ShardId;
+use crate::shard::waiting::WaiterId;
+use crate::shard::watch::WatcherId;
+
+/// The id of a transaction. The top 16 bits are the number of its coordinating core.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
+pub struct TransactionId(pub u64);
+
+/// The slot in a connection's pipeline that a reply belongs to.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub struct Client {
+    /// The connection's number on its core; numbers are never reused.
+    pub connection: u64,
+    /// The command's position in the pipeline.
+    pub place: u32,
+}
+
+/// The id of a command that several shards run in one hop, see `crate::order::scattered`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct ScatteredId(pub(in crate::order) u32);
+
+impl ScatteredId {
+    pub(in crate::order) fn index(self) -> usize {
+        self.0 as usize
+    }
+}
+
+/// The receiver of an operation's answer.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ReplyTo {
+    /// The answer is dropped.
+    Nobody,
+    /// The answer is dropped. The operation still counts as part of this transaction, which decides its position in the
+    /// log.
+    NobodyOf {
+        /// The transaction.
+        id: TransactionId,
+        /// Number of the command within the transaction.
+        unit: u32,
+    },
+    /// A client: the answer is its reply.
+    Client(Client),
+    /// A blocked client, known to its home core.
+    Waiter(WaiterId),
+    /// A query of the sending core.
+    Query(crate::order::queries::QueryId),
+    /// One part of a command that several shards run in one hop.
+    Part {
+        /// The command.
+        of: ScatteredId,
+        /// Number of the part.
+        part: u32,
+    },
+    /// One part of a transaction's command.
+    Transaction {
+        /// The transaction.
+        id: TransactionId,
+        /// Number of the command within the transaction.
+        unit: u32,
+        /// Number of the part, or of the key, within the command.
+        part: u32,
+    },
+}
+
+/// The kind of an operation.
+#[derive(Clone, Copy, Debug)]
+pub enum OpKind {
+    /// Run a command, or this shard's part of it.
+    Run(CommandId),
+    /// Run a script. An empty answer means that the script needs more than this shard, and that its writes were undone.
+    /// `!` and the number of the shard (2 bytes, little endian) mean that it was undone because it can't pause on a lender.
+    Script(CommandId),
+    /// As `Run`, for a transaction that already holds the locks.
+    RunHeld(CommandId),
+    /// Run the recorded commands in the word, see [`crate::order::packed`].
+    Packed,
+    /// Run the following operations of this group together, once their keys are unlocked.
+    Group(GroupIndex),
+    /// Read a key for a command that the coordinator decides. The words are the command's; `key` is the index of the
+    /// key. Answers with a payload.
+    Gather {
+        /// The command.
+        command: CommandId,
+        /// Index of the key among the words.
+        key: u32,
+        /// False if the command is known to name no key twice.
+        may_repeat_keys: bool,
+    },
+    /// Look up the keys and fields in the words, for a command that holds all locks. Answers with a payload.
+    LookUp(CommandId),
+    /// A step of the query's task that is its payload. Without one, the query is parsed.
+    Step(CommandId),
+    /// Apply the coordinator's decision to a key; the payload holds the decision.
+    Apply {
+        /// The command.
+        command: CommandId,
+        /// Index of the key among the words.
+        key: u32,
+    },
+    /// Run a blocking command with all its keys on this shard. An empty answer means that it blocks; its reply follows
+    /// later as another answer of this kind.
+    TryBlocking {
+        /// The command.
+        command: CommandId,
+        /// Id of the blocked client, if it blocks.
+        waiter: WaiterId,
+    },
+    /// Put a blocked client into the queues of those keys that are on this shard. Sent by a transaction that holds the
+    /// locks of the keys and found nothing to return.
+    Enqueue {
+        /// The command.
+        command: CommandId,
+        /// Id of the blocked client.
+        waiter: WaiterId,
+    },
+    /// Register a command that is about to block on a key of one shard and writes to a key of another, see
+    /// `crate::order::links`.
+    Link {
+        /// The command.
+        command: CommandId,
+        /// Id of the blocked client.
+        waiter: WaiterId,
+    },
+    /// Remove that registration, as the client is no longer blocked.
+    Unlink(WaiterId),
+    /// No operation. Its answer shows that all cores have run the `Link` operations sent before.
+    LinkBarrier(WaiterId),
+    /// Serve the clients blocked on keys that this transaction has changed. Answers with the id (8 bytes, little endian)
+    /// of the first client that also needs a key of another shard, if there is one.
+    ServeBlocked(TransactionId),
+    /// The transaction has served this client. The word is its reply, empty if the client stays blocked.
+    Served(WaiterId),
+    /// Used only as an answer: a key on this shard is ready for the blocked client.
+    Ready(ShardId),
+    /// Serve the blocked client from the keys that are reserved for it. An empty answer means that it stays blocked.
+    Serve(WaiterId),
+    /// The home core ran the blocked command again, and it found nothing. The client stays blocked.
+    StillBlocked(WaiterId),
+    /// Remove a blocked client. Answers `:1` if the client was blocked here, else `:0`.
+    Leave {
+        /// Id of the blocked client.
+        waiter: WaiterId,
+        /// True if no consequences are left to wait for; otherwise [`OpKind::Settled`] follows.
+        is_settled: bool,
+    },
+    /// Refuse the blocked client as soon as a key is ready for it, or serve it again.
+    Bar {
+        /// Id of the blocked client.
+        waiter: WaiterId,
+        /// True if the client is to be refused.
+        is_barred: bool,
+    },
+    /// All consequences of serving this client have happened: further clients that it unblocked are served, too.
+    Settled(WaiterId),
+    /// Run the server's task that is the payload. It runs even if keys are locked.
+    ShardTask,
+    /// Undo the uncommitted writes of this transaction's script.
+    Undo(TransactionId),
+    /// Release the locks of this transaction.
+    Unlock(TransactionId),
+    /// Watch the keys in the words.
+    Watch(WatcherId),
+    /// End all watches of this connection.
+    Unwatch(WatcherId),
+}
+
+/// Index of a group in its block.
+#[derive(Clone, Copy, Debug)]
+pub struct GroupIndex(pub(super) u32);
+
+/// Operations that run together or not at all.
+#[derive(Clone, Copy, Debug)]
+pub struct Group {
+    /// Number of operations in the group.
+    pub size: u32,
+    /// If set, the group locks the keys in the words (8-byte lock keys, little endian) for this transaction and keeps
+    /// the locks. Otherwise the group waits until its own keys are unlocked and locks nothing.
+    pub keep_for: Option<TransactionId>,
+    /// Lock the whole shard.
+    pub everything: bool,
+    /// Writes under these locks may have to be undone.
+    pub is_undoable: bool,
+    /// Run the group only if the keys that this connection watches here are unchanged; its watches end in any case. The
+    /// answer is `:0` if a key has changed, else `:1`, or `:2` if a client is blocked here that can be served only
+    /// together with other shards.
+    pub watcher: Option<WatcherId>,
+}
