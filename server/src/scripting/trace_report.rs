@@ -28,8 +28,8 @@ pub(crate) fn publish_script_traces(core: &mut ServerCore, mut served: Option<&m
     }
 }
 
-/// Records an ACL denial. This is done on the core of the script's client, which can describe the client.
-fn record_denial(
+/// Records an ACL denial. This is done on the core of the client, which can describe it.
+pub(crate) fn record_denial(
     context: &mut CoreContext,
     served: Option<&Connection>,
     denied: DeniedTo,

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use acl::log::{Context, Denied, Reason};
 use cluster::forwarding::Reach;
 use cluster::view::View;
 use engine::command::args::{Args, OwnedArgs};
@@ -19,6 +20,8 @@ use crate::core::ServerCore;
 use crate::core::context::CoreContext;
 use crate::core::own_units::own_command;
 use crate::forwarding::own_jobs::ask_primaries;
+use crate::scripting::trace_report::record_denial;
+use crate::scripting::traces::DeniedTo;
 
 /// Pause of work that waits for the disk.
 const DISK_PAUSE: Duration = Duration::from_micros(150);
@@ -42,6 +45,7 @@ impl CoreSearch {
     #[inline(never)]
     pub(super) fn index_some(&mut self, context: &mut CoreContext) {
         self.end_pause(context);
+        log_denials(context);
         // Graphs can wait until the data is loaded.
         let is_busy = !context.process.loading.is_under_way()
             && context.engine.shard().index_some(context.now);
@@ -55,6 +59,34 @@ impl CoreSearch {
         if self.pause.take_if(|end| *end <= Instant::now()).is_some() {
             context.engine.queries.wake();
         }
+    }
+}
+
+fn log_denials(context: &mut CoreContext) {
+    for (caller, object) in std::mem::take(&mut context.engine.shard().indexes.denials) {
+        let users = context.process.users(&context.settings).newest().users;
+        let Some(user) = caller.user.and_then(|it| users.of_ticket(it)) else {
+            continue;
+        };
+        let what = Denied {
+            reason: Reason::Key,
+            context: if caller.is_script() {
+                Context::Script
+            } else {
+                Context::TopLevel
+            },
+            object,
+            user: user.name().to_vec(),
+        };
+        record_denial(
+            context,
+            None,
+            DeniedTo {
+                client: caller.origin(),
+                what,
+            },
+            1,
+        );
     }
 }
 

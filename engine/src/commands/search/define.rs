@@ -3,7 +3,7 @@
 use search::Budget;
 use search::schema::{Change, Origin, Serial, Verb};
 
-use super::{Done, INDEX, OPTIONS, check_access, docs, row, text};
+use super::{Done, INDEX, OPTIONS, Use, check_access, docs, row, text};
 use crate::command::error::CommandError;
 use crate::command::flags::Flags;
 use crate::command::head::{Head, Needs, Removes, Route, Undo, WriteEffect};
@@ -255,11 +255,13 @@ fn define(
     };
     let (change, old) = (Change::parse(verb, args)?, context.shard().catalog());
     change.subjects(&old).try_for_each(|it| {
+        let deletes =
+            change.deletes_documents() || verb == Verb::Create && it.lifetime_ms.is_some();
         check_access(
             context,
             args,
             it,
-            change.deletes_documents() || verb == Verb::Create && it.lifetime_ms.is_some(),
+            if deletes { Use::Deletion } else { Use::Change },
         )
     })?;
     let new = change.apply(&old, origin)?;
@@ -314,7 +316,7 @@ fn purge(context: &mut ShardContext<'_>, args: &Args<'_>, reply: &mut ReplyWrite
     let index = catalog
         .find(args.at(1))
         .ok_or(CommandError::new("Unknown Index name"))?;
-    check_access(context, args, &index.definition, true)?;
+    check_access(context, args, &index.definition, Use::Deletion)?;
     reply.integer((!delete_some(context, index.serial, count as usize, Disk::Later)?).into());
     Ok(())
 }

@@ -10,6 +10,7 @@ use crate::command::error::CommandError;
 use crate::command::flags::{Acl, Flags};
 use crate::command::head::Head;
 use crate::command::spec::{Argument, ArgumentKind, Arity, Command, Docs, Run};
+use crate::key::partition::Partition;
 use crate::resp::args::Args;
 use crate::shard::context::ShardContext;
 pub use define::{deleting_change, public_name};
@@ -74,24 +75,52 @@ const fn row(head: Head, arity: Arity, flags: Flags, run: Run, docs: Docs) -> Co
     }
 }
 
-/// Checks that the caller may read, or with `writes` change, every key that the index could have. This
-/// happens on the shard, so it concerns the very definition that the command then uses.
+/// The first prefix of an index whose keys the caller may not read, or with `writes` change.
+fn denied_prefix<'d>(
+    context: &mut ShardContext<'_>,
+    args: &Args<'_>,
+    definition: &'d Definition,
+    writes: bool,
+) -> Option<&'d Vec<u8>> {
+    let (user, permits) = (
+        context.caller().user?,
+        &context.shard().indexes.host.permits,
+    );
+    definition
+        .prefixes
+        .iter()
+        .find(|prefix| !permits(user, args, prefix, writes))
+}
+
+/// What a command does with an index.
+#[derive(Clone, Copy, PartialEq)]
+enum Use {
+    Query,
+    /// It changes the definition, on every shard.
+    Change,
+    /// The same, and it deletes the documents, at once or later.
+    Deletion,
+}
+
+/// Checks that the caller may use every key that the index could have. This happens on the shard, so it
+/// concerns the very definition that the command then uses.
 fn check_access(
     context: &mut ShardContext<'_>,
     args: &Args<'_>,
     definition: &Definition,
-    writes: bool,
+    purpose: Use,
 ) -> Done {
-    let (user, permits) = (context.caller().user, &context.shard().indexes.host.permits);
-    match user.is_none_or(|user| {
-        definition
-            .prefixes
-            .iter()
-            .all(|prefix| permits(user, args, prefix, writes))
-    }) {
-        true => Ok(()),
-        false => Err(CommandError::new(
-            "NOPERM User does not have the required permissions to query the index",
-        )),
+    let Some(prefix) = denied_prefix(context, args, definition, purpose == Use::Deletion) else {
+        return Ok(());
+    };
+    let caller = context.caller();
+    if purpose == Use::Query || context.shard().first_partition() == Some(Partition(0)) {
+        context.shard().indexes.note_denial(caller, prefix);
     }
+    Err(CommandError::new(match purpose {
+        Use::Deletion => {
+            "NOPERM User does not have the required permissions to delete the documents of the index"
+        }
+        _ => "NOPERM User does not have the required permissions to query the index",
+    }))
 }

@@ -2,7 +2,7 @@
 
 use search::{Plan, Query, Request};
 
-use super::{Done, INDEX, OPTIONS, check_access, docs, row, text};
+use super::{Done, INDEX, OPTIONS, Use, check_access, denied_prefix, docs, row, text};
 use crate::command::error::{CommandError, printed};
 use crate::command::flags::Flags;
 use crate::command::head::{Head, Needs, Route};
@@ -201,7 +201,7 @@ pub(super) const SYNDUMP: Command = reading(
 fn plan(request: Request, context: &mut ShardContext<'_>, args: &Args<'_>) -> Done<Plan> {
     let catalog = context.shard().catalog();
     if let Some(index) = catalog.find(args.at(1)) {
-        check_access(context, args, &index.definition, false)?;
+        check_access(context, args, &index.definition, Use::Query)?;
         // Monitoring must not keep a temporary index alive.
         if request != Request::Info {
             context.shard().note_index_use(index.serial, 1);
@@ -267,7 +267,7 @@ fn cursor(context: &mut ShardContext<'_>, args: &Args<'_>) -> Done<Option<Box<Qu
     let Some(index) = catalog.find(args.at(2)) else {
         return Ok(None);
     };
-    check_access(context, args, &index.definition, false)?;
+    check_access(context, args, &index.definition, Use::Query)?;
     context.shard().note_index_use(index.serial, 1);
     let host = &context.shard().indexes.host;
     Ok(host.cursors.take(
@@ -284,7 +284,7 @@ fn list(context: &mut ShardContext<'_>, args: &Args<'_>, reply: &mut ReplyWriter
     let visible = Vec::from_iter(
         catalog
             .all()
-            .filter(|it| check_access(context, args, &it.definition, false).is_ok()),
+            .filter(|it| denied_prefix(context, args, &it.definition, false).is_none()),
     );
     reply.set(visible.len());
     visible

@@ -15,7 +15,7 @@ use std::time::Duration;
 use search::schema::{Catalog, Serial};
 use search::{Cursors, Fetch, Garbage, Slots, Store, Write};
 
-use super::caller::UserTicket;
+use super::caller::{Caller, UserTicket};
 use super::{DbIndex, Shard};
 use crate::key::partition::Partition;
 use crate::keyspace::cold::Extent;
@@ -28,6 +28,9 @@ pub use source::Figures;
 
 /// Only this database has indexes, as in Redis.
 pub(crate) const INDEXED: DbIndex = DbIndex(0);
+
+/// Most denials that are logged in one tick. A script could cause any number.
+const MAX_DENIALS: usize = 1024;
 
 type Permits = dyn Fn(UserTicket, &Args<'_>, &[u8], bool) -> bool + Send + Sync;
 
@@ -80,6 +83,8 @@ pub struct Indexes {
     /// Cold values that an index has to read.
     awaited: Vec<(Serial, Vec<u8>, Extent, Fetch)>,
     garbage: Garbage,
+    /// Callers that may not use an index, each with the pattern of the keys that it lacks. The server takes them for ACL LOG.
+    pub denials: Vec<(Caller, Vec<u8>)>,
     /// The position of the running command in the order among cores.
     pub(crate) position: Stamp,
     last_stamp: u64,
@@ -109,6 +114,13 @@ impl Indexes {
     /// The stores of the served data.
     pub fn stores(&self) -> &[Store] {
         &self.served.all
+    }
+
+    pub(crate) fn note_denial(&mut self, caller: Caller, prefix: &[u8]) {
+        if self.denials.len() < MAX_DENIALS {
+            self.denials.push((caller, [prefix, b"*"].concat()));
+        }
+        self.has_work = true;
     }
 
     fn stamp(&mut self) -> u64 {
@@ -199,7 +211,7 @@ impl Shard {
             .collect()
     }
 
-    fn first_partition(&self) -> Option<Partition> {
+    pub(crate) fn first_partition(&self) -> Option<Partition> {
         self.owned_slots
             .placement()
             .partitions_of(self.owned_slots.me())
