@@ -402,7 +402,10 @@ impl ServerCore {
                 // More input may give it more room.
                 connection.hold = Hold::None;
             }
-            self.serve_input(&mut connection);
+            // A client that waits for its turn must not get one with each part of its input.
+            if !connection.input.is_ready {
+                self.serve_input(&mut connection);
+            }
         }
         check_query_buffer(&mut self.context, &mut connection);
         self.sessions.measure_memory(&self.context, &mut connection);

@@ -141,10 +141,22 @@ impl ServerCore {
     /// The client has reset its connection. Commands that waited only for a handover or for their turn still run, as they would
     /// have without that.
     pub fn broke(&mut self, conn: ConnId) {
-        if self.context.connections.get(conn).is_some_and(|it| {
-            matches!(it.hold, Hold::Handover | Hold::None) && !it.input.is_empty()
-        }) {
-            self.release_at_once(conn, Hold::Handover);
+        let mut waiting = usize::MAX;
+        while let Some(connection) = self.context.connections.get_mut(conn)
+            && !connection.input.is_empty()
+            && connection.input.waiting() < waiting
+        {
+            let hold = match (
+                connection.hold,
+                connection.output.expectation.max_commands.take(),
+            ) {
+                (Hold::Handover | Hold::None, _) => Hold::Handover,
+                (Hold::UnderWay, Some(_)) => Hold::UnderWay,
+                _ => break,
+            };
+            waiting = connection.input.waiting();
+            self.context.engine.shard().heavy_work = 0;
+            self.release_at_once(conn, hold);
         }
         self.closed(conn);
     }
@@ -202,7 +214,7 @@ impl ServerCore {
         if connection.has_given_up(self.context.steady) {
             return self.context.close_after_reply(conn);
         }
-        if connection.hold != Hold::None {
+        if connection.hold != Hold::None || connection.input.goes_on_soon() {
             return;
         }
         match connection.input.is_empty() || !self.context.is_input_stopped() {

@@ -74,6 +74,11 @@ fn all_commands_before_the_end_of_input_run() {
     .concat();
     let kinds = [
         ("SET", b"SET a 1\r\n".repeat(1000), b"+OK\r\n".repeat(1000)),
+        (
+            "VADD",
+            b"VADD v VALUES 1 1 e\r\nVREM v e\r\n".repeat(100),
+            b":1\r\n".repeat(200),
+        ),
         ("MULTI", MULTI.repeat(100), RAN.repeat(100)),
         (
             "EVAL",
